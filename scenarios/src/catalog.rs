@@ -1,4 +1,4 @@
-//! Finds scenario files: one by path or name, or all below a folder, in a fixed order.
+//! Finds scenario files by path, name or directory, and returns them in sorted order.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 use crate::error::{LoadError, nearest};
 use crate::scenario::{Scenario, load_judged, parse_judged};
 
-/// Folder of the shipped scenarios, from the workspace root.
+/// The directory of the shipped scenarios, relative to the workspace root.
 pub const FOLDER: &str = "scenarios";
 
-/// A directory's former name, which stays valid, and its name.
+/// An alias for a scenario directory, and the directory that it refers to.
 const RENAMED: (&str, &str) = ("planted/by-hand", "planted/reference");
 
-/// All scenario files below a folder, sorted by path.
+/// Returns all scenario files under a directory, sorted by path.
 pub fn below(folder: &Path) -> Result<Vec<PathBuf>, LoadError> {
     let mut files = Vec::new();
     walk(folder, &mut files)?;
@@ -42,14 +42,14 @@ fn walk(folder: &Path, files: &mut Vec<PathBuf>) -> Result<(), LoadError> {
     Ok(())
 }
 
-/// The files that a word means, among those below `root`. See [`Catalog::find`].
+/// Resolves a path or scenario name to files under `root`. See [`Catalog::find`].
 pub fn find(root: &Path, word: &str) -> Result<Vec<PathBuf>, LoadError> {
     Catalog { root, built_in: &[] }.find(word)
 }
 
-/// The scenarios and plans that a command can name: files on disk, and those built into the program.
+/// The scenarios and plans that a command can name: files on disk, and files built into the binary.
 ///
-/// A file on disk hides a built-in file with the same path.
+/// A file on disk takes precedence over a built-in file with the same path.
 #[derive(Clone, Copy, Debug)]
 pub struct Catalog<'a> {
     /// The directory that holds [`FOLDER`], if there is one.
@@ -59,7 +59,7 @@ pub struct Catalog<'a> {
 }
 
 impl<'a> Catalog<'a> {
-    /// Every scenario below [`FOLDER`] or built in, sorted, relative to the root.
+    /// Returns the sorted paths of all scenarios, under [`FOLDER`] or built in, relative to the root.
     pub fn all(self) -> Result<Vec<PathBuf>, LoadError> {
         let folder = self.root.join(FOLDER);
         let on_disk = if folder.is_dir() { below(&folder)? } else { Vec::new() };
@@ -70,7 +70,7 @@ impl<'a> Catalog<'a> {
         Ok(all.into_iter().map(Path::to_owned).collect())
     }
 
-    /// The files that a word means: a path, or a name such as `faults/standard` or `faults`.
+    /// Resolves a path, or a name such as `faults/standard` or `faults`, to scenario files.
     pub fn find(self, word: &str) -> Result<Vec<PathBuf>, LoadError> {
         let unreadable = |reason| Err(LoadError::Unreadable { file: word.to_owned(), reason });
         let path = Path::new(word);
@@ -80,7 +80,7 @@ impl<'a> Catalog<'a> {
         if path.is_dir() {
             let files = below(path)?;
             if files.is_empty() {
-                return unreadable("no scenario in this folder".to_owned());
+                return unreadable("the directory contains no scenarios".to_owned());
             }
             return Ok(files);
         }
@@ -90,7 +90,7 @@ impl<'a> Catalog<'a> {
         if let Some(found) = names.iter().map(|name| named(name, &all)).find(|it| !it.is_empty()) {
             return Ok(found);
         }
-        unreadable(match meant(word, &all) {
+        unreadable(match suggestion(word, &all) {
             Some(near) => format!("no such file; did you mean {near}?"),
             None => "no such file".to_owned(),
         })
@@ -109,7 +109,7 @@ impl<'a> Catalog<'a> {
         }
     }
 
-    /// The text of a file, on disk or built in.
+    /// Returns the text of a file, on disk or built in.
     pub fn read(self, path: &Path) -> std::io::Result<String> {
         self.built_in(path).map_or_else(|| crate::file::read_text(path), |it| Ok(it.to_owned()))
     }
@@ -120,7 +120,7 @@ impl<'a> Catalog<'a> {
     }
 }
 
-/// The scenario with this name, or else those of the directory with this name.
+/// Returns the scenario with this name, or else all scenarios in the directory with this name.
 fn named(name: &str, all: &[&Path]) -> Vec<PathBuf> {
     let name = Path::new(name);
     let path = Path::new(FOLDER).join(name.strip_prefix(FOLDER).unwrap_or(name));
@@ -131,8 +131,8 @@ fn named(name: &str, all: &[&Path]) -> Vec<PathBuf> {
     all.iter().filter(|known| known.starts_with(&path)).map(Into::into).collect()
 }
 
-/// The scenario whose path, name or last word is nearest to what was written.
-fn meant(word: &str, shipped: &[&Path]) -> Option<String> {
+/// Suggests the scenario whose path, name or file stem is closest to the mistyped `word`.
+fn suggestion(word: &str, shipped: &[&Path]) -> Option<String> {
     let path = |path: &Path| path.display().to_string();
     let name = |path: &Path| {
         path.strip_prefix(FOLDER).unwrap_or(path).with_extension("").display().to_string()
@@ -153,7 +153,7 @@ mod tests {
     use crate::load;
     use crate::planted::Bug;
 
-    /// Those that shipped scenarios wait for; that the server has them is the simulator's test.
+    /// The probes that shipped scenarios use. A test in the simulator checks that the server defines them.
     const PROBES: [&str; 13] = [
         "compaction applied",
         "consensus follower needs a snapshot",
@@ -189,22 +189,25 @@ mod tests {
     }
 
     #[test]
-    fn every_planted_bug_has_a_scenario_and_none_stands_there_without_a_bug() {
+    fn planted_bugs_and_their_scenarios_match() {
         let shipped: BTreeSet<String> = shipped().into_iter().map(|one| one.name).collect();
         let hunted = Bug::all().filter(|bug| !bug.is_regression());
         let catching: BTreeSet<&str> = hunted.map(Bug::scenario).collect();
         for scenario in &catching {
-            assert!(shipped.contains(*scenario), "{scenario} is to catch a bug and is not there");
+            assert!(
+                shipped.contains(*scenario),
+                "planted.toml names the missing scenario {scenario}"
+            );
         }
         let names: BTreeSet<&str> = Bug::all().map(Bug::name).collect();
-        assert_eq!(names.len(), Bug::all().count(), "each bug has one row");
+        assert_eq!(names.len(), Bug::all().count(), "bug ids must be unique");
         for scenario in shipped.iter().filter(|name| name.starts_with("planted/")) {
-            assert!(catching.contains(&scenario[..]), "{scenario} catches no bug");
+            assert!(catching.contains(&scenario[..]), "no bug in planted.toml uses {scenario}");
         }
     }
 
     #[test]
-    fn small_floors_are_for_smoke_and_planted() {
+    fn fault_scenarios_require_at_least_200_operations() {
         for scenario in shipped() {
             let small = scenario.floor.ok_operations.is_some_and(|floor| floor < 200);
             assert!(!small || !scenario.name.starts_with("faults/"), "{}", scenario.name);

@@ -1,81 +1,84 @@
-//! What is wrong with a scenario file, where, and what to write instead.
+//! Errors and warnings for scenario and plan files, each with a location and a remedy.
 
 use std::fmt;
 use std::ops::Range;
 
-/// More allowed words than this are not listed as a whole.
-const MANY: usize = 50;
+/// If more values than this are allowed, an error lists only those that resemble the input.
+const MAX_LISTED: usize = 50;
 
-/// The most characters shown of a line.
-const SHOWN: usize = 200;
+/// The maximum number of characters of a source line that an error quotes.
+const MAX_QUOTED_CHARS: usize = 200;
 
-/// Why a scenario or plan was refused.
+/// An error from loading a scenario or plan.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LoadError {
     /// The file could not be read.
     #[error(
-        "cannot read {file}: {reason}\n  remedy: `{} list` shows the scenarios there are",
+        "cannot read {file}: {reason}\n  remedy: `{} list` lists the available scenarios",
         crate::invocation::command()
     )]
     Unreadable {
-        /// Path as given.
+        /// The path, as the user gave it.
         file: String,
-        /// What the system says.
+        /// The underlying error.
         reason: String,
     },
-    /// Something in the file is wrong.
+    /// The file's content is invalid.
     #[error("{0}")]
     Wrong(Box<Complaint>),
-    /// A plan's JSON is wrong.
+    /// A plan's JSON is invalid.
     #[error("{file}:{line}:{column}: {reason}\n  remedy: {remedy}")]
     Plan {
-        /// Path as given.
+        /// The path, as the user gave it.
         file: String,
-        /// 1-based.
+        /// The line of the error, from 1.
         line: usize,
-        /// 1-based.
+        /// The column of the error, from 1.
         column: usize,
-        /// What is wrong.
+        /// The description of the problem.
         reason: String,
-        /// What to do.
+        /// The suggested fix.
         remedy: String,
     },
 }
 
-/// Something wrong at a place in a scenario file.
+/// An error or warning about a specific location in a scenario file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Complaint {
-    /// Path as given.
+    /// The path, as the user gave it.
     pub file: String,
-    /// 1-based.
+    /// The line of the problem, from 1.
     pub line: usize,
-    /// 1-based, in characters.
+    /// The column of the problem, in characters from 1.
     pub column: usize,
-    /// The line as it stands in the file.
+    /// The text of the source line.
     pub text: String,
-    /// Characters of the line that are wrong.
+    /// The number of characters to underline.
     pub width: usize,
-    /// What is wrong.
+    /// The description of the problem.
     pub problem: String,
-    /// The words that could stand there; empty when it is no matter of words.
+    /// The keys or values that are valid at this location. Empty if there is no fixed set.
     pub allowed: Vec<String>,
-    /// How many more there are.
+    /// The number of valid values that `allowed` omits.
     pub others: usize,
-    /// The nearest of them.
+    /// The valid value closest to the input, if the input looks like a typo of it.
     pub nearest: Option<String>,
-    /// What to do.
+    /// The suggested fix.
     pub remedy: String,
 }
 
 impl Complaint {
-    /// A complaint about the bytes `span` of `source`.
+    /// Creates a diagnostic for the byte range `span` of `source`.
     pub(crate) fn at(file: &str, source: &str, span: Range<usize>, problem: String) -> Complaint {
         let start = floor_char(source, span.start);
         let begin = source[..start].rfind('\n').map_or(0, |at| at + 1);
         let end = source[start..].find('\n').map_or(source.len(), |at| start + at);
         let stop = floor_char(source, span.end).clamp(start, end.max(start));
-        let problem =
-            if problem.len() > 2 * SHOWN { excerpt(&problem, 0, 2 * SHOWN) } else { problem };
+        let problem = if problem.len() > 2 * MAX_QUOTED_CHARS {
+            excerpt(&problem, 0, 2 * MAX_QUOTED_CHARS)
+        } else {
+            problem
+        };
         Complaint {
             file: file.to_owned(),
             line: source[..start].matches('\n').count() + 1,
@@ -90,15 +93,15 @@ impl Complaint {
         }
     }
 
-    /// Adds the allowed words, and the nearest to the wrong one. Of very many only those that have a part
-    /// in common with the wrong one.
+    /// Adds the valid values, and the one closest to `wrong`. A long list is reduced to the values that share a word
+    /// with `wrong`.
     pub(crate) fn allowed(mut self, wrong: &str, words: &[&str]) -> Complaint {
         let parts =
             |word: &str| word.split([' ', '-', '_', ',']).map(str::to_owned).collect::<Vec<_>>();
         let wanted = parts(wrong);
         let is_like = |word: &&&str| parts(word).iter().any(|part| wanted.contains(part));
         let like: Vec<&&str> = words.iter().filter(is_like).collect();
-        let is_long = words.len() > MANY && !like.is_empty();
+        let is_long = words.len() > MAX_LISTED && !like.is_empty();
         let shown = if is_long { like } else { words.iter().collect() };
         self.others = words.len() - shown.len();
         self.allowed = shown.into_iter().map(|word| (*word).to_owned()).collect();
@@ -106,13 +109,13 @@ impl Complaint {
         self
     }
 
-    /// Adds what to do.
+    /// Adds the suggested fix.
     pub(crate) fn remedy(mut self, remedy: impl Into<String>) -> Complaint {
         self.remedy = remedy.into();
         self
     }
 
-    /// The allowed words. Where one has a comma of its own, each has a line.
+    /// Formats the valid values: separated by commas, or one per line if any contains a comma.
     fn listed(&self) -> String {
         let has_commas = self.allowed.iter().any(|word| word.contains(','));
         let listed = self.allowed.join(if has_commas { "\n           " } else { ", " });
@@ -133,12 +136,15 @@ impl fmt::Display for Complaint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{}:{}:{}: {}", self.file, self.line, self.column, self.problem)?;
         let number = self.line.to_string();
-        let hidden =
-            if self.text.len() > SHOWN { self.column.saturating_sub(SHOWN / 2) } else { 0 };
-        writeln!(f, "  {number} | {}", excerpt(&self.text, hidden, SHOWN))?;
+        let hidden = if self.text.len() > MAX_QUOTED_CHARS {
+            self.column.saturating_sub(MAX_QUOTED_CHARS / 2)
+        } else {
+            0
+        };
+        writeln!(f, "  {number} | {}", excerpt(&self.text, hidden, MAX_QUOTED_CHARS))?;
         let indent = " ".repeat(number.len() + 2);
         let before = " ".repeat(self.column - 1 - hidden + usize::from(hidden > 0));
-        write!(f, "{indent} | {before}{}", "^".repeat(self.width.min(SHOWN / 2)))?;
+        write!(f, "{indent} | {before}{}", "^".repeat(self.width.min(MAX_QUOTED_CHARS / 2)))?;
         if !self.allowed.is_empty() {
             write!(f, "\n  allowed: {}", self.listed())?;
         }
@@ -150,7 +156,7 @@ impl fmt::Display for Complaint {
     }
 }
 
-/// At most `most` characters from the character `from` on, with `…` where some are left out.
+/// Returns up to `most` characters, starting at character `from`. `…` marks omitted text.
 pub(crate) fn excerpt(text: &str, from: usize, most: usize) -> String {
     let mut rest = text.chars().skip(from);
     let shown: String = rest.by_ref().take(most).collect();
@@ -167,17 +173,17 @@ fn floor_char(source: &str, at: usize) -> usize {
     at
 }
 
-/// The word nearest to `wrong`, when it is near: at most a third of it differs.
+/// Returns the entry of `words` closest to `wrong`, if the edit distance is at most a third of the length.
 pub fn nearest<'w>(wrong: &str, words: &[&'w str]) -> Option<&'w str> {
-    let wrong = excerpt(wrong, 0, SHOWN).to_lowercase();
+    let wrong = excerpt(wrong, 0, MAX_QUOTED_CHARS).to_lowercase();
     let (distance, word) =
-        words.iter().map(|word| (edits(&wrong, &word.to_lowercase()), *word)).min()?;
+        words.iter().map(|word| (edit_distance(&wrong, &word.to_lowercase()), *word)).min()?;
     let limit = (wrong.chars().count().max(word.chars().count()) / 3).max(1);
     (distance <= limit).then_some(word)
 }
 
-/// Edits (insert, delete, replace, swap of neighbours) that turn one word into the other.
-fn edits(a: &str, b: &str) -> usize {
+/// Returns the edit distance, counting insertions, deletions, substitutions and swaps of adjacent characters.
+fn edit_distance(a: &str, b: &str) -> usize {
     let (a, b): (Vec<char>, Vec<char>) = (a.chars().collect(), b.chars().collect());
     let mut rows = vec![vec![0; b.len() + 1]; a.len() + 1];
     for i in 0..=a.len() {
@@ -212,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_is_counted_in_characters() {
+    fn columns_are_counted_in_characters() {
         let source = "a = 1\nü = \"ö\"\n";
         let complaint = Complaint::at("f", source, 11..15, "wrong".to_owned());
         assert_eq!((complaint.line, complaint.column, complaint.width), (2, 5, 3));

@@ -9,12 +9,12 @@ pub const SCENARIO_BYTES_MAX: u64 = 16 << 20;
 /// The size limit of a plan, which may list every operation of a run.
 pub const PLAN_BYTES_MAX: u64 = 256 << 20;
 
-/// Whether a file is a plan rather than a scenario.
+/// Returns whether a file is a plan rather than a scenario, by its extension.
 pub fn is_plan(path: &Path) -> bool {
     path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("json"))
 }
 
-/// The bytes of a file. A file above its limit is refused, by its length where that is known.
+/// Reads a file, and rejects one above its size limit. If the length is known, it does so without reading.
 pub fn read(path: &Path) -> io::Result<Vec<u8>> {
     let limit = if is_plan(path) { PLAN_BYTES_MAX } else { SCENARIO_BYTES_MAX };
     let file = File::open(path)?;
@@ -28,7 +28,7 @@ pub fn read(path: &Path) -> io::Result<Vec<u8>> {
     }
 }
 
-/// The same as text.
+/// Like [`read`], but requires UTF-8.
 pub fn read_text(path: &Path) -> io::Result<String> {
     String::from_utf8(read(path)?).map_err(|_| io::Error::other("it is not UTF-8"))
 }

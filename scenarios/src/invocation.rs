@@ -1,8 +1,8 @@
-//! How the user started the simulator, so that printed commands can be typed as they are.
+//! Tracks the command that started the simulator, so that printed commands can be copied and run.
 
 use std::sync::OnceLock;
 
-/// The command in a checkout.
+/// The command that starts the simulator in a source checkout.
 pub const CARGO_SIM: &str = "cargo sim";
 
 static COMMAND: OnceLock<String> = OnceLock::new();
@@ -12,17 +12,17 @@ pub fn set(command: String) {
     COMMAND.get_or_init(|| command);
 }
 
-/// The command that starts the simulator. [`CARGO_SIM`] unless [`set`] was called.
+/// Returns the command that starts the simulator: [`CARGO_SIM`], unless [`set`] was called.
 pub fn command() -> &'static str {
     COMMAND.get().map_or(CARGO_SIM, String::as_str)
 }
 
-/// Whether Cargo started the simulator, from a checkout.
+/// Returns whether Cargo started the simulator, from a source checkout.
 pub fn is_cargo() -> bool {
     command().starts_with(CARGO_SIM)
 }
 
-/// A built-in text with [`command`] in place of `cargo sim`. Not for text that holds user input.
+/// Replaces `cargo sim` with [`command`] in a built-in text. Do not use it on text that contains user input.
 pub fn adapt(text: &str) -> String {
     text.replace(CARGO_SIM, command())
 }

@@ -1,7 +1,7 @@
-//! Scenarios: the TOML a person writes, its schema, and the plan drawn from it.
+//! The scenario file format (TOML), its schema, and the plans that are generated from it.
 //!
-//! A [`Scenario`] is what a person means; a [`Plan`] is what a run
-//! does, with every choice made. The simulator's planner draws one from the other.
+//! A [`Scenario`] describes a test, and may leave values open as ranges. A [`Plan`] describes one run, with every value
+//! fixed. The simulator's planner derives a plan from a scenario and a seed.
 
 pub mod catalog;
 pub mod checks;

@@ -1,38 +1,39 @@
-//! Whole numbers as a person writes them: `8`, a range such as `"1..40"`, a list such as `[1, 3, 5]`.
+//! Integer settings in a scenario: a value such as `8`, a range such as `"1..40"`, or a list such as `[1, 3, 5]`.
 
 use std::fmt;
 
-/// A whole number to be drawn.
+/// An integer setting that is either fixed or drawn at random for each seed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Number {
-    /// Always this one.
+    /// A fixed value.
     One(u64),
-    /// Anything from `low` to `high`, both included.
+    /// A value from `low` to `high`, inclusive.
     Between {
-        /// At least.
+        /// The minimum.
         low: u64,
-        /// At most.
+        /// The maximum.
         high: u64,
-        /// How the draws lie between them.
+        /// The distribution over the range.
         spread: Spread,
     },
-    /// One of a list, each as likely as the next.
+    /// A value chosen uniformly from a list.
     OneOf(Vec<u64>),
 }
 
-/// How draws lie in a range.
+/// The distribution of random values in a range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Spread {
-    /// Each number is as likely as the next.
+    /// Uniform.
     Even,
-    /// Each power of two is as likely as the next: small numbers come as often as large ones.
+    /// Log-uniform: each power of two is equally likely, so small values are as common as large ones.
     Wide,
 }
 
 impl Number {
-    /// Reads `1..40`; the error says what is wrong with it.
+    /// Parses a range such as `1..40`.
     pub(crate) fn range(text: &str, spread: Spread) -> Result<Number, String> {
-        let (low, high) = text.split_once("..").ok_or_else(|| format!("`{text}` is no range"))?;
+        let (low, high) =
+            text.split_once("..").ok_or_else(|| format!("`{text}` is not a range"))?;
         let end = |text: &str| {
             let text = text.trim();
             text.parse::<u64>().map_err(|_| format!("`{text}` is not a whole number"))
@@ -40,7 +41,7 @@ impl Number {
         Number::between(end(low)?, end(high)?, spread)
     }
 
-    /// Reads `200KiB` or `0B..1MiB`; the error says what is wrong with it.
+    /// Parses a size such as `200KiB`, or a range such as `0B..1MiB`.
     pub(crate) fn bytes(text: &str) -> Result<Number, String> {
         match text.split_once("..") {
             None => bytes(text).map(Number::One),
@@ -53,12 +54,12 @@ impl Number {
             std::cmp::Ordering::Less => Ok(Number::Between { low, high, spread }),
             std::cmp::Ordering::Equal => Ok(Number::One(low)),
             std::cmp::Ordering::Greater => {
-                Err(format!("range runs backwards: {low} is more than {high}"))
+                Err(format!("reversed range: {low} is greater than {high}"))
             }
         }
     }
 
-    /// The smallest that can be drawn.
+    /// Returns the smallest possible value.
     pub fn least(&self) -> u64 {
         match self {
             Number::One(number) | Number::Between { low: number, .. } => *number,
@@ -66,7 +67,7 @@ impl Number {
         }
     }
 
-    /// The largest that can be drawn.
+    /// Returns the largest possible value.
     pub fn most(&self) -> u64 {
         match self {
             Number::One(number) | Number::Between { high: number, .. } => *number,
@@ -74,12 +75,12 @@ impl Number {
         }
     }
 
-    /// Whether a draw decides.
+    /// Returns whether this is a range or list rather than a fixed value.
     pub fn is_open(&self) -> bool {
         !matches!(self, Number::One(_))
     }
 
-    /// What is left of it from `low` to `high`; nothing when no number is.
+    /// Restricts the possible values to `low..=high`. Returns `None` if no value remains.
     pub fn within(&self, low: u64, high: u64) -> Option<Number> {
         match self {
             Number::One(number) => (low..=high).contains(number).then_some(Number::One(*number)),
@@ -109,7 +110,7 @@ impl fmt::Display for Number {
     }
 }
 
-/// Units of bytes with their lengths.
+/// Size units, each with its size in bytes.
 pub(crate) const UNITS: [(&str, u64); 3] = [("B", 1), ("KiB", 1 << 10), ("MiB", 1 << 20)];
 
 fn bytes(text: &str) -> Result<u64, String> {
@@ -118,8 +119,8 @@ fn bytes(text: &str) -> Result<u64, String> {
     let (number, unit) = text.split_at(digits);
     let number: u64 = number.parse().map_err(|_| format!("`{text}` is not a size"))?;
     let unit = UNITS.into_iter().find(|(word, _)| *word == unit.trim());
-    let length = unit.ok_or_else(|| format!("`{text}` has no unit that is known"))?.1;
-    number.checked_mul(length).ok_or_else(|| format!("`{text}` is too much"))
+    let length = unit.ok_or_else(|| format!("`{text}` has a missing or unknown unit"))?.1;
+    number.checked_mul(length).ok_or_else(|| format!("`{text}` is too large"))
 }
 
 #[cfg(test)]
@@ -127,20 +128,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_are_read_and_nonsense_is_refused_by_name() {
+    fn ranges_parse_and_invalid_ones_are_rejected() {
         let even = |text| Number::range(text, Spread::Even);
         let between = Number::Between { low: 1, high: 40, spread: Spread::Even };
         assert_eq!(even("1..40"), Ok(between.clone()));
         assert_eq!(even(" 1 .. 40 "), Ok(between));
         assert_eq!(even("7..7"), Ok(Number::One(7)));
-        for (text, says) in [
-            ("40..1", "range runs backwards: 40 is more than 1"),
+        for (text, expected) in [
+            ("40..1", "reversed range: 40 is greater than 1"),
             ("1..x", "`x` is not a whole number"),
             ("..4", "`` is not a whole number"),
             ("-1..4", "`-1` is not a whole number"),
-            ("seven", "`seven` is no range"),
+            ("seven", "`seven` is not a range"),
         ] {
-            assert_eq!(even(text), Err(says.to_owned()));
+            assert_eq!(even(text), Err(expected.to_owned()));
         }
     }
 
@@ -149,13 +150,13 @@ mod tests {
         assert_eq!(Number::bytes("200KiB"), Ok(Number::One(200 << 10)));
         let range = Number::Between { low: 0, high: 1 << 20, spread: Spread::Wide };
         assert_eq!(Number::bytes("0B..1MiB"), Ok(range));
-        for (text, says) in [
-            ("200", "`200` has no unit that is known"),
-            ("2kb", "`2kb` has no unit that is known"),
+        for (text, expected) in [
+            ("200", "`200` has a missing or unknown unit"),
+            ("2kb", "`2kb` has a missing or unknown unit"),
             ("much", "`much` is not a size"),
-            ("2KiB..1KiB", "range runs backwards: 2048 is more than 1024"),
+            ("2KiB..1KiB", "reversed range: 2048 is greater than 1024"),
         ] {
-            assert_eq!(Number::bytes(text), Err(says.to_owned()));
+            assert_eq!(Number::bytes(text), Err(expected.to_owned()));
         }
     }
 

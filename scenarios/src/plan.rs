@@ -1,11 +1,11 @@
-//! The plan of a run: every choice made before time starts, as a value that prints and loads back.
+//! The plan of a run: all choices that are made before the simulation starts, serializable as JSON.
 //!
-//! All times are nanoseconds of simulated time from the start of the run; chances are in 1000.
-//! There are no floating point numbers, so that text and value are equal both ways.
+//! Times are in nanoseconds of simulated time since the start of the run, and probabilities are in thousandths. There
+//! are no floating-point numbers, so a plan round-trips exactly.
 //!
-//! There are two versions of the text. Version 1, which reports hold, is complete: a setting that it lacks has the value
-//! that makes the run what it was before the setting existed. Version 2 is for saved plans: it holds only what differs
-//! from the defaults. Both reject unknown keys, and ignore retired ones.
+//! The JSON has two versions. Version 1, used in reports, lists every setting. If an older file lacks one, it gets the
+//! value that reproduces the behaviour from before the setting existed. Version 2, used for saved plans, lists only
+//! what differs from the defaults. Both reject unknown keys and ignore retired ones.
 
 mod limits;
 mod saved;
@@ -28,58 +28,58 @@ use crate::settings::{
 };
 use crate::tape::Tape;
 
-/// The version of a complete plan.
+/// The format version of a plan that lists every setting.
 pub const VERSION: u32 = 1;
 
-/// Everything a run is made of.
+/// The complete input of one run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Plan {
     /// Always [`VERSION`].
     pub version: u32,
-    /// Folder and name of the scenario, such as `faults/standard`.
+    /// The scenario's directory and name, such as `faults/standard`.
     pub scenario: String,
-    /// What the scenario shows.
+    /// The scenario's title.
     pub title: String,
-    /// Keys every random stream of the run.
+    /// The seed of every random stream in the run.
     pub seed: u64,
-    /// Members: 1, 3 or 5. Named `m1`, `m2`, ….
+    /// The number of members: 1, 3 or 5. They are named `m1`, `m2`, ….
     pub members: u32,
-    /// How long traffic and faults go on; the converge phase comes after it.
+    /// The duration of the traffic and the faults. The converge phase follows.
     pub duration_ns: u64,
-    /// From the end of `duration_ns` (everything healed) until all members must agree.
+    /// The time within which all members must agree, after `duration_ns` has passed and all faults have healed.
     pub converge_ns: u64,
-    /// Faults may damage a quorum of copies; then the members need only stop rather than lie.
+    /// Whether faults may damage the data of a quorum. Members may then stop, but must not return wrong data.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unrestricted: bool,
-    /// Planted bugs that are awake.
+    /// The enabled planted bugs.
     pub plants: Vec<Plant>,
-    /// How members are configured.
+    /// The members' configuration.
     pub cluster: ClusterSettings,
-    /// How much members take, keep and do at a time.
+    /// The members' resource limits and storage options.
     #[serde(default)]
     pub limits: LimitSettings,
-    /// The network without faults.
+    /// The network's behaviour when no fault is active.
     pub network: NetworkSettings,
-    /// The disks without faults.
+    /// The disks' behaviour when no fault is active.
     pub disk: DiskSettings,
-    /// What clients do.
+    /// The client workload.
     pub traffic: Traffic,
-    /// In order of `at_ns`.
+    /// The faults, sorted by `at_ns`.
     pub faults: Vec<PlannedFault>,
-    /// The words of faults that a swarm drew and that are impossible in this run. They count as skipped.
+    /// The names of swarm faults that are impossible in this run. They are reported as skipped.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dropped: Vec<String>,
     /// The directed tests that run after the traffic. An older plan has no list: its seed draws them from the basic
     /// tests, or from all if `service.trials` is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub directed_tests: Option<Vec<DirectedTest>>,
-    /// What is asked of the service.
+    /// The limits of the availability checks.
     #[serde(default)]
     pub service: ServiceSettings,
-    /// What the run must reach to count.
+    /// The minimum activity that the run must reach to pass.
     pub floor: Floor,
-    /// What clients and watchers do, step by step; drawn while the run goes on when absent.
+    /// The recorded workload. If `None`, operations and watches are generated during the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tape: Option<Tape>,
 }
@@ -88,25 +88,25 @@ pub struct Plan {
 #[derive(Deserialize)]
 struct Envelope {
     version: u32,
-    /// The build that wrote a report's plan. It does not change the run.
+    /// The build that wrote the plan into a report. It does not affect the run.
     build: Option<IgnoredAny>,
     limits: Option<Value>,
 }
 
 impl Plan {
-    /// Whether it is a maintenance run: see [`Maintenance`](crate::fault::Maintenance).
+    /// Returns whether this is a maintenance run. See [`Maintenance`](crate::fault::Maintenance).
     pub fn has_maintenance(&self) -> bool {
         self.faults.iter().any(|planned| matches!(planned.fault, Fault::Maintenance(_)))
     }
 
-    /// Whether an operator replaces members while the cluster runs.
+    /// Returns whether the plan replaces a member while the cluster runs.
     pub fn replaces_members(&self) -> bool {
         let changes =
             |fault: &Fault| matches!(fault, Fault::Operator(act) if act.changes_members());
         self.faults.iter().any(|planned| changes(&planned.fault))
     }
 
-    /// Whether a fault holds up the clock or the process of a member, whose time is then another than the world's.
+    /// Returns whether a fault pauses or throttles a member, or makes its clock drift, so that its timers are off.
     pub fn holds_up_members(&self) -> bool {
         self.faults.iter().any(|planned| {
             matches!(
@@ -119,7 +119,7 @@ impl Plan {
         })
     }
 
-    /// The plan as text: pretty JSON with a line feed at its end; each step of the tape has a line.
+    /// Formats the plan as pretty-printed JSON with a final newline. Each recorded operation takes one line.
     pub fn print(&self) -> String {
         let pretty =
             |plan: &Plan| serde_json::to_string_pretty(plan).expect("all keys are strings");
@@ -135,7 +135,7 @@ impl Plan {
         text
     }
 
-    /// [`Plan::print`] with the build that made the run, as a report has it.
+    /// Like [`Plan::print`], but adds the `build` field that a report's plan has.
     pub fn print_with(&self, build: &impl Serialize) -> String {
         let build = serde_json::to_string(build).expect("all keys are strings");
         self.print().replacen(
@@ -145,13 +145,13 @@ impl Plan {
         )
     }
 
-    /// Reads what [`Plan::print`] or [`Plan::print_saved`] wrote, for a server that has these probes; `file` is what
-    /// errors call it.
+    /// Parses the output of [`Plan::print`] or [`Plan::print_saved`]. `probes` are the probes that the server defines,
+    /// and `file` is the name to show in errors.
     pub fn parse(file: &str, text: &str, probes: &[&str]) -> Result<Plan, LoadError> {
         Plan::parse_with_warnings(file, text, probes).map(|(plan, _)| plan)
     }
 
-    /// [`Plan::parse`], with a warning for each retired key or probe.
+    /// Like [`Plan::parse`], but also returns a warning for each retired key or probe.
     pub fn parse_with_warnings(
         file: &str,
         text: &str,
@@ -168,16 +168,16 @@ impl Plan {
         let malformed = |error: serde_json::Error| {
             let reason = error.to_string();
             let reason = reason.split(" at line ").next().unwrap_or_default().to_owned();
-            let remedy = "take `plan.json` of a report folder as it was written";
+            let remedy = "use the unmodified `plan.json` from a report directory";
             refuse(error.line(), error.column(), reason, remedy)
         };
-        // First: a plan of another version may hold anything else.
+        // Read the version first, because it determines which other fields are valid.
         let Envelope { version, build, limits } = serde_json::from_str(text).map_err(malformed)?;
         let limits = limits.iter().filter_map(Value::as_object).flat_map(|limits| limits.keys());
         let (retired, mut warnings): (Vec<&String>, Vec<String>) =
             limits.filter_map(|key| Some((key, retired::key("[limits]", key)?))).unzip();
         let plan: Plan = match version {
-            // This path has the exact place of an error.
+            // Parsing directly from the text keeps the exact line and column of an error.
             VERSION if build.is_none() && retired.is_empty() => {
                 serde_json::from_str(text).map_err(malformed)?
             }
@@ -199,7 +199,7 @@ impl Plan {
             }
             _ => {
                 let reason = format!(
-                    "a plan of version {version}; this build reads {VERSION} and {SAVED_VERSION}"
+                    "unsupported plan version {version}; this build reads {VERSION} and {SAVED_VERSION}"
                 );
                 return Err(refuse(1, 1, reason, "run it with the simulator that wrote it"));
             }
@@ -207,7 +207,12 @@ impl Plan {
         plan.check().map_err(|(reason, remedy)| refuse(1, 1, reason, remedy))?;
         limits::check(&plan).map_err(|(key, reason)| {
             let (line, column) = saved::position_of(text, &key);
-            refuse(line, column, reason, "a plan has the limits of a scenario; correct the value")
+            refuse(
+                line,
+                column,
+                reason,
+                "correct the value; a plan has the same limits as a scenario",
+            )
         })?;
         plan.check_probes(file, text, probes)?;
         let named = plan.faults.iter().flat_map(PlannedFault::probes);
@@ -216,7 +221,7 @@ impl Plan {
         Ok((plan, warnings.iter().map(|warning| format!("{file}: {warning}")).collect()))
     }
 
-    /// A crash at a probe that the server does not have would never happen.
+    /// Rejects a probe that the server does not define, because a fault that waits for it would never fire.
     fn check_probes(&self, file: &str, text: &str, probes: &[&str]) -> Result<(), LoadError> {
         let mut named = self.faults.iter().flat_map(PlannedFault::probes);
         let unknown =
@@ -227,19 +232,19 @@ impl Plan {
             let before = text[..*at].trim_end().strip_suffix(':');
             before.is_some_and(|before| before.trim_end().ends_with(key))
         };
-        // Written with other escapes it is not found; then the error names the file's beginning.
+        // The search fails if the file escapes the name differently. The error then points at the start of the file.
         let place = text.match_indices(&written).find(after_key);
         let span = place.map_or(0..0, |(at, written)| at..at + written.len());
         Err(Complaint::at(file, text, span, format!("unknown probe `{probe}`"))
             .allowed(probe, probes)
-            .remedy("write one of the allowed words, or run it with the build that wrote it")
+            .remedy("use one of the allowed values, or run the plan with the build that wrote it")
             .into())
     }
 
-    /// What no planner would write.
+    /// Rejects an unsupported cluster size, and references to members that do not exist.
     fn check(&self) -> Result<(), (String, &'static str)> {
         if ![1, 3, 5].contains(&self.members) {
-            return Err((format!("a cluster of {} members", self.members), "write 1, 3 or 5"));
+            return Err((format!("unsupported cluster size {}", self.members), "write 1, 3 or 5"));
         }
         let groups = self.faults.iter().flat_map(|fault| fault.target.groups());
         let faulted = groups.filter_map(|group| match group {
@@ -256,8 +261,8 @@ impl Plan {
             .find(|number| *number > self.members)
         {
             Some(number) => Err((
-                format!("m{number} is named, and the cluster has {} members", self.members),
-                "name a member that is there",
+                format!("the plan refers to m{number}, but the cluster size is {}", self.members),
+                "refer to an existing member, or raise `members`",
             )),
             None => Ok(()),
         }
@@ -270,35 +275,35 @@ fn remove(object: Option<&mut Value>, key: &str) {
     }
 }
 
-/// A fault at its time.
+/// A fault with its target and schedule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PlannedFault {
-    /// Unique in the plan and stable when others are removed: it keys the fault's random streams.
+    /// The key of the fault's random streams. It is unique in the plan, and stays the same if other faults are removed.
     pub id: u32,
-    /// What happens.
+    /// The fault and its parameters.
     pub fault: Fault,
-    /// To whom.
+    /// The affected members or link.
     pub target: Target,
-    /// When.
+    /// The start time. With `start`, the time at which the fault starts to wait.
     pub at_ns: u64,
-    /// How long it lasts, or how long processes stay down; 0 where the fault has none.
+    /// The fault's duration. For a crash, the time until the restart. 0 for an instantaneous fault.
     pub duration_ns: u64,
-    /// What `fault:NAME` calls it.
+    /// The name by which the trigger `fault:NAME` refers to this fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// What it waits for from `at_ns` on; nothing when absent.
+    /// The condition that the fault waits for. If `None`, it starts at `at_ns`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start: Option<Start>,
 }
 
 impl PlannedFault {
-    /// What must happen before it begins.
+    /// Returns the event that the fault waits for, if any.
     pub fn trigger(&self) -> Option<&Trigger> {
         self.start.as_ref()?.after.as_ref()
     }
 
-    /// The names of probes that it speaks of, each with how it is written and under which key.
+    /// Returns each probe that the fault refers to: its name, its JSON value, and its quoted JSON key.
     pub(crate) fn probes(&self) -> impl Iterator<Item = (&str, String, &'static str)> {
         let own = self.fault.probe().map(|probe| (probe, probe.to_owned(), "\"probe\""));
         let waited = self

@@ -1,4 +1,4 @@
-//! The bugs planted in the server: their names, and in whom one is awake.
+//! The catalog of planted bugs, loaded from `planted.toml`.
 
 use std::fmt;
 use std::num::NonZeroU64;
@@ -12,17 +12,17 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::catalog::FOLDER;
 use crate::checks;
 
-/// A planted bug, awake in one member or in all.
+/// A planted bug that is enabled on one member or on all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Plant {
-    /// Which bug.
+    /// The enabled bug.
     pub bug: Bug,
-    /// Only in this member (1-based).
+    /// The only member that has the bug, numbered from 1. If `None`, all members have it.
     pub member: Option<u32>,
 }
 
-/// A `[[bug]]` of `planted.toml`, which describes the keys.
+/// One `[[bug]]` entry. The header of `planted.toml` documents the keys.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Row {
@@ -52,82 +52,82 @@ static ROWS: LazyLock<Vec<Row>> =
         Err(error) => panic!("scenarios/src/planted.toml: {error}"),
     });
 
-/// The names of all bugs, in the order of the table.
+/// The short ids of all bugs, in file order.
 static NAMES: LazyLock<Vec<&str>> = LazyLock::new(|| Bug::all().map(Bug::name).collect());
 
-/// The checkers of each bug, in the order of the table.
+/// The long names of each bug's checks, in file order.
 static CHECKERS: LazyLock<Vec<Vec<&str>>> = LazyLock::new(|| {
     let name = |id: &String| &*checks::in_verdict(id).leak();
     ROWS.iter().map(|row| row.checkers.iter().map(name).collect()).collect()
 });
 
-/// A bug planted in the server: one that a shipped scenario or plan catches.
+/// A deliberate bug in the server, which a shipped scenario, saved plan or unit test must catch.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Bug(usize);
 
 impl Bug {
-    /// All of them.
+    /// Returns all planted bugs.
     pub fn all() -> impl Iterator<Item = Bug> {
         (0..ROWS.len()).map(Bug)
     }
 
-    /// Its short id, such as `R2`. Plans, verdicts and the names of reports use this.
+    /// Returns the short id, such as `R2`, which plans, verdicts and report names use.
     pub fn name(self) -> &'static str {
         &ROWS[self.0].name
     }
 
-    /// Its descriptive name, as in `planted!("ack_before_durable")`. Commands accept it in place of the id.
+    /// Returns the descriptive name, as in `planted!("ack_before_durable")`. Commands accept it in place of the id.
     pub fn label(self) -> &'static str {
         &ROWS[self.0].label
     }
 
-    /// What is done wrong.
+    /// Returns a description of what the server does wrong when the bug is enabled.
     pub fn wrong(self) -> &'static str {
         &ROWS[self.0].wrong
     }
 
-    /// The scenario that catches it.
+    /// Returns the name of the scenario or regression plan that catches the bug.
     pub fn scenario(self) -> &'static str {
         &ROWS[self.0].scenario
     }
 
-    /// Whether that scenario is there for this bug alone.
+    /// Returns whether the bug's scenario exists only to catch this bug.
     pub fn has_own_scenario(self) -> bool {
         self.scenario().starts_with("planted/")
     }
 
-    /// The unit test that covers it, if it has no scenario and no saved plan.
+    /// Returns the unit test that covers the bug, if it has no scenario and no saved plan.
     pub fn test(self) -> Option<&'static str> {
         ROWS[self.0].test.as_deref()
     }
 
-    /// Whether the bug is the undone fix of a regression. The regression's plan or test stands for its scenario.
+    /// Returns whether the bug reverts the fix of a real bug. A regression plan or a test then replaces the scenario.
     pub fn is_regression(self) -> bool {
         self.scenario().starts_with("regressions/") || self.test().is_some()
     }
 
-    /// The checkers that may be the first to catch it.
+    /// Returns the checks that may be the first to report the bug.
     pub fn checkers(self) -> &'static [&'static str] {
         &CHECKERS[self.0]
     }
 
-    /// It is caught within so many seeds, from 1.
+    /// Returns the number of seeds, starting at 1, within which the bug must be caught.
     pub fn seeds(self) -> u64 {
         ROWS[self.0].seeds.get()
     }
 
-    /// The scenario in which to search for a new saved plan.
+    /// Returns the scenario in which to search for a new saved plan.
     pub fn search_scenario(self) -> &'static str {
         let default = if self.is_regression() { "swarm/everything" } else { self.scenario() };
         ROWS[self.0].search.as_deref().unwrap_or(default)
     }
 
-    /// Whether the bug exists only with the redb backend.
+    /// Returns whether the bug exists only with the redb backend.
     pub fn needs_redb(self) -> bool {
         ROWS[self.0].redb
     }
 
-    /// The saved plans that must catch it, relative to the repository root. The first is its own.
+    /// Returns the saved plans that must catch the bug, relative to the repository root. The primary plan is first.
     pub fn saved_plans(self) -> Vec<PathBuf> {
         if self.test().is_some() {
             return Vec::new();
@@ -176,10 +176,10 @@ impl fmt::Display for Plant {
     }
 }
 
-/// A word that names no planted bug.
+/// The error for a string that is neither the id nor the label of a planted bug.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "unknown bug `{0}`; docs/reference/planted-bugs.md lists them; only `--plant` takes a member too, as in R2@m1"
+    "unknown bug `{0}`; docs/reference/planted-bugs.md lists them; only `--plant` accepts a member, as in R2@m1"
 )]
 pub struct UnknownBug(pub String);
 

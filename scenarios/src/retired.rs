@@ -1,6 +1,6 @@
-//! Keys and probes that earlier builds accepted. A file that has one still loads, with a warning.
+//! Keys and probes that only earlier builds supported. A file that uses one still loads, with a warning.
 
-/// The table of each key, as errors name it; the key; and why it is ignored.
+/// The retired keys: the table's name in errors, the key, and the reason why it is ignored.
 const KEYS: [(&str, &str, &str); 2] = [
     ("the scenario", "catches", "the table of planted bugs names each bug's scenario"),
     ("[limits]", "journal", "the journal backend was removed"),
@@ -12,13 +12,13 @@ const PROBES: [&str; 3] = [
     "member without its disk refused to start",
 ];
 
-/// The warning for a retired key of a table.
+/// Returns a warning if `key` is a retired key of `table`.
 pub(crate) fn key(table: &str, key: &str) -> Option<String> {
     let (.., why) = KEYS.iter().find(|(within, known, _)| (*within, *known) == (table, key))?;
     Some(format!("`{key}` is retired and ignored: {why}"))
 }
 
-/// The warning for a retired probe.
+/// Returns a warning if `name` is a retired probe.
 pub(crate) fn probe(name: &str) -> Option<String> {
     PROBES.contains(&name).then(|| format!("the probe `{name}` is retired, and is never reached"))
 }

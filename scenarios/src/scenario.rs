@@ -1,4 +1,4 @@
-//! A scenario as a person means it, read from its file: what cannot run is refused, and what runs in vain gets a warning.
+//! Loads a scenario file. Invalid settings are errors, and settings that can have no effect are warnings.
 
 mod in_vain;
 mod possible;
@@ -12,7 +12,7 @@ use toml::de::DeTable;
 
 use crate::directed::Selection;
 use crate::error::{Complaint, LoadError};
-use crate::fault::{FaultRule, Story};
+use crate::fault::{FaultRule, ScenarioContext};
 use crate::number::Number;
 use crate::reader::{Keys, Section, Source};
 use crate::settings::{
@@ -27,60 +27,60 @@ use crate::time::Draw;
 pub(crate) use schema::keys;
 pub use schema::schema;
 
-/// How many seeds a scenario fixes for `cargo ci all scenarios`.
+/// The number of seeds that a scenario lists for `cargo ci all scenarios`.
 pub const FIXED_SEEDS: usize = 3;
 
 /// One scenario file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scenario {
-    /// Folder and file name without ending: `faults/standard`.
+    /// The directory and the file name without extension, such as `faults/standard`.
     pub name: String,
-    /// What it shows, in a line.
+    /// A one-line summary of what the scenario tests.
     pub title: String,
-    /// Why it is worth running.
+    /// The reason why the scenario is worth running.
     pub why: String,
     /// The seeds `cargo ci all scenarios` runs.
     pub seeds: Vec<u64>,
-    /// Faults may damage a quorum of copies; then the members need only stop rather than lie.
+    /// Whether faults may damage the data of a quorum. Members may then stop, but must not return wrong data.
     pub unrestricted: bool,
-    /// Members: 1, 3 or 5.
+    /// The number of members: 1, 3 or 5.
     pub members: Number,
-    /// How members are configured.
+    /// The members' configuration.
     pub cluster: ClusterSettings<Draw>,
-    /// Time after the traffic in which all members must agree.
+    /// The time after the traffic within which all members must agree.
     pub converge_ns: u64,
-    /// How much members take, keep and do at a time.
+    /// The members' resource limits and storage options.
     pub limits: LimitSettings<Draw>,
-    /// The network without faults.
+    /// The network's behaviour when no fault is active.
     pub network: NetworkSettings<Draw>,
-    /// The disks without faults.
+    /// The disks' behaviour when no fault is active.
     pub disk: DiskSettings<Draw>,
-    /// How long traffic and faults go on.
+    /// The duration of the traffic and the faults.
     pub duration_ns: u64,
-    /// What clients do.
+    /// The client workload.
     pub traffic: Traffic<Draw>,
-    /// What clients and watchers do, step by step; drawn in each run when absent.
+    /// The scripted workload. If `None`, each run generates its operations and watches.
     pub tape: Option<Tape>,
-    /// What each seed draws beside the traffic.
+    /// The `[swarm]` settings, with which each seed draws its own faults and operation mix.
     pub swarm: Option<Swarm>,
-    /// The faults.
+    /// The faults that the file lists explicitly.
     pub faults: Vec<FaultRule>,
     /// The directed tests that run after the traffic.
     pub directed_tests: Selection,
-    /// What is asked of the service.
+    /// The limits of the availability checks.
     pub service: ServiceSettings,
-    /// What a run must reach.
+    /// The minimum activity that a run must reach to pass.
     pub floor: FloorRule,
-    /// Retired keys, and settings with which a run cannot do what the file asks for.
+    /// Warnings about retired keys, and about settings that cannot have the intended effect.
     pub warnings: Vec<Complaint>,
 }
 
-/// Reads a scenario from a file, for a server that has these probes.
+/// Loads a scenario file. `probes` are the probes that the server defines.
 pub fn load(path: &Path, probes: &[&str]) -> Result<Scenario, LoadError> {
     read_file(path, probes, None)
 }
 
-/// As [`load`], for a checker that knows these guarantees: `not_examined` may name no others.
+/// Like [`load`], but also rejects names in `not_examined` that are not among the checks in `guarantees`.
 pub fn load_judged(
     path: &Path,
     probes: &[&str],
@@ -89,7 +89,7 @@ pub fn load_judged(
     read_file(path, probes, Some(guarantees))
 }
 
-/// As [`load_judged`], for a file whose text is already in memory.
+/// Like [`load_judged`], for a file whose text is already in memory.
 pub(crate) fn parse_judged(
     path: &Path,
     text: &str,
@@ -113,13 +113,13 @@ fn read_file(
     let text = String::from_utf8(bytes).map_err(|error| {
         let at = error.utf8_error().valid_up_to();
         let text = String::from_utf8_lossy(error.as_bytes());
-        Complaint::at(&file, &text, at..at + 1, "a byte that is no text".to_owned())
+        Complaint::at(&file, &text, at..at + 1, "invalid UTF-8".to_owned())
             .remedy("save the file as UTF-8")
     })?;
     read(&file, &text, probes, &name_of(path), guarantees)
 }
 
-/// The name of a scenario: its folder and its file's name without ending.
+/// Returns a scenario's name: its directory and its file name without extension.
 pub fn name_of(path: &Path) -> String {
     let stem = path.file_stem().unwrap_or_default().to_string_lossy();
     match path.parent().and_then(Path::file_name) {
@@ -128,7 +128,7 @@ pub fn name_of(path: &Path) -> String {
     }
 }
 
-/// Reads a scenario from its text; `file` is what errors call it.
+/// Parses a scenario from its text. `file` is the name to show in errors.
 pub fn parse(file: &str, name: &str, text: &str, probes: &[&str]) -> Result<Scenario, LoadError> {
     read(file, text, probes, name, None)
 }
@@ -144,10 +144,10 @@ fn read(
     let source = Source { file, text, probes, warnings };
     let table = DeTable::parse(text).map_err(|error| {
         Complaint::at(file, text, error.span().unwrap_or(0..0), error.message().trim().to_owned())
-            .remedy("correct the TOML at this place")
+            .remedy("correct the TOML syntax")
     })?;
     let root = Section::new(source, "the scenario", 0..0, table.get_ref());
-    let allowed: Vec<&str> = schema::keys().iter().map(|asked| asked.key).collect();
+    let allowed: Vec<&str> = schema::keys().iter().map(|spec| spec.key).collect();
     root.only(&allowed)?;
     let title = root.required("title")?;
     let why = root.required("why")?;
@@ -157,8 +157,8 @@ fn read(
     let TrafficTable { duration_ns, drawn, traffic } =
         Keys::read(root.section("traffic", "[traffic]")?.as_ref(), Traffic::read)?;
     let unrestricted = root.flag("unrestricted")?.unwrap_or(false);
-    let story = Story { members: members.most() as u32, duration_ns, unrestricted };
-    let faults = FaultRule::all(&root, story)?;
+    let context = ScenarioContext { members: members.most() as u32, duration_ns, unrestricted };
+    let faults = FaultRule::all(&root, context)?;
     let swarm = root.section("swarm", "[swarm]")?;
     let mut scenario = Scenario {
         name: name.to_owned(),
@@ -196,13 +196,13 @@ fn seeds(root: &Section<'_>) -> Result<Vec<u64>, LoadError> {
     let seeds = root.numbers("seeds", 0..=u64::MAX)?.unwrap_or_else(|| vec![1, 2, 3]);
     if seeds.len() != FIXED_SEEDS {
         return Err(root
-            .complain("seeds", format!("`seeds` holds {} numbers", seeds.len()))
+            .complain("seeds", format!("`seeds` must have three numbers, but has {}", seeds.len()))
             .remedy("write three, such as `seeds = [1, 2, 3]`")
             .into());
     }
     if let Some(twice) = (1..seeds.len()).find(|at| seeds[..*at].contains(&seeds[*at])) {
         root.warn(
-            root.complain("seeds", format!("`seeds` holds {} twice", seeds[twice]))
+            root.complain("seeds", format!("`seeds` contains {} twice", seeds[twice]))
                 .remedy("write three different ones, such as `seeds = [1, 2, 3]`"),
         );
     }

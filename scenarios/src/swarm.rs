@@ -1,15 +1,14 @@
-//! `[swarm]`: each seed draws its faults from the whole table and its mix of operations, and leaves
-//! families of faults and kinds of operations out altogether.
+//! `[swarm]`: swarm testing. Each seed draws its own faults and operation mix, and omits some fault families and
+//! operation types entirely.
 //!
-//! What is left out matters as much as what is drawn: a fault that always strikes hides what only
-//! comes up in its absence.
+//! The omissions matter: a fault that is present in every run hides the bugs that appear only without it.
 
 mod drawn;
 mod maintenance;
 mod mix;
 mod unrest;
 
-use drawn::{read_again, relapsing, repeated, rule, unseats};
+use drawn::{deposes_leader, repeated, rule, with_restart, with_second_kill};
 
 use crate::error::LoadError;
 use crate::fault::{self, FaultRule, Kind};
@@ -18,10 +17,10 @@ use crate::reader::Keys;
 use crate::settings::{Keyed, Random, Sources, settings};
 use crate::time::{Draw, SECOND};
 
-/// No fault that repeats lasts longer.
+/// The maximum duration of a repeating fault.
 const LONGEST_REPEATED: Draw = Draw::between(SECOND, 8 * SECOND);
 
-/// A fault that repeats lasts so long at times: about as long as an election.
+/// The shorter maximum duration that half of the repeating faults get: about as long as an election.
 const BRIEFLY: Draw = Draw::between(SECOND / 10, SECOND);
 
 settings! {
@@ -51,36 +50,36 @@ impl Swarm {
         let is_left = |word: &&str| swarm.draws(word);
         match keys.written() {
             Some(section) if !words.iter().any(is_left) => Err(section
-                .complain("without", "no fault is left to be drawn")
-                .remedy("write `faults = 0`, or leave fewer faults out")
+                .complain("without", "`only` and `without` exclude every fault")
+                .remedy("write `faults = 0`, or exclude fewer faults")
                 .into()),
             _ => Ok(swarm),
         }
     }
 
-    /// Whether seeds may draw a fault.
+    /// Returns whether `only` and `without` allow the fault named `word`.
     pub(crate) fn draws(&self, word: &str) -> bool {
         let has = |words: &[String]| words.iter().any(|one| one == word);
-        // One such action changes the workload and the checker of the whole run, so it must be asked for.
+        // A maintenance action changes the workload and the checker of the entire run, so `only` must list it.
         let is_default = self.only.is_empty() && !fault::Maintenance::has_word(word);
         (is_default || has(&self.only)) && !has(&self.without)
     }
 
-    /// Whether seeds may draw a fault in a cluster of so many members.
+    /// Returns whether the fault is allowed, and is possible in a cluster of `members` members.
     fn fits(&self, kind: &Kind, members: u32) -> bool {
         kind.targets.needs_members <= members
             && (members > 1 || !kind.targets.needs_peers)
             && self.draws(kind.word)
     }
 
-    /// Whether faults are asked for, and a cluster of so many members leaves none to draw.
-    pub(crate) fn draws_in_vain(&self, members: u32) -> bool {
+    /// Returns whether the swarm should draw faults, but none is possible in a cluster of `members` members.
+    pub(crate) fn has_no_possible_fault(&self, members: u32) -> bool {
         let mut kinds = fault::FAMILIES.into_iter().flat_map(|family| family.kinds.iter());
         self.faults.most() > 0 && !kinds.any(|kind| self.fits(kind, members))
     }
 
-    /// The faults of one seed, in a cluster of so many members and for so long. A fault that a
-    /// cluster of this size has no place for may be among them.
+    /// Draws the faults of one seed. The result may include faults that are impossible at this cluster size; see
+    /// [`FaultRule::fits`].
     pub fn faults(
         &self,
         members: u32,
@@ -91,20 +90,20 @@ impl Swarm {
         let kept = self.kinds(members, sources);
         let count = self.faults.draw("faults", &mut Named(sources));
         let drawn = (0..count).filter_map(|ordinal| {
-            // Every kind bids and the highest bid wins. So a new row in the table of faults takes
-            // some of the draws and moves no other.
+            // Rendezvous hashing: each kind draws a number, and the highest wins. A newly added kind therefore takes
+            // over some draws without changing the others.
             let bid = |kind: &&&'static Kind| draw(sources, kind, "bid", ordinal, u64::MAX);
             let kind =
                 kept.iter().filter(|kind| kind.word != maintenance::FOUND).max_by_key(bid)?;
             let draw = |what: &str, most| draw(sources, kind, what, ordinal, most);
             let rule = rule(kind, members, duration_ns, probes, draw)?;
             if matches!(rule.fault, fault::Fault::Maintenance(_)) {
-                return Some(maintenance::with_sequel(rule, draw));
+                return Some(maintenance::with_follow_up(rule, draw));
             }
-            let rule = relapsing(rule, draw);
+            let rule = with_second_kill(rule, draw);
             let repeats = draw("repeats", 999) < u64::from(self.repeated_permille);
             Some(match kind.damages {
-                true => read_again(rule, draw),
+                true => with_restart(rule, draw),
                 false if repeats => {
                     let briefly = draw("briefly", 1) == 0;
                     repeated(rule, if briefly { BRIEFLY } else { LONGEST_REPEATED }, draw)
@@ -118,17 +117,18 @@ impl Swarm {
         if self.draws(maintenance::FOUND) {
             rules.extend(maintenance::founding(members, duration_ns, sources));
         }
-        // Between two faults that strike leaders again and again nobody would serve.
-        let again = rules.iter_mut().rev().filter(|rule| rule.every.is_some() && unseats(rule));
+        // Only one fault may repeatedly depose the leader. With two, the cluster would never be available.
+        let again =
+            rules.iter_mut().rev().filter(|rule| rule.every.is_some() && deposes_leader(rule));
         again.skip(1).for_each(|rule| rule.every = None);
         rules
     }
 
-    /// The faults that this seed may draw: whole families are left out.
+    /// Returns the fault kinds that this seed may draw, after randomly omitting entire families.
     fn kinds(&self, members: u32, sources: &impl Sources) -> Vec<&'static Kind> {
         let mut kept = Vec::new();
         for (at, family) in fault::FAMILIES.into_iter().enumerate() {
-            // Files of one name are families of their own, told apart by their order.
+            // Families that share a name are omitted independently; their position distinguishes their streams.
             let before = fault::FAMILIES[..at].iter().filter(|other| other.name == family.name);
             let purpose = format!("swarm family {}", family.name);
             if self.leaves_out(&mut sources.source(&purpose, before.count() as u64)) {
@@ -144,7 +144,7 @@ impl Swarm {
     }
 }
 
-/// Draws numbers by their keys.
+/// Adapts [`Sources`] to [`Keyed`], with one stream per key.
 struct Named<'s, S>(&'s S);
 
 impl<S: Sources> Keyed for Named<'_, S> {
@@ -153,7 +153,7 @@ impl<S: Sources> Keyed for Named<'_, S> {
     }
 }
 
-/// Draws from 0 to `most` for one thing about one fault: each has a source of its own.
+/// Draws a number from 0 to `most` for the decision `what` about one fault. Each decision has its own stream.
 fn draw(sources: &impl Sources, kind: &Kind, what: &str, ordinal: u64, most: u64) -> u64 {
     sources.source(&format!("swarm {} {what}", kind.word), ordinal).between(0, most)
 }

@@ -1,11 +1,11 @@
-//! The tape of a run: what its clients and watchers do, step by step, in a plan that holds it.
+//! The recorded workload (tape) of a plan: every client operation and watch, in order.
 //!
-//! A plan without a tape has its operations drawn while the run goes on. The report of a run holds
-//! them: then they can be taken away one by one, and a kept plan outlives changes of the traffic.
+//! A plan without a tape generates its operations during the run, and the run's report records them. The shrinker can
+//! then remove them one by one, and a saved plan is not affected by changes to the workload generator.
 //!
-//! A request is JSON as a history has it: whoever reads one reads the other, and a plan knows no
-//! protocol. Numbers that a client had from earlier answers are written as a [`Reference`], whose
-//! meaning the run finds out. So a step stays what it was when others are taken away.
+//! Requests use the same JSON as a history, so this crate needs no protocol types. A value that a client took from an
+//! earlier response is stored as a [`Reference`] and resolved at run time, so a step keeps its meaning when other steps
+//! are removed.
 
 use std::fmt;
 use std::str::FromStr;
@@ -13,21 +13,21 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// What clients and watchers do.
+/// A recorded or scripted workload.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Tape {
-    /// The operations, in the order in which they were called. The last one of a lane may come when
-    /// the time is over; then it is not called. A lane that has none stays idle.
+    /// The operations, in call order. The last operation of a lane is not called if the traffic has already ended. A
+    /// lane without operations stays idle.
     pub steps: Vec<Step>,
-    /// The watches, in the order in which they began. A watcher that has none stays idle.
+    /// The watches, in start order. A watcher without watches stays idle.
     pub watches: Vec<Watch>,
-    /// Starts of an open loop at which nothing is called.
+    /// The times at which an open-loop client was due to start an operation but did not.
     pub skipped: Vec<SkippedStart>,
 }
 
 impl Tape {
-    /// Whatever is asked of a member after the first `members` is asked of one of them.
+    /// Redirects the operations and watches of higher-numbered members to the first `members` members.
     pub fn move_to(&mut self, members: u32) {
         let steps = self.steps.iter_mut().map(|step| &mut step.member);
         for member in steps.chain(self.watches.iter_mut().map(|watch| &mut watch.member)) {
@@ -35,7 +35,7 @@ impl Tape {
         }
     }
 
-    /// As [`Tape::print`], without the empty lists.
+    /// Like [`Tape::print`], but omits empty lists.
     pub(crate) fn print_saved(&self) -> String {
         let Tape { steps, watches, skipped } = self;
         let lists = [
@@ -47,7 +47,7 @@ impl Tape {
         if lists.is_empty() { "{}".to_owned() } else { format!("{{\n{}\n  }}", lists.join(",\n")) }
     }
 
-    /// JSON with a line for each element, as it stands in a plan.
+    /// Formats the tape as JSON with one element per line, indented for embedding in a plan.
     pub(crate) fn print(&self) -> String {
         let Tape { steps, watches, skipped } = self;
         let lists = [list("steps", steps), list("watches", watches), list("skipped", skipped)];
@@ -63,101 +63,101 @@ fn list<T: Serialize>(name: &str, elements: &[T]) -> String {
     format!("    \"{name}\": [\n{lines}\n    ]")
 }
 
-/// One operation of a lane.
+/// One operation in a lane, which is one of a client's sequential processes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Step {
-    /// Unique on the tape, and stable when others are taken away.
+    /// The step's name. It is unique in the tape, and stays the same if other steps are removed.
     pub name: StepName,
-    /// The member that is called, from 1.
+    /// The member that receives the request, numbered from 1.
     pub member: u32,
-    /// When it starts (ns), or as soon as the lane's operation before it has ended. A time and no
-    /// pause: so it keeps its place among the faults when earlier steps are taken away.
+    /// The start time (ns). The step starts later if the lane's previous operation is still running. The time is
+    /// absolute, so the step keeps its position relative to the faults when earlier steps are removed.
     pub at_ns: u64,
-    /// How long the client waits for an answer (ns).
+    /// The request's timeout (ns).
     pub deadline_ns: u64,
-    /// The deadline is shorter than deadlines are.
+    /// Whether the deadline is deliberately shorter than normal.
     #[serde(default, skip_serializing_if = "is_default")]
     pub hurried: bool,
-    /// When the client drops the call, if it does (ns).
+    /// The time (ns) after the start of the call at which the client cancels it, if it does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub abandoned_ns: Option<u64>,
-    /// Why it is asked.
+    /// The purpose of the request.
     #[serde(default, skip_serializing_if = "is_default")]
     pub aim: Aim,
-    /// The kind of the request, in the words of a history: `put`, `txn`.
+    /// The request type, as named in a history, such as `put` or `txn`.
     pub op: String,
-    /// The request, in the words of a history.
+    /// The request body, in the JSON format of a history.
     pub request: Value,
 }
 
-/// Why an operation is asked.
+/// The purpose of an operation, which determines how its response is handled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Aim {
-    /// For its answer.
+    /// A normal request.
     #[default]
     Answer,
-    /// For the first page of a list.
+    /// The first page of a paginated list.
     FirstPage,
-    /// For a page that comes after another one.
+    /// A later page of a paginated list.
     LaterPage,
-    /// For its refusal: an answer breaks a guarantee.
+    /// An invalid request that the server must reject. A successful response is a violation.
     Refusal,
 }
 
-/// One stream of a watcher.
+/// One watch stream of a watcher.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Watch {
-    /// Whose it is, from 0.
+    /// The watcher's number, from 0.
     pub watcher: u16,
-    /// Which of its streams, from 1.
+    /// The stream's position among the watcher's streams, from 1.
     pub ordinal: u64,
-    /// The member that it asks, from 1.
+    /// The member that serves the stream, numbered from 1.
     pub member: u32,
-    /// When it begins (ns), or as soon as the watcher's stream before it has ended.
+    /// The start time (ns). The stream starts later if the watcher's previous stream is still open.
     pub at_ns: u64,
-    /// What it asks, from which revision and for how long, in the simulator's words.
+    /// The watch request, its start revision and its duration, in the simulator's JSON format.
     pub watch: Value,
 }
 
-/// A start of an open loop for which no lane was free, or no time was left.
+/// An open-loop operation that was skipped because no lane was free or the traffic was about to end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SkippedStart {
     /// The client's number.
     pub client: u16,
-    /// When (ns).
+    /// The time (ns) at which the operation was due.
     pub at_ns: u64,
 }
 
-/// Names an operation: the third of client 2 is `2.3`, that of its lane 1 is `2l1.3`.
+/// The name of an operation. `2.3` is client 2's third operation in lane 0, and `2l1.3` is its third in lane 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct StepName {
-    /// The client's number, as the trace has it.
+    /// The client's number, as shown in the trace.
     pub client: u16,
-    /// Which of the client's sequential processes, from 0.
+    /// The lane, which is one of the client's sequential processes, from 0.
     pub lane: u16,
-    /// Which of the lane's operations, from 1.
+    /// The operation's position in its lane, from 1.
     pub ordinal: u64,
 }
 
-/// What stands in a request instead of something that the client had from earlier answers.
+/// A placeholder in a recorded request that is resolved at run time, usually from the client's earlier responses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Reference {
-    /// So many revisions after the one that a step returned, and no later than the newest one that
-    /// the client has seen. An earlier step of the client stands in for one that returned nothing.
+    /// An offset from the revision that the named step returned, capped at the newest revision that the client has
+    /// seen. If that step returned nothing, an earlier step of the same client is used.
     After(StepName, i64),
-    /// So many revisions after the newest one that the client has seen.
+    /// An offset from the newest revision that the client has seen.
     Newest(i64),
-    /// So many revisions after the last compaction that is known.
+    /// An offset from the last known compact revision.
     Compacted(i64),
-    /// In a compare: the compared field of its key as the client saw the key last, and so much more.
+    /// In a transaction's comparison: an offset from the compared field's value when the client last saw the key.
     LastSeen(i64),
-    /// A long value: how it begins, what then comes again and again, and its length in bytes.
+    /// A long value in compact form: a prefix, a repeated filler, and the total length in bytes.
     Long(String, Value, u64),
 }
 
@@ -195,11 +195,11 @@ impl FromStr for StepName {
             let (client, lane) = (client.parse().ok()?, lane.parse().ok()?);
             Some(StepName { client, lane, ordinal: ordinal.parse().ok()? })
         };
-        parts().ok_or_else(|| format!("`{text}` names no step; one is `2.3` or `2l1.3`"))
+        parts().ok_or_else(|| format!("`{text}` is not an operation name such as `2.3` or `2l1.3`"))
     }
 }
 
-/// Whether a field has its usual value; the plan leaves such fields out.
+/// Returns whether a field has its default value, in which case the plan omits it.
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }

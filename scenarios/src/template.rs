@@ -1,39 +1,39 @@
-//! What a new scenario file holds: one fault, and the words that most stories need.
+//! The template for a new scenario file: one fault, with the most common keys as comments.
 
-/// Where the template names the schema of scenario files.
+/// The placeholder for the relative path to the schema.
 const SCHEMA: &str = "{{schema}}";
 
 const TEMPLATE: &str = r#"#:schema {{schema}}
-title = "A follower is cut off"
-why = "The others go on, and the follower catches up: no acknowledged write is lost."
+title = "A follower is partitioned"
+why = "The other members stay available, the follower catches up, and no acknowledged write is lost."
 
 [cluster]
 members = 3                       # 1, 3 or 5
 
 [traffic]
-duration = "30s"                  # clients work, and faults come, for so long
+duration = "30s"                  # how long the workload and the faults last
 clients = 4                       # a number, a range such as "1..40", or a list such as [1, 4, 16]
 
 [[fault]]                         # `cargo sim faults` prints every kind with its keys
 kind = "partition"
 target = "follower"               # or "leader", "any", "m2", …
-at = "5s..10s"                    # each seed draws a time between
+at = "5s..10s"                    # each seed draws a time from this range
 for = "3s..8s"
 
-# [[fault.then]]                  # a step of the same fault, when the step before is over
+# [[fault.then]]                  # a follow-up step, which starts when the previous one ends
 # kind = "power_loss"
-# target = "struck"               # whom the step before struck
+# target = "struck"               # the members that the previous step affected
 # for = "1s..3s"
 
-# [[fault]]                       # another fault, which waits for something
+# [[fault]]                       # another fault, which waits for a trigger
 # kind = "slow_disk"
 # target = "leader"
 # after = "leader_elected"
 # for = "5s"
-# factor = [5, 20, 80]            # numbers are drawn as well
+# factor = [5, 20, 80]            # each seed draws one of these
 "#;
 
-/// The text of a new scenario whose folder lies `depth` folders below that of all scenarios.
+/// Returns the text of a new scenario file that is `depth` directories below the scenarios directory.
 pub fn template(depth: usize) -> String {
     crate::invocation::adapt(TEMPLATE).replace(SCHEMA, &("../".repeat(depth) + "schema.json"))
 }

@@ -7,44 +7,44 @@ pub const SECOND: u64 = 1_000_000_000;
 /// Nanoseconds in a millisecond.
 pub const MILLISECOND: u64 = 1_000_000;
 
-/// Units that are read but not written, with their length in ns.
+/// Units that are accepted in input but never printed, with their length in ns.
 const OTHER_UNITS: [(&str, u64); 3] = [("h", 3_600 * SECOND), ("µs", 1_000), ("μs", 1_000)];
 
 /// Units, longest first, with their length in ns.
 const UNITS: [(&str, u64); 5] =
     [("m", 60_000_000_000), ("s", 1_000_000_000), ("ms", 1_000_000), ("us", 1_000), ("ns", 1)];
 
-/// Longest time accepted: a day.
+/// The longest valid time: one day.
 pub(crate) const LONGEST_NS: u64 = 86_400_000_000_000;
 
-/// A time to be drawn: anywhere from `min_ns` to `max_ns`, both included.
+/// An inclusive range of times, from which each seed draws one value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Draw {
-    /// At least.
+    /// The minimum.
     pub min_ns: u64,
-    /// At most.
+    /// The maximum.
     pub max_ns: u64,
 }
 
 impl Draw {
-    /// Always this time.
+    /// Creates a fixed time.
     pub const fn exactly(ns: u64) -> Draw {
         Draw { min_ns: ns, max_ns: ns }
     }
 
-    /// From one time to another.
+    /// Creates a range of times.
     pub const fn between(min_ns: u64, max_ns: u64) -> Draw {
         Draw { min_ns, max_ns }
     }
 
-    /// Reads `10s` or `5s..20s`; the error says what is wrong with it.
+    /// Parses a time such as `10s`, or a range such as `5s..20s`.
     pub fn parse(text: &str) -> Result<Draw, String> {
         let Some((from, to)) = text.split_once("..") else {
             return parse_ns(text).map(Draw::exactly);
         };
         let (min_ns, max_ns) = (parse_ns(from)?, parse_ns(to)?);
         if min_ns > max_ns {
-            return Err(format!("range runs backwards: {from} is later than {to}"));
+            return Err(format!("reversed range: {from} is later than {to}"));
         }
         Ok(Draw { min_ns, max_ns })
     }
@@ -60,23 +60,25 @@ impl fmt::Display for Draw {
     }
 }
 
-/// A time in the longest unit that says it without a fraction.
+/// Formats a time in the largest unit that needs no fraction.
 pub fn written(ns: u64) -> String {
     if ns == 0 {
         return "0s".to_owned();
     }
-    let (unit, length) =
-        UNITS.into_iter().find(|(_, length)| ns.is_multiple_of(*length)).expect("ns divides all");
+    let (unit, length) = UNITS
+        .into_iter()
+        .find(|(_, length)| ns.is_multiple_of(*length))
+        .expect("every time is a multiple of 1 ns");
     format!("{}{unit}", ns / length)
 }
 
-/// A regular expression for one duration.
+/// Returns a regular expression that matches one duration.
 pub(crate) fn pattern() -> String {
     let units: Vec<&str> = UNITS.iter().chain(&OTHER_UNITS).map(|(unit, _)| *unit).collect();
     format!(" *\\+?(0|(([0-9]+\\.?[0-9]*|\\.[0-9]+) *({}))+) *", units.join("|"))
 }
 
-/// Reads a duration of at most a day, as Go's `time.ParseDuration` does; the error says what is wrong with it.
+/// Parses a duration of at most one day, in the syntax of Go's `time.ParseDuration`.
 pub fn parse_ns(text: &str) -> Result<u64, String> {
     let text = text.trim();
     if text.starts_with('-') {
@@ -150,12 +152,12 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_refused_by_name() {
-        for (text, says) in [
+    fn invalid_durations_are_rejected() {
+        for (text, expected) in [
             ("-5s", "negative time `-5s`"),
             ("5", "`5` has no unit"),
             ("5 parsecs", "unknown unit `parsecs`"),
-            ("20s..5s", "range runs backwards: 20s is later than 5s"),
+            ("20s..5s", "reversed range: 20s is later than 5s"),
             ("soon", "`soon` is not a time"),
             ("", "`` is not a time"),
             ("99999999999999999999s", "`99999999999999999999s` is longer than a day"),
@@ -163,13 +165,13 @@ mod tests {
             ("1.2.3s", "`1.2.3s` is not a time"),
             ("24h1ns", "`24h1ns` is longer than a day"),
         ] {
-            assert_eq!(Draw::parse(text), Err(says.to_owned()));
+            assert_eq!(Draw::parse(text), Err(expected.to_owned()));
         }
     }
 
     proptest! {
         #[test]
-        fn what_is_written_is_read_back(a in 0..LONGEST_NS, b in 0..LONGEST_NS) {
+        fn durations_round_trip(a in 0..LONGEST_NS, b in 0..LONGEST_NS) {
             let draw = Draw { min_ns: a.min(b), max_ns: a.max(b) };
             prop_assert_eq!(Draw::parse(&draw.to_string()), Ok(draw));
         }

@@ -1,7 +1,6 @@
-//! Faults of clients: those that do not read, hang up in the middle of a call, move on, or ask for
-//! too much.
+//! Client faults: slow readers, cancelled calls, reconnects and overload.
 //!
-//! They strike the clients that speak with the members of the group.
+//! They affect the clients that are connected to the target members.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,29 +10,28 @@ use super::{Fault, Group};
 use crate::settings::{Random, Value};
 use crate::time::{Draw, SECOND};
 
-/// A fault of clients.
+/// A client fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
 pub enum ClientFault<T = u64> {
-    /// Watching clients read nothing of what the group sends; their sockets fill.
+    /// Watch clients stop reading from the target members, so their socket buffers fill up.
     SlowWatcher,
-    /// Calling clients hang up, whatever they wait for, and again in every period.
+    /// Clients cancel their in-flight calls, once per period.
     Abandon {
-        /// From one time to the next.
+        /// The interval between cancellations.
         period_ns: T,
     },
-    /// Watching clients leave the group in the middle of a watch, and go on at another member.
+    /// Watch clients disconnect from the target members and resume their watches on another member.
     ReconnectElsewhere,
-    /// More writes arrive than the cluster was built for, on top of the traffic.
+    /// Extra writes exceed the cluster's capacity, on top of the normal workload.
     Overload {
-        /// So many in a second, whatever is in flight.
+        /// Writes per second, regardless of how many are in flight.
         rate: u32,
-        /// Bytes of each value.
+        /// The size of each value, in bytes.
         bytes: u32,
     },
 }
 
-/// The family.
 pub(super) static FAMILY: Family = Family {
     name: "client",
     kinds: &[&SLOW_WATCHER, &ABANDON, &RECONNECT_ELSEWHERE, &OVERLOAD],
@@ -42,50 +40,50 @@ pub(super) static FAMILY: Family = Family {
 
 static SLOW_WATCHER: Kind = Kind {
     word: "slow_watcher",
-    about: "Watching clients read nothing of what the members send; their sockets fill.",
-    effect: "bytes stayed unread",
-    lasts: Lasts::Usually(Draw::between(2 * SECOND, 10 * SECOND)),
+    about: "Watch clients stop reading, so their socket buffers fill up.",
+    effect: "data was left unread",
+    lasts: Lasts::Range(Draw::between(2 * SECOND, 10 * SECOND)),
     read: |_| Ok(ClientFault::SlowWatcher.into()),
     hinders: Hinders::Streams,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 };
 
 static ABANDON: Kind = Kind {
     word: "abandon",
-    about: "Calling clients hang up in the middle of a call, again and again.",
-    effect: "a call had no answer",
+    about: "Clients cancel their in-flight calls, once per `period`.",
+    effect: "a call got no response",
     usual_target: Group::All,
-    lasts: Lasts::Usually(Draw::between(2 * SECOND, 8 * SECOND)),
+    lasts: Lasts::Range(Draw::between(2 * SECOND, 8 * SECOND)),
     read: |keys| {
         let period_ns = keys.draw_above_zero("period", Draw::between(SECOND / 20, SECOND / 2))?;
         Ok(ClientFault::Abandon { period_ns }.into())
     },
     hinders: Hinders::Calls,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 };
 
 static RECONNECT_ELSEWHERE: Kind = Kind {
     word: "reconnect_elsewhere",
-    about: "Watching clients leave in the middle of a watch, and go on at another member.",
-    effect: "a watching client left",
+    about: "Watch clients disconnect and resume their watches on another member.",
+    effect: "a watch client disconnected",
     lasts: Lasts::Instant,
     read: |_| Ok(ClientFault::ReconnectElsewhere.into()),
     hinders: Hinders::Streams,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 };
 
 static OVERLOAD: Kind = Kind {
     word: "overload",
-    about: "Clients write more than the cluster was built for, whatever is in flight.",
-    effect: "a call took longer than usual, or had no answer",
+    about: "Clients send `rate` extra writes per second, of `bytes` each, regardless of how many are in flight.",
+    effect: "a call was slow or got no response",
     usual_target: Group::All,
-    lasts: Lasts::Usually(Draw::between(2 * SECOND, 5 * SECOND)),
+    lasts: Lasts::Range(Draw::between(2 * SECOND, 5 * SECOND)),
     read: |keys| {
         let rate = keys.count("rate", 1..=10_000, 500)?;
         Ok(ClientFault::Overload { rate, bytes: keys.count("bytes", 1..=1 << 20, 4096)? }.into())
     },
     hinders: Hinders::EverybodySlowed,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 };
 
 impl<T> ClientFault<T> {

@@ -1,4 +1,4 @@
-//! Faults of the clocks: of members, and of the clients' deadlines.
+//! Clock faults, for members and for clients.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +11,7 @@ use crate::reader::Keys;
 use crate::settings::{Keyed, Random, Value};
 use crate::time::{Draw, MILLISECOND, SECOND};
 
-/// A fault of clocks.
+/// A clock fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(
     tag = "kind",
@@ -24,46 +24,46 @@ use crate::time::{Draw, MILLISECOND, SECOND};
     )
 )]
 pub enum ClockFault<T: Value = u64> {
-    /// The wall clock is off by a constant.
+    /// The wall clock has a constant offset from true time.
     ClockOffset {
-        /// By so much.
+        /// The size of the offset.
         by_ns: T,
-        /// Ahead of true time or behind it.
+        /// Whether the clock is ahead of true time or behind it.
         way: T::Choice<Way>,
     },
     /// The wall clock and the monotonic clock run fast or slow.
     ClockDrift {
-        /// By so many millionths.
+        /// The drift rate, in parts per million.
         ppm: T::Count,
-        /// Fast (ahead) or slow (behind).
+        /// Whether the clock runs fast (`Ahead`) or slow (`Behind`).
         way: T::Choice<Way>,
     },
-    /// The wall clock jumps from where it is, and back at the end.
+    /// The wall clock jumps, and jumps back when the fault ends.
     ClockStep {
-        /// By so much.
+        /// The size of the jump.
         by_ns: T,
-        /// Ahead or back.
+        /// Whether the clock jumps forward or backward.
         way: T::Choice<Way>,
     },
-    /// The wall clock stands still.
+    /// The wall clock stops.
     ClockFreeze,
-    /// The wall clock jumps to and fro.
+    /// The wall clock jumps back and forth.
     ClockStrobe {
-        /// By so much.
+        /// The size of each jump.
         by_ns: T,
-        /// From one jump to the next.
+        /// The interval between jumps.
         period_ns: T,
     },
-    /// The clocks of all clients, and with them their deadlines, run fast or slow.
+    /// All client clocks run fast or slow, which shortens or extends their deadlines.
     ClockOfClient {
-        /// By so many millionths.
+        /// The drift rate, in parts per million.
         ppm: T::Count,
-        /// Fast (ahead) or slow (behind).
+        /// Whether the clocks run fast (`Ahead`) or slow (`Behind`).
         way: T::Choice<Way>,
     },
 }
 
-/// Which way a clock is wrong.
+/// The direction of a clock's error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Way {
@@ -74,20 +74,19 @@ pub enum Way {
 }
 
 impl Way {
-    /// Reads `way`; without it, or with `any`, it is left to be drawn.
+    /// Reads the key `way`. Returns `None`, for a random direction, if the key is absent or `any`.
     fn read(keys: &mut Keys<'_>) -> Result<Option<Way>, LoadError> {
         let words = [("any", None), ("ahead", Some(Way::Ahead)), ("behind", Some(Way::Behind))];
         keys.word("way", &words, None)
     }
 
-    /// Draws what was left open. It takes one draw even if nothing was.
+    /// Returns the given direction, or a random one. Always consumes one random number, so later draws do not shift.
     fn draw(open: Option<Way>, random: &mut impl Random) -> Way {
         let drawn = if random.between(0, 1) == 0 { Way::Ahead } else { Way::Behind };
         open.unwrap_or(drawn)
     }
 }
 
-/// The family.
 pub(super) static FAMILY: Family = Family {
     name: "clock",
     kinds: &[
@@ -101,76 +100,76 @@ pub(super) static FAMILY: Family = Family {
     parse: |json| serde_json::from_value(json).map(Fault::Clock),
 };
 
-const USUAL: Kind = Kind {
+const DEFAULTS: Kind = Kind {
     effect: "the clock was off by more than a heartbeat while the member ran",
-    lasts: Lasts::Usually(Draw::between(2 * SECOND, 15 * SECOND)),
-    // No timer goes by the wall clock.
+    lasts: Lasts::Range(Draw::between(2 * SECOND, 15 * SECOND)),
+    // No timer depends on the wall clock.
     hinders: Hinders::Nothing,
-    only_simulated: Some("the clock is the machine's own"),
-    ..Kind::USUAL
+    only_simulated: Some("real processes use the host's clock"),
+    ..Kind::DEFAULTS
 };
 
-/// How far a wall clock is usually off.
+/// The default size of a wall clock offset or jump.
 const BY: Draw = Draw::between(SECOND / 2, 3600 * SECOND);
 
-/// How many millionths a clock gains or loses.
-fn ppm(keys: &mut Keys<'_>, usual: u64) -> Result<Number, LoadError> {
-    keys.choice("ppm", 1..=900_000, usual, Spread::Wide)
+/// Reads the drift rate, in parts per million.
+fn ppm(keys: &mut Keys<'_>, default: u64) -> Result<Number, LoadError> {
+    keys.choice("ppm", 1..=900_000, default, Spread::Wide)
 }
 
 static CLOCK_OFFSET: Kind = Kind {
     word: "clock_offset",
-    about: "The wall clock is off from true time by a constant.",
+    about: "The wall clock is offset from true time by the constant `by`.",
     read: |keys| {
         let by_ns = keys.draw_above_zero("by", BY)?;
         Ok(ClockFault::ClockOffset { by_ns, way: Way::read(keys)? }.into())
     },
-    ..USUAL
+    ..DEFAULTS
 };
 
 static CLOCK_DRIFT: Kind = Kind {
     word: "clock_drift",
-    about: "The wall clock and the monotonic clock run fast or slow, and timers with them.",
+    about: "The wall clock, the monotonic clock and all timers run fast or slow by `ppm` parts per million.",
     read: |keys| {
         let ppm = ppm(keys, 200_000)?;
         Ok(ClockFault::ClockDrift { ppm, way: Way::read(keys)? }.into())
     },
     hinders: Hinders::GroupSlowed,
-    ..USUAL
+    ..DEFAULTS
 };
 
 static CLOCK_STEP: Kind = Kind {
     word: "clock_step",
-    about: "The wall clock jumps from where it is, and back at the end.",
+    about: "The wall clock jumps by `by`, and jumps back when the fault ends.",
     read: |keys| {
         let by_ns = keys.draw_above_zero("by", BY)?;
         Ok(ClockFault::ClockStep { by_ns, way: Way::read(keys)? }.into())
     },
-    ..USUAL
+    ..DEFAULTS
 };
 
 static CLOCK_FREEZE: Kind = Kind {
     word: "clock_freeze",
-    about: "The wall clock stands still.",
+    about: "The wall clock stops.",
     read: |_| Ok(ClockFault::ClockFreeze.into()),
-    ..USUAL
+    ..DEFAULTS
 };
 
 static CLOCK_STROBE: Kind = Kind {
     word: "clock_strobe",
-    about: "The wall clock jumps to and fro.",
+    about: "The wall clock jumps back and forth by `by`, once per `period`.",
     read: |keys| {
         let by_ns = keys.draw_above_zero("by", Draw::between(SECOND / 2, 10 * SECOND))?;
-        let usual = Draw::between(10 * MILLISECOND, SECOND / 2);
-        let period_ns = keys.draw_above_zero("period", usual)?;
+        let default = Draw::between(10 * MILLISECOND, SECOND / 2);
+        let period_ns = keys.draw_above_zero("period", default)?;
         Ok(ClockFault::ClockStrobe { by_ns, period_ns }.into())
     },
-    ..USUAL
+    ..DEFAULTS
 };
 
 static CLOCK_OF_CLIENT: Kind = Kind {
     word: "clock_of_client",
-    about: "The clocks of all clients run fast or slow, and their deadlines with them.",
+    about: "All client clocks run fast or slow by `ppm` parts per million, which changes their deadlines.",
     effect: "a client's clock was off by more than a heartbeat",
     usual_target: Group::All,
     read: |keys| {
@@ -178,7 +177,7 @@ static CLOCK_OF_CLIENT: Kind = Kind {
         Ok(ClockFault::ClockOfClient { ppm, way: Way::read(keys)? }.into())
     },
     hinders: Hinders::AllCalls,
-    ..USUAL
+    ..DEFAULTS
 };
 
 impl<T: Value> ClockFault<T> {

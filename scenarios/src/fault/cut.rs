@@ -1,4 +1,4 @@
-//! Faults that cut the network in a shape: bridge, ring, flap, swizzle, and members without clients.
+//! Special partition patterns: bridge, ring, flapping, swizzle, and isolation from clients.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,88 +8,87 @@ use super::{Fault, Group};
 use crate::settings::{Random, Value};
 use crate::time::{Draw, MILLISECOND, SECOND};
 
-/// A cut of the network in a shape.
+/// A network partition with a special topology or schedule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
 pub enum CutFault<T = u64> {
-    /// No bytes between clients and the group.
+    /// Blocks traffic between clients and the target members.
     IsolateClient,
-    /// The members outside the group fall into two halves; the group alone sees both.
+    /// Splits the other members into two halves. Only the target members can reach both.
     PartitionBridge,
-    /// Every member sees a majority, and no two see the same.
+    /// Every member reaches a majority, but no two members reach the same majority.
     PartitionRing,
-    /// A partition that comes and goes.
+    /// A partition that starts and heals repeatedly.
     Flap {
-        /// How long it holds each time.
+        /// The duration of each partition.
         cut_ns: T,
-        /// How long it is healed between.
+        /// The time between partitions.
         open_ns: T,
     },
-    /// The members of the group are clogged one by one, and released one by one in another order.
+    /// Blocks the target members' links one member at a time, then unblocks them in a different order.
     Swizzle,
 }
 
-/// The family.
 pub(super) static FAMILY: Family = Family {
     name: "network",
     kinds: &[&ISOLATE_CLIENT, &PARTITION_BRIDGE, &PARTITION_RING, &FLAP, &SWIZZLE],
     parse: |json| serde_json::from_value(json).map(Fault::Cut),
 };
 
-const USUAL: Kind = Kind {
-    effect: "bytes held back",
+const DEFAULTS: Kind = Kind {
+    effect: "traffic was blocked",
     targets: Targets { needs_members: 3, ..Targets::RUNNING },
-    lasts: Lasts::Usually(Draw::between(2 * SECOND, 10 * SECOND)),
+    lasts: Lasts::Range(Draw::between(2 * SECOND, 10 * SECOND)),
     hinders: Hinders::Everybody,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 };
 
 static ISOLATE_CLIENT: Kind = Kind {
     word: "isolate_client",
-    about: "No bytes pass between clients and the group; its peers still reach it.",
-    effect: "bytes of clients held back",
+    about: "Blocks traffic between clients and the target. Peers can still reach it.",
+    effect: "client traffic was blocked",
     targets: Targets::RUNNING,
     read: |_| Ok(CutFault::IsolateClient.into()),
     hinders: Hinders::Clients,
-    ..USUAL
+    ..DEFAULTS
 };
 
 static PARTITION_BRIDGE: Kind = Kind {
     word: "partition_bridge",
-    about: "All but the group fall into two halves; the group alone sees both.",
+    about: "Splits the other members into two halves. Only the target can reach both.",
     targets: Targets { needs_members: 3, against_rest: true, ..Targets::RUNNING },
     read: |_| Ok(CutFault::PartitionBridge.into()),
-    ..USUAL
+    ..DEFAULTS
 };
 
 static PARTITION_RING: Kind = Kind {
     word: "partition_ring",
-    about: "Every member sees a majority, and no two see the same.",
+    about: "Every member reaches a majority, but no two members reach the same majority.",
     usual_target: Group::All,
     read: |_| Ok(CutFault::PartitionRing.into()),
-    ..USUAL
+    ..DEFAULTS
 };
 
 static FLAP: Kind = Kind {
     word: "flap",
-    about: "A partition between the group and the rest comes and goes.",
-    effect: "bytes held back in two cycles at least",
+    about: "Repeatedly partitions the target from the other members for `cut`, then heals the partition for `open`.",
+    effect: "traffic was blocked in at least two cycles",
     targets: Targets { needs_peers: true, against_rest: true, ..Targets::RUNNING },
     read: |keys| {
         let cut_ns = keys.draw_above_zero("cut", Draw::between(SECOND / 5, 2 * SECOND))?;
-        let usual = Draw::between(100 * MILLISECOND, SECOND);
-        Ok(CutFault::Flap { cut_ns, open_ns: keys.draw_above_zero("open", usual)? }.into())
+        let default = Draw::between(100 * MILLISECOND, SECOND);
+        Ok(CutFault::Flap { cut_ns, open_ns: keys.draw_above_zero("open", default)? }.into())
     },
     hinders: Hinders::AcrossSlowed,
-    ..USUAL
+    ..DEFAULTS
 };
 
 static SWIZZLE: Kind = Kind {
     word: "swizzle",
-    about: "The members of the group are clogged one by one, and released in another order.",
+    about: "Blocks the links of the target members one member at a time, then unblocks them in a different order.",
     usual_target: Group::Majority,
     read: |_| Ok(CutFault::Swizzle.into()),
-    ..USUAL
+    ..DEFAULTS
 };
 
 impl<T> CutFault<T> {

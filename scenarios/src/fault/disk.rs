@@ -1,4 +1,4 @@
-//! Faults of the disk: errors, lies, damage and slowness of single operations.
+//! Disk faults: I/O errors, lost writes, corruption and slow operations.
 
 mod rows;
 
@@ -11,7 +11,7 @@ use crate::reader::Keys;
 use crate::settings::{Keyed, Value};
 use crate::time::Draw;
 
-/// A fault of the disk.
+/// A disk fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(
     tag = "kind",
@@ -23,88 +23,87 @@ use crate::time::Draw;
     )
 )]
 pub enum DiskFault<T: Value = u64> {
-    /// Reads of these files, opening them and listing their directory fail with EIO.
+    /// Reading or opening the files, or listing their directory, fails with EIO.
     ReadError {
-        /// Which files.
+        /// The affected files.
         files: FileClass,
-        /// Every time for the duration; otherwise only the first time.
+        /// Whether every operation fails while the fault lasts, instead of only the first.
         sticky: bool,
     },
-    /// Writes to these files, creating, renaming and removing them fail with EIO.
+    /// Writing, creating, renaming or removing the files fails with EIO.
     WriteError {
-        /// Which files.
+        /// The affected files.
         files: FileClass,
-        /// Every time for the duration; otherwise only the first time.
+        /// Whether every operation fails while the fault lasts, instead of only the first.
         sticky: bool,
     },
-    /// fdatasync of these files fails with EIO; the pages then count as clean and what they held
-    /// is lost with the page cache.
+    /// fdatasync fails with EIO. The dirty pages are marked clean, so their data is lost with the page cache.
     SyncError {
-        /// Which files.
+        /// The affected files.
         files: FileClass,
-        /// Every sync for the duration; otherwise only the first one.
+        /// Whether every sync fails while the fault lasts, instead of only the first.
         sticky: bool,
-        /// What reads see of the bytes that were not written.
-        #[serde(default, skip_serializing_if = "FailedSync::is_usual")]
+        /// Whether later reads return the data that the failed sync did not write.
+        #[serde(default, skip_serializing_if = "FailedSync::is_default")]
         cache: FailedSync,
     },
-    /// ENOSPC once the files have grown by so much.
+    /// Writes fail with ENOSPC once the remaining free space is used up.
     DiskFull {
-        /// What is left when the fault begins.
+        /// The free space when the fault starts.
         room_bytes: T::Number,
     },
-    /// Bits flip at rest, one in each of so many sectors.
+    /// Flips one bit in each of several stored sectors.
     BitRot {
-        /// Which files.
+        /// The affected files.
         files: FileClass,
-        /// In how many sectors.
+        /// The number of corrupted sectors.
         sectors: T::Number,
     },
     /// Sectors fail every read with EIO until they are overwritten or their file is removed.
     BadSector {
-        /// Which files.
+        /// The affected files.
         files: FileClass,
-        /// How many sectors.
+        /// The number of unreadable sectors.
         sectors: T::Number,
     },
-    /// Writes land at another offset of the same file.
+    /// Writes land at the wrong offset in the same file.
     MisdirectedWrite {
-        /// Which files.
+        /// The affected files.
         files: FileClass,
-        /// Of a thousand writes.
+        /// Chance in 1000 that a write is misdirected.
         permille: T::Count,
     },
-    /// Acknowledged writes do not happen; the old content stays.
+    /// The disk acknowledges writes but drops them, so sectors keep their old content.
     StaleSector {
-        /// Which files.
+        /// The affected files.
         files: FileClass,
-        /// Of a thousand writes.
+        /// Chance in 1000 that a write is dropped.
         permille: T::Count,
     },
-    /// Syncs say yes and do nothing.
+    /// fdatasync reports success without making anything durable.
     LyingSync {
-        /// Which files.
+        /// The affected files.
         files: FileClass,
     },
-    /// Every operation takes so many times as long.
+    /// Every disk operation is slower.
     SlowDisk {
-        /// The factor.
+        /// The latency multiplier.
         factor: T::Count,
     },
-    /// Every sync takes so many times as long.
+    /// Every fsync is slower.
     SlowSync {
-        /// The factor.
+        /// The latency multiplier.
         factor: T::Count,
     },
-    /// No operation completes.
+    /// Every disk operation hangs until the fault ends.
     StalledDisk,
 }
 
-/// Files of a member, by what they hold.
+/// A class of a member's files that a fault can affect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FileClass {
-    /// The write-ahead log: everything below `wal/`.
+    /// The write-ahead log: everything under `wal/`.
     Wal,
     /// The state machine: everything else.
     State,
@@ -113,32 +112,31 @@ pub enum FileClass {
 }
 
 impl FileClass {
-    /// Reads `files`.
-    pub(super) fn read(keys: &mut Keys<'_>, usual: FileClass) -> Result<FileClass, LoadError> {
+    /// Reads the key `files`.
+    pub(super) fn read(keys: &mut Keys<'_>, default: FileClass) -> Result<FileClass, LoadError> {
         let words = [("wal", FileClass::Wal), ("state", FileClass::State), ("any", FileClass::Any)];
-        keys.word("files", &words, usual)
+        keys.word("files", &words, default)
     }
 }
 
-/// What reads see of bytes that a failed sync did not write.
+/// What a read returns for data that a failed fsync did not write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FailedSync {
-    /// The new bytes, until the machine restarts, as with ext4 and xfs.
+    /// The new data, until the machine reboots, as on ext4 and XFS.
     #[default]
     Kept,
-    /// The old bytes at once, as with btrfs.
+    /// The old data, immediately, as on Btrfs.
     Dropped,
 }
 
 impl FailedSync {
-    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde hands out a reference")]
-    fn is_usual(&self) -> bool {
+    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+    fn is_default(&self) -> bool {
         *self == FailedSync::Kept
     }
 }
 
-/// The family.
 pub(super) static FAMILY: Family = Family {
     name: "disk",
     kinds: &[

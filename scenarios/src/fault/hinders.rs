@@ -1,39 +1,39 @@
-//! Whom a fault keeps from serving, or from being served. The judge of the service excuses nothing else.
+//! The impact of each fault on availability. The availability checks exempt only failures within this impact.
 //!
-//! The *group* is the members at which the fault is aimed, and the *rest* is the other members. Whoever is *slowed*
-//! goes on, only worse.
+//! The *target* is the set of members that the fault is applied to. A *slowed* member or link still works, with higher
+//! latency.
 
-/// What a fault hinders while it holds.
+/// The part of the system that a fault may make unavailable or slow while it is active.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hinders {
-    /// Nothing: the fault excuses no failure.
+    /// The fault exempts no failure from the availability checks.
     Nothing,
-    /// The members of the group.
+    /// The target members are unavailable.
     Group,
-    /// The members of the group are slowed.
+    /// The target members are slowed.
     GroupSlowed,
-    /// The members of the group are slowed one after the other, and a leader among them hands over.
+    /// The target members are slowed one at a time, and a leader among them transfers its leadership.
     EachInTurn,
-    /// All members.
+    /// All members are unavailable.
     Everybody,
     /// All members are slowed.
     EverybodySlowed,
-    /// The links between the group and the rest.
+    /// The links between the target and the other members are down.
     Across,
-    /// The links between the group and the rest are slowed.
+    /// The links between the target and the other members are slowed.
     AcrossSlowed,
-    /// All links between the group and any member. A fault with `between` or a link as its target says which links.
+    /// All links of the target members are down. The key `between`, or a link as the target, selects other links.
     Links,
-    /// Those links are slowed.
+    /// The same links as for `Links` are slowed.
     LinksSlowed,
-    /// The connections between the group and the rest, and those of its clients unless the target is a link.
+    /// The target's connections to other members break, and so do its client connections unless the target is a link.
     Connections,
-    /// The links between the group and its clients.
+    /// The links between the target members and their clients are down.
     Clients,
-    /// The watch streams at the group.
+    /// Watch streams on the target members may stall or break.
     Streams,
-    /// The calls at the group.
+    /// Calls to the target members may fail.
     Calls,
-    /// The calls at all members.
+    /// Calls to any member may fail.
     AllCalls,
 }

@@ -1,6 +1,6 @@
-//! Faults of whole disks: wiped, exchanged, set back, and a log that is gone.
+//! Faults that replace a disk's content: wipe, swap, rollback and loss of files.
 //!
-//! The member is killed first if it runs. It starts on what the fault has left, after the duration.
+//! A running member is killed first. It restarts on the modified disk after the fault's duration.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,75 +10,74 @@ use super::{Fault, Group};
 use crate::settings::{Random, Value};
 use crate::time::{Draw, SECOND};
 
-/// A fault of a whole disk.
+/// A fault that replaces or deletes the content of a disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
 pub enum ImageFault<T = u64> {
-    /// The data directory is gone.
+    /// Deletes the data directory.
     Wipe,
-    /// The disks of two members are exchanged; a group of one is given a partner by a keyed coin.
+    /// Swaps the disks of two members. If the target is one member, the other is chosen at random.
     Swap,
-    /// The disk is what it was `age_ns` before the member was killed.
+    /// Reverts the disk to its content `age_ns` before the member was killed.
     Rollback {
-        /// The age of the older image.
+        /// The age of the restored disk image.
         age_ns: T,
     },
-    /// The files of a class are gone.
+    /// Deletes one class of files.
     Lose {
-        /// Which files.
+        /// The files to delete.
         files: FileClass,
     },
 }
 
-/// The family.
 pub(super) static FAMILY: Family = Family {
     name: "disk",
     kinds: &[&WIPE, &SWAP, &ROLLBACK, &LOSE],
     parse: |json| serde_json::from_value(json).map(Fault::Image),
 };
 
-/// Any machine that is not down for good; one copy less is right afterwards.
-const USUAL: Kind = Kind {
-    effect: "the member started on it",
+/// Defaults for these faults. They can target any machine that is not permanently down, and use up fault budget.
+const DEFAULTS: Kind = Kind {
+    effect: "the member restarted on the modified disk",
     targets: Targets { strikes_stopped: true, ..Targets::RUNNING },
     damages: true,
     meanwhile: Meanwhile::Down,
-    lasts: Lasts::Usually(Draw::between(SECOND / 2, 5 * SECOND)),
-    only_simulated: Some("the disk is the machine's own"),
-    ..Kind::USUAL
+    lasts: Lasts::Range(Draw::between(SECOND / 2, 5 * SECOND)),
+    only_simulated: Some("real processes use the host's disk"),
+    ..Kind::DEFAULTS
 };
 
 static WIPE: Kind = Kind {
     word: "wipe",
-    about: "The data directory of a member is gone; the member starts empty.",
+    about: "Deletes a member's data directory. The member restarts empty.",
     read: |_| Ok(ImageFault::Wipe.into()),
-    ..USUAL
+    ..DEFAULTS
 };
 
 static SWAP: Kind = Kind {
     word: "swap",
-    about: "The disks of two members are exchanged.",
-    targets: Targets { needs_members: 2, ..USUAL.targets },
+    about: "Swaps the disks of two members.",
+    targets: Targets { needs_members: 2, ..DEFAULTS.targets },
     usual_target: Group::Any,
     read: |_| Ok(ImageFault::Swap.into()),
-    ..USUAL
+    ..DEFAULTS
 };
 
 static ROLLBACK: Kind = Kind {
     word: "rollback",
-    about: "A member's disk is set back to what was durable on it some time before.",
+    about: "Reverts a member's disk to the content that was durable `age` earlier.",
     read: |keys| {
         let age_ns = keys.draw_above_zero("age", Draw::between(SECOND, 8 * SECOND))?;
         Ok(ImageFault::Rollback { age_ns }.into())
     },
-    ..USUAL
+    ..DEFAULTS
 };
 
 static LOSE: Kind = Kind {
     word: "lose",
-    about: "The files of a class are gone from a member's disk.",
+    about: "Deletes one class of `files` from a member's disk.",
     read: |keys| Ok(ImageFault::Lose { files: FileClass::read(keys, FileClass::Wal)? }.into()),
-    ..USUAL
+    ..DEFAULTS
 };
 
 impl<T> ImageFault<T> {

@@ -1,66 +1,66 @@
-//! The table of faults, by row: word, sentence, target rule, usual times, keys, effect on members.
+//! The static description of a fault kind: its name, valid targets, parameters, default duration and impact.
 
 use super::{Fault, Group, Hinders};
 use crate::error::LoadError;
-use crate::reader::{Asked, Form, Keys};
+use crate::reader::{Form, KeySpec, Keys};
 use crate::time::Draw;
 
-/// Faults that act on the same part of the world.
+/// A group of fault kinds that affect the same component.
 #[derive(Debug)]
 pub struct Family {
-    /// Its name, such as `network`. Files that act on the same part of the world share a name.
+    /// The component's name, such as `network`. Several families may share a name.
     pub name: &'static str,
-    /// Its faults, in the order of the list of allowed words.
+    /// The fault kinds, in the order in which errors and documentation list them.
     pub kinds: &'static [&'static Kind],
-    /// Reads one of them from a plan.
+    /// Parses a fault of this family from a plan's JSON.
     pub(super) parse: fn(serde_json::Value) -> serde_json::Result<Fault>,
 }
 
-/// What a fault is, apart from its parameters.
+/// The properties of a fault that do not depend on its parameters.
 #[derive(Debug)]
 pub struct Kind {
-    /// Names it in scenarios, plans, traces and reports.
+    /// The fault's name in scenarios, plans, traces and reports.
     pub word: &'static str,
-    /// What it does, in a sentence.
+    /// A short description, for the reference page and the schema.
     pub about: &'static str,
-    /// What counts as its effect, in a few words.
+    /// The condition under which a report counts the fault as having had an effect.
     pub effect: &'static str,
-    /// Whom it may be aimed at.
+    /// The constraints on the fault's target.
     pub targets: Targets,
-    /// Whom it strikes when `target` is absent.
+    /// The default for `target`.
     pub usual_target: Group,
-    /// It changes what a member's disk holds of what was synced, so that one copy less is right.
+    /// Whether the fault corrupts or loses synced data. Such a fault counts against the fault budget.
     pub damages: bool,
-    /// What members it has struck do meanwhile.
+    /// The state of the target's process while the fault is active.
     pub meanwhile: Meanwhile,
-    /// Whom it keeps from serving, or from being served.
+    /// The fault's impact on availability.
     pub hinders: Hinders,
-    /// Why no machine can do it to real processes; nothing where a machine can.
+    /// The reason why the fault cannot be injected into real processes, or `None` if it can.
     pub only_simulated: Option<&'static str>,
-    /// How long it lasts when `for` is absent.
+    /// The default for `for`, the fault's duration.
     pub(crate) lasts: Lasts,
-    /// Reads its parameters; the keys it asks for are those that the fault has.
+    /// Reads the fault's parameters. The keys that this function reads are the only valid ones.
     pub(crate) read: fn(&mut Keys<'_>) -> Result<Fault<Draw>, LoadError>,
 }
 
-/// Whom a fault may be aimed at.
+/// The constraints on a fault's target and on the cluster size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Targets {
-    /// It may be aimed at a [`Target::Link`](super::Target::Link): it acts on what goes from one member to another.
+    /// Whether the target may be a [`Target::Link`](super::Target::Link), one direction between members.
     pub takes_links: bool,
-    /// It acts between members, so a cluster of one has no place for it.
+    /// Whether the fault affects peer traffic, and therefore needs more than one member.
     pub needs_peers: bool,
-    /// It acts among so many members at least.
+    /// The minimum cluster size.
     pub needs_members: u32,
-    /// It stands between a group and all members outside it, so somebody has to be outside.
+    /// Whether the fault separates the target from the other members. The target then cannot be all members.
     pub against_rest: bool,
-    /// It strikes machines, whether or not the member's process runs.
+    /// Whether the fault can also affect a machine whose process is down.
     pub strikes_stopped: bool,
 }
 
 impl Kind {
-    /// A row with what most faults have: it strikes any one member that runs, and damages nothing.
-    pub(crate) const USUAL: Kind = Kind {
+    /// Defaults for all fault kinds: the target is any one running member, and no data is corrupted.
+    pub(crate) const DEFAULTS: Kind = Kind {
         word: "",
         about: "",
         effect: "",
@@ -71,44 +71,44 @@ impl Kind {
         hinders: Hinders::Group,
         only_simulated: None,
         lasts: Lasts::Instant,
-        read: |_| unreachable!("a row names how its keys are read"),
+        read: |_| unreachable!("every fault kind sets `read`"),
     };
 
-    /// Whether the fault is a trap. A trap may be over as soon as it is armed.
+    /// Returns whether the fault is a trap, which stays armed until something triggers it. That may happen at once.
     pub fn is_trap(&self) -> bool {
         self.lasts == Lasts::UntilNext
     }
 
-    /// How long it lasts when `for` is absent, in words.
+    /// Describes the default duration, for help text and documentation.
     pub fn lasts_in_words(&self) -> String {
         match self.lasts {
-            Lasts::Instant => "it is over at once".to_owned(),
-            Lasts::Usually(draw) => draw.to_string(),
-            Lasts::UntilNext => "until its next repeat, or the end of the traffic".to_owned(),
+            Lasts::Instant => "an instant".to_owned(),
+            Lasts::Range(draw) => draw.to_string(),
+            Lasts::UntilNext => "until it repeats or the traffic ends".to_owned(),
         }
     }
 
-    /// Its keys with their usual values.
+    /// Returns the fault's parameter keys with their defaults.
     pub fn keys(&self) -> Vec<(&'static str, String)> {
-        let usual = |asked: Asked| (asked.key, asked.usual.unwrap_or_else(|| "none".to_owned()));
-        Keys::forms(self.read).into_iter().map(usual).collect()
+        let default = |spec: KeySpec| (spec.key, spec.default.unwrap_or_else(|| "none".to_owned()));
+        Keys::forms(self.read).into_iter().map(default).collect()
     }
 
-    /// The same as a scenario writes them, such as `permille = 100`.
+    /// Returns the parameters and their defaults in TOML syntax, such as `permille = 100`.
     pub fn written_keys(&self) -> Vec<String> {
-        let written = |asked: Asked| {
-            let usual = asked.usual.unwrap_or_else(|| "none".to_owned());
-            let may_be_bare = !matches!(asked.form, Form::Text | Form::Word(_));
-            let is_bare = usual.parse::<u64>().is_ok() || usual == "false" || usual == "true";
-            let usual = if may_be_bare && is_bare { usual } else { format!("\"{usual}\"") };
-            format!("{} = {usual}", asked.key)
+        let written = |spec: KeySpec| {
+            let default = spec.default.unwrap_or_else(|| "none".to_owned());
+            let may_be_bare = !matches!(spec.form, Form::Text | Form::Word(_));
+            let is_bare = default.parse::<u64>().is_ok() || default == "false" || default == "true";
+            let default = if may_be_bare && is_bare { default } else { format!("\"{default}\"") };
+            format!("{} = {default}", spec.key)
         };
         Keys::forms(self.read).into_iter().map(written).collect()
     }
 }
 
 impl Targets {
-    /// Members whose process runs, each by itself.
+    /// The default constraints: any running member, in a cluster of any size.
     pub(crate) const RUNNING: Targets = Targets {
         takes_links: false,
         needs_peers: false,
@@ -118,24 +118,24 @@ impl Targets {
     };
 }
 
-/// What a member does while a fault that has struck it holds.
+/// The state of a member's process while a fault affects it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Meanwhile {
-    /// It runs.
+    /// The process keeps running.
     Running,
-    /// It runs no step, and remembers everything.
+    /// The process is paused, and keeps its memory.
     Frozen,
-    /// Its process does not exist.
+    /// The process has exited.
     Down,
 }
 
-/// How long a fault lasts when `for` is absent.
+/// The default duration of a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lasts {
-    /// It is over at once, and has no `for`.
+    /// The fault is instantaneous, and does not accept the key `for`.
     Instant,
-    /// A time from this range.
-    Usually(Draw),
-    /// A trap: it stays armed until its next repeat, or until the traffic ends.
+    /// The duration is drawn from this range.
+    Range(Draw),
+    /// The fault is a trap. It stays armed until it repeats or the traffic ends.
     UntilNext,
 }

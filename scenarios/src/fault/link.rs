@@ -1,6 +1,6 @@
-//! Faults of single links: what happens to bytes, messages and new connections on their way.
+//! Link faults, which affect bytes, messages and new connections in transit.
 //!
-//! A group aimed at stands for all links of its members, both ways.
+//! If the target is a group of members, the fault affects all their links in both directions.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +13,7 @@ use crate::reader::Keys;
 use crate::settings::{Keyed, Value};
 use crate::time::{Draw, SECOND};
 
-/// A fault of links.
+/// A link fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(
     tag = "kind",
@@ -25,70 +25,70 @@ use crate::time::{Draw, SECOND};
     )
 )]
 pub enum LinkFault<T: Value = u64> {
-    /// Nothing gets through; then all that waited flows at once.
+    /// Holds all data until the fault ends, then delivers it at once.
     Clog {
-        /// Whose links.
-        #[serde(default, skip_serializing_if = "Between::is_usual")]
+        /// The affected links: peer, client or both.
+        #[serde(default, skip_serializing_if = "Between::is_default")]
         between: Between,
     },
-    /// So many bytes a second at most.
+    /// Limits the bandwidth.
     Bandwidth {
-        /// The rate.
+        /// The bandwidth limit, in bytes per second.
         bytes_per_s: T::Number,
-        /// Whose links.
-        #[serde(default, skip_serializing_if = "Between::is_usual")]
+        /// The affected links: peer, client or both.
+        #[serde(default, skip_serializing_if = "Between::is_default")]
         between: Between,
     },
-    /// Segments are lost, and sent again after the retransmission timeout.
+    /// Drops TCP segments, which are resent after the retransmission timeout.
     Loss {
-        /// Of a thousand.
+        /// Chance in 1000 that a segment is dropped.
         permille: T::Count,
-        /// Whose links.
-        #[serde(default, skip_serializing_if = "Between::is_usual")]
+        /// The affected links: peer, client or both.
+        #[serde(default, skip_serializing_if = "Between::is_default")]
         between: Between,
     },
-    /// Bits of segments are flipped, and no checksum of the network sees it.
+    /// Flips bits in TCP segments, undetected by the TCP checksum.
     CorruptBytes {
-        /// Of a thousand segments.
+        /// Chance in 1000 that a segment is corrupted.
         permille: T::Count,
-        /// Whose links.
-        #[serde(default, skip_serializing_if = "Between::is_usual")]
+        /// The affected links: peer, client or both.
+        #[serde(default, skip_serializing_if = "Between::is_default")]
         between: Between,
     },
-    /// Messages between members are delivered twice.
+    /// Delivers peer messages twice.
     Duplicate {
-        /// Of a thousand.
+        /// Chance in 1000 that a message is duplicated.
         permille: T::Count,
     },
-    /// Messages between members are overtaken by the next one.
+    /// Delivers a peer message after the one that follows it.
     Reorder {
-        /// Of a thousand.
+        /// Chance in 1000 that a message is reordered.
         permille: T::Count,
     },
     /// New connections are refused.
     ConnectRefused {
-        /// Whose links.
-        #[serde(default, skip_serializing_if = "Between::is_usual")]
+        /// The affected links: peer, client or both.
+        #[serde(default, skip_serializing_if = "Between::is_default")]
         between: Between,
     },
-    /// New connections hang.
+    /// Connection attempts hang.
     ConnectHang {
-        /// Whose links.
-        #[serde(default, skip_serializing_if = "Between::is_usual")]
+        /// The affected links: peer, client or both.
+        #[serde(default, skip_serializing_if = "Between::is_default")]
         between: Between,
     },
 }
 
-/// Whose links a fault acts on.
+/// The class of links that a fault affects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Between {
-    /// Those between members.
+    /// Links between members.
     #[default]
     Peers,
-    /// Those between clients and members.
+    /// Links between clients and members.
     Clients,
-    /// Both.
+    /// Both peer and client links.
     All,
 }
 
@@ -99,13 +99,12 @@ impl Between {
         keys.word("between", &words, Between::Peers)
     }
 
-    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde hands out a reference")]
-    fn is_usual(&self) -> bool {
+    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+    fn is_default(&self) -> bool {
         *self == Between::Peers
     }
 }
 
-/// The family.
 pub(super) static FAMILY: Family = Family {
     name: "network",
     kinds: &[
@@ -121,96 +120,96 @@ pub(super) static FAMILY: Family = Family {
     parse: |json| serde_json::from_value(json).map(Fault::Link),
 };
 
-/// A link is disturbed for a while, also in a cluster of one if clients are on it.
-const USUAL: Kind = Kind {
+/// Defaults for link faults. They also apply to a single-member cluster, which has client links.
+const DEFAULTS: Kind = Kind {
     targets: Targets { takes_links: true, ..Targets::RUNNING },
-    lasts: Lasts::Usually(Draw::between(2 * SECOND, 10 * SECOND)),
+    lasts: Lasts::Range(Draw::between(2 * SECOND, 10 * SECOND)),
     hinders: Hinders::LinksSlowed,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 };
 
-/// A share of what passes: not nothing.
-fn permille(keys: &mut Keys<'_>, usual: u64) -> Result<Number, LoadError> {
-    keys.choice("permille", 1..=1000, usual, Spread::Even)
+/// Reads the chance in 1000 that a segment or message is affected. It must not be zero.
+fn permille(keys: &mut Keys<'_>, default: u64) -> Result<Number, LoadError> {
+    keys.choice("permille", 1..=1000, default, Spread::Even)
 }
 
 static CLOG: Kind = Kind {
     word: "clog",
-    about: "Bytes wait; then all that waited flows at once.",
-    effect: "bytes held back",
+    about: "Holds all data until the fault ends, then delivers it at once.",
+    effect: "traffic was blocked",
     read: |keys| Ok(LinkFault::Clog { between: Between::read(keys)? }.into()),
     hinders: Hinders::Links,
-    ..USUAL
+    ..DEFAULTS
 };
 
 static BANDWIDTH: Kind = Kind {
     word: "bandwidth",
-    about: "So many bytes a second pass at most.",
-    effect: "bytes queued",
+    about: "Limits the bandwidth to `bytes_per_s`.",
+    effect: "data was queued",
     read: |keys| {
         let bytes_per_s = keys.choice("bytes_per_s", 1..=1 << 40, 32 << 10, Spread::Wide)?;
         Ok(LinkFault::Bandwidth { bytes_per_s, between: Between::read(keys)? }.into())
     },
-    ..USUAL
+    ..DEFAULTS
 };
 
 static LOSS: Kind = Kind {
     word: "loss",
-    about: "A share of the segments is lost, and sent again after the retransmission timeout.",
+    about: "Drops some TCP segments, which are resent after the retransmission timeout.",
     effect: "a segment was lost",
     read: |keys| {
         let permille = permille(keys, 100)?;
         Ok(LinkFault::Loss { permille, between: Between::read(keys)? }.into())
     },
-    ..USUAL
+    ..DEFAULTS
 };
 
 static CORRUPT_BYTES: Kind = Kind {
     word: "corrupt_bytes",
-    about: "A bit of some segments is flipped past the checksum.",
+    about: "Flips a bit in some TCP segments, undetected by the TCP checksum.",
     effect: "a bit was flipped",
     read: |keys| {
         let permille = permille(keys, 10)?;
         Ok(LinkFault::CorruptBytes { permille, between: Between::read(keys)? }.into())
     },
-    only_simulated: Some("the kernel's checksums let none through"),
-    ..USUAL
+    only_simulated: Some("the kernel's checksums would reject the corrupt segments"),
+    ..DEFAULTS
 };
 
 static DUPLICATE: Kind = Kind {
     word: "duplicate",
-    about: "A share of the messages between members is delivered twice.",
+    about: "Delivers some peer messages twice.",
     effect: "a message was delivered twice",
     targets: Targets { takes_links: true, needs_peers: true, ..Targets::RUNNING },
     read: |keys| Ok(LinkFault::Duplicate { permille: permille(keys, 100)? }.into()),
     only_simulated: Some("a proxy sees bytes, not messages"),
-    ..USUAL
+    ..DEFAULTS
 };
 
 static REORDER: Kind = Kind {
     word: "reorder",
-    about: "A share of the messages between members is overtaken by the next one.",
-    effect: "a message was overtaken",
+    about: "Delivers some peer messages after the message that follows them.",
+    effect: "a message was reordered",
     targets: Targets { takes_links: true, needs_peers: true, ..Targets::RUNNING },
     read: |keys| Ok(LinkFault::Reorder { permille: permille(keys, 100)? }.into()),
     only_simulated: Some("a proxy sees bytes, not messages"),
-    ..USUAL
+    ..DEFAULTS
 };
 
 static CONNECT_REFUSED: Kind = Kind {
     word: "connect_refused",
     about: "New connections are refused.",
-    effect: "a dial was refused",
+    effect: "a connection attempt was refused",
     read: |keys| Ok(LinkFault::ConnectRefused { between: Between::read(keys)? }.into()),
-    ..USUAL
+    ..DEFAULTS
 };
 
 static CONNECT_HANG: Kind = Kind {
     word: "connect_hang",
-    about: "New connections hang.",
-    effect: "a dial hung",
+    about: "Connection attempts hang.",
+    effect: "a connection attempt hung",
     read: |keys| Ok(LinkFault::ConnectHang { between: Between::read(keys)? }.into()),
-    ..USUAL
+    ..DEFAULTS
 };
 
 impl<T: Value> LinkFault<T> {
@@ -227,7 +226,7 @@ impl<T: Value> LinkFault<T> {
         }
     }
 
-    /// Whose links it acts on.
+    /// Returns the class of links that the fault affects.
     pub fn between(&self) -> Between {
         match self {
             LinkFault::Clog { between }

@@ -1,7 +1,7 @@
 //! Operator actions on machines, flags and data directories.
 //!
-//! A plan with one of these is a *maintenance run*. `members` then counts machines, of which the cluster may use
-//! some. One operator performs the actions in turn, and the epoch checker decides which writes had to survive.
+//! A plan with any of these actions is a *maintenance run*. `members` is then the number of machines, and the cluster
+//! may use only some of them. The actions run one at a time, and the epoch checker decides which writes must survive.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,71 +14,71 @@ use crate::time::{Draw, SECOND};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
 pub enum Maintenance {
-    /// Only the first machines found the cluster.
+    /// Bootstraps the cluster on only the first few machines.
     Found {
-        /// How many.
+        /// The number of initial members.
         founders: u32,
     },
-    /// A member is added on a free machine, which may have held a member before.
+    /// Adds a member on a free machine, which may have hosted another member before.
     AddMember {
-        /// It joins as a learner.
+        /// Whether the member joins as a learner.
         learner: bool,
-        /// Its process is never started.
+        /// Whether the member is added but never started.
         absent: bool,
     },
-    /// A member is removed.
+    /// Removes a member.
     RemoveMember {
-        /// Its supervisor keeps starting it.
+        /// Whether the supervisor keeps restarting the removed member.
         left_running: bool,
     },
-    /// A member gets another peer URL.
+    /// Changes a member's peer URL.
     ChangeUrl,
-    /// Members restart with other cluster flags.
+    /// Restarts members with different `--initial-cluster` flags.
     SetFlags {
-        /// What the flags say.
+        /// The new flags.
         flags: ClusterFlags,
     },
-    /// Data directories are copied.
+    /// Copies data directories.
     CopyData {
-        /// The member keeps running, so log and state are copied at different moments.
+        /// Whether the member keeps running, so that its WAL and state are copied at different times.
         hot: bool,
     },
-    /// Data directories are replaced by their latest copies.
+    /// Replaces data directories with their latest copies.
     PutBack,
-    /// Members start before their log disks are mounted.
+    /// Starts members before their WAL disks are mounted.
     MountLate,
-    /// Data directories are deleted.
+    /// Deletes data directories.
     WipeData,
-    /// A snapshot is saved.
+    /// Saves a snapshot.
     SaveBackup {
-        /// It is saved from the data directory of the stopped member.
+        /// Whether the snapshot is taken from the data directory of a stopped member.
         offline: bool,
     },
-    /// Members are restored from the latest snapshot.
+    /// Restores members from the latest snapshot.
     RestoreBackup {
-        /// They get a new `--initial-cluster-token`.
+        /// Whether the restored members get a new `--initial-cluster-token`.
         new_token: bool,
-        /// The restored cluster lists only them.
+        /// Whether the restored cluster consists of only the restored members.
         alone: bool,
     },
-    /// A member restarts with `--force-new-cluster`.
+    /// Restarts a member with `--force-new-cluster`.
     ForceNewCluster {
-        /// The flag stays on its command line.
+        /// Whether the flag stays on the command line for later restarts.
         keep_flag: bool,
-        /// The other members are stopped for good first.
+        /// Whether the other members are permanently stopped first.
         stop_others: bool,
     },
 }
 
-/// What a command line says of the cluster.
+/// The cluster flags with which a member restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ClusterFlags {
-    /// `--initial-cluster` names the member alone, as after `kubeadm upgrade`.
+    /// `--initial-cluster` lists only the member itself, as after `kubeadm upgrade`.
     Own,
     /// There is no `--initial-cluster`.
     Absent,
-    /// The current members, and `--initial-cluster-state existing`.
+    /// `--initial-cluster` lists the current members, with `--initial-cluster-state existing`.
     Current,
 }
 
@@ -103,23 +103,23 @@ pub(super) static FAMILY: Family = Family {
 
 const INSTANT: Kind = Kind {
     targets: Targets { strikes_stopped: true, ..Targets::RUNNING },
-    only_simulated: Some("real members keep their flags and directories"),
-    ..Kind::USUAL
+    only_simulated: Some("a run with real processes cannot change their flags or data directories"),
+    ..Kind::DEFAULTS
 };
 
-/// The members are down for the duration.
+/// Defaults for actions that keep the members down for the fault's duration.
 const DOWNTIME: Kind = Kind {
-    effect: "the members were started again",
+    effect: "the members restarted",
     meanwhile: Meanwhile::Down,
-    lasts: Lasts::Usually(Draw::between(SECOND / 10, 3 * SECOND)),
+    lasts: Lasts::Range(Draw::between(SECOND / 10, 3 * SECOND)),
     ..INSTANT
 };
 
 static FOUND: Kind = Kind {
     word: "found",
-    about: "Only the first `founders` machines found the cluster, whatever `at` says. The others are free for \
-            `add_member`.",
-    effect: "the founders were started",
+    about: "Bootstraps the cluster on only the first `founders` machines, regardless of `at`. The other machines are \
+            free for `add_member`.",
+    effect: "the initial members started",
     hinders: Hinders::Nothing,
     read: |keys| Ok(Maintenance::Found { founders: keys.count("founders", 1..=5, 1)? }.into()),
     ..INSTANT
@@ -127,8 +127,8 @@ static FOUND: Kind = Kind {
 
 static ADD_MEMBER: Kind = Kind {
     word: "add_member",
-    about: "A member is added on a free machine, and started with the flags that kubeadm writes, unless it is \
-            `absent`.",
+    about: "Adds a member on a free machine, and starts it with the flags that kubeadm would write. With `absent`, the \
+            member is never started.",
     effect: "the cluster listed the member",
     hinders: Hinders::Nothing,
     read: |keys| {
@@ -140,7 +140,7 @@ static ADD_MEMBER: Kind = Kind {
 
 static REMOVE_MEMBER: Kind = Kind {
     word: "remove_member",
-    about: "A member is removed, and its machine and peer URL become free.",
+    about: "Removes a member, which frees its machine and peer URL. With `left_running`, it keeps being restarted.",
     effect: "the cluster no longer listed the member",
     read: |keys| {
         Ok(Maintenance::RemoveMember { left_running: keys.flag("left_running", false)? }.into())
@@ -150,15 +150,15 @@ static REMOVE_MEMBER: Kind = Kind {
 
 static CHANGE_URL: Kind = Kind {
     word: "change_url",
-    about: "A member gets another peer URL, or its earlier one back. The flags of the other members go stale.",
+    about: "Changes a member's peer URL, or changes it back. The flags of the other members become stale.",
     read: |_| Ok(Maintenance::ChangeUrl.into()),
     ..DOWNTIME
 };
 
 static SET_FLAGS: Kind = Kind {
     word: "set_flags",
-    about: "Members restart with an `--initial-cluster` that names only the member (`own`), the `current` \
-            members, or is `absent`.",
+    about: "Restarts members with an `--initial-cluster` that lists only the member itself (`own`), lists the current \
+            members (`current`), or is omitted (`absent`).",
     read: |keys| {
         let words = [
             ("own", ClusterFlags::Own),
@@ -172,8 +172,7 @@ static SET_FLAGS: Kind = Kind {
 
 static COPY_DATA: Kind = Kind {
     word: "copy_data",
-    about: "Data directories are copied one after the other. Each member is stopped for its copy, unless the \
-            copy is `hot`.",
+    about: "Copies data directories one at a time. Each member is stopped during its copy, unless `hot` is set.",
     effect: "the copies were made",
     read: |keys| Ok(Maintenance::CopyData { hot: keys.flag("hot", false)? }.into()),
     ..INSTANT
@@ -181,31 +180,31 @@ static COPY_DATA: Kind = Kind {
 
 static PUT_BACK: Kind = Kind {
     word: "put_back",
-    about: "Data directories are replaced by their latest copies from `copy_data`.",
+    about: "Replaces data directories with their latest copies from `copy_data`.",
     read: |_| Ok(Maintenance::PutBack.into()),
     ..DOWNTIME
 };
 
 static MOUNT_LATE: Kind = Kind {
     word: "mount_late",
-    about: "Members run with an empty log directory for the duration. Then the log disk is mounted, and they \
-            restart.",
-    lasts: Lasts::Usually(Draw::between(SECOND, 6 * SECOND)),
+    about: "Runs members with an empty WAL directory, as if its disk were not mounted. When the fault ends, the disk \
+            is mounted and the members restart.",
+    lasts: Lasts::Range(Draw::between(SECOND, 6 * SECOND)),
     read: |_| Ok(Maintenance::MountLate.into()),
     ..DOWNTIME
 };
 
 static WIPE_DATA: Kind = Kind {
     word: "wipe_data",
-    about: "Data directories are deleted, and the members start with the flags that they had. Unlike `wipe`, it \
-            may remove any number of copies.",
+    about: "Deletes data directories, and restarts the members with the same flags. Unlike `wipe`, it is not limited \
+            by the fault budget.",
     read: |_| Ok(Maintenance::WipeData.into()),
     ..DOWNTIME
 };
 
 static SAVE_BACKUP: Kind = Kind {
     word: "save_backup",
-    about: "A snapshot is saved from a running member, or `offline` from the directory of a stopped one.",
+    about: "Saves a snapshot from a running member or, with `offline`, from the data directory of a stopped one.",
     effect: "the snapshot was saved",
     read: |keys| Ok(Maintenance::SaveBackup { offline: keys.flag("offline", false)? }.into()),
     ..INSTANT
@@ -213,8 +212,8 @@ static SAVE_BACKUP: Kind = Kind {
 
 static RESTORE_BACKUP: Kind = Kind {
     word: "restore_backup",
-    about: "Members are restored from the latest snapshot, which is saved first if there is none. The other \
-            members keep running.",
+    about: "Restores members from the latest snapshot, saving one first if there is none. The other members keep \
+            running.",
     read: |keys| {
         let (new_token, alone) = (keys.flag("new_token", false)?, keys.flag("alone", false)?);
         Ok(Maintenance::RestoreBackup { new_token, alone }.into())
@@ -224,7 +223,7 @@ static RESTORE_BACKUP: Kind = Kind {
 
 static FORCE_NEW_CLUSTER: Kind = Kind {
     word: "force_new_cluster",
-    about: "One member restarts with `--force-new-cluster`.",
+    about: "Restarts one member with `--force-new-cluster`.",
     read: |keys| {
         let keep_flag = keys.flag("keep_flag", false)?;
         Ok(Maintenance::ForceNewCluster { keep_flag, stop_others: keys.flag("stop_others", true)? }
@@ -251,7 +250,7 @@ impl Maintenance {
         }
     }
 
-    /// Whether a fault of this word makes a run a maintenance run.
+    /// Returns whether `word` is the name of a maintenance action.
     pub fn has_word(word: &str) -> bool {
         FAMILY.kinds.iter().any(|kind| kind.word == word)
     }

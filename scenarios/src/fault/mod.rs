@@ -1,13 +1,12 @@
-//! The table of faults: what can be injected, where it is aimed, and the words that name it.
+//! The fault catalog: every fault that can be injected, with its name, parameters and targets.
 //!
-//! Each family is one file: an enum of its faults, and for each fault a [`Kind`]: its word, its keys,
-//! whom it may be aimed at, how long it usually lasts, what it hinders. [`FAMILIES`] is the list of them, and
-//! everything that goes by a fault's word goes by that list. What a fault does stands in the file
-//! of the same name in the simulator, which matches on the family's enum without a wildcard.
-//! So a new fault touches these two files and a scenario; a new family adds a line to [`FAMILIES`].
+//! Each family has one file, with an enum of its faults and a [`Kind`] for each: name, parameters, valid targets,
+//! default duration and impact. Every lookup by name goes through [`FAMILIES`]. The simulator implements a family in a
+//! file of the same name, with an exhaustive match on the enum. To add a fault, change those two files and add a
+//! scenario. To add a family, also add it to [`FAMILIES`].
 //!
-//! A [`Fault<Draw>`](Fault) stands in a scenario, its times still to be drawn; a [`Fault`] stands in
-//! a plan. Its times stand beside it in its [`FaultRule`] or
+//! A scenario holds a [`Fault<Draw>`](Fault), whose values may be ranges. A plan holds a [`Fault`], whose values are
+//! fixed. The target and the schedule are in the enclosing [`FaultRule`] or
 //! [`PlannedFault`](crate::plan::PlannedFault).
 
 mod client;
@@ -43,7 +42,7 @@ pub use operator::OperatorAct;
 pub use page::page;
 pub use process::{Crash, ProcessFault};
 pub use rule::FaultRule;
-pub(crate) use rule::Story;
+pub(crate) use rule::ScenarioContext;
 pub(crate) use schema::definitions;
 pub use start::{Start, Trigger, UnknownTrigger};
 pub use target::{Group, Link, Target, UnknownGroup};
@@ -51,35 +50,35 @@ pub use target::{Group, Link, Target, UnknownGroup};
 use crate::settings::{Keyed, Random, Value};
 use crate::time::Draw;
 
-/// One fault with its parameters; target and times stand beside it.
+/// A fault with its parameters, but without its target and schedule.
 ///
-/// A group aimed at by a network fault stands against all members outside it. Network faults act
-/// between members only, but for [`NetworkFault::Reset`]; clients still reach every member that runs.
+/// A [`NetworkFault`] separates its target from the other members. Except for [`NetworkFault::Reset`], it affects only
+/// peer traffic: clients still reach every running member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fault<T: Value = u64> {
-    /// Acts on what goes over the network.
+    /// A partition, slow link or connection reset.
     Network(NetworkFault<T>),
-    /// Cuts the network in a shape.
+    /// A partition with a special topology or schedule.
     Cut(CutFault<T>),
-    /// Acts on single links.
+    /// A fault in the data or connections of individual links.
     Link(LinkFault<T>),
-    /// Acts on processes and machines.
+    /// A process crash, pause or slowdown, or a power loss.
     Process(ProcessFault<T>),
-    /// Acts on what disks do and hold.
+    /// A disk error, corruption or slowdown.
     Disk(DiskFault<T>),
-    /// Acts on whole disks.
+    /// A disk that is wiped, swapped or rolled back.
     Image(ImageFault<T>),
-    /// Acts on what clocks show.
+    /// A clock offset, drift or jump.
     Clock(ClockFault<T>),
-    /// Acts on clients.
+    /// A misbehaving client.
     Client(ClientFault<T>),
-    /// What an operator does meanwhile.
+    /// A routine operator action, such as a leadership transfer or a defragmentation.
     Operator(OperatorAct),
-    /// What an operator does to machines, flags and data directories.
+    /// An operator action on machines, flags or data directories.
     Maintenance(Maintenance),
 }
 
-/// All families, in the order of the list of allowed words.
+/// All fault families, in the order in which errors and documentation list them.
 pub const FAMILIES: [&Family; 10] = [
     &network::FAMILY,
     &cut::FAMILY,
@@ -94,7 +93,7 @@ pub const FAMILIES: [&Family; 10] = [
 ];
 
 impl<T: Value> Fault<T> {
-    /// Its row in the table.
+    /// Returns the static description of this fault's kind.
     pub fn kind(&self) -> &'static Kind {
         match self {
             Fault::Network(fault) => fault.kind(),
@@ -110,19 +109,19 @@ impl<T: Value> Fault<T> {
         }
     }
 
-    /// Whether the fault damages a copy: by its kind, or as a sticky read error, which a member cannot tell from a
-    /// bad sector.
+    /// Returns whether the fault counts against the fault budget. A sticky read error does, because a member cannot
+    /// distinguish it from a bad sector.
     pub fn damages(&self) -> bool {
         self.kind().damages
             || matches!(self, Fault::Disk(DiskFault::ReadError { sticky: true, .. }))
     }
 
-    /// The word that names it.
+    /// Returns the fault's name, such as `power_loss`.
     pub fn word(&self) -> &'static str {
         self.kind().word
     }
 
-    /// Whether it acts on what goes between clients and members.
+    /// Returns whether this is a link fault that affects client links.
     pub(crate) fn reaches_clients(&self) -> bool {
         match self {
             Fault::Link(fault) => fault.between() != Between::Peers,
@@ -130,7 +129,7 @@ impl<T: Value> Fault<T> {
         }
     }
 
-    /// Whether it acts on what goes between members alone.
+    /// Returns whether the fault affects only peer traffic.
     pub(crate) fn needs_peers(&self) -> bool {
         match self {
             Fault::Link(fault) => fault.between() == Between::Peers,
@@ -138,7 +137,7 @@ impl<T: Value> Fault<T> {
         }
     }
 
-    /// The probe that it waits for.
+    /// Returns the probe at which the fault crashes a member, if any.
     pub(crate) fn probe(&self) -> Option<&str> {
         match self {
             Fault::Process(fault) => fault.probe(),
@@ -148,7 +147,7 @@ impl<T: Value> Fault<T> {
 }
 
 impl Fault<Draw> {
-    /// Draws its times from one source, and its numbers from sources by their keys.
+    /// Picks concrete values: times from `random`, and each number from the stream of its key in `keyed`.
     pub fn draw(&self, random: &mut impl Random, keyed: &mut impl Keyed) -> Fault {
         match self {
             Fault::Network(fault) => Fault::Network(fault.draw(random, keyed)),
@@ -165,17 +164,17 @@ impl Fault<Draw> {
     }
 }
 
-/// All faults with their families, in the order of the list of allowed words.
+/// Returns every fault kind with its family, in the order of [`FAMILIES`].
 pub fn all() -> impl Iterator<Item = (&'static Family, &'static Kind)> {
     FAMILIES.into_iter().flat_map(|family| family.kinds.iter().map(move |kind| (family, *kind)))
 }
 
-/// The fault of this word, with its family.
+/// Looks up a fault kind and its family by name.
 pub fn named(word: &str) -> Option<(&'static Family, &'static Kind)> {
     all().find(|(_, kind)| kind.word == word)
 }
 
-/// All words a scenario may use for `kind`.
+/// Returns the names of all fault kinds, which are the valid values of `kind`.
 pub fn words() -> Vec<&'static str> {
     all().map(|(_, kind)| kind.word).collect()
 }

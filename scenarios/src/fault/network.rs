@@ -1,4 +1,4 @@
-//! Faults of the network: partitions, isolation, slow links, resets.
+//! Network faults: partitions, isolation, slow links and connection resets.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +9,7 @@ use crate::number::Number;
 use crate::settings::{Keyed, Latency, Random, Value};
 use crate::time::{Draw, MILLISECOND, SECOND};
 
-/// A fault of the network.
+/// A network fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(
     tag = "kind",
@@ -18,116 +18,116 @@ use crate::time::{Draw, MILLISECOND, SECOND};
     bound(serialize = "Latency<T>: Serialize", deserialize = "Latency<T>: Deserialize<'de>")
 )]
 pub enum NetworkFault<T: Value = u64> {
-    /// No bytes between the group and the rest (or both ends of a link), in both directions.
+    /// Blocks both directions between the target and the other members, or between the two ends of a link.
     Partition,
-    /// No bytes from the group to the rest (or from `from` to `to`); the other direction flows.
+    /// Blocks traffic from the target to the other members, or from `from` to `to`. The other direction still works.
     PartitionOneWay,
-    /// Each member of the group is cut from all its peers, those in the group as well.
+    /// Disconnects each target member from all its peers, including the other target members.
     Isolate,
-    /// Latency between the group and the rest, both ways (or from `from` to `to` only), is replaced.
+    /// Overrides the latency in both directions between the target and the other members, or only from `from` to `to`.
     SlowLink {
-        /// The latency meanwhile.
+        /// The latency while the fault is active.
         latency: Latency<T>,
     },
-    /// All connections of the group, peers and clients (or those between both ends), are reset at
-    /// once. No duration.
+    /// Resets all peer and client connections of the target, or the connections between the two ends of a link. The
+    /// fault is instantaneous.
     Reset {
-        /// Who learns of it.
-        #[serde(default, skip_serializing_if = "Reset::is_usual")]
+        /// Which ends of a connection see the reset.
+        #[serde(default, skip_serializing_if = "Reset::is_default")]
         how: Reset,
     },
 }
 
-/// Who learns of a reset.
+/// Which ends of a connection see a reset.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Reset {
-    /// Both ends, at once.
+    /// Both ends see it immediately.
     #[default]
     Both,
-    /// The end of the group; the other one when it sends the next time.
+    /// The target sees it immediately. The other end sees it when it next sends.
     HalfOpen,
-    /// Nobody: every further byte vanishes, both ways.
+    /// Neither end sees it. All further data is dropped in both directions.
     Silent,
 }
 
 impl Reset {
-    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde hands out a reference")]
-    fn is_usual(&self) -> bool {
+    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+    fn is_default(&self) -> bool {
         *self == Reset::Both
     }
 }
 
-/// The family.
 pub(super) static FAMILY: Family = Family {
     name: "network",
     kinds: &[&PARTITION, &PARTITION_ONE_WAY, &ISOLATE, &SLOW_LINK, &RESET],
     parse: |json| serde_json::from_value(json).map(Fault::Network),
 };
 
-/// How long a network is usually disturbed.
-const USUALLY: Lasts = Lasts::Usually(Draw::between(2 * SECOND, 10 * SECOND));
+/// The default duration of a network fault.
+const DEFAULT_DURATION: Lasts = Lasts::Range(Draw::between(2 * SECOND, 10 * SECOND));
 
-/// What a partition may be aimed at: links, or members against the rest.
+/// The valid targets of a partition: a link, or a group that is separated from the other members.
 const PARTITIONED: Targets =
     Targets { takes_links: true, needs_peers: true, against_rest: true, ..Targets::RUNNING };
 
 static PARTITION: Kind = Kind {
     word: "partition",
-    about: "No bytes pass between the group and the rest, or between both ends of a link.",
-    effect: "bytes held back",
+    about: "Blocks both directions between the target and the other members, or between the two ends of a link.",
+    effect: "traffic was blocked",
     targets: PARTITIONED,
-    lasts: USUALLY,
+    lasts: DEFAULT_DURATION,
     read: |_| Ok(NetworkFault::Partition.into()),
     hinders: Hinders::Across,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 };
 
 static PARTITION_ONE_WAY: Kind = Kind {
     word: "partition_one_way",
-    about: "No bytes pass from the group to the rest, or along a link; the other way they do.",
-    effect: "bytes held one way",
+    about: "Blocks traffic from the target to the other members, or along a link. The other direction still works.",
+    effect: "traffic was blocked in one direction",
     targets: PARTITIONED,
-    lasts: USUALLY,
+    lasts: DEFAULT_DURATION,
     read: |_| Ok(NetworkFault::PartitionOneWay.into()),
     hinders: Hinders::Across,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 };
 
 static ISOLATE: Kind = Kind {
     word: "isolate",
-    about: "Each member of the group is cut from all its peers; clients still reach it.",
-    effect: "bytes held back",
+    about: "Disconnects each target member from all its peers. Clients can still reach it.",
+    effect: "traffic was blocked",
     targets: Targets { needs_peers: true, ..Targets::RUNNING },
-    lasts: USUALLY,
+    lasts: DEFAULT_DURATION,
     read: |_| Ok(NetworkFault::Isolate.into()),
     hinders: Hinders::Links,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 };
 
 static SLOW_LINK: Kind = Kind {
     word: "slow_link",
-    about: "The latency between the group and the rest, or along a link, is replaced.",
-    effect: "round trip time rose",
+    about: "Overrides the latency between the target and the other members, or along a link.",
+    effect: "the round-trip time increased",
     targets: PARTITIONED,
-    lasts: USUALLY,
+    lasts: DEFAULT_DURATION,
     read: |keys| {
-        // A link through half the world.
-        let usual = Latency {
+        // The default resembles an intercontinental link.
+        let default = Latency {
             base_ns: Draw::between(50 * MILLISECOND, 400 * MILLISECOND),
             jitter_ns: Draw::between(10 * MILLISECOND, 200 * MILLISECOND),
             tail_permille: Number::One(20),
             tail_ns: Draw::between(500 * MILLISECOND, 2 * SECOND),
         };
-        Ok(NetworkFault::SlowLink { latency: Latency::read(keys, &usual)? }.into())
+        Ok(NetworkFault::SlowLink { latency: Latency::read(keys, &default)? }.into())
     },
     hinders: Hinders::AcrossSlowed,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 };
 
 static RESET: Kind = Kind {
     word: "reset",
-    about: "All connections of the group, or those along a link, are reset.",
+    about: "Resets all connections of the target, or those of a link. `how` selects which ends see the reset: `both`, \
+            only the target (`half_open`), or neither (`silent`).",
     effect: "a connection was reset",
     targets: Targets { takes_links: true, ..Targets::RUNNING },
     lasts: Lasts::Instant,
@@ -137,7 +137,7 @@ static RESET: Kind = Kind {
         Ok(NetworkFault::Reset { how: keys.word("how", &words, Reset::Both)? }.into())
     },
     hinders: Hinders::Connections,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 };
 
 impl<T: Value> NetworkFault<T> {

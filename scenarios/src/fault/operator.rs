@@ -1,5 +1,5 @@
-//! What an operator does while the cluster serves. Each act is right by itself, and struck by faults
-//! as any other call.
+//! Routine operator actions on a running cluster. Each is a valid operation, and other faults affect it like any other
+//! call.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,35 +9,34 @@ use super::{Fault, Group};
 use crate::settings::Value;
 use crate::time::{Draw, MILLISECOND, SECOND};
 
-/// An act of an operator.
+/// A routine operator action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
 pub enum OperatorAct {
-    /// A leader is told to hand its office to another member, as by `etcdctl move-leader`.
+    /// Transfers leadership to another member, like `etcdctl move-leader`.
     MoveLeader,
-    /// All history is compacted that no watcher of the judge still needs, as by `etcdctl compact --physical`.
+    /// Compacts all history that the checker's watchers no longer need, like `etcdctl compact --physical`.
     Compact,
-    /// Members write their state anew, without the space that nothing needs, as by `etcdctl defrag`.
+    /// Rewrites the members' state files to reclaim unused space, like `etcdctl defrag`.
     Defragment,
-    /// The alarm NOSPACE is raised, and disarmed after the duration: meanwhile no write may grow the store.
+    /// Raises the NOSPACE alarm for the fault's duration. Writes that would grow the store must be rejected.
     AlarmNospace,
-    /// The alarm CORRUPT is raised, and disarmed after the duration: meanwhile nobody writes.
+    /// Raises the CORRUPT alarm for the fault's duration. All writes must be rejected.
     AlarmCorrupt,
-    /// A snapshot is saved, as by `etcdctl snapshot save`, and looked at.
+    /// Saves a snapshot, like `etcdctl snapshot save`, and verifies its content.
     SnapshotSave,
-    /// A snapshot is saved and restored on a spare machine, which then serves it as a cluster of its own.
+    /// Saves a snapshot and restores it on a spare machine, which then serves it as a separate cluster.
     SnapshotRestore,
-    /// A machine is lost with its disk. Its member is removed, and another one is added in its place.
+    /// Destroys a machine and its disk, removes its member, and adds a replacement.
     ReplaceMember,
-    /// A member that runs is removed. Once its process has ended, another member is added in its place.
+    /// Removes a running member, waits for its process to exit, and adds a replacement.
     RetireMember,
-    /// The cluster is told that a member moves to another port, and the member starts there. It moves once.
+    /// Updates a member's peer URL to a new port, and restarts the member there. A member moves at most once.
     MoveMember,
-    /// A downgrade is enabled. Members go back to the earlier format one by one, and are upgraded after the duration.
+    /// Enables a downgrade and restarts the members one by one in the older format, then upgrades them again.
     Downgrade,
 }
 
-/// The family.
 pub(super) static FAMILY: Family = Family {
     name: "operator",
     kinds: &[
@@ -58,132 +57,132 @@ pub(super) static FAMILY: Family = Family {
 
 static MOVE_LEADER: Kind = Kind {
     word: "move_leader",
-    about: "The leader is told to hand its office to another member.",
-    effect: "the leader said that it had done so",
+    about: "Transfers leadership to another member, like `etcdctl move-leader`.",
+    effect: "the leader confirmed the transfer",
     targets: Targets { needs_peers: true, ..Targets::RUNNING },
     usual_target: Group::Leader,
     lasts: Lasts::Instant,
     read: |_| Ok(OperatorAct::MoveLeader.into()),
     hinders: Hinders::GroupSlowed,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 };
 
 static COMPACT: Kind = Kind {
     word: "compact",
-    about: "A member is told to compact all history that may go, and to answer once it is removed.",
-    effect: "the member said that it had done so",
+    about: "Compacts all history that the checker no longer needs, like `etcdctl compact --physical`.",
+    effect: "the member confirmed the compaction",
     lasts: Lasts::Instant,
     read: |_| Ok(OperatorAct::Compact.into()),
     hinders: Hinders::Nothing,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 };
 
 static DEFRAGMENT: Kind = Kind {
     word: "defragment",
-    about: "Members are told to write their state anew, without the space that nothing needs.",
-    effect: "a member said that it had done so",
+    about: "Rewrites the members' state files to reclaim unused space, like `etcdctl defrag`.",
+    effect: "a member confirmed the defragmentation",
     lasts: Lasts::Instant,
     read: |_| Ok(OperatorAct::Defragment.into()),
     hinders: Hinders::EachInTurn,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 };
 
-/// An alarm is raised and disarmed.
+/// Defaults for actions that raise an alarm and later disarm it.
 const ALARM: Kind = Kind {
     effect: "the alarm was raised",
-    lasts: Lasts::Usually(Draw::between(200 * MILLISECOND, 3 * SECOND)),
+    lasts: Lasts::Range(Draw::between(200 * MILLISECOND, 3 * SECOND)),
     hinders: Hinders::Everybody,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 };
 
 static ALARM_NOSPACE: Kind = Kind {
     word: "alarm_nospace",
-    about: "The alarm NOSPACE is raised and disarmed: meanwhile no write may grow the store.",
+    about: "Raises the NOSPACE alarm, and disarms it when the fault ends. Until then, no write may grow the store.",
     read: |_| Ok(OperatorAct::AlarmNospace.into()),
     ..ALARM
 };
 
 static ALARM_CORRUPT: Kind = Kind {
     word: "alarm_corrupt",
-    about: "The alarm CORRUPT is raised and disarmed: meanwhile nobody writes.",
+    about: "Raises the CORRUPT alarm, and disarms it when the fault ends. Until then, all writes must be rejected.",
     read: |_| Ok(OperatorAct::AlarmCorrupt.into()),
     ..ALARM
 };
 
 static SNAPSHOT_SAVE: Kind = Kind {
     word: "snapshot_save",
-    about: "A snapshot of a member is saved, and held against what its clients read.",
-    effect: "a whole snapshot came",
+    about: "Saves a snapshot from a member, and compares it with what clients read from that member.",
+    effect: "a complete snapshot was received",
     lasts: Lasts::Instant,
     read: |_| Ok(OperatorAct::SnapshotSave.into()),
     hinders: Hinders::GroupSlowed,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 };
 
 static SNAPSHOT_RESTORE: Kind = Kind {
     word: "snapshot_restore",
-    about: "A snapshot is restored on a spare machine, which loses power and then must serve the saved keys. A copy \
-            in which a bit has rotted must be refused.",
-    effect: "the spare machine answered",
+    about: "Restores a snapshot on a spare machine, which loses power and must then serve the saved keys. Restoring a \
+            copy with a flipped bit must fail.",
+    effect: "the spare machine responded",
     lasts: Lasts::Instant,
     read: |_| Ok(OperatorAct::SnapshotRestore.into()),
     hinders: Hinders::GroupSlowed,
-    only_simulated: Some("the disk is the machine's own"),
-    ..Kind::USUAL
+    only_simulated: Some("real processes use the host's disk"),
+    ..Kind::DEFAULTS
 };
 
-/// Another member comes in the place of one.
-const SUCCESSION: Kind = Kind {
+/// Defaults for actions that replace a member.
+const REPLACEMENT: Kind = Kind {
     effect: "the new member started",
     targets: Targets { needs_peers: true, ..Targets::RUNNING },
     damages: true,
     meanwhile: Meanwhile::Down,
-    lasts: Lasts::Usually(Draw::between(SECOND / 2, 5 * SECOND)),
-    only_simulated: Some("the disk is the machine's own"),
-    ..Kind::USUAL
+    lasts: Lasts::Range(Draw::between(SECOND / 2, 5 * SECOND)),
+    only_simulated: Some("real processes use the host's disk"),
+    ..Kind::DEFAULTS
 };
 
 static REPLACE_MEMBER: Kind = Kind {
     word: "replace_member",
-    about: "A machine is lost with its disk. Its member is removed, and another one joins in its place.",
+    about: "Destroys a machine and its disk, removes its member, and adds a replacement.",
     read: |_| Ok(OperatorAct::ReplaceMember.into()),
-    ..SUCCESSION
+    ..REPLACEMENT
 };
 
 static RETIRE_MEMBER: Kind = Kind {
     word: "retire_member",
-    about: "A member that runs is removed, and ends. Another one joins in its place with an empty disk.",
+    about: "Removes a running member, waits for it to exit, and adds a replacement with an empty disk.",
     read: |_| Ok(OperatorAct::RetireMember.into()),
-    ..SUCCESSION
+    ..REPLACEMENT
 };
 
 static MOVE_MEMBER: Kind = Kind {
     word: "move_member",
-    about: "A member moves to another port, once: the cluster is told, and the member starts there.",
-    effect: "the member served again",
+    about: "Updates a member's peer URL to a new port, and restarts the member there. A member moves at most once.",
+    effect: "the member served requests again",
     targets: Targets { needs_peers: true, ..Targets::RUNNING },
     meanwhile: Meanwhile::Down,
-    lasts: Lasts::Usually(Draw::between(SECOND / 2, 5 * SECOND)),
+    lasts: Lasts::Range(Draw::between(SECOND / 2, 5 * SECOND)),
     read: |_| Ok(OperatorAct::MoveMember.into()),
-    only_simulated: Some("a proxy stands at the member's port"),
-    ..Kind::USUAL
+    only_simulated: Some("each real member is behind a proxy on a fixed port"),
+    ..Kind::DEFAULTS
 };
 
 static DOWNGRADE: Kind = Kind {
     word: "downgrade",
-    about: "A downgrade is enabled, once. Members restart one by one with the earlier format of the log. After the \
-            duration they are upgraded one by one, and the downgrade is cancelled.",
-    effect: "a member started with the earlier format",
-    lasts: Lasts::Usually(Draw::between(SECOND, 5 * SECOND)),
+    about: "Enables a downgrade, at most once per run, and restarts the members one by one with the older WAL format. \
+            When the fault ends, they are upgraded one by one and the downgrade is cancelled.",
+    effect: "a member started with the older format",
+    lasts: Lasts::Range(Draw::between(SECOND, 5 * SECOND)),
     read: |_| Ok(OperatorAct::Downgrade.into()),
-    // Each restart is excused by itself.
+    // Each restart gets its own exemption from the availability checks.
     hinders: Hinders::Nothing,
-    only_simulated: Some("a run has one program"),
-    ..Kind::USUAL
+    only_simulated: Some("a run with real processes has only one binary"),
+    ..Kind::DEFAULTS
 };
 
 impl OperatorAct {
-    /// Whether a member makes room for another one.
+    /// Returns whether the action replaces a member with a new one.
     pub fn changes_members(self) -> bool {
         matches!(self, OperatorAct::ReplaceMember | OperatorAct::RetireMember)
     }

@@ -1,4 +1,4 @@
-//! The page of faults, `scenarios/FAULTS.md`, written from the table.
+//! Generates `docs/reference/faults.md` from the fault catalog.
 
 use std::fmt::Write as _;
 
@@ -7,42 +7,47 @@ use super::{Group, Kind, Trigger, all};
 const HEAD: &str = "\
 # Faults
 
-What a `[[fault]]` of a scenario can be. A test writes this page from the table of faults
-(`UPDATE_EXPECT=1 cargo test -p mettle-scenarios`); `cargo sim faults` prints it.
+<!-- Generated from scenarios/src/fault: UPDATE_EXPECT=1 cargo test -p mettle-scenarios -->
 
-Every fault has `kind`, and may have:
+This page lists the faults that a [scenario](../scenarios.md) can inject with `[[fault]]`. `cargo sim faults` prints the
+same list.
 
-| key | what |
+Every fault needs a `kind`, and accepts these keys:
+
+| key | meaning |
 |---|---|
-| `target` | Whom it strikes: a group, two groups as `[\"struck\", \"leader\"]`, or a link as `{ from = \"leader\", to = \"follower\" }`. |
-| `at` | When it begins, or from when on it waits: a time or a range of times from the start of the run. Usually somewhere in the traffic; with `after`, the start. |
-| `after`, `delay` | What it waits for, and how long after that it begins. |
-| `for` | How long it lasts. |
-| `every`, `times` | From one start to the next, and how often at most. |
-| `then` | Steps that follow, each a `[[fault.then]]`. A step without `after` begins when the step before is over; with `after` it waits from the beginning of the step before. |
-| `name` | What `after_fault = \"NAME\"` calls it, or `after = \"fault:NAME\"`, which is the same. |
-| `id` | The number that keys its coins in a run. `cargo sim shrink` writes it, so that they fall as in the plan. All faults of a file have one, or none has. |
+| `target` | The affected members: a group, two groups as `[\"struck\", \"leader\"]`, or a one-way link as `{ from = \"leader\", to = \"follower\" }`. |
+| `at` | The start time, or a range of times, from the start of the run. With `after`, the time at which the fault starts to wait. Default: a random time during the traffic, or 0 with `after`. |
+| `after`, `delay` | The trigger that the fault waits for, and the delay between the trigger and the fault. |
+| `for` | The duration. |
+| `every`, `times` | The interval between the starts of a repeating fault, and the maximum number of starts. |
+| `then` | Follow-up steps, each a `[[fault.then]]`. A step without `after` starts when the previous step ends. A step with `after` waits for its trigger from the start of the previous step. |
+| `name` | A name that another fault can wait for, with `after_fault = \"NAME\"` or `after = \"fault:NAME\"`. |
+| `id` | The number that keys the fault's random choices. `cargo sim shrink` writes it so that a scenario makes the same choices as its plan. Either all faults in a file have one, or none does. |
 ";
 
-/// The page.
+/// Returns the reference page as Markdown.
 pub fn page() -> String {
     let mut page = HEAD.to_owned();
     let groups = ["m1", "m2"].into_iter().chain(Group::WORDS).map(code).collect::<Vec<_>>();
     let triggers = Trigger::WORDS.map(code);
     write!(
         page,
-        "\nGroups: {}. Triggers: {}.\n\n\
-         A fault that damages copies strikes fewer members than a quorum at a time, unless the \
-         scenario says `unrestricted = true`; what would strike more is skipped and counted. \
-         A copy counts as damaged until its member has replaced the struck files and caught up.\n",
+        "\nGroups: {}. `struck` means the members that the previous step, or the awaited fault, affected.\n\n\
+        Triggers: {}.\n\n\
+        A fault that corrupts or deletes durable data counts against the *fault budget*: at most a minority of the \
+        members may have damaged data at a time. A fault that would exceed the budget is skipped and counted, unless \
+        the scenario sets `unrestricted = true`. A member counts as damaged until it has replaced the affected files \
+        and caught up.\n",
         groups.join(", "),
         triggers.join(", "),
     )
-    .expect("a string takes all");
+    .expect("writing to a String cannot fail");
     let mut family_before = "";
     for (family, kind) in all() {
         if family.name != family_before {
-            write!(page, "\n## {}\n\n{TABLE}", family.name).expect("a string takes all");
+            write!(page, "\n## {}\n\n{TABLE}", family.name)
+                .expect("writing to a String cannot fail");
             family_before = family.name;
         }
         page.push_str(&row(kind));
@@ -51,7 +56,7 @@ pub fn page() -> String {
 }
 
 const TABLE: &str = "\
-| fault | what | keys | aimed at | lasts | effect |
+| fault | description | parameters and defaults | default target | default duration | counts as effective if |
 |---|---|---|---|---|---|
 ";
 
@@ -60,20 +65,20 @@ fn code(word: &str) -> String {
 }
 
 fn row(kind: &Kind) -> String {
-    let keys = kind.keys().into_iter().map(|(key, usual)| format!("`{key} = {usual}`"));
-    let mut aimed = vec![format!("usually {}", code(&kind.usual_target.to_string()))];
+    let keys = kind.keys().into_iter().map(|(key, default)| format!("`{key} = {default}`"));
+    let mut aimed = vec![code(&kind.usual_target.to_string())];
     let targets = kind.targets;
-    aimed.extend(targets.takes_links.then(|| "or a link".to_owned()));
-    aimed.extend(targets.strikes_stopped.then(|| "also one that is down".to_owned()));
+    aimed.extend(targets.takes_links.then(|| "accepts a link".to_owned()));
+    aimed.extend(targets.strikes_stopped.then(|| "may be a stopped member".to_owned()));
     let least = targets.needs_members.max(if targets.needs_peers { 2 } else { 1 });
-    aimed.extend((least > 1).then(|| format!("of {least} members or more")));
-    let damages = if kind.damages { " It damages copies." } else { "" };
+    aimed.extend((least > 1).then(|| format!("needs at least {least} members")));
+    let damages = if kind.damages { " Counts against the fault budget." } else { "" };
     format!(
         "| {} | {}{damages} | {} | {} | {} | {} |\n",
         code(kind.word),
         kind.about,
         keys.collect::<Vec<_>>().join(", "),
-        aimed.join(", "),
+        aimed.join("; "),
         kind.lasts_in_words(),
         kind.effect,
     )

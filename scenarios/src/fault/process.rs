@@ -1,4 +1,4 @@
-//! Faults of processes and machines: how they die, stop, freeze, slow down, and start again.
+//! Process and machine faults: crashes, power loss, graceful stops, pauses and CPU throttling.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +9,7 @@ use crate::number::Spread;
 use crate::settings::{Keyed, Random, Unsynced, Value};
 use crate::time::{Draw, MILLISECOND, SECOND};
 
-/// A fault of a process or its machine.
+/// A fault in a process or its machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(
     tag = "kind",
@@ -22,69 +22,68 @@ use crate::time::{Draw, MILLISECOND, SECOND};
     )
 )]
 pub enum ProcessFault<T: Value = u64> {
-    /// The processes die; the page cache survives, connections are reset. They start again after
-    /// the duration.
+    /// Kills the processes, and restarts them after the fault's duration. The page cache survives, and connections are
+    /// reset.
     Kill,
-    /// The hosts lose power: unsynced sectors go by the policy, connections fall silent. They boot
-    /// after the duration.
+    /// Cuts the machines' power, and boots them after the fault's duration. Unsynced sectors may be lost, and
+    /// connections go silent without a reset.
     PowerLoss {
-        /// What the disks keep of what was not synced.
+        /// What survives of the unsynced data.
         unsynced: Unsynced<T>,
     },
-    /// The same, of any members in the same instant, a majority included.
+    /// A simultaneous power loss on any number of machines, possibly a majority.
     PowerLossMany {
-        /// What the disks keep of what was not synced.
+        /// What survives of the unsynced data.
         unsynced: Unsynced<T>,
     },
-    /// A power loss that loses sectors which were not synced, and tears none.
+    /// A power loss that drops unsynced sectors, but tears none.
     LostUnsynced,
-    /// A power loss in the middle of a write, which survives in part.
+    /// A power loss in the middle of a write, so that only part of the write survives.
     TornWrite,
-    /// A power loss after a change of a directory that was not synced, which is undone.
+    /// A power loss that reverts an unsynced directory change.
     LostRename,
-    /// The processes die again and again, each time a moment after they started.
+    /// Kills the processes repeatedly, each time shortly after they start.
     CrashLoop {
-        /// How long a process lives at most.
+        /// The maximum time between a start and the next kill.
         up_ns: T,
-        /// How long it stays down each time.
+        /// The time between a kill and the next start.
         down_ns: T,
     },
-    /// The processes are stopped as an operator stops them, and start after the duration.
+    /// Stops the processes gracefully, and restarts them after the fault's duration.
     Stop,
-    /// The processes get a share of the time only, in every period of it.
+    /// Lets the processes run for only a fraction of each period.
     SlowCpu {
-        /// The share.
+        /// The fraction of each period in which the process runs, in thousandths.
         share_permille: T::Count,
-        /// The period.
+        /// The length of a period.
         period_ns: T,
     },
-    /// The processes are frozen for the duration, as under SIGSTOP.
+    /// Pauses the processes for the fault's duration, like SIGSTOP.
     Pause,
-    /// The same, and their monotonic clocks stand still meanwhile, as in a virtual machine that is paused.
+    /// Pauses the processes and their monotonic clocks, as in a suspended virtual machine.
     Suspend,
-    /// While armed (from `at` on, for the duration) the first member of the group that reaches the
-    /// probe dies there, once. It starts again after `down_ns`.
+    /// Crashes the first target member that reaches a probe, once, and restarts it after `down_ns`. The trap is armed
+    /// from `at` for the fault's duration.
     CrashAt {
-        /// Name of a probe in the server.
+        /// The name of a probe in the server.
         probe: String,
-        /// How it dies.
+        /// The type of crash.
         by: Crash,
-        /// How long it stays down.
+        /// The time until the member restarts.
         down_ns: T,
     },
 }
 
-/// How a member dies at a probe.
+/// The type of crash that [`ProcessFault::CrashAt`] injects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Crash {
-    /// As [`ProcessFault::Kill`].
+    /// A process kill, like [`ProcessFault::Kill`].
     Kill,
-    /// As [`ProcessFault::PowerLoss`], with the plan's disk settings.
+    /// A power loss, like [`ProcessFault::PowerLoss`], with the plan's disk settings.
     PowerLoss,
 }
 
-/// The family.
 pub(super) static FAMILY: Family = Family {
     name: "process",
     kinds: &[
@@ -106,34 +105,34 @@ pub(super) static FAMILY: Family = Family {
 
 static KILL: Kind = Kind {
     word: "kill",
-    about: "The processes die; the page cache survives and connections are reset.",
-    effect: "the member served again",
+    about: "Kills the processes and restarts them when the fault ends. The page cache survives; connections reset.",
+    effect: "the member served requests again",
     meanwhile: Meanwhile::Down,
-    lasts: Lasts::Usually(Draw::between(SECOND / 2, 5 * SECOND)),
+    lasts: Lasts::Range(Draw::between(SECOND / 2, 5 * SECOND)),
     read: |_| Ok(ProcessFault::Kill.into()),
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 };
 
-/// Machines lose power.
+/// Defaults for all kinds of power loss.
 const POWER: Kind = Kind {
-    effect: "something that was not synced was lost or torn",
+    effect: "unsynced data was lost or torn",
     targets: Targets { strikes_stopped: true, ..Targets::RUNNING },
     meanwhile: Meanwhile::Down,
-    lasts: Lasts::Usually(Draw::between(SECOND / 2, 5 * SECOND)),
-    only_simulated: Some("the machine keeps its power, and what was not synced"),
-    ..Kind::USUAL
+    lasts: Lasts::Range(Draw::between(SECOND / 2, 5 * SECOND)),
+    only_simulated: Some("the host cannot be made to lose power or unsynced data"),
+    ..Kind::DEFAULTS
 };
 
 static POWER_LOSS: Kind = Kind {
     word: "power_loss",
-    about: "Machines lose power: unsynced sectors go by the policy, connections fall silent.",
+    about: "Machines lose power. `keep` selects which unsynced sectors survive. Connections go silent without a reset.",
     read: |keys| Ok(ProcessFault::PowerLoss { unsynced: Unsynced::read(keys)? }.into()),
     ..POWER
 };
 
 static POWER_LOSS_MANY: Kind = Kind {
     word: "power_loss_many",
-    about: "Any number of machines lose power in the same instant.",
+    about: "Like `power_loss`, but for any number of machines at the same instant, possibly a majority.",
     usual_target: Group::Some,
     read: |keys| Ok(ProcessFault::PowerLossMany { unsynced: Unsynced::read(keys)? }.into()),
     ..POWER
@@ -141,15 +140,15 @@ static POWER_LOSS_MANY: Kind = Kind {
 
 static LOST_UNSYNCED: Kind = Kind {
     word: "lost_unsynced",
-    about: "Machines lose power, and with it all, the last or any of the sectors that were not synced.",
-    effect: "a sector that was not synced was lost",
+    about: "A power loss that drops unsynced sectors: all of them, the most recent ones, or a random subset.",
+    effect: "an unsynced sector was lost",
     read: |_| Ok(ProcessFault::LostUnsynced.into()),
     ..POWER
 };
 
 static TORN_WRITE: Kind = Kind {
     word: "torn_write",
-    about: "Machines lose power in the middle of a write: its sectors of 512 B or 4 KiB are part old, or garbage.",
+    about: "A power loss in the middle of a write. Its sectors, of 512 B or 4 KiB, end up partly old or as garbage.",
     effect: "a sector was torn or became garbage",
     read: |_| Ok(ProcessFault::TornWrite.into()),
     ..POWER
@@ -157,72 +156,72 @@ static TORN_WRITE: Kind = Kind {
 
 static LOST_RENAME: Kind = Kind {
     word: "lost_rename",
-    about: "Machines lose power when a file was made, renamed or removed and its directory not yet synced.",
-    effect: "a change of a directory was undone",
+    about: "A power loss after a file is created, renamed or removed, but before its directory is synced.",
+    effect: "a directory change was reverted",
     read: |_| Ok(ProcessFault::LostRename.into()),
     ..POWER
 };
 
 static CRASH_LOOP: Kind = Kind {
     word: "crash_loop",
-    about: "The processes die again and again, each time a moment after they started.",
-    effect: "a process died that this fault had started",
+    about: "Kills the processes repeatedly, at most `up` after each start, and restarts them after `down`.",
+    effect: "a restarted process was killed again",
     meanwhile: Meanwhile::Down,
-    lasts: Lasts::Usually(Draw::between(SECOND, 5 * SECOND)),
+    lasts: Lasts::Range(Draw::between(SECOND, 5 * SECOND)),
     read: |keys| {
         let up_ns = keys.draw_above_zero("up", Draw::between(MILLISECOND, 300 * MILLISECOND))?;
         let down_ns = keys.draw_above_zero("down", Draw::between(MILLISECOND, SECOND / 5))?;
         Ok(ProcessFault::CrashLoop { up_ns, down_ns }.into())
     },
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 };
 
 static STOP: Kind = Kind {
     word: "stop",
-    about: "The processes are told to stop, end by themselves, and start after the duration.",
-    effect: "the member stopped, and served again",
+    about: "Stops the processes gracefully, and restarts them when the fault ends.",
+    effect: "the member stopped and later served requests again",
     meanwhile: Meanwhile::Down,
-    lasts: Lasts::Usually(Draw::between(2 * SECOND, 6 * SECOND)),
+    lasts: Lasts::Range(Draw::between(2 * SECOND, 6 * SECOND)),
     read: |_| Ok(ProcessFault::Stop.into()),
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 };
 
 static SLOW_CPU: Kind = Kind {
     word: "slow_cpu",
-    about: "The processes run for a share of each period only, as under a quota of CPU time.",
-    effect: "a call at the member took half a period, or had no answer",
-    lasts: Lasts::Usually(Draw::between(2 * SECOND, 8 * SECOND)),
+    about: "The processes run for only `share_permille` thousandths of each `period`, as under a CPU quota.",
+    effect: "a call to the member took half a period or got no response",
+    lasts: Lasts::Range(Draw::between(2 * SECOND, 8 * SECOND)),
     read: |keys| {
         let share_permille = keys.choice("share_permille", 1..=999, 100, Spread::Even)?;
-        let usual = Draw::between(200 * MILLISECOND, 2 * SECOND);
-        let period_ns = keys.draw_above_zero("period", usual)?;
+        let default = Draw::between(200 * MILLISECOND, 2 * SECOND);
+        let period_ns = keys.draw_above_zero("period", default)?;
         Ok(ProcessFault::SlowCpu { share_permille, period_ns }.into())
     },
     hinders: Hinders::GroupSlowed,
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 };
 
 static PAUSE: Kind = Kind {
     word: "pause",
-    about: "The processes are frozen, as under SIGSTOP.",
-    effect: "a timer of another member or of a client ran out",
+    about: "Pauses the processes, like SIGSTOP.",
+    effect: "a timer expired on another member or on a client",
     meanwhile: Meanwhile::Frozen,
-    lasts: Lasts::Usually(Draw::between(SECOND / 2, 4 * SECOND)),
+    lasts: Lasts::Range(Draw::between(SECOND / 2, 4 * SECOND)),
     read: |_| Ok(ProcessFault::Pause.into()),
-    ..Kind::USUAL
+    ..Kind::DEFAULTS
 };
 
 static SUSPEND: Kind = Kind {
     word: "suspend",
-    about: "The processes are frozen together with their monotonic clocks, as in a paused virtual machine.",
+    about: "Pauses the processes and their monotonic clocks, as in a suspended virtual machine.",
     read: |_| Ok(ProcessFault::Suspend.into()),
-    only_simulated: Some("the monotonic clock of the machine cannot be stopped"),
+    only_simulated: Some("the host's monotonic clock cannot be stopped"),
     ..PAUSE
 };
 
 static CRASH_AT: Kind = Kind {
     word: "crash_at",
-    about: "The first member of the group that reaches a probe dies there, once.",
+    about: "Crashes the first target member that reaches `probe`, once, and restarts it after `down`.",
     effect: "the probe was reached",
     meanwhile: Meanwhile::Down,
     lasts: Lasts::UntilNext,
@@ -235,8 +234,8 @@ static CRASH_AT: Kind = Kind {
         }
         .into())
     },
-    only_simulated: Some("real processes tell nobody of their probes"),
-    ..Kind::USUAL
+    only_simulated: Some("real processes do not report their probes"),
+    ..Kind::DEFAULTS
 };
 
 impl<T: Value> ProcessFault<T> {

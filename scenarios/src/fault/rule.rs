@@ -1,4 +1,4 @@
-//! One `[[fault]]` of a scenario: a fault, its target, its start and its steps, read and checked.
+//! Parses and validates one `[[fault]]` table: the fault, its target, its schedule and its follow-up steps.
 
 mod check;
 mod ids;
@@ -7,84 +7,87 @@ mod order;
 use super::kind::Lasts;
 use super::{Fault, Group, Kind, ProcessFault, Target, Trigger, named, words};
 use crate::error::LoadError;
-use crate::reader::{Asked, Form, Keys, Section};
+use crate::reader::{Form, KeySpec, Keys, Section};
 use crate::time::Draw;
 
-/// Most times one fault may repeat.
-const MOST_REPEATS: u64 = 1000;
-/// Most faults of one scenario.
-const MOST_FAULTS: usize = 200;
-/// The ids that a file may give.
+/// The maximum number of times that one fault may repeat.
+const MAX_REPEATS: u64 = 1000;
+/// The maximum number of faults in a scenario.
+const MAX_FAULTS: usize = 200;
+/// The valid range of an explicit `id`.
 const IDS: std::ops::RangeInclusive<u64> = 1..=1_000_000_000;
-/// Most steps of one sequence.
-pub(super) const MOST_STEPS: usize = 16;
+/// The maximum number of follow-up steps of one fault.
+pub(super) const MAX_STEPS: usize = 16;
 
-/// One `[[fault]]`, or one step of its sequence.
+/// One `[[fault]]` table, or one of its `[[fault.then]]` steps.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultRule {
-    /// What happens.
+    /// The fault and its parameters.
     pub fault: Fault<Draw>,
-    /// To whom.
+    /// The affected members or link.
     pub target: Target,
-    /// What `fault:NAME` calls it.
+    /// The name by which the trigger `fault:NAME` refers to this fault.
     pub name: Option<String>,
-    /// Its id in a plan; the planner gives one when absent.
+    /// The fault's id in the plan. If `None`, the planner assigns one.
     pub id: Option<u32>,
-    /// When, the first time; a fault with `after` waits from then on. No step has one.
+    /// The first start time. With `after`, the time at which the fault starts to wait. Always 0 for a step.
     pub at: Draw,
-    /// What must happen before it begins.
+    /// The event that the fault waits for.
     pub after: Option<Trigger>,
-    /// How long after `after`, or after the end of the step before.
+    /// The delay after the `after` event, or after the end of the previous step.
     pub delay: Draw,
-    /// How long it lasts, or how long processes stay down.
+    /// The fault's duration. For a crash, the time until the restart.
     pub lasts: Draw,
-    /// From one start to the next, again and again; once when absent.
+    /// The interval between the starts of a repeating fault. If `None`, the fault happens once.
     pub every: Option<Draw>,
-    /// How often at most.
+    /// The maximum number of starts of a repeating fault.
     pub times: Option<u64>,
-    /// What follows, step by step.
+    /// The follow-up steps, in order.
     pub then: Vec<FaultRule>,
 }
 
-/// What the rules of one scenario have in common.
+/// The scenario-wide settings against which each fault is validated.
 #[derive(Clone, Copy)]
-pub(crate) struct Story {
-    /// How many members there are.
+pub(crate) struct ScenarioContext {
+    /// The largest cluster size that the scenario can draw.
     pub(crate) members: u32,
-    /// How long the traffic lasts.
+    /// The duration of the traffic.
     pub(crate) duration_ns: u64,
-    /// Faults may damage a quorum of copies.
+    /// Whether faults may exceed the fault budget and damage the data of a quorum.
     pub(crate) unrestricted: bool,
 }
 
 impl FaultRule {
     /// Reads all faults of a scenario.
-    pub(crate) fn all(root: &Section<'_>, story: Story) -> Result<Vec<FaultRule>, LoadError> {
+    pub(crate) fn all(
+        root: &Section<'_>,
+        context: ScenarioContext,
+    ) -> Result<Vec<FaultRule>, LoadError> {
         let sections = root.sections("fault")?;
-        if sections.len() > MOST_FAULTS {
+        if sections.len() > MAX_FAULTS {
             return Err(root
-                .complain("fault", format!("the scenario has {} faults", sections.len()))
-                .remedy(format!("write at most {MOST_FAULTS}, or let `[swarm]` draw them"))
+                .complain("fault", format!("too many faults: the scenario has {}", sections.len()))
+                .remedy(format!("write at most {MAX_FAULTS}, or let `[swarm]` draw them"))
                 .into());
         }
         let rules: Vec<FaultRule> = sections
             .iter()
-            .map(|section| FaultRule::load(section, story))
+            .map(|section| FaultRule::load(section, context))
             .collect::<Result<_, _>>()?;
         ids::check(root, &sections, &rules)?;
-        order::check(&sections, &rules, story)?;
+        order::check(&sections, &rules, context)?;
         Ok(rules)
     }
 
-    /// Reads a fault.
-    fn load(section: &Section<'_>, story: Story) -> Result<FaultRule, LoadError> {
+    /// Reads one `[[fault]]` table.
+    fn load(section: &Section<'_>, context: ScenarioContext) -> Result<FaultRule, LoadError> {
         let kind = kind(section)?;
         let after = Trigger::read(section)?;
         let fault = fault(section, kind, false)?;
         let every = section.draw("every")?;
-        let duration_ns = story.duration_ns;
-        let usual_at = match after {
-            // What is waited for may happen at any time.
+        let duration_ns = context.duration_ns;
+        let default_at = match after {
+            // The trigger can occur at any time, so wait from the start of the run.
             Some(_) => Draw::exactly(0),
             None => Draw::between(duration_ns / 10, duration_ns * 7 / 10),
         };
@@ -93,28 +96,27 @@ impl FaultRule {
             target: target(section, kind)?,
             name: section.has("name").then(|| section.required("name")).transpose()?,
             id: section.number("id", IDS)?.map(|id| id as u32),
-            at: section.draw("at")?.unwrap_or(usual_at),
+            at: section.draw("at")?.unwrap_or(default_at),
             after,
             delay: section.draw("delay")?.unwrap_or(Draw::exactly(0)),
             lasts: lasts(section, kind, every.map_or(duration_ns, |every| every.min_ns))?,
             every,
-            times: section.number("times", 1..=MOST_REPEATS)?,
-            then: steps(section, story)?,
+            times: section.number("times", 1..=MAX_REPEATS)?,
+            then: steps(section, context)?,
         };
-        check::target(section, &rule, story, false)?;
-        section.advise(check::spans(section, &rule, story))?;
-        check::times(section, &rule, story)?;
+        check::target(section, &rule, context, false)?;
+        section.advise(check::spans(section, &rule, context))?;
+        check::times(section, &rule, context)?;
         Ok(rule)
     }
 
-    /// Whether the fault and its steps can happen in a cluster of `members`, when that number was
-    /// drawn.
+    /// Returns whether the fault and all its steps are possible in a cluster of `members` members.
     pub fn fits(&self, members: u32) -> bool {
         self.steps().all(|rule| check::fits(rule, members))
     }
 
-    /// Reads a step of a sequence.
-    fn step(section: &Section<'_>, story: Story) -> Result<FaultRule, LoadError> {
+    /// Reads one `[[fault.then]]` step.
+    fn step(section: &Section<'_>, context: ScenarioContext) -> Result<FaultRule, LoadError> {
         let kind = kind(section)?;
         let fault = fault(section, kind, true)?;
         let rule = FaultRule {
@@ -125,18 +127,18 @@ impl FaultRule {
             at: Draw::exactly(0),
             after: Trigger::read(section)?,
             delay: section.draw("delay")?.unwrap_or(Draw::exactly(0)),
-            lasts: lasts(section, kind, story.duration_ns)?,
+            lasts: lasts(section, kind, context.duration_ns)?,
             every: None,
             times: None,
             then: Vec::new(),
         };
-        check::target(section, &rule, story, true)?;
-        section.advise(check::spans(section, &rule, story))?;
+        check::target(section, &rule, context, true)?;
+        section.advise(check::spans(section, &rule, context))?;
         Ok(rule)
     }
 
-    /// A fault that nobody wrote, somewhere in the traffic; one that `waits` begins at an election
-    /// after that. Nothing when it cannot be aimed at the target.
+    /// Creates a swarm fault that starts at a random time during the traffic or, if `waits`, at the first election
+    /// after that time. Returns `None` if `target` is invalid for the fault.
     pub(crate) fn drawn(
         fault: Fault<Draw>,
         target: Target,
@@ -152,7 +154,7 @@ impl FaultRule {
             at: Draw::between(duration_ns / 20, duration_ns * 8 / 10),
             after: waits.then_some(Trigger::LeaderElected),
             delay: Draw::exactly(0),
-            lasts: usually(kind, duration_ns),
+            lasts: default_duration(kind, duration_ns),
             every: None,
             times: None,
             then: Vec::new(),
@@ -160,11 +162,11 @@ impl FaultRule {
         check::shape(&rule, kind.targets).is_none().then_some(rule)
     }
 
-    /// The step that follows a fault which a swarm drew: whom it has struck starts again, after `end`.
+    /// Creates a follow-up step for a swarm fault: it stops the affected members with `end`, then restarts them.
     pub(crate) fn restart(end: ProcessFault<Draw>, delay: Draw) -> FaultRule {
         let fault = Fault::Process(end);
         let at = Draw::exactly(0);
-        let lasts = usually(fault.kind(), 0);
+        let lasts = default_duration(fault.kind(), 0);
         let target = Target::Group(Group::Struck);
         FaultRule {
             fault,
@@ -181,30 +183,30 @@ impl FaultRule {
         }
     }
 
-    /// It and its steps.
+    /// Returns this fault, followed by its steps.
     pub fn steps(&self) -> impl Iterator<Item = &FaultRule> {
         std::iter::once(self).chain(&self.then)
     }
 }
 
-fn steps(section: &Section<'_>, story: Story) -> Result<Vec<FaultRule>, LoadError> {
+fn steps(section: &Section<'_>, context: ScenarioContext) -> Result<Vec<FaultRule>, LoadError> {
     let steps = section.sections("then")?;
-    if steps.len() > MOST_STEPS {
+    if steps.len() > MAX_STEPS {
         return Err(section
-            .complain("then", format!("`then` holds {} steps", steps.len()))
-            .remedy(format!("write at most {MOST_STEPS}"))
+            .complain("then", format!("too many steps: `then` has {}", steps.len()))
+            .remedy(format!("write at most {MAX_STEPS}"))
             .into());
     }
-    steps.iter().map(|step| FaultRule::step(step, story)).collect()
+    steps.iter().map(|step| FaultRule::step(step, context)).collect()
 }
 
-/// Reads the word under `kind`.
+/// Reads the key `kind`.
 fn kind(section: &Section<'_>) -> Result<&'static Kind, LoadError> {
     let Some(word) = section.string("kind")? else {
         return Err(section
             .complain("kind", "`kind` is missing in [[fault]]")
             .allowed("", &words())
-            .remedy("add `kind = \"…\"` with one of the allowed words")
+            .remedy("add `kind = \"…\"` with one of the allowed values")
             .into());
     };
     match named(word.value) {
@@ -213,36 +215,36 @@ fn kind(section: &Section<'_>) -> Result<&'static Kind, LoadError> {
     }
 }
 
-/// The keys of a `[[fault]]`, or of a step, beside the parameters of its kind.
-pub(super) fn keys(kind: &Kind, is_step: bool) -> Vec<Asked> {
+/// Returns the keys that a `[[fault]]` or a step accepts, excluding the parameters of its kind.
+pub(super) fn keys(kind: &Kind, is_step: bool) -> Vec<KeySpec> {
     let aimed = if kind.targets.takes_links { "target" } else { "members" };
     let mut keys = vec![
-        Asked::needed("kind", Form::Text),
-        Asked::of("target", Form::Defined(aimed)).usually(kind.usual_target.to_string()),
-        Asked::of("name", Form::Text),
-        Asked::of("id", Form::Whole(IDS)),
+        KeySpec::needed("kind", Form::Text),
+        KeySpec::of("target", Form::Defined(aimed)).with_default(kind.usual_target.to_string()),
+        KeySpec::of("name", Form::Text),
+        KeySpec::of("id", Form::Whole(IDS)),
     ];
-    keys.extend((!is_step).then(|| Asked::of("at", Form::Times)));
-    keys.push(Asked::of("after", Form::Defined("trigger")));
-    keys.push(Asked::of("after_fault", Form::Text));
-    keys.push(Asked::of("delay", Form::Times));
+    keys.extend((!is_step).then(|| KeySpec::of("at", Form::Times)));
+    keys.push(KeySpec::of("after", Form::Defined("trigger")));
+    keys.push(KeySpec::of("after_fault", Form::Text));
+    keys.push(KeySpec::of("delay", Form::Times));
     if !is_step {
-        keys.push(Asked::of("every", Form::Times));
-        keys.push(Asked::of("times", Form::Whole(1..=MOST_REPEATS)));
-        keys.push(Asked::of("then", Form::Defined("steps")));
+        keys.push(KeySpec::of("every", Form::Times));
+        keys.push(KeySpec::of("times", Form::Whole(1..=MAX_REPEATS)));
+        keys.push(KeySpec::of("then", Form::Defined("steps")));
     }
     if kind.lasts != Lasts::Instant {
-        keys.push(Asked::of("for", Form::Times).usually(kind.lasts_in_words()));
+        keys.push(KeySpec::of("for", Form::Times).with_default(kind.lasts_in_words()));
     }
     keys
 }
 
-/// Refuses keys that the fault does not have, and reads its parameters.
+/// Rejects unknown keys, and reads the fault's parameters.
 fn fault(section: &Section<'_>, kind: &Kind, is_step: bool) -> Result<Fault<Draw>, LoadError> {
     let waits = is_step || section.has(Trigger::key(section));
-    let mut allowed: Vec<&str> = keys(kind, is_step).iter().map(|asked| asked.key).collect();
+    let mut allowed: Vec<&str> = keys(kind, is_step).iter().map(|spec| spec.key).collect();
     allowed.retain(|key| *key != "delay" || waits);
-    allowed.extend(Keys::asked_by(kind.read));
+    allowed.extend(Keys::names_read_by(kind.read));
     section.only(&allowed)?;
     (kind.read)(&mut Keys::of(Some(section)))
 }
@@ -251,28 +253,28 @@ fn target(section: &Section<'_>, kind: &Kind) -> Result<Target, LoadError> {
     Ok(Target::read(section)?.unwrap_or(Target::Group(kind.usual_target)))
 }
 
-/// `for`, or what is usual for the kind; a trap stays armed until `next_ns` later.
+/// Reads the key `for`, or returns the kind's default. By default, a trap stays armed for `next_ns`.
 fn lasts(section: &Section<'_>, kind: &Kind, next_ns: u64) -> Result<Draw, LoadError> {
-    let lasts = section.draw("for")?.unwrap_or(usually(kind, next_ns));
+    let lasts = section.draw("for")?.unwrap_or(default_duration(kind, next_ns));
     if lasts.min_ns == 0 && section.has("for") {
         return Err(section
-            .complain("for", "`for` is zero: nothing would happen")
+            .complain("for", "`for` is zero, so the fault would have no effect")
             .remedy("write a time above zero")
             .into());
     }
     Ok(lasts)
 }
 
-/// How long a fault of a kind lasts when nobody says; a trap stays armed until `next_ns` later.
-fn usually(kind: &Kind, next_ns: u64) -> Draw {
+/// Returns the default duration of a fault kind. A trap stays armed until just before `next_ns` has passed.
+fn default_duration(kind: &Kind, next_ns: u64) -> Draw {
     match kind.lasts {
         Lasts::Instant => Draw::exactly(0),
-        Lasts::Usually(draw) => draw,
+        Lasts::Range(draw) => draw,
         Lasts::UntilNext => Draw::exactly(next_ns.saturating_sub(1)),
     }
 }
 
-/// Whether the group is the same one member whenever it is asked for.
+/// Returns whether the group is one specific member, so that naming it twice selects the same member.
 fn is_single(group: Group) -> bool {
     matches!(group, Group::Member(_) | Group::Leader)
 }

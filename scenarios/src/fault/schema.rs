@@ -1,11 +1,11 @@
-//! The table of faults as JSON Schema: each fault with its keys, and what they have in common.
+//! Generates the JSON Schema definitions for faults.
 
 use serde_json::{Map, Value as Json, json};
 
 use super::{Group, Kind, Trigger, all, rule, words};
 use crate::reader::{Keys, defined, table};
 
-/// What the schema of scenarios says of faults, by name.
+/// Returns the schema definitions for faults, by name.
 pub(crate) fn definitions() -> Map<String, Json> {
     let group = defined("group");
     let members: Vec<String> = (1..=5).map(|number| format!("m{number}")).collect();
@@ -27,7 +27,7 @@ pub(crate) fn definitions() -> Map<String, Json> {
         ("step", any_kind("step")),
         (
             "steps",
-            json!({ "type": "array", "items": defined("step"), "maxItems": rule::MOST_STEPS }),
+            json!({ "type": "array", "items": defined("step"), "maxItems": rule::MAX_STEPS }),
         ),
     ];
     let kinds = all().flat_map(|(_, kind)| {
@@ -37,7 +37,7 @@ pub(crate) fn definitions() -> Map<String, Json> {
     definitions.into_iter().map(|(name, schema)| (name.to_owned(), schema)).chain(kinds).collect()
 }
 
-/// Words that stand alone are listed, so that an editor offers them; the others are patterns.
+/// Returns the schema of a trigger. Fixed names are enums, so that editors can complete them; the rest are patterns.
 fn trigger() -> Json {
     let words = Trigger::WORDS.map(|word| match word.split_once(':') {
         None => json!({ "enum": [word] }),
@@ -47,12 +47,12 @@ fn trigger() -> Json {
     json!({ "anyOf": words })
 }
 
-/// The name of what is said of one kind.
+/// Returns the name of a fault kind's schema definition, such as `step:kill`.
 fn name(of: &str, kind: &Kind) -> String {
     format!("{of}:{}", kind.word)
 }
 
-/// A fault or step of one kind, with the keys that it has.
+/// Returns the schema of a fault or step of one kind.
 fn keys(kind: &Kind, is_step: bool) -> Json {
     let mut keys = rule::keys(kind, is_step);
     keys.extend(Keys::forms(kind.read));
@@ -67,10 +67,10 @@ fn keys(kind: &Kind, is_step: bool) -> Json {
     schema
 }
 
-/// A fault or step of any kind.
+/// Returns the schema of a fault or step of any kind.
 ///
-/// Editors offer what stands under `anyOf`, which refuses nothing. What refuses is the part for the
-/// kind that is written, so that the complaint is about one key and not about all kinds.
+/// `anyOf` accepts everything, and only drives editor completion. Validation uses the `if`/`then` branch for the given
+/// `kind`, so that an error names one key instead of listing a mismatch for every kind.
 fn any_kind(of: &str) -> Json {
     let kinds = || all().map(move |(_, kind)| (kind.word, defined(&name(of, kind))));
     let offered: Vec<Json> = kinds().map(|(_, schema)| schema).chain([json!({})]).collect();

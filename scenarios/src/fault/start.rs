@@ -1,4 +1,4 @@
-//! When a fault begins: at its time, or at something that happens from then on.
+//! Triggers: events that a fault can wait for instead of starting at a fixed time.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,24 +6,24 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use crate::error::LoadError;
-use crate::reader::{Placed, Section};
+use crate::reader::{Located, Section};
 
-/// Something that happens in a run and that a fault waits for.
+/// An event in a run that a fault can wait for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum Trigger {
     /// A member becomes leader: `leader_elected`.
     LeaderElected,
-    /// A member reaches a probe: `probe:NAME`. Four probes have a word of their own, such as `snapshot_sent`.
+    /// A member reaches a probe: `probe:NAME`. Four probes have a shorthand, such as `snapshot_sent`.
     Probe(String),
     /// A member applies this revision or a later one: `revision:N`.
     Revision(u64),
-    /// A fault of this name begins: `fault:NAME`.
+    /// The fault with this name starts: `fault:NAME`.
     Fault(String),
 }
 
 impl Trigger {
-    /// How each of them is written.
+    /// The syntax of every trigger.
     pub const WORDS: [&'static str; 8] = [
         "leader_elected",
         "snapshot_sent",
@@ -35,17 +35,17 @@ impl Trigger {
         "fault:NAME",
     ];
 
-    /// The key under which a fault says what it waits for: `after_fault = NAME` is `after = "fault:NAME"`.
+    /// Returns the key that holds the fault's trigger. `after_fault = "NAME"` is equivalent to `after = "fault:NAME"`.
     pub(super) fn key(section: &Section<'_>) -> &'static str {
         if section.has("after_fault") { "after_fault" } else { "after" }
     }
 
-    /// Reads `after` or `after_fault`; a probe is one that the server has.
+    /// Reads `after` or `after_fault`. Rejects a probe that the server does not define.
     pub(super) fn read(section: &Section<'_>) -> Result<Option<Trigger>, LoadError> {
         if let Some(name) = section.string("after_fault")? {
             if section.has("after") {
                 return Err(section
-                    .complain("after_fault", "a fault waits for one thing, and this one for two")
+                    .complain("after_fault", "a fault cannot have both `after` and `after_fault`")
                     .remedy("remove `after` or `after_fault`")
                     .into());
             }
@@ -56,12 +56,12 @@ impl Trigger {
             return Err(section.unknown_word("trigger", &found, &Trigger::WORDS));
         };
         if let Some(probe) = trigger.probe() {
-            section.known_probe(&Placed { value: probe, span: found.span })?;
+            section.known_probe(&Located { value: probe, span: found.span })?;
         }
         Ok(Some(trigger))
     }
 
-    /// The probe that it waits for.
+    /// Returns the probe's name, if this is a probe trigger.
     pub(crate) fn probe(&self) -> Option<&str> {
         match self {
             Trigger::Probe(probe) => Some(probe),
@@ -81,7 +81,7 @@ impl fmt::Display for Trigger {
     }
 }
 
-/// A word that is no trigger.
+/// The error for a string that is not a valid trigger.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown trigger `{0}`")]
 pub struct UnknownTrigger(pub String);
@@ -122,19 +122,19 @@ impl TryFrom<String> for Trigger {
     }
 }
 
-/// What a fault of a plan waits for from its time on.
+/// The condition that a planned fault waits for, from its `at_ns` on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Start {
-    /// The fault of the step before, by its id. Without `after` this fault begins when that one is
-    /// over; with `after` it waits from that one's beginning on.
+    /// The id of the previous step. Without `after`, this fault starts when that step ends. With `after`, it waits for
+    /// the trigger from the start of that step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follows: Option<u32>,
-    /// What must happen.
+    /// The event to wait for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<Trigger>,
-    /// How long after that the fault begins.
+    /// The delay between the condition and the start of the fault.
     pub delay_ns: u64,
-    /// When it is given up.
+    /// The time at which the fault stops waiting and is skipped.
     pub until_ns: u64,
 }

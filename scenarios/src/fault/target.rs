@@ -1,4 +1,4 @@
-//! Whom a fault is aimed at: a group of members, or a link between two groups.
+//! Fault targets: a group of members, or a link between two groups.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,28 +6,28 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use crate::error::LoadError;
-use crate::reader::{Placed, Section};
+use crate::reader::{Located, Section};
 
-/// Whom a fault is aimed at. Resolved when it fires, among the members that run.
+/// The target of a fault. It is resolved to running members when the fault fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Target {
-    /// Members.
+    /// One group of members.
     Group(Group),
-    /// Two groups together: `["struck", "leader"]`.
+    /// The union of two groups: `["struck", "leader"]`.
     Both([Group; 2]),
-    /// What goes from one group to another. Members chosen by `from` are left out of `to`; when all
-    /// speak, the hearers are chosen first.
+    /// Traffic from one group to another. The members chosen for `from` are excluded from `to`, except that `to` is
+    /// chosen first if `from` is `all`.
     Link(Link),
 }
 
-/// A link, one way: `{ from = "leader", to = "follower" }`.
+/// A one-way link: `{ from = "leader", to = "follower" }`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Link {
-    /// Who speaks.
+    /// The senders.
     pub from: Group,
-    /// Who hears.
+    /// The receivers.
     pub to: Group,
 }
 
@@ -35,34 +35,34 @@ pub struct Link {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum Group {
-    /// One member, 1-based: `m1`.
+    /// One specific member, numbered from 1: `m1`.
     Member(u32),
-    /// The leader (with the highest term, when two believe they lead; any member when none does).
+    /// The leader. If several members claim to lead, the one with the highest term; if none does, any member.
     Leader,
-    /// One member that does not lead, by a keyed coin.
+    /// A random member other than the leader.
     Follower,
-    /// One member, by a keyed coin.
+    /// A random member.
     Any,
-    /// The largest set smaller than a quorum, by a keyed coin; with one member, none.
+    /// A random set of the largest size below a quorum. Empty in a single-member cluster.
     Minority,
-    /// A quorum, by a keyed coin.
+    /// A random quorum.
     Majority,
-    /// One member or more, up to all, by keyed coins.
+    /// A random non-empty set of members, possibly all.
     Some,
-    /// Everyone.
+    /// All members.
     All,
-    /// Whom the steps before have struck, or the fault that is waited for.
+    /// The members that the previous steps, or the awaited fault, affected.
     Struck,
 }
 
 impl Group {
-    /// All words a scenario may use, besides `m1`, `m2`, ….
+    /// The names of all groups, other than `m1`, `m2`, ….
     pub const WORDS: [&'static str; 8] =
         ["leader", "follower", "any", "minority", "majority", "some", "all", "struck"];
 }
 
 impl Target {
-    /// Reads `target`, if it is written.
+    /// Reads the key `target`, if present.
     pub(crate) fn read(section: &Section<'_>) -> Result<Option<Target>, LoadError> {
         if let Some(link) = section.link("target") {
             link.only(&["from", "to"])?;
@@ -86,7 +86,7 @@ impl Target {
         group(section, &word).map(|group| Some(Target::Group(group)))
     }
 
-    /// The groups it names.
+    /// Returns the groups that the target consists of.
     pub fn groups(self) -> Vec<Group> {
         match self {
             Target::Group(group) => vec![group],
@@ -96,7 +96,7 @@ impl Target {
     }
 }
 
-fn group(section: &Section<'_>, word: &Placed<&str>) -> Result<Group, LoadError> {
+fn group(section: &Section<'_>, word: &Located<&str>) -> Result<Group, LoadError> {
     let words: Vec<&str> = ["m1", "m2", "m3", "m4", "m5"].into_iter().chain(Group::WORDS).collect();
     word.value.parse().map_err(|_| section.unknown_word("target", word, &words))
 }
@@ -141,7 +141,7 @@ impl TryFrom<String> for Group {
     }
 }
 
-/// A word that names no group.
+/// The error for a string that is not a valid group name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown target `{0}`")]
 pub struct UnknownGroup(pub String);

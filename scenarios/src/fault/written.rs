@@ -1,4 +1,4 @@
-//! A fault in a plan's JSON: flat, its word under `kind`, its parameters beside it.
+//! The JSON form of a fault in a plan: a flat object with the name under `kind`, next to the parameters.
 
 use std::fmt;
 use std::sync::LazyLock;
@@ -37,7 +37,7 @@ impl<'de> Deserialize<'de> for Fault {
     }
 }
 
-/// A key that nothing reads: serde accepts any beside a fault without parameters.
+/// Finds an unknown key. serde ignores extra keys on a variant without fields, despite `deny_unknown_fields`.
 fn unread<'f>(family: &Family, fields: &'f Map<String, Json>) -> Option<&'f String> {
     fields.keys().filter(|key| *key != "kind").find(|key| {
         let mut odd = fields.clone();
@@ -46,7 +46,7 @@ fn unread<'f>(family: &Family, fields: &'f Map<String, Json>) -> Option<&'f Stri
     })
 }
 
-/// Takes the fields of an object, each once, and the family that its `kind` names.
+/// Collects an object's fields, rejects duplicates, and looks up the family of its `kind`.
 struct Fields;
 
 impl<'de> Visitor<'de> for Fields {
@@ -76,7 +76,7 @@ impl<'de> Visitor<'de> for Fields {
     }
 }
 
-/// A word that names a fault.
+/// A fault kind and its family, deserialized from the fault's name.
 struct Named(&'static Family, &'static Kind);
 
 impl<'de> Deserialize<'de> for Named {

@@ -1,4 +1,4 @@
-//! Holds a plan to the limits of a scenario. They come from the scenario reader, so the two cannot drift apart.
+//! Checks a plan's values against the ranges that the scenario reader declares, so the two cannot drift apart.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -6,13 +6,13 @@ use std::ops::RangeInclusive;
 use serde_json::{Value, json};
 
 use super::Plan;
-use crate::reader::{Asked, Form, Keys};
+use crate::reader::{Form, KeySpec, Keys};
 use crate::settings::{
     Cluster, DiskSettings, LONGEST_VALUE, LimitSettings, NetworkSettings, ServiceSettings, Traffic,
 };
 use crate::time::{LONGEST_NS, MILLISECOND};
 
-/// The key whose value is out of range, and a sentence about it.
+/// The key whose value is out of range, and the error message.
 type Excess = (String, String);
 
 type Ranges = BTreeMap<&'static str, RangeInclusive<u64>>;
@@ -45,9 +45,9 @@ pub(super) fn check(plan: &Plan) -> Result<(), Excess> {
     }
 }
 
-/// The ranges of all numeric keys of a table and of the tables in it. A key that occurs twice gets both ranges.
-fn collect(keys: &[Asked], ranges: &mut Ranges) {
-    for Asked { key, form, .. } in keys {
+/// Collects the ranges of all numeric keys, recursively. A key that occurs twice gets a range that covers both.
+fn collect(keys: &[KeySpec], ranges: &mut Ranges) {
+    for KeySpec { key, form, .. } in keys {
         match form {
             Form::Table(inner) => collect(inner, ranges),
             Form::Whole(own) | Form::Number(own) => {
@@ -77,5 +77,5 @@ fn within(key: &str, value: &Value, ranges: &Ranges) -> Result<(), Excess> {
         return Ok(());
     }
     let (least, most) = range.into_inner();
-    Err((key.to_owned(), format!("`{key}` is {number}, and may be {least} to {most}")))
+    Err((key.to_owned(), format!("`{key}` is {number}, but must be from {least} to {most}")))
 }

@@ -1,4 +1,4 @@
-//! Plan version 2: only what differs from the defaults, so that a saved plan follows the product.
+//! Plan format version 2. It stores only what differs from the defaults, so a saved plan picks up changed defaults.
 //!
 //! The text is a JSON merge patch (RFC 7386) over the default settings of the build that reads it.
 
@@ -9,7 +9,7 @@ use crate::settings::{
     ClusterSettings, DiskSettings, Floor, LimitSettings, NetworkSettings, ServiceSettings, Traffic,
 };
 
-/// The version of a saved plan.
+/// The format version of a saved plan.
 pub const SAVED_VERSION: u32 = 2;
 
 /// The size limit of a saved plan in the repository.
@@ -18,7 +18,7 @@ pub const SAVED_BYTES_MAX: usize = 50_000;
 /// The keys that come first in the text. The others follow in alphabetical order.
 const FIRST: [&str; 6] = ["version", "scenario", "title", "seed", "members", "duration_ns"];
 
-/// What a scenario gets when it sets nothing. A setting whose default is a range has the low end.
+/// Returns the default settings as JSON. A setting whose default is a range gets the low end.
 fn defaults() -> Value {
     json!({
         "plants": [],
@@ -35,7 +35,7 @@ fn defaults() -> Value {
 }
 
 impl Plan {
-    /// The plan as version 2, with a line for each section, fault and operation.
+    /// Formats the plan as version 2, with one line for each section, fault and operation.
     pub fn print_saved(&self) -> String {
         let whole = json!(Plan { version: SAVED_VERSION, tape: None, ..self.clone() });
         let Value::Object(patch) = diff(&defaults(), &whole) else { unreachable!("a struct") };
@@ -56,26 +56,26 @@ impl Plan {
     }
 }
 
-/// Adds the defaults to a plan of version 2. The result is complete, so it has version 1.
+/// Applies a version 2 plan to the defaults. The result lists every setting, so it has version 1.
 pub(super) fn complete(patch: Value) -> Result<Plan, serde_json::Error> {
     let mut whole = defaults();
     merge(&mut whole, patch);
     Ok(Plan { version: VERSION, ..serde_json::from_value(whole)? })
 }
 
-/// Line and column of the key or word that an error quotes; else the start of the text.
+/// Returns the line and column of the key or value that `error` quotes, or else the start of the text.
 pub(super) fn position(text: &str, error: &serde_json::Error) -> (usize, usize) {
     error.to_string().split('`').nth(1).map_or((1, 1), |word| position_of(text, word))
 }
 
-/// Line and column of the first such key or word; else the start of the text.
+/// Returns the line and column of the first JSON string equal to `word`, or else the start of the text.
 pub(super) fn position_of(text: &str, word: &str) -> (usize, usize) {
     let quoted = format!("\"{word}\"");
     let found = |(line, text): (usize, &str)| Some((line, text.find(&quoted)? + 1));
     (1..).zip(text.lines()).find_map(found).unwrap_or((1, 1))
 }
 
-/// The merge patch that turns `from` into `to`.
+/// Returns the merge patch that turns `from` into `to`.
 fn diff(from: &Value, to: &Value) -> Value {
     let (Value::Object(from), Value::Object(to)) = (from, to) else { return to.clone() };
     let removed = from.keys().filter(|key| !to.contains_key(*key));

@@ -1,4 +1,4 @@
-//! What may be written under a key, and the same as JSON Schema for an editor.
+//! Describes the keys of a table and the types of their values, and converts them to JSON Schema.
 
 use std::ops::RangeInclusive;
 
@@ -6,34 +6,34 @@ use serde_json::{Map, Value as Json, json};
 
 use crate::{number, time};
 
-/// A range of whole numbers: `1..40`.
+/// The pattern of an integer range such as `1..40`.
 const RANGE: &str = "^ *[0-9]+ *\\.\\. *[0-9]+ *$";
 
-/// A key that a table may have.
+/// The declaration of one key in a table.
 #[derive(Clone, Debug)]
-pub(crate) struct Asked {
+pub(crate) struct KeySpec {
     pub(crate) key: &'static str,
-    /// What stands for a key that is not written, in words.
-    pub(crate) usual: Option<String>,
+    /// The default value, as text for documentation.
+    pub(crate) default: Option<String>,
     pub(crate) description: &'static str,
     pub(crate) form: Form,
     needed: bool,
 }
 
-/// What may be written under a key.
+/// The type of a key's value.
 #[derive(Clone, Debug)]
 pub(crate) enum Form {
-    /// Any text that says something.
+    /// A string that is not blank.
     Text,
-    /// A list of texts; of these words alone, if there are any.
+    /// A list of strings, restricted to these values unless there are none.
     Texts(Vec<&'static str>),
-    /// True or false.
+    /// A boolean.
     Flag,
-    /// One of some words.
+    /// One of these strings.
     Word(Vec<String>),
-    /// A whole number.
+    /// An integer in this range.
     Whole(RangeInclusive<u64>),
-    /// A whole number, a range or a list.
+    /// An integer, a range or a list, within these limits.
     Number(RangeInclusive<u64>),
     /// A size or a range of sizes.
     Bytes,
@@ -42,33 +42,33 @@ pub(crate) enum Form {
     /// A time or a range of times.
     Times,
     /// A table with these keys.
-    Table(Vec<Asked>),
-    /// What the schema defines under this name.
+    Table(Vec<KeySpec>),
+    /// The type that the schema defines under this name.
     Defined(&'static str),
 }
 
-impl Asked {
-    /// A key that may be left out.
-    pub(crate) fn of(key: &'static str, form: Form) -> Asked {
-        Asked { key, usual: None, description: "", form, needed: false }
+impl KeySpec {
+    /// Declares an optional key.
+    pub(crate) fn of(key: &'static str, form: Form) -> KeySpec {
+        KeySpec { key, default: None, description: "", form, needed: false }
     }
 
-    /// A key that has to be written.
-    pub(crate) fn needed(key: &'static str, form: Form) -> Asked {
-        Asked { key, usual: None, description: "", form, needed: true }
+    /// Declares a required key.
+    pub(crate) fn needed(key: &'static str, form: Form) -> KeySpec {
+        KeySpec { key, default: None, description: "", form, needed: true }
     }
 
-    /// The same key with what stands for it when it is not written.
-    pub(crate) fn usually(self, usual: String) -> Asked {
-        Asked { usual: Some(usual), ..self }
+    /// Sets the documented default.
+    pub(crate) fn with_default(self, default: String) -> KeySpec {
+        KeySpec { default: Some(default), ..self }
     }
 
     fn schema(&self) -> Json {
         let schema = self.form.schema();
-        let Some(usual) = &self.usual else { return schema };
-        let about = format!("{} Default: {usual}.", self.description).trim_start().to_owned();
+        let Some(default) = &self.default else { return schema };
+        let about = format!("{} Default: {default}.", self.description).trim_start().to_owned();
         match schema {
-            // Editors read nothing beside a reference.
+            // Editors ignore keywords next to a `$ref`.
             Json::Object(fields) if fields.contains_key("$ref") => {
                 json!({ "allOf": [fields], "description": about })
             }
@@ -93,7 +93,7 @@ impl Form {
             Form::Flag => json!({ "type": "boolean" }),
             Form::Word(words) => json!({ "enum": words }),
             Form::Whole(limits) => whole(limits),
-            // Each of these keywords speaks of values of one type alone.
+            // Each keyword below applies to only one of the three types.
             Form::Number(limits) => json!({
                 "type": ["integer", "array", "string"],
                 "minimum": limits.start(),
@@ -111,12 +111,11 @@ impl Form {
     }
 }
 
-/// The schema of a table that may have these keys and no other.
-pub(crate) fn table(keys: &[Asked]) -> Json {
+/// Returns the schema of a table that accepts only these keys.
+pub(crate) fn table(keys: &[KeySpec]) -> Json {
     let properties: Map<String, Json> =
-        keys.iter().map(|asked| (asked.key.to_owned(), asked.schema())).collect();
-    let needed: Vec<&str> =
-        keys.iter().filter(|asked| asked.needed).map(|asked| asked.key).collect();
+        keys.iter().map(|spec| (spec.key.to_owned(), spec.schema())).collect();
+    let needed: Vec<&str> = keys.iter().filter(|spec| spec.needed).map(|spec| spec.key).collect();
     json!({
         "type": "object",
         "properties": properties,
@@ -125,12 +124,12 @@ pub(crate) fn table(keys: &[Asked]) -> Json {
     })
 }
 
-/// A reference to what the schema defines under a name.
+/// Returns a `$ref` to the named schema definition.
 pub(crate) fn defined(name: &str) -> Json {
     json!({ "$ref": format!("#/definitions/{name}") })
 }
 
-/// What times and sizes look like.
+/// Returns the schema definitions for times and sizes.
 pub(crate) fn definitions() -> [(&'static str, Json); 3] {
     let either = |one: &str, about: &str| {
         let pattern = format!("^{one}(\\.\\.{one})?$");

@@ -1,4 +1,4 @@
-//! Takes a table out of a section as JSON, for what only the simulator can read.
+//! Converts a TOML table to JSON, for requests that only the simulator can interpret.
 
 use serde_json::Value as Json;
 use toml::Spanned;
@@ -8,7 +8,7 @@ use super::Section;
 use crate::error::LoadError;
 
 impl Section<'_> {
-    /// A table with all that is in it.
+    /// Returns the table under `key` as JSON.
     pub(crate) fn json(&self, key: &str) -> Result<Option<Json>, LoadError> {
         let Some(found) = self.find(key) else { return Ok(None) };
         match found.get_ref() {

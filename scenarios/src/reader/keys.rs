@@ -1,131 +1,131 @@
-//! Reads a table key by key, each with its usual value; the keys asked for are the keys allowed.
+//! Reads a table key by key, with defaults, and derives the set of valid keys from those reads.
 
 use std::ops::RangeInclusive;
 
-use super::{Asked, Form, Section};
+use super::{Form, KeySpec, Section};
 use crate::error::LoadError;
 use crate::number::{Number, Spread};
 use crate::time::{Draw, MILLISECOND, written};
 
-/// The keys of one table, or of a table that is not there: then each has its usual value.
+/// A reader for the keys of one table. If the table is absent, every key has its default.
 ///
-/// What a function asks for is all that the table may hold, so a key is said once: with its usual
-/// value and its limits, where it is read.
+/// The reader records each key that is read, and only those keys are valid. A key is therefore declared once, where it
+/// is read, together with its default and its range.
 pub(crate) struct Keys<'s> {
     section: Option<&'s Section<'s>>,
-    asked: Vec<Asked>,
-    /// Who answers for words, flags and probes in place of a table.
+    specs: Vec<KeySpec>,
+    /// The source of enum, boolean and probe values when a swarm generates them instead of reading a table.
     choice: Option<Choice<'s>>,
 }
 
-/// Answers by choosing among all that a person might write.
+/// Generates values by choosing among the valid ones.
 struct Choice<'s> {
-    /// Picks one of so many for a key.
+    /// Given a key and the number of candidates, returns the index of the chosen candidate.
     pick: &'s mut dyn FnMut(&'static str, usize) -> usize,
     probes: &'s [&'s str],
 }
 
 impl<'s> Keys<'s> {
-    /// The keys of a table, or of none.
+    /// Creates a reader for a table, or for an absent one.
     pub(crate) fn of(section: Option<&'s Section<'s>>) -> Keys<'s> {
-        Keys { section, asked: Vec::new(), choice: None }
+        Keys { section, specs: Vec::new(), choice: None }
     }
 
-    /// Reads a table and refuses keys that are not asked for. Without a table everything is usual.
+    /// Reads a table with `read`, and rejects keys that `read` does not use. An absent table yields the defaults.
     pub(crate) fn read<V>(
         section: Option<&'s Section<'s>>,
         read: impl Fn(&mut Keys<'s>) -> Result<V, LoadError>,
     ) -> Result<V, LoadError> {
         if let Some(section) = section {
-            section.only(&Keys::asked_by(&read))?;
+            section.only(&Keys::names_read_by(&read))?;
         }
         read(&mut Keys::of(section))
     }
 
-    /// What is read where nothing is written.
-    pub(crate) fn usual<V>(read: impl Fn(&mut Keys<'s>) -> Result<V, LoadError>) -> V {
+    /// Returns the result of `read` with every key at its default.
+    pub(crate) fn defaults<V>(read: impl Fn(&mut Keys<'s>) -> Result<V, LoadError>) -> V {
         read(&mut Keys::of(None))
-            .unwrap_or_else(|error| panic!("a usual value is refused: {error}"))
+            .unwrap_or_else(|error| panic!("a default value is invalid: {error}"))
     }
 
-    /// What is read when each word, flag and probe is picked among all that might be written, and
-    /// all else is usual.
+    /// Returns the result of `read` with generated values. `pick` chooses each enum, boolean and probe, and scales
+    /// numbers that could be ranges. All other keys have their defaults.
     pub(crate) fn chosen<V>(
         pick: &'s mut dyn FnMut(&'static str, usize) -> usize,
         probes: &'s [&'s str],
         read: impl Fn(&mut Keys<'s>) -> Result<V, LoadError>,
     ) -> V {
         let choice = Some(Choice { pick, probes });
-        read(&mut Keys { section: None, asked: Vec::new(), choice })
-            .unwrap_or_else(|error| panic!("a value that might be written is refused: {error}"))
+        read(&mut Keys { section: None, specs: Vec::new(), choice })
+            .unwrap_or_else(|error| panic!("a generated value is invalid: {error}"))
     }
 
-    fn pick<W: Copy>(&mut self, key: &'static str, among: &[W], usual: W) -> W {
+    fn pick<W: Copy>(&mut self, key: &'static str, among: &[W], default: W) -> W {
         match &mut self.choice {
             Some(choice) if !among.is_empty() => among[(choice.pick)(key, among.len())],
-            _ => usual,
+            _ => default,
         }
     }
 
-    /// The table, if it is there.
+    /// Returns the table, if the file has it.
     pub(crate) fn written(&self) -> Option<&'s Section<'s>> {
         self.section
     }
 
-    /// The keys that a function asks for, in its order.
-    pub(crate) fn asked_by<V>(
+    /// Returns the names of the keys that `read` uses, in order.
+    pub(crate) fn names_read_by<V>(
         read: impl Fn(&mut Keys<'s>) -> Result<V, LoadError>,
     ) -> Vec<&'static str> {
-        Keys::forms(read).into_iter().map(|asked| asked.key).collect()
+        Keys::forms(read).into_iter().map(|spec| spec.key).collect()
     }
 
-    /// The keys that a function asks for, with the form of every value.
-    pub(crate) fn forms<V>(read: impl Fn(&mut Keys<'s>) -> Result<V, LoadError>) -> Vec<Asked> {
+    /// Returns the declarations of the keys that `read` uses, in order.
+    pub(crate) fn forms<V>(read: impl Fn(&mut Keys<'s>) -> Result<V, LoadError>) -> Vec<KeySpec> {
         let mut keys = Keys::of(None);
-        // What is read where nothing is written is never refused: it is the usual value.
+        // Only the recorded keys matter. Reading the defaults cannot fail.
         drop(read(&mut keys));
-        keys.asked
+        keys.specs
     }
 
     fn ask<V>(
         &mut self,
-        asked: Asked,
+        spec: KeySpec,
         read: impl FnOnce(&Section<'s>) -> Result<Option<V>, LoadError>,
     ) -> Result<Option<V>, LoadError> {
-        self.asked.push(asked);
+        self.specs.push(spec);
         self.section.map_or(Ok(None), read)
     }
 
-    /// A time or a range of times.
-    pub(crate) fn draw(&mut self, key: &'static str, usual: Draw) -> Result<Draw, LoadError> {
-        let asked = Asked::of(key, Form::Times).usually(usual.to_string());
-        Ok(self.ask(asked, |section| section.draw(key))?.unwrap_or(usual))
+    /// Reads a time or a range of times.
+    pub(crate) fn draw(&mut self, key: &'static str, default: Draw) -> Result<Draw, LoadError> {
+        let spec = KeySpec::of(key, Form::Times).with_default(default.to_string());
+        Ok(self.ask(spec, |section| section.draw(key))?.unwrap_or(default))
     }
 
-    /// A time or a range of times that does not begin at 0.
+    /// Reads a time or a range of times, and rejects a minimum of 0.
     pub(crate) fn draw_above_zero(
         &mut self,
         key: &'static str,
-        usual: Draw,
+        default: Draw,
     ) -> Result<Draw, LoadError> {
-        let draw = self.draw(key, usual)?;
+        let draw = self.draw(key, default)?;
         self.above_zero(key, draw.min_ns)?;
         Ok(draw)
     }
 
-    /// A time (ns) that may not be a range.
-    pub(crate) fn time(&mut self, key: &'static str, usual_ns: u64) -> Result<u64, LoadError> {
-        let asked = Asked::of(key, Form::Time).usually(written(usual_ns));
-        Ok(self.ask(asked, |section| section.time(key))?.unwrap_or(usual_ns))
+    /// Reads a single time, in ns.
+    pub(crate) fn time(&mut self, key: &'static str, default_ns: u64) -> Result<u64, LoadError> {
+        let spec = KeySpec::of(key, Form::Time).with_default(written(default_ns));
+        Ok(self.ask(spec, |section| section.time(key))?.unwrap_or(default_ns))
     }
 
-    /// A time (ns) above 0 that may not be a range.
+    /// Reads a single time, in ns, and rejects 0.
     pub(crate) fn time_above_zero(
         &mut self,
         key: &'static str,
-        usual_ns: u64,
+        default_ns: u64,
     ) -> Result<u64, LoadError> {
-        let ns = self.time(key, usual_ns)?;
+        let ns = self.time(key, default_ns)?;
         self.above_zero(key, ns)?;
         Ok(ns)
     }
@@ -140,70 +140,74 @@ impl<'s> Keys<'s> {
         }
     }
 
-    /// A whole number within limits, if it is written.
+    /// Reads an optional integer within `limits`.
     pub(crate) fn perhaps(
         &mut self,
         key: &'static str,
         limits: RangeInclusive<u64>,
     ) -> Result<Option<u64>, LoadError> {
-        self.perhaps_else(key, limits, "none".to_owned())
+        self.optional_with_default(key, limits, "none".to_owned())
     }
 
-    fn perhaps_else(
+    fn optional_with_default(
         &mut self,
         key: &'static str,
         limits: RangeInclusive<u64>,
-        usual: String,
+        default: String,
     ) -> Result<Option<u64>, LoadError> {
-        let asked = Asked::of(key, Form::Whole(limits.clone())).usually(usual);
-        self.ask(asked, |section| section.number(key, limits))
+        let spec = KeySpec::of(key, Form::Whole(limits.clone())).with_default(default);
+        self.ask(spec, |section| section.number(key, limits))
     }
 
-    /// A whole number within limits, a range of them, or a list.
+    /// Reads an integer, a range or a list, within `limits`.
     pub(crate) fn choice(
         &mut self,
         key: &'static str,
         limits: RangeInclusive<u64>,
-        usual: u64,
+        default: u64,
         spread: Spread,
     ) -> Result<Number, LoadError> {
-        let usual = self.around(key, &limits, usual);
-        let asked = Asked::of(key, Form::Number(limits.clone())).usually(usual.to_string());
-        let read = self.ask(asked, |section| section.choice(key, limits, spread))?;
-        Ok(read.unwrap_or(Number::One(usual)))
+        let default = self.around(key, &limits, default);
+        let spec = KeySpec::of(key, Form::Number(limits.clone())).with_default(default.to_string());
+        let read = self.ask(spec, |section| section.choice(key, limits, spread))?;
+        Ok(read.unwrap_or(Number::One(default)))
     }
 
-    /// The usual number, or where a swarm chooses also a smaller or a much larger one.
-    fn around(&mut self, key: &'static str, limits: &RangeInclusive<u64>, usual: u64) -> u64 {
-        let sizes = [usual, usual, usual / 4, usual.saturating_mul(5), usual.saturating_mul(25)];
-        self.pick(key, &sizes, usual).clamp(*limits.start(), *limits.end())
+    /// Returns the default. For a swarm, it may return a quarter, 5 times or 25 times the default instead.
+    fn around(&mut self, key: &'static str, limits: &RangeInclusive<u64>, default: u64) -> u64 {
+        let sizes =
+            [default, default, default / 4, default.saturating_mul(5), default.saturating_mul(25)];
+        self.pick(key, &sizes, default).clamp(*limits.start(), *limits.end())
     }
 
-    /// A number of bytes within limits, a range of them, or a list.
+    /// Reads a size in bytes or a range of sizes, within `limits`.
     pub(crate) fn bytes(
         &mut self,
         key: &'static str,
         limits: RangeInclusive<u64>,
-        usual: u64,
+        default: u64,
     ) -> Result<Number, LoadError> {
-        let asked = Asked::of(key, Form::Bytes).usually(format!("{usual}B"));
-        let read = self.ask(asked, |section| section.bytes(key, limits))?;
-        Ok(read.unwrap_or(Number::One(usual)))
+        let spec = KeySpec::of(key, Form::Bytes).with_default(format!("{default}B"));
+        let read = self.ask(spec, |section| section.bytes(key, limits))?;
+        Ok(read.unwrap_or(Number::One(default)))
     }
 
-    /// A time or a range of times, in whole milliseconds.
+    /// Reads a time or a range of times, in whole milliseconds.
     pub(crate) fn milliseconds(
         &mut self,
         key: &'static str,
-        usual_ms: u64,
+        default_ms: u64,
     ) -> Result<Number, LoadError> {
-        let draw = self.draw(key, Draw::exactly(usual_ms * MILLISECOND))?;
+        let draw = self.draw(key, Draw::exactly(default_ms * MILLISECOND))?;
         let is_whole = |ns: u64| ns.is_multiple_of(MILLISECOND);
         if let Some(section) = self.section
             && !(is_whole(draw.min_ns) && is_whole(draw.max_ns))
         {
             return Err(section
-                .complain(key, format!("`{key}` is {draw}, and members count whole milliseconds"))
+                .complain(
+                    key,
+                    format!("`{key}` is {draw}, which is not a whole number of milliseconds"),
+                )
                 .remedy("write whole milliseconds, such as \"100ms\"")
                 .into());
         }
@@ -212,39 +216,39 @@ impl<'s> Keys<'s> {
         Ok(if low == high { Number::One(low) } else { range })
     }
 
-    /// A whole number within limits.
+    /// Reads an integer within `limits`.
     pub(crate) fn number(
         &mut self,
         key: &'static str,
         limits: RangeInclusive<u64>,
-        usual: u64,
+        default: u64,
     ) -> Result<u64, LoadError> {
-        Ok(self.perhaps_else(key, limits, usual.to_string())?.unwrap_or(usual))
+        Ok(self.optional_with_default(key, limits, default.to_string())?.unwrap_or(default))
     }
 
-    /// A whole number within limits that fit 32 bits.
+    /// Reads a 32-bit integer within `limits`.
     pub(crate) fn count(
         &mut self,
         key: &'static str,
         limits: RangeInclusive<u32>,
-        usual: u32,
+        default: u32,
     ) -> Result<u32, LoadError> {
         let limits = u64::from(*limits.start())..=u64::from(*limits.end());
-        let number = self.perhaps_else(key, limits, usual.to_string())?;
-        Ok(number.map_or(usual, |number| number as u32))
+        let number = self.optional_with_default(key, limits, default.to_string())?;
+        Ok(number.map_or(default, |number| number as u32))
     }
 
-    /// A chance in 1000.
-    pub(crate) fn permille(&mut self, key: &'static str, usual: u32) -> Result<u32, LoadError> {
-        self.count(key, 0..=1000, usual)
+    /// Reads a probability in thousandths.
+    pub(crate) fn permille(&mut self, key: &'static str, default: u32) -> Result<u32, LoadError> {
+        self.count(key, 0..=1000, default)
     }
 
-    /// A chance in 1000, a range of them, or a list.
+    /// Reads a probability in thousandths, or a range or list of them.
     pub(crate) fn chance(&mut self, key: &'static str, default: u64) -> Result<Number, LoadError> {
         self.choice(key, 0..=1000, default, Spread::Even)
     }
 
-    /// A struct whose keys are in this table itself.
+    /// Reads a struct whose keys are directly in this table rather than in a nested one.
     pub(crate) fn flattened<V>(
         &mut self,
         _: &str,
@@ -255,48 +259,49 @@ impl<'s> Keys<'s> {
 
     /// Documents a key that was read, for the schema and the reference page.
     pub(crate) fn describe(&mut self, key: &str, description: &'static str) {
-        if let Some(asked) = self.asked.iter_mut().rfind(|asked| asked.key == key) {
-            asked.description = description.trim_start();
+        if let Some(spec) = self.specs.iter_mut().rfind(|spec| spec.key == key) {
+            spec.description = description.trim_start();
         }
     }
 
-    /// True or false.
-    pub(crate) fn flag(&mut self, key: &'static str, usual: bool) -> Result<bool, LoadError> {
-        let usual = self.pick(key, &[false, true], usual);
-        let asked = Asked::of(key, Form::Flag).usually(usual.to_string());
-        Ok(self.ask(asked, |section| section.flag(key))?.unwrap_or(usual))
+    /// Reads a boolean.
+    pub(crate) fn flag(&mut self, key: &'static str, default: bool) -> Result<bool, LoadError> {
+        let default = self.pick(key, &[false, true], default);
+        let spec = KeySpec::of(key, Form::Flag).with_default(default.to_string());
+        Ok(self.ask(spec, |section| section.flag(key))?.unwrap_or(default))
     }
 
-    /// One of some words.
+    /// Reads one of the strings in `words`, and returns its value.
     pub(crate) fn word<V: Copy + PartialEq>(
         &mut self,
         key: &'static str,
         words: &[(&str, V)],
-        usual: V,
+        default: V,
     ) -> Result<V, LoadError> {
         let values: Vec<V> = words.iter().map(|(_, value)| *value).collect();
-        let usual = self.pick(key, &values, usual);
-        let name = words.iter().find(|(_, value)| *value == usual).map_or("none", |(name, _)| name);
+        let default = self.pick(key, &values, default);
+        let name =
+            words.iter().find(|(_, value)| *value == default).map_or("none", |(name, _)| name);
         let names = words.iter().map(|(name, _)| (*name).to_owned()).collect();
-        let asked = Asked::of(key, Form::Word(names)).usually(name.to_owned());
-        Ok(self.ask(asked, |section| section.word(key, words))?.unwrap_or(usual))
+        let spec = KeySpec::of(key, Form::Word(names)).with_default(name.to_owned());
+        Ok(self.ask(spec, |section| section.word(key, words))?.unwrap_or(default))
     }
 
-    /// A list of texts; empty if it is not written.
+    /// Reads a list of strings. The default is empty.
     pub(crate) fn texts(&mut self, key: &'static str) -> Result<Vec<String>, LoadError> {
-        let asked = Asked::of(key, Form::Texts(Vec::new())).usually("none".to_owned());
-        Ok(self.ask(asked, |section| section.texts(key))?.unwrap_or_default())
+        let spec = KeySpec::of(key, Form::Texts(Vec::new())).with_default("none".to_owned());
+        Ok(self.ask(spec, |section| section.texts(key))?.unwrap_or_default())
     }
 
-    /// A list of some words; empty if it is not written. `what` names one of them.
+    /// Reads a list of strings from `allowed`. The default is empty. `what` describes an element in errors.
     pub(crate) fn words(
         &mut self,
         key: &'static str,
         what: &str,
         allowed: &[&'static str],
     ) -> Result<Vec<String>, LoadError> {
-        let asked = Asked::of(key, Form::Texts(allowed.to_vec())).usually("none".to_owned());
-        let read = self.ask(asked, |section| {
+        let spec = KeySpec::of(key, Form::Texts(allowed.to_vec())).with_default("none".to_owned());
+        let read = self.ask(spec, |section| {
             let words = section.strings(key)?.unwrap_or_default();
             match words.iter().find(|word| !allowed.contains(&word.value)) {
                 Some(word) => Err(section.unknown_word(what, word, allowed)),
@@ -306,24 +311,24 @@ impl<'s> Keys<'s> {
         Ok(read.unwrap_or_default())
     }
 
-    /// The name of a probe, which has to be written.
+    /// Reads the name of a probe. The key is required.
     pub(crate) fn probe(&mut self, key: &'static str) -> Result<String, LoadError> {
         let probes = self.choice.as_ref().map_or(&[][..], |choice| choice.probes);
-        let usual = self.pick(key, probes, "");
-        let asked = Asked::needed(key, Form::Text);
-        let read = self.ask(asked, |section| section.probe(key).map(Some))?;
-        Ok(read.unwrap_or_else(|| usual.to_owned()))
+        let default = self.pick(key, probes, "");
+        let spec = KeySpec::needed(key, Form::Text);
+        let read = self.ask(spec, |section| section.probe(key).map(Some))?;
+        Ok(read.unwrap_or_else(|| default.to_owned()))
     }
 
-    /// A table inside this one. Without it everything in it is usual.
+    /// Reads a nested table. If it is absent, all its keys have their defaults.
     pub(crate) fn table<V>(
         &mut self,
         key: &'static str,
         shown: &str,
         read: impl Fn(&mut Keys<'_>) -> Result<V, LoadError>,
     ) -> Result<V, LoadError> {
-        let asked = Asked::of(key, Form::Table(Keys::forms(&read)));
-        let section = self.ask(asked, |section| section.section(key, shown))?;
+        let spec = KeySpec::of(key, Form::Table(Keys::forms(&read)));
+        let section = self.ask(spec, |section| section.section(key, shown))?;
         Keys::read(section.as_ref(), &read)
     }
 }

@@ -1,4 +1,4 @@
-//! Takes typed values out of a TOML table, and complains with place and words when they do not fit.
+//! Reads typed values from a TOML table. Errors carry the location and the valid values.
 
 mod form;
 mod json;
@@ -15,17 +15,17 @@ use toml::de::{DeTable, DeValue};
 use crate::error::{Complaint, LoadError};
 use crate::retired;
 
-pub(crate) use form::{Asked, Form, defined, definitions, table};
+pub(crate) use form::{Form, KeySpec, defined, definitions, table};
 pub(crate) use keys::Keys;
 
-/// A file's name and text.
+/// The file being parsed, and the context that its tables share.
 #[derive(Clone, Copy)]
 pub(crate) struct Source<'s> {
     pub(crate) file: &'s str,
     pub(crate) text: &'s str,
-    /// Names that a `probe` may have.
+    /// The names of the probes that the server defines.
     pub(crate) probes: &'s [&'s str],
-    /// What is wrong with the file, but does not keep it from running.
+    /// The problems found so far that do not prevent a run.
     pub(crate) warnings: &'s RefCell<Vec<Complaint>>,
 }
 
@@ -38,14 +38,14 @@ impl Source<'_> {
 /// One table of the file.
 pub(crate) struct Section<'s> {
     source: Source<'s>,
-    /// As it is written: `[traffic]`.
+    /// The table's name in errors, such as `[traffic]`.
     name: String,
     span: Range<usize>,
     table: &'s DeTable<'s>,
 }
 
-/// A value with its place.
-pub(crate) struct Placed<T> {
+/// A value with its byte range in the file.
+pub(crate) struct Located<T> {
     pub(crate) value: T,
     pub(crate) span: Range<usize>,
 }
@@ -60,7 +60,7 @@ impl<'s> Section<'s> {
         Section { source, name: name.to_owned(), span, table }
     }
 
-    /// Refuses keys that are not in the list.
+    /// Rejects keys that are not in `allowed`. A retired key gets a warning instead.
     pub(crate) fn only(&self, allowed: &[&str]) -> Result<(), LoadError> {
         for key in self.table.keys() {
             let word = key.get_ref().as_ref();
@@ -76,7 +76,7 @@ impl<'s> Section<'s> {
         Ok(())
     }
 
-    /// Records a warning, once.
+    /// Records a warning, unless it is a duplicate.
     pub(crate) fn warn(&self, complaint: Complaint) {
         let mut warnings = self.source.warnings.borrow_mut();
         if !warnings.contains(&complaint) {
@@ -84,15 +84,15 @@ impl<'s> Section<'s> {
         }
     }
 
-    /// Turns the failure of a plausibility check into a warning. Earlier builds ran such files, and the run's floor
-    /// shows if nothing happened.
+    /// Downgrades a failed plausibility check to a warning, because earlier builds accepted such files. If the run then
+    /// does nothing, its minimum activity check reports that.
     pub(crate) fn advise(&self, checked: Result<(), LoadError>) -> Result<(), LoadError> {
         let Err(LoadError::Wrong(complaint)) = checked else { return checked };
         self.warn(*complaint);
         Ok(())
     }
 
-    /// Complains about the place where a key's value stands, or the section when it has none.
+    /// Creates a diagnostic that points at the value of `key`, or at the table if the key is absent.
     pub(crate) fn complain(&self, key: &str, problem: impl Into<String>) -> Complaint {
         let span = self.find(key).map_or(self.span.clone(), Spanned::span);
         self.source.complain(span, problem)
@@ -110,7 +110,7 @@ impl<'s> Section<'s> {
         let kind = match found.get_ref() {
             DeValue::String(_) => "a string",
             DeValue::Integer(_) => "a number",
-            DeValue::Float(_) => "a number with a fraction",
+            DeValue::Float(_) => "a decimal number",
             DeValue::Boolean(_) => "true or false",
             DeValue::Datetime(_) => "a date",
             DeValue::Array(_) => "a list",
@@ -130,7 +130,7 @@ impl<'s> Section<'s> {
         }
     }
 
-    /// A table inside this one.
+    /// Returns the nested table under `key`. `shown` is its name in errors.
     pub(crate) fn section(&self, key: &str, shown: &str) -> Result<Option<Section<'s>>, LoadError> {
         let Some(found) = self.find(key) else { return Ok(None) };
         match found.get_ref() {
@@ -141,7 +141,7 @@ impl<'s> Section<'s> {
         }
     }
 
-    /// The table under a key, or nothing when the value is of another type.
+    /// Returns the link table under `key`, or `None` if the value is not a table.
     pub(crate) fn link(&self, key: &str) -> Option<Section<'s>> {
         let found = self.find(key)?;
         match found.get_ref() {
@@ -152,7 +152,7 @@ impl<'s> Section<'s> {
         }
     }
 
-    /// A list of tables.
+    /// Returns the array of tables under `key`.
     pub(crate) fn sections(&self, key: &str) -> Result<Vec<Section<'s>>, LoadError> {
         let Some(found) = self.find(key) else { return Ok(Vec::new()) };
         let outer = self.name.strip_prefix("[[").and_then(|name| name.strip_suffix("]]"));

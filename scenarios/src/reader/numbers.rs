@@ -1,4 +1,4 @@
-//! Takes numbers, sizes and times out of a section.
+//! Reads numbers, sizes and times from a table.
 
 use toml::Spanned;
 use toml::de::DeValue;
@@ -8,11 +8,11 @@ use crate::error::LoadError;
 use crate::number::{Number, Spread};
 use crate::time::Draw;
 
-/// What a number that may be left open is written as.
+/// The expected type, in errors, of a number that may be a range or a list.
 const A_CHOICE: &str = "a whole number, a range such as \"1..40\" or a list such as [1, 3, 5]";
 
 impl Section<'_> {
-    /// A whole number within limits.
+    /// Reads an integer within `limits`.
     pub(crate) fn number(
         &self,
         key: &str,
@@ -46,7 +46,7 @@ impl Section<'_> {
         })
     }
 
-    /// A list of numbers.
+    /// Reads a list of integers within `limits`.
     pub(crate) fn numbers(
         &self,
         key: &str,
@@ -63,7 +63,7 @@ impl Section<'_> {
             .map(Some)
     }
 
-    /// A whole number within limits, a range of them, or a list.
+    /// Reads an integer, a range or a list, within `limits`.
     pub(crate) fn choice(
         &self,
         key: &str,
@@ -87,7 +87,11 @@ impl Section<'_> {
                     return Err(self
                         .source
                         .complain(found.span(), format!("`{key}` is out of range"))
-                        .remedy(format!("write {}..{} or less", limits.start(), limits.end()))
+                        .remedy(format!(
+                            "write a range within {}..{}",
+                            limits.start(),
+                            limits.end()
+                        ))
                         .into());
                 }
                 range
@@ -97,7 +101,7 @@ impl Section<'_> {
         Ok(Some(number))
     }
 
-    /// A number of bytes within limits, or a range of them.
+    /// Reads a size in bytes or a range of sizes, within `limits`.
     pub(crate) fn bytes(
         &self,
         key: &str,
@@ -119,7 +123,7 @@ impl Section<'_> {
         Err(refuse(format!("more than {} bytes", limits.end())).into())
     }
 
-    /// A time or a range of times.
+    /// Reads a time or a range of times.
     pub(crate) fn draw(&self, key: &str) -> Result<Option<Draw>, LoadError> {
         let Some(found) = self.find(key) else { return Ok(None) };
         let DeValue::String(text) = found.get_ref() else {
@@ -135,7 +139,7 @@ impl Section<'_> {
         })
     }
 
-    /// A time that may not be a range.
+    /// Reads a single time, in ns, and rejects a range.
     pub(crate) fn time(&self, key: &str) -> Result<Option<u64>, LoadError> {
         match self.draw(key)? {
             Some(draw) if draw.min_ns != draw.max_ns => Err(self

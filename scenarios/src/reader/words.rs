@@ -1,13 +1,13 @@
-//! Takes texts and words out of a section.
+//! Reads strings, enum values and probe names from a table.
 
 use toml::Spanned;
 use toml::de::DeValue;
 
-use super::{Placed, Section};
+use super::{Located, Section};
 use crate::error::LoadError;
 
 impl<'s> Section<'s> {
-    /// A string that must be there.
+    /// Reads a required string that is not blank.
     pub(crate) fn required(&self, key: &str) -> Result<String, LoadError> {
         let missing = || {
             self.source
@@ -19,14 +19,14 @@ impl<'s> Section<'s> {
             return Err(self
                 .source
                 .complain(found.span, format!("`{key}` is empty"))
-                .remedy("say it in a sentence")
+                .remedy("write a non-empty string")
                 .into());
         }
         Ok(found.value.to_owned())
     }
 
-    /// Refuses the name of a probe that the server does not have.
-    pub(crate) fn known_probe(&self, found: &Placed<&str>) -> Result<(), LoadError> {
+    /// Rejects a probe that the server does not define. A retired probe gets a warning instead.
+    pub(crate) fn known_probe(&self, found: &Located<&str>) -> Result<(), LoadError> {
         if self.source.probes.contains(&found.value) {
             return Ok(());
         }
@@ -37,7 +37,7 @@ impl<'s> Section<'s> {
         Err(self.unknown_word("probe", found, self.source.probes))
     }
 
-    /// The name of a probe, one that the server has.
+    /// Reads the name of a probe that the server defines.
     pub(crate) fn probe(&self, key: &str) -> Result<String, LoadError> {
         let name = self.required(key)?;
         match self.string(key)? {
@@ -46,34 +46,34 @@ impl<'s> Section<'s> {
         }
     }
 
-    pub(crate) fn string(&self, key: &str) -> Result<Option<Placed<&'s str>>, LoadError> {
+    pub(crate) fn string(&self, key: &str) -> Result<Option<Located<&'s str>>, LoadError> {
         let Some(found) = self.find(key) else { return Ok(None) };
         match found.get_ref() {
-            DeValue::String(text) => Ok(Some(Placed { value: text.as_ref(), span: found.span() })),
+            DeValue::String(text) => Ok(Some(Located { value: text.as_ref(), span: found.span() })),
             _ => Err(self.wrong_type(key, found, "a string in quotes")),
         }
     }
 
-    /// Two strings in a list, or nothing when the value is no list.
-    pub(crate) fn pair(&self, key: &str) -> Result<Option<[Placed<&'s str>; 2]>, LoadError> {
+    /// Reads a list of exactly two strings. Returns `None` if the value is not a list.
+    pub(crate) fn pair(&self, key: &str) -> Result<Option<[Located<&'s str>; 2]>, LoadError> {
         let Some(found) = self.find(key) else { return Ok(None) };
         let DeValue::Array(items) = found.get_ref() else { return Ok(None) };
         let words = items.iter().filter_map(|item| match item.get_ref() {
-            DeValue::String(text) => Some(Placed { value: text.as_ref(), span: item.span() }),
+            DeValue::String(text) => Some(Located { value: text.as_ref(), span: item.span() }),
             _ => None,
         });
-        let words: Vec<Placed<&str>> = words.collect();
-        match <[Placed<&str>; 2]>::try_from(words) {
+        let words: Vec<Located<&str>> = words.collect();
+        match <[Located<&str>; 2]>::try_from(words) {
             Ok(pair) if items.len() == 2 => Ok(Some(pair)),
             _ => Err(self
                 .source
-                .complain(found.span(), format!("`{key}` is not a list of two words"))
+                .complain(found.span(), format!("`{key}` is not a list of two strings"))
                 .remedy(format!("write `{key} = [\"…\", \"…\"]`"))
                 .into()),
         }
     }
 
-    /// One of some words.
+    /// Reads one of the strings in `words`, and returns its value.
     pub(crate) fn word<T: Copy>(
         &self,
         key: &str,
@@ -87,38 +87,38 @@ impl<'s> Section<'s> {
         Err(self.unknown_word(key, &found, &names))
     }
 
-    /// The complaint about a word that is none of those allowed.
+    /// Creates the error for a value that is not in `allowed`.
     pub(crate) fn unknown_word(
         &self,
         key: &str,
-        found: &Placed<&str>,
+        found: &Located<&str>,
         allowed: &[&str],
     ) -> LoadError {
         self.source
             .complain(found.span.clone(), format!("unknown {key} `{}`", found.value))
             .allowed(found.value, allowed)
-            .remedy("write one of the allowed words")
+            .remedy("use one of the allowed values")
             .into()
     }
 
-    /// Whether the value of a key is a list.
+    /// Returns whether the value of `key` is a list.
     pub(crate) fn is_list(&self, key: &str) -> bool {
         self.find(key).is_some_and(|found| matches!(found.get_ref(), DeValue::Array(_)))
     }
 
-    /// A list of texts.
+    /// Reads a list of strings.
     pub(crate) fn texts(&self, key: &str) -> Result<Option<Vec<String>>, LoadError> {
         let words = self.strings(key)?;
         Ok(words.map(|words| words.into_iter().map(|word| word.value.to_owned()).collect()))
     }
 
-    /// A list of words.
-    pub(crate) fn strings(&self, key: &str) -> Result<Option<Vec<Placed<&'s str>>>, LoadError> {
+    /// Reads a list of strings, each with its location.
+    pub(crate) fn strings(&self, key: &str) -> Result<Option<Vec<Located<&'s str>>>, LoadError> {
         let Some(found) = self.find(key) else { return Ok(None) };
-        let wrong = || self.wrong_type(key, found, "a list of words");
+        let wrong = || self.wrong_type(key, found, "a list of strings");
         let DeValue::Array(items) = found.get_ref() else { return Err(wrong()) };
         let word = |item: &'s Spanned<DeValue<'s>>| match item.get_ref() {
-            DeValue::String(text) => Ok(Placed { value: text.as_ref(), span: item.span() }),
+            DeValue::String(text) => Ok(Located { value: text.as_ref(), span: item.span() }),
             _ => Err(wrong()),
         };
         items.iter().map(word).collect::<Result<_, _>>().map(Some)

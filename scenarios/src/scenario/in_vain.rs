@@ -1,7 +1,7 @@
-//! Written faults that the rest of the file keeps from happening, whatever the seed.
+//! Detects explicit faults that can never fire, for any seed, because of the scenario's other settings.
 //!
-//! What a swarm draws is not looked at: a run counts it as skipped. Nothing is reported where the floor
-//! says `faults_fired = 0`, as in every scenario that `shrink` writes.
+//! Swarm faults are not checked; a run reports those as skipped. Nothing is reported if `[floor]` sets
+//! `faults_fired = 0`, as every scenario that `shrink` writes does.
 
 use std::collections::BTreeSet;
 
@@ -10,10 +10,10 @@ use crate::error::LoadError;
 use crate::fault::{ClientFault, Fault, FaultRule, Group, Target, Trigger};
 use crate::reader::Section;
 
-/// What is wrong, and what to do.
-type Lack = (&'static str, &'static str);
+/// A problem and its remedy.
+type Problem = (&'static str, &'static str);
 
-/// Reports a fault that finds nobody to strike, no copy to damage, or waits for what never comes.
+/// Reports a fault that has no clients to affect, exceeds the fault budget, or waits for an impossible trigger.
 pub(super) fn check(root: &Section<'_>, scenario: &Scenario) -> Result<(), LoadError> {
     if scenario.floor.faults_fired == Some(0) {
         return Ok(());
@@ -33,32 +33,32 @@ pub(super) fn check(root: &Section<'_>, scenario: &Scenario) -> Result<(), LoadE
     copies(&sections, scenario)
 }
 
-/// What a fault of watching clients lacks.
-fn watchers(scenario: &Scenario, rule: &FaultRule) -> Option<Lack> {
+/// Reports a watch client fault that lacks watchers, or lacks a second member to reconnect to.
+fn watchers(scenario: &Scenario, rule: &FaultRule) -> Option<Problem> {
     let Scenario { traffic, swarm, members, .. } = scenario;
-    // A swarm draws `evidence` anew.
+    // A swarm overrides `evidence`, so it may add watchers.
     let unwatched = !traffic.evidence && traffic.watchers.most() == 0 && swarm.is_none();
     match rule.fault {
         Fault::Client(ClientFault::SlowWatcher | ClientFault::ReconnectElsewhere) if unwatched => {
             Some((
-                "this fault strikes watching clients, and nobody watches",
+                "this fault affects watch clients, but the scenario has no watchers",
                 "raise `watchers` in [traffic], or remove the fault",
             ))
         }
         Fault::Client(ClientFault::ReconnectElsewhere) if members.most() == 1 => Some((
-            "watchers are to go on at another member, and there is only one",
+            "this fault moves watchers to another member, but there is only one",
             "raise `members` in [cluster], or remove the fault",
         )),
         _ => None,
     }
 }
 
-/// Why the probe that a fault waits for is never reached. The trials of a run reach some of them, but
-/// only after the traffic, when no fault begins.
-fn trigger(scenario: &Scenario, rule: &FaultRule) -> Option<Lack> {
+/// Reports a trigger probe that is never reached during the traffic. Directed tests reach some of these probes, but
+/// they run after the traffic, when no fault can start.
+fn trigger(scenario: &Scenario, rule: &FaultRule) -> Option<Problem> {
     let Scenario { traffic, cluster, swarm, faults, members, .. } = scenario;
     let may_come = |word: &str| {
-        // One that waits for the same is never the first.
+        // A fault that waits for the same trigger cannot be the one that causes it.
         let brings = |step: &FaultRule| step.fault.word() == word && step.after != rule.after;
         faults.iter().flat_map(FaultRule::steps).any(brings)
             || swarm.as_ref().is_some_and(|swarm| swarm.draws(word))
@@ -66,27 +66,27 @@ fn trigger(scenario: &Scenario, rule: &FaultRule) -> Option<Lack> {
     let compacts = traffic.compact_every_ns.max_ns > 0 || cluster.retention_s.most() > 0;
     match rule.after.as_ref().and_then(Trigger::probe)? {
         "snapshot sent" if members.most() == 1 => Some((
-            "the fault waits for a snapshot to be sent, and there is only one member",
-            "raise `members` in [cluster], or wait for something else",
+            "the fault waits for a snapshot to be sent, but there is only one member",
+            "raise `members` in [cluster], or use another trigger",
         )),
         "compaction applied" if !compacts && !may_come("compact") => Some((
-            "the fault waits for a compaction, and nothing compacts",
-            "raise `compact_every` in [traffic], or add a fault `compact`",
+            "the fault waits for a compaction, but compaction is disabled",
+            "raise `compact_every` in [traffic], or add a `compact` fault",
         )),
         "member added" if !may_come("replace_member") && !may_come("retire_member") => Some((
-            "the fault waits for a new member, and no fault adds one",
-            "add a fault `replace_member` or `retire_member`",
+            "the fault waits for a new member, but no fault adds one",
+            "add a `replace_member` or `retire_member` fault",
         )),
         "state defragmented" if !may_come("defragment") => Some((
-            "the fault waits for a defragmentation, and no fault asks for one",
-            "add a fault `defragment`",
+            "the fault waits for a defragmentation, but no fault starts one",
+            "add a `defragment` fault",
         )),
         _ => None,
     }
 }
 
-/// Reports faults that together damage too many copies. A repair frees a copy, so only faults whose
-/// times overlap count together. Only those count that name their member and wait for nothing.
+/// Reports faults that together exceed the fault budget. A repair frees budget, so only overlapping faults add up.
+/// Only faults with a specific member as target and without a trigger are considered.
 fn copies(sections: &[Section<'_>], scenario: &Scenario) -> Result<(), LoadError> {
     if scenario.unrestricted {
         return Ok(());
@@ -107,13 +107,13 @@ fn copies(sections: &[Section<'_>], scenario: &Scenario) -> Result<(), LoadError
         let damaged: BTreeSet<_> = overlapping.map(|(number, ..)| *number).collect();
         if damaged.len() as u64 > most {
             let problem = format!(
-                "the faults would damage {} of {members} copies, and {most} may be damaged at a \
-                 time: one of them would never happen",
+                "these faults would damage the data of {} of {members} members, but the limit is {most} at a \
+                 time, so one of them would be skipped",
                 damaged.len()
             );
             return Err(section
                 .complain("target", problem)
-                .remedy("leave time for a repair between them, or say `unrestricted = true` above all tables")
+                .remedy("leave time for a repair between them, or set `unrestricted = true` at the top level")
                 .into());
         }
     }

@@ -1,44 +1,44 @@
-//! The JSON Schema of scenario files, `scenarios/schema.json`: an editor completes and checks by it.
+//! Generates `scenarios/schema.json`, the JSON Schema with which editors complete and validate scenario files.
 //!
-//! The schema is made from what the reader asks for, so that no key stands in one of them alone.
+//! The schema is derived from the keys that the parser reads, so the two cannot drift apart.
 
 use serde_json::{Map, Value as Json, json};
 
 use crate::directed::{self, DirectedTest, Selection};
 use crate::fault;
-use crate::reader::{Asked, Form, Keys, definitions, table};
+use crate::reader::{Form, KeySpec, Keys, definitions, table};
 use crate::settings::{
     Cluster, DiskSettings, FloorRule, LimitSettings, NetworkSettings, ServiceSettings, Traffic,
 };
 use crate::swarm::Swarm;
 
-/// The longest line of the printed schema.
+/// The maximum line length of the printed schema.
 const WIDTH: usize = 100;
 
-/// The keys of a scenario, each with what may be written there.
-pub(crate) fn keys() -> Vec<Asked> {
-    let settings = |key, keys| Asked::of(key, Form::Table(keys));
+/// Returns the declarations of a scenario's top-level keys.
+pub(crate) fn keys() -> Vec<KeySpec> {
+    let settings = |key, keys| KeySpec::of(key, Form::Table(keys));
     vec![
-        Asked::needed("title", Form::Text),
-        Asked::needed("why", Form::Text),
-        Asked::of("seeds", Form::Defined("seeds")),
-        Asked::of("unrestricted", Form::Flag).usually("false".to_owned()),
-        Asked::of(directed::KEY, Form::Defined(directed::KEY)),
+        KeySpec::needed("title", Form::Text),
+        KeySpec::needed("why", Form::Text),
+        KeySpec::of("seeds", Form::Defined("seeds")),
+        KeySpec::of("unrestricted", Form::Flag).with_default("false".to_owned()),
+        KeySpec::of(directed::KEY, Form::Defined(directed::KEY)),
         settings("swarm", Keys::forms(Swarm::read)),
-        Asked::needed("cluster", Form::Table(Keys::forms(Cluster::read))),
+        KeySpec::needed("cluster", Form::Table(Keys::forms(Cluster::read))),
         settings("limits", Keys::forms(LimitSettings::read_keys)),
         settings("network", Keys::forms(NetworkSettings::read_keys)),
         settings("disk", Keys::forms(DiskSettings::read_keys)),
         settings("traffic", Keys::forms(Traffic::read)),
-        Asked::of("operation", Form::Defined("operations")),
-        Asked::of("watch", Form::Defined("watches")),
-        Asked::of("fault", Form::Defined("faults")),
+        KeySpec::of("operation", Form::Defined("operations")),
+        KeySpec::of("watch", Form::Defined("watches")),
+        KeySpec::of("fault", Form::Defined("faults")),
         settings("service", Keys::forms(ServiceSettings::read)),
         settings("floor", Keys::forms(FloorRule::read_keys)),
     ]
 }
 
-/// The schema as text.
+/// Returns the schema as JSON text.
 pub fn schema() -> String {
     let seeds = json!({
         "type": "array",
@@ -46,7 +46,7 @@ pub fn schema() -> String {
         "minItems": super::FIXED_SEEDS,
         "maxItems": super::FIXED_SEEDS,
         "uniqueItems": true,
-        "description": "The seeds with which the project's own tests run this scenario.",
+        "description": "The three seeds with which CI runs this scenario.",
     });
     let named = definitions().into_iter().chain(super::taped::definitions());
     let mut all: Map<String, Json> =
@@ -57,7 +57,7 @@ pub fn schema() -> String {
     all.insert(directed::KEY.to_owned(), json!({ "anyOf": [{ "enum": Selection::WORDS }, tests] }));
     let mut schema = table(&keys());
     schema["$schema"] = "http://json-schema.org/draft-07/schema#".into();
-    schema["title"] = "A scenario of Mettle's simulator".into();
+    schema["title"] = "Mettle simulator scenario".into();
     schema["definitions"] = all.into();
     let mut text = String::new();
     print(&schema, 0, 0, &mut text);
@@ -65,7 +65,7 @@ pub fn schema() -> String {
     text
 }
 
-/// Writes a value on the rest of a line if it fits there, else each of its parts on a line.
+/// Prints a value on the current line if it fits, and otherwise with one element per line.
 fn print(value: &Json, indent: usize, before: usize, text: &mut String) {
     let short = value.to_string();
     let (ends, parts): (_, Vec<(String, &Json)>) = match value {
@@ -79,7 +79,7 @@ fn print(value: &Json, indent: usize, before: usize, text: &mut String) {
         }
         _ => return text.push_str(&short),
     };
-    // A comma may follow.
+    // The strict comparison leaves one column for a trailing comma.
     if indent + before + short.len() < WIDTH {
         return text.push_str(&short);
     }

@@ -1,6 +1,6 @@
-//! `[[operation]]` and `[[watch]]`: the tape that a scenario holds in place of drawn traffic.
+//! Parses `[[operation]]` and `[[watch]]`: a scripted workload that replaces the generated traffic.
 //!
-//! What a request or a watch says is not looked at. The simulator checks that before a run.
+//! Request and watch bodies are not validated here. The simulator validates them before a run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,11 +8,11 @@ use serde_json::{Value as Json, json};
 
 use super::Scenario;
 use crate::error::LoadError;
-use crate::reader::{Asked, Form, Section, table};
+use crate::reader::{Form, KeySpec, Section, table};
 use crate::tape::{Aim, Step, StepName, Tape, Watch};
 use crate::time::written;
 
-/// The kinds of requests; an operation has one of them as a key.
+/// The request types. An operation has exactly one of them as a key.
 const REQUESTS: [&str; 9] = [
     "range",
     "put",
@@ -32,54 +32,57 @@ const AIMS: [(&str, Aim); 4] = [
     ("refusal", Aim::Refusal),
 ];
 
-/// Most clients of a run.
+/// The maximum number of clients in a run.
 const CLIENTS: u16 = 200;
-/// Most lanes of a client.
+/// The maximum number of lanes (concurrent sequences of operations) per client.
 const LANES: u16 = 256;
-/// The highest number of a watcher.
+/// The highest valid watcher number.
 const LAST_WATCHER: u64 = 99;
 
-/// The keys of an operation and of a watch alike.
-fn common_keys() -> Vec<Asked> {
+/// Returns the keys that both operations and watches have.
+fn common_keys() -> Vec<KeySpec> {
     vec![
-        Asked::needed("at", Form::Time),
-        Asked::of("member", Form::Whole(1..=5)).usually("1".to_owned()),
+        KeySpec::needed("at", Form::Time),
+        KeySpec::of("member", Form::Whole(1..=5)).with_default("1".to_owned()),
     ]
 }
 
-fn operation_keys() -> Vec<Asked> {
+fn operation_keys() -> Vec<KeySpec> {
     let aims = AIMS.iter().map(|(word, _)| (*word).to_owned()).collect();
     let mut keys = common_keys();
     keys.extend([
-        Asked::of("client", Form::Whole(1..=u64::from(CLIENTS))).usually("1".to_owned()),
-        Asked::of("name", Form::Text),
-        Asked::of("deadline", Form::Time).usually("that of [traffic]".to_owned()),
-        Asked::of("hurried", Form::Flag).usually("false".to_owned()),
-        Asked::of("abandoned", Form::Time),
-        Asked::of("aim", Form::Word(aims)).usually("answer".to_owned()),
+        KeySpec::of("client", Form::Whole(1..=u64::from(CLIENTS))).with_default("1".to_owned()),
+        KeySpec::of("name", Form::Text),
+        KeySpec::of("deadline", Form::Time).with_default("`deadline` in [traffic]".to_owned()),
+        KeySpec::of("hurried", Form::Flag).with_default("false".to_owned()),
+        KeySpec::of("abandoned", Form::Time),
+        KeySpec::of("aim", Form::Word(aims)).with_default("answer".to_owned()),
     ]);
-    keys.extend(REQUESTS.map(|kind| Asked::of(kind, Form::Defined("request"))));
+    keys.extend(REQUESTS.map(|kind| KeySpec::of(kind, Form::Defined("request"))));
     keys
 }
 
-fn watch_keys() -> Vec<Asked> {
+fn watch_keys() -> Vec<KeySpec> {
     let mut keys = common_keys();
-    keys.push(Asked::of("watcher", Form::Whole(0..=LAST_WATCHER)).usually("0".to_owned()));
-    keys.push(Asked::needed("watch", Form::Defined("request")));
+    keys.push(KeySpec::of("watcher", Form::Whole(0..=LAST_WATCHER)).with_default("0".to_owned()));
+    keys.push(KeySpec::needed("watch", Form::Defined("request")));
     keys
 }
 
-/// What the schema of scenarios says of a tape, by name.
+/// Returns the schema definitions for a scripted workload, by name.
 pub(super) fn definitions() -> [(&'static str, Json); 3] {
-    let list = |keys: &[Asked]| json!({ "type": "array", "items": table(keys) });
+    let list = |keys: &[KeySpec]| json!({ "type": "array", "items": table(keys) });
     [
         ("operations", list(&operation_keys())),
         ("watches", list(&watch_keys())),
-        ("request", json!({ "type": "object", "description": "As the tape of a plan has it." })),
+        (
+            "request",
+            json!({ "type": "object", "description": "A request in the same format as in a plan's `tape`." }),
+        ),
     ]
 }
 
-/// The tape of a scenario whose other tables are read; nothing when its traffic is drawn.
+/// Reads the scripted workload, or returns `None` if the traffic is generated. The other tables must be read first.
 pub(super) fn read(
     root: &Section<'_>,
     scenario: &Scenario,
@@ -91,22 +94,22 @@ pub(super) fn read(
     }
     match root.section("traffic", "[traffic]")? {
         Some(traffic) if drawn && traffic.has("drawn") => Err(traffic
-            .complain("drawn", "the traffic is to be drawn, and the file says what clients do")
+            .complain("drawn", "`drawn` is true, but the file has a scripted workload")
             .remedy("remove `drawn`, or every [[operation]] and [[watch]]")
             .into()),
         _ => Ok(Some(Tape { steps, watches, skipped: Vec::new() })),
     }
 }
 
-/// The tables of a list with their times (ns), in the order of time. A watch may begin just when the traffic ends: it
-/// listens while the members converge.
+/// Returns the tables of `list` with their start times (ns), sorted by time. A watch may start exactly when the traffic
+/// ends, and then runs during the converge phase.
 fn in_order<'s>(
     root: &Section<'s>,
     list: &str,
-    keys: &[Asked],
+    keys: &[KeySpec],
     duration_ns: u64,
 ) -> Result<Vec<(u64, Section<'s>)>, LoadError> {
-    let allowed: Vec<&str> = keys.iter().map(|asked| asked.key).collect();
+    let allowed: Vec<&str> = keys.iter().map(|spec| spec.key).collect();
     let mut all = Vec::new();
     for section in root.sections(list)? {
         section.only(&allowed)?;
@@ -119,8 +122,11 @@ fn in_order<'s>(
         if at_ns > duration_ns || (at_ns == duration_ns && list != "watch") {
             let (at, whole) = (written(at_ns), written(duration_ns));
             return Err(section
-                .complain("at", format!("the {list} begins at {at}, and the traffic lasts {whole}"))
-                .remedy("begin earlier, or raise `duration` in [traffic]")
+                .complain(
+                    "at",
+                    format!("the {list} starts at {at}, but the traffic lasts only {whole}"),
+                )
+                .remedy("lower `at`, or raise `duration` in [traffic]")
                 .into());
         }
         all.push((at_ns, section));
@@ -129,7 +135,7 @@ fn in_order<'s>(
     Ok(all)
 }
 
-/// The member that is asked. Every seed has to draw a cluster that has it.
+/// Reads the member that receives the request. It must exist in the smallest cluster that the scenario can draw.
 fn member(section: &Section<'_>, scenario: &Scenario) -> Result<u32, LoadError> {
     let member = section.number("member", 1..=5)?.unwrap_or(1);
     let members = scenario.members.least();
@@ -137,7 +143,7 @@ fn member(section: &Section<'_>, scenario: &Scenario) -> Result<u32, LoadError> 
         return Err(section
             .complain(
                 "member",
-                format!("m{member} is asked, and the cluster has {members} members"),
+                format!("the request goes to m{member}, but the cluster size is {members}"),
             )
             .remedy(format!("write 1 to {members}, or raise `members` in [cluster]"))
             .into());
@@ -151,8 +157,10 @@ fn steps(root: &Section<'_>, scenario: &Scenario) -> Result<Vec<Step>, LoadError
         let name = name(&section, &names)?;
         if !names.insert(name) {
             return Err(section
-                .complain("name", format!("two operations are called `{name}`"))
-                .remedy("give each a name of its own; one without a name takes its client's next")
+                .complain("name", format!("two operations are named `{name}`"))
+                .remedy(
+                    "use unique names; an operation without `name` takes its client's next number",
+                )
                 .into());
         }
         let (op, request) = request(&section)?;
@@ -171,7 +179,7 @@ fn steps(root: &Section<'_>, scenario: &Scenario) -> Result<Vec<Step>, LoadError
     Ok(steps)
 }
 
-/// The name that is written, or the one after the `earlier` names of the client's first lane.
+/// Returns the operation's explicit name, or else the next name after `earlier` in its client's first lane.
 fn name(section: &Section<'_>, earlier: &BTreeSet<StepName>) -> Result<StepName, LoadError> {
     let client = section.number("client", 1..=u64::from(CLIENTS))?;
     let Some(text) = section.string("name")? else {
@@ -184,19 +192,20 @@ fn name(section: &Section<'_>, earlier: &BTreeSet<StepName>) -> Result<StepName,
         LoadError::from(section.complain("name", problem).remedy(remedy))
     };
     if client.is_some() {
-        let problem = "`name` says whose operation it is, and so does `client`".to_owned();
+        let problem = "`name` and `client` both specify the operation's client".to_owned();
         return Err(refuse(problem, "remove one of them"));
     }
     let name = text.value.parse::<StepName>();
-    let name = name.map_err(|problem| refuse(problem, "write such a name, or `client` alone"))?;
+    let name =
+        name.map_err(|problem| refuse(problem, "correct `name`, or use `client` instead"))?;
     if !(1..=CLIENTS).contains(&name.client) || name.lane >= LANES {
-        let remedy = format!("name a client from 1 to {CLIENTS} and a lane below {LANES}");
-        return Err(refuse(format!("no client has an operation `{name}`"), &remedy));
+        let remedy = format!("use a client from 1 to {CLIENTS} and a lane below {LANES}");
+        return Err(refuse(format!("the client or lane in `{name}` is out of range"), &remedy));
     }
     Ok(name)
 }
 
-/// The one request of an operation, with its kind.
+/// Returns the type and the body of an operation's only request.
 fn request(section: &Section<'_>) -> Result<(&'static str, Json), LoadError> {
     let mut found = None;
     for kind in REQUESTS {

@@ -1,4 +1,4 @@
-//! `[cluster]`: how many members there are, how they are configured, how soon they must agree.
+//! `[cluster]`: the number of members, their configuration, and the convergence deadline.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,8 +9,8 @@ use crate::number::{Number, Spread};
 use crate::reader::{Keys, Section};
 use crate::time::{Draw, SECOND};
 
-/// Heartbeats in the shortest election timeout.
-const BEATS: u64 = 5;
+/// The minimum election timeout, in heartbeat intervals.
+const MIN_ELECTION_HEARTBEATS: u64 = 5;
 
 settings! {
     /// The members' configuration.
@@ -39,13 +39,14 @@ settings! {
 }
 
 impl ClusterSettings<Draw> {
-    /// Draws the numbers that are left open: a heartbeat for which an election timeout is possible,
-    /// then a timeout of at least five of them.
+    /// Picks concrete values: first a heartbeat interval that leaves a valid election timeout, then an election timeout
+    /// of at least five heartbeats.
     pub fn draw(&self, keyed: &mut impl Keyed) -> ClusterSettings {
-        let heartbeat = self.heartbeat_ms.within(0, self.election_ms.most() / BEATS);
+        let heartbeat =
+            self.heartbeat_ms.within(0, self.election_ms.most() / MIN_ELECTION_HEARTBEATS);
         let heartbeat_ms = heartbeat.unwrap_or(Number::One(1)).draw("heartbeat", keyed);
-        let election = self.election_ms.within(BEATS * heartbeat_ms, u64::MAX);
-        let election = election.unwrap_or(Number::One(BEATS * heartbeat_ms));
+        let election = self.election_ms.within(MIN_ELECTION_HEARTBEATS * heartbeat_ms, u64::MAX);
+        let election = election.unwrap_or(Number::One(MIN_ELECTION_HEARTBEATS * heartbeat_ms));
         let settings = ClusterSettings::<Draw> {
             heartbeat_ms: Number::One(heartbeat_ms),
             election_ms: election,
@@ -55,7 +56,7 @@ impl ClusterSettings<Draw> {
     }
 }
 
-/// The whole of `[cluster]`.
+/// All settings of the `[cluster]` table.
 pub(crate) struct Cluster {
     pub(crate) members: Number,
     pub(crate) settings: ClusterSettings<Draw>,
@@ -63,7 +64,7 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Reads the table and refuses what no member would start with.
+    /// Reads the table, and rejects a configuration with which a member would not start.
     pub(crate) fn load(root: &Section<'_>) -> Result<Cluster, LoadError> {
         let Some(section) = root.section("cluster", "[cluster]")? else {
             return Err(root
@@ -96,7 +97,7 @@ impl Cluster {
             .filter(|number| members.within(*number, *number).is_some());
         if let Some(wrong) = possible.into_iter().find(|number| ![1, 3, 5].contains(number)) {
             return Err(section
-                .complain("members", format!("a cluster of {wrong} members"))
+                .complain("members", format!("unsupported cluster size {wrong}"))
                 .remedy("write 1, 3 or 5, or a list of them")
                 .into());
         }
@@ -108,7 +109,7 @@ impl Cluster {
         }
         let (election_ms, heartbeat_ms) =
             (settings.election_ms.most(), settings.heartbeat_ms.least());
-        if election_ms < BEATS * heartbeat_ms {
+        if election_ms < MIN_ELECTION_HEARTBEATS * heartbeat_ms {
             let key = if section.has("election") { "election" } else { "heartbeat" };
             return Err(section
                 .complain(
@@ -118,7 +119,7 @@ impl Cluster {
                          ({heartbeat_ms} ms)"
                     ),
                 )
-                .remedy("raise `election` or lower `heartbeat`; mettled refuses this as well")
+                .remedy("raise `election` or lower `heartbeat`; mettled has the same requirement")
                 .into());
         }
         Ok(())

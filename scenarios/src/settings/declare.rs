@@ -6,11 +6,11 @@ use crate::time::Draw;
 
 /// Declares a table of settings.
 ///
-/// A line `field as "key": Type = reader(arguments) => draw,` reads the key with that method of
-/// [`Keys`](crate::reader::Keys). Without `as`, the key is the field's name. Without `=>`, the value's type decides how it
-/// is [drawn](Drawn). The field's comment goes into the schema and the reference page.
+/// A line `field as "key": Type = reader(arguments) => draw,` reads the key with the method `reader` of
+/// [`Keys`](crate::reader::Keys). Without `as`, the key is the field's name. Without `=>`, the value's type determines
+/// how it is [drawn](Drawn). The field's doc comment goes into the schema and the reference page.
 ///
-/// Times share one random stream in the order of their lines, so add a new one last.
+/// Times are drawn from one random stream in declaration order, so add new ones last to keep existing seeds stable.
 macro_rules! settings {
     ($(#[$meta:meta])* pub struct $name:ident $(<$value:ident>)? {$(
         $(#[doc = $doc:literal])+ $(#[serde $serde:tt])?
@@ -22,7 +22,7 @@ macro_rules! settings {
         }
 
         impl settings!(@in_scenario $name $($value)?) {
-            /// Reads every key, without the checks that concern several.
+            /// Reads every key, without the checks that span several keys.
             pub(crate) fn read_keys(keys: &mut $crate::reader::Keys<'_>) -> Result<Self, $crate::LoadError> {
                 Ok(Self {$($field: {
                     let key = [$($key,)? stringify!($field)][0];
@@ -49,7 +49,7 @@ macro_rules! settings {
 
         impl Default for $name<$crate::time::Draw> {
             fn default() -> Self {
-                $crate::reader::Keys::usual(Self::read_keys)
+                $crate::reader::Keys::defaults(Self::read_keys)
             }
         }
     };
@@ -61,7 +61,7 @@ macro_rules! settings {
 
 pub(crate) use settings;
 
-/// Turns the value of a scenario into the value `P` of a plan.
+/// Converts a scenario's setting, which may be a range, into a plan's concrete value `P`.
 pub(crate) trait Drawn<P> {
     /// Draws a time from `random`, and a number from the stream of its key.
     fn drawn(&self, key: &'static str, random: &mut impl Random, keyed: &mut impl Keyed) -> P;

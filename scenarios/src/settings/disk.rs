@@ -1,4 +1,4 @@
-//! `[disk]`: the disks without faults, and what a power loss leaves of unsynced sectors.
+//! `[disk]`: disk latencies without faults, and what survives of unsynced sectors after a power loss.
 
 use serde::{Deserialize, Serialize};
 
@@ -39,24 +39,24 @@ settings! {
 }
 
 impl DiskSettings<Draw> {
-    /// Draws the times, and what a power loss keeps.
+    /// Picks concrete latencies and a power loss policy.
     pub fn draw(&self, random: &mut impl Random, keyed: &mut impl Keyed) -> DiskSettings {
         self.drawn("", random, keyed)
     }
 }
 
-/// Draws the latency of a disk operation around a base time.
+/// Draws a base time, and derives the latency distribution of a disk operation from it.
 fn operation(time: Draw, random: &mut impl Random) -> Latency {
     let base_ns = time.draw(random);
     Latency { base_ns, jitter_ns: base_ns / 2, tail_permille: 5, tail_ns: 10 * base_ns }
 }
 
-/// Draws what work adds to an operation.
+/// Draws a cost per unit of work. A fixed cost consumes no random number.
 fn charge(time: Draw, random: &mut impl Random) -> u64 {
     if time.min_ns == time.max_ns { time.min_ns } else { time.draw(random) }
 }
 
-/// What a disk keeps of unsynced sectors when the power fails.
+/// The policy for unsynced sectors after a power loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(
     deny_unknown_fields,
@@ -68,13 +68,13 @@ fn charge(time: Draw, random: &mut impl Random) -> u64 {
 pub struct Unsynced<T: Value = u64> {
     /// Which unsynced sectors survive a power loss.
     pub keep: T::Choice<Keep>,
-    /// Chance in 1000 that a surviving sector is torn: part new, the rest old or garbage.
+    /// Chance in 1000 that a surviving sector is torn: partly new, and partly old or garbage.
     pub torn_permille: T::Count,
-    /// So much the device writes as a whole; garbage reaches all of it.
+    /// The device's sector size. A write that ends as garbage corrupts the entire sector.
     #[serde(default = "small_sector", skip_serializing_if = "is_small_sector")]
     pub sector_bytes: u32,
     /// Which files may have torn sectors.
-    #[serde(default, skip_serializing_if = "TornFiles::is_usual")]
+    #[serde(default, skip_serializing_if = "TornFiles::is_default")]
     pub torn_files: TornFiles,
 }
 
@@ -82,7 +82,7 @@ const fn small_sector() -> u32 {
     512
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde hands out a reference")]
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
 fn is_small_sector(bytes: &u32) -> bool {
     *bytes == small_sector()
 }
@@ -91,16 +91,16 @@ fn is_small_sector(bytes: &u32) -> bool {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TornFiles {
-    /// The log alone.
+    /// Only WAL files.
     #[default]
     Wal,
-    /// All, but for the sector of the state's header.
+    /// All files, except for the state file's header sector.
     Any,
 }
 
 impl TornFiles {
-    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde hands out a reference")]
-    fn is_usual(&self) -> bool {
+    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+    fn is_default(&self) -> bool {
         *self == TornFiles::Wal
     }
 }
@@ -113,14 +113,14 @@ pub enum Keep {
     None,
     /// Every sector.
     All,
-    /// Those written first, up to a random point.
+    /// The sectors that were written first, up to a random point.
     Prefix,
-    /// Each by a coin of its own.
+    /// A random subset.
     Subset,
 }
 
 impl Unsynced<Draw> {
-    /// Reads `keep` and `torn_permille`; without `keep`, or with `any`, it is left to be drawn.
+    /// Reads the policy. If `keep` is absent or `any`, each seed picks a value.
     pub(crate) fn read(keys: &mut Keys<'_>) -> Result<Unsynced<Draw>, LoadError> {
         let words = [
             ("any", None),
@@ -149,7 +149,7 @@ impl Unsynced<Draw> {
         Ok(unsynced)
     }
 
-    /// Draws what is left open. What is kept takes one draw even if it is not.
+    /// Picks concrete values. `keep` consumes one random number even if it is fixed, so later draws do not shift.
     pub fn draw(&self, random: &mut impl Random, keyed: &mut impl Keyed) -> Unsynced {
         let drawn = match random.between(0, 3) {
             0 => Keep::None,

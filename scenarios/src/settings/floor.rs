@@ -1,4 +1,4 @@
-//! `[floor]`: what a run must reach to count.
+//! `[floor]`: the minimum activity that a run must reach, so that an idle run cannot pass.
 
 use std::collections::BTreeMap;
 
@@ -9,27 +9,27 @@ use crate::reader::Keys;
 use crate::settings::{Traffic, settings};
 use crate::time::Draw;
 
-/// What a run must reach to count; otherwise its verdict is `unknown`.
+/// The minimum activity of a run. Below it, the verdict is `unknown`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Floor {
-    /// Operations with outcome `ok`.
+    /// The minimum number of successful operations.
     pub ok_operations: u64,
-    /// Faults that fired.
+    /// The minimum number of faults that fire.
     pub faults_fired: u64,
-    /// Watch events delivered.
+    /// The minimum number of delivered watch events.
     pub watch_events: u64,
-    /// What traffic must come to, by the words of [`Count`].
+    /// The minimum value of each traffic counter, by its [`Count::word`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub traffic: BTreeMap<String, u64>,
-    /// Guarantees that need not have looked at anything.
+    /// The history checks that are allowed to have no case, that is, nothing to examine.
     #[serde(default)]
     pub not_examined: Vec<String>,
 }
 
 macro_rules! counts {
     ($(#[doc = $doc:literal] $count:ident = $key:literal,)*) => {
-        /// A counter of the traffic, besides operations and events.
+        /// A traffic counter for which a scenario can set a minimum.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Count {
             $(#[doc = $doc] $count),*
@@ -75,12 +75,12 @@ counts! {
 }
 
 impl Count {
-    /// Its key in `[floor.traffic]` and in a verdict.
+    /// Returns the counter's key in `[floor.traffic]` and in a verdict.
     pub const fn word(self) -> &'static str {
         COUNTS[self as usize].0
     }
 
-    /// The key without which nothing is counted, if the traffic lacks it.
+    /// Returns the `[traffic]` key that keeps this counter at zero, if there is one.
     pub(crate) fn lacks(self, traffic: &Traffic<Draw>) -> Option<&'static str> {
         let Traffic { weights, calls, watch, .. } = traffic;
         let (key, most) = match self {
@@ -91,7 +91,7 @@ impl Count {
             Count::LargeTxns => ("weights.large_txn", u64::from(weights.large_txn)),
             Count::Fragments => ("watch.fragment_permille", watch.fragment_permille.most()),
             Count::StoppedReading => ("watch.slow_permille", watch.slow_permille.most()),
-            // Faults and chance come to these as well.
+            // Faults or chance can raise these counters under any settings.
             Count::MostInFlight
             | Count::Abandoned
             | Count::MalformedRefused
@@ -121,7 +121,7 @@ settings! {
 }
 
 impl FloorRule {
-    /// The usual floor.
+    /// The default minimum number of successful operations.
     pub const OK_OPERATIONS: u64 = 200;
 
     fn traffic(keys: &mut Keys<'_>) -> Result<BTreeMap<String, u64>, LoadError> {
@@ -135,7 +135,7 @@ impl FloorRule {
         Ok(floors)
     }
 
-    /// The floor of a plan with so many faults.
+    /// Returns the minimum activity for a plan with `faults` faults, and with watchers if `watched`.
     pub fn of(&self, faults: usize, watched: bool) -> Floor {
         Floor {
             ok_operations: self.ok_operations.unwrap_or(FloorRule::OK_OPERATIONS),

@@ -1,4 +1,4 @@
-//! A distribution of times: a base, a jitter above it, and a rare tail.
+//! Latency distributions: a base, uniform jitter, and a rare tail.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,7 +8,7 @@ use crate::number::Spread;
 use crate::reader::Keys;
 use crate::time::Draw;
 
-/// A distribution of times: `base`, plus up to `jitter`, plus rarely up to `tail`.
+/// A latency distribution: `base`, plus up to `jitter`, plus occasionally up to `tail`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(
     deny_unknown_fields,
@@ -18,26 +18,26 @@ use crate::time::Draw;
     )
 )]
 pub struct Latency<T: Value = u64> {
-    /// At least this long.
+    /// The minimum latency.
     pub base_ns: T,
-    /// Plus a uniform share of this.
+    /// The maximum of a uniform delay that is added to every sample.
     pub jitter_ns: T,
-    /// Chance in 1000 of the tail.
+    /// Chance in 1000 that a sample also gets a tail delay.
     pub tail_permille: T::Count,
-    /// Then plus a uniform share of this.
+    /// The maximum of the uniform tail delay.
     pub tail_ns: T,
 }
 
 impl Latency<Draw> {
-    /// Reads a latency; what is absent stays as it is in `usual`.
+    /// Reads a latency. Absent keys take their values from `default`.
     pub(crate) fn read(
         keys: &mut Keys<'_>,
-        usual: &Latency<Draw>,
+        default: &Latency<Draw>,
     ) -> Result<Latency<Draw>, LoadError> {
-        let base_ns = keys.draw("base", usual.base_ns)?;
-        let jitter_ns = keys.draw("jitter", usual.jitter_ns)?;
-        let tail_ns = keys.draw("tail", usual.tail_ns)?;
-        let tail = usual.tail_permille.least();
+        let base_ns = keys.draw("base", default.base_ns)?;
+        let jitter_ns = keys.draw("jitter", default.jitter_ns)?;
+        let tail_ns = keys.draw("tail", default.tail_ns)?;
+        let tail = default.tail_permille.least();
         let tail_permille = keys.choice("tail_permille", 0..=1000, tail, Spread::Even)?;
         keys.describe("base", "Minimum latency.");
         keys.describe("jitter", "Up to this much is added to every latency, uniformly.");
@@ -46,7 +46,7 @@ impl Latency<Draw> {
         Ok(Latency { base_ns, jitter_ns, tail_permille, tail_ns })
     }
 
-    /// Draws the times, and the chance of the tail where it is left open.
+    /// Picks a concrete value for each parameter that is a range or a list.
     pub fn draw(&self, random: &mut impl Random, keyed: &mut impl Keyed) -> Latency {
         Latency {
             base_ns: self.base_ns.draw(random),

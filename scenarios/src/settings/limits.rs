@@ -1,7 +1,7 @@
-//! `[limits]`: how much a member takes, keeps and does at a time.
+//! `[limits]`: the members' queue, batch and cache limits, and their storage options.
 //!
-//! What is absent is what a real member has, but for the log's segments, which are small in every run.
-//! A swarm draws small limits, so that a run of a minute meets each of them.
+//! The defaults are those of a production member, except that WAL segments are small. Swarm scenarios draw small
+//! limits, so that a one-minute run reaches each of them.
 
 use serde::{Deserialize, Serialize};
 
@@ -85,7 +85,7 @@ settings! {
 }
 
 impl Keys<'_> {
-    /// A limit of at least `least` and at most 2^30.
+    /// Reads a limit from `least` to 2^30.
     fn limit(&mut self, key: &'static str, least: u64, default: u64) -> Result<Number, LoadError> {
         self.choice(key, least..=1 << 30, default, Spread::Wide)
     }
@@ -99,23 +99,23 @@ impl LimitSettings<Draw> {
 }
 
 impl LimitSettings {
-    /// The limits of a scenario that sets none.
+    /// Returns the limits of a scenario that sets none.
     pub(crate) fn shipped() -> LimitSettings {
         LimitSettings::<Draw>::default().draw(&mut Least)
     }
 
-    /// The limits of a member in one of its lives, counted from 1.
+    /// Returns the limits for a member's boot number `life`, counted from 1. They vary only if `alternate` is set.
     #[must_use]
     pub fn in_life(&self, life: u64) -> LimitSettings {
-        let is_usual = self.alternate == 1 && life.is_multiple_of(2);
-        let usual = || LimitSettings { http_apart: self.http_apart, ..LimitSettings::default() };
-        if is_usual { usual() } else { self.clone() }
+        let is_default = self.alternate == 1 && life.is_multiple_of(2);
+        let default = || LimitSettings { http_apart: self.http_apart, ..LimitSettings::default() };
+        if is_default { default() } else { self.clone() }
     }
 }
 
 impl Default for LimitSettings {
-    /// What a plan of version 1 means where it is silent. Before these keys were there, members kept no spare segments, and waited
-    /// for clients for ever.
+    /// Returns the values for keys that a version 1 plan omits. Builds without those keys kept no spare WAL segments
+    /// and had no client timeout.
     fn default() -> LimitSettings {
         LimitSettings { wal_spare_segments: 0, slow_client_s: 0, ..LimitSettings::shipped() }
     }

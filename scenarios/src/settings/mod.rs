@@ -1,8 +1,8 @@
 //! The settings of a run, one file for each table of a scenario.
 //!
-//! A table is generic over a [`Value`]. With [`Draw`](crate::time::Draw) it belongs to a scenario, and its times and
-//! numbers may be ranges. With `u64` it belongs to a plan, and they are drawn. `declare` has the macro that derives
-//! both, and the reader, from one line for each setting.
+//! Each table is generic over a [`Value`]. With [`Draw`](crate::time::Draw) it belongs to a scenario, and its times and
+//! numbers may be ranges. With `u64` it belongs to a plan, and they are fixed. The macro in `declare` generates both
+//! forms, and the parser, from one line per setting.
 
 mod cluster;
 mod declare;
@@ -31,7 +31,7 @@ pub(crate) use cluster::Cluster;
 pub(crate) use declare::{Drawn, settings};
 pub(crate) use traffic::TrafficTable;
 
-/// The default of a plan's table is the low end of each default range.
+/// Implements `Default` for a plan's table, with the low end of each default range.
 macro_rules! default_is_lowest {
     ($($table:ident),*) => {$(
         impl Default for $table {

@@ -33,7 +33,7 @@ fn is_zero<N: Default + PartialEq>(number: &N) -> bool {
     *number == N::default()
 }
 
-/// The latency between machines in one building.
+/// The typical latency within one data center.
 const ONE_SITE: Latency<Draw> = Latency {
     base_ns: Draw::between(MILLISECOND / 5, 2 * MILLISECOND),
     jitter_ns: Draw::between(MILLISECOND / 10, 2 * MILLISECOND),

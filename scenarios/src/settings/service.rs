@@ -1,4 +1,4 @@
-//! `[service]`: how well a cluster has to serve where nothing is wrong, and how soon after a fault.
+//! `[service]`: the latency limits for a healthy cluster, and the deadlines for recovery after a fault.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,8 +7,8 @@ use crate::error::LoadError;
 use crate::reader::Keys;
 use crate::time::{MILLISECOND, SECOND, written};
 
-/// No scenario lets a write wait longer after an election (ns).
-const MOST_PENDING_NS: u64 = SECOND;
+/// The largest valid value of `pending`: how long (ns) a write may still wait after an election.
+const MAX_PENDING_NS: u64 = SECOND;
 
 settings! {
     /// The limits of the availability checks.
@@ -36,9 +36,9 @@ impl ServiceSettings {
     pub(crate) fn read(keys: &mut Keys<'_>) -> Result<ServiceSettings, LoadError> {
         let service = ServiceSettings::read_keys(keys)?;
         match keys.written() {
-            Some(section) if service.pending_ns > MOST_PENDING_NS => Err(section
-                .complain("pending", "`pending` is above 1s, and this bound is never raised")
-                .remedy("write 1s or less, and make the server answer in time")
+            Some(section) if service.pending_ns > MAX_PENDING_NS => Err(section
+                .complain("pending", "`pending` exceeds its maximum of 1s")
+                .remedy("write 1s or less; a slower response after an election is a server bug")
                 .into()),
             Some(section)
                 if section.has("usual_latency")
@@ -47,7 +47,7 @@ impl ServiceSettings {
                 let (usual, longest) =
                     (written(service.usual_latency_ns), written(service.latency_ns));
                 let problem =
-                    format!("`usual_latency` is {usual}, and no answer may take above {longest}");
+                    format!("`usual_latency` ({usual}) exceeds the maximum `latency` ({longest})");
                 Err(section
                     .complain("usual_latency", problem)
                     .remedy("lower `usual_latency`, or raise `latency`")
@@ -60,6 +60,6 @@ impl ServiceSettings {
 
 impl Default for ServiceSettings {
     fn default() -> ServiceSettings {
-        Keys::usual(ServiceSettings::read)
+        Keys::defaults(ServiceSettings::read)
     }
 }

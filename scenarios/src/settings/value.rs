@@ -1,4 +1,4 @@
-//! What a value is before it is drawn and after, and where the draws come from.
+//! The value types of settings in scenarios and in plans, and the random sources that convert one to the other.
 
 use std::fmt::Debug;
 
@@ -6,15 +6,15 @@ use super::Latency;
 use crate::number::{Number, Spread};
 use crate::time::Draw;
 
-/// A time, and with it all that is drawn: [`Draw`] in a scenario, `u64` nanoseconds in a plan.
+/// The time type of a table, which also selects its other types: [`Draw`] in a scenario, `u64` (ns) in a plan.
 pub trait Value: Copy + Debug + Eq {
-    /// A whole number; in a scenario it may be a range or a list.
+    /// An integer. In a scenario, it may be a range or a list.
     type Number: Clone + Debug + Eq;
-    /// The same in 32 bits, such as a chance in 1000.
+    /// Like `Number`, but 32 bits wide in a plan. Used for probabilities, for example.
     type Count: Clone + Debug + Eq;
-    /// One of several words; in a scenario it may be left open.
+    /// An enum value. In a scenario, it may be `None` for a random choice.
     type Choice<W: Copy + Debug + Eq>: Copy + Debug + Eq;
-    /// How long an operation of a disk takes; in a scenario it is said by one time.
+    /// The latency of a disk operation: a base time in a scenario, a full distribution in a plan.
     type DiskTime: Copy + Debug + Eq;
 }
 
@@ -32,40 +32,40 @@ impl Value for u64 {
     type DiskTime = Latency;
 }
 
-/// A source of random numbers. A call takes one draw for any limits.
+/// A stream of random numbers. Each call consumes exactly one number, regardless of the range.
 pub trait Random {
-    /// A number from `low` to `high`, both included.
+    /// Returns a number from `low` to `high`, inclusive.
     fn between(&mut self, low: u64, high: u64) -> u64;
 }
 
-/// Sources of random numbers by the key of a setting: a key that is drawn moves no other draw.
+/// One random stream per setting key, so that drawing one setting does not change the others.
 pub trait Keyed {
-    /// A number from `low` to `high`, both included, from the source of this key.
+    /// Returns a number from `low` to `high`, inclusive, from the stream of `key`.
     fn between(&mut self, key: &'static str, low: u64, high: u64) -> u64;
 
-    /// Hears what was drawn for a key.
+    /// Reports the value that was chosen for a key, so that the implementation can record it.
     fn drawn(&mut self, _key: &'static str, _number: u64) {}
 }
 
-/// Opens sources of random numbers by name: what is drawn from one moves no draw of another.
+/// A factory for named random streams that are independent of each other.
 pub trait Sources {
-    /// A source.
+    /// The type of a stream.
     type Source: Random;
 
-    /// The source of this purpose, for the `ordinal`-th time, at its beginning.
+    /// Returns the stream identified by `purpose` and `ordinal`, positioned at its start.
     fn source(&self, purpose: &str, ordinal: u64) -> Self::Source;
 }
 
-/// From this quotient of its ends on, a range is wide.
+/// The ratio of maximum to minimum at which [`Draw::draw_wide`] switches to a log-uniform distribution.
 const WIDE: u64 = 16;
 
 impl Draw {
-    /// Draws the time.
+    /// Draws a time uniformly from the range.
     pub fn draw(self, random: &mut impl Random) -> u64 {
         random.between(self.min_ns, self.max_ns)
     }
 
-    /// Draws the time; in a range whose ends are far apart, each power of two is as likely.
+    /// Draws a time: log-uniformly if the ends of the range are far apart, and otherwise uniformly.
     pub fn draw_wide(self, random: &mut impl Random) -> u64 {
         let Draw { min_ns, max_ns } = self;
         if max_ns / min_ns.max(1) < WIDE {
@@ -76,7 +76,7 @@ impl Draw {
 }
 
 impl Number {
-    /// Draws the number under its key; a fixed one takes no draw.
+    /// Draws a value from the stream of `key`. A fixed value consumes no random number.
     pub fn draw(&self, key: &'static str, keyed: &mut impl Keyed) -> u64 {
         let number = match self {
             Number::One(number) => return *number,
@@ -93,13 +93,13 @@ impl Number {
         number
     }
 
-    /// Draws a number that fits 32 bits.
+    /// Draws a value that is known to fit in 32 bits.
     pub(crate) fn draw_count(&self, key: &'static str, keyed: &mut impl Keyed) -> u32 {
         self.draw(key, keyed) as u32
     }
 }
 
-/// Draws from `low` to `high` so that each power of two between them is as likely as the next.
+/// Draws log-uniformly from `low` to `high`: each power of two in the range is equally likely.
 pub fn wide(low: u64, high: u64, between: impl FnOnce(u64, u64) -> u64) -> u64 {
     let octave = |number: u64| u64::from(u64::BITS - number.leading_zeros());
     let begin = |octave: u64| if octave == 0 { 0 } else { 1u64 << (octave - 1) };
@@ -111,11 +111,10 @@ pub fn wide(low: u64, high: u64, between: impl FnOnce(u64, u64) -> u64) -> u64 {
     from + ((u128::from(to - from + 1) * u128::from(share)) >> 32) as u64
 }
 
-/// Draws the least of each range.
+/// A random source that always returns the low end of the range.
 ///
-/// So a plan that lacks a key gets the least of what is usual. A key that is added to the settings
-/// has to begin its usual range at what runs did before it was there; then a kept plan means the
-/// same run.
+/// A plan that lacks a key gets the low end of that key's default range. The default range of a new setting must
+/// therefore start at the value that preserves the previous behaviour, or existing plans would change their meaning.
 pub(super) struct Least;
 
 impl Random for Least {

@@ -1,4 +1,4 @@
-//! A drawn fault has a target, a time and parameters; at times the fault strikes again.
+//! Draws the target, schedule and parameters of a swarm fault, and its repeats and follow-up steps.
 
 use crate::fault::{
     Between, ClientFault, Fault, FaultRule, Group, Kind, Link, LinkFault, ProcessFault, Target,
@@ -6,30 +6,30 @@ use crate::fault::{
 use crate::reader::Keys;
 use crate::time::{Draw, SECOND};
 
-/// Chance in 1000 that a fault waits for an election from its time on.
+/// Chance in 1000 that a fault waits for the first election after its start time.
 const AFTER_ELECTION: u64 = 150;
 
-/// Chance in 1000 that a fault lasts long: a cluster that waits for its end, instead of going on
-/// without whom it strikes, shows only then.
+/// Chance in 1000 that a fault lasts long. Only a long fault reveals a cluster that waits for the fault to heal instead
+/// of continuing without the affected members.
 const LONG: u64 = 200;
 
-/// From the end of a fault that repeats to its next start: one of these, so that some strike while the
-/// cluster still recovers from the time before.
-const RESTS: [Draw; 3] = [
+/// The possible gaps between the end of a repeating fault and its next start. The short ones make the fault recur while
+/// the cluster is still recovering.
+const GAPS: [Draw; 3] = [
     Draw::between(SECOND / 5, SECOND),
     Draw::between(SECOND, 4 * SECOND),
     Draw::between(3 * SECOND, 10 * SECOND),
 ];
 
-/// Faults that cost a leader its office, if they hold for longer than an election timeout.
-pub(super) const UNSEATING: [&str; 6] =
+/// The faults that depose a leader if they last longer than an election timeout.
+pub(super) const DEPOSING: [&str; 6] =
     ["kill", "power_loss", "pause", "partition", "partition_one_way", "isolate"];
 
-/// Bytes of a value at most, where too many writes come again and again: all of them are read once more by
-/// every watcher that asks for the past, which was most of what a sweep spent.
-pub(super) const FLOODED: u32 = 256;
+/// The maximum value size, in bytes, of a repeating `overload` fault. Every watcher that starts at an old revision
+/// reads all those values again, so large values would dominate a sweep's CPU time.
+pub(super) const REPEATED_OVERLOAD_BYTES: u32 = 256;
 
-/// A fault of a kind, with its target, its time and its parameters.
+/// Draws the target, schedule and parameters of a fault of the given kind.
 pub(super) fn rule(
     kind: &'static Kind,
     members: u32,
@@ -52,8 +52,8 @@ pub(super) fn rule(
     Some(rule)
 }
 
-/// Flips bits between members only. Between clients and members nothing but TCP's checksum protects a byte, in etcd
-/// neither: what a client then reads or writes is nobody's fault.
+/// Restricts `corrupt_bytes` to peer links. As in etcd, only the TCP checksum protects client traffic, so corruption
+/// there would not be a server bug.
 fn among_members(fault: Fault<Draw>) -> Fault<Draw> {
     match fault {
         Fault::Link(LinkFault::CorruptBytes { permille, .. }) => {
@@ -63,26 +63,26 @@ fn among_members(fault: Fault<Draw>) -> Fault<Draw> {
     }
 }
 
-/// The fault again and again, with a rest between; it lasts `most` if it would last longer.
+/// Makes the fault repeat with a random gap, and caps its duration at `most`.
 pub(super) fn repeated(
     mut rule: FaultRule,
     most: Draw,
     draw: impl Fn(&str, u64) -> u64,
 ) -> FaultRule {
-    let rest = RESTS[draw("rest", RESTS.len() as u64 - 1) as usize];
+    let rest = GAPS[draw("rest", GAPS.len() as u64 - 1) as usize];
     if rule.lasts.max_ns > most.max_ns {
         rule.lasts = most;
     }
     if let Fault::Client(ClientFault::Overload { bytes, .. }) = &mut rule.fault {
-        *bytes = FLOODED.min(*bytes);
+        *bytes = REPEATED_OVERLOAD_BYTES.min(*bytes);
     }
     let longest_ns = rule.lasts.max_ns;
     rule.every = Some(Draw::between(longest_ns + rest.min_ns, longest_ns + rest.max_ns));
     rule
 }
 
-/// Whether a fault costs whoever leads the office.
-pub(super) fn unseats(rule: &FaultRule) -> bool {
+/// Returns whether the fault targets the leader and can depose it.
+pub(super) fn deposes_leader(rule: &FaultRule) -> bool {
     let word = rule.fault.word();
     let strikes_leader = match rule.target {
         Target::Group(group) => group == Group::Leader,
@@ -90,15 +90,15 @@ pub(super) fn unseats(rule: &FaultRule) -> bool {
         Target::Link(_) => false,
     };
     let also = ["crash_loop", "suspend", "lost_unsynced", "torn_write", "lost_rename"];
-    strikes_leader && (UNSEATING.contains(&word) || also.contains(&word))
+    strikes_leader && (DEPOSING.contains(&word) || also.contains(&word))
 }
 
-/// At times a member that comes back falls again, while the others still tell it what it missed, and take back what
-/// only it had.
-pub(super) fn relapsing(mut rule: FaultRule, draw: impl Fn(&str, u64) -> u64) -> FaultRule {
+/// Sometimes kills a member again right after its fault ends, while it is still catching up and its conflicting log
+/// entries are being overwritten.
+pub(super) fn with_second_kill(mut rule: FaultRule, draw: impl Fn(&str, u64) -> u64) -> FaultRule {
     let is_of_one =
         matches!(rule.target, Target::Group(Group::Any | Group::Leader | Group::Follower));
-    if is_of_one && UNSEATING.contains(&rule.fault.word()) && draw("relapse", 2) == 0 {
+    if is_of_one && DEPOSING.contains(&rule.fault.word()) && draw("relapse", 2) == 0 {
         let brief = Draw::between(SECOND / 100, SECOND / 2);
         let again = FaultRule::restart(ProcessFault::Kill, brief);
         rule.then.push(FaultRule { lasts: brief, ..again });
@@ -106,12 +106,12 @@ pub(super) fn relapsing(mut rule: FaultRule, draw: impl Fn(&str, u64) -> u64) ->
     rule
 }
 
-/// A member reads most of its files only when it starts, so whoever holds damaged ones starts again.
-pub(super) fn read_again(mut rule: FaultRule, draw: impl Fn(&str, u64) -> u64) -> FaultRule {
+/// Usually adds a restart after a disk corruption fault, because a member reads most of its files only at startup.
+pub(super) fn with_restart(mut rule: FaultRule, draw: impl Fn(&str, u64) -> u64) -> FaultRule {
     let Fault::Disk(_) = rule.fault else { return rule };
     let end = match draw("restart", 4) {
         0 | 1 => ProcessFault::Kill,
-        // What was closed in order is opened without a look at every page.
+        // After a clean shutdown, the next start does not verify every page.
         2 | 3 => ProcessFault::Stop,
         _ => return rule,
     };
@@ -119,7 +119,7 @@ pub(super) fn read_again(mut rule: FaultRule, draw: impl Fn(&str, u64) -> u64) -
     rule
 }
 
-/// Whom a kind may be aimed at in a cluster of so many members; what is likelier stands more often.
+/// Returns the candidate targets of a fault kind. A target is listed several times to make it more likely.
 fn targets(kind: &Kind, members: u32) -> Vec<Target> {
     if kind.usual_target != Group::Any {
         return vec![Target::Group(kind.usual_target)];

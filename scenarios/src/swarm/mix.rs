@@ -1,18 +1,18 @@
-//! A seed draws its traffic: some kinds of operations are left out, and requests may come in bursts.
+//! Draws a seed's workload: omits some operation types, and sometimes sends requests in bursts.
 
 use super::Swarm;
 use crate::settings::{OpWeights, Random as _, Sources, Traffic};
 use crate::time::SECOND;
 
-/// More operations than this in flight, and everything is watched.
-const CROWD: u64 = 8;
+/// With more concurrent operations than this, the `evidence` watchers are always enabled.
+const MAX_CONCURRENCY_UNWATCHED: u64 = 8;
 
-/// With more clients than this, or in an open loop, no compaction takes away what is not watched yet: one stalled
-/// disk leaves hundreds of writes of unknown outcome there.
-const THRONG: u64 = 24;
+/// With more clients than this, or in an open loop, compaction never passes the `evidence` watchers. One stalled disk
+/// then leaves hundreds of writes with unknown outcome, and the checker needs their events.
+const MAX_CLIENTS_COMPACT_AHEAD: u64 = 24;
 
 impl Swarm {
-    /// Leaves kinds of operations out, and switches evidence and compactions ahead of it.
+    /// Randomly omits operation types, and draws `evidence`, `compact_ahead` and `together`.
     pub fn mix(&self, traffic: &mut Traffic, sources: &impl Sources) {
         let weights = &mut traffic.weights;
         for (weight, ordinal) in weights.each().into_iter().zip(0..) {
@@ -24,13 +24,14 @@ impl Swarm {
             *weights = OpWeights { put: 1, ..OpWeights::default() };
         }
         let coin = |purpose| sources.source(purpose, 0).between(0, 1) == 0;
-        // Where nobody watches everything, writes of unknown outcome can leave the order open: too many
-        // of them, and nobody finds an order in time.
-        let crowd = traffic.clients * traffic.depth.max(1) > CROWD;
+        // Without `evidence` watchers, the checker has to search for the order of writes with unknown outcome. With too
+        // many such writes, that search times out.
+        let crowd = traffic.clients * traffic.depth.max(1) > MAX_CONCURRENCY_UNWATCHED;
         traffic.evidence = crowd || sources.source("swarm evidence", 0).between(0, 7) != 0;
-        traffic.compact_ahead =
-            traffic.clients <= THRONG && traffic.rate == 0 && coin("swarm compact_ahead");
-        // What comes in bursts fills queues that an even flow of as many requests never fills.
+        traffic.compact_ahead = traffic.clients <= MAX_CLIENTS_COMPACT_AHEAD
+            && traffic.rate == 0
+            && coin("swarm compact_ahead");
+        // Bursts fill queues that the same number of evenly spaced requests would never fill.
         let mut together = sources.source("swarm together", 0);
         if traffic.rate == 0 && together.between(0, 2) == 0 {
             traffic.together_ns = together.between(SECOND / 50, SECOND / 4);

@@ -1,30 +1,30 @@
-//! Seeds draw all that they may and nothing else, and leave enough out.
+//! Tests that a swarm draws every allowed fault, no other fault, and omits enough.
 
 use std::collections::BTreeSet;
 
-use super::drawn::{FLOODED, UNSEATING};
-use super::unrest::BREAKS;
+use super::drawn::{DEPOSING, REPEATED_OVERLOAD_BYTES};
+use super::unrest::RESET_INTERVAL;
 use super::*;
 use crate::fault::{Between, ClientFault, Fault, Group, Target};
 use crate::settings::{OpWeights, Traffic};
 
-/// The sources of a seed.
+/// The random streams of one seed.
 struct Seed(u64);
 
-/// A number that is stirred for each draw.
-struct Stirred(u64);
+/// A minimal pseudo-random generator.
+struct TestRng(u64);
 
 impl Sources for Seed {
-    type Source = Stirred;
+    type Source = TestRng;
 
-    fn source(&self, purpose: &str, ordinal: u64) -> Stirred {
+    fn source(&self, purpose: &str, ordinal: u64) -> TestRng {
         let stir = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
         let name = purpose.bytes().chain(ordinal.to_le_bytes()).chain(self.0.to_le_bytes());
-        Stirred(name.fold(0xcbf2_9ce4_8422_2325, stir))
+        TestRng(name.fold(0xcbf2_9ce4_8422_2325, stir))
     }
 }
 
-impl Random for Stirred {
+impl Random for TestRng {
     fn between(&mut self, low: u64, high: u64) -> u64 {
         self.0 = (self.0 ^ (self.0 >> 31)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         self.0 ^= self.0 >> 29;
@@ -36,7 +36,8 @@ const MINUTE: u64 = 60_000_000_000;
 
 fn swarm(text: &str) -> Result<Swarm, LoadError> {
     let text = format!("title='t'\nwhy='w'\n[cluster]\n[swarm]\n{text}");
-    crate::parse("x", "test/x", &text, &[]).map(|scenario| scenario.swarm.expect("it is there"))
+    crate::parse("x", "test/x", &text, &[])
+        .map(|scenario| scenario.swarm.expect("the text has [swarm]"))
 }
 
 #[test]
@@ -46,12 +47,16 @@ fn each_fault_is_drawn_by_some_seed_and_none_that_is_left_out() {
         let mut drawn = BTreeSet::new();
         for seed in 0..1000 {
             let rules = swarm.faults(members, MINUTE, &["a probe"], &Seed(seed));
-            assert_eq!(rules.len() % 6, 0, "all of them, or every family is left out");
+            assert_eq!(
+                rules.len() % 6,
+                0,
+                "expected all faults, or none if every family is omitted"
+            );
             let possible = rules.iter().filter(|rule| rule.fits(members));
             drawn.extend(possible.map(|rule| rule.fault.word()));
         }
         let possible = fault::all().map(|(_, kind)| kind).filter(|kind| {
-            // Bits flip between members.
+            // A swarm corrupts only peer traffic.
             let needs_peers = kind.targets.needs_peers || kind.word == "corrupt_bytes";
             kind.targets.needs_members <= members
                 && (members > 1 || !needs_peers)
@@ -64,7 +69,7 @@ fn each_fault_is_drawn_by_some_seed_and_none_that_is_left_out() {
 }
 
 #[test]
-fn maintenance_is_drawn_only_by_name_and_with_its_sequel() {
+fn maintenance_is_drawn_only_by_name_and_with_its_follow_up() {
     let swarm = swarm("faults = 1\nleft_out_permille = 0\nonly = ['found', 'put_back']").unwrap();
     for seed in 0..50 {
         let rules = swarm.faults(5, MINUTE, &[], &Seed(seed));
@@ -75,7 +80,7 @@ fn maintenance_is_drawn_only_by_name_and_with_its_sequel() {
 }
 
 #[test]
-fn what_floods_the_cluster_again_and_again_is_small() {
+fn a_repeating_overload_has_small_values() {
     let swarm = swarm("faults = 6\nrepeated_permille = 500\nleft_out_permille = 0").unwrap();
     let mut floods = BTreeSet::new();
     for rule in (0..300).flat_map(|seed| swarm.faults(3, MINUTE, &["a probe"], &Seed(seed))) {
@@ -83,12 +88,12 @@ fn what_floods_the_cluster_again_and_again_is_small() {
             floods.insert((rule.every.is_some(), bytes));
         }
     }
-    assert_eq!(floods, [(false, 4096), (true, FLOODED)].into());
+    assert_eq!(floods, [(false, 4096), (true, REPEATED_OVERLOAD_BYTES)].into());
 }
 
-/// To leave a fault out is the same as not to have its row.
+/// Excluding a fault kind is equivalent to removing it from the catalog, so this also covers adding a kind.
 #[test]
-fn a_row_of_the_table_moves_no_draw_but_those_that_it_takes() {
+fn adding_a_fault_kind_changes_only_the_draws_that_it_wins() {
     let with = swarm("faults = 6\nleft_out_permille = 0").unwrap();
     let without = swarm("faults = 6\nleft_out_permille = 0\nwithout = ['pause']").unwrap();
     let mut taken = 0;
@@ -123,19 +128,19 @@ fn families_and_operations_are_left_out_and_never_all_operations() {
 }
 
 #[test]
-fn leaders_are_struck_again_and_again_and_copies_once() {
+fn leader_faults_repeat_and_damaging_faults_do_not() {
     let swarm =
         swarm("repeated_permille = 1000\nunrest_permille = 1000\nleft_out_permille = 0").unwrap();
     let mut relapses = 0;
     for seed in 0..200 {
         let rules = swarm.faults(3, MINUTE, &["a"], &Seed(seed));
-        let unrest = rules.last().expect("there is one");
+        let unrest = rules.last().expect("`unrest_permille` is 1000");
         assert_eq!(unrest.target, Target::Group(Group::Leader));
-        assert!(UNSEATING.contains(&unrest.fault.word()), "{unrest:?}");
+        assert!(DEPOSING.contains(&unrest.fault.word()), "{unrest:?}");
         relapses += unrest.then.len();
-        let again = rules.iter().filter(|rule| rule.every.is_some() && unseats(rule));
-        assert_eq!(again.count(), 1, "leaders rest between two strikes");
-        for rule in rules.iter().filter(|rule| !unseats(rule)) {
+        let again = rules.iter().filter(|rule| rule.every.is_some() && deposes_leader(rule));
+        assert_eq!(again.count(), 1, "only one fault may repeatedly depose the leader");
+        for rule in rules.iter().filter(|rule| !deposes_leader(rule)) {
             assert_eq!(rule.every.is_none(), rule.fault.kind().damages, "{rule:?}");
             assert!(rule.every.is_none_or(|every| every.min_ns > rule.lasts.max_ns), "{rule:?}");
         }
@@ -149,7 +154,7 @@ fn connections_break_now_and_then_with_time_between() {
     let broken = |seed| {
         let rules = swarm.faults(3, MINUTE, &["a"], &Seed(seed));
         let breaks = rules.into_iter().find(|rule| rule.fault.word() == "reset");
-        breaks.inspect(|rule| assert_eq!(rule.every, Some(BREAKS))).is_some()
+        breaks.inspect(|rule| assert_eq!(rule.every, Some(RESET_INTERVAL))).is_some()
     };
     let count = (0..200).filter(|seed| broken(*seed)).count();
     assert!((60..140).contains(&count), "{count} of 200");
@@ -173,7 +178,7 @@ fn an_unknown_fault_is_refused_by_name() {
 }
 
 #[test]
-fn no_compaction_takes_the_evidence_of_a_throng() {
+fn compact_ahead_is_disabled_under_high_concurrency() {
     let swarm = swarm("").unwrap();
     let is_ever_ahead = |clients, rate| {
         (0..50).any(|seed| {

@@ -1,10 +1,10 @@
-//! Files of earlier builds load, and plans have the limits of scenarios.
+//! Tests that files from earlier builds still load, and that plans have the same value ranges as scenarios.
 
 use serde_json::{Value, json};
 
 use crate::{Plan, parse};
 
-/// The plan of a report of 4ad87ed3, after an edit.
+/// Applies `edit` to a plan that build 4ad87ed3 wrote, parses it, and returns the warnings or the error.
 fn plan(edit: impl FnOnce(&mut Value)) -> Result<Vec<String>, String> {
     let mut plan: Value = serde_json::from_str(include_str!("plan-1-4ad87ed3.json")).unwrap();
     edit(&mut plan);
@@ -34,7 +34,7 @@ fn a_retired_key_gets_one_warning() {
 }
 
 #[test]
-fn what_earlier_builds_ran_in_vain_still_loads() {
+fn ineffective_settings_load_with_a_warning() {
     for body in [
         "seeds = [1, 1, 2]\n[cluster]",
         "[cluster]\nelection = '40s'",

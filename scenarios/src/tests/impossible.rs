@@ -1,4 +1,4 @@
-//! A swarm with nothing to draw and a loosened judge are refused.
+//! Tests for a swarm that has no possible fault, and for a `pending` limit above its maximum.
 
 use expect_test::expect;
 
@@ -15,10 +15,10 @@ fn a_swarm_needs_a_fault_that_some_cluster_allows() {
     refused(
         "[cluster]\nmembers = 1\n[swarm]\nonly = [\"partition\"]",
         expect![[r#"
-            scenarios/x.toml:6:8: no fault is left to be drawn in a cluster of 1
+            scenarios/x.toml:6:8: [swarm] allows no fault that is possible at cluster size 1
               6 | only = ["partition"]
                 |        ^^^^^^^^^^^^^
-              remedy: raise `members` in [cluster], or let other faults be drawn
+              remedy: raise `members` in [cluster], or allow more faults in [swarm]
         "#]],
     );
     assert!(loads("[cluster]\nmembers = [1, 3]\n[swarm]\nonly = ['partition']"));
@@ -27,14 +27,14 @@ fn a_swarm_needs_a_fault_that_some_cluster_allows() {
 }
 
 #[test]
-fn the_bound_on_pending_writes_is_never_raised() {
+fn the_pending_limit_cannot_exceed_one_second() {
     refused(
         "[cluster]\n[service]\npending = \"1001ms\"",
         expect![[r#"
-            scenarios/x.toml:5:11: `pending` is above 1s, and this bound is never raised
+            scenarios/x.toml:5:11: `pending` exceeds its maximum of 1s
               5 | pending = "1001ms"
                 |           ^^^^^^^^
-              remedy: write 1s or less, and make the server answer in time
+              remedy: write 1s or less; a slower response after an election is a server bug
         "#]],
     );
     assert!(loads("[cluster]\n[service]\npending = '1s'"));

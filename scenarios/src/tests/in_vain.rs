@@ -1,4 +1,4 @@
-//! What the rest of a file makes impossible is reported at its line; what may happen is not.
+//! Tests that a fault that can never fire is reported at its line, and that a fault that may fire is not.
 
 use crate::{LoadError, Scenario, load_judged, parse};
 
@@ -9,11 +9,11 @@ fn read(body: &str) -> Result<Scenario, LoadError> {
     super::strictly(parse("x.toml", "x", &format!("title = 't'\nwhy = 'w'\n{body}\n"), &PROBES))
 }
 
-/// The body is refused at its last line.
-fn refused(body: &str, says: &str) {
+/// Asserts that `body` gets an error or warning on its last line that contains `expected`.
+fn refused(body: &str, expected: &str) {
     let error = read(body).unwrap_err().to_string();
     let place = format!("x.toml:{}:", body.lines().count() + 2);
-    assert!(error.starts_with(&place) && error.contains(says), "{error}");
+    assert!(error.starts_with(&place) && error.contains(expected), "{error}");
     assert!(error.contains("\n  remedy: "), "{error}");
 }
 
@@ -26,9 +26,9 @@ fn waits(trigger: &str) -> String {
 }
 
 #[test]
-fn faults_together_leave_a_quorum_of_copies() {
+fn overlapping_faults_must_fit_the_fault_budget() {
     let first = "[[fault]]\nkind = 'wipe'\ntarget = 'm1'\n[[fault]]\nkind = 'wipe'\n";
-    refused(&format!("[cluster]\n{first}target = 'm2'"), "would damage 2 of 3 copies");
+    refused(&format!("[cluster]\n{first}target = 'm2'"), "would damage the data of 2 of 3 members");
     loads(&format!("[cluster]\n{first}target = 'm1'"));
     loads(&format!("[cluster]\n{first}target = 'any'"));
     loads(&format!("[cluster]\n{first}target = 'm2'\nafter = 'leader_elected'"));
@@ -44,20 +44,20 @@ fn faults_may_damage_one_member_after_another() {
     loads(&format!("[cluster]\n{}\n{}", wipe("m1", "3s"), wipe("m2", "15s")));
     refused(
         &format!("[cluster]\n{}\n{}", wipe("m1", "3s"), wipe("m2", "3s")),
-        "would damage 2 of 3",
+        "would damage the data of 2 of 3",
     );
 }
 
 #[test]
 fn a_fault_of_watchers_needs_one() {
     let (head, slow) = ("[cluster]\n[traffic]\nwatchers = 0\n", "[[fault]]\nkind = 'slow_watcher'");
-    refused(&format!("{head}evidence = false\n{slow}"), "nobody watches");
+    refused(&format!("{head}evidence = false\n{slow}"), "has no watchers");
     loads(&format!("{head}{slow}"));
     loads(&format!("{head}evidence = false\n[swarm]\n{slow}"));
 }
 
 #[test]
-fn one_member_has_no_other() {
+fn faults_that_need_a_peer_are_reported_in_a_single_member_cluster() {
     let elsewhere = "[[fault]]\nkind = 'reconnect_elsewhere'".to_owned();
     for fault in [waits("snapshot_sent"), elsewhere] {
         refused(&format!("[cluster]\nmembers = 1\n{fault}"), "there is only one");
@@ -66,21 +66,21 @@ fn one_member_has_no_other() {
 }
 
 #[test]
-fn a_compaction_needs_somebody_who_compacts() {
+fn a_compaction_trigger_needs_compaction_enabled() {
     let (never, fault) = ("[traffic]\ncompact_every = '0s'\n", waits("compaction"));
-    refused(&format!("[cluster]\n{never}{fault}"), "nothing compacts");
+    refused(&format!("[cluster]\n{never}{fault}"), "compaction is disabled");
     loads(&format!("[cluster]\n{fault}"));
     loads(&format!("[cluster]\nretention = 5\n{never}{fault}"));
     loads(&format!("[cluster]\n{never}[[fault]]\nkind = 'compact'\n{fault}"));
 }
 
 #[test]
-fn an_act_that_is_waited_for_is_written_or_drawn() {
+fn a_trigger_needs_a_fault_that_causes_it() {
     for (trigger, kind) in [("member_added", "retire_member"), ("defrag", "defragment")] {
         let (fault, act) = (waits(trigger), format!("[[fault]]\nkind = '{kind}'\n"));
-        refused(&format!("[cluster]\n{fault}"), "and no fault");
-        refused(&format!("[cluster]\n[swarm]\nonly = ['kill']\n{fault}"), "and no fault");
-        refused(&format!("[cluster]\n{act}after = '{trigger}'"), "and no fault");
+        refused(&format!("[cluster]\n{fault}"), "but no fault");
+        refused(&format!("[cluster]\n[swarm]\nonly = ['kill']\n{fault}"), "but no fault");
+        refused(&format!("[cluster]\n{act}after = '{trigger}'"), "but no fault");
         loads(&format!("[cluster]\n{act}{fault}"));
         loads(&format!("[cluster]\n[swarm]\n{fault}"));
     }
@@ -89,24 +89,24 @@ fn an_act_that_is_waited_for_is_written_or_drawn() {
 #[test]
 fn a_step_is_refused_at_its_own_line() {
     let step = "[[fault.then]]\nkind = 'pause'\nafter = 'defrag'";
-    refused(&format!("[cluster]\n[[fault]]\nkind = 'kill'\n{step}"), "and no fault");
+    refused(&format!("[cluster]\n[[fault]]\nkind = 'kill'\n{step}"), "but no fault");
 }
 
-/// So says every scenario that `shrink` writes.
+/// Every scenario that `shrink` writes sets `faults_fired = 0`.
 #[test]
-fn where_no_fault_has_to_fire_none_is_in_vain() {
+fn nothing_is_reported_if_no_fault_has_to_fire() {
     loads(&format!("[cluster]\n[floor]\nfaults_fired = 0\n{}", waits("defrag")));
 }
 
 #[test]
-fn the_usual_latency_is_not_above_the_longest() {
-    refused("[cluster]\n[service]\nusual_latency = '2s'", "no answer may take above 1s");
+fn the_percentile_limit_cannot_exceed_the_maximum_latency() {
+    refused("[cluster]\n[service]\nusual_latency = '2s'", "exceeds the maximum `latency` (1s)");
     loads("[cluster]\n[service]\nusual_latency = '1s'");
     loads("[cluster]\n[service]\nlatency = '100ms'");
 }
 
 #[test]
-fn only_a_known_guarantee_is_left_unexamined() {
+fn not_examined_accepts_only_known_checks() {
     let path = std::env::temp_dir().join(format!("mettle-judged-{}.toml", std::process::id()));
     let text = "title = 't'\nwhy = 'w'\n[cluster]\n[floor]\nnot_examined = ['lease', 'bogus']\n";
     std::fs::write(&path, text).unwrap();
@@ -114,6 +114,6 @@ fn only_a_known_guarantee_is_left_unexamined() {
     let known = load_judged(&path, &PROBES, &["lease", "bogus"]);
     std::fs::remove_file(&path).unwrap();
     let error = unknown.unwrap_err().to_string();
-    assert!(error.contains(":5:26: unknown guarantee `bogus`"), "{error}");
+    assert!(error.contains(":5:26: unknown check `bogus`"), "{error}");
     assert_eq!(known.err(), None);
 }

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use crate::reader::{Asked, Form};
+use crate::reader::{Form, KeySpec};
 
 const HEAD: &str = "\
 # Scenario keys
@@ -31,7 +31,7 @@ fn the_page_of_keys_is_current() {
     expect_test::expect_file!["../../../docs/reference/scenario-keys.md"].assert_eq(&page);
 }
 
-fn section(name: &str, table: &Asked, page: &mut String) {
+fn section(name: &str, table: &KeySpec, page: &mut String) {
     let Form::Table(keys) = &table.form else { return };
     let about = if table.description.is_empty() {
         String::new()
@@ -43,7 +43,7 @@ fn section(name: &str, table: &Asked, page: &mut String) {
         "\n## [{name}]\n\n{about}| key | meaning | default | values |\n|---|---|---|---|\n"
     )
     .unwrap();
-    for Asked { key, description, usual, form, .. } in keys {
+    for KeySpec { key, description, default, form, .. } in keys {
         let values = match form {
             Form::Table(_) => continue,
             Form::Flag => "true, false".to_owned(),
@@ -59,7 +59,7 @@ fn section(name: &str, table: &Asked, page: &mut String) {
         writeln!(
             page,
             "| `{key}` | {description} | {} | {values} |",
-            usual.as_deref().unwrap_or("")
+            default.as_deref().unwrap_or("")
         )
         .unwrap();
     }

@@ -1,4 +1,4 @@
-//! What a scenario file says is read.
+//! Tests for parsing scenario files.
 
 mod earlier;
 mod hostile;
@@ -20,7 +20,7 @@ use crate::planted::Plant;
 use crate::settings::{FloorRule, Keep};
 use crate::time::{Draw, MILLISECOND, SECOND};
 
-/// A scenario without warnings, or its error or first warning.
+/// Turns a scenario's first warning into an error.
 fn strictly(
     read: Result<crate::Scenario, crate::LoadError>,
 ) -> Result<crate::Scenario, crate::LoadError> {
@@ -28,7 +28,7 @@ fn strictly(
     scenario.warnings.first().cloned().map_or(Ok(scenario), |warning| Err(warning.into()))
 }
 
-/// The probes of the server that these scenarios are for.
+/// The probes that these tests assume the server defines.
 const PROBES: [&str; 2] = ["wal batch written", "wal synced"];
 
 const WHOLE: &str = r#"
@@ -129,16 +129,16 @@ fn plants_are_written_as_they_are_read() {
     }
     assert_eq!("R2@2".parse::<Plant>().unwrap().to_string(), "R2@m2");
     let refusal = "R2@m1".parse::<crate::planted::Bug>().unwrap_err().to_string();
-    assert!(refusal.ends_with("only `--plant` takes a member too, as R2@m1"), "{refusal}");
+    assert!(refusal.ends_with("only `--plant` accepts a member, as in R2@m1"), "{refusal}");
     for text in ["R3", "R2@m0", "R2@", "@m1", ""] {
         assert!(text.parse::<Plant>().is_err(), "{text}");
     }
 }
 
 #[test]
-fn the_stories_of_the_readme_load() {
+fn the_documented_examples_load() {
     let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/README.md")).unwrap();
-    let stories = page.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next());
-    let read = stories.map(|story| parse("README.md", "readme", story, &PROBES).unwrap());
+    let examples = page.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next());
+    let read = examples.map(|example| parse("README.md", "readme", example, &PROBES).unwrap());
     assert_eq!(read.map(|scenario| scenario.faults.len()).collect::<Vec<_>>(), [0, 1, 1]);
 }

@@ -1,4 +1,4 @@
-//! Generates `PLANTED.md` and `regressions/README.md` from their TOML tables. `UPDATE_EXPECT=1` rewrites them.
+//! Generates `planted-bugs.md` and `found-bugs.md` in `docs/reference`. `UPDATE_EXPECT=1` rewrites them.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -7,50 +7,53 @@ use std::path::PathBuf;
 use expect_test::expect_file;
 use serde::Deserialize;
 
+use crate::checks;
 use crate::planted::Bug;
 
 const PLANTED: &str = "\
 # Planted bugs
 
-<!-- Generated from src/planted.toml: UPDATE_EXPECT=1 cargo test -p mettle-scenarios -->
+<!-- Generated from scenarios/src/planted.toml: UPDATE_EXPECT=1 cargo test -p mettle-scenarios -->
 
-A planted bug is a deliberate mistake in the server that proves that the checkers can find such a mistake. Only the
-simulator's build has them, and each is off until `--plant BUG` names it.
+A planted bug is a deliberate bug in the server. It proves that the checks can detect that kind of mistake. Planted bugs
+exist only in the simulator's build, and each is disabled unless `--plant` names it, by label or by id.
+
+The first letter of an id gives the bug's origin:
 
 | prefix | origin |
 |---|---|
-| R | the track record of etcd's robustness tests |
-| X | other bugs that etcd shipped |
-| C | classic mistakes in consensus |
-| S | bugs that this server had; from S9 on, the undone fix of a [regression](regressions/README.md) |
-| E | invented mistakes in the order of state writes |
+| R | etcd bugs from the track record of etcd's robustness tests |
+| X | other bugs in etcd releases |
+| C | classic mistakes in consensus implementations |
+| S | [bugs found in Mettle](found-bugs.md), reintroduced by reverting their fixes |
+| E | invented mistakes in the order of writes to the state file |
 | M | invented small mutations |
 
-`cargo sim planted` enables each bug in its scenario. It fails if no seed from 1 to the last column catches the bug, if a
-checker that is not listed reports it first, or if the server fails those seeds without the bug. A bug whose scenario is a
-regression plan is searched for only with `--scenario`.
+`cargo sim planted` enables each bug in its scenario, and runs seeds from 1 to the number in the last column. It fails
+if no seed catches the bug, if an unlisted check reports it first, or if those seeds also fail without the bug. A bug
+whose scenario is a regression plan is searched for only with `--scenario`.
 
-Each bug without a unit test in its row has a [saved plan](../docs/testing.md#saved-plans) that catches it. The
-[track record](planted/TRACK_RECORD.md) says how many random runs each bug takes to catch.
+Each bug has either a unit test, named in its row, or a [saved plan](../testing.md#saved-plans) that catches it. The
+[track record](track-record.md) shows how many random runs it takes to catch each bug.
 
-| bug | what is done wrong | scenario | caught by | seeds |
-|---|---|---|---|---|
+| label | id | what the server does wrong | scenario | caught by | seeds |
+|---|---|---|---|---|---|
 ";
 
 const REGRESSIONS: &str = "\
 # Bugs found in Mettle's server
 
-<!-- Generated from ../src/regressions.toml: UPDATE_EXPECT=1 cargo test -p mettle-scenarios -->
+<!-- Generated from scenarios/src/regressions.toml: UPDATE_EXPECT=1 cargo test -p mettle-scenarios -->
 
-Each row is a fixed bug, with the saved plan of a run that showed it. `cargo test` runs every plan, and
-`cargo sim run scenarios/regressions/NAME.json` runs one. Each fix can be undone with the planted bug in its row, and the
-plan must then fail. [Testing](../../docs/testing.md#saved-plans) says how to add a plan and how to renew one.
+Each row is a fixed bug, with the saved plan or test that reproduces it. `cargo test` runs every plan, and
+`cargo sim run scenarios/regressions/NAME.json` runs one. The [planted bug](planted-bugs.md) next to a plan reverts the
+fix, and the plan must then fail. [Testing](../testing.md#saved-plans) explains how to add and renew plans.
 
 | bug | found by | scenario and seed | plan or test | fixed in |
 |---|---|---|---|---|
 ";
 
-/// A `[[regression]]` of `regressions.toml`, which describes the keys.
+/// One `[[regression]]` entry. The header of `regressions.toml` documents the keys.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Regression {
@@ -73,11 +76,13 @@ struct Table {
 fn the_page_of_planted_bugs_is_current() {
     let mut page = PLANTED.to_owned();
     for bug in Bug::all() {
-        let (wrong, checkers) = (bug.wrong(), bug.checkers().join(", "));
+        let (label, wrong, seeds) = (bug.label(), bug.wrong(), bug.seeds());
+        let ids: Vec<&str> = bug.checkers().iter().copied().map(checks::id).collect();
+        let ids = ids.join(", ");
         let scenario = bug.test().map_or(bug.scenario().to_owned(), |it| format!("test `{it}`"));
-        writeln!(page, "| {bug} | {wrong} | {scenario} | {checkers} | {} |", bug.seeds()).unwrap();
+        writeln!(page, "| `{label}` | {bug} | {wrong} | {scenario} | {ids} | {seeds} |").unwrap();
     }
-    expect_file!["../../PLANTED.md"].assert_eq(&page);
+    expect_file!["../../../docs/reference/planted-bugs.md"].assert_eq(&page);
 }
 
 #[test]
@@ -93,13 +98,13 @@ fn the_page_of_regressions_is_current_and_has_every_plan() {
                 let path = PathBuf::from(format!("scenarios/regressions/{plan}.json"));
                 assert!(unlisted.remove(&path), "no bug in planted.toml names {plan}");
                 let planted = Bug::all().find(|it| it.saved_plans().contains(&path)).unwrap();
-                format!("`{plan}.json`, planted {planted}")
+                format!("`{plan}.json`, planted bug `{}` ({planted})", planted.label())
             }
             (None, Some(test)) => format!("test `{test}`"),
-            _ => panic!("a regression has either a plan or a test: {bug}"),
+            _ => panic!("a regression needs exactly one of `plan` and `test`: {bug}"),
         };
         writeln!(page, "| {bug} | {found_by} | {origin} | {cover} | {fixed_in} |").unwrap();
     }
     assert!(unlisted.is_empty(), "regressions.toml lacks {unlisted:?}");
-    expect_file!["../../regressions/README.md"].assert_eq(&page);
+    expect_file!["../../../docs/reference/found-bugs.md"].assert_eq(&page);
 }

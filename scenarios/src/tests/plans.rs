@@ -1,4 +1,4 @@
-//! Plans load back, outlive new settings, and are refused when they cannot be run.
+//! Tests that plans round-trip, stay valid when settings are added, and are rejected if they cannot run.
 #![allow(clippy::needless_raw_string_hashes, reason = "expect-test writes them so")]
 
 use expect_test::expect;
@@ -20,10 +20,10 @@ use crate::settings::{
 use crate::tape::{Aim, Step, StepName, Tape, Watch};
 use crate::time::{LONGEST_NS, SECOND};
 
-/// A plan as it is kept; it has three crashes at a probe.
+/// A version 1 plan with three `crash_at` faults.
 const KEPT: &str = include_str!("kept.json");
 
-/// A duration within the limits of a plan.
+/// Generates a duration that is valid in a plan.
 fn ns() -> impl Strategy<Value = u64> {
     0..=LONGEST_NS
 }
@@ -181,13 +181,13 @@ proptest! {
             plan.faults.iter().flat_map(PlannedFault::probes).map(|(probe, ..)| probe).collect();
         prop_assert_eq!(&Plan::parse("p", &plan.print(), &probes).unwrap(), &plan);
         prop_assert_eq!(&Plan::parse("p", &plan.print_saved(), &probes).unwrap(), &plan);
-        // Whatever the name, and wherever it stands: refused, and not by a panic.
+        // An unknown probe must cause an error, not a panic, regardless of its name and position.
         prop_assert_eq!(Plan::parse("p", &plan.print(), &[]).is_err(), !probes.is_empty());
     }
 }
 
 #[test]
-fn a_kept_plan_is_read() {
+fn a_version_1_plan_is_read() {
     let plan = Plan::parse("kept.json", KEPT, &PROBES).unwrap();
     let printed = plan.print();
     for line in KEPT.lines() {
@@ -200,14 +200,14 @@ fn plans_that_cannot_be_run_are_refused() {
     let good = KEPT;
     let says = |text: &str| Plan::parse("plan.json", text, &[]).unwrap_err().to_string();
     expect![[r#"
-        plan.json:1:1: a plan of version 9; this build reads 1 and 2
+        plan.json:1:1: unsupported plan version 9; this build reads 1 and 2
           remedy: run it with the simulator that wrote it
-        plan.json:1:1: m4 is named, and the cluster has 3 members
-          remedy: name a member that is there
-        plan.json:6:11: unknown field `membres`, expected one of `version`, `scenario`, `title`, `seed`, `members`, `duration_ns`, `converge_ns`, `unrestricted`, `plants`, `cluster`, `limits`, `network`, `disk`, `traffic`, `faults`, `dropped`, `service`, `floor`, `tape`
-          remedy: take `plan.json` of a report folder as it was written
+        plan.json:1:1: the plan refers to m4, but the cluster size is 3
+          remedy: refer to an existing member, or raise `members`
+        plan.json:6:11: unknown field `membres`, expected one of `version`, `scenario`, `title`, `seed`, `members`, `duration_ns`, `converge_ns`, `unrestricted`, `plants`, `cluster`, `limits`, `network`, `disk`, `traffic`, `faults`, `dropped`, `directed_tests`, `service`, `floor`, `tape`
+          remedy: use the unmodified `plan.json` from a report directory
         plan.json:65:5: EOF while parsing an object
-          remedy: take `plan.json` of a report folder as it was written
+          remedy: use the unmodified `plan.json` from a report directory
     "#]]
     .assert_eq(&format!(
         "{}\n{}\n{}\n{}\n",
@@ -233,15 +233,15 @@ fn a_plan_with_an_unknown_probe_is_refused_with_the_allowed_words() {
           108 |         "probe": "meteor",
               |                  ^^^^^^^^
           allowed: wal batch written, wal synced
-          remedy: write one of the allowed words, or run it with the build that wrote it
+          remedy: use one of the allowed values, or run the plan with the build that wrote it
     "#]]
     .assert_eq(&format!("{}\n{}\n", says(&text), says(&text.replace("wal sinced", "wal synced"))));
-    // The word is also the title: what is shown is the fault's.
+    // If the title equals the probe's name, the error must still point at the fault.
     let titled = text.replace("a \\\"title\\\"", "wal sinced");
     assert_eq!(says(&titled), says(&text));
 }
 
-/// Draws the middle of each range.
+/// A random source that always returns the middle of the range.
 pub(super) struct Middle;
 
 impl Random for Middle {
@@ -256,14 +256,14 @@ impl Keyed for Middle {
     }
 }
 
-/// Each fault with its usual parameters, drawn.
-fn usual_faults() -> impl Iterator<Item = (&'static Kind, Fault)> {
-    all().map(|(_, kind)| (kind, Keys::usual(kind.read).draw(&mut Middle, &mut Middle)))
+/// Returns one fault of each kind, with its default parameters.
+fn default_faults() -> impl Iterator<Item = (&'static Kind, Fault)> {
+    all().map(|(_, kind)| (kind, Keys::defaults(kind.read).draw(&mut Middle, &mut Middle)))
 }
 
 #[test]
-fn every_fault_is_written_under_its_word_and_loads_back() {
-    for (kind, fault) in usual_faults() {
+fn every_fault_round_trips_under_its_name() {
+    for (kind, fault) in default_faults() {
         assert_eq!(fault.word(), kind.word);
         let json = serde_json::to_value(&fault).unwrap();
         assert_eq!(json["kind"], kind.word);
@@ -272,15 +272,15 @@ fn every_fault_is_written_under_its_word_and_loads_back() {
 }
 
 #[test]
-fn the_page_of_faults_is_what_the_table_says() {
-    expect_test::expect_file!["../../FAULTS.md"].assert_eq(&crate::fault::page());
+fn the_page_of_faults_is_current() {
+    expect_test::expect_file!["../../../docs/reference/faults.md"].assert_eq(&crate::fault::page());
     for (_, kind) in all() {
         assert!(!kind.about.is_empty() && !kind.effect.is_empty(), "{}", kind.word);
     }
 }
 
 #[test]
-fn the_schema_is_what_the_reader_asks_for() {
+fn the_schema_is_current() {
     expect_test::expect_file!["../../schema.json"].assert_eq(&crate::schema());
 }
 
@@ -308,7 +308,7 @@ fn numbers_of_faults_are_drawn_from_ranges_and_lists() {
 
 #[test]
 fn a_fault_without_parameters_takes_no_other_key() {
-    for (kind, fault) in usual_faults() {
+    for (kind, fault) in default_faults() {
         let mut json = serde_json::to_value(&fault).unwrap();
         json["nonsense"] = 1.into();
         let error = serde_json::from_value::<Fault>(json).unwrap_err().to_string();
@@ -317,7 +317,7 @@ fn a_fault_without_parameters_takes_no_other_key() {
 }
 
 #[test]
-fn no_two_faults_have_one_word() {
+fn fault_names_are_unique() {
     let all = words();
     for (at, word) in all.iter().enumerate() {
         assert!(!all[..at].contains(word), "{word}");
@@ -325,8 +325,8 @@ fn no_two_faults_have_one_word() {
 }
 
 #[test]
-fn faults_of_kept_plans_are_written_as_ever() {
-    // A change of one of these lines needs a new version of the format.
+fn the_json_form_of_faults_is_stable() {
+    // Changing any of these lines requires a new plan format version.
     let kept = [
         r#"{"kind":"partition"}"#,
         r#"{"kind":"partition_one_way"}"#,
@@ -340,14 +340,14 @@ fn faults_of_kept_plans_are_written_as_ever() {
         r#"{"kind":"sync_error","files":"wal","sticky":false}"#,
     ];
     let written: Vec<String> =
-        usual_faults().map(|(_, fault)| serde_json::to_string(&fault).unwrap()).collect();
+        default_faults().map(|(_, fault)| serde_json::to_string(&fault).unwrap()).collect();
     for kept in kept {
         assert!(written.iter().any(|written| written == kept), "{kept}");
     }
 }
 
 #[test]
-fn a_plan_without_a_key_of_a_setting_has_the_least_of_what_is_usual() {
+fn a_missing_key_gets_the_low_end_of_its_default_range() {
     let latency = Latency { base_ns: 1, jitter_ns: 2, tail_permille: 3, tail_ns: 4 };
     let plan = plan(7, latency, Vec::new());
     let whole: serde_json::Value = serde_json::from_str(&plan.print()).unwrap();

@@ -1,4 +1,4 @@
-//! Wrong scenarios get an error or a warning that a person can act on.
+//! Golden tests for the errors and warnings of invalid scenarios.
 #![allow(clippy::needless_raw_string_hashes, reason = "expect-test writes them so")]
 
 use expect_test::{Expect, expect};
@@ -7,15 +7,15 @@ use super::PROBES;
 use crate::fault::words;
 use crate::{LoadError, parse};
 
-/// The words of all faults are shown as `FAULTS`.
-pub(super) fn refused(body: &str, says: Expect) {
+/// Asserts the error or first warning for `body`. The list of all fault names is abbreviated to `FAULTS`.
+pub(super) fn refused(body: &str, expected: Expect) {
     let text = format!("title = \"t\"\nwhy = \"w\"\n{body}");
     let error = super::strictly(parse("scenarios/x.toml", "x", &text, &PROBES)).unwrap_err();
-    says.assert_eq(&format!("{}\n", error.to_string().replace(&words().join(", "), "FAULTS")));
+    expected.assert_eq(&format!("{}\n", error.to_string().replace(&words().join(", "), "FAULTS")));
 }
 
-fn refused_fault(body: &str, says: Expect) {
-    refused(&format!("[cluster]\nmembers = 3\n[[fault]]\n{body}\n"), says);
+fn refused_fault(body: &str, expected: Expect) {
+    refused(&format!("[cluster]\nmembers = 3\n[[fault]]\n{body}\n"), expected);
 }
 
 #[test]
@@ -37,7 +37,7 @@ fn an_unknown_fault_is_refused_with_the_allowed_words() {
               6 | kind = "meteor"
                 |        ^^^^^^^^
               allowed: FAULTS
-              remedy: write one of the allowed words
+              remedy: use one of the allowed values
         "#]],
     );
     refused_fault(
@@ -47,7 +47,7 @@ fn an_unknown_fault_is_refused_with_the_allowed_words() {
               5 | [[fault]]
                 | ^^^^^^^^^
               allowed: FAULTS
-              remedy: add `kind = "…"` with one of the allowed words
+              remedy: add `kind = "…"` with one of the allowed values
         "#]],
     );
 }
@@ -151,7 +151,7 @@ fn wrong_types_and_negative_numbers_are_refused() {
     refused(
         "seeds = [1, 2]\n[cluster]",
         expect![[r#"
-            scenarios/x.toml:3:9: `seeds` holds 2 numbers
+            scenarios/x.toml:3:9: `seeds` must have three numbers, but has 2
               3 | seeds = [1, 2]
                 |         ^^^^^^
               remedy: write three, such as `seeds = [1, 2, 3]`
@@ -173,7 +173,7 @@ fn targets_that_are_not_there_are_refused() {
     refused_fault(
         "kind = \"kill\"\ntarget = \"m4\"",
         expect![[r#"
-            scenarios/x.toml:7:10: target names m4, and the cluster has 3 members
+            scenarios/x.toml:7:10: the target is m4, but the cluster size is 3
               7 | target = "m4"
                 |          ^^^^
               remedy: write m1 to m3, or raise `members` in [cluster]
@@ -192,7 +192,7 @@ fn targets_that_are_not_there_are_refused() {
     refused_fault(
         "kind = \"kill\"\ntarget = { from = \"m1\", to = \"m2\" }",
         expect![[r#"
-            scenarios/x.toml:7:10: this fault strikes members, not a link
+            scenarios/x.toml:7:10: this fault targets members, not a link
               7 | target = { from = "m1", to = "m2" }
                 |          ^^^^^^^^^^^^^^^^^^^^^^^^^^
               remedy: write one group, such as `target = "leader"`
@@ -210,25 +210,25 @@ fn targets_that_are_not_there_are_refused() {
     refused_fault(
         "kind = \"partition\"\ntarget = { from = \"all\", to = \"all\" }",
         expect![[r#"
-            scenarios/x.toml:7:10: nobody is left to hear when all speak to all
+            scenarios/x.toml:7:10: `from` and `to` are both `all`, so no member is left for one end of the link
               7 | target = { from = "all", to = "all" }
                 |          ^^^^^^^^^^^^^^^^^^^^^^^^^^^^
-              remedy: name a part of the cluster at one end, or use `isolate`
+              remedy: use a smaller group at one end, or use `isolate`
         "#]],
     );
     refused_fault(
         "kind = \"partition\"\ntarget = \"all\"",
         expect![[r#"
-            scenarios/x.toml:7:10: nobody is left on the other side of `all`
+            scenarios/x.toml:7:10: this fault separates the target from the other members, but the target is `all`
               7 | target = "all"
                 |          ^^^^^
-              remedy: aim at a part of the cluster, or use `isolate`
+              remedy: target a smaller group, or use `isolate`
         "#]],
     );
     refused(
         "[cluster]\nmembers = 1\n[[fault]]\nkind = \"isolate\"",
         expect![[r#"
-            scenarios/x.toml:6:8: this fault acts between members, and there is only one
+            scenarios/x.toml:6:8: this fault needs at least 2 members, but the cluster has only one
               6 | kind = "isolate"
                 |        ^^^^^^^^^
               remedy: raise `members` in [cluster]
@@ -241,7 +241,7 @@ fn times_that_make_no_sense_are_refused() {
     refused_fault(
         "kind = \"kill\"\nat = \"20s..5s\"",
         expect![[r#"
-            scenarios/x.toml:7:6: `at`: range runs backwards: 20s is later than 5s
+            scenarios/x.toml:7:6: `at`: reversed range: 20s is later than 5s
               7 | at = "20s..5s"
                 |      ^^^^^^^^^
               remedy: write a time such as "10s", "250ms" or "5s..20s" (h, m, s, ms, us, ns)
@@ -259,16 +259,16 @@ fn times_that_make_no_sense_are_refused() {
     refused_fault(
         "kind = \"kill\"\nat = \"2m\"",
         expect![[r#"
-            scenarios/x.toml:7:6: the fault may begin at 2m, and the traffic lasts 30s
+            scenarios/x.toml:7:6: the fault may start at 2m, but the traffic lasts only 30s
               7 | at = "2m"
                 |      ^^^^
-              remedy: begin earlier, or raise `duration` in [traffic]
+              remedy: lower `at`, or raise `duration` in [traffic]
         "#]],
     );
     refused_fault(
         "kind = \"pause\"\nfor = \"5s..10s\"\nevery = \"8s\"",
         expect![[r#"
-            scenarios/x.toml:8:9: repeated every 8s, the fault would begin again before it has ended (it lasts 5s..10s)
+            scenarios/x.toml:8:9: with `every` = 8s, the fault would start again before it has ended (it lasts 5s..10s)
               8 | every = "8s"
                 |         ^^^^
               remedy: raise `every` above the longest `for`
@@ -280,7 +280,7 @@ fn times_that_make_no_sense_are_refused() {
             scenarios/x.toml:7:9: `every` = 1us repeats the fault too often
               7 | every = "1us"
                 |         ^^^^^
-              remedy: repeat it less than 1000 times
+              remedy: raise `every`, so that it repeats fewer than 1000 times
         "#]],
     );
     refused(
@@ -289,7 +289,7 @@ fn times_that_make_no_sense_are_refused() {
             scenarios/x.toml:4:12: `election` (200 ms) is shorter than five times `heartbeat` (100 ms)
               4 | election = "200ms"
                 |            ^^^^^^^
-              remedy: raise `election` or lower `heartbeat`; mettled refuses this as well
+              remedy: raise `election` or lower `heartbeat`; mettled has the same requirement
         "#]],
     );
 }
@@ -299,7 +299,7 @@ fn numbers_that_cannot_be_drawn_are_refused() {
     refused(
         "[cluster]\nmembers = [1, 4]",
         expect![[r#"
-            scenarios/x.toml:4:11: a cluster of 4 members
+            scenarios/x.toml:4:11: unsupported cluster size 4
               4 | members = [1, 4]
                 |           ^^^^^^
               remedy: write 1, 3 or 5, or a list of them
@@ -308,7 +308,7 @@ fn numbers_that_cannot_be_drawn_are_refused() {
     refused(
         "[cluster]\n[traffic]\nkeys = \"9..2\"",
         expect![[r#"
-            scenarios/x.toml:5:8: `keys`: range runs backwards: 9 is more than 2
+            scenarios/x.toml:5:8: `keys`: reversed range: 9 is greater than 2
               5 | keys = "9..2"
                 |        ^^^^^^
               remedy: write a range such as "1..40"
@@ -320,7 +320,7 @@ fn numbers_that_cannot_be_drawn_are_refused() {
             scenarios/x.toml:5:11: `clients` is out of range
               5 | clients = "0..20"
                 |           ^^^^^^^
-              remedy: write 1..200 or less
+              remedy: write a range within 1..200
         "#]],
     );
     refused(
@@ -338,7 +338,7 @@ fn numbers_that_cannot_be_drawn_are_refused() {
             scenarios/x.toml:5:12: `election` (400 ms) is shorter than five times `heartbeat` (100 ms)
               5 | election = "300ms..400ms"
                 |            ^^^^^^^^^^^^^^
-              remedy: raise `election` or lower `heartbeat`; mettled refuses this as well
+              remedy: raise `election` or lower `heartbeat`; mettled has the same requirement
         "#]],
     );
 }
@@ -348,7 +348,7 @@ fn keys_that_exclude_each_other_are_refused() {
     refused(
         "[cluster]\n[traffic]\nrate = 20\ndepth = 4",
         expect![[r#"
-            scenarios/x.toml:6:9: `depth` is of a closed loop, and `rate` opens it
+            scenarios/x.toml:6:9: `depth` applies only to a closed loop, but `rate` selects an open loop
               6 | depth = 4
                 |         ^
               remedy: remove `depth` or `rate`
@@ -367,7 +367,7 @@ fn keys_that_exclude_each_other_are_refused() {
 }
 
 #[test]
-fn what_must_be_there_is_asked_for() {
+fn missing_required_keys_are_reported() {
     refused(
         "",
         expect![[r#"
@@ -390,7 +390,7 @@ fn what_must_be_there_is_asked_for() {
         x.toml:2:4: key with no value, expected `=`
           2 | why
             |    ^
-          remedy: correct the TOML at this place
+          remedy: correct the TOML syntax
     "#]]
     .assert_eq(&format!("{error}\n"));
     let error = crate::load(std::path::Path::new("scenarios/not/there.toml"), &PROBES).unwrap_err();
@@ -422,10 +422,10 @@ fn a_start_that_never_comes_is_refused() {
     refused_fault(
         "kind = \"kill\"\nafter = \"fault:cut\"",
         expect![[r#"
-        scenarios/x.toml:7:9: no fault is called `cut`
+        scenarios/x.toml:7:9: no fault is named `cut`
           7 | after = "fault:cut"
             |         ^^^^^^^^^^^
-          remedy: add `name` to the fault that is waited for
+          remedy: add this `name` to the fault to wait for
     "#]],
     );
     refused_fault(
@@ -441,10 +441,10 @@ fn a_start_that_never_comes_is_refused() {
     refused_fault(
         "kind = \"kill\"\ntimes = 2",
         expect![[r#"
-        scenarios/x.toml:7:9: `times` stands without `every`
+        scenarios/x.toml:7:9: `times` requires `every`
           7 | times = 2
             |         ^
-          remedy: add `every`, or remove it
+          remedy: add `every`, or remove `times`
     "#]],
     );
     refused_fault(
@@ -460,11 +460,11 @@ fn a_start_that_never_comes_is_refused() {
 }
 
 #[test]
-fn targets_that_no_fault_can_strike_are_refused() {
+fn invalid_targets_are_refused() {
     refused_fault(
         "kind = \"kill\"\ntarget = \"struck\"",
         expect![[r#"
-        scenarios/x.toml:7:10: nobody is struck before this fault
+        scenarios/x.toml:7:10: `struck` means the targets of an earlier fault, but this fault follows none
           7 | target = "struck"
             |          ^^^^^^^^
           remedy: use `struck` in a step of `then`, or with `after = "fault:NAME"`
@@ -473,7 +473,7 @@ fn targets_that_no_fault_can_strike_are_refused() {
     refused_fault(
         "kind = \"kill\"\ntarget = [\"m1\"]",
         expect![[r#"
-        scenarios/x.toml:7:10: `target` is not a list of two words
+        scenarios/x.toml:7:10: `target` is not a list of two strings
           7 | target = ["m1"]
             |          ^^^^^^
           remedy: write `target = ["…", "…"]`
@@ -482,25 +482,25 @@ fn targets_that_no_fault_can_strike_are_refused() {
     refused_fault(
         "kind = \"slow_link\"\ntarget = \"all\"",
         expect![[r#"
-        scenarios/x.toml:7:10: nobody is left on the other side of `all`
+        scenarios/x.toml:7:10: this fault separates the target from the other members, but the target is `all`
           7 | target = "all"
             |          ^^^^^
-          remedy: aim at a part of the cluster, or use `isolate`
+          remedy: target a smaller group, or use `isolate`
     "#]],
     );
     refused_fault(
         "kind = \"loss\"\nbetween = \"clients\"\ntarget = { from = \"m1\", to = \"m2\" }",
         expect![[r#"
-            scenarios/x.toml:8:10: a link lies between members, and the fault is to reach clients
+            scenarios/x.toml:8:10: the target is a link between members, but `between` includes clients
               8 | target = { from = "m1", to = "m2" }
                 |          ^^^^^^^^^^^^^^^^^^^^^^^^^^
-              remedy: write one group, such as `target = "leader"`, or leave `between` out
+              remedy: write one group, such as `target = "leader"`, or remove `between`
         "#]],
     );
     refused(
         "[cluster]\nmembers = 1\n[[fault]]\nkind = \"loss\"",
         expect![[r#"
-        scenarios/x.toml:6:8: this fault acts between members, and there is only one
+        scenarios/x.toml:6:8: this fault needs at least 2 members, but the cluster has only one
           6 | kind = "loss"
             |        ^^^^^^
           remedy: raise `members` in [cluster]
@@ -509,7 +509,7 @@ fn targets_that_no_fault_can_strike_are_refused() {
     refused(
         "[cluster]\nmembers = 1\n[[fault]]\nkind = \"partition_ring\"",
         expect![[r#"
-        scenarios/x.toml:6:8: this fault needs 3 members, and there are 1
+        scenarios/x.toml:6:8: this fault needs at least 3 members, but the cluster has 1
           6 | kind = "partition_ring"
             |        ^^^^^^^^^^^^^^^^
           remedy: raise `members` in [cluster]

@@ -1,4 +1,4 @@
-//! Plan version 2, and the rules for the plans in the repository.
+//! Tests for plan format version 2, and for the saved plans in the repository.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ use crate::plan::{SAVED_BYTES_MAX, VERSION};
 use crate::planted::Bug;
 use crate::settings::LimitSettings;
 
-/// A plan of version 1 as release 4ad87ed3 shipped it. Never regenerate it.
+/// A version 1 plan exactly as release 4ad87ed3 shipped it. Never regenerate it.
 const VERSION_1: &str = include_str!("plan-1-4ad87ed3.json");
 
 const MINIMAL: &str = r#"{
@@ -63,7 +63,7 @@ fn saved_plans_are_small_and_follow_the_defaults() {
         for path in bug.saved_plans() {
             let (name, text) = (path.display(), std::fs::read_to_string(root().join(&path)));
             let text = text.unwrap_or_else(|error| panic!("{name}: {error}\n{remedy} {bug}"));
-            // The probes are the server's; the simulator's tests check them.
+            // Accept any string as a probe. The simulator's tests check probe names against the server.
             let strings: Vec<&str> =
                 text.split('"').map(|it| it.trim_start_matches("probe:")).collect();
             let plan = Plan::parse(&name.to_string(), &text, &strings).unwrap();

@@ -1,4 +1,4 @@
-//! A scenario may say what its clients do, and which ids its faults have.
+//! Tests for scripted workloads and explicit fault ids.
 
 use serde_json::json;
 
@@ -12,11 +12,11 @@ fn read(body: &str) -> Result<Scenario, LoadError> {
     parse("x.toml", "x", &format!("title = 't'\nwhy = 'w'\n[cluster]\n{body}\n"), &[])
 }
 
-/// The body is refused at its last line.
-fn refused(body: &str, says: &str) {
+/// Asserts that `body` gets an error on its last line that contains `expected`.
+fn refused(body: &str, expected: &str) {
     let error = read(body).unwrap_err().to_string();
     let place = format!("x.toml:{}:", body.lines().count() + 3);
-    assert!(error.starts_with(&place) && error.contains(says), "{error}");
+    assert!(error.starts_with(&place) && error.contains(expected), "{error}");
     assert!(error.contains("\n  remedy: "), "{error}");
 }
 
@@ -24,7 +24,7 @@ fn refused(body: &str, says: &str) {
 fn traffic_is_drawn_unless_the_file_says_otherwise() {
     assert_eq!(read("").unwrap().tape, None);
     assert_eq!(read("[traffic]\ndrawn = false").unwrap().tape, Some(Tape::default()));
-    refused(&format!("{PUT}at = '1s'\n[traffic]\ndrawn = true"), "the file says what clients do");
+    refused(&format!("{PUT}at = '1s'\n[traffic]\ndrawn = true"), "has a scripted workload");
 }
 
 #[test]
@@ -61,48 +61,48 @@ fn every_key_of_a_tape_is_read() {
 fn a_watch_may_begin_when_the_traffic_ends() {
     let tape = read("[[watch]]\nat = '30s'\nwatch = {}").unwrap().tape.unwrap();
     assert_eq!(tape.watches[0].at_ns, 30 * SECOND);
-    refused("[[watch]]\nwatch = {}\nat = '30001ms'", "and the traffic lasts 30s");
+    refused("[[watch]]\nwatch = {}\nat = '30001ms'", "but the traffic lasts only 30s");
 }
 
 #[test]
-fn what_no_client_can_do_is_refused_at_its_line() {
+fn an_invalid_operation_is_refused_at_its_line() {
     let put = format!("{PUT}at = '1s'\n");
-    refused(&format!("{PUT}at = '30s'"), "begins at 30s, and the traffic lasts 30s");
+    refused(&format!("{PUT}at = '30s'"), "starts at 30s, but the traffic lasts only 30s");
     refused(&format!("{PUT}at = '1s..2s'"), "`at` is a range");
-    refused(&format!("{put}member = 4"), "m4 is asked, and the cluster has 3 members");
-    refused(&format!("members = [1, 3]\n{put}member = 2"), "m2 is asked");
+    refused(&format!("{put}member = 4"), "goes to m4, but the cluster size is 3");
+    refused(&format!("members = [1, 3]\n{put}member = 2"), "goes to m2");
     refused(&format!("{put}txn = {{}}"), "two requests: `put` and `txn`");
     refused(&format!("{put}get = {{}}"), "unknown key `get` in [[operation]]");
-    refused(&format!("{put}name = 'first'"), "`first` names no step");
-    refused(&format!("{put}name = '0.1'"), "no client has an operation `0.1`");
-    refused(&format!("{put}client = 1\nname = '1.1'"), "and so does `client`");
-    refused(&format!("{put}{put}name = '1.1'"), "two operations are called `1.1`");
+    refused(&format!("{put}name = 'first'"), "`first` is not an operation name");
+    refused(&format!("{put}name = '0.1'"), "the client or lane in `0.1` is out of range");
+    refused(&format!("{put}client = 1\nname = '1.1'"), "`name` and `client` both");
+    refused(&format!("{put}{put}name = '1.1'"), "two operations are named `1.1`");
     refused("[[operation]]\nat = '1s'\nput = 'a'", "`put` is a string");
-    refused("[[operation]]\nat = '1s'\nput = { lease = 1.5 }", "`lease` is a number with a");
-    refused("[[watch]]\nwatch = {}\nat = '1m'", "the watch begins at 1m");
-    for (body, says) in [
+    refused("[[operation]]\nat = '1s'\nput = { lease = 1.5 }", "`lease` is a decimal number");
+    refused("[[watch]]\nwatch = {}\nat = '1m'", "the watch starts at 1m");
+    for (body, expected) in [
         (PUT, "`at` is missing in [[operation]]"),
         ("[[operation]]\nat = '1s'", "the operation has no request"),
         ("[[watch]]\nat = '1s'", "`watch` is missing in [[watch]]"),
     ] {
         let error = read(body).unwrap_err().to_string();
-        assert!(error.contains(says), "{error}");
+        assert!(error.contains(expected), "{error}");
     }
 }
 
 #[test]
-fn only_a_tape_may_end_before_anybody_leads() {
+fn only_a_scripted_workload_may_end_before_the_first_election() {
     let warnings = |text| read(text).unwrap().warnings.len();
     assert_eq!(warnings("[traffic]\nduration = '500ms'"), 1);
     assert_eq!(warnings("[traffic]\nduration = '500ms'\ndrawn = false"), 0);
 }
 
 #[test]
-fn no_two_faults_come_to_the_same_id() {
+fn fault_ids_must_be_unique() {
     let first = "[[fault]]\nkind = 'kill'\nid = 7\n";
     assert_eq!(read(first).unwrap().faults[0].id, Some(7));
     refused(&format!("{first}[[fault.then]]\nkind = 'kill'\nid = 7"), "two faults have this `id`");
-    refused(&format!("[swarm]\n{}", first.trim_end()), "whose ids nobody has written");
+    refused(&format!("[swarm]\n{}", first.trim_end()), "cannot be combined with");
     let error = read(&format!("{first}[[fault]]\nkind = 'kill'")).unwrap_err().to_string();
     assert!(error.contains("this one has none"), "{error}");
 }

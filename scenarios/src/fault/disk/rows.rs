@@ -1,4 +1,4 @@
-//! The rows of the disk's faults: words, sentences, keys and usual times.
+//! The definitions of the disk fault kinds: names, descriptions, parameters and default durations.
 
 use super::{DiskFault, FailedSync, FileClass};
 use crate::error::LoadError;
@@ -8,38 +8,40 @@ use crate::number::{Number, Spread};
 use crate::reader::Keys;
 use crate::time::{Draw, SECOND};
 
-/// How long a disk is usually ill.
-const USUALLY: Lasts = Lasts::Usually(Draw::between(2 * SECOND, 10 * SECOND));
+/// The default duration of a disk fault.
+const DEFAULT_DURATION: Lasts = Lasts::Range(Draw::between(2 * SECOND, 10 * SECOND));
 
-const ON_DISK: Kind = Kind { only_simulated: Some("the disk is the machine's own"), ..Kind::USUAL };
+const ON_DISK: Kind =
+    Kind { only_simulated: Some("real processes use the host's disk"), ..Kind::DEFAULTS };
 
-/// A disk that returns errors.
+/// Defaults for faults that return I/O errors.
 const ERRORS: Kind =
     Kind { effect: "an operation returned the error", lasts: Lasts::UntilNext, ..ON_DISK };
 
-/// A disk that holds something else than was written.
+/// Defaults for faults that corrupt stored data.
 const DAMAGE: Kind =
-    Kind { effect: "a damaged sector was read", damages: true, lasts: USUALLY, ..ON_DISK };
+    Kind { effect: "a corrupt sector was read", damages: true, lasts: DEFAULT_DURATION, ..ON_DISK };
 
-/// A disk that takes its time.
-const SLOW: Kind = Kind { effect: "an operation took longer", lasts: USUALLY, ..ON_DISK };
+/// Defaults for faults that slow the disk down.
+const SLOW: Kind = Kind { effect: "an operation was delayed", lasts: DEFAULT_DURATION, ..ON_DISK };
 
 fn sticky(keys: &mut Keys<'_>) -> Result<bool, LoadError> {
     keys.flag("sticky", false)
 }
 
-fn factor(keys: &mut Keys<'_>, usual: u64) -> Result<Number, LoadError> {
-    keys.choice("factor", 2..=10_000, usual, Spread::Wide)
+fn factor(keys: &mut Keys<'_>, default: u64) -> Result<Number, LoadError> {
+    keys.choice("factor", 2..=10_000, default, Spread::Wide)
 }
 
-/// A share of the writes: not nothing.
+/// Reads the chance in 1000 that a write is affected. It must not be zero.
 fn permille(keys: &mut Keys<'_>) -> Result<Number, LoadError> {
     keys.choice("permille", 1..=1000, 20, Spread::Even)
 }
 
 pub(super) static READ_ERROR: Kind = Kind {
     word: "read_error",
-    about: "Reading, opening and listing fail with EIO. With `sticky` it damages copies.",
+    about: "The next read, open or directory listing fails with EIO. With `sticky`, all of them fail, which counts \
+            against the fault budget.",
     read: |keys| {
         let files = FileClass::read(keys, FileClass::Any)?;
         Ok(DiskFault::ReadError { files, sticky: sticky(keys)? }.into())
@@ -49,7 +51,7 @@ pub(super) static READ_ERROR: Kind = Kind {
 
 pub(super) static WRITE_ERROR: Kind = Kind {
     word: "write_error",
-    about: "Writing, creating, renaming and removing fail with EIO and change nothing.",
+    about: "The next write, create, rename or remove fails with EIO and changes nothing. With `sticky`, all do.",
     read: |keys| {
         let files = FileClass::read(keys, FileClass::Wal)?;
         Ok(DiskFault::WriteError { files, sticky: sticky(keys)? }.into())
@@ -59,7 +61,7 @@ pub(super) static WRITE_ERROR: Kind = Kind {
 
 pub(super) static SYNC_ERROR: Kind = Kind {
     word: "sync_error",
-    about: "fdatasync fails with EIO, and the pages count as clean from then on.",
+    about: "The next fdatasync fails with EIO, and the dirty pages are marked clean. With `sticky`, every one fails.",
     read: |keys| {
         let words = [("kept", FailedSync::Kept), ("dropped", FailedSync::Dropped)];
         Ok(DiskFault::SyncError {
@@ -79,13 +81,13 @@ pub(super) static DISK_FULL: Kind = Kind {
         let room_bytes = keys.choice("room", 0..=1 << 30, 16 << 10, Spread::Wide)?;
         Ok(DiskFault::DiskFull { room_bytes }.into())
     },
-    lasts: USUALLY,
+    lasts: DEFAULT_DURATION,
     ..ERRORS
 };
 
 pub(super) static BIT_ROT: Kind = Kind {
     word: "bit_rot",
-    about: "Bits flip at rest, one in each of so many sectors.",
+    about: "Flips one bit in each of `sectors` stored sectors.",
     read: |keys| {
         let files = FileClass::read(keys, FileClass::Any)?;
         let sectors = keys.choice("sectors", 1..=10_000, 4, Spread::Wide)?;
@@ -109,7 +111,7 @@ pub(super) static BAD_SECTOR: Kind = Kind {
 
 pub(super) static MISDIRECTED_WRITE: Kind = Kind {
     word: "misdirected_write",
-    about: "Writes land at another offset of the same file.",
+    about: "Some writes land at the wrong offset in the same file.",
     read: |keys| {
         let files = FileClass::read(keys, FileClass::Any)?;
         Ok(DiskFault::MisdirectedWrite { files, permille: permille(keys)? }.into())
@@ -119,7 +121,7 @@ pub(super) static MISDIRECTED_WRITE: Kind = Kind {
 
 pub(super) static STALE_SECTOR: Kind = Kind {
     word: "stale_sector",
-    about: "Acknowledged writes do not happen; the old content stays.",
+    about: "The disk acknowledges some writes but drops them, so the sectors keep their old content.",
     read: |keys| {
         let files = FileClass::read(keys, FileClass::Any)?;
         Ok(DiskFault::StaleSector { files, permille: permille(keys)? }.into())
@@ -129,15 +131,15 @@ pub(super) static STALE_SECTOR: Kind = Kind {
 
 pub(super) static LYING_SYNC: Kind = Kind {
     word: "lying_sync",
-    about: "fdatasync says yes and does nothing.",
-    effect: "a sync did nothing",
+    about: "fdatasync reports success without making anything durable.",
+    effect: "a sync was skipped",
     read: |keys| Ok(DiskFault::LyingSync { files: FileClass::read(keys, FileClass::Any)? }.into()),
     ..DAMAGE
 };
 
 pub(super) static SLOW_DISK: Kind = Kind {
     word: "slow_disk",
-    about: "Every operation takes so many times as long.",
+    about: "Every disk operation takes `factor` times as long.",
     read: |keys| Ok(DiskFault::SlowDisk { factor: factor(keys, 20)? }.into()),
     hinders: Hinders::GroupSlowed,
     ..SLOW
@@ -145,7 +147,7 @@ pub(super) static SLOW_DISK: Kind = Kind {
 
 pub(super) static SLOW_SYNC: Kind = Kind {
     word: "slow_sync",
-    about: "Every sync takes so many times as long.",
+    about: "Every fsync takes `factor` times as long.",
     read: |keys| Ok(DiskFault::SlowSync { factor: factor(keys, 50)? }.into()),
     hinders: Hinders::GroupSlowed,
     ..SLOW
@@ -153,9 +155,9 @@ pub(super) static SLOW_SYNC: Kind = Kind {
 
 pub(super) static STALLED_DISK: Kind = Kind {
     word: "stalled_disk",
-    about: "No operation completes.",
-    effect: "an operation waited for the end of the stall",
-    lasts: Lasts::Usually(Draw::between(SECOND / 2, 8 * SECOND)),
+    about: "Every disk operation hangs until the fault ends.",
+    effect: "an operation hung",
+    lasts: Lasts::Range(Draw::between(SECOND / 2, 8 * SECOND)),
     read: |_| Ok(DiskFault::StalledDisk.into()),
     ..SLOW
 };

@@ -1,6 +1,6 @@
-//! What no `[[fault]]` may ask for: targets that are not there, times that never come.
+//! Validates the target and the schedule of a `[[fault]]`.
 
-use super::{FaultRule, MOST_REPEATS, Story, is_single};
+use super::{FaultRule, MAX_REPEATS, ScenarioContext, is_single};
 use crate::error::LoadError;
 use crate::fault::{
     ClientFault, ClockFault, CutFault, Fault, Group, ImageFault, Link, ProcessFault, Target,
@@ -11,14 +11,14 @@ use crate::time::{Draw, written};
 
 type Checked = Result<(), LoadError>;
 
-/// Refuses a target that this fault cannot strike in a cluster of this size.
+/// Rejects a target that is invalid for this fault or this cluster size.
 pub(super) fn target(
     section: &Section<'_>,
     rule: &FaultRule,
-    story: Story,
+    context: ScenarioContext,
     is_step: bool,
 ) -> Checked {
-    let Story { members, .. } = story;
+    let ScenarioContext { members, .. } = context;
     let complain = |problem: String, remedy: &str| {
         Err(LoadError::from(section.complain("target", problem).remedy(remedy)))
     };
@@ -27,19 +27,20 @@ pub(super) fn target(
         match group {
             Group::Member(number) if number > members => {
                 return complain(
-                    format!("target names m{number}, and the cluster has {members} members"),
+                    format!("the target is m{number}, but the cluster size is {members}"),
                     &format!("write m1 to m{members}, or raise `members` in [cluster]"),
                 );
             }
             Group::Minority | Group::Follower if members == 1 => {
                 return complain(
-                    format!("a cluster of one has no {group}"),
-                    "aim at m1, or raise `members` in [cluster]",
+                    format!("a single-member cluster has no {group}"),
+                    "target m1, or raise `members` in [cluster]",
                 );
             }
             Group::Struck if !is_step && !matches!(rule.after, Some(Trigger::Fault(_))) => {
                 return complain(
-                    "nobody is struck before this fault".to_owned(),
+                    "`struck` means the targets of an earlier fault, but this fault follows none"
+                        .to_owned(),
                     "use `struck` in a step of `then`, or with `after = \"fault:NAME\"`",
                 );
             }
@@ -49,14 +50,16 @@ pub(super) fn target(
     let least = needs(rule);
     if members < least {
         let problem = match least {
-            2 => "this fault acts between members, and there is only one".to_owned(),
-            _ => format!("this fault needs {least} members, and there are {members}"),
+            2 => "this fault needs at least 2 members, but the cluster has only one".to_owned(),
+            _ => {
+                format!("this fault needs at least {least} members, but the cluster has {members}")
+            }
         };
         let complaint = section.complain("kind", problem);
         return Err(complaint.remedy("raise `members` in [cluster]").into());
     }
     if let Some((problem, remedy)) = shape(rule, targets) {
-        // A link that the fault cannot take has no meaning. The other shapes only cut nothing.
+        // An unsupported link target is an error. The other cases only make the fault a no-op, so they are warnings.
         let is_meaningless = matches!(rule.target, Target::Link(_))
             && (!targets.takes_links || rule.fault.reaches_clients());
         return if is_meaningless {
@@ -65,14 +68,14 @@ pub(super) fn target(
             section.advise(complain(problem, remedy))
         };
     }
-    section.advise(damage(rule, story).map_or(Ok(()), |problem| {
-        complain(problem, "aim at fewer members, or say `unrestricted = true` above all tables")
+    section.advise(damage(rule, context).map_or(Ok(()), |problem| {
+        complain(problem, "target fewer members, or set `unrestricted = true` at the top level")
     }))
 }
 
-/// What is wrong with a fault that would damage too many copies, and so be skipped in every run.
-fn damage(rule: &FaultRule, story: Story) -> Option<String> {
-    let Story { members, unrestricted, .. } = story;
+/// Describes the problem if the fault always exceeds the fault budget, so that every run would skip it.
+fn damage(rule: &FaultRule, context: ScenarioContext) -> Option<String> {
+    let ScenarioContext { members, unrestricted, .. } = context;
     let kind = rule.fault.kind();
     if unrestricted || !kind.damages {
         return None;
@@ -83,18 +86,18 @@ fn damage(rule: &FaultRule, story: Story) -> Option<String> {
         _ => 1,
     };
     let struck = rule.target.groups().into_iter().map(struck).max().unwrap_or(1);
-    // A fault among several members damages the copies of all of them.
+    // A fault that needs several members, such as `swap`, damages the data of all of them.
     let damaged = struck.max(kind.targets.needs_members);
     let most = (members - 1) / 2;
     (damaged > most).then(|| {
         format!(
-            "the fault would damage {damaged} of {members} copies, and {most} may be damaged: it \
-             would never happen"
+            "the fault would damage the data of {damaged} of {members} members, but the limit is {most}, so \
+             it would always be skipped"
         )
     })
 }
 
-/// Whether a fault can strike its target in a cluster of `members`.
+/// Returns whether the fault and its target are possible in a cluster of `members` members.
 pub(super) fn fits(rule: &FaultRule, members: u32) -> bool {
     let there = |group| match group {
         Group::Member(number) => number <= members,
@@ -104,55 +107,60 @@ pub(super) fn fits(rule: &FaultRule, members: u32) -> bool {
     members >= needs(rule) && rule.target.groups().into_iter().all(there)
 }
 
-/// The fewest members among which a fault can act.
+/// Returns the minimum cluster size for the fault.
 fn needs(rule: &FaultRule) -> u32 {
     let between = if rule.fault.needs_peers() { 2 } else { 1 };
     rule.fault.kind().targets.needs_members.max(between)
 }
 
-/// What is wrong with the shape of a target: a link or a group, one side or two.
+/// Returns a problem and a remedy if the target's form (group, pair or link) does not suit the fault.
 pub(super) fn shape(rule: &FaultRule, targets: Targets) -> Option<(String, &'static str)> {
     match rule.target {
         Target::Link(_) if !targets.takes_links => Some((
-            "this fault strikes members, not a link".to_owned(),
+            "this fault targets members, not a link".to_owned(),
             "write one group, such as `target = \"leader\"`",
         )),
         Target::Link(_) if rule.fault.reaches_clients() => Some((
-            "a link lies between members, and the fault is to reach clients".to_owned(),
-            "write one group, such as `target = \"leader\"`, or leave `between` out",
+            "the target is a link between members, but `between` includes clients".to_owned(),
+            "write one group, such as `target = \"leader\"`, or remove `between`",
         )),
-        Target::Link(Link { from, to }) if from == to && is_single(from) => {
-            Some((format!("the link leads from {from} to itself"), "name two different ends"))
-        }
+        Target::Link(Link { from, to }) if from == to && is_single(from) => Some((
+            format!("both ends of the link are {from}"),
+            "use different values for `from` and `to`",
+        )),
         Target::Link(Link { from: Group::All, to: Group::All }) => Some((
-            "nobody is left to hear when all speak to all".to_owned(),
-            "name a part of the cluster at one end, or use `isolate`",
+            "`from` and `to` are both `all`, so no member is left for one end of the link"
+                .to_owned(),
+            "use a smaller group at one end, or use `isolate`",
         )),
-        Target::Both([first, second]) if first == second && is_single(first) => {
-            Some((format!("the target names {first} twice"), "name two, or write one group"))
-        }
+        Target::Both([first, second]) if first == second && is_single(first) => Some((
+            format!("the target names {first} twice"),
+            "use two different groups, or only one",
+        )),
         Target::Group(Group::All) | Target::Both([Group::All, _] | [_, Group::All])
             if targets.against_rest =>
         {
             Some((
-                "nobody is left on the other side of `all`".to_owned(),
-                "aim at a part of the cluster, or use `isolate`",
+                "this fault separates the target from the other members, but the target is `all`"
+                    .to_owned(),
+                "target a smaller group, or use `isolate`",
             ))
         }
         _ => None,
     }
 }
 
-/// Reports a fault that outlasts the traffic, and one that is over before it has acted.
-pub(super) fn spans(section: &Section<'_>, rule: &FaultRule, story: Story) -> Checked {
-    let whole = written(story.duration_ns);
+/// Reports a fault that lasts longer than the traffic, or that is too short to have an effect.
+pub(super) fn spans(section: &Section<'_>, rule: &FaultRule, context: ScenarioContext) -> Checked {
+    let whole = written(context.duration_ns);
     let beyond =
         [("for", Some(rule.lasts)), ("down", rule.fault.down()), ("age", rule.fault.age())];
     for (key, draw) in beyond {
-        if let Some(draw) = draw.filter(|draw| draw.max_ns > story.duration_ns && section.has(key))
+        if let Some(draw) =
+            draw.filter(|draw| draw.max_ns > context.duration_ns && section.has(key))
         {
             return Err(section
-                .complain(key, format!("`{key}` is {draw}, and the traffic lasts {whole}"))
+                .complain(key, format!("`{key}` is {draw}, but the traffic lasts only {whole}"))
                 .remedy("write a shorter time, or raise `duration` in [traffic]")
                 .into());
         }
@@ -161,8 +169,8 @@ pub(super) fn spans(section: &Section<'_>, rule: &FaultRule, story: Story) -> Ch
         Some((key, round_ns)) if round_ns > rule.lasts.max_ns => {
             let key = if section.has(key) { key } else { "for" };
             let (round, lasts) = (written(round_ns), rule.lasts);
-            let problem = format!("the fault lasts {lasts}, and needs {round} to act once");
-            let remedy = format!("raise `for` above {round}, or shorten what it repeats");
+            let problem = format!("the fault lasts {lasts}, but needs {round} to have an effect");
+            let remedy = format!("raise `for` above {round}, or shorten the fault's period");
             Err(section.complain(key, problem).remedy(remedy).into())
         }
         _ => Ok(()),
@@ -170,7 +178,7 @@ pub(super) fn spans(section: &Section<'_>, rule: &FaultRule, story: Story) -> Ch
 }
 
 impl Fault<Draw> {
-    /// How long a member stays down after a crash of this fault.
+    /// Returns the downtime after a `crash_at` fault.
     fn down(&self) -> Option<Draw> {
         match self {
             Fault::Process(ProcessFault::CrashAt { down_ns, .. }) => Some(*down_ns),
@@ -178,7 +186,7 @@ impl Fault<Draw> {
         }
     }
 
-    /// How old a disk it brings back.
+    /// Returns the age of the disk image that a `rollback` fault restores.
     fn age(&self) -> Option<Draw> {
         match self {
             Fault::Image(ImageFault::Rollback { age_ns }) => Some(*age_ns),
@@ -186,10 +194,10 @@ impl Fault<Draw> {
         }
     }
 
-    /// The least time (ns) that has to pass before it has acted, and the key that says so.
+    /// For a periodic fault, returns the key that sets its period and the minimum time (ns) that it needs to act.
     fn round(&self) -> Option<(&'static str, u64)> {
         match self {
-            // Its effect is seen in two cycles.
+            // A flapping partition counts as effective only after two cycles.
             Fault::Cut(CutFault::Flap { cut_ns, open_ns }) => {
                 Some(("cut", 2 * cut_ns.min_ns + open_ns.min_ns))
             }
@@ -204,35 +212,35 @@ impl Fault<Draw> {
     }
 }
 
-/// Refuses times at which nothing would begin, or at which everything would begin at once.
-pub(super) fn times(section: &Section<'_>, rule: &FaultRule, story: Story) -> Checked {
-    let Story { duration_ns, .. } = story;
+/// Rejects a start time after the traffic, and repeats that are too frequent or overlap.
+pub(super) fn times(section: &Section<'_>, rule: &FaultRule, context: ScenarioContext) -> Checked {
+    let ScenarioContext { duration_ns, .. } = context;
     if rule.at.max_ns >= duration_ns {
         return Err(section
             .complain(
                 "at",
                 format!(
-                    "the fault may begin at {}, and the traffic lasts {}",
+                    "the fault may start at {}, but the traffic lasts only {}",
                     written(rule.at.max_ns),
                     written(duration_ns)
                 ),
             )
-            .remedy("begin earlier, or raise `duration` in [traffic]")
+            .remedy("lower `at`, or raise `duration` in [traffic]")
             .into());
     }
     let Some(every) = rule.every else {
         return match rule.times {
             Some(_) => Err(section
-                .complain("times", "`times` stands without `every`")
-                .remedy("add `every`, or remove it")
+                .complain("times", "`times` requires `every`")
+                .remedy("add `every`, or remove `times`")
                 .into()),
             None => Ok(()),
         };
     };
-    if every.min_ns == 0 || duration_ns / every.min_ns >= MOST_REPEATS {
+    if every.min_ns == 0 || duration_ns / every.min_ns >= MAX_REPEATS {
         return Err(section
             .complain("every", format!("`every` = {every} repeats the fault too often"))
-            .remedy(format!("repeat it less than {MOST_REPEATS} times"))
+            .remedy(format!("raise `every`, so that it repeats fewer than {MAX_REPEATS} times"))
             .into());
     }
     if rule.at.min_ns + every.min_ns >= duration_ns {
@@ -241,9 +249,11 @@ pub(super) fn times(section: &Section<'_>, rule: &FaultRule, story: Story) -> Ch
             section
                 .complain(
                     "every",
-                    format!("repeated every {every}, the fault comes once in {whole}"),
+                    format!(
+                        "with `every` = {every}, the fault starts only once in {whole} of traffic"
+                    ),
                 )
-                .remedy("repeat it sooner, remove `every`, or raise `duration` in [traffic]"),
+                .remedy("lower or remove `every`, or raise `duration` in [traffic]"),
         );
     }
     if every.min_ns <= rule.lasts.max_ns {
@@ -251,7 +261,7 @@ pub(super) fn times(section: &Section<'_>, rule: &FaultRule, story: Story) -> Ch
             .complain(
                 "every",
                 format!(
-                    "repeated every {every}, the fault would begin again before it has ended \
+                    "with `every` = {every}, the fault would start again before it has ended \
                      (it lasts {})",
                     rule.lasts
                 ),

@@ -1,4 +1,4 @@
-//! Ids that a file gives its faults: no two faults of a plan may come to the same one.
+//! Validates explicit fault ids, which must be unique in a plan.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use super::FaultRule;
 use crate::error::LoadError;
 use crate::reader::Section;
 
-/// Refuses an id that stands twice, and written ids beside ids that the planner gives.
+/// Rejects duplicate ids, and a mix of explicit ids with ids that the planner assigns.
 pub(super) fn check(
     root: &Section<'_>,
     sections: &[Section<'_>],
@@ -20,13 +20,13 @@ pub(super) fn check(
         let steps = section.sections("then")?;
         for (section, rule) in std::iter::once(section).chain(&steps).zip(rule.steps()) {
             let (problem, remedy) = match rule.id {
-                None => ("other faults have an `id`, and this one has none", "give it one"),
+                None => ("other faults have an `id`, but this one has none", "add an `id`"),
                 Some(_) if rule.every.is_some() || root.has("swarm") => (
-                    "`every` and [swarm] make faults whose ids nobody has written",
+                    "an explicit `id` cannot be combined with `every` or [swarm], which generate ids",
                     "remove the `id` of every fault",
                 ),
                 Some(id) if ids.insert(id) => continue,
-                Some(_) => ("two faults have this `id`", "give each an id of its own"),
+                Some(_) => ("two faults have this `id`", "give each fault a unique `id`"),
             };
             return Err(section.complain("id", problem).remedy(remedy).into());
         }

@@ -1,24 +1,24 @@
-//! Which fault waits for which: names, circles, and faults whose time never comes.
+//! Validates dependencies between faults: unknown names, cycles, and faults that can never start.
 
-use super::{FaultRule, Story};
+use super::{FaultRule, ScenarioContext};
 use crate::error::LoadError;
 use crate::fault::Trigger;
 use crate::reader::Section;
 use crate::time::written;
 
-/// A fault or a step of one, at its place in the file.
-struct Placed<'a> {
+/// A fault or step, with its table in the file.
+struct Entry<'a> {
     section: &'a Section<'a>,
     rule: &'a FaultRule,
-    /// The step before, by its place in the list.
+    /// The index of the previous step in the list of all faults and steps.
     before: Option<usize>,
 }
 
-/// Refuses faults that wait for what never happens, and a second fault of one name.
+/// Rejects duplicate names, unknown names and dependency cycles, and warns about faults that can never start.
 pub(super) fn check(
     sections: &[Section<'_>],
     rules: &[FaultRule],
-    story: Story,
+    context: ScenarioContext,
 ) -> Result<(), LoadError> {
     let steps: Vec<Vec<Section<'_>>> =
         sections.iter().map(|section| section.sections("then")).collect::<Result<_, _>>()?;
@@ -27,105 +27,107 @@ pub(super) fn check(
         let places = std::iter::once(section).chain(steps);
         for (step, (section, rule)) in places.zip(rule.steps()).enumerate() {
             let before = (step > 0).then(|| all.len() - 1);
-            all.push(Placed { section, rule, before });
+            all.push(Entry { section, rule, before });
         }
     }
     names(&all)?;
-    let mut earliest = vec![Begins::Unknown; all.len()];
+    let mut earliest = vec![EarliestStart::Unknown; all.len()];
     for at in 0..all.len() {
-        let Placed { section, rule, .. } = &all[at];
+        let Entry { section, rule, .. } = &all[at];
         let Some(begins_ns) = begins(&all, at, &mut earliest) else {
             return Err(section
                 .complain(Trigger::key(section), "the fault waits for itself")
-                .remedy("wait for a fault that begins without this one")
+                .remedy("wait for a fault that does not depend on this one")
                 .into());
         };
         section.advise(missed(&all, &all[at]))?;
-        if begins_ns >= story.duration_ns {
-            let (begins, whole) = (written(begins_ns), written(story.duration_ns));
+        if begins_ns >= context.duration_ns {
+            let (begins, whole) = (written(begins_ns), written(context.duration_ns));
             let late =
                 ["delay", Trigger::key(section), "kind"].into_iter().find(|key| section.has(key));
             let problem = format!(
-                "{} cannot begin before {begins}, and the traffic lasts {whole}",
+                "{} cannot start before {begins}, but the traffic lasts only {whole}",
                 rule.fault.word()
             );
-            section.warn(
-                section
-                    .complain(late.unwrap_or("kind"), problem)
-                    .remedy("shorten what comes before it, or raise `duration` in [traffic]"),
-            );
+            section.warn(section.complain(late.unwrap_or("kind"), problem).remedy(
+                "shorten the delays and faults that precede it, or raise `duration` in [traffic]",
+            ));
         }
     }
     Ok(())
 }
 
-fn names(all: &[Placed<'_>]) -> Result<(), LoadError> {
-    let named: Vec<&str> = all.iter().filter_map(|placed| placed.rule.name.as_deref()).collect();
-    for Placed { section, rule, .. } in all {
+fn names(all: &[Entry<'_>]) -> Result<(), LoadError> {
+    let named: Vec<&str> = all.iter().filter_map(|entry| entry.rule.name.as_deref()).collect();
+    for Entry { section, rule, .. } in all {
         if let Some(name) = &rule.name
             && named.iter().filter(|other| *other == name).count() > 1
         {
             return Err(section
-                .complain("name", format!("two faults are called `{name}`"))
-                .remedy("give each a name of its own")
+                .complain("name", format!("two faults are named `{name}`"))
+                .remedy("give each fault a unique `name`")
                 .into());
         }
         if let Some(Trigger::Fault(name)) = &rule.after
             && !named.contains(&name.as_str())
         {
             return Err(section
-                .complain(Trigger::key(section), format!("no fault is called `{name}`"))
+                .complain(Trigger::key(section), format!("no fault is named `{name}`"))
                 .allowed(name, &named)
-                .remedy("add `name` to the fault that is waited for")
+                .remedy("add this `name` to the fault to wait for")
                 .into());
         }
     }
     Ok(())
 }
 
-/// Refuses a fault that begins to wait when the fault that it waits for is past.
-fn missed(all: &[Placed<'_>], waiting: &Placed<'_>) -> Result<(), LoadError> {
+/// Reports a fault that starts to wait only after the awaited fault has already started.
+fn missed(all: &[Entry<'_>], waiting: &Entry<'_>) -> Result<(), LoadError> {
     let Some(Trigger::Fault(name)) = &waiting.rule.after else { return Ok(()) };
-    let is_named = |placed: &&Placed<'_>| placed.rule.name.as_ref() == Some(name);
-    let steps = std::iter::successors(Some(waiting), |placed| Some(&all[placed.before?]));
+    let is_named = |entry: &&Entry<'_>| entry.rule.name.as_ref() == Some(name);
+    let steps = std::iter::successors(Some(waiting), |entry| Some(&all[entry.before?]));
     let is_over = if steps.skip(1).any(|step| is_named(&step)) {
         Some("before this step".to_owned())
     } else {
-        let once = |placed: &&Placed<'_>| {
-            placed.before.is_none() && placed.rule.after.is_none() && placed.rule.every.is_none()
+        let once = |entry: &&Entry<'_>| {
+            entry.before.is_none() && entry.rule.after.is_none() && entry.rule.every.is_none()
         };
-        let named = all.iter().find(is_named).filter(once).map(|placed| placed.rule.at.max_ns);
+        let named = all.iter().find(is_named).filter(once).map(|entry| entry.rule.at.max_ns);
         let waits_ns = waiting.rule.at.min_ns;
         named.filter(|begins_ns| *begins_ns < waits_ns).map(|begins_ns| {
-            format!("by {}, and this fault waits from {} on", written(begins_ns), written(waits_ns))
+            format!(
+                "by {}, but this fault only waits from {}",
+                written(begins_ns),
+                written(waits_ns)
+            )
         })
     };
     is_over.map_or(Ok(()), |when| {
         Err(waiting
             .section
-            .complain(Trigger::key(waiting.section), format!("`{name}` has begun {when}"))
-            .remedy("remove `after` from a step, or let the fault wait from an earlier `at` on")
+            .complain(Trigger::key(waiting.section), format!("`{name}` has already started {when}"))
+            .remedy("remove `after` from the step, or lower `at` so that the fault starts to wait earlier")
             .into())
     })
 }
 
-/// What is known of the earliest beginning of a fault.
+/// The memoized earliest start time of a fault.
 #[derive(Clone, Copy)]
-enum Begins {
+enum EarliestStart {
     Unknown,
-    /// It is being asked for: whoever asks again asks in a circle.
-    Asked,
+    /// The time is being computed. Reaching this state again means a dependency cycle.
+    Computing,
     At(u64),
 }
 
-/// The earliest time (ns) at which a fault can begin; nothing when it waits for itself.
-fn begins(all: &[Placed<'_>], at: usize, earliest: &mut [Begins]) -> Option<u64> {
+/// Returns the earliest time (ns) at which a fault can start, or `None` if its dependencies form a cycle.
+fn begins(all: &[Entry<'_>], at: usize, earliest: &mut [EarliestStart]) -> Option<u64> {
     match earliest[at] {
-        Begins::At(ns) => return Some(ns),
-        Begins::Asked => return None,
-        Begins::Unknown => earliest[at] = Begins::Asked,
+        EarliestStart::At(ns) => return Some(ns),
+        EarliestStart::Computing => return None,
+        EarliestStart::Unknown => earliest[at] = EarliestStart::Computing,
     }
-    let Placed { rule, before, .. } = &all[at];
+    let Entry { rule, before, .. } = &all[at];
     let mut ns = rule.at.min_ns;
     if let Some(before) = *before {
         ns = begins(all, before, earliest)?;
@@ -135,10 +137,10 @@ fn begins(all: &[Placed<'_>], at: usize, earliest: &mut [Begins]) -> Option<u64>
         }
     }
     if let Some(Trigger::Fault(name)) = &rule.after {
-        let named = all.iter().position(|placed| placed.rule.name.as_ref() == Some(name))?;
+        let named = all.iter().position(|entry| entry.rule.name.as_ref() == Some(name))?;
         ns = ns.max(begins(all, named, earliest)?);
     }
     ns += rule.delay.min_ns;
-    earliest[at] = Begins::At(ns);
+    earliest[at] = EarliestStart::At(ns);
     Some(ns)
 }

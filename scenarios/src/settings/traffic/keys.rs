@@ -27,15 +27,15 @@ settings! {
     }
 }
 
-/// How a key's number becomes its name. Names sort as numbers do.
+/// The mapping from a key's number to its name. It preserves the sort order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum KeyShape {
-    /// `k0007`.
+    /// Names such as `k0007`.
     Plain,
-    /// Some keys begin with the whole name of another: `k0007`, `k0007/a`, `k0007/a/b`.
+    /// Names that are prefixes of each other: `k0007`, `k0007/a`, `k0007/a/b`.
     Nested,
-    /// Any bytes, with `\0` and `\xff` at the ends of names and of the key space.
+    /// Arbitrary bytes, with `\0` and `\xff` at the ends of names and of the key space.
     Binary,
 }
 

@@ -18,7 +18,7 @@ macro_rules! weights {
         }
 
         impl OpWeights {
-            /// All weights, in the order of the fields.
+            /// Returns mutable references to all weights, in field order.
             pub(crate) fn each(&mut self) -> [&mut u32; 16] {
                 [$(&mut self.$operation),*]
             }
@@ -62,14 +62,14 @@ weights! {
 }
 
 impl Keys<'_> {
-    /// A table that is written has only the weights that it names.
+    /// Reads one weight. If the table is present, an omitted weight is 0 instead of its default.
     fn weight(&mut self, key: &'static str, default: u32) -> Result<u32, LoadError> {
         self.count(key, 0..=1000, if self.written().is_some() { 0 } else { default })
     }
 }
 
 impl OpWeights {
-    /// The same mix without writes.
+    /// Returns this mix with only its reads, for a read-only client.
     #[must_use]
     pub fn of_reader(&self) -> OpWeights {
         let OpWeights { get, range, history, serializable, paged, .. } = *self;
@@ -87,17 +87,17 @@ impl OpWeights {
         }
     }
 
-    /// The mix of a scenario without `weights`.
+    /// Returns the default mix, for a scenario without `weights`.
     pub fn usual() -> OpWeights {
-        Keys::usual(OpWeights::read)
+        Keys::defaults(OpWeights::read)
     }
 
-    /// The sum of all weights.
+    /// Returns the sum of all weights.
     pub fn total(&self) -> u32 {
         self.in_order().into_iter().sum()
     }
 
-    /// All weights, in the order of the fields.
+    /// Returns all weights, in field order.
     pub fn in_order(&self) -> [u32; 16] {
         self.clone().each().map(|weight| *weight)
     }

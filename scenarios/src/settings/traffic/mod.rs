@@ -1,4 +1,4 @@
-//! `[traffic]`: what clients do, and for how long.
+//! `[traffic]`: the client workload and its duration.
 
 mod calls;
 mod keys;
@@ -76,17 +76,17 @@ settings! {
     }
 }
 
-/// The whole of `[traffic]`.
+/// All settings of the `[traffic]` table.
 pub(crate) struct TrafficTable {
-    /// How long traffic and faults go on.
+    /// The duration of the traffic and the faults.
     pub(crate) duration_ns: u64,
-    /// Whether operations and watches are drawn. They are not where the file lists any; false without a list leaves clients idle.
+    /// Whether operations and watches are generated, unless the file lists its own. With neither, clients stay idle.
     pub(crate) drawn: bool,
     pub(crate) traffic: Traffic<Draw>,
 }
 
 impl Traffic<Draw> {
-    /// Reads how long the traffic lasts, and what clients do.
+    /// Reads the `[traffic]` table.
     pub(crate) fn read(keys: &mut Keys<'_>) -> Result<TrafficTable, LoadError> {
         let duration_ns = keys.time_above_zero("duration", 30 * SECOND)?;
         let drawn = keys.flag("drawn", true)?;
@@ -102,28 +102,33 @@ impl Traffic<Draw> {
         Ok(TrafficTable { duration_ns, drawn, traffic })
     }
 
-    /// Refuses keys that would mean nothing beside each other.
+    /// Rejects combinations of keys that contradict each other.
     fn check(&self, section: &Section<'_>) -> Result<(), LoadError> {
         let closed = ["depth", "pace", "together"].into_iter().find(|key| section.has(key));
         if let Some(key) = closed
             && self.rate.least() > 0
         {
             return Err(section
-                .complain(key, format!("`{key}` is of a closed loop, and `rate` opens it"))
+                .complain(
+                    key,
+                    format!(
+                        "`{key}` applies only to a closed loop, but `rate` selects an open loop"
+                    ),
+                )
                 .remedy(format!("remove `{key}` or `rate`"))
                 .into());
         }
         let (hot, all) = (self.key_space.hot_keys.least(), self.keys.most());
         if hot > all {
             return Err(section
-                .complain("key_space", format!("{hot} keys are to be hot, and there are {all}"))
+                .complain("key_space", format!("`hot_keys` is {hot}, but `keys` is only {all}"))
                 .remedy("lower `hot_keys` or raise `keys`")
                 .into());
         }
         Ok(())
     }
 
-    /// Draws the times, and the numbers that are left open.
+    /// Picks a concrete value for each setting that is a range or a list.
     pub fn draw(&self, random: &mut impl Random, keyed: &mut impl Keyed) -> Traffic {
         self.drawn("", random, keyed)
     }

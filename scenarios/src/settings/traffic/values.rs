@@ -7,7 +7,7 @@ use crate::reader::Keys;
 use crate::settings::settings;
 use crate::time::Draw;
 
-/// The longest value: a mebibyte.
+/// The maximum size of a value: 1 MiB.
 pub const LONGEST_VALUE: u64 = 1 << 20;
 
 settings! {
@@ -39,12 +39,12 @@ settings! {
 }
 
 impl Values<Draw> {
-    /// Reads the table and refuses ends of the range that no length lies between.
+    /// Reads the table, and rejects it if a seed could draw `least` above `most`.
     pub(super) fn read(keys: &mut Keys<'_>) -> Result<Values<Draw>, LoadError> {
         let values = Values::read_keys(keys)?;
         match keys.written() {
             Some(section) if values.least.most() > values.most.least() => Err(section
-                .complain("least", "a value would have to be longer than `most`")
+                .complain("least", "`least` can be greater than `most`")
                 .remedy("lower `least` or raise `most`")
                 .into()),
             _ => Ok(values),
