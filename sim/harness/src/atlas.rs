@@ -1,22 +1,22 @@
-//! The atlas of copies: which members' disks faults have damaged, so that a quorum stays whole.
+//! The fault budget (TigerBeetle's "fault atlas"): limits disk damage so that a quorum of replicas stays intact.
 //!
-//! A cluster owes its clients what they were promised only while a quorum of copies is whole. A
-//! fault that would damage more is skipped, unless the plan is unrestricted. A copy counts as
-//! damaged until every fault that struck it is repaired (see `fault::repair`).
+//! The cluster's guarantees hold only while a quorum is intact. A fault that would damage more replicas is skipped,
+//! unless the plan is unrestricted. A replica counts as damaged until every fault that affected it is repaired (see
+//! `fault::repair`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::member::Member;
 
-/// The atlas of a run; clones are handles to the same one.
+/// The fault budget of a run. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct Atlas(Arc<Mutex<State>>);
 
 #[derive(Debug)]
 struct State {
     members: usize,
-    /// How many members may be damaged.
+    /// Maximum number of members that may be damaged at the same time.
     most: usize,
     /// The damaged members, each with the number of its unrepaired faults.
     damaged: BTreeMap<Member, usize>,
@@ -25,7 +25,7 @@ struct State {
 }
 
 impl Atlas {
-    /// Whole copies at all members.
+    /// Creates a budget in which every replica is intact.
     pub fn new(members: u32, unrestricted: bool) -> Atlas {
         let most = if unrestricted { members } else { (members - 1) / 2 } as usize;
         let members = members as usize;
@@ -37,7 +37,7 @@ impl Atlas {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Those of `members` whose copy may be damaged now.
+    /// Returns those of `members` whose replica may be damaged without exceeding the budget.
     pub fn open_to(&self, members: &[Member]) -> Vec<Member> {
         let state = self.state();
         let full = state.damaged.len() >= state.most;
@@ -45,8 +45,8 @@ impl Atlas {
         members.iter().copied().filter(open).collect()
     }
 
-    /// Marks the copies of a group as damaged; refuses, and marks none, when too few stay whole.
-    /// Whoever is among `empty` has no copy yet.
+    /// Marks the replicas of `group` as damaged, or marks none and fails if that would exceed the budget.
+    /// The members in `empty` have no data yet, and count against the budget too.
     pub fn damage(&self, group: &[Member], empty: &[Member]) -> Result<(), TooMany> {
         let mut state = self.state();
         let all: BTreeSet<Member> = state.damaged.keys().chain(group).copied().collect();
@@ -61,7 +61,7 @@ impl Atlas {
         Ok(())
     }
 
-    /// The damage of one fault to a member's copy is repaired. Returns whether the copy is whole now.
+    /// Records that one fault's damage to `member` is repaired. Returns whether its replica is now intact.
     pub fn repaired(&self, member: Member) -> bool {
         let mut state = self.state();
         if let Some(faults) = state.damaged.remove(&member).filter(|faults| *faults > 1) {
@@ -71,23 +71,23 @@ impl Atlas {
         true
     }
 
-    /// Whether a fault has ever damaged a member's copy, repaired or not.
+    /// Returns whether a fault has ever damaged the replica of `member`, even if it was repaired since.
     pub fn was_damaged(&self, member: Member) -> bool {
         self.state().struck.contains(&member)
     }
 
-    /// Whether a member's copy has no unrepaired damage.
+    /// Returns whether the replica of `member` is intact, that is, has no unrepaired damage.
     pub fn is_whole(&self, member: Member) -> bool {
         !self.state().damaged.contains_key(&member)
     }
 
-    /// Whether so many copies are damaged that no quorum of whole ones is left.
+    /// Returns whether the intact replicas are fewer than a quorum.
     pub fn is_short(&self, members: u32) -> bool {
         self.state().damaged.len() > (members as usize - 1) / 2
     }
 }
 
-/// Why a fault may not damage a copy.
+/// The error for a fault that would exceed the budget. Its text is part of the event hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{damaged} damaged copies and {without} members without one would be too many: at most {most} may be"

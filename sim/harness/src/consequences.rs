@@ -1,8 +1,7 @@
-//! What the faults of a plan did to network and disks, in numbers: `isolate bytes_held`.
+//! Counts what the faults of a plan did to the network and the disks, under names such as `isolate bytes_held`.
 //!
-//! Whether a fault had *an* effect is a question of its own (see `effects`). The numbers here show
-//! that each part of a fault does its work: that both directions were cut, that sectors were torn and
-//! others lost.
+//! `effects` decides whether a fault had any effect. These counters show that each part of a fault works: for example,
+//! that both directions of a link were cut, or that some sectors were torn and others lost.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +13,7 @@ use crate::disk::DiskHandle;
 use crate::net::NetEffect;
 use crate::stream::FaultId;
 
-/// The numbers above zero, by the fault's word and the name of what was counted.
+/// Returns the non-zero counters, keyed by the kind of fault and the counter's name.
 pub fn consequences(
     faults: &[PlannedFault],
     net: &dyn Fn(FaultId) -> NetEffect,
@@ -32,7 +31,7 @@ pub fn consequences(
     sums
 }
 
-/// Adds the counters of an effect, which are the fields of its type.
+/// Adds each numeric field of `effect` to `sums`.
 fn add(sums: &mut BTreeMap<String, u64>, word: &str, effect: &impl Serialize) {
     let Ok(Value::Object(counters)) = serde_json::to_value(effect) else { return };
     for (name, count) in counters {

@@ -1,4 +1,4 @@
-//! What no plan can say of a run: whose members they are, and what a test brings of its own.
+//! The parts of a run that a plan cannot express: the system under test, and a test's workload and invariants.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,26 +7,26 @@ use crate::invariant::Invariant;
 use crate::system::{METTLE, Mettle, System};
 use crate::workload::Workloads;
 
-/// The parts of a run that are code; by default Mettle's own server and nothing else.
+/// The parts of a run that are code. The default is Mettle's server without additions.
 #[derive(Clone)]
 pub struct Custom {
-    /// The members.
+    /// The system under test.
     pub system: Arc<dyn System>,
-    /// What clients do instead of what the scenario draws.
+    /// Replaces the workload that the scenario generates.
     pub workloads: Option<Arc<Workloads>>,
-    /// What must hold beside what the judges ask for.
+    /// Invariants to check in addition to the built-in checks.
     pub invariants: Vec<Arc<dyn Invariant>>,
-    /// Holds another system to Mettle's availability rules too.
+    /// Whether Mettle's availability checks also apply to another system.
     pub service_rules: bool,
 }
 
 impl Custom {
-    /// Whether the members are Mettle's own server.
+    /// Returns whether the system under test is Mettle's server.
     pub fn is_mettle(&self) -> bool {
         self.system.name() == METTLE
     }
 
-    /// What a report calls the system. Only a report of plain [`METTLE`] can be replayed without its test.
+    /// Returns the system's name for reports. Only a report of plain [`METTLE`] can be replayed without its test.
     pub fn system_name(&self) -> String {
         let has_own_code = self.workloads.is_some() || !self.invariants.is_empty();
         let own = if has_own_code { ", with a test's own workload or invariants" } else { "" };

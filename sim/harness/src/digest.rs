@@ -1,10 +1,10 @@
-//! A hash that identifies a file or a build. It is here because the commands are compiled without optimisation.
+//! The hash that identifies a file or a build. It is in this crate because the CLI crate is not optimised.
 
 use std::hash::Hasher as _;
 
 use siphasher::sip128::{Hasher128 as _, SipHasher13};
 
-/// The hash over bytes, 32 hex digits.
+/// Returns the hash of `bytes` as 32 hex digits.
 #[inline(never)]
 pub fn hash(bytes: &[u8]) -> String {
     let mut hasher = SipHasher13::new();

@@ -1,4 +1,4 @@
-//! Counts for each fault of the plan: armed, fired, and whether anything observable changed.
+//! Tracks whether each planned fault fired and had an observable effect, and which exemptions it causes.
 
 mod exemptions;
 
@@ -20,14 +20,14 @@ use crate::recorder::Recorder;
 use crate::stream::FaultId;
 use crate::target::ResolvedTarget;
 
-/// What happened with the faults of a plan; clones are handles to the same one.
+/// The record of a run's faults and exemptions. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub struct Ledger(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
     spans: Vec<FaultSpan>,
-    /// Each exemption, with what ends it if it is still open.
+    /// Each exemption, with the event that ends it if it is open-ended.
     exemptions: Vec<(Option<Until>, Exemption)>,
     /// The index in `spans` of the directed test that is running.
     test: Option<usize>,
@@ -46,52 +46,52 @@ enum Until {
     Promoted(Member),
 }
 
-/// Names one stretch of time in which a fault held.
+/// A handle to one activation of a fault.
 #[derive(Clone, Copy, Debug)]
 pub struct Span(usize);
 
-/// What counts as an effect of a fault, looked at when the run is over.
+/// A condition under which a fault counts as effective. It is evaluated after the run.
 #[derive(Clone, Copy, Debug)]
 pub enum Effect {
-    /// Seen already.
+    /// The effect has already been observed.
     Seen,
-    /// What came of it on the disks.
+    /// The fault's disk counters satisfy a predicate.
     OnDisk {
-        /// Whether that is an effect.
+        /// The predicate.
         seen: fn(DiskEffect) -> bool,
     },
-    /// A member has read its disk after this time (ns), whatever it made of that.
+    /// A member read its disk at a start after `since_ns`, successfully or not.
     Started {
         /// The member.
         member: Member,
-        /// When it could start.
+        /// The earliest time at which it could start (ns).
         since_ns: u64,
     },
-    /// A member answered a client again after this time (ns).
+    /// A member responded to a client after `since_ns`.
     Served {
         /// The member.
         member: Member,
-        /// The start of its new life.
+        /// The time of its restart (ns).
         since_ns: u64,
     },
-    /// An operation called at a member in this time took long, or had no answer.
+    /// A request sent to a member in this interval was slow or got no response.
     Slowed {
         /// The member.
         member: Member,
-        /// Begin.
+        /// Start of the interval (ns).
         from_ns: u64,
-        /// End.
+        /// End of the interval (ns).
         to_ns: u64,
-        /// How long at least.
+        /// Minimum latency that counts as slow (ns).
         least_ns: u64,
     },
-    /// Somebody ran out of patience with a member in this time (ns).
+    /// A request sent to a member in this interval got no response.
     Missed {
         /// The member.
         member: Member,
-        /// Begin.
+        /// Start of the interval (ns).
         from_ns: u64,
-        /// End.
+        /// End of the interval (ns).
         to_ns: u64,
     },
 }
@@ -101,7 +101,7 @@ impl Ledger {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A fault happens now.
+    /// Records that a fault fires, and opens its exemptions.
     pub fn fired(&self, planned: &PlannedFault, resolved: &ResolvedTarget, now_ns: u64) -> Span {
         let mut state = self.state();
         let id = planned.id;
@@ -156,7 +156,7 @@ impl Ledger {
         state.spans.push(FaultSpan { id, name, target: String::new(), start_ns, end_ns: None });
     }
 
-    /// Closes that interval. A test that took no time was skipped, and is removed.
+    /// Closes the interval of the current directed test. A test that took no time was skipped, and is removed.
     pub(crate) fn test_ended(&self, now_ns: u64) {
         let mut state = self.state();
         let Some(index) = state.test.take() else { return };
@@ -191,12 +191,12 @@ impl Ledger {
         );
     }
 
-    /// Exempts a member during a maintenance call after which another member may lead.
+    /// Exempts a member during a maintenance call that may change the leader.
     pub fn asked(&self, what: &str, member: Member, from_ns: u64, to_ns: u64) {
         self.exempt(&[member], from_ns..to_ns, format!("{what} of {member}"), Impact::Transfer);
     }
 
-    /// Exempts members while the tail latency of their disks exceeded what any server could hide.
+    /// Exempts members during disk stalls that are too long for any server to hide.
     #[cfg(madsim)]
     pub fn stalled(&self, disks: &DiskHandle, members: u32) {
         for member in Member::all(members) {
@@ -206,8 +206,8 @@ impl Ledger {
         }
     }
 
-    /// Exempts a leader at the moment its disk becomes full. The fault leaves it some space, so the time for an election
-    /// counts from that moment.
+    /// Exempts a leader at the moment its disk becomes full. The fault leaves some free space at first, so the time
+    /// allowed for an election counts from that moment and not from the start of the fault.
     #[cfg(madsim)]
     pub fn filled(&self, disks: &DiskHandle, members: u32, leaders: &[Leadership]) {
         for member in Member::all(members) {
@@ -225,10 +225,10 @@ impl Ledger {
         }
     }
 
-    /// Exempts a learner, which is part of no quorum, until its promotion.
+    /// Exempts a learner until its promotion, because it does not count towards a quorum.
     #[cfg(madsim)]
     pub fn learns(&self, member: Member, from_ns: u64) {
-        let what = format!("time of {member} as a learner");
+        let what = format!("learner phase of {member}");
         let exemption = Exemption::of_members(
             exemptions::numbers(&[member]),
             from_ns..u64::MAX,
@@ -246,12 +246,12 @@ impl Ledger {
         });
     }
 
-    /// Something that counts as an effect, or may turn out to.
+    /// Adds a condition under which fault `id` counts as effective.
     pub fn effect(&self, id: u32, effect: Effect) {
         self.state().effects.entry(id).or_default().push(effect);
     }
 
-    /// The members that started with other files than they had, each with the time since which it could (ns).
+    /// Returns the members whose files a fault replaced, each with the earliest time at which it could restart (ns).
     pub fn started(&self) -> Vec<(Member, u64)> {
         let state = self.state();
         let started = state.effects.values().flatten().filter_map(|effect| match *effect {
@@ -261,32 +261,32 @@ impl Ledger {
         started.collect()
     }
 
-    /// A fault strikes nobody: there is nobody, or no more copies may be damaged.
+    /// Records that a fault was skipped, for example because it had no target or would exceed the fault budget.
     pub fn skipped(&self, id: u32) {
         self.state().skipped.insert(id);
     }
 
-    /// Whom a fault struck; nobody before it begins.
+    /// Returns the members that a fault affected. Empty until the fault fires.
     pub fn struck(&self, id: u32) -> Vec<Member> {
         self.state().struck.get(&id).cloned().unwrap_or_default()
     }
 
-    /// When each fault held.
+    /// Returns the interval of each fault activation.
     pub fn spans(&self) -> Vec<FaultSpan> {
         self.state().spans.clone()
     }
 
-    /// The exemptions from the availability checks so far.
+    /// Returns the exemptions from the availability checks so far.
     pub fn exemptions(&self) -> Vec<Exemption> {
         self.state().exemptions.iter().map(|(_, exemption)| exemption.clone()).collect()
     }
 
-    /// [`Ledger::exemptions`] in their earlier form.
+    /// Returns [`Ledger::exemptions`] converted to the older `FaultSpan` type.
     pub fn strikes(&self) -> Vec<service::FaultSpan> {
         self.exemptions().iter().map(Into::into).collect()
     }
 
-    /// The count for each fault of the plan. `started` says whether a member has read its disk since.
+    /// Returns the counters of each planned fault. `started` returns whether a member has read its disk since a time.
     pub fn counts(
         &self,
         faults: &[PlannedFault],
@@ -359,12 +359,12 @@ mod tests {
         let counts = counts.iter().map(|count| (count.armed, count.fired, count.effect));
         assert_eq!(counts.collect::<Vec<_>>(), [(1, 1, 1), (1, 0, 0)]);
         assert_eq!((ledger.struck(1), ledger.struck(2)), (vec![Member::new(2)], Vec::new()));
-        assert_eq!(ledger.spans()[0].end_ns, None, "it still holds");
+        assert_eq!(ledger.spans()[0].end_ns, None, "the fault is still active");
         ledger.healed(span, 15);
         let spans = ledger.spans();
         assert_eq!((spans[0].start_ns, spans[0].end_ns), (5, Some(15)));
         assert_eq!((spans[0].name.as_str(), spans[0].target.as_str()), ("kill", "m2"));
-        let [strike] = &ledger.strikes()[..] else { panic!("one fault struck once") };
+        let [strike] = &ledger.strikes()[..] else { panic!("expected exactly one exemption") };
         assert_eq!((&strike.group[..], strike.start_ns, strike.end_ns), (&[2][..], 5, 15));
     }
 
@@ -386,12 +386,12 @@ mod tests {
         assert_eq!(effects(&recorder), [0, 0]);
         let left = recorder.called(1, member, 9, Request::Put(PutRequest::default()));
         recorder.waits(left, 1_000, true);
-        assert_eq!(effects(&recorder), [0, 0], "the client was to leave by itself");
+        assert_eq!(effects(&recorder), [0, 0], "a call that the client abandons does not count");
         recorder.called(1, member, 10, Request::Put(PutRequest::default()));
-        assert_eq!(effects(&recorder), [0, 1], "a call in that time had no answer");
+        assert_eq!(effects(&recorder), [0, 1], "a call during the pause got no response");
         let id = recorder.called(2, member, 30, Request::Put(PutRequest::default()));
         let answer = Response::Put(PutResponse::default());
         recorder.ended(id, 31, &CallResult::Answered(answer));
-        assert_eq!(effects(&recorder), [1, 1], "it served again");
+        assert_eq!(effects(&recorder), [1, 1], "the member responded after its restart");
     }
 }

@@ -1,4 +1,4 @@
-//! Rules of a test's own, held against a run when it is over.
+//! Custom invariants that a test supplies. They are checked after each run.
 
 use mettle_checker::history::Record;
 use mettle_platform::hook::Fact;
@@ -6,42 +6,42 @@ use mettle_scenarios::Plan;
 
 use crate::member::Member;
 
-/// Something that must hold in every run.
+/// A property that must hold in every run.
 pub trait Invariant: Send + Sync + 'static {
-    /// What must hold, in a few words; the verdict calls the finding so.
+    /// Returns a short name for the invariant, which the verdict uses for its finding.
     fn name(&self) -> &'static str;
 
-    /// Where it does not hold, if anywhere.
+    /// Returns a violation of the invariant in `run`, if there is one.
     fn check(&self, run: &Evidence<'_>) -> Option<Broken>;
 }
 
-/// What is known of a run that is over.
+/// The data of a finished run.
 #[derive(Clone, Copy, Debug)]
 pub struct Evidence<'a> {
-    /// What was to happen.
+    /// The plan that was run.
     pub plan: &'a Plan,
-    /// What clients asked and were answered, in the order in which they asked.
+    /// The clients' requests and responses, in call order.
     pub records: &'a [Record],
-    /// What members told, in the order of time.
+    /// The internal events that members reported, in time order.
     pub facts: &'a [Told],
 }
 
-/// A fact that a member told.
+/// An internal event that a member reported through the simulator hook.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Told {
-    /// When (ns).
+    /// Time of the event (ns).
     pub at_ns: u64,
-    /// Who.
+    /// The reporting member.
     pub member: Member,
-    /// What.
+    /// The event.
     pub fact: Fact,
 }
 
-/// A rule that did not hold.
+/// A violation of an invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broken {
-    /// When it shows (ns).
+    /// Time of the violation (ns).
     pub at_ns: u64,
-    /// How, in words.
+    /// A human-readable description.
     pub reason: String,
 }

@@ -1,4 +1,4 @@
-//! The outcome of a run: plain values, ready to be judged and reported.
+//! The outcome of a run as plain data, ready to be checked and reported.
 
 mod still;
 
@@ -18,98 +18,98 @@ use crate::trace::Line;
 
 pub use still::{MemberStill, Row, Still};
 
-/// Everything that came out of one run.
+/// Everything that one run produced.
 #[derive(Debug, Default)]
 pub struct Outcome {
-    /// What the clients saw, in the order in which it became known.
+    /// The client history, in the order in which it was recorded.
     pub records: Vec<history::Record>,
-    /// What members told, if anybody asked for it.
+    /// The internal events that members reported. Collected only on request, such as for custom invariants.
     pub facts: Vec<Told>,
-    /// What is known of each call beside its record, by the record's id.
+    /// Additional details of each call, keyed by the id of its record.
     pub calls: BTreeMap<u64, Call>,
-    /// What the simulator did.
+    /// The simulator's event trace.
     pub trace: Vec<Line>,
-    /// What clients did, if it was to be taken down.
+    /// The recorded workload, if recording was enabled.
     pub tape: Option<Tape>,
-    /// Nobody looked inside the members: they were real processes.
+    /// Whether the members were real processes, whose internal state cannot be observed.
     pub is_from_outside: bool,
     /// The event hash.
     pub hash: EventHash,
-    /// Rare paths reached, and how often.
+    /// How often each probe was reached.
     pub probes: BTreeMap<String, u64>,
-    /// How much each rule of the observer looked at.
+    /// The number of cases that each run-time check examined.
     pub examined: BTreeMap<&'static str, u64>,
-    /// What faults did to network and disks, by name.
+    /// Counters of the faults' effects on the network and the disks, by name.
     pub consequences: BTreeMap<String, u64>,
-    /// One line for each fault of the plan, in the plan's order.
+    /// The counters of each planned fault, in plan order.
     pub faults: Vec<FaultCount>,
-    /// What happened when, as the page shows it.
+    /// The timeline for the HTML report.
     pub timeline: Timeline,
     /// The exemptions from the availability checks.
     pub exemptions: Vec<Exemption>,
-    /// Those of the faults, in their earlier form.
+    /// The exemptions caused by faults, converted to the older `FaultSpan` type.
     pub strikes: Vec<FaultSpan>,
-    /// Who began each term, if anybody looked inside the members.
+    /// The candidates that started each term. `None` for real processes.
     pub candidacies: Option<Vec<Candidacy>>,
-    /// Members that started with other files than they had, and when each had a log to go on with.
+    /// The members that restarted after a fault replaced their files.
     pub newcomers: Vec<Newcomer>,
     /// Operations by outcome.
     pub operations: Operations,
     /// The operator actions after which a new epoch may begin.
     pub resets: Vec<mettle_checker::epochs::Reset>,
-    /// What else traffic came to, by the words of a scenario's floor.
+    /// Workload counters, keyed by their names in a scenario's `[floor]` table.
     pub traffic: BTreeMap<String, u64>,
-    /// Rules broken that the observer watches while time runs.
+    /// The violations detected during the run.
     pub violations: Vec<Violation>,
     /// A panic inside a member's code.
     pub panic: Option<Panic>,
-    /// Whether the cluster came back after the last fault was healed.
+    /// Whether the cluster recovered after the last fault was healed.
     pub convergence: Convergence,
-    /// The world where the run was stopped; such a run is not judged.
+    /// The state dump of a run that was stopped for inspection. Such a run has no verdict.
     pub still: Option<Still>,
-    /// The harness failed: nothing is known of the cluster.
+    /// A failure of the harness itself, after which the run says nothing about the cluster.
     pub harness: Option<HarnessError>,
-    /// Why the history may be incomplete, so that a violation in it proves nothing.
+    /// The reason why the history may be incomplete, if any. Violations are then reported as inconclusive.
     pub doubt: Option<String>,
 }
 
-/// The rolling 128-bit hash over every event, whole and per member.
+/// The rolling 128-bit hash of a run's events. Equal hashes show that two runs were identical.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct EventHash {
-    /// Over all events.
+    /// The hash of all events.
     pub global: u128,
-    /// Over the events of each member.
+    /// The hash of each member's events.
     pub members: BTreeMap<Member, u128>,
 }
 
-/// A member that started with other files than it had.
+/// A member that restarted after a fault replaced its files.
 #[derive(Clone, Copy, Debug)]
 pub struct Newcomer {
-    /// Which member.
+    /// The member.
     pub member: Member,
-    /// When it could start (ns).
+    /// The earliest time at which it could start (ns).
     pub at_ns: u64,
-    /// When it had a log to go on with (ns), if it ever had: one that joins needs the others before.
+    /// When it had a usable WAL again (ns), if ever. A member that joins must first reach its peers.
     pub began_ns: Option<u64>,
 }
 
-/// A rule broken while time ran.
+/// A violation detected during the run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Violation {
-    /// The rule, as the verdict names its checker: `one leader per term`.
+    /// The constant of the violated check, such as `one leader per term`.
     pub rule: &'static str,
-    /// What happened, in words.
+    /// A human-readable description.
     pub reason: String,
-    /// When (ns).
+    /// Time of the violation (ns).
     pub at_ns: u64,
 }
 
 /// A panic inside a member's code.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Panic {
-    /// When (ns).
+    /// Time of the panic (ns).
     pub at_ns: u64,
-    /// The member; `None` when the simulator itself panicked, an error of the harness.
+    /// The member, or `None` if the simulator itself panicked, which is a harness error.
     pub member: Option<Member>,
     /// The message.
     pub message: String,
@@ -123,33 +123,33 @@ pub enum Convergence {
     /// The run ended before the phase began (a panic, a stuck run).
     #[default]
     NotReached,
-    /// The run was cut short on purpose. It can show a failure, and it is never a pass.
+    /// The run was cut short on purpose. It can show a failure, but can never pass.
     CutShort,
-    /// Progress through every member, equal revision and equal hashes, watchers caught up.
+    /// Every member serves writes, revisions and hashes are equal, and the watchers have caught up.
     Converged {
         /// How long it took (ns).
         after_ns: u64,
         /// The revision at which all members agreed.
         revision: i64,
     },
-    /// The deadline passed; the reason in words.
+    /// The cluster did not converge before the deadline.
     Missed {
-        /// What was still missing.
+        /// The condition that was not met.
         reason: String,
     },
-    /// The deadline passed, and faults had damaged more copies than a cluster can lose.
+    /// The cluster did not converge, but was not required to, because faults had left no intact quorum.
     NotOwed {
-        /// What was still missing.
+        /// The condition that was not met.
         reason: String,
     },
-    /// All members answered at one revision and their hashes differ: a broken guarantee.
+    /// Members returned different hashes for the same revision, which is a violation.
     HashesDiffer {
-        /// Which members said what.
+        /// The members and their hashes.
         reason: String,
     },
-    /// A hash stayed what it was although the store had changed: a broken guarantee.
+    /// A member's hash did not change although its store did, which is a violation.
     HashInsensitive {
-        /// Which member said what.
+        /// The member and its hash.
         reason: String,
     },
 }

@@ -1,6 +1,6 @@
-//! Everything that takes part in one run, in one place.
+//! The context that the tasks of a run share.
 //!
-//! In a plain build the members are real processes (see `machine`); who works with a run does not ask.
+//! Without `cfg(madsim)` the members are real processes (see `machine`), but the interface is the same.
 
 use mettle_scenarios::checks;
 use std::collections::BTreeMap;
@@ -33,33 +33,33 @@ use crate::target::{ClusterView, ResolvedTarget};
 use crate::trace::Kind;
 use crate::traffic::Taping;
 
-/// The run's parts; clones are handles to the same ones.
+/// The components of a run. Clones share the same state.
 #[derive(Clone)]
 pub struct RunContext {
-    /// What to do.
+    /// The plan being run.
     pub plan: Arc<Plan>,
-    /// Network, disks, clocks, trace.
+    /// The network, disks, clocks and trace.
     pub environment: Environment,
-    /// Hears the members.
+    /// Receives the members' internal events and checks them.
     pub observer: Observer,
-    /// The members.
+    /// The member processes.
     pub cluster: Cluster,
-    /// The history.
+    /// Records the client history.
     pub recorder: Recorder,
-    /// What became of the faults.
+    /// Records the faults' activations, effects and exemptions.
     pub ledger: Ledger,
-    /// Whose copies are damaged.
+    /// The fault budget.
     pub atlas: Atlas,
-    /// What clients do, for the plan of the report.
+    /// Records the workload for the report's plan.
     pub taping: Taping,
-    /// What the plan cannot say.
+    /// The system under test, and any custom workload and invariants.
     pub custom: Custom,
-    /// Clients whose hosts several faults use at once.
+    /// Clients whose hosts several faults use concurrently.
     pub shared: Arc<Mutex<BTreeMap<ClientNumber, Client>>>,
 }
 
 impl RunContext {
-    /// Waits until a moment of true time (ns), at most to the end of the plan's duration.
+    /// Sleeps until `at_ns` on the global clock, but no later than the end of the workload.
     pub async fn sleep_until(&self, at_ns: u64) {
         let at_ns = at_ns.min(self.plan.duration_ns);
         let now_ns = self.environment.now_ns();
@@ -68,24 +68,23 @@ impl RunContext {
         }
     }
 
-    /// Waits in true time, at least 1 ms.
+    /// Sleeps for at least 1 ms on the global clock, which clock faults do not affect.
     pub async fn sleep(&self, duration: Duration) {
         self.environment.sleep(duration).await;
     }
 
-    /// Whether members tell their watchers of progress within a second or two. A real server takes
-    /// minutes.
+    /// Returns whether members send watch progress notifications within a second or two. A real server takes minutes.
     pub fn has_early_notices(&self) -> bool {
         cfg!(madsim)
     }
 
-    /// Watchers that are owed something stay until then (ns): longer than a cluster may take to converge with all its
-    /// trials.
+    /// Returns the time until which watchers stay connected (ns). It exceeds the longest converge phase, including the
+    /// directed tests.
     pub fn listens_until_ns(&self) -> u64 {
         self.plan.duration_ns + 4 * self.plan.converge_ns
     }
 
-    /// Whether a fault of the plan damages a disk that stays in use. A member that an operator replaces gets a new one.
+    /// Returns whether the plan damages a disk that stays in use. A member that an operator replaces gets a new disk.
     #[cfg(madsim)]
     pub fn plan_damages_disks(&self) -> bool {
         let mut faults = self.plan.faults.iter().map(|planned| &planned.fault);
@@ -97,28 +96,28 @@ impl RunContext {
         self.ledger.froze(members, from_ns, self.environment.now_ns());
     }
 
-    /// A rule has a case: something that could break the rule.
+    /// Counts one case of a check, that is, one occasion on which it could have failed.
     pub fn looked(&self, rule: &'static str) {
         self.recorder.looked(rule);
     }
 
-    /// A rule is broken now, in words.
+    /// Reports a violation of a check at the current time.
     pub fn broken(&self, rule: &'static str, reason: String) {
         self.recorder.broken(Breach { rule, reason, at_ns: self.environment.now_ns() });
     }
 
-    /// Waits for the answer to an order to hand over. After a yes the heir must have been elected.
+    /// Awaits a `MoveLeader` call. If it succeeds, checks that the transferee has been elected.
     pub async fn judge_handover(
         &self,
         leader: Member,
         heir: Member,
         order: impl Future<Output = Result<(), Status>>,
     ) -> Result<(), Status> {
-        // Of real members the observer hears late, and not of every term.
+        // With real processes the observer only polls, so it lags and can miss terms.
         let is_judged = cfg!(madsim) && self.observer.leader() == Some(leader);
         let before = self.observer.leader_changes();
         order.await?;
-        // After two elections the heir may have come and gone.
+        // After two elections, the transferee may have won and lost leadership again.
         let elections = self.observer.leader_changes() - before;
         if !is_judged || elections >= 2 {
             return Ok(());
@@ -127,18 +126,18 @@ impl RunContext {
         if self.observer.leader() != Some(heir) {
             self.broken(
                 checks::HANDED_OVER,
-                format!("{leader} said yes, and {heir} has not been elected"),
+                format!("MoveLeader succeeded on {leader}, but the transferee {heir} has not been elected"),
             );
         }
         Ok(())
     }
 
-    /// Leaves a line in the trace.
+    /// Adds a line to the trace. The text becomes part of the event hash.
     pub fn note(&self, kind: Kind, words: std::fmt::Arguments<'_>) {
         self.environment.trace.record(self.environment.now_ns(), None, kind, words);
     }
 
-    /// The members at this moment.
+    /// Returns the current state of the members, for resolving a fault's target.
     pub fn view(&self) -> ClusterView {
         ClusterView {
             streams: self.environment.streams,
@@ -149,7 +148,7 @@ impl RunContext {
         }
     }
 
-    /// A fault happens now.
+    /// Records that a fault starts, and fires the triggers that wait for it.
     pub fn fault_begins(&self, planned: &PlannedFault, resolved: &ResolvedTarget) -> Span {
         let (id, name) = (planned.id, planned.fault.word());
         self.note(Kind::Fault, format_args!("{id} {name} begins: {resolved}"));
@@ -161,11 +160,11 @@ impl RunContext {
         span
     }
 
-    /// A fault is undone.
+    /// Records that a fault is healed, and fires the triggers that wait for that.
     pub fn fault_ends(&self, planned: &PlannedFault, span: Span) {
         let (id, name) = (planned.id, planned.fault.word());
         self.note(Kind::Fault, format_args!("{id} {name} ends"));
-        // What a slow disk has begun takes a little longer, and so does the excuse.
+        // Operations that started on a slow disk finish late, so the exemption lasts until they complete.
         let slow_until_ns = match planned.fault {
             Fault::Disk(_) => self.environment.disk.effect(FaultId(id)).slow_until_ns,
             _ => 0,
@@ -181,14 +180,14 @@ impl RunContext {
         self.observer.happened(&Happening::Ended(id));
     }
 
-    /// A client on a host that others of this number use at the same time. ([`RunContext::client`] boots the
-    /// host, which ends the connections that it has.)
+    /// Returns a client on a host that it shares with other clients of the same number. Unlike [`RunContext::client`],
+    /// this does not reboot the host, which would close its connections.
     pub fn client_beside(&self, number: ClientNumber) -> Client {
         let mut shared = self.shared.lock().expect("no holder panics");
         shared.entry(number).or_insert_with(|| self.client(number)).beside()
     }
 
-    /// A client on a host of its own.
+    /// Boots the host for the client `number`, and returns a client on it.
     pub fn client(&self, number: ClientNumber) -> Client {
         let platform = self.environment.client_platform(number);
         let environment = self.environment.clone();
@@ -198,7 +197,7 @@ impl RunContext {
             now_ns: Arc::new(move || environment.now_ns()),
             trace: self.environment.trace.clone(),
             election_ms: self.plan.cluster.election_ms,
-            // Real members do not get the limits of a plan.
+            // The plan's limits do not apply to real processes.
             is_http_apart: cfg!(madsim) && self.plan.limits.http_apart == 1,
         };
         Client::new(place, number, self.plan.members, self.recorder.clone())

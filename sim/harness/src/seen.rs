@@ -1,5 +1,5 @@
-//! What clients met in a run, counted by name: kinds of operations, refusals, rare answers to
-//! watchers. What a whole sweep never met was not tried.
+//! Counts the kinds of operations, errors and rare watch responses in a history. A kind that never occurs in a whole
+//! sweep is a gap in coverage.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use mettle_checker::history::{
     NOT_TAKEN, Outcome, REFUSALS, Record, Request, RequestOp, Response, TxnRequest, WatchResponse,
 };
 
-/// Counts what was met. A name that can be met and was not has no entry.
+/// Returns the number of occurrences of each kind. Kinds that did not occur have no entry.
 pub fn seen(records: &[Record]) -> BTreeMap<String, u64> {
     let mut seen: BTreeMap<String, u64> = BTreeMap::new();
     let mut met = |name: String| *seen.entry(name).or_default() += 1;
@@ -36,7 +36,7 @@ pub fn seen(records: &[Record]) -> BTreeMap<String, u64> {
     seen
 }
 
-/// Counts the operations of a transaction, and those of transactions inside.
+/// Counts the operations of a transaction, including those of nested transactions.
 fn inside(txn: &TxnRequest, met: &mut impl FnMut(String)) {
     for operation in txn.success.iter().chain(&txn.failure) {
         let name = match operation {
@@ -52,12 +52,12 @@ fn inside(txn: &TxnRequest, met: &mut impl FnMut(String)) {
     }
 }
 
-/// The name of a refusal.
+/// Returns the counter name for an error message.
 pub fn refusal(text: &str) -> String {
     format!("refused {text}")
 }
 
-/// The rare answers to watchers, by name.
+/// The counter names of the rare watch responses.
 pub const ANSWERS: [&str; 4] =
     ["watch fragment", "watch compacted", "watch refused", "watch progress"];
 

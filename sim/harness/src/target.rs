@@ -1,4 +1,4 @@
-//! Resolves the target of a fault among the members that run, at the moment the fault fires.
+//! Resolves a fault's target to concrete running members, at the moment the fault fires.
 
 use std::fmt;
 
@@ -7,34 +7,34 @@ use mettle_scenarios::fault::{Group, Link, Target};
 use crate::member::Member;
 use crate::stream::{Stream, Streams};
 
-/// The members at one moment.
+/// The state of the members at one moment.
 #[derive(Clone, Debug)]
 pub struct ClusterView {
-    /// Where coins come from.
+    /// The random streams used to choose members.
     pub streams: Streams,
     /// All members, ascending.
     pub members: Vec<Member>,
-    /// Those whose process runs, ascending.
+    /// The members whose process is running, ascending.
     pub running: Vec<Member>,
-    /// Who became leader in the highest term.
+    /// The leader of the highest term so far.
     pub leader: Option<Member>,
-    /// Whom the faults before have struck.
+    /// The members affected by the fault's earlier steps or by its trigger.
     pub struck: Vec<Member>,
 }
 
-/// Whom a fault strikes.
+/// The members that a fault affects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResolvedTarget {
-    /// The group aimed at, or the speakers of a link.
+    /// The target members, or the senders of a link.
     pub group: Vec<Member>,
-    /// All other members, or the hearers of a link.
+    /// All other members, or the receivers of a link.
     pub rest: Vec<Member>,
-    /// Whether a link was aimed at: then only what goes from `group` to `rest` is meant.
+    /// Whether the target is a link. If so, only traffic from `group` to `rest` is affected.
     pub link: bool,
 }
 
 impl ClusterView {
-    /// Resolves a target by the coins of fault `id`; `None` when there is nobody to strike.
+    /// Resolves a target with the random stream of fault `id`. Returns `None` if no running member matches.
     pub fn resolve(&self, id: u32, target: Target) -> Option<ResolvedTarget> {
         let mut stream = self.streams.open("fault-target", id.into(), 0);
         let resolved = match target {
@@ -60,13 +60,13 @@ impl ClusterView {
         (!resolved.group.is_empty()).then_some(resolved)
     }
 
-    /// A group against everybody else.
+    /// Returns the target that separates `group` from all other members.
     fn against_rest(&self, group: Vec<Member>) -> ResolvedTarget {
         let others = self.members.iter().copied().filter(|member| !group.contains(member));
         ResolvedTarget { rest: others.collect(), group, link: false }
     }
 
-    /// A group of two at least: one alone is given a partner among `candidates`.
+    /// Extends a single-member target with a random partner from `candidates`. Returns `None` if there is none.
     pub fn with_partner(
         &self,
         id: u32,
@@ -85,7 +85,7 @@ impl ClusterView {
         (group.len() > 1).then(|| self.against_rest(group))
     }
 
-    /// Speakers, then hearers among the others. When everybody speaks the hearers are chosen first.
+    /// Chooses the senders, then the receivers among the rest. If all members are senders, the receivers take priority.
     fn link(&self, link: Link, stream: &mut Stream) -> Option<(Vec<Member>, Vec<Member>)> {
         let without = |some: &[Member]| -> Vec<Member> {
             self.running.iter().copied().filter(|member| !some.contains(member)).collect()
@@ -128,7 +128,7 @@ impl ClusterView {
     }
 }
 
-/// So many members by the stream's coins, ascending.
+/// Chooses `count` random members of `among`, and returns them in ascending order.
 fn some(count: usize, among: &[Member], stream: &mut Stream) -> Vec<Member> {
     let mut left = among.to_vec();
     let mut chosen = Vec::new();

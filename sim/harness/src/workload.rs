@@ -1,27 +1,27 @@
-//! What clients do when a test brings operations of its own.
+//! The interface for a custom client workload that a test supplies.
 
 use mettle_checker::history::{Request, Response};
 
 use crate::stream::Stream;
 
-/// The operations of one client, for as long as a run has traffic. The scenario still says how many
-/// clients there are, how fast they call, and how long they wait for an answer.
+/// Generates the operations of one client. The scenario still sets the number of clients, their request rate and their
+/// timeout.
 pub trait Workload: Send {
-    /// The next operation: a put, a range, a deletion, a transaction or a compaction.
+    /// Returns the next operation: a put, a range, a delete, a transaction or a compaction.
     fn next(&mut self, turn: &mut Turn) -> Request;
 
-    /// Hears the answer to the last operation, if there was one.
+    /// Receives the response to the last operation. Not called if the operation failed.
     fn hear(&mut self, _request: &Request, _answer: &Response) {}
 }
 
-/// What a workload is given for one operation.
+/// The inputs for generating one operation.
 #[derive(Debug)]
 pub struct Turn {
-    /// The operation's name, which no other one has: a value with this name tells whose write was read.
+    /// A unique name for the operation. Using it as a value shows which write a read observed.
     pub name: String,
-    /// Random numbers. A workload that takes them from elsewhere cannot be run again.
+    /// The source of randomness. Using any other source makes the run irreproducible.
     pub random: Stream,
 }
 
-/// Makes the workload of each client; clients are counted from 1.
+/// Creates the workload for a client. Clients are numbered from 1.
 pub type Workloads = dyn Fn(u16) -> Box<dyn Workload> + Send + Sync;

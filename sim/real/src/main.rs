@@ -15,12 +15,14 @@ enum Command {
     Child(ChildArgs),
 }
 
-#[allow(clippy::print_stderr, reason = "the parent shows it")]
+#[allow(clippy::print_stderr, reason = "the parent process forwards standard error")]
 fn main() -> ExitCode {
     mettle_build::this_build!().set_current();
     let Command::Child(args) = Command::parse();
     if cfg!(madsim) {
-        eprintln!("error: mettle-real was built with cfg(madsim): install it without RUSTFLAGS");
+        eprintln!(
+            "error: mettle-real must be built without cfg(madsim); reinstall it with RUSTFLAGS unset"
+        );
         return ExitCode::from(EXIT_HARNESS);
     }
     ExitCode::from(child(&args, &Custom::default()).unwrap_or_else(|error| {

@@ -1,4 +1,4 @@
-//! What a child tells its parent: one line of JSON on standard output.
+//! The result that a child process reports to its parent, as one line of JSON on standard output.
 
 use mettle_reports::verdict::Verdict;
 use mettle_scenarios::tape::Tape;
@@ -10,39 +10,39 @@ use crate::error::HarnessError;
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Answer {
-    /// It was judged.
+    /// The run finished and has a verdict.
     Judged(Box<Judged>),
-    /// It was stopped where somebody wanted to look around, and was not judged.
+    /// The run was stopped for inspection, and has no verdict.
     Stopped {
-        /// What was there, for a person.
+        /// The state of the cluster at that point, formatted for a terminal.
         page: String,
     },
-    /// The harness failed: nothing is known of the cluster.
+    /// The harness itself failed, so the run says nothing about the cluster.
     Harness {
-        /// What happened.
+        /// The error message.
         reason: String,
-        /// The last lines of the trace, when they help.
+        /// The last lines of the trace, if they help to diagnose the error.
         trace: Vec<String>,
     },
 }
 
-/// A run that was judged.
+/// The result of a run that finished and was checked.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Judged {
-    /// What it came to.
+    /// The verdict.
     pub verdict: Verdict,
-    /// When its faults held, and whom they struck.
+    /// The start time and target of each fault that fired.
     pub strikes: Vec<Strike>,
-    /// Why the report that was asked for is not there or not whole.
+    /// The error message, if the requested report could not be written completely.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unwritten: Option<String>,
-    /// What the clients did, for whoever asked with `--tape` about a plan without one.
+    /// The recorded workload, if `--tape` was given and the plan has none of its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tape: Option<Tape>,
 }
 
 impl Judged {
-    /// Refuses a run whose report is needed and not there.
+    /// Returns an error if the run's report could not be written.
     pub fn reported(self) -> Result<Judged, HarnessError> {
         match self.unwritten {
             None => Ok(self),
@@ -51,13 +51,13 @@ impl Judged {
     }
 }
 
-/// One stretch of time in which a fault held.
+/// One activation of a fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Strike {
     /// The fault's id in the plan.
     pub id: u32,
-    /// Whom it struck: `m1`, `m1 | m2 m3`, `m1 -> m2`.
+    /// The affected members: `m1`, `m1 | m2 m3`, `m1 -> m2`.
     pub target: String,
-    /// Begin (ns).
+    /// Start time (ns).
     pub start_ns: u64,
 }

@@ -1,4 +1,4 @@
-//! Writes the report folder. All files but the page are equal bytes for equal builds and seeds.
+//! Writes the report directory. Every file except `index.html` is byte-identical for the same build and seed.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write as _};
@@ -14,7 +14,7 @@ use mettle_scenarios::Plan;
 use crate::error::HarnessError;
 use crate::outcome::Outcome;
 
-/// Writes everything there is to know of a run.
+/// Writes the plan, history, trace, verdict, server log and HTML page of a run.
 pub(super) fn write(
     folder: &Path,
     plan: &Plan,
@@ -49,7 +49,7 @@ pub(super) fn write(
     file("index.html", &|out| out.write_all(page.as_bytes()))
 }
 
-/// The lanes of the page.
+/// Returns the timeline for the HTML page, with a member's panic added as an exit.
 fn timeline(outcome: &Outcome) -> Timeline {
     let mut timeline = outcome.timeline.clone();
     timeline.stops.extend(outcome.panic.as_ref().and_then(|panic| {

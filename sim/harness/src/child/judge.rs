@@ -1,9 +1,8 @@
-//! Brings the findings of checker, observer and floor together into one verdict.
+//! Combines the findings of the history checker, the observer and the minimum-activity check into one verdict.
 //!
-//! A broken guarantee outweighs a missed convergence, and a missed convergence outweighs a run that
-//! stayed below its floor. Of several broken guarantees the cause comes first: what was seen inside
-//! the members comes before what clients saw of it, where it came earlier; a service that is not
-//! there comes last, since most of what is wrong also stops the service.
+//! A violation outranks a failure to converge, which outranks too little activity. Violations are ordered so that the
+//! likely cause comes first: a violation inside the members precedes a later one in the client history. Availability
+//! violations come last, because most other bugs also cause unavailability.
 
 mod counts;
 
@@ -27,26 +26,26 @@ use crate::outcome::{Convergence, Outcome};
 use crate::sabotage::sabotaged;
 use crate::seen::seen;
 
-/// What the judges said of a run.
+/// The checker results for a run, and the context needed to rank them.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Judged<'a> {
-    /// Of its history.
+    /// The history checker's report.
     pub(super) judgement: &'a Report,
-    /// Of its service.
+    /// The results of the availability checks.
     pub(super) service: &'a [ServiceCheck],
     /// The share of the run that was exempt from the availability checks.
     pub(super) exempt_permille: Option<u32>,
     /// The history.
     pub(super) records: &'a [Record],
-    /// Whether members tell facts that the observer needs.
+    /// Whether the members report the internal events that the observer's checks need.
     pub(super) tells_facts: bool,
-    /// The checks that count.
+    /// The checks that decide the verdict.
     pub(super) scope: Scope,
     /// The name of the system.
     pub(super) system: &'a str,
 }
 
-/// The verdict on a run.
+/// Computes the verdict of a run.
 pub(super) fn verdict(
     plan: &Plan,
     outcome: &Outcome,
@@ -109,7 +108,7 @@ pub(super) fn verdict(
     })
 }
 
-/// Begins a failure with the name of its anomaly.
+/// Prefixes the reason of a violation with the name of its anomaly.
 fn name(finding: &mut Finding) {
     if let Some(name) = mettle_reports::checks::anomaly(&finding.checker)
         .filter(|_| finding.verdict != Status::Unknown)
@@ -118,8 +117,8 @@ fn name(finding: &mut Finding) {
     }
 }
 
-/// Hash of a plan's printed form, 32 hex digits. The tape is left out: a run that draws its operations
-/// and the run of its tape are the same run. Dropped faults change no run, and are left out too.
+/// Returns the hash of a plan's printed form, as 32 hex digits. The recorded workload is excluded, because replaying it
+/// gives the same run as generating it. Dropped faults do not affect the run, and are excluded too.
 pub(crate) fn plan_hash(plan: &Plan) -> String {
     let mut hasher = SipHasher13::new();
     hasher.write(Plan { tape: None, dropped: Vec::new(), ..plan.clone() }.print().as_bytes());
@@ -130,11 +129,11 @@ fn finding(verdict: Status, checker: &str, reason: String) -> Finding {
     Finding { verdict, checker: checker.to_owned(), reason, at_ns: None, records: Vec::new() }
 }
 
-/// Those of the observer and of the history: whatever came earlier stands first. A contradiction
-/// came with the last of the records that make it; without a record it is of no known time.
+/// Merges the findings of the observer and the history checker, earliest first. A history violation is dated by the
+/// last record in its evidence, and has no time if the evidence is empty.
 fn by_cause(mut history: Vec<Finding>, observed: Vec<Finding>) -> Vec<Finding> {
     let at_ns = |finding: &Finding| finding.at_ns.unwrap_or(u64::MAX);
-    // Both keep their own order.
+    // Each list keeps its internal order.
     let first = history.first().map_or(u64::MAX, at_ns);
     let (mut all, later): (Vec<Finding>, Vec<Finding>) =
         observed.into_iter().partition(|finding| at_ns(finding) <= first);
@@ -143,7 +142,7 @@ fn by_cause(mut history: Vec<Finding>, observed: Vec<Finding>) -> Vec<Finding> {
     all
 }
 
-/// What is wrong with the service.
+/// Returns the violations of the availability checks.
 fn served(service: &[ServiceCheck]) -> Vec<Finding> {
     let found = service.iter().filter_map(|check| Some((check.name, check.finding.as_ref()?)));
     found
@@ -155,12 +154,12 @@ fn served(service: &[ServiceCheck]) -> Vec<Finding> {
         .collect()
 }
 
-/// Guarantees that the history breaks.
+/// Returns the violations that the history checker found.
 fn history(judgement: &Report, records: &[Record]) -> Vec<Finding> {
     if sabotaged!("broken guarantees are left out") {
         return Vec::new();
     }
-    // The ids of our records are their places.
+    // A record's id is its index in `records`.
     let ended_ns = |id: &u64| {
         let record = records.get(*id as usize)?;
         Some(record.return_ns.unwrap_or(record.call_ns))
@@ -178,7 +177,7 @@ fn history(judgement: &Report, records: &[Record]) -> Vec<Finding> {
         .collect()
 }
 
-/// What the checker could not decide.
+/// Returns the history checks that were inconclusive.
 fn doubts(judgement: &Report) -> Vec<Finding> {
     let doubts = judgement.checks.iter().filter_map(|check| match &check.verdict {
         Ruling::Unknown(doubt) => Some(doubt),
@@ -192,7 +191,7 @@ fn doubts(judgement: &Report) -> Vec<Finding> {
         .collect()
 }
 
-/// What was watched inside while time ran.
+/// Returns the violations detected during the run, including unexplained exits and panics.
 fn observed(outcome: &Outcome) -> Vec<Finding> {
     let mut findings: Vec<Finding> = outcome
         .violations
@@ -204,7 +203,7 @@ fn observed(outcome: &Outcome) -> Vec<Finding> {
         .collect();
     findings.extend(outcome.timeline.stops.iter().filter(|exit| !exit.explained).map(|exit| {
         let reason = format!(
-            "m{} ended by itself, and no fault that was injected explains it: {}",
+            "m{} exited, and no injected fault explains the exit: {}",
             exit.member, exit.reason
         );
         Finding { at_ns: Some(exit.at_ns), ..finding(Status::Broken, "members_stay_up", reason) }
@@ -238,7 +237,7 @@ fn convergence(outcome: &Outcome) -> Option<Finding> {
     }
 }
 
-/// Whether enough happened.
+/// Returns a finding for each minimum-activity requirement that the run missed.
 fn floor(
     plan: &Plan,
     outcome: &Outcome,
@@ -250,7 +249,7 @@ fn floor(
     let unexamined = unexamined(plan, judgement).into_iter();
     let unexamined = unexamined.chain(unheard(outcome).filter(|_| judged.tells_facts));
     let reached = [
-        ("operations answered ok", outcome.operations.ok, plan.floor.ok_operations),
+        ("successful operations", outcome.operations.ok, plan.floor.ok_operations),
         ("faults fired", fired, plan.floor.faults_fired),
         ("watch events delivered", judgement.figures.events, plan.floor.watch_events),
     ];
@@ -262,58 +261,64 @@ fn floor(
         .chain(traffic)
         .filter(|(_, reached, floor)| reached < floor)
         .map(|(what, reached, floor)| {
-            let reason = format!("too little happened to judge: {reached} {what}, floor {floor}");
+            let reason = format!(
+                "too little activity for a verdict: {reached} {what}, but the minimum is {floor}"
+            );
             finding(Status::Unknown, "floor", reason)
         })
         .chain(unexamined)
         .collect()
 }
 
-/// Guarantees that had to look at something and looked at nothing.
+/// Returns a finding for each history check that should have had a case and had none.
 fn unexamined(plan: &Plan, judgement: &Report) -> Vec<Finding> {
     let left_out = &plan.floor.not_examined;
     let unknown = left_out.iter().filter(|name| !CHECKERS.contains(&name.as_str())).map(|name| {
-        format!("`not_examined` names `{name}`, which is no guarantee that the checker knows")
+        format!("`not_examined` lists `{name}`, which is not the name of a history check")
     });
     let empty = judgement.checks.iter().filter(|check| check.examined == 0);
     let empty = empty.filter(|check| examinable(plan, check.name));
     let empty = empty.filter(|check| !left_out.iter().any(|name| name == check.name));
-    let empty = empty.map(|check| format!("the check {} looked at nothing", check.name));
+    let empty =
+        empty.map(|check| format!("the check {} had nothing to examine in this run", check.name));
     unknown.chain(empty).map(|reason| finding(Status::Unknown, "examined", reason)).collect()
 }
 
-/// Whether every run of a plan like this one has something for a guarantee to look at. The others
-/// need luck; a sweep lists those that had none in any run.
+/// Returns whether every run of `plan` must give the check `name` a case. Other checks get cases only by chance; a
+/// sweep lists those that had none in any run.
 fn examinable(plan: &Plan, name: &str) -> bool {
     let traffic = &plan.traffic;
     match name {
-        // At the end every member is asked, and read from its own store.
+        // The converge phase sends linearizable and serializable reads to every member.
         "assumptions" | "header" | LINEARIZABILITY | "serializable" | "session" => true,
         "watch.created" | "watch.ordered" | "watch.unique" | "watch.range" | "watch.reliable"
         | "watch.resumable" | "watch.event" | "watch.header" | "watch.live" => {
             traffic.evidence || traffic.watchers > 0
         }
-        // Notices of progress need a time without events.
+        // Progress notifications are not listed: they occur only in periods without events.
         "watch.prev_kv" => traffic.evidence,
         _ => false,
     }
 }
 
-/// Rules of the observer that every run gives something to look at, and that looked at nothing.
+/// Returns a finding for each observer check that should have a case in every run and had none.
 fn unheard(outcome: &Outcome) -> impl Iterator<Item = Finding> {
     let unheard = ALWAYS_EXAMINED.into_iter().filter(|rule| !outcome.examined.contains_key(rule));
     unheard.map(|rule| {
-        let reason = format!("the check {} had no case", checks::id(&checks::long_name(rule)));
+        let reason = format!(
+            "the check {} had nothing to examine in this run",
+            checks::id(&checks::long_name(rule))
+        );
         finding(Status::Unknown, "examined", reason)
     })
 }
 
-/// What faults did to network and disks.
+/// Returns the counters of the faults' effects on the network and the disks.
 fn consequences(outcome: &Outcome) -> impl Iterator<Item = (String, u64)> {
     outcome.consequences.iter().map(|(name, count)| (format!("fault {name}"), *count))
 }
 
-/// How much each rule looked at.
+/// Returns the number of cases that each check examined.
 fn examined(outcome: &Outcome, judged: &Judged<'_>) -> BTreeMap<String, u64> {
     let observer =
         outcome.examined.iter().map(|(rule, examined)| (checks::long_name(rule), *examined));

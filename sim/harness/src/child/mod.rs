@@ -1,8 +1,8 @@
-//! The child's side of a run: one plan in, one simulation, one judgement, one answer out.
+//! The child process of a run: reads one plan, runs it, checks it and reports the result.
 //!
-//! The plan comes on standard input; the [`Answer`] goes to standard output as one line. The
-//! runtime ends before the judgement begins and before any file is written. A watchdog on a real
-//! thread ends the process when a run would never end.
+//! The plan arrives on standard input, and the [`Answer`] is written to standard output as one line. The simulation
+//! ends before checking starts and before any file is written. A watchdog on an OS thread terminates the process if the
+//! run hangs.
 
 mod answer;
 mod folder;
@@ -35,40 +35,40 @@ pub use answer::{Answer, Judged, Strike};
 use scope::Scope;
 use watchdog::Watchdog;
 
-/// `child`
+/// Arguments of the internal `child` command
 #[derive(Args, Debug)]
 pub struct ChildArgs {
-    /// Write the report into this folder
+    /// Write the report into this directory
     #[arg(long)]
     report: Option<PathBuf>,
-    /// Answer with what the clients did as well, where the plan does not say it
+    /// Include the recorded workload in the result, unless the plan already has one
     #[arg(long)]
     tape: bool,
-    /// The commands that the report names, as JSON
+    /// Commands to show in the report, as JSON
     #[arg(long, value_parser = commands)]
     commands: Option<Commands>,
-    /// Show what this filter lets through of the servers' log
+    /// Print the server log lines that match this filter
     #[arg(long)]
     log: Option<String>,
-    /// What to show of the run, and where to stop it, as JSON
+    /// Events to list and the point at which to stop the run, as JSON
     #[arg(long, value_parser = look, default_value = "{}")]
     look: Look,
-    /// Leave the recorded run at this moment (ns) for the future of this number
+    /// At time AT (ns), switch to the alternative random streams with this NUMBER
     #[arg(long, value_name = "AT:NUMBER")]
     fork: Option<Fork>,
-    /// How long to look for the order of the operations
+    /// Step budget for the linearizability search
     #[arg(long, default_value_t = STEPS)]
     steps: u64,
-    /// Give up after so many real seconds
+    /// Abort the run after this many wall-clock seconds
     #[arg(long)]
     seconds: Option<u64>,
-    /// Run on real servers, as this JSON says; only a plain build can
+    /// Run against real servers, configured by this JSON; needs a build without the simulator
     #[arg(long, value_parser = real)]
     real: Option<Real>,
 }
 
 impl ChildArgs {
-    /// Whether the run is one of real processes.
+    /// Returns whether the run uses real processes.
     pub fn is_real(&self) -> bool {
         self.real.is_some()
     }
@@ -86,16 +86,16 @@ fn look(text: &str) -> Result<Look, serde_json::Error> {
     serde_json::from_str(text)
 }
 
-/// The child of a test: the harness of tests has the command line, so the words come from elsewhere.
+/// Arguments of a child process started by a test. libtest owns the command line, so they are passed separately.
 #[derive(Debug, Parser)]
 struct TestChild {
     #[command(flatten)]
     args: ChildArgs,
 }
 
-/// Runs the plan on standard input, and ends the process of a test that was started for that.
+/// Runs the plan on standard input inside a re-executed test binary, then exits the process.
 pub fn child_of_test(words: Vec<OsString>, custom: &Custom) -> ! {
-    // The harness of tests may have begun a line; the answer needs one of its own.
+    // libtest may have printed a partial line, and the result must be on a line of its own.
     let _ = writeln!(std::io::stdout());
     let args = TestChild::parse_from(words).args;
     let code = child(&args, custom).unwrap_or_else(|error| {
@@ -110,7 +110,7 @@ pub fn child(args: &ChildArgs, custom: &Custom) -> Result<u8, HarnessError> {
     let mut text = String::new();
     std::io::stdin().read_to_string(&mut text).map_err(|cause| HarnessError::NoPlan { cause })?;
     let plan = Plan::parse("standard input", &text, custom.system.probes())?;
-    // Lines cost time and memory, and only a report shows them.
+    // Trace lines cost time and memory, and only a report needs them.
     let keep = if args.report.is_some() { Keep::Everything } else { Keep::Nothing };
     let trace = Trace::watched(keep, args.look.clone());
     let watchdog = Watchdog::start(trace.clone(), args.seconds);
@@ -144,7 +144,7 @@ fn live(
         still.members.retain(|one| args.look.of.is_none_or(|member| one.member == member));
         return Ok(Answer::Stopped { page: still.to_string() });
     }
-    // The report's plan says what clients did, and so does its hash.
+    // The plan in the report includes the recorded workload.
     let taped = outcome.tape.take().map(|tape| Plan { tape: Some(tape), ..plan.clone() });
     let plan = taped.as_ref().unwrap_or(plan);
     let origin = Origin {
@@ -161,7 +161,7 @@ fn live(
     let unwritten = args.report.as_ref().and_then(|report| {
         let usual = || Commands { again: verdict.repro(), ..Commands::default() };
         let commands = args.commands.clone().unwrap_or_else(usual);
-        // A verdict counts without its report.
+        // The verdict is valid even if the report cannot be written.
         folder::write(report, plan, &history, &outcome, &verdict, &commands).err()
     });
     let strikes = outcome.timeline.faults.into_iter().map(|span| Strike {
@@ -174,7 +174,7 @@ fn live(
     Ok(Answer::Judged(Box::new(Judged { verdict, strikes: strikes.collect(), unwritten, tape })))
 }
 
-/// The verdict, and the revisions of the writes of unknown outcome.
+/// Checks the run. Returns the verdict, and the revisions inferred for writes with an unknown outcome.
 fn check(
     plan: &Plan,
     args: &ChildArgs,
@@ -184,7 +184,7 @@ fn check(
 ) -> Result<(Verdict, Vec<(i64, u64)>), HarnessError> {
     let is_shared = matches!(&args.real, Some(Real { servers: Servers::Running(_), .. }));
     let has_epochs = plan.has_maintenance() && !outcome.is_from_outside;
-    // The service rules need to know the faults.
+    // The availability checks need to know the faults, which is impossible on an external cluster.
     let availability =
         (!has_epochs && !is_shared).then(|| served::service_of(plan, outcome, history));
     let exempt_permille = availability.as_ref().map(|it| it.exempt_permille);
@@ -202,7 +202,7 @@ fn check(
     let most = if is_broken { STEPS_WHEN_BROKEN } else { u64::MAX };
     let mut options = options(plan, args.steps.min(most));
     let judgement = if has_epochs {
-        // A run that ended early has no list of resets.
+        // A run that ended early has no list of epoch resets, so its history cannot be checked.
         let is_whole =
             !matches!(outcome.convergence, Convergence::NotReached | Convergence::CutShort);
         mettle_checker::epochs::check(
@@ -211,7 +211,7 @@ fn check(
         )
     } else {
         if is_shared {
-            // Nothing is known of the cluster's settings, alarms and clocks.
+            // The settings, alarms and clocks of an external cluster are unknown.
             options.cluster = ClusterSettings {
                 auth: true,
                 quota: true,
@@ -236,7 +236,7 @@ fn check(
     Ok((judge::verdict(plan, outcome, &judged)?, judgement.placed))
 }
 
-/// What breaks the rules that a test brings.
+/// Returns the violations of the invariants that a test supplied.
 fn own_rules(plan: &Plan, custom: &Custom, records: &[Record], facts: &[Told]) -> Vec<Violation> {
     let evidence = Evidence { plan, records, facts };
     let check = |rule: &Arc<dyn Invariant>| {
@@ -246,19 +246,17 @@ fn own_rules(plan: &Plan, custom: &Custom, records: &[Record], facts: &[Told]) -
     custom.invariants.iter().filter_map(check).collect()
 }
 
-/// Steps for the order of a run's operations, when nobody says. A run takes tens of thousands, and one in a hundred with
-/// many writes of unknown outcome a million; one in a thousand took more than eight. A million steps take
-/// two seconds: where these do not do, an open question after forty seconds is worth more than an answer
-/// after an hour.
+/// Default step budget for the linearizability search. A typical run needs tens of thousands of steps. One in a hundred
+/// has many writes with an unknown outcome and needs a million; one in a thousand needs more than eight million. A
+/// million steps take two seconds, so the search gives up as inconclusive after forty seconds instead of an hour.
 const STEPS: u64 = 20_000_000;
 
-/// Steps for a run that has broken a rule of the observer or of the service. The verdict stands. Members that differ,
-/// and calls that nobody answers, leave a history in which the search may spend all that it is given.
+/// Step budget for a run that has already failed an observer or availability check. Diverged members and timed-out
+/// requests produce histories on which the search can exhaust any budget, and the run fails either way.
 const STEPS_WHEN_BROKEN: u64 = 1_000_000;
 
-/// A history of ours is whole: nobody but its clients asks anything of the cluster. A member whose disk
-/// is full, or whose operator says so, refuses writes in the words of one that is over its quota. Where an operator raises
-/// the alarm CORRUPT, refusals for that are believed.
+/// Returns the checker options for `plan`. The history is complete, because the cluster has no other clients. Quota
+/// errors are legal if the plan fills a disk or raises NOSPACE, and corruption errors if it raises CORRUPT.
 fn options(plan: &Plan, steps: u64) -> mettle_checker::Options {
     let is_full = |fault: &Fault| {
         matches!(
@@ -279,7 +277,7 @@ fn options(plan: &Plan, steps: u64) -> mettle_checker::Options {
         election_timeout_ms,
         ..usual
     };
-    // A lease runs out by its leader's clock.
+    // A lease expires by the leader's clock, so its timing cannot be checked under clock drift.
     let drifts = |fault: &Fault| matches!(fault, Fault::Clock(ClockFault::ClockDrift { .. }));
     let usual = mettle_checker::Options::default();
     let has_drift = plan.faults.iter().any(|planned| drifts(&planned.fault));
@@ -288,7 +286,7 @@ fn options(plan: &Plan, steps: u64) -> mettle_checker::Options {
 }
 
 #[cfg(madsim)]
-#[allow(clippy::unnecessary_wraps, reason = "the other build's answer is always an error")]
+#[allow(clippy::unnecessary_wraps, reason = "the variant for real processes can fail")]
 fn simulate(
     plan: &Plan,
     args: &ChildArgs,
@@ -301,7 +299,7 @@ fn simulate(
     Ok(crate::run::run(plan, options))
 }
 
-/// In a build that simulates nothing the members are real processes.
+/// Runs the plan on real processes, because this build has no simulator.
 #[cfg(not(madsim))]
 fn simulate(
     plan: &Plan,
@@ -321,7 +319,7 @@ fn simulate(
     }
 }
 
-/// Gives the parent its line.
+/// Writes the result to the parent as one line of JSON.
 fn say(answer: &Answer) -> std::io::Result<()> {
     let line = serde_json::to_string(answer)?;
     let mut out = std::io::stdout().lock();

@@ -1,26 +1,26 @@
-//! Which checks count for a system. The findings of the others become notes.
+//! Selects the checks that decide the verdict for a given system. Findings of other checks become notes.
 
 use mettle_checker::CHECKERS;
 use mettle_reports::checks::anomaly;
 use mettle_scenarios::checks::Anomaly;
 
-/// Checks of a history that go beyond etcd's documentation.
+/// History checks that are stricter than etcd's documented guarantees.
 const BEYOND_ETCD: [&str; 2] = ["session", "watch.live"];
 
 /// The checks that decide a verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Scope {
-    /// etcd's guarantees and Mettle's own promises.
+    /// etcd's guarantees and Mettle's additional ones.
     All,
-    /// All but the availability rules, for another system in the simulator.
+    /// All except the availability checks. Used for other systems in the simulator.
     Safety,
-    /// What etcd's API documentation guarantees, for real processes of another server.
+    /// Only the guarantees in etcd's API documentation. Used for real processes of other servers.
     Etcd,
 }
 
 impl Scope {
     pub(super) fn counts(self, check: &str) -> bool {
-        // Without these, a run in which nothing worked would pass.
+        // These checks always count. Otherwise a run in which nothing worked would pass.
         let is_basic = matches!(check, "floor" | "examined" | "converge");
         let is_of_service =
             check.starts_with("service.") || anomaly(check) == Some(Anomaly::Unavailability.name());

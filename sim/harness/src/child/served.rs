@@ -1,4 +1,4 @@
-//! Hands the service of a run to its judge: records, calls, faults, leaders, and what is asked.
+//! Prepares the input of the availability checks: history, calls, exemptions, leader changes and limits.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -16,20 +16,20 @@ use crate::sabotage::sabotaged;
 
 const MILLISECOND_NS: u64 = 1_000_000;
 
-/// The longest time until the supervisor starts a member again that ended by itself.
+/// Maximum delay before the supervisor restarts a member that exited (ns).
 const RESTART_NS: u64 = 1_250 * MILLISECOND_NS;
 
-/// The longest time in which a member gets its log or its state back, once the others serve.
+/// Time allowed for a member to restore its log or state from its peers, once they are available (ns).
 const REPAIR_NS: u64 = 3_000 * MILLISECOND_NS;
 
-/// What each MiB of an answer may take on its way (ns). HTTP/2 lets a client's window come at a time, however quick the
-/// member is: over a network of 2 ms, answers of 1 to 15 MiB took 75 to 110 ms for each.
+/// Transfer time allowed per MiB of a response (ns). HTTP/2 flow control sends one window per round trip, however fast
+/// the member is: with 2 ms of network latency, responses of 1 to 15 MiB take 75 to 110 ms per MiB.
 const MIB_NS: u64 = 100 * MILLISECOND_NS;
 
-/// Windows of the simulated TCP in a MiB.
+/// Number of simulated TCP windows per MiB.
 const WINDOWS: u64 = 4;
 
-/// Judges the service of a run.
+/// Runs the availability checks on a finished run.
 pub(super) fn service_of(plan: &Plan, outcome: &Outcome, history: &History) -> Availability {
     let Timeline { end_ns, leaders, stops, .. } = &outcome.timeline;
     let mut exemptions = outcome.exemptions.clone();
@@ -64,7 +64,7 @@ pub(super) fn service_of(plan: &Plan, outcome: &Outcome, history: &History) -> A
     })
 }
 
-/// A network on which the election timeout is too short strikes everybody from begin to end.
+/// Exempts all members for the whole run if the election timeout is too short for the network latency.
 ///
 /// # Source
 /// etcd's tuning guide: the election timeout should be at least ten round trips.
@@ -83,16 +83,16 @@ fn too_slow(plan: &Plan) -> Option<Exemption> {
     })
 }
 
-/// Whether so many members ended and never had their files again that the others are no quorum: then
-/// nobody can give anything back.
+/// Returns whether the members that exited and never recovered leave less than a quorum. In that case no member can be
+/// repaired from its peers.
 fn too_few_are_left(members: u32, stops: &[Stop]) -> bool {
     let lost: BTreeSet<u32> =
         stops.iter().filter(|stop| stop.back_ns.is_none()).map(|stop| stop.member).collect();
     members - (lost.len() as u32) < members / 2 + 1
 }
 
-/// When others were down that ended too often, if the rest is no majority of the others: a member that has lost its log
-/// asks a majority of them whether it may begin anew.
+/// Returns the downtimes of other members that the supervisor gave up on, if the remaining peers are not a majority of
+/// all peers. A member that has lost its log needs the consent of such a majority to rejoin.
 fn helpers_away(members: u32, stop: &Stop, stops: &[Stop]) -> Vec<Range<u64>> {
     let away = stops.iter().filter(|other| other.last && other.member != stop.member);
     let away: Vec<_> = away.map(|other| other.at_ns..other.back_ns.unwrap_or(u64::MAX)).collect();
@@ -100,7 +100,7 @@ fn helpers_away(members: u32, stop: &Stop, stops: &[Stop]) -> Vec<Range<u64>> {
     if others.saturating_sub(away.len()) > others / 2 { Vec::new() } else { away }
 }
 
-/// A member that starts without a log and waits for the others is as good as down.
+/// Treats a member that starts without a log as down for as long as it waits for its peers.
 fn joins_late(newcomer: &Newcomer, end_ns: u64) -> Option<Stop> {
     let Newcomer { member, at_ns, began_ns } = *newcomer;
     let is_late = began_ns.is_none_or(|began_ns| began_ns > at_ns + RESTART_NS);
@@ -108,15 +108,14 @@ fn joins_late(newcomer: &Newcomer, end_ns: u64) -> Option<Stop> {
         member: member.into(),
         at_ns,
         back_ns: Some(began_ns.unwrap_or(end_ns)),
-        reason: "waits for the others".to_owned(),
+        reason: "waits for its peers before it can join".to_owned(),
         last: false,
         explained: true,
     })
 }
 
-/// A member that ended by itself does not serve until it has started again and, if it lost its log or its
-/// state, has got that back from the others: soon after nothing strikes the others any more. Whether
-/// its end had a cause is a finding of its own.
+/// Returns the exemption for a member that exited. It lasts until the member has restarted and restored any lost log or
+/// state, which must happen soon after no fault affects its peers. A separate check reports unexplained exits.
 fn stopped(stop: &Stop, obstacles: &[Range<u64>], recovery_ns: u64, is_short: bool) -> Exemption {
     let start_ns = stop.at_ns + RESTART_NS;
     let owed_ns = |from_ns: u64| from_ns.saturating_add(recovery_ns + REPAIR_NS);
@@ -147,13 +146,13 @@ fn settings(plan: &Plan) -> ServiceSettings {
         pending_ns: asked.pending_ns,
         changes_per_fault: asked.changes_per_fault,
         change_every_ns: asked.change_every_ns,
-        // The limits of a real member are not known.
+        // The proposal limit of a real process is unknown.
         has_waiting_room: cfg!(madsim) && plan.limits.waiting_proposals >= 1_000,
     }
 }
 
-/// Where a write goes in segments, one of the hundreds in a window meets the tail of the latency, and the others wait
-/// behind it.
+/// Returns the transfer time allowed per MiB. If the network splits writes into segments, one of the hundreds in each
+/// window hits the tail latency and blocks those behind it.
 fn mib_ns(plan: &Plan) -> u64 {
     let is_cut = plan.network.segment_bytes > 0;
     MIB_NS + if is_cut { WINDOWS * plan.network.latency.tail_ns } else { 0 }
@@ -170,7 +169,7 @@ mod tests {
         start_s * SECOND_NS..end_s * SECOND_NS
     }
 
-    /// Until when a member that ended at 10 s is excused, in milliseconds.
+    /// Returns when the exemption of a member that exited at 10 s ends (ms).
     fn excused_ms(back_s: u64, obstacles: &[Range<u64>]) -> u64 {
         let stop = Stop {
             member: 2,
@@ -198,9 +197,9 @@ mod tests {
         assert_eq!(
             away(3, &[stop(2, false), stop(3, true)]),
             0,
-            "it starts again, or is the one that waits"
+            "m2 restarts by itself, and m3 is the waiting member"
         );
-        assert_eq!(away(5, &[stop(2, true)]), 0, "three others are there");
+        assert_eq!(away(5, &[stop(2, true)]), 0, "three of the four peers are up");
         assert_eq!(away(5, &[stop(1, true), stop(2, true)]), 2);
     }
 
@@ -210,18 +209,22 @@ mod tests {
             |began_ns| Newcomer { member: Member::new(2), at_ns: 5 * SECOND_NS, began_ns };
         let back =
             |began_ns| joins_late(&newcomer(began_ns), 60 * SECOND_NS).map(|stop| stop.back_ns);
-        assert_eq!(back(Some(6 * SECOND_NS)), None, "that is no longer than any start");
+        assert_eq!(back(Some(6 * SECOND_NS)), None, "a normal start takes as long");
         assert_eq!(back(Some(9 * SECOND_NS)), Some(Some(9 * SECOND_NS)));
-        assert_eq!(back(None), Some(Some(60 * SECOND_NS)), "it never began");
+        assert_eq!(back(None), Some(Some(60 * SECOND_NS)), "the member never joined");
     }
 
     #[test]
     fn a_member_is_excused_while_it_cannot_get_its_disk_back() {
-        assert_eq!(excused_ms(11, &[]), 11_250, "it has to start again");
+        assert_eq!(excused_ms(11, &[]), 11_250, "the restart delay is always exempt");
         assert_eq!(excused_ms(14, &[]), 14_000);
-        assert_eq!(excused_ms(60, &[]), 19_250, "nothing keeps the others from helping");
+        assert_eq!(excused_ms(60, &[]), 19_250, "no fault delays the repair");
         assert_eq!(excused_ms(60, &[strike(5, 30)]), 38_000);
         assert_eq!(excused_ms(60, &[strike(5, 30), strike(33, 50)]), 58_000);
-        assert_eq!(excused_ms(60, &[strike(25, 50)]), 19_250, "that came too late to matter");
+        assert_eq!(
+            excused_ms(60, &[strike(25, 50)]),
+            19_250,
+            "the fault starts after the repair was due"
+        );
     }
 }

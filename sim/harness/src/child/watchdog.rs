@@ -1,16 +1,14 @@
-//! Ends a run that would never end, and says what the run was doing.
+//! Terminates a run that hangs, and reports its last events.
 //!
-//! Two things end a run early, and both are errors of the harness: nothing is known of the cluster.
+//! Exceeding any of these limits is a harness error, which says nothing about the cluster:
 //!
-//! - The *event budget* ends a run whose events never end. It counts events and no time, so a slow
-//!   machine changes nothing: a run that spends its budget is an error on every machine.
-//! - The *watchdog* ends a run in which nothing happens any more: code that loops without an event,
-//!   or a real lock that nobody gives back. As long as there are events, no time is too long.
+//! - The *event budget* catches livelock. It counts events and not time, so the result is the same on every machine.
+//! - The *idle limit* catches a run that produces no more events, such as a busy loop or a deadlock on an OS mutex. It
+//!   never fires while events keep occurring.
+//! - The caller may also set a wall-clock timeout.
 //!
-//! Whoever asks for a run may wait only so long for it: the watchdog ends that run as well.
-//!
-//! The watchdog is a real thread beside the simulation. It looks at the process's CPU time and at the
-//! number of events now and then: the run cannot notice the watchdog.
+//! The watchdog is an OS thread outside the simulation. It only polls the process's CPU time and the event count, so it
+//! cannot affect the run.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,33 +20,33 @@ use crate::error::{EXIT_HARNESS, HarnessError};
 
 use crate::trace::Trace;
 
-/// More events than this are a run that makes no progress. The busiest swarm runs have half a million.
+/// Event budget of a run. The busiest swarm runs have half a million events.
 const EVENTS_MAX: u64 = 5_000_000;
 
-/// CPU time without an event; the slowest step of a run takes milliseconds.
+/// Maximum CPU time without an event. The slowest step of a run takes milliseconds.
 const CPU_SECONDS: f64 = 60.0;
 
-/// The judge has no events, and budgets of its own: it may take so many times as long.
+/// Multiplier of the idle limits while the history is checked. The checker emits no events and has its own budgets.
 const JUDGE: f64 = 10.0;
 
-/// Looks so often.
+/// Polling interval of the watchdog.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// Real time without an event, in looks: ten minutes, against a run that sleeps for ever.
+/// Maximum number of polls without an event (ten minutes). Catches a run that blocks without using CPU.
 const LOOKS: u64 = 6000;
 
-/// What the watchdog last saw of a run.
+/// The run's progress as of the last poll.
 #[derive(Debug, Default)]
 struct Progress {
     events: u64,
     /// CPU time of the process at the latest event (s).
     cpu_seconds: f64,
-    /// Looks since then.
+    /// Number of polls since the latest event.
     looks: u64,
 }
 
 impl Progress {
-    /// Looks at a run: the reason to end it, if there is one.
+    /// Records one poll. Returns an error if the run must be terminated.
     fn look(&mut self, events: u64, cpu_seconds: f64, is_judged: bool) -> Option<HarnessError> {
         if let Err(spent) = within_budget(events) {
             return Some(spent);
@@ -68,12 +66,12 @@ impl Progress {
     }
 }
 
-/// Refuses a run that has spent its events.
+/// Returns an error if the run has exceeded its event budget.
 fn within_budget(events: u64) -> Result<(), HarnessError> {
     if events > EVENTS_MAX { Err(HarnessError::NoProgress { events: EVENTS_MAX }) } else { Ok(()) }
 }
 
-/// Watches the run of this process.
+/// The watchdog of this process's run.
 #[derive(Debug)]
 pub(super) struct Watchdog {
     trace: Trace,
@@ -81,7 +79,7 @@ pub(super) struct Watchdog {
 }
 
 impl Watchdog {
-    /// Starts it. The run may take so many real seconds.
+    /// Starts the watchdog thread. `seconds` is an optional wall-clock timeout.
     #[allow(
         clippy::disallowed_methods,
         reason = "it watches the real process, not the simulated world"
@@ -102,25 +100,25 @@ impl Watchdog {
                 }
             };
             let trace = trace.recent().iter().map(ToString::to_string).collect();
-            // The parent may be gone; then nobody listens.
+            // The write fails if the parent has already exited.
             let _ = say(&Answer::Harness { reason: error.to_string(), trace });
             std::process::exit(i32::from(EXIT_HARNESS));
         });
         watchdog
     }
 
-    /// The run is over, and its judgement begins. Whether the run kept to its budget does not depend
-    /// on when the watchdog looked last.
+    /// Marks the end of the simulation and the start of checking. Checks the event budget once more, so that the result
+    /// does not depend on when the watchdog last polled.
     pub(super) fn ended(&self) -> Result<(), HarnessError> {
         self.is_judged.store(true, Ordering::Relaxed);
         within_budget(self.trace.events())
     }
 }
 
-/// CPU time this process has used, in seconds.
+/// Returns the CPU time that this process has used, in seconds.
 #[allow(unsafe_code, reason = "std has no CPU time")]
 fn cpu_seconds() -> f64 {
-    // SAFETY: rusage is plain integers, for which all zero bytes are a value.
+    // SAFETY: `rusage` consists of integers, for which all-zero bytes are valid.
     let mut usage: libc::rusage = unsafe { std::mem::zeroed() };
     // SAFETY: the pointer is to a live local of the right type.
     let failed = unsafe { libc::getrusage(libc::RUSAGE_SELF, &raw mut usage) };
@@ -133,8 +131,8 @@ fn cpu_seconds() -> f64 {
 mod tests {
     use super::*;
 
-    /// Looks again and again at a run that makes so many events for each CPU-second, which passes
-    /// between two looks; answers how many events there were, and why the run was ended.
+    /// Polls up to `most` times a run that produces `events` events and uses one CPU-second per poll. Returns the event
+    /// count and the error with which the run was terminated.
     fn watched(events: u64, most: u64) -> Option<(u64, String)> {
         let mut progress = Progress::default();
         (1..=most).find_map(|second| {
@@ -148,9 +146,13 @@ mod tests {
         for events in [1, 1000, 300_000] {
             let (seen, why) = watched(events, EVENTS_MAX + 2).unwrap();
             assert!(seen > EVENTS_MAX && seen <= EVENTS_MAX + events, "{seen}");
-            assert_eq!(why, "more than 5000000 events: the run makes no progress");
+            assert_eq!(why, "the run exceeded 5000000 events and is probably in a livelock");
         }
-        assert_eq!(watched(1000, 4000), None, "more than an hour, and still at work");
+        assert_eq!(
+            watched(1000, 4000),
+            None,
+            "a run that keeps producing events has no time limit"
+        );
     }
 
     #[test]
@@ -162,7 +164,7 @@ mod tests {
         assert_eq!((stuck(false), stuck(true)), (Some(61), Some(601)));
         let mut progress = Progress::default();
         let asleep = (0..=LOOKS + 1).find_map(|_| progress.look(7, 1.0, false)).unwrap();
-        assert_eq!(asleep.to_string(), "stuck: no event in 600 real seconds");
+        assert_eq!(asleep.to_string(), "the run is stuck: no event in 600 real seconds");
     }
 
     #[test]

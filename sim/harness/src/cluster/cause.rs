@@ -1,28 +1,31 @@
-//! What can cause the end of a member: a fault explains only ends of the kind that it brings about.
+//! Decides whether a disk fault explains a member's exit. A fault explains only the kinds of exit that it can cause.
 
 use crate::disk::{DiskEffect, FileClass};
 use crate::system::Cause;
 
-/// What a fault has done to a member's disk.
+/// The effect of one fault on one member's disk.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Struck {
-    /// Which files it strikes.
+    /// The files that the fault targets.
     pub(super) files: FileClass,
-    /// What had come of it when the member started last.
+    /// The fault's effect counters when the member last started.
     pub(super) before: DiskEffect,
-    /// What has come of it.
+    /// The fault's current effect counters.
     pub(super) now: DiskEffect,
-    /// Whether sectors that it damaged stand on the disk.
+    /// Whether sectors that the fault corrupted are still on the disk.
     pub(super) stands: bool,
 }
 
 impl Struck {
-    /// Whether it can have brought about such an end of the present life.
+    /// Returns whether the fault can have caused the current process to exit for the reason `end`.
     ///
-    /// An error is met in the life in which it was returned. Damage is met as long as it stands. What
-    /// was read of the state file may have been written to another page since, with its damage. A
-    /// sync that lied shows when power has failed, at any later start. What was once lost stays lost:
-    /// the member may be refused for it long after. The cluster forgets a fault once its damage is repaired.
+    /// - An I/O error explains only an exit of the process that received it.
+    /// - Corruption explains exits for as long as it is on the disk. Corrupt data read from the state file may have
+    ///   been copied to another page since.
+    /// - An ignored fsync can surface at any start after a power loss.
+    /// - Lost data stays lost, so peers may reject the member much later.
+    ///
+    /// The cluster forgets a fault once its damage is repaired.
     pub(super) fn explains(&self, end: Cause) -> bool {
         let Struck { files, before, now, stands } = *self;
         let strikes = |class: FileClass| files.covers(class) || class.covers(files);
@@ -86,10 +89,17 @@ mod tests {
         let now = DiskEffect { errors: 3, damaged_reads: 2, ..DiskEffect::default() };
         let later = Struck { before: now, ..struck(FileClass::Wal, now) };
         let lost = [Cause::Lost(FileClass::Wal)];
-        assert_eq!(explained(&later), lost, "errors and damage of an earlier life");
+        assert_eq!(explained(&later), lost, "the errors and corrupt reads predate this boot");
         let wal = [Cause::Damaged(FileClass::Wal), Cause::Lost(FileClass::Wal)];
-        assert_eq!(explained(&Struck { stands: true, ..later }), wal, "the damage stands");
+        assert_eq!(
+            explained(&Struck { stands: true, ..later }),
+            wal,
+            "the corruption is still on disk"
+        );
         let state = Struck { files: FileClass::State, ..later };
-        assert!(state.explains(Cause::Damaged(FileClass::State)), "a page takes its damage along");
+        assert!(
+            state.explains(Cause::Damaged(FileClass::State)),
+            "a corrupt page may have been copied"
+        );
     }
 }

@@ -1,29 +1,29 @@
-//! The cluster tells in which condition each member's process is, and which processes ended by themselves.
+//! Queries for the state of each member's process, and for the processes that exited on their own.
 
 use mettle_reports::timeline::Stop;
 
 use super::{Cluster, MemberProcess};
 use crate::member::Member;
 
-/// What a member's process is doing.
+/// The state of a member's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Condition {
-    /// It runs (perhaps paused).
+    /// Running, possibly paused.
     Up,
-    /// It does not run, and will be started again.
+    /// Not running, but will be restarted.
     Down,
-    /// It refused its own disk and stays down, or it ended too often and stays down until the
-    /// faults are over.
+    /// Not running and not restarted: permanently if the member rejected its own disk, or until the faults end if it
+    /// exited too often.
     Gone,
 }
 
 impl Cluster {
-    /// Names the present life of a member's process, or the last one.
+    /// Returns the boot number of the member's current or most recent process.
     pub fn life(&self, number: Member) -> u64 {
         self.members()[&number].life
     }
 
-    /// What a member's process does, in words: `up, life 2`.
+    /// Describes the state of a member's process, such as `up, boot 2`.
     pub fn process(&self, number: Member) -> String {
         let members = self.members();
         let MemberProcess { condition, frozen_by, life, .. } = &members[&number];
@@ -33,15 +33,15 @@ impl Cluster {
             Condition::Down => "down",
             Condition::Gone => "gone",
         };
-        format!("{does}, life {life}")
+        format!("{does}, boot {life}")
     }
 
-    /// Members whose process runs, ascending.
+    /// Returns the members whose process is running, in ascending order.
     pub fn running(&self) -> Vec<Member> {
         self.in_condition(Condition::Up)
     }
 
-    /// Members that are down for good, ascending.
+    /// Returns the members that the supervisor no longer restarts, in ascending order.
     pub fn gone(&self) -> Vec<Member> {
         self.in_condition(Condition::Gone)
     }
@@ -51,13 +51,13 @@ impl Cluster {
         members.iter().filter(|(_, m)| m.condition == condition).map(|(n, _)| *n).collect()
     }
 
-    /// Members that refused their own disks, ascending.
+    /// Returns the members that stay down because they rejected their own disk, in ascending order.
     pub fn refused(&self) -> Vec<Member> {
         let members = self.members();
         members.iter().filter(|(_, member)| member.refused).map(|(number, _)| *number).collect()
     }
 
-    /// The ends that no fault caused directly.
+    /// Returns the exits that the processes initiated themselves, as opposed to kills and requested stops.
     pub fn exits(&self) -> Vec<Stop> {
         self.0.exits.lock().expect("no holder panics").clone()
     }

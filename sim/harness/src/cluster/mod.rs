@@ -1,19 +1,16 @@
-//! The members as processes: started, killed, frozen, cut from power, and started again.
+//! The simulated member processes: start, kill, pause, power loss and restart.
 //!
-//! A member is a node of the runtime whose only task is [`System::run`]. A member's
-//! process ends in one of three ways, always in this order: first its disk and its sockets are
-//! *fenced* (the process reaches neither of them any more), then its tasks are dropped.
+//! Each member is a madsim node whose root task is [`System::run`]. When a process ends, its disk and sockets are first
+//! *fenced*, so that it can no longer reach them, and then its tasks are dropped. A process ends in one of three cases:
 //!
-//! - A fault ends the process ([`Cluster::kill`], [`Cluster::power_loss`]) and says when the next
-//!   one starts.
-//! - A trap at a probe ends the process in the middle of a poll: [`Cluster::fence`] acts at once,
-//!   and the supervisor drops the tasks, since a task cannot drop itself.
-//! - `run` returns. The supervisor starts the member again after about a second, at most
-//!   [`STARTS_PER_MINUTE_MAX`] times a minute, and again when all faults are over. A member that
-//!   cannot trust its disk stays down. In a maintenance run every end is followed by a start (`Restart=always`).
+//! - A fault ends it ([`Cluster::kill`], [`Cluster::power_loss`]) and decides when it restarts.
+//! - A trap at a probe crashes it in the middle of a poll. [`Cluster::fence`] takes effect immediately, and the
+//!   supervisor drops the tasks later, because a task cannot drop itself.
+//! - `run` returns. The supervisor restarts the member after about a second, at most [`STARTS_PER_MINUTE_MAX`] times a
+//!   minute, and again when all faults have ended. A member that rejected its own disk stays down. In a maintenance run
+//!   every exit is followed by a restart (`Restart=always`).
 //!
-//! A paused member is resumed before it is killed: its tasks would otherwise be dropped in the
-//! killer's context.
+//! A paused member is resumed before it is killed. Otherwise its tasks would be dropped in the caller's context.
 
 mod cause;
 mod condition;
@@ -43,10 +40,10 @@ use crate::system::{CommandLine, Seat, System};
 use crate::trace::Kind;
 use supervisor::Event;
 
-/// How often the supervisor starts a member again that ended by itself.
+/// Maximum number of times per minute that the supervisor restarts a member that exited.
 const STARTS_PER_MINUTE_MAX: usize = 5;
 
-/// All members; clones are handles to the same ones.
+/// The processes of all members. Clones share the same state.
 #[derive(Clone)]
 pub struct Cluster(Arc<Inner>);
 
@@ -63,31 +60,31 @@ struct Inner {
 struct MemberProcess {
     node: NodeId,
     condition: Condition,
-    /// The faults that keep it from running.
+    /// The faults that keep the process down.
     held_by: BTreeSet<FaultId>,
-    /// The faults that have frozen it. A fault that has stopped the clock too has what the monotonic clock showed.
+    /// The faults that have paused the process, with the monotonic clock reading for those that also stop its clock.
     frozen_by: BTreeMap<FaultId, Option<u64>>,
-    /// Counts starts; names one life of the process.
+    /// Boot number, which identifies one incarnation of the process.
     life: u64,
-    /// When the supervisor started it again (ns).
+    /// Times of the recent restarts by the supervisor (ns).
     restarts: Vec<u64>,
-    /// It refused its own disk.
+    /// Whether the member rejected its own disk.
     refused: bool,
-    /// Disk faults that struck it: which files, and what had come of each when it started last.
+    /// The member's disk faults, each with its target files and its effect counters at the last boot.
     disk_faults: BTreeMap<FaultId, (FileClass, DiskEffect)>,
-    /// What the next life takes with it.
+    /// Passes the arguments of the next boot to the node's root task.
     next: Arc<Mutex<Option<Life>>>,
-    /// Tells the running process to stop; taken when it was told.
+    /// Requests a graceful stop of the running process. `None` once used.
     stop: Option<oneshot::Sender<()>>,
-    /// The life that was told to stop.
+    /// The boot number of the process that received a stop request.
     told_to_stop: Option<u64>,
-    /// The place that its next life has.
+    /// The configuration for the next boot.
     seat: Seat,
-    /// The fault by which it is being removed: its process may end by itself.
+    /// The fault that is removing this member from the cluster, which makes an exit expected.
     retired_by: Option<FaultId>,
 }
 
-/// What one life of a process starts with.
+/// The arguments of one boot.
 struct Life {
     seat: Seat,
     platform: Platform,
@@ -130,7 +127,7 @@ impl Cluster {
             cluster.members().insert(number, member);
         }
         for number in Member::all(plan.members) {
-            // In a maintenance run the operator starts the founders.
+            // In a maintenance run the operator starts the initial members.
             if !plan.has_maintenance() {
                 cluster.boot(number);
             }
@@ -148,7 +145,7 @@ impl Cluster {
             let (system, events, environment) =
                 (system.clone(), events.clone(), environment.clone());
             async move {
-                // Nothing to run: this is the node's making, not a start.
+                // madsim also calls this when it creates the node, before the first boot.
                 let Some(Life { seat, platform, stop }) = taken else { return };
                 let life = seat.life;
                 let stop = async move {
@@ -187,7 +184,7 @@ impl Cluster {
         environment.trace.record(environment.now_ns(), Some(member), Kind::Process, words);
     }
 
-    /// Starts a member's process if it is down and no fault keeps it so.
+    /// Starts a member's process if it is down and no fault keeps it down.
     pub fn boot(&self, number: Member) {
         let mut members = self.members();
         let member = members.get_mut(&number).expect("a member of the plan");
@@ -210,7 +207,7 @@ impl Cluster {
         self.0.handle.restart(member.node);
     }
 
-    /// Starts a member again after a while, unless something else did so or ended it for good.
+    /// Starts a member after `delay`, unless it was started or taken down by a fault in the meantime.
     pub fn boot_after(&self, number: Member, delay: Duration) {
         let life = self.members()[&number].life;
         let cluster = self.clone();
@@ -223,27 +220,27 @@ impl Cluster {
         });
     }
 
-    /// From its next start on, a member is one that joins a cluster which runs.
+    /// Makes the member join an existing cluster, from its next start on.
     pub fn joins(&self, number: Member) {
         self.reseat(number, |seat| seat.joins = true);
     }
 
-    /// From its next start on, a member listens for its peers on another port.
+    /// Makes the member listen on a different peer port, from its next start on.
     pub fn moves(&self, number: Member) {
         self.reseat(number, |seat| seat.has_moved = true);
     }
 
-    /// From its next start on, a member has this quota, or none.
+    /// Sets or clears the member's backend quota, from its next start on.
     pub fn set_quota(&self, number: Member, bytes: Option<u64>) {
         self.reseat(number, |seat| seat.quota_bytes = bytes);
     }
 
-    /// From its next start on, a member runs the earlier program, or today's.
+    /// Selects the previous or the current server version, from the member's next start on.
     pub fn set_program(&self, number: Member, is_earlier: bool) {
         self.reseat(number, |seat| seat.is_downgraded = is_earlier);
     }
 
-    /// From its next start on, a member has these flags.
+    /// Sets the member's flags, from its next start on.
     pub fn set_command_line(&self, number: Member, flags: CommandLine) {
         self.reseat(number, |seat| seat.command_line = Some(flags));
     }
@@ -252,7 +249,7 @@ impl Cluster {
         change(&mut self.members().get_mut(&number).expect("a member of the plan").seat);
     }
 
-    /// The cluster knows a member by another id from now on.
+    /// Registers a new member id for a member with the observer.
     pub fn rename(&self, number: Member, id: u64) {
         let node = self.members()[&number].node;
         self.0.observer.introduce(node, number, id);

@@ -1,4 +1,4 @@
-//! Faults strike the members' processes: a fault ends a process, keeps it down or freezes it, and lets go of it.
+//! The operations with which faults kill, stop, pause and release member processes.
 
 use std::time::Duration;
 
@@ -11,8 +11,8 @@ use crate::member::Member;
 use crate::stream::FaultId;
 
 impl Cluster {
-    /// The process dies; the page cache survives. False when it did not run. It stays down until
-    /// the fault lets go of it ([`Cluster::release`]).
+    /// Kills the process; the page cache survives. The member stays down until [`Cluster::release`]. Returns `false` if
+    /// it was not running.
     pub fn kill(&self, number: Member, fault: FaultId) -> bool {
         let killed = self.end(number, |environment| environment.kill(number)).is_some();
         if killed {
@@ -21,8 +21,8 @@ impl Cluster {
         killed
     }
 
-    /// The process is killed if it runs, and stays down until the fault lets go of it. False when
-    /// the member is down for good.
+    /// Kills the process if it is running, and keeps the member down until [`Cluster::release`]. Returns `false` if the
+    /// supervisor has given up on the member.
     pub fn take_down(&self, number: Member, fault: FaultId) -> bool {
         match self.down_already(number) {
             Condition::Up => return self.kill(number, fault),
@@ -32,8 +32,8 @@ impl Cluster {
         true
     }
 
-    /// The machine loses power, and the page cache also of a process that is down already: that
-    /// one starts when the power is back, not before. `None` when it is down for good.
+    /// Cuts the machine's power, and keeps the member down until [`Cluster::release`]. The page cache is lost even if
+    /// the process was already down. Returns `None` if the supervisor has given up on the member.
     pub fn power_loss(
         &self,
         fault: FaultId,
@@ -52,11 +52,11 @@ impl Cluster {
         effect
     }
 
-    /// What a member's process does; a start that was planned for one that is down does nothing.
+    /// Returns the state of a member's process. If it is down, also cancels any scheduled restart.
     fn down_already(&self, number: Member) -> Condition {
         let mut members = self.members();
         let member = members.get_mut(&number).expect("a member of the plan");
-        // A new life: a start that was planned for the old one does nothing.
+        // A scheduled restart does nothing once the boot number has changed.
         member.life += u64::from(member.condition == Condition::Down);
         member.condition
     }
@@ -66,7 +66,7 @@ impl Cluster {
         members.get_mut(&number).expect("a member of the plan").held_by.insert(fault);
     }
 
-    /// A fault lets go of a member: it starts, unless another fault keeps it down.
+    /// Ends a fault's hold on a member, and starts the member unless another fault keeps it down.
     pub fn release(&self, number: Member, fault: FaultId) {
         let held = {
             let mut members = self.members();
@@ -84,8 +84,8 @@ impl Cluster {
         Some(effect)
     }
 
-    /// Fences a running member with `fence`, from within its own poll as well; whoever calls this
-    /// has its tasks dropped afterwards ([`Cluster::drop_tasks`]).
+    /// Cuts a running member off from its disk and sockets by calling `fence`. This is safe from within the member's
+    /// own poll. The caller must then have the tasks dropped ([`Cluster::drop_tasks`]).
     pub fn fence<T>(&self, number: Member, fence: impl FnOnce(&Environment) -> T) -> Option<T> {
         let mut members = self.members();
         let member = members.get_mut(&number).expect("a member of the plan");
@@ -101,14 +101,14 @@ impl Cluster {
         Some(effect)
     }
 
-    /// Has the supervisor drop the tasks of a fenced member and start it again after `down`.
+    /// Makes the supervisor drop the tasks of a fenced member and restart it after `down`.
     pub fn drop_tasks(&self, number: Member, down: Duration) {
         let life = self.members()[&number].life;
         drop(self.0.events.send(Event::Fenced { member: number, life, down }));
     }
 
-    /// Tells a running process to stop. False when it does not run or was told already. It stays
-    /// down until the fault lets go of it.
+    /// Requests a graceful stop. The member then stays down until [`Cluster::release`]. Returns `false` if the process
+    /// is not running or is already stopping.
     pub fn stop(&self, number: Member, fault: FaultId) -> bool {
         let mut members = self.members();
         let member = members.get_mut(&number).expect("a member of the plan");
@@ -122,8 +122,8 @@ impl Cluster {
         told
     }
 
-    /// A running member is being removed: its process may end by itself, and whenever it ends it stays down until the
-    /// fault lets go of it. False when it does not run.
+    /// Marks a running member as being removed from the cluster. Its exit is then expected, and it stays down until
+    /// [`Cluster::release`]. Returns `false` if it is not running.
     pub fn retire(&self, number: Member, fault: FaultId) -> bool {
         let mut members = self.members();
         let member = members.get_mut(&number).expect("a member of the plan");
@@ -135,12 +135,12 @@ impl Cluster {
         runs
     }
 
-    /// Freezes a running process. False when it does not run.
+    /// Pauses the process. Returns `false` if it is not running.
     pub fn pause(&self, number: Member, fault: FaultId) -> bool {
         self.freeze(number, fault, None)
     }
 
-    /// A pause after which the monotonic clock shows what it showed before.
+    /// Pauses the process and also stops its monotonic clock, like a machine suspend.
     pub fn suspend(&self, number: Member, fault: FaultId) -> bool {
         self.freeze(number, fault, Some(self.0.environment.clock.monotonic(Host::Member(number))))
     }
@@ -159,11 +159,11 @@ impl Cluster {
         true
     }
 
-    /// A fault thaws the process that it froze, unless another fault keeps it frozen.
+    /// Ends a fault's pause, and resumes the process unless another fault keeps it paused.
     pub fn resume(&self, number: Member, fault: FaultId) {
         let mut members = self.members();
         let member = members.get_mut(&number).expect("a member of the plan");
-        // Another fault may have ended the process. The next process has seen a later time.
+        // Another fault may have killed the process. Its successor has read a later time, so do not rewind.
         let Some(shown_ns) = member.frozen_by.remove(&fault) else { return };
         if let Some(shown_ns) = shown_ns {
             self.0.environment.clock.rewind(Host::Member(number), shown_ns);
@@ -174,14 +174,14 @@ impl Cluster {
         }
     }
 
-    /// Freezes a member, or keeps it down, until it is raised.
+    /// Pauses a running member, or keeps a stopped one down, until [`Cluster::raise`].
     pub fn set_aside(&self, number: Member, id: FaultId) {
         if !self.pause(number, id) {
             self.hold(number, id);
         }
     }
 
-    /// Remembers that a fault strikes these files of a member: it may explain why the member ends.
+    /// Records that a disk fault targets these files of a member, so that it can explain a later exit.
     pub fn disk_fault(&self, number: Member, fault: FaultId, files: FileClass) {
         let mut members = self.members();
         let member = members.get_mut(&number).expect("a member of the plan");
@@ -194,12 +194,12 @@ impl Cluster {
         members.get_mut(&number).expect("a member of the plan").disk_faults.remove(&fault);
     }
 
-    /// Which files of a member a fault has struck, if any.
+    /// Returns the files of a member that `fault` targets, if any.
     pub fn struck_files(&self, number: Member, fault: FaultId) -> Option<FileClass> {
         self.members()[&number].disk_faults.get(&fault).map(|(files, _)| *files)
     }
 
-    /// Thaws all, and starts all that are down, whatever keeps them so.
+    /// Calls [`Cluster::raise`] for every member.
     pub fn raise_all(&self) {
         let numbers: Vec<Member> = self.members().keys().copied().collect();
         for number in numbers {
@@ -207,7 +207,7 @@ impl Cluster {
         }
     }
 
-    /// Thaws a member, and starts it if it is down, whatever keeps it so. Its earlier ends no longer count.
+    /// Resumes or starts a member regardless of any fault that holds it, and resets its restart limit.
     pub fn raise(&self, number: Member) {
         {
             let mut members = self.members();
@@ -225,7 +225,7 @@ impl Cluster {
         self.boot(number);
     }
 
-    /// Ends all members.
+    /// Kills all running members.
     pub fn end_all(&self) {
         for number in self.running() {
             self.end(number, |environment| environment.kill(number));

@@ -1,4 +1,4 @@
-//! Starts members again after their processes ended, and drops the tasks of fenced members.
+//! Restarts members that exited, and drops the tasks of fenced members.
 
 use std::time::Duration;
 
@@ -14,30 +14,30 @@ use crate::system::{Cause, Ended};
 
 const MINUTE_NS: u64 = 60_000_000_000;
 
-/// What the supervisor is told.
+/// A notification to the supervisor.
 #[derive(Debug)]
 pub(super) enum Event {
     /// `run` returned; the member is fenced and its tasks are being dropped.
     Ended {
-        /// Which member.
+        /// The member that exited.
         member: Member,
-        /// In which life.
+        /// The boot number of the process.
         life: u64,
-        /// With what.
+        /// The result of `run`.
         ended: Result<(), Ended>,
     },
     /// A trap fenced the member in the middle of a poll.
     Fenced {
-        /// Which member.
+        /// The fenced member.
         member: Member,
-        /// In which life.
+        /// The boot number of the process.
         life: u64,
-        /// How long it stays down.
+        /// Delay before the restart.
         down: Duration,
     },
 }
 
-/// Runs until the cluster is gone.
+/// Handles events until the channel closes.
 pub(super) async fn run(cluster: Cluster, mut events: mpsc::UnboundedReceiver<Event>) {
     while let Some(event) = events.recv().await {
         match event {
@@ -94,7 +94,7 @@ impl Cluster {
             last
         };
         self.note(number, format_args!("ended by itself: {reason}"));
-        // A maintenance run checks at its end which members had to serve.
+        // A maintenance run accepts any exit, and checks at its end which members must be serving.
         let explained = always || self.explained(number, cause);
         let exit =
             Stop { member: number.into(), at_ns: now_ns, back_ns: None, reason, last, explained };
@@ -106,7 +106,7 @@ impl Cluster {
         }
     }
 
-    /// Whether a fault that struck the member's disk can have caused such an end.
+    /// Returns whether any fault on the member's disk can have caused an exit of this kind.
     fn explained(&self, number: Member, end: Cause) -> bool {
         if sabotaged!("every end is explained") {
             return true;

@@ -1,7 +1,7 @@
-//! Members as processes: who starts them, who keeps them down, and what a fence holds back.
+//! Tests of starting, killing, pausing and fencing simulated member processes.
 //!
-//! Each story runs the real server in a process of its own: the server's hook is set once in a
-//! process, and the observer of another test must not hear these members.
+//! Each test runs the real server in a subprocess, because the server's hook can be set only once per process, and
+//! another test's observer must not receive these members' events.
 
 use std::future::Future;
 use std::process::Command;
@@ -16,7 +16,7 @@ use crate::planner;
 use crate::system::Mettle;
 use crate::trace::{Keep as KeepLines, Trace};
 
-/// Set in the process that runs one story.
+/// Environment variable that marks the subprocess of a test.
 const ALONE: &str = "METTLE_TEST_ALONE";
 
 const MS: Duration = Duration::from_millis(1);
@@ -24,7 +24,7 @@ const M1: Member = Member::new(1);
 const FIRST: FaultId = FaultId(1);
 const SECOND: FaultId = FaultId(2);
 
-/// A cluster of one member, and its world.
+/// A single-member cluster and its simulated environment.
 struct Story {
     cluster: Cluster,
     environment: Environment,
@@ -43,14 +43,14 @@ impl Story {
         self.cluster.members()[&M1].life
     }
 
-    /// Whether the member does anything in the next second.
+    /// Returns whether the member produces any event in the next second.
     async fn acts(&self) -> bool {
         let before = self.environment.trace.member_hash(M1);
         self.wait(1000 * MS).await;
         self.environment.trace.member_hash(M1) != before
     }
 
-    /// Waits until the member has ended by itself so many times.
+    /// Waits until the member has exited `times` times.
     async fn ends(&self, times: usize) -> Vec<Stop> {
         for _ in 0..600 {
             if self.cluster.exits().len() >= times {
@@ -58,10 +58,10 @@ impl Story {
             }
             self.wait(100 * MS).await;
         }
-        panic!("{:?} after a minute", self.cluster.exits());
+        panic!("too few exits after a minute: {:?}", self.cluster.exits());
     }
 
-    /// Every sync fails from now on.
+    /// Makes every later fsync fail.
     fn break_syncs(&self, fault: FaultId) {
         let class = FileClass::Any;
         let broken = DiskFault::SyncError { class, sticky: true, cache: FailedSync::Kept };
@@ -69,7 +69,7 @@ impl Story {
     }
 }
 
-/// Runs the story of the test `name`, in a process of its own.
+/// Runs the body of the test `name` in a subprocess.
 fn story<F: Future<Output = ()>>(name: &str, tell: impl FnOnce(Story) -> F + Send + 'static) {
     if std::env::var_os(ALONE).is_none() {
         let test = format!("cluster::tests::{name}");
@@ -81,7 +81,7 @@ fn story<F: Future<Output = ()>>(name: &str, tell: impl FnOnce(Story) -> F + Sen
         assert!(passed, "{said}{}", String::from_utf8_lossy(&child.stderr));
         return;
     }
-    #[expect(clippy::disallowed_methods, reason = "a run lives on a fresh thread")]
+    #[expect(clippy::disallowed_methods, reason = "a simulation needs a fresh thread")]
     let thread = std::thread::spawn(move || {
         let runtime = Runtime::with_seed_and_config(1, madsim::Config::default());
         runtime.block_on(async move {
@@ -96,10 +96,10 @@ fn story<F: Future<Output = ()>>(name: &str, tell: impl FnOnce(Story) -> F + Sen
             let cluster = Cluster::start(&system, &plan, environment.clone(), &observer);
             let story = Story { cluster, environment };
             story.wait(3000 * MS).await;
-            assert!(story.runs() && story.acts().await, "the story begins with a healthy member");
+            assert!(story.runs() && story.acts().await, "the member must be healthy at the start");
             tell(story).await;
         });
-        // Tasks that are left behind would be dropped outside of any member.
+        // Dropping the runtime would drop the remaining tasks outside their member's context.
         std::mem::forget(runtime);
     });
     thread.join().unwrap();
@@ -113,7 +113,7 @@ fn a_kill_that_ends_does_not_boot_a_machine_without_power() {
         assert!(cluster.power_loss(SECOND, M1, PowerLoss::clean(Keep::Nothing)).is_some());
         cluster.release(M1, FIRST);
         story.wait(100 * MS).await;
-        assert!(!story.runs() && !story.acts().await, "there is no power");
+        assert!(!story.runs() && !story.acts().await, "the power is still off");
         cluster.release(M1, SECOND);
         assert!(story.runs() && story.acts().await);
     });
@@ -127,9 +127,9 @@ fn a_pause_lasts_as_long_as_the_longest_of_those_that_overlap() {
         story.wait(100 * MS).await;
         assert!(!story.acts().await);
         cluster.resume(M1, FIRST);
-        assert!(!story.acts().await, "the second pause goes on");
+        assert!(!story.acts().await, "the second pause is still active");
         cluster.resume(M1, FIRST);
-        assert!(!story.acts().await, "a pause ends once");
+        assert!(!story.acts().await, "resuming the first pause twice must not end the second");
         cluster.resume(M1, SECOND);
         assert!(story.acts().await);
     });
@@ -143,7 +143,7 @@ fn a_fenced_member_does_nothing_more_and_starts_when_its_time_has_come() {
             let cluster = &story.cluster;
             let fence = |environment: &Environment| environment.kill(M1);
             assert!(cluster.fence(M1, fence).is_some());
-            assert!(cluster.fence(M1, fence).is_none(), "one that does not run has no fence");
+            assert!(cluster.fence(M1, fence).is_none(), "only a running member can be fenced");
             assert!(!story.environment.is_alive(M1) && !story.runs());
             cluster.drop_tasks(M1, 3000 * MS);
             story.wait(100 * MS).await;
@@ -152,7 +152,11 @@ fn a_fenced_member_does_nothing_more_and_starts_when_its_time_has_come() {
             assert!(!story.runs());
             story.wait(200 * MS).await;
             assert!(story.runs() && story.acts().await);
-            assert_eq!((story.life(), cluster.exits().len()), (2, 0), "no end of its own");
+            assert_eq!(
+                (story.life(), cluster.exits().len()),
+                (2, 0),
+                "fencing does not count as an exit"
+            );
         },
     );
 }
@@ -164,7 +168,7 @@ fn a_start_that_was_planned_for_an_earlier_life_does_nothing() {
         assert!(cluster.fence(M1, |environment| environment.kill(M1)).is_some());
         cluster.drop_tasks(M1, 1000 * MS);
         story.wait(100 * MS).await;
-        assert!(cluster.take_down(M1, FIRST), "it is down already, and is kept so");
+        assert!(cluster.take_down(M1, FIRST), "a member that is already down can be held down");
         story.wait(2000 * MS).await;
         assert!(!story.runs());
         cluster.release(M1, FIRST);
@@ -177,7 +181,7 @@ fn a_member_that_ends_by_itself_starts_again_and_its_end_needs_a_fault_to_explai
     let name = "a_member_that_ends_by_itself_starts_again_and_its_end_needs_a_fault_to_explain_it";
     story(name, |story| async move {
         let Story { cluster, environment } = &story;
-        // Nobody tells the supervisor of this fault.
+        // This fault is not registered with the supervisor, so the exit is unexplained.
         story.break_syncs(FIRST);
         assert!(cluster.kill(M1, SECOND));
         cluster.release(M1, SECOND);
@@ -224,7 +228,7 @@ fn a_member_that_cannot_trust_its_disk_stays_down_for_good() {
     story("a_member_that_cannot_trust_its_disk_stays_down_for_good", |story| async move {
         let Story { cluster, environment } = &story;
         assert!(cluster.kill(M1, SECOND));
-        // Its log is gone, and nobody else has one.
+        // Corrupt the WAL. There is no peer to repair it from.
         cluster.disk_fault(M1, FIRST, FileClass::Wal);
         environment.disk.rot(FIRST, M1, FileClass::Wal, 10_000);
         cluster.release(M1, SECOND);

@@ -1,4 +1,4 @@
-//! Derives the exemptions from the availability checks that a fault earns.
+//! Maps each fault to the exemptions from the availability checks that it causes.
 
 use mettle_checker::service::{Cause, Exemption, Impact, Scope};
 use mettle_scenarios::fault::{Between, Fault, Hinders, NetworkFault, OperatorAct, Reset};
@@ -7,7 +7,7 @@ use mettle_scenarios::plan::PlannedFault;
 use crate::member::Member;
 use crate::target::ResolvedTarget;
 
-/// The exemptions of a fault that begins now. They last until the fault is healed.
+/// Returns the exemptions of a fault that starts at `start_ns`. They last until the fault is healed.
 pub(super) fn of(planned: &PlannedFault, target: &ResolvedTarget, start_ns: u64) -> Vec<Exemption> {
     let exemption = |(scope, impact)| {
         let what = format!("{} of {target}", planned.fault.word());
@@ -20,7 +20,7 @@ pub(super) fn of(planned: &PlannedFault, target: &ResolvedTarget, start_ns: u64)
     scopes(&planned.fault, target).into_iter().map(exemption).collect()
 }
 
-/// The members' numbers, as the checker has them.
+/// Converts members to the numbers that the checker uses.
 pub(super) fn numbers(members: &[Member]) -> Vec<u64> {
     members.iter().map(|member| u32::from(*member).into()).collect()
 }

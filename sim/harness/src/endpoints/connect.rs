@@ -13,7 +13,7 @@ use crate::host::Host;
 use crate::machine::{Address, Endpoints};
 use crate::trace::Trace;
 
-/// etcd's default. Clients derive their keep-alive interval from it.
+/// etcd's default election timeout. Clients derive their keep-alive interval from it.
 const ELECTION_MS: u64 = 1_000;
 
 pub(super) fn place(cluster: &Endpoints, trace: Trace) -> Result<Place, HarnessError> {
@@ -35,7 +35,7 @@ pub(super) fn place(cluster: &Endpoints, trace: Trace) -> Result<Place, HarnessE
     Ok(Place { net, clock, now_ns, trace, election_ms: ELECTION_MS, is_http_apart: false })
 }
 
-/// One for each endpoint.
+/// One dialer per endpoint.
 struct Dialers(Vec<Outward>);
 
 impl Net for Dialers {

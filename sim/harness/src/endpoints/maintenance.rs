@@ -1,4 +1,4 @@
-//! The calls that affect the whole cluster. None is made unless the user allows it, and none is in the history.
+//! Maintenance calls that affect the whole cluster. They need the user's permission and are not in the history.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -12,7 +12,7 @@ use crate::machine::Allowed;
 /// Pause between two calls, and the timeout of each (ns).
 const PERIOD_NS: u64 = 3 * SECOND;
 
-/// Makes the allowed calls in turn. The user's faults may fail any of them.
+/// Cycles through the allowed calls. Errors are ignored, because the user's own faults can cause them.
 pub(super) async fn run(run: Arc<Shared>, allowed: Vec<Allowed>) {
     let mut client = run.unrecorded();
     let members =
@@ -31,7 +31,7 @@ pub(super) async fn run(run: Arc<Shared>, allowed: Vec<Allowed>) {
                     .await;
             }
             Allowed::Defragment => drop(client.defragment(member, PERIOD_NS).await),
-            // Only the leader takes the call.
+            // Only the leader accepts `MoveLeader`, so try every other member.
             Allowed::MoveLeader => {
                 for leader in run.members().filter(|other| *other != member) {
                     let _ = client.hand_over(leader, member, PERIOD_NS).await;

@@ -1,7 +1,7 @@
-//! A run against a cluster that runs already, and that other clients may use. The user brings the faults.
+//! Runs the workload against an existing cluster, which other clients may be using. The user injects any faults.
 //!
-//! The run reads, writes and watches only keys under a new prefix, and uses only leases that it granted. Revisions
-//! that others made are removed from the history before it is checked (`renumber`).
+//! The run reads, writes and watches only keys under a fresh prefix, and uses only leases that it granted. Revisions
+//! created by other clients are removed from the history before it is checked (`renumber`).
 
 mod connect;
 mod maintenance;
@@ -32,33 +32,33 @@ use crate::outcome::{Convergence, Outcome};
 use crate::recorder::Recorder;
 use crate::trace::Trace;
 
-/// Pause before a call or a watch is tried again (ns).
+/// Delay before a call or a watch is retried (ns).
 const RETRY_NS: u64 = 200 * MILLISECOND;
 /// How long the first read is retried (ns).
 const CONNECT_NS: u64 = 5 * SECOND;
-/// How long the calls after the traffic are retried, once the user has asked to stop (ns).
+/// How long the final calls are retried after the user has interrupted the run (ns).
 const STOPPING_NS: u64 = 10 * SECOND;
-/// A watch is opened again after this time, so that a stream that hangs does not stay (ns).
+/// Watches are reopened at this interval, so that a hung stream is replaced (ns).
 const WATCH_NS: u64 = 5 * SECOND;
 
-/// What the tasks of a run share.
+/// State shared by the tasks of a run.
 struct Shared {
     plan: Plan,
     place: Place,
     recorder: Recorder,
     endpoints: u32,
-    /// Ends with `/`.
+    /// The key prefix of this run. Ends with `/`.
     prefix: String,
     /// The leases that this run may have granted, and has not seen revoked.
     leases: Mutex<BTreeSet<i64>>,
-    /// Some watcher has delivered all events up to this revision.
+    /// The highest revision up to which some watcher has delivered all events.
     delivered: AtomicI64,
-    /// A compaction has kept the watchers from seeing some revisions.
+    /// Whether a compaction made the watchers miss some revisions.
     has_gap: AtomicBool,
     is_stopped: Arc<AtomicBool>,
 }
 
-/// Runs the plan's clients. The report's directory also gets the history with the cluster's own revisions.
+/// Runs the plan's clients. Also writes the raw history, with the cluster's own revisions, to the report directory.
 pub(crate) fn run(
     plan: &Plan,
     cluster: &Endpoints,
@@ -97,13 +97,13 @@ pub(crate) fn run(
     Ok(Outcome { records: renumber::renumbered(raw.records, base), doubt, ..outcome })
 }
 
-/// A number that does not depend on the seed: two runs with one seed may share a cluster.
+/// Returns a random number that is independent of the seed, because two runs with one seed may share a cluster.
 #[allow(clippy::disallowed_methods, reason = "a run on a shared cluster is not reproducible")]
 fn unique() -> u64 {
     rand::random()
 }
 
-/// The outcome, and the revision at which the prefix was empty.
+/// Runs the workload and cleans up. Returns the outcome, and a revision at which the prefix was empty.
 async fn stages(run: Arc<Shared>, cluster: &Endpoints) -> Result<(Outcome, i64), HarnessError> {
     let base = run.first_read().await?;
     run.delivered.store(base, Ordering::Relaxed);
@@ -130,7 +130,7 @@ async fn stages(run: Arc<Shared>, cluster: &Endpoints) -> Result<(Outcome, i64),
         ..Outcome::default()
     };
     if let Err(error) = run.clean_up().await {
-        // The verdict stands. The parent passes this on.
+        // A failed cleanup does not change the verdict. The parent forwards this warning.
         let _ = writeln!(std::io::stderr(), "warning: {error}");
     }
     Ok((outcome, base))
@@ -149,7 +149,7 @@ impl Shared {
         Client::new(self.place.clone(), number, self.endpoints, self.recorder.clone())
     }
 
-    /// A client whose calls are not in the history.
+    /// Returns a client whose calls are not recorded in the history.
     fn unrecorded(&self) -> Client {
         Client::new(self.place.clone(), ClientNumber::OPERATOR, self.endpoints, Recorder::default())
     }
@@ -162,7 +162,7 @@ impl Shared {
         self.now_ns() < self.plan.duration_ns && !self.is_stopped.load(Ordering::Relaxed)
     }
 
-    /// The first key and the end of the prefix.
+    /// Returns the `key` and `range_end` that cover the prefix.
     fn span(&self) -> (Blob, Blob) {
         let end = format!("{}0", &self.prefix[..self.prefix.len() - 1]);
         (Blob::from(&self.prefix[..]), Blob::from(end))
@@ -173,7 +173,7 @@ impl Shared {
         RangeRequest { key, range_end, ..RangeRequest::default() }
     }
 
-    /// The time until which a call after the traffic is retried.
+    /// Returns the retry deadline for the calls that follow the workload.
     fn final_deadline_ns(&self, from_ns: u64) -> u64 {
         let is_stopped = self.is_stopped.load(Ordering::Relaxed);
         from_ns
@@ -184,7 +184,7 @@ impl Shared {
             }
     }
 
-    /// Calls the endpoints in turn until one responds; the error is the last one.
+    /// Tries the endpoints round-robin until one responds. On failure, returns the last error.
     async fn insist(
         &self,
         client: &mut Client,
@@ -215,22 +215,25 @@ impl Shared {
             Ok(Response::Range(range)) if range.count == 0 => {
                 return Ok(range.header.unwrap_or_default().revision);
             }
-            Ok(_) => (format!("keys exist under {} already", self.prefix), "run it again"),
+            Ok(_) => (
+                format!("keys already exist under {}", self.prefix),
+                "run the command again to get a new prefix",
+            ),
             Err(error) => (
-                format!("no endpoint serves a read of {}: {error}", self.prefix),
+                format!("cannot read {} from any endpoint: {error}", self.prefix),
                 "check --endpoints and the TLS flags, as with `etcdctl endpoint health`",
             ),
         };
         Err(HarnessError::Endpoints { reason, remedy: remedy.to_owned() })
     }
 
-    /// Watches the prefix at one endpoint to the end of the run. The events show which revisions are this run's.
+    /// Watches the prefix at one endpoint until the run ends. The events show which revisions belong to this run.
     async fn watch(self: Arc<Self>, member: Member, base: i64) {
         let mut client = self.client(ClientNumber::evidence(member));
         let mut start_revision = base + 1;
         loop {
             let (key, range_end) = self.span();
-            // Without `prev_kv`, which another client's compaction could take away.
+            // No `prev_kv`: another client's compaction could remove the previous value.
             let request = WatchCreateRequest {
                 key,
                 range_end,
@@ -278,14 +281,14 @@ impl Shared {
             Ok(response) => response.header().unwrap_or_default().revision,
             Err(error) => {
                 return Convergence::Missed {
-                    reason: format!("no endpoint served the last calls: {error}"),
+                    reason: format!("the final read or write failed at every endpoint: {error}"),
                 };
             }
         };
         while self.delivered.load(Ordering::Relaxed) < revision {
             if self.now_ns() >= until_ns() {
                 return Convergence::Missed {
-                    reason: "no watcher delivered the last write".to_owned(),
+                    reason: "no watcher received the event for the final write in time".to_owned(),
                 };
             }
             client.pause(10 * MILLISECOND).await;
@@ -303,7 +306,7 @@ impl Shared {
         };
         let leases = std::mem::take(&mut *self.leases());
         for id in leases {
-            // A lease that stays expires by itself.
+            // If the revocation fails, the lease expires by itself.
             let _ = self
                 .insist(&mut client, || Request::LeaseRevoke(LeaseRequest { id }), until_ns)
                 .await;

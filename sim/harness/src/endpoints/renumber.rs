@@ -1,8 +1,8 @@
-//! Turns the recording of a prefix into the history of a store that holds nothing else.
+//! Renumbers a history recorded under a key prefix, so that it looks like the history of an otherwise empty store.
 //!
-//! The run's own revisions are those that its responses and events show for keys under the prefix. They are numbered
-//! 2, 3, … and any other revision becomes the last own revision before it, at which the prefix had the same content.
-//! The mapping keeps the order of revisions, so it hides no stale read and no lost write under the prefix.
+//! The run's own revisions are those that its responses and events show for keys under the prefix. They become 2, 3, …
+//! Any other revision maps to the latest own revision before it, at which the prefix had the same content. The mapping
+//! preserves order, so it cannot hide a stale read or a lost write under the prefix.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use mettle_checker::history::{
 struct Own(Vec<i64>);
 
 impl Own {
-    /// The new number of the state at a revision. 0 stays, since it means "none".
+    /// Maps a cluster revision to its new number. 0 means "none" and is unchanged.
     fn at(&self, revision: i64) -> i64 {
         if revision <= 0 {
             revision
@@ -24,7 +24,7 @@ impl Own {
     }
 }
 
-/// The records with new revisions. The prefix was empty at `base`.
+/// Returns the records with renumbered revisions. `base` is a revision at which the prefix was empty.
 pub(super) fn renumbered(mut records: Vec<Record>, base: i64) -> Vec<Record> {
     records.retain(|record| !met_a_compaction(record));
     let mut own: BTreeSet<i64> =
@@ -32,7 +32,7 @@ pub(super) fn renumbered(mut records: Vec<Record>, base: i64) -> Vec<Record> {
     for response in records.iter_mut().filter_map(|record| record.response.as_mut()) {
         visit(response, &mut |_| {}, &mut |kv| own.extend([kv.create_revision, kv.mod_revision]));
     }
-    // A write at or below the base keeps its number 1, which the checker refuses.
+    // A write at or below `base` maps to revision 1, which the checker rejects.
     let own = Own(own.into_iter().filter(|revision| *revision > base).collect());
     let mut members: BTreeMap<u64, u64> = BTreeMap::new();
     for (id, record) in (0..).zip(&mut records) {
@@ -51,7 +51,7 @@ pub(super) fn renumbered(mut records: Vec<Record>, base: i64) -> Vec<Record> {
             }
             _ => {}
         }
-        // An endpoint may be a load balancer, so only a response tells the member.
+        // An endpoint may be a load balancer, so only the response header identifies the member.
         let header =
             record.response.as_ref().and_then(Response::header).filter(|it| it.member_id != 0);
         let next = members.len() as u64 + 1;
@@ -66,7 +66,7 @@ pub(super) fn renumbered(mut records: Vec<Record>, base: i64) -> Vec<Record> {
     records
 }
 
-/// The workload's transactions write exactly when they succeed.
+/// Returns whether the operation created a revision. The workload's transactions write only if they succeed.
 fn makes_revision(record: &Record) -> bool {
     match &record.response {
         Some(Response::Put(_)) => true,
@@ -80,7 +80,7 @@ fn revision(record: &Record) -> Option<i64> {
     Some(record.response.as_ref()?.header()?.revision)
 }
 
-/// Whether a read or a watch failed because of a compaction. The history has no compactions that would explain it.
+/// Returns whether a read or watch failed because of a compaction. The history has no compactions to explain that.
 fn met_a_compaction(record: &Record) -> bool {
     match &record.response {
         Some(Response::Error(error)) => {
@@ -91,7 +91,7 @@ fn met_a_compaction(record: &Record) -> bool {
     }
 }
 
-/// Says so if an event shows a change under the prefix that no request of the run can have made.
+/// Describes the first event under the prefix that none of the run's requests can have caused, if there is one.
 pub(super) fn intrusion(records: &[Record]) -> Option<String> {
     let (mut puts, mut may_delete) = (BTreeSet::new(), false);
     for record in records {
@@ -121,7 +121,7 @@ pub(super) fn intrusion(records: &[Record]) -> Option<String> {
     ))
 }
 
-/// Visits the headers and the keys of a response.
+/// Visits every header and key-value pair in a response.
 fn visit(
     response: &mut Response,
     header: &mut dyn FnMut(&mut Header),
@@ -154,7 +154,7 @@ fn visit(
                         put.header.iter_mut().for_each(&mut *header);
                         kvs.extend(&mut put.prev_kv);
                     }
-                    // The workload has no others.
+                    // The workload's transactions contain only puts and ranges.
                     ResponseOp::DeleteRange(_) | ResponseOp::Txn(_) => {}
                 }
             }
@@ -179,7 +179,7 @@ mod tests {
         Header { revision, ..Header::default() }
     }
 
-    /// Two puts at the cluster's revisions 110 and 150, and then a read at `at` of the put at `shown`.
+    /// Checks puts at cluster revisions 110 and 150, then a read at revision `at` that returns the put at `shown`.
     fn verdict(at: i64, shown: i64) -> Verdict {
         let (key, value) = (Blob::from("k"), |revision: i64| Blob::from(revision.to_string()));
         let put = |id: u64, revision| {

@@ -1,5 +1,5 @@
-//! The requests of one client. Each names only keys under the run's prefix, leases of this client, and revisions at
-//! which the run itself wrote.
+//! The workload of one client on an existing cluster. It uses only keys under the run's prefix, the client's own
+//! leases, and revisions that the run itself wrote.
 
 use std::sync::Arc;
 
@@ -14,22 +14,22 @@ use crate::host::ClientNumber;
 use crate::member::Member;
 use crate::stream::{Stream, Streams};
 
-/// A lease outlives the run by this long, so none expires during it, and one that is left over still goes.
+/// Lease TTL beyond the length of the run. No lease expires during the run, and a leaked one expires eventually.
 const LEASE_MARGIN_S: u64 = 300;
 
-/// What a client remembers between its calls.
+/// The state that a client keeps between calls.
 struct Workload<'a> {
     run: &'a Shared,
     number: u16,
     random: Stream,
     writes: u64,
-    /// The key that it read last, and the revision of that key.
+    /// The key that the client read last, and its `mod_revision`.
     seen: Option<(Blob, i64)>,
     /// A lease whose grant was acknowledged.
     lease: Option<i64>,
 }
 
-/// Calls until the traffic ends.
+/// Sends requests until the workload ends.
 pub(super) async fn client(run: Arc<Shared>, number: u16) {
     let mut client = run.client(ClientNumber::traffic(number));
     let random = Streams::new(run.plan.seed).open("endpoints", number.into(), 0);
@@ -48,7 +48,7 @@ pub(super) async fn client(run: Arc<Shared>, number: u16) {
             (Request::LeaseRevoke(LeaseRequest { id }), Some(_)) => {
                 run.leases().remove(id);
             }
-            // The id may be that of another client's lease.
+            // The grant may have failed because the id belongs to another client, so never revoke it.
             (Request::LeaseGrant(grant), None) if called.outcome == Outcome::Fail => {
                 run.leases().remove(&grant.id);
             }

@@ -1,21 +1,21 @@
-//! The report folders that somebody may have meant who named a folder that is not there.
+//! Suggests similarly named report directories when the requested one does not exist.
 
 use std::path::Path;
 
 use mettle_scenarios::nearest;
 
-/// So many folders are offered.
+/// Maximum number of suggestions.
 const OFFERED: usize = 3;
 
-/// What to do about a report, or a file of a report, that cannot be read.
+/// Returns the remedy for a report, or a file in it, that cannot be read.
 pub(super) fn remedy(path: &Path) -> String {
     match similar(path).filter(|folders| !folders.is_empty()) {
         Some(folders) => format!("did you mean {}?", folders.join(" or ")),
-        None => "name a folder under target/reports".to_owned(),
+        None => "name a directory under target/reports".to_owned(),
     }
 }
 
-/// The reports beside the missing folder whose names begin with its name, or else the nearest report.
+/// Returns the sibling reports whose names start with the missing directory's name, or else the closest match.
 fn similar(path: &Path) -> Option<Vec<String>> {
     let is_missing = |path: &&Path| path.file_name().is_some() && !path.exists();
     let missing = path.ancestors().take_while(is_missing).last()?;
@@ -54,7 +54,7 @@ mod tests {
         };
         assert_eq!(remedy("faults-x-1/plan.json"), "did you mean faults-x-1-C1 or faults-x-1-R2?");
         assert_eq!(remedy("smoke-y-8"), "did you mean smoke-y-7?");
-        assert_eq!(remedy("nothing/plan.json"), "name a folder under target/reports");
+        assert_eq!(remedy("nothing/plan.json"), "name a directory under target/reports");
         std::fs::remove_dir_all(root).unwrap();
     }
 }

@@ -1,8 +1,7 @@
-//! Faults of clients: those that do not read, hang up in the middle of a call, move on, or ask for
-//! too much.
+//! Client faults: clients that stop reading, disconnect during a call, switch members, or overload the cluster.
 //!
-//! What a client's process does is done to its sockets: one that does not read leaves its bytes
-//! where they arrived, and one that hangs up lets go of its connection.
+//! Except for overload, these are injected at the socket level: the bytes for a slow reader stay in its receive buffer,
+//! and a disconnecting client's connection is reset.
 
 mod overload;
 
@@ -16,7 +15,7 @@ use crate::run_context::RunContext;
 use crate::stream::FaultId;
 use crate::target::ResolvedTarget;
 
-/// Acts, and heals after the duration.
+/// Injects the fault, and heals it after its duration.
 pub(super) async fn run(
     run: &RunContext,
     planned: &PlannedFault,
@@ -49,20 +48,19 @@ pub(super) async fn run(
     }
 }
 
-/// The clients let go of their connections; answers how many there were. Members learn of it when
-/// they next send.
+/// Drops the clients' connections, and returns how many there were. A member notices only when it next sends.
 fn hang_up(run: &RunContext, planned: &PlannedFault, directions: &[Direction]) -> u64 {
     let (id, net) = (FaultId(planned.id), &run.environment.net);
     directions.iter().map(|(member, client)| net.reset(id, *client, *member, Reset::HalfOpen)).sum()
 }
 
-/// Who hangs up, and how often.
+/// The connections to drop, and the interval at which to drop them.
 struct HangUps {
     calling: Vec<Direction>,
     period_ns: u64,
 }
 
-/// The clients hang up again and again.
+/// Drops the clients' connections periodically for the duration of the fault.
 async fn abandon(
     run: &RunContext,
     planned: &PlannedFault,

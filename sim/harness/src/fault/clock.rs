@@ -1,4 +1,4 @@
-//! Faults of the clocks: of members, and of the clients' deadlines.
+//! Clock faults on members and on clients.
 
 use mettle_scenarios::fault::{ClockFault, Way};
 use mettle_scenarios::plan::PlannedFault;
@@ -11,7 +11,7 @@ use crate::target::ResolvedTarget;
 
 const MILLION: i64 = 1_000_000;
 
-/// Acts, and sets the clocks right after the duration.
+/// Injects the fault, and corrects the clocks after its duration.
 pub(super) async fn run(
     run: &RunContext,
     planned: &PlannedFault,
@@ -43,7 +43,7 @@ pub(super) async fn run(
     run.fault_ends(planned, span);
 }
 
-/// Whether the clock of a process that runs is off by more than a heartbeat.
+/// Returns whether `host` is running and its clock is off by more than a heartbeat interval.
 fn is_off(run: &RunContext, host: Host) -> bool {
     let clocks = &run.environment.clock;
     let noticed_ns = run.plan.cluster.heartbeat_ms * 1_000_000;
@@ -60,7 +60,7 @@ fn signed(by: u64, way: Way) -> i64 {
     }
 }
 
-/// The clocks of a host are wrong from now on.
+/// Applies `fault` to the clocks of `host`.
 fn set_wrong(clocks: &Clocks, host: Host, fault: &ClockFault) {
     match *fault {
         ClockFault::ClockOffset { by_ns, way } => clocks.set_offset(host, signed(by_ns, way)),
@@ -73,16 +73,16 @@ fn set_wrong(clocks: &Clocks, host: Host, fault: &ClockFault) {
     }
 }
 
-/// How clocks jump to and fro.
-#[expect(clippy::struct_field_names, reason = "the unit stands last in each name")]
+/// Parameters of a clock that jumps back and forth.
+#[expect(clippy::struct_field_names, reason = "the suffix is the unit")]
 struct Strobe {
     by_ns: u64,
     period_ns: u64,
     end_ns: u64,
 }
 
-/// The clocks jump ahead and back, again and again. Answers whether one was off, from one jump to the
-/// next, while its process ran.
+/// Steps the clocks forward and back periodically. Returns whether the clock of a running process was ever noticeably
+/// off between two steps.
 async fn strobe(run: &RunContext, hosts: &[Host], strobe: Strobe) -> bool {
     let (mut way, mut was_off) = (Way::Ahead, false);
     let end_ns = strobe.end_ns.min(run.plan.duration_ns);

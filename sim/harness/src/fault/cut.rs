@@ -1,4 +1,4 @@
-//! Faults that cut the network in a shape: bridge, ring, flap, swizzle, and members without clients.
+//! Network partitions with a special shape or timing: bridge, ring, flap, swizzle, and isolation from clients.
 
 use mettle_scenarios::fault::CutFault;
 use mettle_scenarios::plan::PlannedFault;
@@ -11,7 +11,7 @@ use crate::run_context::RunContext;
 use crate::stream::{FaultId, Stream};
 use crate::target::ResolvedTarget;
 
-/// Acts, and heals after the duration.
+/// Injects the fault, and heals it after its duration.
 pub(super) async fn run(
     run: &RunContext,
     planned: &PlannedFault,
@@ -33,7 +33,7 @@ pub(super) async fn run(
     hold(run, planned, resolved, cut, |effect: NetEffect| effect.bytes_held > 0).await;
 }
 
-/// The rest falls into two halves by coins.
+/// Splits the non-target members into two random halves, and returns the links between the halves.
 fn bridge(resolved: &ResolvedTarget, stream: &mut Stream) -> Vec<Direction> {
     let rest = shuffled(&resolved.rest, stream);
     let (left, right) = rest.split_at(rest.len() / 2);
@@ -41,7 +41,7 @@ fn bridge(resolved: &ResolvedTarget, stream: &mut Stream) -> Vec<Direction> {
     both(&cut.collect::<Vec<_>>())
 }
 
-/// Members stand in a ring. Of five, each keeps its two neighbours; of three, each hears one only.
+/// Returns the links to cut for a ring. Of five members, each keeps two neighbours; of three, each receives from one.
 fn ring(members: u32) -> Vec<Direction> {
     let steps =
         |a: Member, b: Member| (b.index() + members as usize - a.index()) % members as usize;
@@ -54,7 +54,7 @@ fn ring(members: u32) -> Vec<Direction> {
     cut.map(|(a, b)| between(a, b)).collect()
 }
 
-/// How a partition comes and goes.
+/// The closed and open periods of a flapping partition.
 struct Rhythm {
     cut_ns: u64,
     open_ns: u64,
@@ -83,7 +83,7 @@ async fn flap(run: &RunContext, planned: &PlannedFault, resolved: &ResolvedTarge
     }
 }
 
-/// Clogs the members one by one in the first half of the duration, and releases them in the second.
+/// Clogs the members' links one member at a time in the first half of the duration, and unclogs them in the second.
 async fn swizzle(
     run: &RunContext,
     planned: &PlannedFault,
@@ -91,7 +91,7 @@ async fn swizzle(
     stream: &mut Stream,
 ) {
     let net = &run.environment.net;
-    // Each member's clog has an id of its own, so that it is healed alone.
+    // Each member's clog has its own fault id, so that it can be healed separately.
     let id = |member: Member| FaultId(planned.id | u32::from(member) << 28);
     let (clogged, released) =
         (shuffled(&resolved.group, stream), shuffled(&resolved.group, stream));
@@ -133,7 +133,7 @@ mod tests {
     use super::*;
     use crate::host::Host;
 
-    /// Whom each member hears, itself included.
+    /// Returns, for each member, the members that it can receive from, including itself.
     fn heard(members: u32) -> Vec<BTreeSet<Host>> {
         let cut = ring(members);
         let all = || Member::all(members).map(Host::Member);

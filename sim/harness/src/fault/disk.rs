@@ -1,4 +1,4 @@
-//! Faults of the disk: errors, lies, damage and slowness of single operations.
+//! Disk faults that affect individual operations: I/O errors, ignored fsyncs, corruption and latency.
 
 use mettle_scenarios::fault::{DiskFault, FailedSync, FileClass};
 use mettle_scenarios::plan::PlannedFault;
@@ -11,7 +11,7 @@ use crate::run_context::RunContext;
 use crate::stream::FaultId;
 use crate::target::ResolvedTarget;
 
-/// Acts, and heals after the duration.
+/// Injects the fault, and heals it after its duration.
 pub(super) async fn run(
     run: &RunContext,
     planned: &PlannedFault,
@@ -44,8 +44,8 @@ fn read_damaged(effect: DiskEffect) -> bool {
     effect.damaged_reads > 0
 }
 
-/// The fault as the simulated disk has it, when all files together hold so many bytes. Nothing for
-/// damage at rest, which happens at one moment, apart from operations.
+/// Converts a scenario's fault to that of the simulated disk, whose files total `used_bytes`. Returns `None` for
+/// corruption at rest, which is applied once and not per operation.
 fn simulated(fault: &DiskFault, used_bytes: u64) -> Option<disk::DiskFault> {
     Some(match *fault {
         DiskFault::ReadError { files, sticky } => {
@@ -78,7 +78,7 @@ fn simulated(fault: &DiskFault, used_bytes: u64) -> Option<disk::DiskFault> {
     })
 }
 
-/// The disks of the group do so for the duration.
+/// Applies the fault to the disks of the target members for its duration.
 async fn hold(
     run: &RunContext,
     planned: &PlannedFault,
@@ -100,8 +100,8 @@ async fn hold(
     run.fault_ends(planned, span);
 }
 
-/// The observer trusts the log of a member no more once a fault may have damaged it. What is in the
-/// state file is no promise: damage there excuses nothing.
+/// Exempts a member from the observer's durability checks if the fault can corrupt its WAL. Raft's durability does not
+/// depend on the state file, so corruption there causes no exemption.
 fn distrust(run: &RunContext, member: Member, fault: &DiskFault) {
     if damages_log(fault) {
         run.observer.disk_damaged(member, Damage::FromNowOn);
@@ -115,7 +115,7 @@ fn damages_log(fault: &DiskFault) -> bool {
         | DiskFault::MisdirectedWrite { .. }
         | DiskFault::StaleSector { .. }
         | DiskFault::LyingSync { .. } => true,
-        // A member gives up a log that it keeps failing to read.
+        // A member discards a WAL that it repeatedly fails to read.
         DiskFault::ReadError { sticky, .. } => *sticky,
         DiskFault::WriteError { .. }
         | DiskFault::SyncError { .. }
@@ -127,7 +127,7 @@ fn damages_log(fault: &DiskFault) -> bool {
     damages && files(fault).covers(disk::FileClass::Wal)
 }
 
-/// The files that a fault strikes.
+/// Returns the files that a fault targets.
 fn files(fault: &DiskFault) -> disk::FileClass {
     match *fault {
         DiskFault::ReadError { files, .. }
@@ -145,7 +145,7 @@ fn files(fault: &DiskFault) -> disk::FileClass {
     }
 }
 
-/// Bits flip, or sectors become unreadable, on the disks of the group.
+/// Flips bits, or makes sectors unreadable, on the disks of the target members.
 fn damage_at_rest(
     run: &RunContext,
     planned: &PlannedFault,
@@ -167,7 +167,7 @@ fn damage_at_rest(
     run.fault_ends(planned, span);
 }
 
-/// The class of the simulated disk.
+/// Converts a scenario's file class to that of the simulated disk.
 pub(super) fn class(files: FileClass) -> disk::FileClass {
     match files {
         FileClass::Wal => disk::FileClass::Wal,

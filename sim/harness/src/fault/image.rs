@@ -1,4 +1,4 @@
-//! Faults of whole disks: wiped, exchanged, set back, and a log that is gone.
+//! Faults that replace a disk's contents: wipe, swap, rollback, and loss of the WAL or the state file.
 
 use mettle_scenarios::fault::{Fault, ImageFault};
 use mettle_scenarios::plan::PlannedFault;
@@ -12,7 +12,7 @@ use crate::run_context::RunContext;
 use crate::stream::FaultId;
 use crate::target::ResolvedTarget;
 
-/// Takes the members down, replaces what their disks hold, and starts them after the duration.
+/// Stops the members, replaces the contents of their disks, and restarts them after the fault's duration.
 pub(super) async fn run(
     run: &RunContext,
     planned: &PlannedFault,
@@ -24,7 +24,7 @@ pub(super) async fn run(
         ImageFault::Wipe => {
             replace(run, planned, resolved, |member| {
                 disks.wipe(id(planned), member);
-                // Many manifests say `--initial-cluster-state existing` whenever a member starts.
+                // Many deployments pass `--initial-cluster-state existing` on every start.
                 let mut stream = run.environment.streams.open("wiped", planned.id.into(), 0);
                 if stream.below(2) == 0 {
                     run.cluster.joins(member);
@@ -43,7 +43,11 @@ pub(super) async fn run(
             let later = PlannedFault { at_ns: run.environment.now_ns(), ..planned.clone() };
             replace(run, &later, resolved, |member| {
                 let place = group.iter().position(|other| *other == member);
-                disks.roll_back(id(planned), member, &images[place.expect("one of the group")]);
+                disks.roll_back(
+                    id(planned),
+                    member,
+                    &images[place.expect("the member is in the group")],
+                );
             })
             .await;
         }
@@ -55,7 +59,7 @@ fn id(planned: &PlannedFault) -> FaultId {
     FaultId(planned.id)
 }
 
-/// Two disks are exchanged.
+/// Swaps the disks of the first two target members.
 async fn swap(run: &RunContext, planned: &PlannedFault, resolved: &ResolvedTarget) {
     let [first, second, ..] = resolved.group[..] else { return };
     let pair = ResolvedTarget { group: vec![first, second], ..resolved.clone() };
@@ -68,7 +72,7 @@ async fn swap(run: &RunContext, planned: &PlannedFault, resolved: &ResolvedTarge
     .await;
 }
 
-/// The members are down while `work` replaces the contents of their disks, and for the duration.
+/// Stops the members, calls `work` to replace each disk's contents, and restarts them after the fault's duration.
 async fn replace(
     run: &RunContext,
     planned: &PlannedFault,
@@ -83,7 +87,7 @@ async fn replace(
     let taken = resolved.group.iter().copied().filter(|m| run.cluster.take_down(*m, id));
     let down: Vec<Member> = taken.collect();
     if down.len() < resolved.group.len() {
-        // One that is down for good meanwhile: its disk stays as it is, and the others start again.
+        // The supervisor has given up on a target member: change no disk, and restart the others.
         for member in &down {
             run.cluster.release(*member, id);
         }

@@ -1,4 +1,4 @@
-//! Faults of single links: what happens to bytes, messages and new connections on their way.
+//! Faults on individual links, which affect bytes, messages or connection attempts in transit.
 
 use mettle_scenarios::fault::LinkFault;
 use mettle_scenarios::plan::PlannedFault;
@@ -8,7 +8,7 @@ use crate::net::{self, NetEffect};
 use crate::run_context::RunContext;
 use crate::target::ResolvedTarget;
 
-/// Acts, and heals after the duration.
+/// Injects the fault, and heals it after its duration.
 pub(super) async fn run(
     run: &RunContext,
     planned: &PlannedFault,
@@ -20,7 +20,7 @@ pub(super) async fn run(
     hold(run, planned, resolved, Disturbance { directions, fault: simulated }, seen).await;
 }
 
-/// The fault as the simulated network has it, and what counts as its effect.
+/// Converts a scenario's fault to that of the simulated network, with the predicate that detects its effect.
 fn simulated(fault: &LinkFault) -> (net::LinkFault, fn(NetEffect) -> bool) {
     let ppm = |permille: u32| permille * 1000;
     match *fault {

@@ -1,4 +1,4 @@
-//! Directions of links: those across a target, those of a group, and faults held on them for a while.
+//! Helpers that select the directed links of a fault's target, and apply a fault to them for a time.
 
 use mettle_scenarios::fault::Between;
 use mettle_scenarios::plan::PlannedFault;
@@ -14,13 +14,13 @@ use crate::target::ResolvedTarget;
 /// One direction of one link.
 pub(super) type Direction = (Host, Host);
 
-/// What happens to which directions of links.
+/// A link fault and the directed links that it applies to.
 pub(super) struct Disturbance {
     pub(super) directions: Vec<Direction>,
     pub(super) fault: LinkFault,
 }
 
-/// The links are disturbed for the duration; afterwards `seen` says whether anybody noticed.
+/// Applies `disturbance` for the fault's duration. Afterwards `seen` decides whether it had an effect.
 pub(super) async fn hold(
     run: &RunContext,
     planned: &PlannedFault,
@@ -42,19 +42,19 @@ pub(super) async fn hold(
     }
 }
 
-/// From each member of the group to each of the rest, or along a link.
+/// Returns the links from each member of `resolved.group` to each member of `resolved.rest`.
 pub(super) fn across(resolved: &ResolvedTarget) -> Vec<Direction> {
     let to_rest =
         |from: &Member| resolved.rest.iter().map(move |to| between(*from, *to)).collect::<Vec<_>>();
     resolved.group.iter().flat_map(to_rest).collect()
 }
 
-/// From one member to another.
+/// Returns the link from one member to another.
 pub(super) fn between(from: Member, to: Member) -> Direction {
     (Host::Member(from), Host::Member(to))
 }
 
-/// From each member of the group to everybody else, in the group as well.
+/// Returns the links from each target member to every other member, including other targets.
 pub(super) fn from_everybody(resolved: &ResolvedTarget, members: u32) -> Vec<Direction> {
     let group = resolved.group.iter();
     group
@@ -62,7 +62,7 @@ pub(super) fn from_everybody(resolved: &ResolvedTarget, members: u32) -> Vec<Dir
         .collect()
 }
 
-/// From each member of the group to each client.
+/// Returns the links from each target member to each client.
 pub(super) fn to_clients(run: &RunContext, resolved: &ResolvedTarget) -> Vec<Direction> {
     let clients = run.environment.net.clients();
     let to_all = |member: &Member| {
@@ -72,7 +72,7 @@ pub(super) fn to_clients(run: &RunContext, resolved: &ResolvedTarget) -> Vec<Dir
     resolved.group.iter().flat_map(to_all).collect()
 }
 
-/// All that a fault of links is aimed at: a link as it is, or all links of a group, both ways.
+/// Returns the links that a link fault affects: the named link, or all links of a group in both directions.
 pub(super) fn aimed_at(
     run: &RunContext,
     resolved: &ResolvedTarget,
@@ -91,7 +91,7 @@ pub(super) fn aimed_at(
     both(&directions)
 }
 
-/// The directions and their opposites, each once.
+/// Adds the reverse of each direction, and removes duplicates.
 pub(super) fn both(directions: &[Direction]) -> Vec<Direction> {
     let mut all: Vec<Direction> =
         directions.iter().flat_map(|(a, b)| [(*a, *b), (*b, *a)]).collect();

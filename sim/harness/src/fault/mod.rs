@@ -1,14 +1,12 @@
-//! Makes planned faults happen: one file a family, each fault measured.
+//! Injects the planned faults and measures their effects, with one module per fault family.
 //!
-//! Every fault of the plan is a task of its own. The task waits for the fault's time and for what
-//! the fault waits for, resolves the target (the leader of that moment, a follower by a keyed coin),
-//! asks the atlas whether one more copy may be damaged, acts, and undoes the fault after its
-//! duration, at the latest when traffic ends. The [`Ledger`](crate::effects::Ledger) counts
-//! what was armed, what fired, and what had an effect, as the fault list defines it for each kind.
+//! Each planned fault runs as its own task. The task waits for the fault's start time and trigger, resolves the target
+//! (the current leader, a random follower), checks the fault budget, and injects the fault. It heals the fault after
+//! its duration, or when the workload ends. The [`Ledger`](crate::effects::Ledger) counts which faults were armed,
+//! fired and had an effect.
 //!
-//! A family's file is the twin of the file of that name in `scenarios/src/fault/`: that one says
-//! what the fault is called and whom it may be aimed at, this one how the fault is armed and healed,
-//! and what counts as its effect.
+//! Each family has a module of the same name in `scenarios/src/fault/`, which defines the faults' names and valid
+//! targets. The module here injects and heals them, and defines what counts as an effect.
 
 mod client;
 #[cfg(madsim)]
@@ -40,7 +38,7 @@ use crate::trace::Kind;
 #[cfg(madsim)]
 pub(crate) use start::begin;
 
-/// Runs one planned fault from its beginning to its undoing.
+/// Runs one planned fault from its trigger until it is healed.
 pub async fn run(run: RunContext, planned: PlannedFault) {
     let Some(planned) = start::begin(&run, planned).await else { return };
     if run.environment.streams.has_forked(run.environment.now_ns()) {
@@ -59,7 +57,7 @@ pub async fn run(run: RunContext, planned: PlannedFault) {
         Fault::Link(fault) => link::run(&run, &planned, &resolved, fault).await,
         Fault::Process(fault) => process::run(&run, &planned, &resolved, fault).await,
         Fault::Client(fault) => client::run(&run, &planned, &resolved, fault).await,
-        Fault::Maintenance(_) => unreachable!("the operator of a maintenance run does it"),
+        Fault::Maintenance(_) => unreachable!("maintenance actions are run by `run::maintenance`"),
         Fault::Operator(act) => operator::run(&run, &planned, &resolved, *act).await,
         #[cfg(madsim)]
         Fault::Disk(fault) => disk::run(&run, &planned, &resolved, fault).await,
@@ -69,20 +67,20 @@ pub async fn run(run: RunContext, planned: PlannedFault) {
         Fault::Clock(fault) => clock::run(&run, &planned, &resolved, fault).await,
         #[cfg(not(madsim))]
         Fault::Disk(_) | Fault::Image(_) | Fault::Clock(_) => {
-            unreachable!("a machine cannot do it: it was left out")
+            unreachable!("`can_do` rejects this fault for real processes")
         }
     }
     #[cfg(madsim)]
     repair::watch(&run, &planned, &resolved.group, began_ns).await;
 }
 
-/// The fault does not happen, and the run says why.
+/// Records that a fault is skipped. `reason` goes into the trace, and so into the event hash.
 pub(crate) fn skip(run: &RunContext, planned: &PlannedFault, reason: &str) {
     run.note(Kind::Fault, format_args!("{} is skipped: {reason}", planned.id));
     run.ledger.skipped(planned.id);
 }
 
-/// Whom the fault strikes at this moment, or why nobody.
+/// Resolves the fault's target in the current cluster state, or returns the reason to skip the fault.
 fn resolve(run: &RunContext, planned: &PlannedFault) -> Result<ResolvedTarget, String> {
     let kind = planned.fault.kind();
     let mut view = run.view();
@@ -121,7 +119,7 @@ fn resolve(run: &RunContext, planned: &PlannedFault) -> Result<ResolvedTarget, S
     Ok(resolved)
 }
 
-/// Whom the steps before have struck, and the fault that was waited for.
+/// Returns the members affected by the fault's earlier steps and by the fault that triggered it.
 pub(crate) fn struck(run: &RunContext, planned: &PlannedFault) -> Vec<Member> {
     let mut struck = Vec::new();
     let mut follows = planned.start.as_ref().and_then(|start| start.follows);

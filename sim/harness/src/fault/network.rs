@@ -1,4 +1,4 @@
-//! Faults of the network: partitions, isolation, slow links, resets.
+//! Network faults: partitions, isolation, slow links and connection resets.
 
 use mettle_scenarios::fault::{NetworkFault, Reset};
 use mettle_scenarios::plan::PlannedFault;
@@ -12,7 +12,7 @@ use crate::sabotage::sabotaged;
 use crate::stream::FaultId;
 use crate::target::ResolvedTarget;
 
-/// Acts, and heals after the duration.
+/// Injects the fault, and heals it after its duration.
 pub(super) async fn run(
     run: &RunContext,
     planned: &PlannedFault,
@@ -45,7 +45,7 @@ pub(super) async fn run(
     }
 }
 
-/// All connections across are reset, those of clients as well if no link was aimed at.
+/// Resets the connections between the target and the other members. A group target also loses its client connections.
 fn reset(run: &RunContext, planned: &PlannedFault, resolved: &ResolvedTarget, how: Reset) {
     let how = match how {
         Reset::Both => net::Reset::Both,

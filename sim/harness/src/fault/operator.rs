@@ -1,6 +1,5 @@
-//! What an operator does while the cluster serves: leaders hand over, history is compacted, states are written
-//! anew, an alarm is raised and disarmed, a snapshot is saved or restored, a machine is replaced, a member moves, the
-//! cluster is downgraded and upgraded.
+//! Operator actions on a live cluster: leadership transfer, compaction, defragmentation, alarms, snapshot save and
+//! restore, member replacement, peer URL change, and downgrade.
 
 mod alarm;
 mod backup;
@@ -39,7 +38,7 @@ use crate::target::ResolvedTarget;
 
 const SECOND_NS: u64 = 1_000_000_000;
 
-/// Why an operator does not act now; nothing for every other fault.
+/// Returns the reason to skip an operator action now, if there is one. Returns `None` for all other faults.
 #[cfg(madsim)]
 pub(super) fn objection(run: &RunContext, planned: &PlannedFault) -> Option<&'static str> {
     match planned.fault {
@@ -49,7 +48,7 @@ pub(super) fn objection(run: &RunContext, planned: &PlannedFault) -> Option<&'st
     }
 }
 
-/// Acts, and waits for the answers.
+/// Performs the action and waits for it to finish.
 pub(super) async fn run(
     run: &RunContext,
     planned: &PlannedFault,
@@ -86,19 +85,19 @@ pub(super) async fn run(
         | OperatorAct::RetireMember
         | OperatorAct::MoveMember
         | OperatorAct::Downgrade => {
-            unreachable!("a real member keeps its disk, its port and its program")
+            unreachable!("`can_do` rejects this action for real processes")
         }
     };
     if is_done {
         run.ledger.effect(planned.id, Effect::Seen);
     }
     run.fault_ends(planned, span);
-    // The spare machine is none of the cluster's: what happens there excuses nothing.
+    // The restore runs on a spare machine after the fault has ended, so that it causes no exemption.
     if let Some(saved) = to_restore {
         #[cfg(madsim)]
         restore::run(run, planned, &saved).await;
         #[cfg(not(madsim))]
-        unreachable!("there is no spare machine for {} bytes", saved.len());
+        unreachable!("cannot restore a snapshot of {} bytes on real processes", saved.len());
     }
     #[cfg(madsim)]
     if act.changes_members() {
@@ -112,7 +111,7 @@ struct Operator<'r> {
 }
 
 impl Operator<'_> {
-    /// The heir is drawn among all others: one that is down cannot take over, and the leader has to go on.
+    /// Transfers leadership to a random other member. That member may be down; the leader must then keep serving.
     async fn move_leader(
         &self,
         planned: &PlannedFault,
@@ -123,7 +122,7 @@ impl Operator<'_> {
         let heirs: Vec<Member> =
             Member::all(self.run.plan.members).filter(|member| *member != leader).collect();
         if heirs.is_empty() {
-            return Err(Status::failed_precondition("there is nobody else"));
+            return Err(Status::failed_precondition("there is no other member"));
         }
         let heir = heirs[stream.below(heirs.len() as u64) as usize];
         let deadline_ns = self.run.plan.traffic.deadline_ns;
@@ -133,10 +132,13 @@ impl Operator<'_> {
         self.run.judge_handover(leader, heir, order).await?;
         let after = self.client.status(leader, deadline_ns).await?;
         self.run.looked(HANDED_OVER);
-        // A member tells the term that is on its disk, and the leader that it knows.
+        // `Status` reports the durable term, which can lag behind, so a changed leader also counts.
         if after.raft_term <= before.raft_term && after.leader == before.leader {
             let term = after.raft_term;
-            self.run.broken(HANDED_OVER, format!("{leader} said yes, and it is term {term} still"));
+            let reason = format!(
+                "MoveLeader succeeded on {leader}, but the leader and term {term} are unchanged"
+            );
+            self.run.broken(HANDED_OVER, reason);
         }
         Ok(())
     }
@@ -151,7 +153,7 @@ impl Operator<'_> {
         self.client.call(at, request, plan.traffic.deadline_ns).await.response().is_some()
     }
 
-    /// One member after the other, as an operator is advised to do it.
+    /// Defragments the members one at a time, as etcd's documentation recommends.
     async fn defragment(&self, resolved: &ResolvedTarget) -> bool {
         let mut is_done = false;
         for member in &resolved.group {
@@ -161,7 +163,7 @@ impl Operator<'_> {
         is_done
     }
 
-    /// Once the traffic is over, starts the members that nobody starts any more: without a quorum nothing is decided.
+    /// After the workload, restarts the members that the supervisor gave up on, because the action needs a quorum.
     fn start_given_up(&self) {
         if self.run.environment.now_ns() >= self.run.plan.duration_ns {
             for member in self.run.cluster.gone() {
@@ -170,7 +172,7 @@ impl Operator<'_> {
         }
     }
 
-    /// The id that a member answers under.
+    /// Returns the member id from the header of a member's `Status` response.
     async fn id(&self, member: Member) -> Result<u64, Status> {
         let status = self.client.status(member, SECOND_NS).await?;
         Ok(status.header.unwrap_or_default().member_id)

@@ -1,4 +1,4 @@
-//! Faults of processes and machines: how they die, stop, freeze, slow down, and start again.
+//! Process and machine faults: kill, graceful stop, pause, CPU throttling, crash loop and power loss.
 
 mod lives;
 #[cfg(madsim)]
@@ -21,7 +21,7 @@ use crate::target::ResolvedTarget;
 #[cfg(madsim)]
 use loss::Loss;
 
-/// Acts, and raises the members after the duration.
+/// Injects the fault, and restarts or resumes the members after its duration.
 pub(super) async fn run(
     run: &RunContext,
     planned: &PlannedFault,
@@ -69,7 +69,9 @@ pub(super) async fn run(
         | ProcessFault::TornWrite
         | ProcessFault::LostRename
         | ProcessFault::Suspend
-        | ProcessFault::CrashAt { .. } => unreachable!("a machine cannot do it: it was left out"),
+        | ProcessFault::CrashAt { .. } => {
+            unreachable!("`can_do` rejects this fault for real processes")
+        }
     }
 }
 
@@ -87,7 +89,7 @@ async fn kill(run: &RunContext, planned: &PlannedFault, resolved: &ResolvedTarge
     run.fault_ends(planned, span);
 }
 
-/// Boots members again; the fault has an effect when one of them answers a client.
+/// Restarts the killed members. The fault counts as effective once one of them responds to a client.
 fn raise(run: &RunContext, planned: &PlannedFault, dead: &[Member]) {
     for member in dead {
         run.cluster.release(*member, FaultId(planned.id));
@@ -96,7 +98,7 @@ fn raise(run: &RunContext, planned: &PlannedFault, dead: &[Member]) {
     }
 }
 
-/// Freezes the members for the duration. `strike` freezes one, and says whether that member ran.
+/// Pauses the members for the fault's duration. `strike` pauses one member, and returns whether it was running.
 async fn freeze(
     run: &RunContext,
     planned: &PlannedFault,
@@ -116,7 +118,7 @@ async fn freeze(
     let led = leader.is_some_and(|leader| frozen.contains(&leader));
     run.sleep_until(planned.at_ns + planned.duration_ns).await;
     let to_ns = run.environment.now_ns();
-    // The timers of the others ran out, and not for another reason.
+    // Count an election as an effect only if the paused member was the leader.
     if led && run.observer.leader_changes() > changes {
         run.ledger.effect(planned.id, Effect::Seen);
     }

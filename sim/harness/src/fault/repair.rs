@@ -1,16 +1,16 @@
-//! Decides when the damage of a fault is repaired: one damaging fault excuses one repair.
+//! Decides when a fault's damage counts as repaired, so that one fault cannot explain any number of later exits.
 //!
 //! A fault is repaired at a member when all of these hold:
 //!
-//! - The fault is over, and has left no damaged sector and no falsely synced change on the disk.
-//! - The fault had no effect, or a process that started afterwards has replaced the files that were struck.
-//! - The member takes part, and durably holds every entry that was committed by then.
+//! - The fault has ended, and has left no corrupt sector and no ignored fsync on the disk.
+//! - The fault had no effect, or a process that started afterwards has replaced the affected files.
+//! - The member participates in Raft, and durably holds every entry that was committed by then.
 //!
-//! The fault then explains no further exit. When a member's last fault is repaired, the disk rules apply again, the member
-//! may be needed for a quorum, and the atlas may damage another copy.
+//! The fault then explains no further exit. When a member's last fault is repaired, the durability checks apply to it
+//! again, it may be needed for a quorum, and the fault budget allows damage to another replica.
 //!
-//! Only a replacement proves that damage is gone: a partial write or a copied page can hide a damaged sector. So an unnoticed
-//! rollback and a state that was repaired in place stay damaged until the run ends.
+//! Only replacing a file proves that its corruption is gone: a partial write or a copied page can hide a corrupt
+//! sector. So an undetected rollback, and a state file that was repaired in place, count as damaged until the run ends.
 
 use mettle_scenarios::fault::Fault;
 use mettle_scenarios::plan::PlannedFault;
@@ -22,14 +22,14 @@ use crate::run_context::RunContext;
 use crate::stream::FaultId;
 use crate::trace::Kind;
 
-/// The interval between two checks.
+/// Polling interval (ns).
 const POLL_NS: u64 = 200_000_000;
 
-/// The damage of one fault, which is over.
+/// The damage left by a fault that has ended.
 #[derive(Clone, Copy, Debug)]
 struct Damage {
     id: FaultId,
-    /// An operator has put a new member with an empty disk in the old member's place.
+    /// Whether an operator replaced the member by a new one with an empty disk.
     is_by_operator: bool,
     /// Processes that started at this time or later write to a healthy disk (ns).
     since_ns: u64,
@@ -42,12 +42,12 @@ pub(super) async fn watch(
     group: &[Member],
     began_ns: u64,
 ) {
-    // An unrestricted plan may have damaged a quorum, and then no peer is a reliable source.
+    // An unrestricted plan may have damaged a quorum, and then no peer is a reliable source for a repair.
     if !planned.fault.damages() || run.plan.unrestricted {
         return;
     }
     let is_by_operator = matches!(planned.fault, Fault::Operator(_));
-    // An operator's action lasts beyond the start of the new member.
+    // An operator action ends only after the new member has started, so count from its beginning.
     let since_ns = if is_by_operator { began_ns } else { run.environment.now_ns() };
     let damage = Damage { id: FaultId(planned.id), is_by_operator, since_ns };
     let mut waiting: Vec<(Member, Option<u64>)> =
@@ -59,7 +59,7 @@ pub(super) async fn watch(
                 *target = None;
                 return true;
             }
-            // A fixed target, because under load a follower always trails the newest commit.
+            // Fix the target index once, because under load a follower always trails the latest commit index.
             let index = target.filter(|index| *index > 0);
             let index = *target.insert(index.unwrap_or_else(|| run.observer.last_committed()));
             let is_repaired = run.cluster.running().contains(member)
@@ -73,7 +73,7 @@ pub(super) async fn watch(
 }
 
 impl Damage {
-    /// Whether nothing of the fault remains on a member's disk.
+    /// Returns whether no trace of the fault remains on a member's disk.
     fn is_gone(self, run: &RunContext, member: Member) -> bool {
         let disk = &run.environment.disk;
         let files = run.cluster.struck_files(member, self.id).unwrap_or(FileClass::Any);
@@ -82,12 +82,12 @@ impl Damage {
             && !disk.has_traces_of(member, self.id)
     }
 
-    /// Whether a member has replaced all that the fault may have affected.
+    /// Returns whether a member has replaced every file that the fault may have affected.
     fn is_replaced(self, files: FileClass, effect: DiskEffect, replaced: Replaced) -> bool {
         if self.is_by_operator {
             return effect.disks_replaced > 0 && replaced.log;
         }
-        // A new log without a peer's state is a first start on a disk whose loss no peer has noticed yet.
+        // A new WAL alone is no repair: the member may have bootstrapped before any peer noticed the disk loss.
         effect == DiskEffect::default()
             || replaced.state && (replaced.log || !files.covers(FileClass::Wal))
     }
@@ -107,7 +107,7 @@ mod tests {
 
     const DAMAGE: Damage = Damage { id: FaultId(1), is_by_operator: false, since_ns: 0 };
 
-    /// The verdicts after replacing nothing, the log, the state, and both.
+    /// Returns `is_replaced` after replacing nothing, the WAL, the state file, and both.
     fn verdicts(damage: Damage, files: FileClass, effect: DiskEffect) -> [bool; 4] {
         [(false, false), (true, false), (false, true), (true, true)]
             .map(|(log, state)| damage.is_replaced(files, effect, Replaced { log, state }))

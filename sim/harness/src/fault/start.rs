@@ -1,4 +1,4 @@
-//! Waits until a fault is to begin: for its time, for what it waits for, and for its leader.
+//! Waits for a fault's start conditions: its time, its trigger, and a leader if it targets one.
 
 use mettle_scenarios::fault::{Group, Start};
 use mettle_scenarios::plan::PlannedFault;
@@ -7,10 +7,10 @@ use tokio::sync::oneshot;
 use crate::observe::Happening;
 use crate::run_context::RunContext;
 
-/// How long a fault that is aimed at the leader waits for one.
+/// Maximum time that a fault which targets the leader waits for an election (ns).
 const LEADER_PATIENCE_NS: u64 = 3_000_000_000;
 
-/// Waits until a fault begins; answers the fault as of that moment, or nothing when it never does.
+/// Waits until a fault is due. Returns it with its actual start time, or `None` if its trigger never fires.
 pub(crate) async fn begin(run: &RunContext, planned: PlannedFault) -> Option<PlannedFault> {
     let started = match &planned.start {
         None => {
@@ -25,7 +25,7 @@ pub(crate) async fn begin(run: &RunContext, planned: PlannedFault) -> Option<Pla
     Some(with_leader(run, started).await)
 }
 
-/// Waits for the step before, for the trigger, and for the delay.
+/// Waits for the previous step, then for the trigger, then for the delay.
 async fn waited(run: &RunContext, planned: &PlannedFault, start: &Start) -> Option<()> {
     let Start { follows, after, delay_ns, until_ns } = start;
     let before = follows.map(|id| match after {
@@ -33,7 +33,7 @@ async fn waited(run: &RunContext, planned: &PlannedFault, start: &Start) -> Opti
         None => Happening::Ended(id),
     });
     match before {
-        // Registered now, since the step before may begin at once.
+        // Register the wait immediately, because the previous step may start at once.
         Some(before) => heard(run, run.observer.wait_for(before), *until_ns).await?,
         None => run.sleep_until(planned.at_ns).await,
     }
@@ -47,7 +47,7 @@ async fn waited(run: &RunContext, planned: &PlannedFault, start: &Start) -> Opti
     (run.environment.now_ns() < run.plan.duration_ns).then_some(())
 }
 
-/// Waits until it is told, or until a time; nothing when the time comes first.
+/// Waits for a notification. Returns `None` if `until_ns` is reached first.
 async fn heard(run: &RunContext, told: oneshot::Receiver<()>, until_ns: u64) -> Option<()> {
     tokio::select! {
         biased;
@@ -56,8 +56,8 @@ async fn heard(run: &RunContext, told: oneshot::Receiver<()>, until_ns: u64) -> 
     }
 }
 
-/// A fault that is aimed at the leader waits a while for one that runs. Without one it strikes
-/// nobody, and is skipped.
+/// If the fault targets the leader and none is running, waits for an election up to a timeout. A fault that still has
+/// no target is skipped later.
 async fn with_leader(run: &RunContext, planned: PlannedFault) -> PlannedFault {
     let aimed = planned.target.groups().contains(&Group::Leader);
     let leads = |run: &RunContext| {

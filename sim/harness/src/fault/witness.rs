@@ -1,8 +1,8 @@
-//! Who remembers what a member promised and its disk has lost unseen.
+//! Allows undetectable data loss only while a peer can act as a witness to it.
 //!
-//! A disk that was set back is whole as of an earlier moment, and so is one that loses power after it lied
-//! about a sync: only a peer that has run since can tell (docs/decisions/0020). So both happen only in a time
-//! without another fault, unless the plan is unrestricted.
+//! After a rollback, or a power loss that follows an ignored fsync, a disk is consistent but out of date. Only a peer
+//! that has kept running can detect that (`docs/design/recovery.md`). So these faults are injected only while no other
+//! fault is active, unless the plan is unrestricted.
 
 use std::ops::Range;
 
@@ -13,17 +13,17 @@ use mettle_scenarios::plan::PlannedFault;
 use crate::member::Member;
 use crate::run_context::RunContext;
 
-/// A member that starts has met its peers after so long.
+/// Time that a restarted member needs to reconnect to its peers (ns).
 const MEETING_NS: u64 = 2_000_000_000;
 
-/// Why a disk may not be set back now, if it may not; nothing for every other fault.
+/// Returns the reason to skip a disk rollback now, if there is one. Returns `None` for all other faults.
 pub(super) fn missing(run: &RunContext, planned: &PlannedFault) -> Option<&'static str> {
     let Fault::Image(ImageFault::Rollback { age_ns }) = planned.fault else { return None };
     let now_ns = run.environment.now_ns();
     missing_within(run, planned, now_ns..now_ns + age_ns + planned.duration_ns + MEETING_NS)
 }
 
-/// Why a member may not lose power now, for so long, if it may not.
+/// Returns the reason to skip a power loss that would keep `member` down for `down_ns`, if there is one.
 #[cfg(madsim)]
 pub(super) fn missing_without_power(
     run: &RunContext,
@@ -35,7 +35,7 @@ pub(super) fn missing_without_power(
         return None;
     }
     let now_ns = run.environment.now_ns();
-    // Whoever was away until now does not remember yet.
+    // Look back as well: a peer that has only just reconnected is not a witness yet.
     missing_within(run, planned, now_ns.saturating_sub(MEETING_NS)..now_ns + down_ns + MEETING_NS)
 }
 
@@ -48,11 +48,11 @@ fn missing_within(
     is_missing.then_some("another fault may strike those who remember what the member promised")
 }
 
-/// Whether a fault but this one may take away whoever remembers, or the way there, in this time.
+/// Returns whether a fault other than `this` may stop a witness, or cut the link to it, during `time`.
 fn may_strike(faults: &[PlannedFault], this: u32, time: Range<u64>) -> bool {
     faults.iter().any(|other| {
         let latest_ns = other.start.as_ref().map_or(other.at_ns, |start| start.until_ns);
-        // A disk that lies remembers until its power fails.
+        // An ignored fsync loses nothing until the power fails.
         let is_harmless = matches!(
             other.fault,
             Fault::Client(_) | Fault::Clock(_) | Fault::Disk(DiskFault::LyingSync { .. })
@@ -83,7 +83,7 @@ mod tests {
         };
         let strikes = |rollback, time| may_strike(std::slice::from_ref(&kill), rollback, time);
         assert!(strikes(2, 0..51) && strikes(2, 60..90));
-        assert!(!strikes(2, 0..50) && !strikes(2, 61..90), "before and after it");
-        assert!(!strikes(1, 0..90), "the fault itself");
+        assert!(!strikes(2, 0..50) && !strikes(2, 61..90), "the intervals do not overlap the kill");
+        assert!(!strikes(1, 0..90), "a fault does not conflict with itself");
     }
 }

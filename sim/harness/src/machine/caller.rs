@@ -1,14 +1,14 @@
-//! Who is at the other end of a connection: the kernel lists sockets, and the sockets of each process.
+//! Identifies the member process behind a loopback connection, using the socket tables in `/proc`.
 
 use std::fs;
 use std::net::SocketAddr;
 
 use crate::member::Member;
 
-/// Where the kernel lists the connections of this machine.
+/// The kernel's table of TCP connections.
 const CONNECTIONS: &str = "/proc/self/net/tcp";
 
-/// The member whose process made the connection from `source` to `here`; nobody if the process is gone.
+/// Returns the member whose process opened the connection from `source` to `here`, or `None` if it has exited.
 pub(super) fn caller(
     processes: &[(Member, u32)],
     source: SocketAddr,
@@ -24,7 +24,7 @@ pub(super) fn caller(
     processes.iter().find(|(_, process)| holds(*process)).map(|(member, _)| *member)
 }
 
-/// The inode of the socket that goes from one address to another.
+/// Returns the inode of the socket with the local address `from` and the remote address `to`.
 fn inode(connections: &str, from: SocketAddr, to: SocketAddr) -> Option<u64> {
     let (from, to) = (written(from)?, written(to)?);
     connections.lines().find_map(|line| {
@@ -34,7 +34,7 @@ fn inode(connections: &str, from: SocketAddr, to: SocketAddr) -> Option<u64> {
     })
 }
 
-/// An address as the kernel writes it: the four bytes as a number of this machine, then the port.
+/// Formats an address as `/proc/net/tcp` does: the IP as a native-endian integer, then the port, both in hex.
 fn written(address: SocketAddr) -> Option<String> {
     let SocketAddr::V4(address) = address else { return None };
     let number = u32::from_ne_bytes(address.ip().octets());
@@ -54,7 +54,7 @@ mod tests {
         let near = TcpStream::connect(here).unwrap();
         let (_far, source) = listener.accept().unwrap();
         let (m1, m2) = (Member::new(1), Member::new(2));
-        // Process 1 is not ours, and its files are closed to us or others.
+        // Process 1 does not own the socket, and its descriptors may be unreadable.
         let processes = [(m1, 1), (m2, std::process::id())];
         assert_eq!(caller(&processes, source, here), Some(m2));
         assert_eq!(caller(&processes[..1], source, here), None);

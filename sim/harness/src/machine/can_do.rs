@@ -1,9 +1,9 @@
-//! Which faults a real machine can do to real processes.
+//! Decides which faults can be injected into real processes.
 
 use mettle_scenarios::fault::Trigger;
 use mettle_scenarios::plan::PlannedFault;
 
-/// Whether a fault can be done to real processes; otherwise why not.
+/// Returns an error with the reason if a fault cannot be injected into real processes.
 pub fn can_do(planned: &PlannedFault) -> Result<(), &'static str> {
     if let Some(Trigger::Probe(_)) = planned.trigger() {
         return Err("real processes tell nobody of their probes");

@@ -1,7 +1,7 @@
-//! Where the members of a run listen: on addresses of loopback that no other run has.
+//! Allocates listen addresses for the members, on loopback IPs that are unique to the run.
 //!
-//! All of 127.0.0.0/8 is this machine. A connection that somebody makes comes from 127.0.0.1, so the
-//! port of a member that is down cannot be taken by one.
+//! All of 127.0.0.0/8 is loopback. Outgoing connections use 127.0.0.1 as their source, so an ephemeral port can never
+//! take the address of a member that is down.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
@@ -11,20 +11,20 @@ use crate::member::Member;
 /// The addresses of one member.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Doors {
-    /// Clients connect here.
+    /// The client listen address.
     pub(super) client: SocketAddr,
-    /// The member listens here for its peers.
+    /// The peer listen address.
     pub(super) peer: SocketAddr,
-    /// The peers connect here: to a proxy of ours.
+    /// The advertised peer address, on which the fault-injecting proxy listens.
     pub(super) proxy: SocketAddr,
 }
 
-/// Finds free ports for a member; the proxy's stays taken.
+/// Finds free ports for a member. Returns them with the proxy's listener, which stays bound.
 pub(super) fn find(member: Member) -> io::Result<(Doors, TcpListener)> {
     let [.., high, low] = std::process::id().to_be_bytes();
-    // Never 127.0.0.x, where everybody else listens.
+    // Avoid 127.0.0.x, which other programs use.
     let address = IpAddr::V4(Ipv4Addr::new(127, 1 + high % 250, low, member.number()));
-    // All held at once, so that they differ.
+    // Bind all three at the same time, so that the ports differ.
     let take = || TcpListener::bind(SocketAddr::new(address, 0));
     let (client, peer, proxy) = (take()?, take()?, take()?);
     let doors = Doors {

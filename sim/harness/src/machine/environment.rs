@@ -1,4 +1,4 @@
-//! The environment of real processes: this machine's clock, and the links between hosts.
+//! The environment of a run of real processes: the host's clock, and the links between members and clients.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -19,26 +19,26 @@ use crate::member::Member;
 use crate::stream::Streams;
 use crate::trace::Trace;
 
-/// Links, clock and trace of one run; clones are handles to the same ones.
+/// The links, clock and trace of one run. Clones share the same state.
 #[derive(Clone)]
 pub struct Environment {
     /// The random streams of the run.
     pub streams: Streams,
     /// The links between hosts.
     pub net: Links,
-    /// No fault strikes a disk here: these know of none.
+    /// A placeholder whose counters stay zero, because real processes get no disk faults.
     pub disk: DiskHandle,
-    /// What happened.
+    /// The event trace.
     pub trace: Trace,
     pub(super) platform: Platform,
     pub(super) doors: Arc<BTreeMap<Member, Doors>>,
     now: Now,
 }
 
-/// What a client gets of the world.
+/// The platform services that a client uses.
 #[derive(Clone)]
 pub struct ClientPlatform {
-    /// Its sockets.
+    /// The client's network.
     pub net: Arc<dyn Net>,
     /// This machine's clocks and timers.
     pub clock: Arc<dyn Clock>,
@@ -47,8 +47,8 @@ pub struct ClientPlatform {
 }
 
 impl Environment {
-    /// The environment of so many members, and the sockets of their proxies. `folder` is for files of
-    /// this process.
+    /// Creates the environment for `members` members, and returns it with the listeners of their proxies. `folder` is
+    /// the harness's own data directory.
     pub fn new(
         streams: Streams,
         trace: Trace,
@@ -76,27 +76,27 @@ impl Environment {
         Ok((environment, proxies))
     }
 
-    /// The random streams.
+    /// Returns the random streams.
     pub fn streams_now(&self) -> Streams {
         self.streams
     }
 
-    /// Nanoseconds since the start of the run.
+    /// Returns the nanoseconds since the start of the run.
     pub fn now_ns(&self) -> u64 {
         self.now.ns()
     }
 
-    /// Where the time is read.
+    /// Returns a handle that reads the run's time.
     pub fn now(&self) -> Now {
         self.now.clone()
     }
 
-    /// Waits.
+    /// Sleeps for `duration`.
     pub async fn sleep(&self, duration: Duration) {
         self.platform.clock.sleep(duration).await;
     }
 
-    /// A client.
+    /// Registers a client and returns its platform services.
     pub fn client_platform(&self, client: ClientNumber) -> ClientPlatform {
         let host = Host::Client(client);
         self.net.introduce(host);
@@ -108,13 +108,13 @@ impl Environment {
     }
 }
 
-/// A client's sockets: its host's links lie between them and the members.
+/// A client's network, which routes each connection through a fault-injecting relay.
 struct ClientNet {
     environment: Environment,
     host: Host,
 }
 
-/// Bytes between a client and its relay.
+/// Buffer size between a client and its relay, in bytes.
 const BUFFER: usize = 256 << 10;
 
 impl Net for ClientNet {
@@ -122,7 +122,7 @@ impl Net for ClientNet {
         self.environment.platform.net.listen(address)
     }
 
-    /// Connects to the member that has this address in the simulated world.
+    /// Maps a simulated member address to the real one, and connects to it.
     fn connect(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Stream>>> {
         Box::pin(async move {
             let Environment { net, platform, doors, .. } = &self.environment;
@@ -130,7 +130,7 @@ impl Net for ClientNet {
             let Some((member, doors)) =
                 member.and_then(|member| Some((member, doors.get(&member)?)))
             else {
-                return Err(io::Error::other(format!("{address} is no member's address")));
+                return Err(io::Error::other(format!("{address} is not the address of a member")));
             };
             let to = Host::Member(member);
             if !net.dial(self.host, to).await {

@@ -1,6 +1,6 @@
-//! The end of a run that nobody waits for any more: the members die, and their data goes.
+//! Cleans up after an interrupted run: kills the members and deletes their data.
 //!
-//! The kernel tells this process when the one that asked for the run has ended, for example by Ctrl-C.
+//! The kernel sends this process SIGTERM when its parent exits, for example after Ctrl-C.
 
 use std::io;
 use std::path::PathBuf;
@@ -14,11 +14,11 @@ use super::members::Cluster;
 
 const LOOK: Duration = Duration::from_millis(50);
 
-/// Exit code of a process that SIGTERM ended, as shells have it.
+/// The shell's exit code for a process terminated by SIGTERM.
 const TERMINATED: i32 = 143;
 
-/// From now on SIGTERM, or the end of the parent, ends the members and this process.
-#[allow(clippy::disallowed_methods, reason = "it has to act whatever the run does")]
+/// Installs a SIGTERM handler that kills the members and exits this process.
+#[allow(clippy::disallowed_methods, reason = "cleanup must work even if the runtime is blocked")]
 pub(super) fn prepare(cluster: Cluster, data: PathBuf) -> io::Result<()> {
     if cfg!(not(target_os = "linux")) {
         // Members could outlive their run, and the proxy could not identify them without `/proc`.
@@ -34,7 +34,7 @@ pub(super) fn prepare(cluster: Cluster, data: PathBuf) -> io::Result<()> {
             std::thread::sleep(LOOK);
         }
         cluster.end_all();
-        // The log of a member that died is kept.
+        // Keep the data and logs if a member exited unexpectedly.
         if cluster.exits().is_empty() {
             let _ = std::fs::remove_dir_all(data);
         }

@@ -1,7 +1,7 @@
-//! The links between hosts, as the faults of the plan have them: cut, slow, narrow, refused.
+//! The fault state of the links between real processes: cut, delayed, throttled or refusing connections.
 //!
-//! Each byte between two members, and each between a client and a member, passes a relay that asks
-//! here. A fault stands on one direction of one link, as in the simulated network.
+//! All peer and client traffic passes through a relay that consults this state. As in the simulated network, a fault
+//! applies to one direction of one link.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,16 +13,16 @@ use crate::host::Host;
 use crate::net::{LinkFault, NetEffect, Reset};
 use crate::stream::{Dice, FaultId, Latency, Streams};
 
-/// How long a lost segment takes to be sent again (ns), as Linux has it at least.
+/// Delay added for a lost segment: Linux's minimum retransmission timeout (ns).
 const RETRANSMITTED_NS: u64 = 200_000_000;
 
 const SECOND_NS: u64 = 1_000_000_000;
 
-/// The links of a run; clones are handles to the same ones.
+/// The links of a run. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct Links {
     state: Arc<Mutex<State>>,
-    /// Told whenever a fault comes or goes.
+    /// Notified whenever a fault is injected or healed.
     changes: Arc<watch::Sender<()>>,
     now: Now,
 }
@@ -32,7 +32,7 @@ struct State {
     faults: Vec<Injected>,
     effects: BTreeMap<FaultId, NetEffect>,
     clients: BTreeSet<Host>,
-    /// The live connections: both ends, and how to reset each.
+    /// The open connections, each with its two hosts and a channel that resets it.
     live: BTreeMap<u64, (Host, Host, oneshot::Sender<Reset>)>,
     next: u64,
     dice: Dice,
@@ -46,19 +46,16 @@ struct Injected {
     fault: LinkFault,
 }
 
-/// What becomes of a new connection.
+/// The outcome of a connection attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Dial {
-    /// It is made.
     Made,
-    /// It is refused.
     Refused,
-    /// It hangs.
     Hung,
 }
 
 impl Links {
-    /// Links that carry everything at once.
+    /// Creates links without any fault.
     pub(super) fn new(streams: Streams, now: Now) -> Links {
         let state = State {
             faults: Vec::new(),
@@ -76,24 +73,24 @@ impl Links {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Puts a fault on the direction `from` → `to`.
+    /// Injects a fault in the direction `from` → `to`.
     pub fn inject(&self, id: FaultId, from: Host, to: Host, fault: LinkFault) {
         self.state().faults.push(Injected { id, from, to, fault });
         self.changes.send_replace(());
     }
 
-    /// Takes every fault of this id off every link.
+    /// Removes the fault `id` from every link.
     pub fn heal(&self, id: FaultId) {
         self.state().faults.retain(|injected| injected.id != id);
         self.changes.send_replace(());
     }
 
-    /// What came of a fault so far.
+    /// Returns the effect counters of a fault.
     pub fn effect(&self, id: FaultId) -> NetEffect {
         self.state().effects.get(&id).copied().unwrap_or_default()
     }
 
-    /// Resets the live connections between two hosts; answers how many.
+    /// Resets the open connections between two hosts, and returns their number.
     pub fn reset(&self, id: FaultId, a: Host, b: Host, how: Reset) -> u64 {
         let mut state = self.state();
         let between = |(one, other, _): &(Host, Host, oneshot::Sender<Reset>)| {
@@ -113,17 +110,17 @@ impl Links {
         hit
     }
 
-    /// The hosts of clients so far, ascending.
+    /// Returns the registered client hosts, in ascending order.
     pub fn clients(&self) -> Vec<Host> {
         self.state().clients.iter().copied().collect()
     }
 
-    /// A client may call from now on.
+    /// Registers a client host.
     pub(super) fn introduce(&self, client: Host) {
         self.state().clients.insert(client);
     }
 
-    /// A connection is live; answers its number, and who tells of its reset.
+    /// Registers an open connection. Returns its id, and a receiver that fires if it is reset.
     pub(super) fn opened(&self, from: Host, to: Host) -> (u64, oneshot::Receiver<Reset>) {
         let (tell, told) = oneshot::channel();
         let mut state = self.state();
@@ -133,12 +130,12 @@ impl Links {
         (number, told)
     }
 
-    /// A connection is over.
+    /// Unregisters a closed connection.
     pub(super) fn closed(&self, number: u64) {
         self.state().live.remove(&number);
     }
 
-    /// Whether a connection that `from` makes to `to` comes about; one that hangs is waited for.
+    /// Returns whether `from` may connect to `to`. Blocks while a fault makes connection attempts hang.
     pub(super) async fn dial(&self, from: Host, to: Host) -> bool {
         let mut changes = self.changes.subscribe();
         let mut counted = false;
@@ -169,7 +166,7 @@ impl Links {
         dial
     }
 
-    /// Waits as long as nothing gets from `from` to `to`.
+    /// Waits until no fault blocks traffic from `from` to `to`.
     pub(super) async fn pass(&self, from: Host, to: Host, bytes: usize) {
         let mut changes = self.changes.subscribe();
         let mut counted = false;
@@ -202,7 +199,7 @@ impl Links {
         true
     }
 
-    /// When bytes arrive that leave now, after others that arrive at `last_ns` (ns).
+    /// Returns the arrival time of bytes sent now. It is no earlier than `last_ns`, the arrival of the previous bytes.
     pub(super) fn arrival_ns(&self, from: Host, to: Host, bytes: usize, last_ns: u64) -> u64 {
         let now_ns = self.now.ns();
         let mut state = self.state();
@@ -233,7 +230,7 @@ impl Links {
         arrival_ns
     }
 
-    /// True time (ns).
+    /// Returns the nanoseconds since the start of the run.
     pub(super) fn now_ns(&self) -> u64 {
         self.now.ns()
     }

@@ -1,6 +1,6 @@
-//! Asks the members who leads, and tells whoever waits for a leader or a revision.
+//! Tracks the leader and the revision of real processes from their `Status` responses, and fires fault triggers.
 //!
-//! A leader that comes and goes between two questions is not noticed.
+//! A leadership that starts and ends between two polls is missed.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use crate::member::Member;
 use crate::observe::{Happening, Standings, Waits, tell};
 
-/// What is known of the members from their own words; clones are handles to the same one.
+/// The cluster state as reported by `Status`. Clones share the same state.
 #[derive(Clone, Default)]
 pub struct Observer(Arc<Mutex<State>>);
 
@@ -29,7 +29,7 @@ impl Observer {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A member says how it stands.
+    /// Records a member's `Status` response.
     pub fn hear(&self, now_ns: u64, member: Member, status: &StatusResponse) {
         let header = status.header.unwrap_or_default();
         let (own, revision) = (header.member_id, header.revision);
@@ -64,33 +64,33 @@ impl Observer {
         tell(due);
     }
 
-    /// Waits for something to happen from now on.
+    /// Returns a receiver that fires at the next occurrence of `happening`.
     pub fn wait_for(&self, happening: Happening) -> oneshot::Receiver<()> {
         self.state().waits.add(happening)
     }
 
-    /// Something happens.
+    /// Wakes the tasks that wait for `happening`.
     pub fn happened(&self, happening: &Happening) {
         let due = self.state().waits.due(|waited| waited == happening);
         tell(due);
     }
 
-    /// The member that led in the highest term so far.
+    /// Returns the leader of the highest term seen so far.
     pub fn leader(&self) -> Option<Member> {
         self.state().leaders.last().map(|last| Member::of(last.member))
     }
 
-    /// How often a member became leader so far.
+    /// Returns the number of elections seen so far.
     pub fn leader_changes(&self) -> u64 {
         self.state().leaders.len() as u64
     }
 
-    /// Every member has a copy that counts: no fault damages one here.
+    /// Always returns `true`, because real processes get no disk faults.
     pub fn holds_a_log(&self, _: Member) -> bool {
         true
     }
 
-    /// Takes the leaders in the order of time, and all that members said of themselves.
+    /// Takes the leaders, in time order, and the recorded status of each member.
     pub fn take(&self) -> (Vec<Leadership>, Standings) {
         let mut state = self.state();
         (std::mem::take(&mut state.leaders), std::mem::take(&mut state.standings))

@@ -1,7 +1,7 @@
-//! The members as processes of this machine: started, killed, frozen, stopped, and started again.
+//! The real member processes: start, kill, pause, graceful stop and restart.
 //!
-//! A fault holds a member down until it lets go ([`Cluster::release`]). A process that ends by itself is
-//! a [`Stop`] of the report, and is started again after a second, as a service manager does.
+//! A fault keeps a member down until [`Cluster::release`]. A process that exits on its own is reported as a [`Stop`],
+//! and is restarted after a second, as a service manager would do.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -22,25 +22,25 @@ use crate::member::Member;
 use crate::stream::FaultId;
 use crate::trace::Kind;
 
-/// How often somebody looks whether a process has ended.
+/// Interval at which the supervisor polls for exited processes.
 const LOOK: Duration = Duration::from_millis(20);
 
-/// From the end of a process to the next start, unless a fault caused the end (ns).
+/// Restart delay for a process that exited on its own (ns).
 const RESTART_NS: u64 = 1_000_000_000;
 
-/// Starts of a member that ended by itself; then it stays down until the faults are over.
+/// Maximum number of restarts of a member that keeps exiting. After that it stays down until the faults end.
 const RESTARTS: usize = 5;
 
-/// All members; clones are handles to the same ones.
+/// The processes of all members. Clones share the same state.
 #[derive(Clone)]
 pub struct Cluster(Arc<Inner>);
 
 struct Inner {
     environment: Environment,
     server: Server,
-    /// The user's further flags.
+    /// Extra server flags from the user.
     flags: Vec<String>,
-    /// `--initial-cluster`.
+    /// The value of `--initial-cluster`.
     initial: String,
     settings: ClusterSettings,
     members: Mutex<BTreeMap<Member, MemberProcess>>,
@@ -50,13 +50,13 @@ struct Inner {
 #[derive(Default)]
 struct MemberProcess {
     child: Option<Child>,
-    /// The faults that keep it from running.
+    /// The faults that keep the process down.
     held_by: BTreeSet<FaultId>,
-    /// The faults that have frozen it.
+    /// The faults that have paused the process.
     frozen_by: BTreeSet<FaultId>,
-    /// It was told to stop.
+    /// Whether the process was sent SIGTERM.
     is_told: bool,
-    /// When it ended by itself (ns), since the faults of the plan were undone last.
+    /// Times of its unexpected exits since the last [`Cluster::raise`] (ns).
     ended: Vec<u64>,
 }
 
@@ -71,7 +71,7 @@ impl Cluster {
         Cluster::start_with_flags(plan, environment, server, Vec::new(), proxies)
     }
 
-    /// The same, with further flags for each member.
+    /// Like [`Cluster::start`], with extra flags for each member.
     pub fn start_with_flags(
         plan: &Plan,
         environment: &Environment,
@@ -115,7 +115,7 @@ impl Cluster {
         environment.trace.record(environment.now_ns(), Some(member), Kind::Process, words);
     }
 
-    /// Starts a member's process if it is down and no fault keeps it so.
+    /// Starts a member's process if it is down and no fault keeps it down.
     fn boot(&self, member: Member) -> io::Result<()> {
         let Inner { environment, server, flags, initial, settings, .. } = &*self.0;
         self.with(member, |process| {
@@ -131,14 +131,14 @@ impl Cluster {
         })
     }
 
-    /// Starts a member again. That the program could be started before makes a failure a stop.
+    /// Restarts a member. The binary has started before, so a failure counts as an exit, not as a harness error.
     fn boot_again(&self, member: Member) {
         if let Err(cause) = self.boot(member) {
-            self.ended(member, format!("the program cannot be started again: {cause}"));
+            self.ended(member, format!("cannot restart the server binary: {cause}"));
         }
     }
 
-    /// Looks after processes that end by themselves.
+    /// Records processes that exit on their own, and restarts them.
     async fn supervise(self) {
         loop {
             self.0.environment.sleep(LOOK).await;
@@ -149,7 +149,7 @@ impl Cluster {
                     self.note(member, format_args!("has ended: {status}"));
                     if !is_told {
                         let words = self.0.server.last_words(member);
-                        self.ended(member, format!("{status}; its last words: {words}"));
+                        self.ended(member, format!("{status}; last log line: {words}"));
                     }
                 }
                 let is_due = self.with(member, |process| {
@@ -165,7 +165,7 @@ impl Cluster {
         }
     }
 
-    /// How a member's process has ended by itself since the last look, and whether it was told to.
+    /// If the process has exited since the last poll, returns its exit status and whether it was sent SIGTERM.
     fn has_ended(&self, member: Member) -> Option<(ExitStatus, bool)> {
         self.with(member, |process| {
             let status = process.child.as_mut()?.try_wait().ok()??;
@@ -174,7 +174,7 @@ impl Cluster {
         })
     }
 
-    /// A member ended for a reason that no fault explains.
+    /// Records an unexpected exit.
     fn ended(&self, member: Member, reason: String) {
         let at_ns = self.0.environment.now_ns();
         let last = self.with(member, |process| {
@@ -186,11 +186,11 @@ impl Cluster {
         self.0.exits.lock().unwrap_or_else(PoisonError::into_inner).push(stop);
     }
 
-    /// `kill -9`. False when the process did not run. It stays down until the fault lets go of it.
+    /// Sends SIGKILL, and keeps the member down until [`Cluster::release`]. Returns `false` if it was not running.
     pub fn kill(&self, member: Member, fault: FaultId) -> bool {
         let killed = self.with(member, |process| {
             let Some(mut child) = process.child.take() else { return false };
-            // A process that has ended by itself at this moment is waited for as well.
+            // Reap the process even if it has just exited on its own.
             let _ = child.kill();
             let _ = child.wait();
             process.held_by.insert(fault);
@@ -202,15 +202,15 @@ impl Cluster {
         killed
     }
 
-    /// A fault lets go of a member: it starts, unless another fault keeps it down.
+    /// Ends a fault's hold on a member, and starts the member unless another fault keeps it down.
     pub fn release(&self, member: Member, fault: FaultId) {
         if self.with(member, |process| process.held_by.remove(&fault)) {
             self.boot_again(member);
         }
     }
 
-    /// SIGTERM. False when the process does not run or was told already. It stays down until the fault
-    /// lets go of it.
+    /// Sends SIGTERM, and keeps the member down until [`Cluster::release`]. Returns `false` if the process is not
+    /// running or is already stopping.
     pub fn stop(&self, member: Member, fault: FaultId) -> bool {
         self.with(member, |process| {
             let Some(child) = process.child.as_ref().filter(|_| !process.is_told) else {
@@ -222,7 +222,7 @@ impl Cluster {
         })
     }
 
-    /// SIGSTOP. False when the process does not run.
+    /// Sends SIGSTOP. Returns `false` if the process is not running.
     pub fn pause(&self, member: Member, fault: FaultId) -> bool {
         let frozen = self.with(member, |process| {
             let Some(child) = &process.child else { return false };
@@ -238,7 +238,7 @@ impl Cluster {
         frozen
     }
 
-    /// SIGCONT, unless another fault keeps the process frozen.
+    /// Sends SIGCONT, unless another fault keeps the process paused.
     pub fn resume(&self, member: Member, fault: FaultId) {
         let thawed = self.with(member, |process| {
             let is_last = process.frozen_by.remove(&fault) && process.frozen_by.is_empty();
@@ -249,19 +249,19 @@ impl Cluster {
         }
     }
 
-    /// The process of each member that runs.
+    /// Returns the PID of each running member.
     pub fn processes(&self) -> Vec<(Member, u32)> {
         let members = self.members();
         let running = members.iter();
         running.filter_map(|(member, it)| Some((*member, it.child.as_ref()?.id()))).collect()
     }
 
-    /// Members whose process runs, ascending.
+    /// Returns the members whose process is running, in ascending order.
     pub fn running(&self) -> Vec<Member> {
         self.processes().into_iter().map(|(member, _)| member).collect()
     }
 
-    /// Members that ended too often and stay down, ascending.
+    /// Returns the members that exited too often and are no longer restarted, in ascending order.
     pub fn gone(&self) -> Vec<Member> {
         let members = self.members();
         let gone =
@@ -269,12 +269,12 @@ impl Cluster {
         members.iter().filter(|(_, it)| gone(it)).map(|(member, _)| *member).collect()
     }
 
-    /// Members that refused their own disks: nobody knows why a real process ends.
+    /// Returns the members that rejected their own disk. Always empty, because a real process's exit reason is unknown.
     pub fn refused(&self) -> Vec<Member> {
         Vec::new()
     }
 
-    /// Thaws all, and starts all that are down, whatever keeps them so.
+    /// Calls [`Cluster::raise`] for every member.
     pub fn raise_all(&self) {
         let numbers: Vec<Member> = self.members().keys().copied().collect();
         for member in numbers {
@@ -282,7 +282,7 @@ impl Cluster {
         }
     }
 
-    /// Thaws a member, and starts it if it is down, whatever keeps it so.
+    /// Resumes or starts a member regardless of any fault that holds it, and resets its restart limit.
     pub fn raise(&self, member: Member) {
         self.with(member, |process| {
             process.held_by.clear();
@@ -296,17 +296,17 @@ impl Cluster {
         self.boot_again(member);
     }
 
-    /// Freezes a member, or keeps it down, until it is raised.
+    /// Pauses a running member, or keeps a stopped one down, until [`Cluster::raise`].
     pub fn set_aside(&self, member: Member, fault: FaultId) {
         if !self.pause(member, fault) {
             self.with(member, |process| process.held_by.insert(fault));
         }
     }
 
-    /// Ends all members for good.
+    /// Kills all members permanently.
     pub fn end_all(&self) {
         for process in self.members().values_mut() {
-            // Whatever would start it again finds it held.
+            // This hold is never released, which prevents any restart.
             process.held_by.insert(FaultId(u32::MAX));
             if let Some(mut child) = process.child.take() {
                 let _ = child.kill();
@@ -315,7 +315,7 @@ impl Cluster {
         }
     }
 
-    /// The ends that no fault caused.
+    /// Returns the unexpected exits.
     pub fn exits(&self) -> Vec<Stop> {
         self.0.exits.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

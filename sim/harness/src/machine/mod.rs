@@ -1,18 +1,16 @@
-//! Members as real processes on this machine, instead of the simulated world.
+//! Runs the members as real processes on this machine instead of in the simulator.
 //!
-//! A plain build (without `cfg(madsim)`) finds here what the simulated build has in `environment`,
-//! `cluster` and `observe`, under the same names and with the same methods. So clients, faults and the
-//! converge phase are one source, and a scenario is the same story in both worlds.
+//! In a build without `cfg(madsim)`, this module replaces `environment`, `cluster` and `observe` with types of the same
+//! names and methods. Clients, faults and the converge phase therefore share their code between both modes.
 //!
-//! - `Environment` has the clock of this machine, and the links between hosts.
-//! - `Cluster` starts, kills, freezes and stops the processes of the members.
-//! - `Observer` asks the members who leads.
+//! - `Environment` provides the host's clock and the links between hosts.
+//! - `Cluster` starts, kills, pauses and stops the member processes.
+//! - `Observer` tracks the leader from `Status` responses.
 //!
-//! Members listen on loopback. What a member sends to another goes through a proxy of ours, which
-//! cuts, slows and resets as the faults of the plan say ([`can_do`] names those that nobody can do
-//! here). No capability of Linux is needed.
+//! Members listen on loopback. Peer traffic goes through a proxy that cuts, delays and resets connections according to
+//! the plan, so no Linux capability is needed. [`can_do`] rejects the faults that only the simulator can inject.
 //!
-//! **Invariant:** no process outlives the run: the kernel kills the members when the run's process ends.
+//! **Invariant:** no member outlives the run, because the kernel kills the members when the harness process exits.
 
 #[cfg(not(madsim))]
 mod caller;

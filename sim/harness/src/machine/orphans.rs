@@ -4,8 +4,8 @@ use std::io;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 
-/// Has the kernel send a signal to the command's process when the thread that starts it ends. Only Linux can.
-#[allow(unsafe_code, reason = "std has no way to ask the kernel for it")]
+/// Makes the kernel send `signal` to the command's process when the spawning thread exits. Linux only.
+#[allow(unsafe_code, reason = "std does not expose PR_SET_PDEATHSIG")]
 pub fn end_with_parent(command: &mut Command, signal: libc::c_int) {
     let parent = std::process::id();
     #[cfg(not(target_os = "linux"))]
@@ -17,7 +17,7 @@ pub fn end_with_parent(command: &mut Command, signal: libc::c_int) {
             if libc::prctl(libc::PR_SET_PDEATHSIG, signal) != 0 {
                 return Err(io::Error::last_os_error());
             }
-            // The parent may have ended before the kernel was asked.
+            // The parent may have exited before the `prctl` call.
             if libc::getppid() as u32 == parent { Ok(()) } else { Err(io::ErrorKind::Other.into()) }
         });
     }

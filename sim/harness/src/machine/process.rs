@@ -1,4 +1,4 @@
-//! One process of a member: how it is started, and what signals do to it.
+//! Spawns and signals one member's process.
 
 use std::fs::OpenOptions;
 use std::io;
@@ -12,12 +12,12 @@ use super::doors::Doors;
 use super::orphans::end_with_parent;
 use crate::member::Member;
 
-/// What is started for each member, and where.
+/// The server binary and its data location.
 #[derive(Clone, Debug)]
 pub struct Server {
-    /// The program: `mettled` or `etcd`.
+    /// Path of the binary: `mettled` or `etcd`.
     pub program: PathBuf,
-    /// The folder of the members' data and logs.
+    /// The directory for the members' data and logs.
     pub data: PathBuf,
 }
 
@@ -26,21 +26,21 @@ impl Server {
         self.data.join(format!("{member}.log"))
     }
 
-    /// The last thing that a member's process said.
+    /// Returns the last line of a member's log, or the panic message if the log ends with a Go stack trace.
     pub(super) fn last_words(&self, member: Member) -> String {
         let log = std::fs::read(self.log(member)).unwrap_or_default();
         let log = String::from_utf8_lossy(&log);
-        // A program in Go says why it panics, and then lists its stack.
+        // A Go program prints the panic message first, and then its stack.
         let mut said = log.lines().rev().filter(|line| !line.trim().is_empty());
-        let last = said.next().unwrap_or("it said nothing");
+        let last = said.next().unwrap_or("(the log is empty)");
         let panic =
             said.find(|line| line.starts_with("panic: ")).filter(|_| last.starts_with('\t'));
         panic.unwrap_or(last).to_owned()
     }
 
-    /// Starts a member's process, which the kernel kills when this one ends.
+    /// Starts a member's process, which the kernel kills when the harness exits.
     ///
-    /// The flags are those that etcd 3.4 and all later ones share. The user's `flags` come last, so they win.
+    /// Uses only flags that etcd 3.4 and all later versions accept. The user's `flags` come last and take precedence.
     pub(super) fn start(
         &self,
         member: Member,
@@ -64,7 +64,7 @@ impl Server {
             .args(["--heartbeat-interval", &settings.heartbeat_ms.to_string()])
             .args(["--election-timeout", &settings.election_ms.to_string()])
             .args(["--snapshot-count", &settings.snapshot_count.to_string()])
-            // Our clients ping every 2 s. Without this etcd hangs up on an idle one, after three pings.
+            // The clients ping every 2 s. By default etcd closes an idle connection after three such pings.
             .args(["--grpc-keepalive-min-time", "1s"])
             .args(flags)
             .stdin(Stdio::null())
@@ -76,9 +76,9 @@ impl Server {
     }
 }
 
-/// Sends a signal to a process of ours that was not waited for yet.
+/// Sends a signal to a child process that has not been reaped.
 #[allow(unsafe_code, reason = "std sends SIGKILL only")]
 pub(super) fn signal(child: &Child, signal: libc::c_int) -> bool {
-    // SAFETY: no memory is touched. The child is ours and not reaped, so the number is still its own.
+    // SAFETY: `kill` accesses no memory. The child has not been reaped, so its PID cannot have been reused.
     unsafe { libc::kill(child.id() as libc::pid_t, signal) == 0 }
 }

@@ -1,4 +1,4 @@
-//! Stands before the peer address of a member: whoever connects is relayed, as a link allows it.
+//! A TCP proxy in front of each member's peer port, which applies the link faults to incoming connections.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -12,7 +12,7 @@ use super::relay::Relay;
 use crate::host::Host;
 use crate::member::Member;
 
-/// Relays what comes in for a member, until the run is over.
+/// Spawns a task that relays a member's incoming peer connections until the run ends.
 pub(super) fn stand(
     environment: &Environment,
     cluster: &Cluster,
@@ -42,16 +42,16 @@ struct Proxy {
 }
 
 impl Proxy {
-    /// A connection that cannot be made, or whose caller is gone, ends at once.
+    /// Relays one connection. Closes it immediately if it is refused, or if either process is down.
     async fn relay(&self, near: TcpStream, source: SocketAddr) {
         let Environment { net, platform, doors, .. } = &self.environment;
         let doors = doors[&self.member];
         let processes = self.cluster.processes();
-        // Peers dial a member that is down many times a second, and it is dear to ask who they are.
+        // Peers redial a stopped member many times a second, and identifying the caller is expensive.
         if !processes.iter().any(|(member, _)| *member == self.member) {
             return;
         }
-        // The kernel takes milliseconds for its list. Clients and relays share this thread, and must not wait.
+        // Reading `/proc/net/tcp` takes milliseconds, and must not block the thread of the clients and relays.
         #[allow(clippy::disallowed_methods, reason = "real processes are not simulated")]
         let asked = tokio::task::spawn_blocking(move || caller(&processes, source, doors.proxy));
         let Ok(Some(from)) = asked.await else { return };

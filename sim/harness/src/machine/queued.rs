@@ -1,18 +1,18 @@
-//! How long threads were ready to run and had no processor, as the kernel counts it.
+//! Measures run-queue delay: how long threads were runnable but waiting for a CPU.
 //!
-//! The second number of a thread's `schedstat` is that time in nanoseconds (Linux, `sched-stats.rst`). A kernel without
-//! the file tells nothing, and then no thread has waited.
+//! The second field of a thread's `schedstat` file is that time in nanoseconds (Linux, `sched-stats.rst`). On a kernel
+//! without the file, the delay is taken to be zero.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 
-/// What each thread had waited at the last look (ns), by its file.
+/// Each thread's cumulative delay at the last poll (ns), keyed by its `schedstat` path.
 #[derive(Debug, Default)]
 pub(super) struct Queued(BTreeMap<PathBuf, u64>);
 
 impl Queued {
-    /// How long the threads of one process waited together since the last look (ns): the most among these processes.
+    /// Sums each process's delay over its threads since the last poll, and returns the maximum (ns).
     pub(super) fn since_last_ns(&mut self, processes: &[u32]) -> u64 {
         let now: Vec<_> = processes.iter().map(|process| threads(*process)).collect();
         self.look(now)
@@ -27,7 +27,7 @@ impl Queued {
     }
 }
 
-/// The threads of a process, and what each has waited so far (ns).
+/// Returns the `schedstat` path and cumulative delay (ns) of each thread of a process.
 fn threads(process: u32) -> Vec<(PathBuf, u64)> {
     let threads = fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten().flatten();
     let waited = |thread: fs::DirEntry| {

@@ -5,32 +5,32 @@ use std::path::PathBuf;
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
-/// A run on real servers.
+/// The settings of a run on real servers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Real {
     /// The servers.
     pub servers: Servers,
-    /// Whether Mettle's own promises count, besides etcd's documented guarantees.
+    /// Whether Mettle's additional guarantees are checked, besides etcd's documented ones.
     pub promises: bool,
 }
 
 /// Where the servers come from.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Servers {
-    /// The run starts them, and injects the faults.
+    /// The harness starts the servers and injects the faults.
     Started {
         /// `mettled` or `etcd`.
         program: PathBuf,
-        /// Further flags for each member.
+        /// Extra flags for each member.
         flags: Vec<String>,
         /// The directory of the members' data and logs.
         data: PathBuf,
     },
-    /// They run already, and other clients may use them.
+    /// An existing cluster, which other clients may be using.
     Running(Endpoints),
 }
 
-/// A cluster that runs already.
+/// The connection settings for an existing cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Endpoints {
     /// The client addresses.
@@ -41,20 +41,20 @@ pub struct Endpoints {
     pub identity: Option<(PathBuf, PathBuf)>,
     /// Accepts any server certificate.
     pub skip_verify: bool,
-    /// Each run uses keys below a new name under this prefix.
+    /// Key prefix under which each run creates its own random sub-prefix.
     pub prefix: String,
-    /// Calls that affect the whole cluster, and that the user allows.
+    /// The cluster-wide maintenance calls that the user allows.
     pub allowed: Vec<Allowed>,
 }
 
 /// A client address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Address {
-    /// A name or an IP address.
+    /// A host name or an IP address.
     pub host: String,
     /// The port.
     pub port: u16,
-    /// Whether it speaks TLS.
+    /// Whether the endpoint uses TLS.
     pub is_tls: bool,
 }
 
@@ -65,7 +65,7 @@ pub enum Allowed {
     Compact,
     /// Defragment a member
     Defragment,
-    /// Move the leadership to another member
+    /// Transfer leadership to another member
     MoveLeader,
 }
 
@@ -82,7 +82,7 @@ impl std::fmt::Display for Address {
 }
 
 impl Real {
-    /// The name of the system in reports.
+    /// Returns the name of the system for reports.
     pub fn system(&self) -> String {
         match &self.servers {
             Servers::Started { program, .. } => format!("real processes of {}", program.display()),

@@ -1,4 +1,4 @@
-//! Carries the bytes of one connection, as far as the faults of its link let them through.
+//! Forwards the bytes of one connection, subject to the faults on its link.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,12 +11,12 @@ use super::links::Links;
 use crate::host::Host;
 use crate::net::Reset;
 
-/// Bytes taken at a time.
+/// Maximum size of one read, in bytes.
 const CHUNK: usize = 16 << 10;
-/// Chunks under way in one direction at most: about a window of TCP.
+/// Maximum number of chunks in flight per direction, roughly one TCP window.
 const CHUNKS: usize = 64;
 
-/// One connection, from host `from`, which made it, to host `to`.
+/// One connection, opened by the host `from` to the host `to`.
 #[derive(Clone)]
 pub(super) struct Relay {
     pub(super) links: Links,
@@ -25,14 +25,14 @@ pub(super) struct Relay {
     pub(super) to: Host,
 }
 
-/// Bytes that are under way.
+/// Bytes in flight, with their arrival time.
 struct Chunk {
     arrival_ns: u64,
     bytes: Vec<u8>,
 }
 
 impl Relay {
-    /// Carries bytes both ways until both ends are done, or until the connection is reset.
+    /// Forwards bytes in both directions until both ends close or the connection is reset.
     pub(super) async fn run(self, near: impl Stream, far: impl Stream) {
         let (number, reset) = self.links.opened(self.from, self.to);
         let (near_reads, near_writes) = tokio::io::split(near);
@@ -48,12 +48,12 @@ impl Relay {
         };
         self.links.closed(number);
         if how == Some(Reset::Silent) {
-            // Both ends stay open, and nobody carries anything any more.
+            // Black-hole the connection: keep both ends open and forward nothing.
             std::future::pending::<()>().await;
         }
     }
 
-    /// Carries bytes one way. The end of the stream is held back as bytes are.
+    /// Forwards bytes in one direction. Faults delay the end of the stream just as they delay data.
     async fn carry<N: Stream, F: Stream>(
         &self,
         from: Host,
@@ -66,7 +66,7 @@ impl Relay {
             let mut buffer = vec![0; CHUNK];
             let mut arrival_ns = 0;
             loop {
-                // An end that broke is an end.
+                // Treat a read error as the end of the stream.
                 let length = reads.read(&mut buffer).await.unwrap_or(0);
                 arrival_ns = self.links.arrival_ns(from, to, length, arrival_ns);
                 let chunk = Chunk { arrival_ns, bytes: buffer[..length].to_vec() };

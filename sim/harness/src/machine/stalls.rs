@@ -1,6 +1,6 @@
-//! When this machine stood still: other programs took its processors or its disk.
+//! Detects stalls of the host, in which other programs occupy its CPUs or its disk.
 //!
-//! The judge of the service takes the machine for quiet. Where it was not, the members have an excuse.
+//! The availability checks assume an otherwise idle host, so all members are exempt during a stall.
 
 use std::fs::File;
 use std::io::{self, Write as _};
@@ -14,27 +14,27 @@ use mettle_checker::service::{Exemption, FaultSpan, Impact};
 use super::queued::Queued;
 use crate::clock::Now;
 
-/// From one trial to the next.
+/// Sleep between two samples.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// What a trial may take beside the pause (ns): half of etcd's heartbeat interval.
+/// Delay of a sample above which the host counts as stalled (ns): half of etcd's default heartbeat interval.
 const USUAL_NS: u64 = 50_000_000;
 
-/// Stalls that are closer together are one (ns).
+/// Stalls that are less than this far apart are merged (ns).
 const GAP_NS: u64 = 500_000_000;
 
-/// The stalls so far; clones are handles to the same ones.
+/// The stalls detected so far. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub struct Stalls {
-    /// The begin and the end of each (ns).
+    /// The start and end of each stall (ns).
     spans: Arc<Mutex<Vec<(u64, u64)>>>,
-    /// When the slowest member first answered (ns).
+    /// When the slowest member first responded (ns).
     started_ns: Arc<AtomicU64>,
 }
 
 impl Stalls {
-    /// Wakes up and writes a little, again and again, beside the members' data. Each time it also asks how long the
-    /// threads of `processes` waited for a processor: the kernel favours a thread that sleeps as much as this one.
+    /// Starts a thread that repeatedly times a sleep and a small fsync in `folder`. It also samples the run-queue delay
+    /// of `processes`, because the scheduler favours a mostly sleeping thread like this one.
     #[allow(clippy::disallowed_methods, reason = "it measures the machine, not the run")]
     pub fn watch(
         now: Now,
@@ -46,7 +46,7 @@ impl Stalls {
         let own = stalls.clone();
         std::thread::spawn(move || {
             let (mut from_ns, mut queued) = (now.ns(), Queued::default());
-            // Where nothing can be written any more, the run is over, or it fails by itself.
+            // A write error means that the run is over, or that the members will fail as well.
             while file.write_all(b"x").and_then(|()| file.sync_data()).is_ok() {
                 std::thread::sleep(PAUSE);
                 let to_ns = now.ns();
@@ -57,7 +57,7 @@ impl Stalls {
         Ok(stalls)
     }
 
-    /// A trial began and ended. The threads of one process waited so long for a processor meanwhile.
+    /// Records one sample. `queued_ns` is the largest run-queue delay of any process during the sample.
     fn tried(&self, from_ns: u64, to_ns: u64, queued_ns: u64) {
         if to_ns - from_ns <= PAUSE.as_nanos() as u64 + USUAL_NS && queued_ns <= USUAL_NS {
             return;
@@ -69,12 +69,12 @@ impl Stalls {
         }
     }
 
-    /// A member has answered for the first time. A process takes its time to start, and more on a busy machine.
+    /// Records a member's first response. The start-up time until then is exempt, since it depends on the host's load.
     pub fn has_started(&self, at_ns: u64) {
         self.started_ns.fetch_max(at_ns, Ordering::Relaxed);
     }
 
-    /// How long the machine stood still altogether (ns).
+    /// Returns the total duration of all stalls (ns).
     pub fn total_ns(&self) -> u64 {
         let all = self.spans.lock().unwrap_or_else(PoisonError::into_inner);
         all.iter().map(|(from_ns, to_ns)| to_ns - from_ns).sum()
@@ -97,7 +97,7 @@ impl Stalls {
         [start].into_iter().chain(stalls).collect()
     }
 
-    /// [`Stalls::exemptions`] in their earlier form.
+    /// Returns [`Stalls::exemptions`] converted to the older `FaultSpan` type.
     pub fn strikes(&self, members: u32) -> Vec<FaultSpan> {
         self.exemptions(members).iter().map(Into::into).collect()
     }

@@ -1,4 +1,4 @@
-//! The world where a run was stopped: one screen, a column for each member.
+//! The state dump of a stopped run, formatted to fit one terminal screen with a column per member.
 
 use std::fmt;
 
@@ -6,47 +6,47 @@ use mettle_checker::words::fitted;
 
 use crate::member::Member;
 
-/// Columns of a terminal.
+/// Terminal width, in columns.
 const WIDTH: usize = 80;
-/// Lines of a terminal, but for the one of the prompt.
+/// Terminal height, minus one line for the prompt.
 const HEIGHT: usize = 23;
-/// Columns of the names of rows.
+/// Width of the column of row labels.
 const NAMES: usize = 10;
-/// Clients are shown however long the rest is.
+/// Minimum number of client lines, even if they overflow the screen.
 const CLIENTS_LEAST: usize = 4;
 
-/// What was there when the run was stopped.
+/// The state of the cluster and its clients when the run was stopped.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Still {
-    /// When (ns).
+    /// Time of the stop (ns).
     pub at_ns: u64,
-    /// After so many events.
+    /// Number of events before the stop.
     pub events: u64,
-    /// Each member, ascending.
+    /// The state of each member, in ascending order.
     pub members: Vec<MemberStill>,
-    /// Faults that hold, in words.
+    /// A description of each active fault.
     pub faults: Vec<String>,
-    /// Clients, who waits longest first.
+    /// A description of each client, longest-waiting first.
     pub clients: Vec<String>,
 }
 
-/// One member.
+/// The state of one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberStill {
-    /// Which.
+    /// The member.
     pub member: Member,
-    /// What there is to say of it, the same names for each member.
+    /// The member's column of the table. All members have the same row labels.
     pub rows: Vec<Row>,
-    /// Followers, where it leads: who, and how far.
+    /// The replication progress of each follower, if this member is the leader.
     pub followers: Vec<String>,
 }
 
-/// A name and its value.
+/// One labelled value in a member's column.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
-    /// What.
+    /// The row label.
     pub name: &'static str,
-    /// Nothing to say when empty; a row without any value is left out.
+    /// The value. A row that is empty for all members is omitted.
     pub value: String,
 }
 
@@ -56,7 +56,7 @@ impl fmt::Display for Still {
         let mut lines = vec![format!("at {seconds}.{nanos:09} s, after event {}", self.events)];
         lines.extend(self.table());
         for leader in self.members.iter().filter(|member| !member.followers.is_empty()) {
-            let name = format!("of {}", leader.member);
+            let name = format!("{} peers", leader.member);
             lines.extend(listed(&name, &leader.followers));
         }
         lines.extend(listed("faults", &self.faults));
@@ -89,7 +89,7 @@ impl Still {
     }
 }
 
-/// Parts after a name, on as many lines as they need.
+/// Formats `parts` as a comma-separated list after the label `name`, wrapped to the terminal width.
 fn listed(name: &str, parts: &[String]) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for part in parts {
@@ -132,7 +132,7 @@ at 1.698213004 s, after event 40210
           m1                     m2
 role      leader t7              follower t7
 log       1..343                 1..343
-of m1     m2 at 343
+m1 peers  m2 at 343
 faults    partition m1
 c3 waits
 ";

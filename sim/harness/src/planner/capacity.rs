@@ -1,33 +1,32 @@
-//! What a cluster of drawn limits can take: a swarm asks for no more. Load beyond that is a fault of
-//! its own, `overload`.
+//! Limits a swarm's workload to the estimated capacity of the cluster. Excess load is a separate fault, `overload`.
 //!
-//! Small limits make a log of small segments and few appends in flight. A swarm that draws them beside
-//! many clients and large values would ask for several times what any server could do with them.
+//! A swarm may draw small WAL segments and few in-flight appends together with many clients and large values. Without
+//! this cap, it would demand several times the throughput that any server could reach with those limits.
 
 use mettle_scenarios::settings::{
     DiskSettings, Latency, LimitSettings, NetworkSettings, Traffic, Values,
 };
 
 const SECOND_NS: u64 = 1_000_000_000;
-/// What the log writes as a whole, and what the head of a segment takes.
+/// The WAL's write unit, and the size of a segment header, in bytes.
 const PAGE: u64 = 4096;
-/// Bytes of an entry beside its value.
+/// Per-entry overhead in addition to the value, in bytes.
 const AROUND_VALUE: u64 = 100;
 
-/// Events that a leader of five handles for one write when none share an append.
+/// Number of events that the leader of five members handles per write, without batching.
 const EVENTS_PER_WRITE: u64 = 12;
 
-/// Clients come together only where all are served within this time.
+/// Clients send in synchronized bursts only if a whole burst can be served within this time.
 const LONGEST_QUEUE_NS: u64 = SECOND_NS / 10;
 
-/// A run makes about so many operations at most: a sweep learns more from ten runs than from one that takes as long.
-/// Clients that come together are as many at a time as before.
+/// Approximate maximum number of operations per run. Ten short runs find more bugs than one run that is ten times as
+/// long. The cap lowers the request rate, but not the size of a burst.
 const MOST_OPERATIONS: u64 = 10_000;
 
-/// The values of a run with very large ones have about so many bytes together, for the same reason.
+/// Approximate maximum total size of the very large values in a run, which also keeps runs short.
 const MOST_BYTES: u64 = 8 << 20;
 
-/// Slows clients down to a half of what the cluster can take, and to what a run is worth.
+/// Lowers the request rate to half of the estimated capacity, and to the per-run caps on operations and bytes.
 pub(super) fn temper(
     traffic: &mut Traffic,
     duration_ns: u64,
@@ -42,15 +41,15 @@ pub(super) fn temper(
     let operations = MOST_OPERATIONS.min(MOST_BYTES / large.max(1)).max(1);
     let worth_ns = in_flight * duration_ns / operations;
     traffic.pace_ns = traffic.pace_ns.max(2 * all_ns).max(worth_ns);
-    // An open loop starts no more than a closed one would. Below one a second it becomes a closed one.
+    // An open loop gets at most the rate of a closed loop. A rate that rounds to 0 makes it a closed loop.
     traffic.rate = traffic.rate.min(traffic.depth.max(1) * SECOND_NS / traffic.pace_ns.max(1));
-    // The last of those who come together waits for all others.
+    // The last request of a burst queues behind all the others.
     if all_ns > LONGEST_QUEUE_NS {
         traffic.together_ns = 0;
     }
 }
 
-/// The time that one write takes of the narrowest part: the log, or the way to a follower.
+/// Estimates the time per write at the bottleneck: the WAL, replication to a follower, or the event loop.
 fn write_ns(
     limits: &LimitSettings,
     disk: &DiskSettings,
@@ -58,13 +57,13 @@ fn write_ns(
     bytes: u64,
 ) -> u64 {
     let sync_ns = mean_ns(disk.sync);
-    // A segment costs a sync for what it holds, and one each for its head, its name and its removal.
+    // A segment costs four fsyncs: for its contents, its header, its directory entry and its removal.
     let room = limits.wal_segment_bytes.saturating_sub(PAGE).max(1);
     let log_ns = 4 * sync_ns * bytes / room.max(bytes);
     let in_append = (limits.append_bytes / bytes).max(1);
     let loop_ns = EVENTS_PER_WRITE * disk.event_ns;
     let round_trip_ns = 2 * mean_ns(network.latency) + sync_ns;
-    // What is in flight fills half of an outbox at most.
+    // Appends in flight fill at most half of an outbox.
     let appends = limits.inflight_appends.min(limits.outbox_messages / 2);
     let in_flight = (in_append * appends).min(limits.outbox_bytes / 2 / bytes);
     let follower_ns = round_trip_ns / in_flight.max(1);
@@ -75,13 +74,13 @@ fn mean_ns(latency: Latency) -> u64 {
     latency.base_ns + latency.jitter_ns / 2
 }
 
-/// The mean size of an entry: each power of two is as likely a length as the next.
+/// Estimates the mean entry size. Value lengths are log-uniformly distributed.
 fn mean_bytes(values: &Values) -> u64 {
     let octaves = u64::from(values.most.max(1).ilog2()) + 1;
     values.least.max(2 * values.most / octaves) + AROUND_VALUE
 }
 
-/// What very large values add to that: a third of a mebibyte each.
+/// Returns what very large values, of about a third of a MiB each, add to the mean entry size.
 fn mean_large_bytes(values: &Values) -> u64 {
     values.large_permille * ((1 << 20) / 3) / 1000
 }

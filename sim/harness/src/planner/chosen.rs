@@ -1,4 +1,4 @@
-//! The rules of faults that a run has, and those that its swarm drew in vain.
+//! Selects the fault rules of a run, and lists the swarm's draws that cannot be used.
 
 use mettle_scenarios::Scenario;
 use mettle_scenarios::fault::{Fault, FaultRule, ImageFault};
@@ -6,13 +6,13 @@ use mettle_scenarios::fault::{Fault, FaultRule, ImageFault};
 use super::moments::MOMENTS;
 use crate::stream::Streams;
 
-/// The faults that are written, and those that the swarm draws.
+/// Returns the scenario's explicit fault rules, followed by those that its swarm draws.
 pub(super) fn rules(scenario: &Scenario, members: u32, streams: Streams) -> Vec<FaultRule> {
     let (kept, _) = with_witnesses(drawn(scenario, members, streams));
     scenario.faults.iter().cloned().chain(kept).collect()
 }
 
-/// The words of the faults that the swarm draws and that are impossible in this run.
+/// Returns the names of the faults that the swarm drew but that are impossible in this run.
 pub(super) fn dropped(scenario: &Scenario, members: u32, streams: Streams) -> Vec<String> {
     let (kept, left_out) = with_witnesses(drawn(scenario, members, streams));
     let unfit = kept.iter().filter(|rule| !rule.fits(members));
@@ -24,9 +24,8 @@ fn drawn(scenario: &Scenario, members: u32, streams: Streams) -> Vec<FaultRule> 
     swarm.faults(members, scenario.duration_ns, MOMENTS, &streams)
 }
 
-/// A disk that is set back is found out by peers that remember, so nothing else may strike them (`fault/witness`).
-/// Where a seed drew such a fault first, that is the run's only one; elsewhere it could not happen, and is left out.
-/// Answers the rules that are kept, and those that are left out.
+/// Splits the drawn rules into kept and dropped ones. Detecting a disk rollback needs undisturbed peers
+/// (`fault::witness`). So a rollback that is drawn first becomes the only fault, and any other rollback is dropped.
 fn with_witnesses(mut drawn: Vec<FaultRule>) -> (Vec<FaultRule>, Vec<FaultRule>) {
     let sets_back =
         |rule: &FaultRule| matches!(rule.fault, Fault::Image(ImageFault::Rollback { .. }));
@@ -36,7 +35,7 @@ fn with_witnesses(mut drawn: Vec<FaultRule>) -> (Vec<FaultRule>, Vec<FaultRule>)
     } else {
         drawn.into_iter().partition(|rule| !sets_back(rule))
     };
-    // What the others wait for need not happen.
+    // Triggers may never fire, so make the first fault unconditional.
     if let Some(first) = kept.first_mut() {
         first.after = None;
     }

@@ -6,7 +6,7 @@ use mettle_scenarios::fault::{DiskFault, Fault, FileClass};
 
 use crate::stream::Streams;
 
-/// The directed tests of a plan, in the order in which they run.
+/// Returns the directed tests of a plan, in the order in which they run.
 pub fn directed_tests(plan: &Plan) -> Vec<DirectedTest> {
     let selection = match &plan.directed_tests {
         Some(tests) => Selection::Named(tests.clone()),
@@ -32,13 +32,13 @@ pub(super) fn draw(plan: &Plan, selection: &Selection) -> Vec<DirectedTest> {
     all.iter().copied().filter(is_selected).collect()
 }
 
-/// Whether the plan has everything that the test needs.
+/// Returns whether the plan meets all preconditions of the test.
 pub(crate) fn can_run(plan: &Plan, test: DirectedTest) -> bool {
     let has = |is_it: fn(&Fault) -> bool| plan.faults.iter().any(|planned| is_it(&planned.fault));
     test.needs().iter().all(|need| match need {
         Need::ThreeMembers => plan.members >= 3,
         Need::Leases => plan.traffic.weights.lease > 0,
-        // A member that an operator replaces gets a new disk.
+        // Operator faults do not count, because a replaced member gets a new disk.
         Need::IntactDisks => !has(|fault| fault.damages() && !matches!(fault, Fault::Operator(_))),
         Need::WalBitRot => has(|fault| {
             matches!(
@@ -46,7 +46,7 @@ pub(crate) fn can_run(plan: &Plan, test: DirectedTest) -> bool {
                 Fault::Disk(DiskFault::BitRot { files: FileClass::Wal | FileClass::Any, .. })
             )
         }),
-        // Only such a plan lets the checker accept errors for lack of space.
+        // The checker accepts out-of-space errors only if the plan has this fault.
         Need::DiskFull => has(|fault| matches!(fault, Fault::Disk(DiskFault::DiskFull { .. }))),
         Need::ShortLog => plan.cluster.snapshot_count + plan.cluster.catch_up_entries <= 392,
         Need::SmallResponses => plan.limits.response_bytes <= 12 << 10,
@@ -72,7 +72,7 @@ mod tests {
         assert!(drawn("directed_tests = 'basic'").iter().all(|test| test.is_basic()));
         let all = drawn("directed_tests = 'all'");
         assert!(all.contains(&DirectedTest::DeposedLeader));
-        assert!(!all.contains(&DirectedTest::SuspendedLeader), "it needs leases");
+        assert!(!all.contains(&DirectedTest::SuspendedLeader), "this test needs a lease workload");
     }
 
     #[test]

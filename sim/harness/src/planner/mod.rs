@@ -1,9 +1,8 @@
-//! Draws a plan from a scenario and a seed: every choice that can be made before time starts.
+//! Generates a plan from a scenario and a seed, making every random choice that can be made before the run starts.
 //!
-//! The planner is a pure function. Each choice has a random stream of its own, named by its purpose:
-//! adding or removing a fault leaves the times of all other faults as they were. A fault that
-//! repeats is expanded here. Only words such as `leader` are left to the run: they are resolved when
-//! the fault fires.
+//! The planner is a pure function. Each choice uses its own named random stream, so adding or removing a fault does not
+//! change the times of the others. Repeating faults are expanded here. Only symbolic targets such as `leader` are left
+//! to be resolved when the fault fires.
 
 mod capacity;
 mod chosen;
@@ -29,9 +28,9 @@ use crate::stream::Streams;
 pub(crate) use directed::can_run;
 pub use directed::directed_tests;
 
-/// Ids of one rule's faults lie below this distance from the next rule's.
+/// Number of fault ids reserved for the repetitions of one rule.
 const IDS_PER_RULE: u32 = 1000;
-/// From the id of one step to that of the next.
+/// Distance between the ids of consecutive steps of a fault.
 const IDS_PER_STEP: u32 = 10_000_000;
 
 /// Draws the plan of a run.
@@ -44,7 +43,7 @@ pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
     }
     let faults = faults(scenario, members, streams);
     if scenario.swarm.is_some() {
-        // Nobody else saw which of hundreds of writes without an answer were done.
+        // Overload leaves hundreds of writes with unknown outcomes. Only evidence watchers show which were applied.
         traffic.evidence |= faults.iter().any(|planned| planned.fault.word() == "overload");
     }
     if faults.iter().any(|planned| matches!(planned.fault, Fault::Maintenance(_))) {
@@ -83,7 +82,7 @@ pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
         directed_tests: None,
         tape: scenario.tape.clone(),
     };
-    // A program may set `trials` on a scenario that it has loaded.
+    // A library user may set `trials` on a scenario after loading it.
     let selection = match &scenario.directed_tests {
         Selection::None if scenario.service.trials => &Selection::All,
         selection => selection,
@@ -91,11 +90,10 @@ pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
     Plan { directed_tests: Some(directed::draw(&plan, selection)), ..plan }
 }
 
-/// Of more numbers than these only those that say most are told.
+/// If more settings than this were drawn, the summary shows only `members` and `clients`.
 const DRAWN_MOST: usize = 6;
 
-/// What the seed drew of the numbers that the scenario leaves open, in words; nothing if it leaves
-/// none open.
+/// Summarizes the values that `seed` draws for the scenario's ranges. Returns `None` if the scenario has no ranges.
 pub fn drawn(scenario: &Scenario, seed: u64) -> Option<String> {
     let Numbers { members, open, .. } = numbers(scenario, Streams::new(seed));
     let is_told =
@@ -121,7 +119,7 @@ pub fn drawn(scenario: &Scenario, seed: u64) -> Option<String> {
     (!words.is_empty()).then(|| words.join(", "))
 }
 
-/// What holds numbers that a scenario may leave open.
+/// The settings for which a scenario may give ranges, with their drawn values.
 struct Numbers {
     members: u32,
     cluster: ClusterSettings,
@@ -150,10 +148,10 @@ fn numbers(scenario: &Scenario, streams: Streams) -> Numbers {
     Numbers { members, cluster, limits, network, disk, traffic, open }
 }
 
-/// Draws numbers that are left open, each from the stream of its key, and remembers them.
+/// Draws each ranged setting from a random stream named after its key, and records the values.
 struct Open {
     streams: Streams,
-    /// The id of the fault that has these numbers; 0 for settings.
+    /// The id of the fault whose parameters are drawn, or 0 for the scenario's settings.
     fault: u32,
     drawn: Vec<(&'static str, u64)>,
 }
@@ -169,7 +167,7 @@ impl Keyed for Open {
     }
 }
 
-/// The faults that are possible in a cluster of `members`.
+/// Expands the fault rules that are possible with `members` members, and sorts the faults by time.
 fn faults(scenario: &Scenario, members: u32, streams: Streams) -> Vec<PlannedFault> {
     let mut faults = Vec::new();
     let rules = rules(scenario, members, streams);
@@ -181,14 +179,14 @@ fn faults(scenario: &Scenario, members: u32, streams: Streams) -> Vec<PlannedFau
     faults
 }
 
-/// How many faults a run needs to have shown anything: all that are certain, and one where each waits for
-/// something that may not happen.
+/// Returns the minimum number of faults that must fire for the run to count: all unconditional ones, or one if every
+/// fault is conditional.
 fn least_fired(faults: &[PlannedFault], members: u32, unrestricted: bool) -> usize {
     certain(faults, members, unrestricted).max(usize::from(!faults.is_empty()))
 }
 
-/// How many faults happen in every run: those that wait for nothing but their time, and find as many
-/// copies to damage as they need. A repair frees a copy, but no repair is certain to come in time.
+/// Counts the faults that fire in every run: those that have no trigger and fit in the fault budget. Repairs free
+/// budget, but are ignored here because they may not finish in time.
 fn certain(faults: &[PlannedFault], members: u32, unrestricted: bool) -> usize {
     let mut left = if unrestricted { u32::MAX } else { (members - 1) / 2 };
     let happens = |fault: &&PlannedFault| {
@@ -200,7 +198,7 @@ fn certain(faults: &[PlannedFault], members: u32, unrestricted: bool) -> usize {
     faults.iter().filter(happens).count()
 }
 
-/// How many copies a fault damages at most.
+/// Returns the maximum number of replicas that a fault damages.
 fn copies(fault: &PlannedFault, members: u32) -> u32 {
     match fault.target {
         _ if !fault.fault.damages() => 0,
@@ -211,12 +209,12 @@ fn copies(fault: &PlannedFault, members: u32) -> u32 {
     }
 }
 
-/// The number of the rule that made a fault of this id, whatever its repeat and its step.
+/// Returns the number of the rule that generated the fault `id`, for any repetition and step.
 pub fn rule_of(id: u32) -> u32 {
     id % IDS_PER_STEP / IDS_PER_RULE
 }
 
-/// Adds a rule's fault with its steps, and its repeats until the traffic ends.
+/// Appends a rule's faults, with all steps and with repetitions until the workload ends.
 fn expand(
     number: u32,
     rule: &FaultRule,

@@ -1,10 +1,9 @@
-//! The moments at which members of a swarm fall.
+//! The probes at which a swarm may crash a member.
 //!
-//! A member that ends between two steps of one thing shows whether the first step is worth anything without the
-//! second. Scenarios may name any probe of the server. Of those most are reached in few runs or in none, and a seed
-//! that waits for one of them has a fault less.
+//! A crash between two steps of an operation tests whether the first step is safe without the second. A scenario may
+//! name any probe, but most probes are rarely reached, and a fault that waits for one of those is wasted.
 
-/// Probes within or between the steps of something, each reached in many runs.
+/// Probes inside multi-step operations that many runs reach.
 pub(super) const MOMENTS: &[&str] = &[
     "compaction takes another step",
     "consensus conflicting entries cut",

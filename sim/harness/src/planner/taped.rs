@@ -1,14 +1,14 @@
-//! What a scenario's tape asks of the rest of its plan: clients to play it, and a floor that it can reach.
+//! Adapts a plan to a scripted workload: enough clients to run it, and a minimum activity that it can reach.
 
 use mettle_checker::CHECKERS;
 use mettle_scenarios::settings::{Floor, FloorRule, Traffic};
 use mettle_scenarios::tape::Tape;
 
-/// Raises the numbers of clients, lanes and watchers to what the tape names.
+/// Raises the numbers of clients, lanes and watchers to cover those that `tape` uses.
 pub(super) fn cover(traffic: &mut Traffic, tape: &Tape) {
     for step in &tape.steps {
         traffic.clients = traffic.clients.max(u64::from(step.name.client));
-        // An open loop makes the lanes that it needs.
+        // An open loop creates lanes on demand.
         if traffic.rate == 0 {
             traffic.depth = traffic.depth.max(u64::from(step.name.lane) + 1);
         }
@@ -18,8 +18,8 @@ pub(super) fn cover(traffic: &mut Traffic, tape: &Tape) {
     }
 }
 
-/// The floor of a plan in which so many faults are to fire. A tape may be as short as it likes, so
-/// only what the scenario writes is asked of its traffic.
+/// Returns the minimum activity of a plan in which `faults` faults must fire. A scripted workload can be arbitrarily
+/// short, so only the scenario's explicit minimums apply to it.
 pub(super) fn floor(rule: &FloorRule, faults: usize) -> Floor {
     let mut floor = rule.of(faults, false);
     floor.ok_operations = rule.ok_operations.unwrap_or(0);

@@ -1,6 +1,6 @@
-//! A plan depends on scenario and seed alone, and on each part of the scenario alone.
+//! Tests that a plan depends only on its scenario and seed, and that the scenario's parts are drawn independently.
 
-#![allow(clippy::needless_raw_string_hashes, reason = "expect-test writes them so")]
+#![allow(clippy::needless_raw_string_hashes, reason = "expect-test generates these literals")]
 
 use std::fmt::Write as _;
 
@@ -110,16 +110,19 @@ fn steps_follow_one_another_and_leave_other_rules_as_they_were() {
     let without = plan(&scenario(&[PARTITION]), 7, &[]);
     let of = |first: u32| with.faults.iter().filter(move |fault| fault.id % 10_000_000 == first);
     assert_eq!(of(1000).collect::<Vec<_>>(), without.faults.iter().collect::<Vec<_>>());
-    assert_eq!(with.floor.faults_fired, 1, "what waits need not happen");
+    assert_eq!(with.floor.faults_fired, 1, "triggered faults are not required to fire");
     for repeat in [2000, 2001] {
-        let [cut, loss, kill] = of(repeat).collect::<Vec<_>>()[..] else { panic!("three steps") };
-        let start = |fault: &PlannedFault| fault.start.clone().expect("it waits");
+        let [cut, loss, kill] = of(repeat).collect::<Vec<_>>()[..] else {
+            panic!("expected three steps")
+        };
+        let start =
+            |fault: &PlannedFault| fault.start.clone().expect("every step has a start condition");
         assert_eq!((cut.name.as_deref(), start(cut).follows), (Some("cut"), None));
         assert_eq!(start(loss).follows, Some(cut.id));
         assert!((1_000_000_000..=2_000_000_000).contains(&start(loss).delay_ns));
         assert_eq!((start(kill).follows, start(kill).after), (Some(loss.id), None));
     }
-    assert_eq!(of(2002).count(), 0, "twice at most");
+    assert_eq!(of(2002).count(), 0, "`times = 2` allows no third repetition");
 }
 
 #[test]
@@ -162,7 +165,7 @@ fn a_line_says_what_a_swarm_drew() {
     }
 }
 
-/// Beside other faults it would hardly ever happen.
+/// A rollback needs undisturbed peers, so it would almost always be skipped in a run with other faults.
 #[test]
 fn a_disk_is_set_back_in_runs_of_its_own() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scenarios/swarm/damage.toml");
@@ -183,7 +186,7 @@ fn open_numbers_take_every_value_that_is_written() {
         assert!((40..100).contains(&some), "{some} of {members}");
     }
     let few = plans.iter().filter(|plan| plan.traffic.keys < 100).count();
-    assert!((60..140).contains(&few), "few keys are as likely as many: {few}");
+    assert!((60..140).contains(&few), "about half of the plans must have under 100 keys: {few}");
     assert!(plans.iter().any(|plan| plan.traffic.clients > 150));
 }
 

@@ -1,4 +1,4 @@
-//! The choices of clients that depend on the history so far: which member, revision, compaction.
+//! Client choices that depend on the history so far: the member to call, and the revisions to watch and compact.
 
 use mettle_checker::history::WatchCreateRequest;
 use mettle_scenarios::Plan;
@@ -9,50 +9,50 @@ use crate::recorder::Recorder;
 use crate::stream::Stream;
 use crate::traffic::{Start, WatchPlan};
 
-/// A different member, or the same one in a cluster of one.
+/// Returns a random other member, or `member` itself in a single-member cluster.
 pub(super) fn another(member: Member, members: u32, stream: &mut Stream) -> Member {
     let steps = 1 + stream.below(u64::from(members).saturating_sub(1));
     member.later(steps, members)
 }
 
-/// Any member.
+/// Returns a random member.
 pub(super) fn drawn(members: u32, stream: &mut Stream) -> Member {
     Member::of(1 + stream.below(members.into()) as u32)
 }
 
-/// One watcher: what was asked, and what was heard.
+/// One watcher's create request and its progress.
 #[derive(Clone, Debug)]
 pub(super) struct Watched {
     pub(super) request: WatchCreateRequest,
     pub(super) heard: Heard,
 }
 
-/// The stream before, with its watchers in the order of their requests.
+/// The client's previous watch stream, with its watchers in request order.
 #[derive(Clone, Debug)]
 pub(super) struct LastWatch {
     pub(super) watched: Vec<Watched>,
     pub(super) member: Member,
 }
 
-/// Where a stream opens, and with what.
+/// The member and the watchers for a new watch stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Opening {
     pub(super) member: Member,
-    /// The first is the one that the plan names; one that is asked for later has its time.
+    /// The plan's main watcher first, then any additional ones.
     pub(super) requests: Vec<Asked>,
 }
 
-/// A watcher that is asked for.
+/// A watcher to create on a stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Asked {
     pub(super) request: WatchCreateRequest,
-    /// Counted from the opening of the stream (ns).
+    /// Delay from the opening of the stream to the create request (ns).
     pub(super) after_ns: u64,
     pub(super) cancel_after_ns: Option<u64>,
 }
 
 impl Opening {
-    /// The watchers in the order in which they are asked for.
+    /// Returns the watchers in creation order.
     pub(super) fn order(&self) -> Vec<&Asked> {
         let mut order: Vec<&Asked> = self.requests.iter().collect();
         order.sort_by_key(|asked| asked.after_ns);
@@ -66,7 +66,7 @@ impl Asked {
     }
 }
 
-/// Where watches begin: as planned; after a break, where they left off and at another member.
+/// Chooses the next watch stream. It follows `plan`, or resumes the previous stream's watchers on another member.
 pub(super) fn begin(
     recorder: &Recorder,
     members: u32,
@@ -93,7 +93,7 @@ pub(super) fn begin(
 }
 
 impl Watched {
-    /// The same request again, after the last revision that was heard.
+    /// Returns the request that resumes this watcher after the last revision it received.
     fn goes_on(self) -> WatchCreateRequest {
         let Watched { mut request, heard } = self;
         if heard.revision > 0 {
@@ -103,7 +103,7 @@ impl Watched {
     }
 }
 
-/// A request that begins where it is to start.
+/// Returns `request` with `start` resolved to a concrete start revision.
 fn started(recorder: &Recorder, request: &WatchCreateRequest, start: Start) -> WatchCreateRequest {
     let compacted = recorder.compacted().max(1);
     let revision = recorder.revision().max(1);
@@ -119,7 +119,7 @@ fn started(recorder: &Recorder, request: &WatchCreateRequest, start: Start) -> W
     WatchCreateRequest { start_revision, ..request.clone() }
 }
 
-/// Mostly a new revision; at times one that must be refused.
+/// Chooses a revision to compact: usually a valid one, and occasionally one that the server must reject.
 pub(super) fn compact_revision(
     recorder: &Recorder,
     plan: &Plan,
@@ -154,7 +154,7 @@ mod tests {
         Streams::new(1).open("test", 0, 0)
     }
 
-    /// A history that has come to a revision, and is compacted up to another.
+    /// Returns a recorder whose history has reached `revision` and is compacted up to `compacted`.
     fn recorder(revision: i64, compacted: i64) -> Recorder {
         let recorder = Recorder::default();
         let header = Some(Header { revision, ..Header::default() });
@@ -186,7 +186,7 @@ mod tests {
         }
     }
 
-    /// The revision at which the first watcher of an opening starts.
+    /// Returns the start revision of the stream's first watcher.
     fn first(opening: &Opening) -> i64 {
         opening.requests[0].request.start_revision
     }
@@ -209,11 +209,11 @@ mod tests {
         let recorder = recorder(110, 10);
         let start = |start| first(&begin(&recorder, 3, &watch(start), None));
         assert_eq!(start(Start::Now), 0);
-        assert_eq!(start(Start::Resume), 0, "there was nothing before");
+        assert_eq!(start(Start::Resume), 0, "there is no previous stream to resume");
         assert_eq!(start(Start::Compacted), 10);
         assert_eq!(start(Start::Past(500)), 60);
         assert_eq!(start(Start::Future(4)), 114);
-        assert_eq!(start(Start::Stale(500)), 5, "which is compacted");
+        assert_eq!(start(Start::Stale(500)), 5, "a stale start is below the compact revision");
     }
 
     #[test]
@@ -225,12 +225,20 @@ mod tests {
         let begun =
             begin(&recorder, 3, &watch(Start::Now), Some(last(vec![watched.clone(), watched])));
         let request = &begun.requests[0].request;
-        assert_eq!((request.start_revision, request.prev_kv), (43, false), "the request of before");
-        assert_eq!((begun.member, begun.requests.len()), (Member::new(2), 2), "both go on");
+        assert_eq!(
+            (request.start_revision, request.prev_kv),
+            (43, false),
+            "the previous request is reused"
+        );
+        assert_eq!(
+            (begun.member, begun.requests.len()),
+            (Member::new(2), 2),
+            "both watchers resume"
+        );
         let unheard = Heard { over: WatchOver::Broken, ..Heard::default() };
         let watched = vec![Watched { request: before, heard: unheard }];
         let again = begin(&recorder, 3, &watch(Start::Now), Some(last(watched)));
-        assert_eq!(first(&again), 7, "nothing came: from the same revision again");
+        assert_eq!(first(&again), 7, "a watcher that received nothing keeps its start revision");
     }
 
     #[test]
@@ -242,12 +250,15 @@ mod tests {
             (0..200).filter_map(|_| compact_revision(recorder, &plan, &mut stream)).collect()
         };
         let known = |revision: &i64| *revision != 10 && *revision < 1_000_000;
-        assert!(!drawn(&recorder).iter().any(known), "nothing is delivered yet");
+        assert!(!drawn(&recorder).iter().any(known), "no event has been delivered yet");
         for member in Member::all(3) {
             recorder.delivered(member, 30 + i64::from(member.number()));
         }
         let compacted: Vec<i64> = drawn(&recorder).into_iter().filter(known).collect();
         assert!(compacted.iter().all(|revision| (11..=31).contains(revision)), "{compacted:?}");
-        assert!(compacted.contains(&31), "as far as the slowest has come: {compacted:?}");
+        assert!(
+            compacted.contains(&31),
+            "compaction must reach the slowest watcher's revision: {compacted:?}"
+        );
     }
 }

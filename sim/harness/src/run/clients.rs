@@ -1,4 +1,4 @@
-//! The clients of a run as tasks; of these the evidence watchers and the compactor are here.
+//! Spawns the client tasks of a run, and implements the evidence watchers and the compacting client.
 
 use mettle_checker::history::{Blob, CompactRequest, Request, WatchCreateRequest};
 use mettle_server::platform::BoxFuture;
@@ -18,10 +18,10 @@ use crate::run_context::RunContext;
 
 const MILLISECOND_NS: u64 = 1_000_000;
 
-/// Starts a task where clients live.
+/// Spawns a task on the clients' node.
 type Spawn<'a> = &'a dyn Fn(BoxFuture<'static, ()>) -> JoinHandle<()>;
 
-/// Starts all clients with `spawn`; those given back end by themselves when the duration is over.
+/// Starts all clients. Returns the tasks that finish by themselves when the workload ends.
 pub(super) fn start(run: &RunContext, spawn: Spawn<'_>) -> Vec<JoinHandle<()>> {
     let traffic = &run.plan.traffic;
     let mut tasks = Vec::new();
@@ -51,7 +51,7 @@ pub(super) fn start(run: &RunContext, spawn: Spawn<'_>) -> Vec<JoinHandle<()>> {
     tasks
 }
 
-/// Watches every key at one member to the end of the run: evidence of all that was written.
+/// Watches all keys on one member until the run ends. The events show the checker which writes took effect.
 async fn evidence(run: RunContext, member: Member) {
     let mut client = run.client(ClientNumber::evidence(member));
     let until_ns = run.listens_until_ns();
@@ -86,7 +86,7 @@ async fn evidence(run: RunContext, member: Member) {
     }
 }
 
-/// Compacts from time to time, as far as the plan allows.
+/// Compacts at random intervals, up to the revision that the plan allows.
 async fn compact(run: RunContext) {
     let mut client = run.client(ClientNumber::COMPACTOR);
     let traffic = &run.plan.traffic;

@@ -1,4 +1,4 @@
-//! What an operation of the traffic came to, for the floor of the run.
+//! Counts the results of workload operations for the run's minimum-activity check.
 
 use mettle_checker::history::{Request, RequestOp};
 use mettle_scenarios::checks;
@@ -8,19 +8,20 @@ use crate::client::Called;
 use crate::recorder::{Breach, CallResult, Count, Recorder};
 use crate::traffic::Operation;
 
-/// A transaction of more operations is a large one.
+/// A transaction with more operations than this counts as large.
 const LARGE_TXN: usize = 64;
-/// A value of more bytes is a large one.
+/// A value with more bytes than this counts as large.
 const LARGE_VALUE: usize = 64 << 10;
 
-/// Counts what the operation came to, and holds a malformed one to its refusal.
+/// Counts the result of an operation, and checks that a malformed request was rejected.
 pub(super) fn count(recorder: &Recorder, at_ns: u64, operation: &Operation, called: &Called) {
     let Operation { request, patience, aim, .. } = operation;
     match (&called.ending, aim) {
         (CallResult::Answered(_), Aim::Refusal) => {
             recorder.looked(checks::MALFORMED_REJECTED);
             let op = request.op().name();
-            let reason = format!("a {op} that etcd refuses was answered: {}", shown(request));
+            let reason =
+                format!("a malformed {op} that etcd rejects was accepted: {}", shown(request));
             recorder.broken(Breach { rule: checks::MALFORMED_REJECTED, reason, at_ns });
         }
         (CallResult::Answered(_), aim) => {
@@ -45,13 +46,13 @@ pub(super) fn count(recorder: &Recorder, at_ns: u64, operation: &Operation, call
     }
 }
 
-/// The beginning of a request in words.
+/// Formats a request for a finding, truncated.
 fn shown(request: &Request) -> String {
     const CHARACTERS: usize = 300;
     format!("{request:?}").chars().take(CHARACTERS).collect()
 }
 
-/// Operations of both branches, with those of transactions inside.
+/// Counts the operations in a request, including both branches of a transaction and nested transactions.
 fn operations(request: &Request) -> usize {
     fn of(operations: &[RequestOp]) -> usize {
         let each = operations.iter().map(|operation| match operation {
@@ -120,9 +121,11 @@ mod tests {
         assert_eq!(recorder.traffic().get("malformed_refused"), Some(&1));
         assert!(recorder.take_breaches().is_empty());
         count(&recorder, 7, &malformed, &answered());
-        let [breach] = &recorder.take_breaches()[..] else { panic!("one rule is broken") };
+        let [breach] = &recorder.take_breaches()[..] else {
+            panic!("expected exactly one violation")
+        };
         assert_eq!((breach.rule, breach.at_ns), (checks::MALFORMED_REJECTED, 7));
-        assert!(breach.reason.starts_with("a put that etcd refuses was answered: "));
+        assert!(breach.reason.starts_with("a malformed put that etcd rejects was accepted: "));
     }
 
     #[test]

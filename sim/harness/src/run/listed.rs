@@ -1,4 +1,4 @@
-//! Tells of clients' calls and answers, as the history records them.
+//! Adds the clients' requests and responses to the event listing of a replay.
 
 use mettle_checker::history::{Outcome, Request};
 use mettle_checker::words;
@@ -7,7 +7,7 @@ use crate::member::Member;
 use crate::recorder::{Heard, Recorder};
 use crate::trace::{Topic, Trace};
 
-/// From now on each record is told of, if anybody reads it.
+/// Lists every later history record, if the trace is being listed.
 pub(super) fn tell(recorder: &Recorder, trace: &Trace) {
     if !trace.is_listed() {
         return;
@@ -24,7 +24,7 @@ pub(super) fn tell(recorder: &Recorder, trace: &Trace) {
     });
 }
 
-/// `c8→m1 #1221 put /a=v7`, and `c8←m1 #1221 ok after 3 ms revision 27: done`.
+/// Formats a record as `c8→m1 #1221 put /a=v7` or `c8←m1 #1221 ok after 3 ms revision 27: done`.
 fn line(heard: Heard<'_>) -> String {
     let Heard { now_ns, record, is_over } = heard;
     let (who, member, id) = (words::who(record.process), record.member, record.id);

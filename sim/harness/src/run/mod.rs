@@ -1,16 +1,16 @@
-//! Runs one plan from its first member's start to convergence, and hands back plain values.
+//! Runs one plan, from the members' start to convergence, and returns the outcome as plain data.
 //!
-//! A run has a process of its own, and the runtime a thread of its own: thread-local state left by
-//! other code would change the order of events.
+//! Each run has its own process, and its runtime has a fresh thread, because thread-local state left by other code
+//! would change the order of events.
 //!
-//! 1. Members boot, clients and watchers begin, each fault waits for its time.
-//! 2. When the plan's duration is over, clients stop and faults are undone.
-//! 3. The converge phase asks whether the cluster is whole again (`converge`).
-//! 4. Every member is ended, and the outcome leaves the thread.
+//! 1. The members boot, the clients and watchers start, and each fault waits for its time.
+//! 2. When the plan's duration has elapsed, the clients stop and the faults are healed.
+//! 3. The converge phase checks that the cluster recovers (`converge`).
+//! 4. All members are killed, and the outcome is collected.
 //!
-//! In a plain build the members are real processes, and the run takes real time (`processes`).
+//! Without `cfg(madsim)`, the members are real processes and the run takes wall-clock time (`processes`).
 //!
-//! A panic in a member's code ends the run; the outcome then holds everything up to the panic.
+//! A panic in a member ends the run. The outcome then contains everything up to the panic.
 
 mod choices;
 mod clients;

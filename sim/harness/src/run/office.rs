@@ -1,10 +1,12 @@
-//! A member that leads has heard a quorum not long ago.
+//! Checks that a leader has recently received traffic from a quorum.
 //!
-//! A leader that is cut off steps down within two election timeouts: after the first, whoever spoke
-//! just before the cut still counts. The members say when they begin to lead and when they end; the
-//! network knows whose bytes a member has read. Nothing is asked of members whose clock or process a
-//! fault of the plan may hold up, nor after the traffic: then some members are frozen on purpose.
-//! Where members are replaced a quorum has no fixed size: `observe/talks` judges those leaders by their voters.
+//! An isolated leader must step down within two election timeouts; after the first, peers that responded just before
+//! the partition still count as active. Members report when they gain and lose leadership, and the simulated network
+//! records whose bytes each member has read.
+//!
+//! The check is off if the plan pauses a member or skews its clock rate, and after the workload, when members are
+//! paused on purpose. It is also off if members are replaced, because the quorum size then varies; `observe/talks`
+//! covers that.
 
 use std::time::Duration;
 
@@ -15,11 +17,10 @@ use crate::member::Member;
 use crate::recorder::Breach;
 use crate::run_context::RunContext;
 
-/// So many election timeouts a leader may go without hearing a quorum; one is for a slow tick.
+/// Election timeouts that a leader may go without traffic from a quorum: two, plus one for a late tick.
 const TIMEOUTS: u64 = 3;
 
-/// Looks at whoever leads, once an election timeout, until the first that has heard no quorum or the
-/// end of the traffic.
+/// Checks every leader once per election timeout, until the first violation or the end of the workload.
 pub(super) async fn watch(run: RunContext) {
     let election_ns = run.plan.cluster.election_ms * 1_000_000;
     let long_ns = TIMEOUTS * election_ns;
@@ -51,15 +52,15 @@ pub(super) async fn watch(run: RunContext) {
     }
 }
 
-/// What is wrong if a leader has heard no quorum since a time.
+/// Describes the violation if the leader has not received traffic from a quorum since `since_ns`.
 fn silence(run: &RunContext, member: Member, term: u64, since_ns: u64) -> Option<String> {
     let heard = run.environment.net.heard_since(Host::Member(member), since_ns);
     let needed = run.plan.members as usize / 2;
     (heard < needed).then(|| {
         let long_ms = (run.environment.now_ns() - since_ns) / 1_000_000;
         format!(
-            "{member} leads term {term}, and has heard {heard} other members in {long_ms} ms, where a \
-             quorum takes {needed}"
+            "{member} is still the leader of term {term}, but received traffic from only {heard} peers in the last \
+             {long_ms} ms; a quorum needs {needed}"
         )
     })
 }

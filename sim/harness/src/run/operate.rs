@@ -1,11 +1,11 @@
-//! A client of the traffic: one connection, and as many lanes on it as the plan says.
+//! A workload client: one connection, shared by as many lanes as the plan specifies.
 //!
-//! A lane is a sequential process of the history: it calls one operation at a time. In a closed loop
-//! each lane calls again as soon as it was answered and has paused. In an open loop an operation
-//! starts when its time has come, whatever is still in flight, on the first lane that is free.
+//! A lane is a sequential process in the history, with one operation in flight at a time. In a closed loop, each lane
+//! sends its next request after a response and a pause. In an open loop, each operation starts at its scheduled time on
+//! the first free lane, regardless of what is still in flight.
 //!
-//! A plan with a tape says which operations these are, when, on which lane and at which member. Then
-//! nothing is drawn here, and a lane whose steps are done is idle.
+//! A recorded workload fixes each operation with its time, lane and member. Nothing is then drawn at random, and a lane
+//! goes idle after its last step.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -24,13 +24,13 @@ use crate::recorder::{CallResult, Count};
 use crate::run_context::RunContext;
 use crate::traffic::{Generator, LaneNumber, Operation, Own, Seen, Source, When};
 
-/// Operations of one client that an open loop has in flight at most.
+/// Maximum number of operations in flight per open-loop client.
 const MOST_IN_FLIGHT: u16 = 256;
 
 const MILLISECOND_NS: u64 = 1_000_000;
 const SECOND_NS: u64 = 1000 * MILLISECOND_NS;
 
-/// Runs a client until the traffic is over and every one of its calls has ended.
+/// Runs a client until the workload ends and all its calls have completed.
 pub(super) async fn operate(run: RunContext, number: ClientNumber) {
     let client = run.client(number);
     let mut first = run.environment.streams.open("traffic-member", number.get().into(), 0);
@@ -40,9 +40,9 @@ pub(super) async fn operate(run: RunContext, number: ClientNumber) {
     if crew.run.plan.traffic.rate > 0 { crew.open(client).await } else { crew.closed(client).await }
 }
 
-/// What the lanes of a client have in common.
+/// State shared by the lanes of a client.
 struct Shared {
-    /// All call this one, unless a tape says another.
+    /// The member that all lanes call, unless a recorded workload names another.
     member: Member,
     seen: Seen,
 }
@@ -55,13 +55,13 @@ struct Crew {
     shared: Arc<Mutex<Shared>>,
 }
 
-/// One lane.
+/// A sequential process of a client.
 struct Lane {
     crew: Crew,
     name: LaneNumber,
     client: Client,
     source: Source,
-    /// How much longer than planned the next pause is: the last call failed (ns).
+    /// Backoff to add to the next pause, after a failed call (ns).
     retreat_ns: u64,
 }
 
@@ -69,7 +69,7 @@ struct Lane {
 struct Next {
     operation: Operation,
     at_ns: u64,
-    /// The same for the tape.
+    /// The operation's entry for the recorded workload, if recording is enabled.
     step: Option<Step>,
 }
 
@@ -96,7 +96,7 @@ impl Crew {
         Lane { crew: self.clone(), name, client, source, retreat_ns: 0 }
     }
 
-    /// Every lane calls again and again.
+    /// Runs a closed loop: every lane sends one request after another.
     async fn closed(&self, client: Client) {
         let others = (1..self.run.plan.traffic.depth as u16).map(|lane| (lane, client.beside()));
         let others: Vec<_> = others
@@ -121,7 +121,7 @@ impl Crew {
         }
     }
 
-    /// Operations start at their times. One for which no lane is free is skipped, and counted.
+    /// Runs an open loop: operations start on schedule. One that finds no free lane is skipped and counted.
     async fn open(&self, client: Client) {
         let free: Arc<Mutex<BTreeSet<u16>>> = Arc::default();
         let (mut orders, mut lanes) = (Vec::new(), Vec::new());
@@ -154,7 +154,7 @@ impl Crew {
                 lanes.push(tokio::spawn(lane.on_order(heard, free.clone())));
                 orders.push(order);
             }
-            orders[usize::from(number)].send(at_ns).expect("a lane hears its orders");
+            orders[usize::from(number)].send(at_ns).expect("the lane's task is still running");
         }
         drop(orders);
         for lane in lanes {
@@ -193,7 +193,7 @@ impl Lane {
         }
     }
 
-    /// The next operation, at the time that an order says, if there is one.
+    /// Returns the lane's next operation. In an open loop, `ordered_ns` is its scheduled start.
     fn next(&mut self, ordered_ns: Option<u64>) -> Option<Next> {
         let run = &self.crew.run;
         let mut shared = self.crew.shared();
@@ -215,8 +215,8 @@ impl Lane {
         operation.member.unwrap_or_else(|| self.crew.shared().member)
     }
 
-    /// Calls once. After a failure that says nothing of the request, and that the client did not
-    /// bring about, it goes to another member, unless another lane has taken it there already.
+    /// Sends one request. If it fails because the member is unavailable, and not because of the request or the client's
+    /// own short deadline, the client switches to another member, unless another lane has already done so.
     async fn call(&mut self, operation: Operation, member: Member) {
         let Operation { request, patience, .. } = &operation;
         let called = self.client.call_for(member, request.clone(), *patience).await;
@@ -232,7 +232,7 @@ impl Lane {
             CallResult::Refused(error)
                 if called.outcome == Outcome::Fail
                     && !NOT_TAKEN.iter().any(|(_, text)| *text == error.message) => {}
-            // The tape has the pause and the member that came of it.
+            // A recorded workload already contains the backoff and the member that followed this failure.
             CallResult::NeverSent(_) | CallResult::Refused(_) if operation.member.is_some() => {}
             CallResult::NeverSent(_) | CallResult::Refused(_) => {
                 self.retreat_ns = self.move_on(member, operation.name.ordinal) * MILLISECOND_NS;
@@ -240,7 +240,7 @@ impl Lane {
         }
     }
 
-    /// Leaves `member` after an operation; answers how much longer to pause (ms).
+    /// Switches from `member` to a random other member. Returns the backoff (ms).
     fn move_on(&self, member: Member, ordinal: u64) -> u64 {
         let streams = self.crew.run.environment.streams;
         let mut stream = streams.open("traffic-move", self.name.entity(), ordinal);

@@ -1,4 +1,4 @@
-//! Sound questions in other forms than the traffic's are asked while faults happen. The form changes no guarantee.
+//! Checks reads through the JSON gateway, with gzip and through `AuthStatus`, and gRPC reflection, during faults.
 
 use mettle_scenarios::checks;
 
@@ -11,7 +11,7 @@ use crate::stream::Stream;
 /// Services that every etcd has.
 const SERVICES: [&str; 6] = ["Auth", "Cluster", "KV", "Lease", "Maintenance", "Watch"];
 
-/// Asks one question, and judges the answer.
+/// Sends one random request and checks the response.
 pub(super) async fn ask(run: &RunContext, client: &Client, member: Member, stream: &mut Stream) {
     match stream.below(5) {
         0 => read(run, client, member, Form::Json).await,
@@ -22,23 +22,21 @@ pub(super) async fn ask(run: &RunContext, client: &Client, member: Member, strea
     }
 }
 
-/// The answer is no older than the highest revision that anybody had seen before the question.
+/// Checks that the response's revision is at least the highest one that any client had seen before the request.
 async fn read(run: &RunContext, client: &Client, member: Member, form: Form) {
     let least = run.recorder.revision();
     let told = client.revision_in(form, member, run.plan.traffic.deadline_ns).await;
     let wrong = match told {
         Err(status) if !is_verdict(status.code()) => return,
-        Err(status) => Some(format!("refuses: {}", status.message())),
-        Ok(None) => Some("answers in another form".to_owned()),
-        Ok(Some(told)) => (told < least)
-            .then(|| format!("answers at revision {told}, and {least} had been seen before")),
+        Err(status) => Some(format!("was rejected: {}", status.message())),
+        Ok(None) => Some("got a response in a different encoding".to_owned()),
+        Ok(Some(told)) => (told < least).then(|| {
+            format!("returned revision {told}, but a client had already seen revision {least}")
+        }),
     };
     run.looked(checks::READ_FORMS);
     if let Some(wrong) = wrong {
-        run.broken(
-            checks::READ_FORMS,
-            format!("{member} is asked in the form {form:?}, and {wrong}"),
-        );
+        run.broken(checks::READ_FORMS, format!("a read from {member} via {form:?} {wrong}"));
     }
 }
 
@@ -50,6 +48,9 @@ async fn list(run: &RunContext, client: &Client, member: Member, path: &str) {
     run.looked(checks::REFLECTION);
     let mut services = SERVICES.into_iter().map(|name| format!("etcdserverpb.{name}"));
     if let Some(missing) = services.find(|name| !listed.contains(name)) {
-        run.broken(checks::REFLECTION, format!("{member} does not list {missing} at {path}"));
+        run.broken(
+            checks::REFLECTION,
+            format!("gRPC reflection on {member} ({path}) does not list {missing}"),
+        );
     }
 }

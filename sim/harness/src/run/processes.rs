@@ -1,4 +1,4 @@
-//! A run of real processes: the same clients, faults and converge phase, in real time.
+//! Runs a plan on real processes, with the same clients, faults and converge phase as the simulator.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -24,20 +24,20 @@ use crate::trace::Trace;
 use crate::traffic::Taping;
 use crate::{converge, fault};
 
-/// How often members are asked how they stand.
+/// Interval at which each member's `Status` is polled.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// How long an answer to that may take (ns).
+/// Timeout of a `Status` call (ns).
 const PATIENCE_NS: u64 = 500_000_000;
 
-/// Runs a plan on real processes of a server, and ends them all.
+/// Runs a plan on real server processes, and kills them at the end.
 ///
-/// The thread that calls it must live as long as this process: the members die with it.
+/// The calling thread must outlive the run, because the kernel kills the members when that thread exits.
 pub fn run(plan: &Plan, custom: Custom, server: Server, trace: Trace) -> io::Result<Outcome> {
     run_with_flags(plan, custom, server, Vec::new(), trace)
 }
 
-/// The same, with further flags for each member.
+/// Like [`run`], with extra flags for each member.
 pub fn run_with_flags(
     plan: &Plan,
     custom: Custom,
@@ -47,7 +47,7 @@ pub fn run_with_flags(
 ) -> io::Result<Outcome> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let outcome = runtime.block_on(stages(Arc::new(plan.clone()), custom, server, flags, trace));
-    // What relays still hold is not waited for.
+    // Do not wait for the relays to drain.
     runtime.shutdown_background();
     outcome
 }
@@ -107,7 +107,7 @@ async fn stages(
     Ok(outcome)
 }
 
-/// Asks a member how it stands, again and again.
+/// Polls a member's `Status` and passes each response to the observer.
 async fn look(run: RunContext, member: Member, stalls: Stalls) {
     let client = run.client(ClientNumber::ASKER);
     let mut starting = Some(stalls);
@@ -138,7 +138,7 @@ fn outcome(run: &RunContext, convergence: Convergence, end_ns: u64) -> Outcome {
     let violations =
         breaches.map(|Breach { rule, reason, at_ns }| Violation { rule, reason, at_ns });
     let net = &environment.net;
-    // Counted first: a fault's effect is asked of the history, which then leaves the recorder.
+    // Count the effects first: that needs the history, which is taken from the recorder below.
     let faults = ledger.counts(&plan.faults, recorder, &environment.disk, &|_, _| false);
     Outcome {
         is_from_outside: true,

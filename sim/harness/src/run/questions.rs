@@ -1,4 +1,4 @@
-//! Questions to members that are no operations, while faults happen; `rules` judges the answers.
+//! Sends status, membership and hash queries during faults. They are not in the history; `rules` checks the responses.
 
 mod rules;
 
@@ -21,12 +21,11 @@ use crate::stream::Stream;
 
 const SECOND_NS: u64 = 1_000_000_000;
 
-/// The rule about terms in answers.
-
-/// No etcd has ever had this version.
+/// A version that etcd never had.
 const NO_VERSION: &str = "1.7.0";
 
-/// Asks until the traffic is over. Sound and wrong questions share one client: a second would boot the host anew.
+/// Sends queries until the workload ends. Valid and invalid ones share a client, because creating a second client would
+/// reboot the host and close the first one's connections.
 pub(super) async fn ask(run: RunContext) {
     let client = run.client(ClientNumber::ASKER);
     join(ask_sound(&run, &client), wrong_questions::ask(&run, &client)).await;
@@ -61,7 +60,7 @@ async fn ask_sound(run: &RunContext, client: &Client) {
             }
             _ => question(run, client, member, &mut stream).await,
         };
-        // A member that is down or cut off answers with an error, and so does one without a leader.
+        // Errors are expected from a member that is down, partitioned or without a leader.
         let Ok(answer) = answer else { continue };
         run.recorder.count(Count::QuestionsAnswered);
         #[cfg(madsim)]
@@ -76,7 +75,7 @@ async fn ask_sound(run: &RunContext, client: &Client) {
     }
 }
 
-/// A member names no term that a crash could take from that member.
+/// Checks that the term in a response header is durable on the member that sent it.
 #[cfg(madsim)]
 fn is_term_durable(run: &RunContext, member: Member, answer: &Answer) {
     let header = match answer {
@@ -90,12 +89,13 @@ fn is_term_durable(run: &RunContext, member: Member, answer: &Answer) {
     let Some(durable) = run.observer.durable_term(member).filter(|_| told > 0) else { return };
     run.looked(checks::TERM_DURABLE);
     if durable < told {
-        let reason = format!("{member} answers in term {told}, and its disk holds term {durable}");
+        let reason =
+            format!("{member} reported term {told} to a client, but its durable term is {durable}");
         run.broken(checks::TERM_DURABLE, reason);
     }
 }
 
-/// What a member answered.
+/// A member's response to a query.
 #[derive(Debug)]
 enum Answer {
     Members(pb::MemberListResponse),
@@ -106,17 +106,17 @@ enum Answer {
     },
     Health(Health),
     State(pb::HashResponse),
-    /// The cluster would go back to [`NO_VERSION`].
+    /// The member validated a downgrade to [`NO_VERSION`].
     GoesBack,
 }
 
-/// What a member said of its health, between two questions for its leader.
+/// The result of a health check that was made between two `Status` calls.
 #[derive(Clone, Copy, Debug)]
 struct Health {
     serves: bool,
-    /// Term and leader before and after.
+    /// The term and the leader id from the `Status` calls before and after.
     leaders: [(u64, u64); 2],
-    /// From the first question to the last answer.
+    /// Total duration of the three calls (ns).
     took_ns: u64,
 }
 
@@ -134,10 +134,11 @@ async fn question(
             let (known, life) = (run.observer.committed_by(member), run.cluster.life(member));
             let answer = client.status(member, deadline_ns).await?;
             let told = answer.raft_index;
-            // Who started meanwhile may know less.
+            // A member that restarted meanwhile may have a lower commit index.
             if told < known && life == run.cluster.life(member) {
-                let reason =
-                    format!("{member} says that {told} is committed, and had known of {known}");
+                let reason = format!(
+                    "Status on {member} reports commit index {told}, but it had already reached {known}"
+                );
                 run.broken(checks::STATUS, reason);
             }
             Answer::Status(answer)

@@ -1,9 +1,8 @@
-//! A cluster that compacts by itself forgets nothing that it is to keep, and all else in time.
+//! Checks that automatic compaction keeps the revisions of the retention period, and removes older ones in time.
 //!
-//! Nobody else compacts in such a run. A client asks at which revision the store stands, and up to where it is
-//! compacted. What was written in the last half of the time that history is kept has to be there: the other half is
-//! for clocks that run apart, and for clients that ask for history meanwhile. Once nobody writes, only the present
-//! is left.
+//! No client compacts in such a run. One client polls the current and the compact revision. Revisions written in the
+//! last half of the retention period must exist; the other half is a margin for clock skew and for reads in flight.
+//! After writes stop, the store must eventually be compacted up to its current revision.
 
 use std::collections::VecDeque;
 
@@ -21,28 +20,28 @@ use crate::run_context::RunContext;
 
 const SECOND_NS: u64 = 1_000_000_000;
 
-/// So often the client asks within the time that history is kept.
+/// Number of polls per retention period.
 const LOOKS: u64 = 8;
-/// A compaction is due once in the time that history is kept, and its history is as old by then. A leader that has
-/// just started remembers nothing of before.
+/// Retention periods allowed for the final compaction. Compaction runs once per period and keeps one period of history,
+/// and a newly started leader has to begin counting again.
 const ROUNDS: u64 = 4;
 
-/// How long the members keep history (ns); nothing where they do not compact by themselves.
+/// Returns the retention period (ns), or `None` if automatic compaction is off.
 pub(super) fn kept_ns(plan: &Plan) -> Option<u64> {
     let seconds = plan.cluster.retention_s;
     (seconds > 0).then_some(seconds * SECOND_NS)
 }
 
-/// Asks to the end of the run.
+/// Polls the members until the run ends, and checks that they do not compact too early.
 pub(super) async fn watch(run: RunContext, kept_ns: u64) {
     let client = run.client_beside(ClientNumber::COMPACTOR);
-    // A member whose clock runs fast keeps less.
+    // A member with a fast clock compacts early, so the check is off under clock drift.
     let is_judged = !run.plan.faults.iter().any(|planned| drifts(&planned.fault));
     let (mut stood, mut compacted) = (Stood::new(kept_ns), 0);
     for member in Member::all(run.plan.members).cycle() {
         client.pause(kept_ns / LOOKS).await;
         let asked_ns = client.now_ns();
-        // The quorum answers for this one, so the store stands there or further on.
+        // Listing alarms needs a quorum, so the header's revision is at least that at `asked_ns`.
         let whole = client.alarm(member, AlarmAction::Get, AlarmType::Nospace, 0, SECOND_NS).await;
         if let Some(header) = whole.ok().and_then(|answer| answer.header) {
             stood.at(asked_ns, header.revision);
@@ -56,8 +55,8 @@ pub(super) async fn watch(run: RunContext, kept_ns: u64) {
         let now = hashed.map_or(0, |answer| answer.compact_revision);
         if is_judged && now > compacted.max(kept) {
             let reason = format!(
-                "{member} is compacted up to revision {now}, and the store stood at {kept} less than {} s ago: \
-                 it is to keep {} s",
+                "{member} has compacted up to revision {now}, but revision {kept} was current less than {} s ago, \
+                 and the retention is {} s",
                 kept_ns / 2 / SECOND_NS,
                 kept_ns / SECOND_NS
             );
@@ -71,7 +70,7 @@ fn drifts(fault: &Fault) -> bool {
     matches!(fault, Fault::Clock(ClockFault::ClockDrift { .. }))
 }
 
-/// Waits in a whole cluster, in which nobody writes, until only the present is left.
+/// Checks that a healthy, idle cluster compacts up to its current revision in time.
 pub(super) async fn forgets(run: RunContext, kept_ns: u64) {
     let client = run.client_beside(ClientNumber::COMPACTOR);
     let (revision, until_ns) = (run.recorder.revision(), client.now_ns() + ROUNDS * kept_ns);
@@ -87,7 +86,7 @@ pub(super) async fn forgets(run: RunContext, kept_ns: u64) {
         client.pause(kept_ns / LOOKS).await;
     }
     let reason = format!(
-        "nobody has written for {} s, and revisions {compacted} to {revision} are there still: history is kept for {} s",
+        "revisions {compacted} to {revision} are not compacted {} s after the last write, but the retention is {} s",
         ROUNDS * kept_ns / SECOND_NS,
         kept_ns / SECOND_NS
     );
@@ -95,8 +94,8 @@ pub(super) async fn forgets(run: RunContext, kept_ns: u64) {
     run.broken(checks::RETENTION_ENFORCED, reason);
 }
 
-/// Puts the compactions that the cluster made by itself into its history, as calls that had no answer: those that
-/// watchers were told of, and one of all that was written.
+/// Adds the automatic compactions to the history as calls with an unknown outcome: one for each compact revision that a
+/// watcher was cancelled with, and one for the final revision.
 pub(super) fn tell(run: &RunContext, kept_ns: u64, outcome: &mut Outcome) {
     let told = outcome.records.iter().filter_map(compaction_told);
     let mut told: Vec<i64> = told.chain([run.recorder.revision()]).collect();
@@ -106,12 +105,12 @@ pub(super) fn tell(run: &RunContext, kept_ns: u64, outcome: &mut Outcome) {
         let (id, process) = (outcome.records.len() as u64, run.recorder.process());
         let request = Request::Compact(CompactRequest { revision, physical: false });
         outcome.records.push(Record::called(id, process, 1, kept_ns / 2, request));
-        // No client waits for them.
+        // Mark the call as cancelled, so that the availability checks ignore it.
         outcome.calls.insert(id, Call { cancelled: true, ..Call::default() });
     }
 }
 
-/// The compaction for which a watcher was ended.
+/// Returns the compact revision if the record is a watch cancellation caused by a compaction.
 fn compaction_told(record: &Record) -> Option<i64> {
     match &record.response {
         Some(Response::Watch(response)) if response.canceled => {
@@ -121,11 +120,11 @@ fn compaction_told(record: &Record) -> Option<i64> {
     }
 }
 
-/// At which revisions the store stood.
+/// Recent samples of the store's revision.
 #[derive(Debug)]
 struct Stood {
     kept_ns: u64,
-    /// When the quorum was asked (ns), and what it said: the store had not come further by then.
+    /// The time of each request (ns) and the revision returned, an upper bound on the revision at that time.
     answers: VecDeque<(u64, i64)>,
 }
 
@@ -138,7 +137,7 @@ impl Stood {
         self.answers.push_back((asked_ns, revision));
     }
 
-    /// The store stood there, or had not come so far, when half of the time began that history is kept.
+    /// Returns the oldest sampled revision within the last half of the retention period, which must not be compacted.
     fn kept_from(&mut self, now_ns: u64) -> Option<i64> {
         let since_ns = now_ns.saturating_sub(self.kept_ns / 2);
         while self.answers.front().is_some_and(|(asked_ns, _)| *asked_ns < since_ns) {
@@ -155,12 +154,12 @@ mod tests {
     #[test]
     fn history_is_kept_from_the_first_answer_within_half_of_its_time() {
         let mut stood = Stood::new(8 * SECOND_NS);
-        assert_eq!(stood.kept_from(0), None, "nobody has answered");
+        assert_eq!(stood.kept_from(0), None, "there are no samples yet");
         for second in 1..=10 {
             stood.at(second * SECOND_NS, 100 * second as i64);
         }
         assert_eq!(stood.kept_from(4 * SECOND_NS), Some(100));
         assert_eq!(stood.kept_from(10 * SECOND_NS), Some(600));
-        assert_eq!(stood.kept_from(20 * SECOND_NS), None, "the answers are old");
+        assert_eq!(stood.kept_from(20 * SECOND_NS), None, "all samples are too old");
     }
 }

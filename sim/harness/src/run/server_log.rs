@@ -1,6 +1,6 @@
-//! The servers' log: what each member says, with simulated time and the member in front.
+//! Collects the members' log lines, prefixed with the simulated time and the member.
 //!
-//! The lines have the columns of a listing: ` 30.963548 m1  log   INFO  node::event_loop elected`.
+//! The lines use the columns of the event listing: ` 30.963548 m1  log   INFO  node::event_loop elected`.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::{fmt, io};
@@ -19,16 +19,16 @@ use tracing_subscriber::{EnvFilter, Layer};
 use crate::member::Member;
 use crate::trace::{Columns, Topic, Window};
 
-/// Who speaks in events that belong to no host.
+/// The host name shown for events outside any simulated host.
 const NOBODY: &str = "-";
 
-/// What a report holds of the log.
+/// The log filter for reports.
 const KEPT: &str = "mettle_server=info";
-/// The most that a report holds of it, in bytes.
+/// Maximum size of the log in a report, in bytes.
 const KEPT_MAX: usize = 1 << 20;
 
-/// Shows the log on standard error, as far as the filter `shown` and `window` let it through, and
-/// keeps it for a report if there is one.
+/// Installs the log subscriber. It prints the lines that match `shown` and `window` to standard error, and also
+/// captures the log if `has_report` is set.
 pub(super) fn hear(shown: Option<&str>, has_report: bool, window: Window) -> Kept {
     let kept = Kept::default();
     let shown = shown.map(|filter| lines(io::stderr, filter, window));
@@ -37,7 +37,7 @@ pub(super) fn hear(shown: Option<&str>, has_report: bool, window: Window) -> Kep
         lines(move || to.clone(), KEPT, Window::whole(vec![Topic::Log]))
     });
     if shown.is_some() || reported.is_some() {
-        // Another subscriber set before this one stays.
+        // If a subscriber is already installed, keep it.
         drop(tracing_subscriber::registry().with(shown).with(reported).try_init());
     }
     kept
@@ -48,17 +48,17 @@ where
     S: Subscriber + for<'a> LookupSpan<'a>,
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {
-    // The spans that name the hosts are the executor's.
+    // Enable madsim's spans, which carry the host names.
     let filter = EnvFilter::new(format!("madsim=error,{filter}"));
     layer().with_writer(to).with_ansi(false).event_format(Line(window)).with_filter(filter)
 }
 
-/// The log for a report.
+/// The log captured for a report.
 #[derive(Clone, Default)]
 pub(super) struct Kept(Arc<Mutex<Vec<u8>>>);
 
 impl Kept {
-    /// Takes the lines so far.
+    /// Takes the lines captured so far.
     pub(super) fn take(&self) -> String {
         let lines = std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner));
         String::from_utf8_lossy(&lines).into_owned()
@@ -107,7 +107,7 @@ where
     }
 }
 
-/// The name that the executor's span gives to the host whose task speaks.
+/// Returns the name of the host that emitted the event, from madsim's `node` span.
 fn host<S, N>(context: &FmtContext<'_, S, N>) -> Option<String>
 where
     S: Subscriber + for<'a> LookupSpan<'a>,

@@ -1,47 +1,47 @@
-//! When the operations of an open loop start: at drawn times, or at those of a tape.
+//! The start times of an open-loop client's operations, either random or from a recorded workload.
 
 use mettle_scenarios::tape::Tape;
 
 use crate::host::ClientNumber;
 use crate::stream::Stream;
 
-/// The starts of one client.
+/// The schedule of one client.
 pub(super) enum Starts {
-    /// Times are drawn, and whoever is free takes the operation.
+    /// Random start times. The first free lane takes each operation.
     Drawn {
-        /// Where from.
+        /// The random stream for the intervals.
         stream: Box<Stream>,
-        /// The mean distance (ns).
+        /// Mean interval between starts (ns).
         gap_ns: u64,
-        /// The last start (ns).
+        /// Time of the previous start (ns).
         last_ns: u64,
     },
-    /// Times and lanes stand on a tape.
+    /// Times and lanes from a recorded workload.
     Taped(std::vec::IntoIter<Start>),
 }
 
-/// One start.
+/// One scheduled operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Start {
-    /// When (ns).
+    /// Start time (ns).
     pub(super) at_ns: u64,
-    /// Who has to call.
+    /// The lane that runs it.
     pub(super) taker: Taker,
 }
 
-/// Who calls the operation of a start.
+/// The lane that runs a scheduled operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Taker {
-    /// This lane.
+    /// A specific lane.
     Lane(u16),
-    /// Nobody: no lane was free.
+    /// None: the operation was skipped in the recording, because no lane was free.
     Nobody,
     /// The first lane that is free.
     WhoeverIsFree,
 }
 
 impl Starts {
-    /// The starts of a client on a tape.
+    /// Returns a client's schedule from a recorded workload.
     pub(super) fn taped(tape: &Tape, client: ClientNumber) -> Starts {
         let client = client.get();
         let steps = tape.steps.iter().filter(|step| step.name.client == client);
@@ -50,7 +50,7 @@ impl Starts {
         let skipped = tape.skipped.iter().filter(|start| start.client == client);
         let skipped = skipped.map(|start| Start { at_ns: start.at_ns, taker: Taker::Nobody });
         let mut starts: Vec<Start> = called.chain(skipped).collect();
-        // Several at one time took the free lanes in their order, until there was none.
+        // Simultaneous starts took the free lanes in ascending order, and the rest were skipped.
         starts.sort_unstable();
         Starts::Taped(starts.into_iter())
     }

@@ -1,4 +1,4 @@
-//! Stops a run after an event, and looks around in the world that stands still.
+//! Stops a run at a chosen event, and captures the state of the members, faults and clients.
 
 use std::collections::BTreeMap;
 
@@ -16,8 +16,8 @@ use crate::outcome::{MemberStill, Row, Still};
 use crate::run_context::RunContext;
 use crate::trace::Trace;
 
-/// Lives until the stages of a run are over, or until the run has come to where it is to stop. What
-/// is awake at that moment still does its work, so that nobody stands in the middle of a step.
+/// Runs `stages` until it completes or the run reaches its stop point. Tasks that are runnable at that moment still
+/// run, so that no member is captured in the middle of a step.
 pub(super) async fn until_stop(trace: &Trace, stages: impl Future<Output = ()>) {
     if !trace.stops() {
         return stages.await;
@@ -33,7 +33,7 @@ pub(super) async fn until_stop(trace: &Trace, stages: impl Future<Output = ()>) 
     }
 }
 
-/// The world as it stands.
+/// Captures the current state of the run.
 pub(super) fn look_around(run: &RunContext) -> Still {
     let now_ns = run.environment.now_ns();
     let standings = run.observer.standings();
@@ -60,7 +60,7 @@ fn of_member(run: &RunContext, standings: &Standings, member: Member) -> MemberS
     let disk = run.environment.disk.with(member, crate::disk::Volume::standing);
     let off_ns = run.environment.clock.wall_error_ns(Host::Member(member));
     let row = |name, value| Row { name, value };
-    // Nothing is known of a member that has not spoken since its start.
+    // Leave the cells empty for a member that has not reported its status since it started.
     let said = |name, value: String| row(name, if role.is_empty() { String::new() } else { value });
     let unless_0 = |name, number: u64, unit: &str| {
         row(name, if number == 0 { String::new() } else { format!("{number}{unit}") })
@@ -81,7 +81,7 @@ fn of_member(run: &RunContext, standings: &Standings, member: Member) -> MemberS
         ),
         said("watchers", watchers.to_string()),
         unless_0("unsynced", disk.unsynced_bytes, " B"),
-        unless_0("new names", disk.unsynced_names as u64, ""),
+        unless_0("dirty dir", disk.unsynced_names as u64, " entries"),
         unless_0("damaged", disk.damaged_sectors as u64, " sectors"),
         row(
             "clock",
@@ -96,7 +96,7 @@ fn of_member(run: &RunContext, standings: &Standings, member: Member) -> MemberS
     MemberStill { member, rows, followers: followers.collect() }
 }
 
-/// What each client does, who waits longest first, then who was answered last.
+/// Describes each client: first those that are waiting, longest first, then the idle ones, most recently active first.
 fn clients(now_ns: u64, records: &[Record], calls: &BTreeMap<u64, Call>) -> Vec<String> {
     let mut latest: BTreeMap<u64, &Record> = BTreeMap::new();
     for record in records.iter().filter(|record| record.request.op().is_operation()) {

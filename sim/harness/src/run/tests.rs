@@ -1,6 +1,6 @@
-//! A whole run, in process: what comes out of it, and that it comes out the same again.
+//! Runs a complete simulation in process, and checks its outcome.
 //!
-//! The server's hook is set once in a process, so all that a run shows is asked of this one.
+//! The server's hook can be set only once per process, so a single test makes all the assertions.
 
 use mettle_server::probe::NAMES;
 
@@ -51,7 +51,7 @@ fn a_run_hands_back_what_happened() {
     let counted = outcome.operations;
     assert_eq!(operations.count() as u64, counted.ok + counted.fail + counted.unknown);
 
-    // The second kill finds nobody to strike.
+    // The second kill is skipped, because m2 is already down.
     let fired: Vec<u64> = outcome.faults.iter().map(|fault| fault.fired).collect();
     assert_eq!((fired, outcome.faults[0].effect), (vec![1, 0], 1), "m2 served again");
     let [span] = &outcome.timeline.faults[..] else { panic!("{:?}", outcome.timeline.faults) };
@@ -62,5 +62,5 @@ fn a_run_hands_back_what_happened() {
     assert!(!outcome.timeline.leaders.is_empty() && outcome.timeline.stops.is_empty());
     assert!(outcome.timeline.end_ns > plan.duration_ns, "the converge phase comes after traffic");
     assert_eq!(outcome.hash.members.len(), 3);
-    assert!(outcome.trace.is_empty(), "nothing was to be kept");
+    assert!(outcome.trace.is_empty(), "`Keep::Nothing` must keep no trace lines");
 }

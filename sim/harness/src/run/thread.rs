@@ -1,4 +1,4 @@
-//! The thread of a run: runtime, stages, and the outcome.
+//! The simulation thread: creates the runtime, runs the phases of a plan, and collects the outcome.
 
 use std::panic::{AssertUnwindSafe, PanicHookInfo};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -33,25 +33,25 @@ use crate::traffic::Taping;
 use crate::{converge, fault};
 
 const SECOND: Duration = Duration::from_secs(1);
-/// Threads of runs have this name; only their panics are recorded.
+/// Name of the simulation thread. Only panics on this thread are recorded.
 const THREAD: &str = "world";
 
-/// How to run a plan; nothing here but a fork may change what happens in the run.
+/// Options for running a plan. Only `fork` and `custom` may affect the events of the run.
 #[derive(Clone, Debug)]
 pub struct RunOptions {
-    /// Show what this filter lets through of the servers' log on standard error.
+    /// Filter for the server log lines to print to standard error.
     pub log: Option<String>,
-    /// Where events go; whoever gives it can read the latest lines while the run goes on.
+    /// The event trace. The caller can read its latest lines while the run is in progress.
     pub trace: Trace,
-    /// For a report: take down what clients do, unless the plan says it already, and the members' log.
+    /// Whether to capture the server log, and to record the workload if the plan has none, for a report.
     pub tape: bool,
-    /// Leave the plan's own future for another one.
+    /// Switches to alternative random streams partway through the run.
     pub fork: Option<Fork>,
-    /// What the plan cannot say.
+    /// The system under test, and any custom workload and invariants.
     pub custom: Custom,
 }
 
-/// What outlives a panic.
+/// The results that must survive a panic of the simulation thread.
 #[derive(Clone, Default)]
 struct Collected {
     run: Arc<OnceLock<RunContext>>,
@@ -66,7 +66,7 @@ struct Conclusion {
     resets: Vec<mettle_checker::epochs::Reset>,
 }
 
-/// Runs a plan. Once in a process: the server's hook can be set only once.
+/// Runs a plan. Call it at most once per process, because the server's hook can be set only once.
 pub fn run(plan: &Plan, options: RunOptions) -> Outcome {
     let log = server_log::hear(options.log.as_deref(), options.tape, options.trace.window());
     let collected = Collected::default();
@@ -82,7 +82,7 @@ pub fn run(plan: &Plan, options: RunOptions) -> Outcome {
             .stack_size(16 << 20)
             .spawn(move || simulate(Parts { plan, streams, trace, taping, custom }, &collected))
     };
-    let ended = thread.expect("a thread can be started").join();
+    let ended = thread.expect("cannot spawn the simulation thread").join();
     drop(std::panic::take_hook());
     let mut outcome = if let (Some(run), true) = (collected.run.get(), trace.has_stopped()) {
         Outcome { still: Some(still::look_around(run)), ..Outcome::default() }
@@ -96,7 +96,7 @@ pub fn run(plan: &Plan, options: RunOptions) -> Outcome {
     outcome
 }
 
-/// What a run is put together from.
+/// The inputs of the simulation thread.
 struct Parts {
     plan: Arc<Plan>,
     streams: Streams,
@@ -110,7 +110,7 @@ fn simulate(parts: Parts, collected: &Collected) {
     let trace = parts.trace.clone();
     let seed = parts.streams.open("runtime", 0, 0).next_u64();
     let runtime = Runtime::with_seed_and_config(seed, madsim::Config::default());
-    // A panic leaves tasks behind whose drop would run outside of any member, so nothing is dropped.
+    // Leak the runtime: after a panic, its remaining tasks would be dropped outside their member's context.
     let ended = std::panic::catch_unwind(AssertUnwindSafe(|| {
         let stages = stages(parts, collected.clone());
         runtime.block_on(still::until_stop(&trace, stages));
@@ -164,7 +164,7 @@ async fn stages(parts: Parts, collected: Collected) {
         Conclusion { convergence, sim_ns: run.environment.now_ns(), resets };
     run.cluster.end_all();
     Handle::current().kill(node.id());
-    // The executor drops what the ended nodes left.
+    // Let the executor drop the tasks of the killed nodes.
     run.sleep(Duration::from_millis(1)).await;
 }
 
@@ -181,7 +181,7 @@ async fn with_traffic(run: &RunContext, node: &NodeHandle) -> Convergence {
     for task in tasks {
         task.await.expect("a task of a run is not cancelled");
     }
-    // Clients of a short tape are idle before the time is over.
+    // With a short recorded workload, the clients finish before the plan's duration.
     run.sleep_until(run.plan.duration_ns).await;
     let convergence = converged(run, node).await;
     office.abort();
@@ -205,7 +205,7 @@ async fn converged(run: &RunContext, node: &NodeHandle) -> Convergence {
     convergence
 }
 
-/// Once a second: forgets finished tasks.
+/// Queries madsim's task count once a second, which makes it free finished tasks.
 async fn housekeeping(run: RunContext) {
     loop {
         run.sleep(SECOND).await;
@@ -213,11 +213,11 @@ async fn housekeeping(run: RunContext) {
     }
 }
 
-/// Records the first panic on a run's thread, with the member in whose code it happened.
+/// Installs a hook that records the first panic on the simulation thread, and the member in which it occurred.
 fn hear_panics(collected: Collected) {
     let shown = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        // redb panics on some damaged pages; the store makes an error of it and the member stops.
+        // redb panics on some corrupt pages. The store converts that to an error, and the member exits.
         if mettle_server::mvcc::is_damage(panic) {
             return;
         }
@@ -238,7 +238,7 @@ fn heard(panic: &PanicHookInfo<'_>, run: Option<&RunContext>) -> Panic {
         .map(ToString::to_string)
         .or_else(|| payload.downcast_ref::<String>().cloned())
         .unwrap_or_default();
-    // The executor itself panics outside of any task, where nobody can be asked for.
+    // A panic in madsim itself is outside any task, so there is no current node to look up.
     let in_task = !location.contains("/madsim-");
     let member =
         run.filter(|_| in_task).and_then(|run| run.observer.member_on(madsim::plugin::node()));
@@ -316,7 +316,7 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
     outcome
 }
 
-/// Adds the roles, the progress and the messages of the members, and names the members in violations.
+/// Adds the members' roles, progress and messages to the timeline, and replaces member ids by names in violations.
 fn describe_members(run: &RunContext, outcome: &mut Outcome) {
     let mut standings = run.observer.standings();
     for violation in &mut outcome.violations {

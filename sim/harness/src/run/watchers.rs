@@ -1,4 +1,4 @@
-//! Watchers that come and go: one after another on one client, and several on one stream.
+//! Watch clients. Each opens one stream after another, with several watchers per stream.
 
 use super::choices::{LastWatch, Opening, Watched, begin};
 use crate::client::{Act, Client, Listen, TimedAct};
@@ -7,10 +7,10 @@ use crate::run_context::RunContext;
 use crate::sabotage::sabotaged;
 use crate::traffic::{WatchPlan, Watcher, Watches};
 
-/// Between two streams (ns).
+/// Pause between two streams (ns).
 const PAUSE_NS: u64 = 50_000_000;
 
-/// One client that watches until the traffic is over, and then stays.
+/// Runs one watch client until the workload ends, and then keeps it watching in the background.
 pub(super) async fn watch(run: RunContext, number: u16) {
     let mut client = run.client(ClientNumber::watcher(number));
     let (plan, streams) = (&run.plan, run.environment.streams);
@@ -39,13 +39,13 @@ pub(super) async fn watch(run: RunContext, number: u16) {
         last = Some(stream.listen(&run, &mut client).await);
         client.pause(PAUSE_NS).await;
     }
-    // Nobody waits for this: like evidence, it goes on while the cluster converges.
+    // Detached: like the evidence watchers, it continues during the converge phase.
     if !sabotaged!("watchers leave when the traffic ends") {
         tokio::spawn(stay(run, client, watches, last));
     }
 }
 
-/// After the traffic a watcher moves on no more: what it is owed must come.
+/// Keeps watching after the workload without cancelling, so that the checker can require every outstanding event.
 async fn stay(
     run: RunContext,
     mut client: Client,
@@ -67,7 +67,7 @@ async fn stay(
     }
 }
 
-/// What a plan does on a stream that opens now, in the order of time.
+/// Returns the planned actions on a stream that opens at `now_ns`, in time order.
 fn acts(plan: &WatchPlan, opening: &Opening, now_ns: u64) -> Vec<TimedAct> {
     let timed = |after_ns: u64, act| TimedAct { at_ns: now_ns + after_ns, act };
     let mut acts: Vec<TimedAct> =
@@ -83,7 +83,7 @@ fn acts(plan: &WatchPlan, opening: &Opening, now_ns: u64) -> Vec<TimedAct> {
     acts
 }
 
-/// One stream, from its opening to its end.
+/// The parameters of one watch stream.
 struct Stream {
     opening: Opening,
     acts: Vec<TimedAct>,
@@ -107,7 +107,7 @@ impl Stream {
             deadline_ns: run.plan.traffic.deadline_ns,
         };
         let heard = client.listen(listen, |_| {}).await;
-        // Those whose time had not come were never asked for.
+        // `zip` drops the watchers that were not yet created when the stream ended.
         let watched = order
             .iter()
             .zip(heard)

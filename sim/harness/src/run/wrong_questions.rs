@@ -1,4 +1,4 @@
-//! Requests that no member may serve are sent while faults happen. Each must get its own refusal, or no answer.
+//! Sends invalid requests during faults. Each must fail with its specific error, or with one that a fault can cause.
 
 use futures_util::future::join;
 use mettle_scenarios::checks;
@@ -13,7 +13,7 @@ use crate::stream::Stream;
 
 const SECOND_NS: u64 = 1_000_000_000;
 
-/// Asks until the traffic is over.
+/// Sends invalid requests until the workload ends.
 pub(super) async fn ask(run: &RunContext, client: &Client) {
     if run.plan.traffic.calls.wrong_questions > 0 {
         join(Box::pin(one_after_another(run, client)), Box::pin(never_finish(run, client))).await;
@@ -49,10 +49,10 @@ async fn one_after_another(run: &RunContext, client: &Client) {
     }
 }
 
-/// Begins a request, and says no more for as long as the traffic lasts.
+/// Starts a request and never completes its body, for as long as the workload lasts.
 async fn never_finish(run: &RunContext, client: &Client) {
     let member = drawn(run.plan.members, &mut run.environment.streams.open("slow-request", 0, 0));
-    // By then the member listens.
+    // Wait until the member is listening.
     client.pause(run.plan.duration_ns / 10).await;
     let left_ns = run.plan.duration_ns.saturating_sub(run.environment.now_ns());
     let answer = client.ask_unfit(member, Unfit::Endless, left_ns).await;
@@ -73,18 +73,18 @@ fn judge(run: &RunContext, member: Member, answer: Result<(), Status>, (code, te
         );
         run.broken(
             checks::ERROR_SPECIFIC,
-            format!("{member} answers {told:?}, and not \"{code:?}: {text}\""),
+            format!("{member} responded to an invalid request with {told:?}; expected \"{code:?}: {text}\""),
         );
     }
 }
 
-/// Whether a code speaks of the request itself. Faults and load bring about only the others.
+/// Returns whether a status code rejects the request itself. Faults and overload cause only the other codes.
 pub(super) fn is_verdict(code: Code) -> bool {
     [Code::InvalidArgument, Code::FailedPrecondition, Code::NotFound, Code::Unimplemented]
         .contains(&code)
 }
 
-/// Whether an answer is this refusal. Nothing for an error that faults and load can bring about.
+/// Returns whether the response is the expected error, or `None` for an error that faults or overload can cause.
 fn is_refused(answer: &Result<(), Status>, code: Code, text: &str) -> Option<bool> {
     let Err(status) = answer else { return Some(false) };
     let has_text = match text.strip_suffix('…') {

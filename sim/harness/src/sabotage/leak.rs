@@ -1,10 +1,8 @@
-//! Leaks: sources of chance that a run must not have, each of which `cargo sim same` must find.
+//! Deliberate leaks of nondeterminism into a run. `cargo sim same` must detect each of them.
 //!
-//! The runtime guards a run against most of them: inside a run, `getrandom`, the clock and the keys
-//! of hash maps are simulated, and no thread can be started. So a leak goes past its guard, as a
-//! careless run or crate would: it keeps from outside what was drawn there, asks the kernel itself,
-//! or runs on a thread that was used before. What comes of each is a number, and the clients of
-//! the traffic wait so long before they begin.
+//! Inside a run, madsim simulates `getrandom`, the clock and hash map keys, and forbids new threads. Each leak avoids
+//! those protections as careless code might: it uses a value created outside the run, makes a raw system call, or runs
+//! on a thread that was used before. The leak yields a number, which sets the delay before the workload starts.
 
 use std::cell::Cell;
 use std::collections::hash_map::{DefaultHasher, RandomState};
@@ -17,25 +15,24 @@ use std::time::Duration;
 
 use super::sabotaged;
 
-/// How many things are put in an order, and how many coins are thrown: no two processes agree.
+/// Number of items to order, or of bits to draw. Large enough that two processes never get the same result.
 const MANY: u64 = 64;
 
-/// Keys of hash maps that were drawn outside of the run.
+/// Hash map keys created outside the run.
 static KEYS: OnceLock<RandomState> = OnceLock::new();
 
-/// What a thread beside the run counts, until somebody has looked.
+/// A counter that a thread outside the run increments until the run has sampled it.
 static COUNTED: AtomicU64 = AtomicU64::new(0);
 static LOOKED: AtomicBool = AtomicBool::new(false);
 
-/// The clients wait no longer.
+/// Maximum delay of the workload (ns).
 const LONGEST_WAIT_NS: u64 = 100_000_000;
 
-/// Prepares the leaks that need something from outside. Called on the run's own thread, before the
-/// runtime is there.
+/// Prepares the leaks that need state from outside the run. Called on the simulation thread before the runtime exists.
 #[allow(clippy::disallowed_methods, reason = "a thread is one of the leaks")]
 pub(crate) fn before_the_run() {
     if sabotaged!("leak: unbiased select") {
-        // A thread that has used a hash map keeps its keys, and `select!` takes its coins from them.
+        // A thread keeps its hash map keys once it has created them, and `select!` seeds its randomness from them.
         drop(RandomState::new());
     }
     if sabotaged!("leak: hash order") {
@@ -51,13 +48,13 @@ pub(crate) fn before_the_run() {
     }
 }
 
-/// How long the clients of the traffic wait before they begin; nothing when all leaks sleep.
+/// Returns the delay before the workload starts, or `None` if no leak is enabled.
 pub(crate) async fn wait() -> Option<Duration> {
     let number = number().await?;
     Some(Duration::from_nanos(digest(&number) % LONGEST_WAIT_NS))
 }
 
-/// The number that came of the leak that is awake.
+/// Returns the nondeterministic number that the enabled leak produces.
 async fn number() -> Option<u64> {
     if sabotaged!("leak: unbiased select") {
         return Some(unbiased_select().await);
@@ -78,7 +75,7 @@ async fn number() -> Option<u64> {
     if sabotaged!("leak: address order") {
         let things: Vec<Arc<u64>> = (0..MANY).map(Arc::new).collect();
         let address = |thing: u64| Arc::as_ptr(&things[thing as usize]).addr();
-        // As in a set of pointers whose keys are fixed.
+        // This is the iteration order of a hash set of pointers with a fixed hasher.
         return Some(order(|thing| digest(&address(thing))));
     }
     if sabotaged!("leak: static counter") {
@@ -87,13 +84,13 @@ async fn number() -> Option<u64> {
     if sabotaged!("leak: raw entropy") {
         let mut bytes = [0; 8];
         let device = std::fs::File::open("/dev/urandom");
-        device.and_then(|mut file| file.read_exact(&mut bytes)).expect("the device is there");
+        device.and_then(|mut file| file.read_exact(&mut bytes)).expect("cannot read /dev/urandom");
         return Some(u64::from_le_bytes(bytes));
     }
     None
 }
 
-/// The order in which things come that are sorted by a number of each.
+/// Sorts `0..MANY` by the key `by`, and returns a hash of the resulting order.
 fn order(by: impl Fn(u64) -> u64) -> u64 {
     let mut things: Vec<u64> = (0..MANY).collect();
     things.sort_by_key(|thing| by(*thing));
@@ -106,11 +103,11 @@ fn digest(what: &impl std::hash::Hash) -> u64 {
     hasher.finish()
 }
 
-/// Which of two branches comes first when both are ready, again and again.
+/// Returns one bit per `select!`, for which of two ready branches it chose.
 async fn unbiased_select() -> u64 {
     let mut coins = 0;
     for _ in 0..MANY {
-        // In parentheses, since `cargo ci tidy` refuses one in braces that is not biased.
+        // Parentheses, because `cargo ci tidy` rejects an unbiased `select!` with braces.
         coins = coins << 1
             | tokio::select!(
                 () = std::future::ready(()) => 0,
@@ -120,7 +117,7 @@ async fn unbiased_select() -> u64 {
     coins
 }
 
-/// How far the thread beside the run has come at some moments.
+/// Returns a hash of several samples of the counter that the outside thread increments.
 fn race() -> u64 {
     let mut seen = Vec::new();
     while seen.len() < MANY as usize {
@@ -134,15 +131,15 @@ fn race() -> u64 {
     digest(&seen)
 }
 
-/// The kernel's clock, asked without the library function that the runtime replaces.
+/// Reads the real clock with a raw system call, since madsim replaces the libc function.
 #[cfg(target_os = "linux")]
-#[allow(unsafe_code, reason = "every safe way to the clock is simulated")]
+#[allow(unsafe_code, reason = "madsim intercepts every safe clock API")]
 fn real_clock_ns() -> u64 {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
     // SAFETY: the pointer is to a live local of the right type.
     let failed =
         unsafe { libc::syscall(libc::SYS_clock_gettime, libc::CLOCK_REALTIME, &raw mut time) };
-    assert_eq!(failed, 0, "the kernel has a clock");
+    assert_eq!(failed, 0, "clock_gettime failed");
     time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64
 }
 
@@ -151,7 +148,7 @@ fn real_clock_ns() -> u64 {
     panic!("the sabotage `leak: real clock` needs Linux")
 }
 
-/// Counts how often it was shown. Only a log that somebody reads shows it.
+/// Counts how often it is formatted, which happens only if logging is enabled.
 struct Shown<'a>(&'a Cell<u64>);
 
 impl fmt::Display for Shown<'_> {
@@ -162,7 +159,7 @@ impl fmt::Display for Shown<'_> {
     }
 }
 
-/// A counter for the whole process that moves on when a line is written to the log.
+/// Returns a process-wide counter whose value depends on whether a log line was written.
 fn static_counter() -> u64 {
     let shown = Cell::new(0);
     tracing::debug!(target: "mettle_sim", "a client begins, {}", Shown(&shown));

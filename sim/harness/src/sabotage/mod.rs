@@ -1,7 +1,7 @@
-//! The names of all sabotages, those of the simulated world included. See [`mettle_world::sabotage`].
+//! The names of all sabotages: deliberate defects in the simulator and the harness. See [`mettle_world::sabotage`].
 //!
 //! `sim/tests/sabotages` enables them one at a time, and a small sweep or a unit test must fail each time. Names that
-//! begin with `leak` are sources of nondeterminism that a run must not have.
+//! begin with `leak` are sources of nondeterminism.
 
 #[cfg(madsim)]
 pub(crate) mod leak;
@@ -42,7 +42,7 @@ pub const NAMES: &[&str] = &[
     "leak: raw entropy",
 ];
 
-/// The sabotages that are enabled in this process.
+/// Returns the sabotages that are enabled in this process.
 ///
 /// # Panics
 /// If [`VARIABLE`] has an unknown name.

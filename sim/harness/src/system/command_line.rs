@@ -7,10 +7,10 @@ use super::Seat;
 use crate::host::{CLIENT_PORT, Host, client_url, moved_peer_url, peer_url};
 use crate::member::Member;
 
-/// The flags that say who a member is, and which cluster it belongs to.
+/// The flags that set a member's identity and its cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommandLine {
-    /// Where it listens for peers.
+    /// The peer URL that the member listens on and advertises.
     pub peer_url: String,
     /// `--initial-cluster`. The flag is left out if this is empty.
     pub cluster: Vec<(Member, String)>,
@@ -39,7 +39,7 @@ impl CommandLine {
         }
     }
 
-    /// The arguments of `mettled`, at a member's start number `start`.
+    /// Returns the `mettled` arguments for the member's boot number `start`.
     pub fn args(&self, member: Member, start: u64) -> Vec<String> {
         let CommandLine { peer_url, cluster, existing, token, force } = self;
         let mut args = vec![

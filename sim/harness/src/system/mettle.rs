@@ -1,4 +1,4 @@
-//! Mettle's own server: its configuration, made from the plan, and what its ends mean.
+//! The [`System`] for Mettle's server: derives its configuration from the plan, and classifies its exits.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::disk::FileClass;
 use crate::host::{CLIENT_PORT, HTTP_PORT, Host, PEER_PORT, client_url};
 use crate::member::Member;
 
-/// A leader notes this often what long leases have left: a run does not last five minutes.
+/// Interval between lease checkpoints. The default of five minutes is longer than a run.
 pub const NOTE_AFTER: Duration = Duration::from_secs(10);
 
 /// The name of [`Mettle`] in reports.
@@ -38,7 +38,7 @@ impl System for Mettle {
         let tuned = config(&seat.plan, seat.member, seat.life);
         let mut config = CommandLine::of(&seat).config(seat.member, seat.life, tuned);
         if seat.plan.members == 1 {
-            // No peer exists. Without a listener the member does not wait for one, and short plans keep their timing.
+            // Without a peer listener, a single member does not wait for peers, so short plans keep their timing.
             config.listen_peer.clear();
         }
         if let Some(bytes) = seat.quota_bytes {
@@ -52,7 +52,7 @@ impl System for Mettle {
 
     fn id(&self, seat: &Seat) -> u64 {
         let identity = config(&seat.plan, seat.member, seat.life).identity();
-        identity.expect("a plan makes a right cluster").member_id
+        identity.expect("a plan's cluster configuration is valid").member_id
     }
 
     fn probes(&self) -> &'static [&'static str] {
@@ -127,10 +127,10 @@ fn ended(fatal: Fatal) -> Ended {
     Ended { reason: fatal.to_string(), cause: cause(&fatal), for_good: fatal.is_corruption() }
 }
 
-/// The kind of an end, by what the member says of it.
+/// Classifies a fatal error by the kind of disk fault that can cause it.
 fn cause(fatal: &Fatal) -> Cause {
     match fatal {
-        // The log also makes its own directory durable, in one that holds other files.
+        // The WAL also fsyncs its parent directory, which belongs to another file class.
         Fatal::Wal(WalError::Io { path, .. }) => Cause::Error(FileClass::of(&format!("{path}/"))),
         Fatal::Wal(WalError::Poisoned) => Cause::Error(FileClass::Wal),
         Fatal::Wal(WalError::Corrupt { .. } | WalError::WrongVersion { .. }) => {
@@ -163,7 +163,7 @@ fn cause(fatal: &Fatal) -> Cause {
     }
 }
 
-/// The configuration of member `number` in one of its lives, counted from 1.
+/// Returns the configuration of member `number` for its boot number `life`, counted from 1.
 pub fn config(plan: &Plan, number: Member, life: u64) -> Config {
     let drawn = plan.limits.in_life(life);
     let addr = |number: Member, port| SocketAddr::new(Host::Member(number).ip(), port);
@@ -204,7 +204,7 @@ pub fn config(plan: &Plan, number: Member, life: u64) -> Config {
         retention: (plan.cluster.retention_s > 0)
             .then(|| Retention::Time(Duration::from_secs(plan.cluster.retention_s))),
         wal_segment_bytes: drawn.wal_segment_bytes,
-        // An operator does not wait for long in a run of a minute.
+        // Shorten the wait before membership changes are allowed, because a run lasts only about a minute.
         limits: Limits {
             healthy_after: Duration::from_millis(plan.cluster.election_ms),
             ..limits(&drawn)
@@ -225,14 +225,14 @@ fn limits(drawn: &LimitSettings) -> Limits {
         outbox_messages: count(drawn.outbox_messages),
         outbox_bytes: count(drawn.outbox_bytes),
         slow_client_seconds: count(drawn.slow_client_s),
-        // Small, since bits that rot in it hurt nobody.
+        // Keep the ballast small, because corruption that lands in it tests nothing.
         ballast_bytes: 128 << 10,
         wal_batch_bytes: count(drawn.wal_batch_bytes),
         wal_buffer_bytes: count(drawn.wal_buffer_bytes),
         wal_spare_segments: count(drawn.wal_spare_segments),
         wal_reads_back: drawn.wal_read_back == 1,
         scrub_after: Duration::from_secs(10),
-        // Short, since whoever comes back later needs a snapshot.
+        // Short, so that members that return later exercise the snapshot path.
         absence_max: Duration::from_secs(2),
         note_after: NOTE_AFTER,
         checks: CorruptionChecks {
@@ -245,7 +245,7 @@ fn limits(drawn: &LimitSettings) -> Limits {
             snapshot_chunk_bytes: count(drawn.chunk_bytes),
             values_bytes: count(drawn.values_bytes),
             unstored_bytes: count(drawn.unstored_bytes),
-            // As in a real member, a quarter; but a few records at least.
+            // A quarter of the write-back buffer, as in production, but large enough for a few records.
             segment_bytes: count(drawn.unstored_bytes / 4).max(1 << 10),
             is_redb: drawn.redb == 1,
             ..StoreLimits::USUAL

@@ -1,7 +1,7 @@
-//! What the simulator asks of a server that it puts into its world.
+//! The interface between the simulator and the server under test.
 //!
-//! A [`System`] runs one member on a [`Platform`] and says a few things about it. Mettle is the first
-//! one ([`Mettle`]). Clients speak the part of etcd's API that a scenario's traffic needs.
+//! A [`System`] runs one member on a [`Platform`], and declares which checks it supports. [`Mettle`] is the built-in
+//! implementation. The server must implement the part of etcd's API that the scenario's workload uses.
 
 mod command_line;
 mod mettle;
@@ -21,155 +21,155 @@ use crate::disk::FileClass;
 use crate::host::{CLIENT_PORT, Host, PEER_PORT};
 use crate::member::Member;
 
-/// A server that is put into the simulated world.
+/// A server that can run in the simulator.
 pub trait System: Send + Sync + 'static {
-    /// Runs a member from a start of its process to the end of it. `stop` completes when the process is
-    /// told to end well. A kill drops the future, at any of its awaits.
+    /// Runs one member's process from start to exit. `stop` completes when a graceful stop is requested. A kill drops
+    /// the future at any await point.
     fn run(&self, seat: Seat, platform: Platform, stop: BoxFuture<'static, ()>) -> Process;
 
-    /// The name of the system in reports.
+    /// Returns the name of the system for reports.
     fn name(&self) -> String {
         std::any::type_name::<Self>().to_owned()
     }
 
-    /// What a member calls itself in the facts that it tells.
+    /// Returns the id that a member uses for itself in the events that it reports through the hook.
     fn id(&self, seat: &Seat) -> u64 {
         seat.member.into()
     }
 
-    /// The names of the probes that members can reach; scenarios wait for them.
+    /// Returns the names of the probes that members can reach, which scenarios can use as triggers.
     fn probes(&self) -> &'static [&'static str] {
         &[]
     }
 
-    /// Reads what lies durably in a member's log, the files `wal/<number in hex>.wal`. Who has such a
-    /// reader also tells the facts of consensus, and the simulator holds them against the disks.
+    /// Returns a parser for the durable contents of a member's WAL, the files `wal/<number in hex>.wal`. A system that
+    /// has one must also report its Raft events through the hook, and the simulator checks them against the disks.
     fn log_reader(&self) -> Option<LogReader> {
         None
     }
 
-    /// Whether members answer `HashKV`, by which they are compared at the end of a run.
+    /// Returns whether members implement `HashKV`, which is used to compare them at the end of a run.
     fn has_hashes(&self) -> bool {
         false
     }
 }
 
-/// A member's process, from its start to its end. It stays on the thread of the run.
+/// The future of a member's process. It stays on the simulation thread, so it need not be `Send`.
 pub type Process = Pin<Box<dyn Future<Output = Result<(), Ended>>>>;
 
-/// A member's place in the cluster.
+/// The identity and start options of one member.
 #[derive(Clone, Debug)]
 pub struct Seat {
-    /// Which member it is.
+    /// The member.
     pub member: Member,
-    /// What the run is to be; its settings are for members to heed.
+    /// The plan, whose cluster settings the member should apply.
     pub plan: Arc<Plan>,
-    /// It took the place of another member, and joins a cluster that runs.
+    /// Whether the member joins an existing cluster instead of bootstrapping one.
     pub joins: bool,
-    /// Its peers look for it on another port than the cluster was declared with.
+    /// Whether the member uses a different peer port than in the initial cluster configuration.
     pub has_moved: bool,
-    /// It writes the formats of the version before.
+    /// Whether the member writes the file formats of the previous version.
     pub is_downgraded: bool,
-    /// Its store may grow to so many bytes; `None` for no quota.
+    /// The backend quota in bytes, or `None` for no quota.
     pub quota_bytes: Option<u64>,
-    /// Names this life of its process.
+    /// The boot number, which identifies this incarnation of the process.
     pub life: u64,
     /// The flags that an operator has set. Without them, the flags name all members of the plan.
     pub command_line: Option<CommandLine>,
 }
 
 impl Seat {
-    /// Where clients find the member.
+    /// Returns the member's client address.
     pub fn client_addr(&self) -> SocketAddr {
         SocketAddr::new(Host::Member(self.member).ip(), CLIENT_PORT)
     }
 
-    /// Where the members find each other, the first one first.
+    /// Returns the peer addresses of all members, in member order.
     pub fn peer_addrs(&self) -> Vec<SocketAddr> {
         let addr = |member| SocketAddr::new(Host::Member(member).ip(), PEER_PORT);
         Member::all(self.plan.members).map(addr).collect()
     }
 }
 
-/// Why a member ended by itself.
+/// The reason why a member exited on its own.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ended {
-    /// In words.
+    /// A human-readable description.
     pub reason: String,
-    /// What can have brought it about.
+    /// The kind of disk fault that can explain the exit.
     pub cause: Cause,
-    /// It cannot trust its disk: it is not started again.
+    /// Whether the member cannot trust its disk, and so must not be restarted.
     pub for_good: bool,
 }
 
 impl Ended {
-    /// The end of a member that no disk brought about.
+    /// Creates an exit that no disk fault explains.
     pub fn own(reason: impl fmt::Display) -> Ended {
         Ended { reason: reason.to_string(), cause: Cause::Own, for_good: false }
     }
 }
 
-/// What can have brought about the end of a member.
+/// The kind of disk fault that can explain a member's exit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
-    /// An operation on such files returned an error.
+    /// An I/O operation on files of this class failed.
     Error(FileClass),
-    /// What such files hold does not verify.
+    /// Files of this class are corrupt.
     Damaged(FileClass),
-    /// Such files hold less than they did, or somebody else's.
+    /// Files of this class have lost data, or belong to another member.
     Lost(FileClass),
-    /// Somebody told it to stop, and its disk did not answer.
+    /// A graceful stop timed out because the disk did not respond.
     Hung,
-    /// No disk can bring that about.
+    /// No disk fault can cause this exit.
     Own,
 }
 
-/// Makes the reader of one member's log.
+/// Creates the WAL parser for one member.
 pub type LogReader = fn() -> Box<dyn DurableLog>;
 
-/// Follows the bytes of one member's log as they grow.
+/// An incremental parser for the durable bytes of one member's WAL.
 pub trait DurableLog: fmt::Debug + Send {
-    /// Reads on in segment `number`, all of whose bytes are given. Bytes that do not continue the log
-    /// are left for the next time.
+    /// Continues parsing segment `number`, whose entire contents are `bytes`. Bytes that are not yet a valid
+    /// continuation of the log are left for the next call.
     fn read(&mut self, number: u64, bytes: &[u8]);
-    /// The segment it has come to.
+    /// Returns the number of the segment that the parser has reached.
     fn segment(&self) -> Option<u64>;
-    /// How far it has read that segment, if bytes of an older one may follow there. Who writes only new files says nothing.
+    /// Returns the end of the valid data in that segment, if it is recycled and stale bytes may follow.
     fn recycled_end(&self) -> Option<usize> {
         None
     }
-    /// Up to here the entries are in the durable state, and need not be in the log.
+    /// Returns the index up to which the durable state covers the entries, so that the WAL need not hold them.
     fn start(&self) -> u64;
-    /// The last entry, or [`DurableLog::start`].
+    /// Returns the index of the last entry, or [`DurableLog::start`] if there is none.
     fn last(&self) -> u64;
-    /// The term, and the candidate with the member's vote in that term; 0 for nobody.
+    /// Returns the current term and the vote in that term, which is 0 if the member has not voted.
     fn vote(&self) -> (u64, u64);
-    /// The commit index with which the member would start again. Whoever cannot tell names none.
+    /// Returns the commit index that the member would recover at a restart. The default, `None`, means unknown.
     fn commit(&self) -> Option<u64> {
         None
     }
-    /// Whether a record that was whole follows, in the bytes of segment `number`, what does not verify:
-    /// a crash leaves no such thing, and rot does. Whoever cannot tell says no.
+    /// Returns whether a valid record follows an invalid one in segment `number`, which indicates corruption and not a
+    /// torn write. Defaults to `false`.
     fn is_damaged(&self, _number: u64, _bytes: &[u8]) -> bool {
         false
     }
-    /// The number of a record that calls another durable, though both were written together. Whoever cannot tell
-    /// names none.
+    /// Returns the sequence number of a record that declares another record of the same write durable, which is a bug.
+    /// Defaults to `None`.
     fn premature(&self) -> Option<u64> {
         None
     }
-    /// Whether damage to the last thing that the log says would be noticed: something later in the log shows that it
-    /// had been durable. Whoever cannot tell says yes.
+    /// Returns whether a later record marks the WAL's last contents as durable, so that their corruption would be
+    /// detected and not mistaken for a torn write. Defaults to `true`.
     fn is_sealed(&self) -> bool {
         true
     }
-    /// Whether the server notes each start in its log, reads each new vote back from the medium, and makes the
-    /// removal of each segment durable before the next. Whoever does not claim that says no.
+    /// Returns whether to check that the server records each start in its WAL, reads each new vote back from disk, and
+    /// makes each segment's removal durable before the next. Defaults to `false`.
     fn is_wary(&self) -> bool {
         false
     }
-    /// Over the entries after [`DurableLog::start`], as the member tells it when it has read its log.
+    /// Returns a digest of the entries after [`DurableLog::start`], computed as the member does after recovery.
     fn digest(&self) -> u32;
-    /// Term and payload's CRC of an entry.
+    /// Returns the term and the payload CRC of the entry at `index`.
     fn entry(&self, index: u64) -> Option<(u64, u32)>;
 }

@@ -1,4 +1,4 @@
-//! Groups resolve among those that run, repeatably.
+//! Tests that targets resolve deterministically, and only to running members.
 
 use super::*;
 
@@ -42,7 +42,11 @@ fn groups_have_their_sizes() {
 fn the_dead_are_not_struck_and_the_rest_is_everyone_else() {
     let view = view(&[1, 3], Some(2));
     assert_eq!(view.resolve(1, Target::Group(Group::Member(2))), None);
-    assert_eq!(view.resolve(1, Target::Group(Group::Leader)), None, "nobody stands in for it");
+    assert_eq!(
+        view.resolve(1, Target::Group(Group::Leader)),
+        None,
+        "no other member replaces a stopped leader"
+    );
     let resolved = view.resolve(1, Target::Group(Group::Any)).unwrap();
     assert_eq!(resolved.group.len(), 1);
     assert_eq!(resolved.group.len() + resolved.rest.len(), 5);

@@ -1,9 +1,9 @@
-//! How each kind of fault fared in a run.
+//! Sums a run's fault counters by kind of fault.
 
 use mettle_reports::verdict::FaultCount;
 
-/// Counts by kind of fault, in the order in which the plan names them first. A fault that the planner
-/// dropped is skipped, and was never armed.
+/// Sums the counters by kind, in order of first appearance in the plan. A fault that the planner dropped counts as
+/// skipped and not as armed.
 pub(super) fn by_kind(planned: &[FaultCount], dropped: &[String]) -> Vec<FaultCount> {
     let nothing = |name: &str| FaultCount {
         name: name.to_owned(),

@@ -1,4 +1,4 @@
-//! What counts when several things are wrong at once, and what is too little to count.
+//! Tests of how findings are ranked, and of when a run has too little activity for a verdict.
 
 use mettle_checker::history::{PutRequest, PutResponse, Request, Response};
 use mettle_checker::service::ServiceFinding;
@@ -36,7 +36,7 @@ fn check(verdict: Ruling) -> Check {
     Check { name: "kv", verdict, examined: 1 }
 }
 
-/// The verdict on a run without records, whose service is what it has to be.
+/// Returns the verdict of a run with an empty history and no availability findings.
 fn judged(outcome: &Outcome, judgement: &Report) -> Result<Verdict, HarnessError> {
     verdict(
         &plan(),
@@ -95,7 +95,7 @@ fn what_is_broken_comes_first_and_too_little_last() {
     assert_eq!(all[1].records, [1, 2]);
 }
 
-/// A contradiction came with the last answer that makes it.
+/// A history violation is dated by the last response in its evidence.
 #[test]
 fn the_cause_comes_before_what_came_of_it_and_the_service_last() {
     let (mut outcome, mut report) = good();

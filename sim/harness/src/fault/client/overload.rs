@@ -1,4 +1,4 @@
-//! More writes than the cluster was built for: they start at their times, whatever is in flight.
+//! The overload fault: extra writes at a fixed rate, regardless of how many are still in flight.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -14,25 +14,25 @@ use crate::run_context::RunContext;
 use crate::target::ResolvedTarget;
 use crate::traffic::{Generator, LaneNumber, Seen};
 
-/// Writes that are in flight at most.
+/// Maximum number of extra writes in flight.
 const MOST_IN_FLIGHT: u16 = 256;
 const SECOND_NS: u64 = 1_000_000_000;
 
-/// How much comes on top of the traffic.
+/// The load added on top of the normal workload.
 pub(super) struct Surplus {
-    /// Writes in a second.
+    /// Writes per second.
     pub(super) rate: u32,
-    /// Bytes of each value.
+    /// Size of each value, in bytes.
     pub(super) bytes: u32,
 }
 
-/// A sequential process: it writes when it is told to.
+/// A sequential client process, with at most one write in flight.
 struct Lane {
     client: Client,
     generator: Generator,
 }
 
-/// Writes to the group for the duration, and ends when every write has ended.
+/// Writes to the target members for the duration of the fault, then waits for the writes in flight.
 pub(super) async fn run(
     run: &RunContext,
     planned: &PlannedFault,
@@ -83,7 +83,7 @@ pub(super) async fn run(
     run.fault_ends(planned, span);
 }
 
-/// Nothing but puts, from clients that wait.
+/// Returns the settings of a put-only workload whose clients never abandon a call.
 fn traffic(usual: &Traffic, surplus: &Surplus) -> Traffic {
     let bytes = u64::from(surplus.bytes);
     Traffic {

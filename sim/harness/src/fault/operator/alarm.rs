@@ -1,4 +1,4 @@
-//! Alarms: an operator raises one, and while it is raised the members take no write that it forbids.
+//! Raises and disarms alarms, and checks that members reject the writes that an active alarm forbids.
 
 use mettle_api::etcdserverpb::AlarmType;
 use mettle_api::etcdserverpb::alarm_request::AlarmAction;
@@ -15,16 +15,16 @@ use crate::stream::Stream;
 use crate::target::ResolvedTarget;
 use crate::trace::Kind;
 
-/// An alarm that nobody answered for may still be raised so long after the call.
+/// How long after a failed `Activate` call the alarm may still take effect (ns).
 const LINGERS_NS: u64 = 10 * SECOND_NS;
 
 /// An alarm that was raised, or may have been.
 #[derive(Clone, Copy)]
 struct Alarm {
     kind: AlarmType,
-    /// Of the member with this id.
+    /// The member id that the alarm is raised for.
     id: u64,
-    /// Nobody answered for it: until then it may be raised still. 0 when it is raised for certain.
+    /// If `Activate` failed, the time until which it may still take effect (ns). 0 if it succeeded.
     lingers_until_ns: u64,
 }
 
@@ -35,7 +35,7 @@ impl Alarm {
 }
 
 impl Operator<'_> {
-    /// Raises the alarm of a member and another one, and disarms them one after the other.
+    /// Raises an alarm for the target member and a second one for an unused id, then disarms them one at a time.
     pub(super) async fn alarm(
         &mut self,
         kind: AlarmType,
@@ -48,7 +48,7 @@ impl Operator<'_> {
         if alarm.is_certain() {
             self.takes_no_write(at, alarm).await;
         }
-        // No member has this id, and no other operator: nobody else disarms the second alarm.
+        // This id is unique to the fault, so no member or other operator disarms the second alarm.
         let second = self.raise(kind, at, 1 + u64::from(planned.id)).await;
         run.sleep_until((planned.at_ns + planned.duration_ns).min(run.plan.duration_ns)).await;
         let is_disarmed = self.disarm(alarm).await;
@@ -61,7 +61,7 @@ impl Operator<'_> {
         is_disarmed && alarm.is_certain()
     }
 
-    /// Raises the alarm of the member with this id. `None` where nobody knows alarms.
+    /// Raises an alarm for the member `id`. Returns `None` if the server does not implement alarms.
     async fn raise(&self, kind: AlarmType, at: Member, id: u64) -> Option<Alarm> {
         let raised = self.client.alarm(at, AlarmAction::Activate, kind, id, SECOND_NS).await;
         let lingers_until_ns = match raised {
@@ -72,8 +72,8 @@ impl Operator<'_> {
         Some(Alarm { kind, id, lingers_until_ns })
     }
 
-    /// Disarms an alarm until that is certain. A cluster that does not answer for as long as it may take to converge
-    /// is given up, and has to show then whether it serves.
+    /// Disarms an alarm, and retries until it cannot become active again. Gives up at the convergence deadline; the
+    /// converge phase then checks whether the cluster serves.
     async fn disarm(&self, Alarm { kind, id, lingers_until_ns }: Alarm) -> bool {
         let run = self.run;
         let given_up_ns = run.plan.duration_ns + run.plan.converge_ns;
@@ -98,7 +98,7 @@ impl Operator<'_> {
         false
     }
 
-    /// Who disarms one alarm disarms no other.
+    /// Checks that `alarm` is still active after the alarm for the id `disarmed` was disarmed.
     async fn stays_raised(&mut self, at: Member, alarm: Alarm, disarmed: u64) {
         let is_listed = self.lists(at, alarm).await;
         if is_listed.is_some() {
@@ -107,7 +107,7 @@ impl Operator<'_> {
         if is_listed == Some(false) {
             let id = alarm.id;
             let reason = format!(
-                "{at} lists no alarm of {id:016x}, which nobody disarmed: only that of {disarmed:016x} was"
+                "{at} no longer lists the alarm for {id:016x}, but only the alarm for {disarmed:016x} was disarmed"
             );
             self.run.broken(checks::DISARM_ONE, reason);
         }
@@ -116,7 +116,7 @@ impl Operator<'_> {
         self.takes_no_write(at, alarm).await;
     }
 
-    /// An alarm that stays raised is among all alarms and among the errors of a status, and is of no other kind.
+    /// Checks that an active alarm appears in the unfiltered alarm list and in `Status`, but not under another type.
     #[cfg(madsim)]
     async fn is_told(&self, at: Member, Alarm { kind, id, .. }: Alarm) {
         let (run, life) = (self.run, self.run.cluster.life(at));
@@ -130,36 +130,37 @@ impl Operator<'_> {
                 own.map(mettle_api::etcdserverpb::AlarmMember::alarm).collect();
             run.looked(checks::ALARM_TYPE);
             if !kinds.iter().eq((asked == AlarmType::None).then_some(&kind)) {
-                let reason =
-                    format!("{id:016x} has {kind:?}; asked for {asked:?}, {at} lists {kinds:?}");
+                let reason = format!(
+                    "{id:016x} has a {kind:?} alarm, but for the filter {asked:?} {at} lists {kinds:?}"
+                );
                 run.broken(checks::ALARM_TYPE, reason);
             }
         }
         let Ok(status) = self.client.status(at, SECOND_NS).await else { return };
         let words = format!("memberID:{id} alarm:{}", kind.as_str_name());
-        // Who started meanwhile may know less.
+        // A member that restarted meanwhile may not have reapplied the alarm yet.
         if life == run.cluster.life(at) && !status.errors.iter().any(|it| it.contains(&words)) {
             run.broken(
                 checks::ALARM_TYPE,
-                format!("{id:016x} has {kind:?}, and the status of {at} does not say so"),
+                format!("{id:016x} has a {kind:?} alarm, but the Status errors of {at} omit it"),
             );
         }
     }
 
-    /// Whether a member lists an alarm, if it answers.
+    /// Returns whether the member `at` lists the alarm, or `None` if the call fails.
     async fn lists(&self, at: Member, Alarm { kind, id, .. }: Alarm) -> Option<bool> {
         let asked = self.client.alarm(at, AlarmAction::Get, kind, 0, SECOND_NS).await;
         asked.ok().map(|answer| answer.alarms.iter().any(|alarm| alarm.member_id == id))
     }
 
-    /// Holds every member to an alarm that was raised: no write that it forbids succeeds until somebody disarms it.
-    /// What is asked afterwards says whether somebody did.
+    /// Checks that no member accepts a write that `alarm` forbids. A successful write is a violation only if the alarm
+    /// is still listed afterwards, because another fault may have disarmed it.
     async fn takes_no_write(&mut self, at: Member, alarm: Alarm) {
         let id = alarm.id;
         let (rule, why, refusal) = match alarm.kind {
-            AlarmType::Corrupt => (checks::CORRUPT, "had a damaged state", "corrupt cluster"),
+            AlarmType::Corrupt => (checks::CORRUPT, "had a CORRUPT alarm", "corrupt cluster"),
             AlarmType::None | AlarmType::Nospace => {
-                (checks::NOSPACE, "had no space", "space exceeded")
+                (checks::NOSPACE, "had a NOSPACE alarm", "space exceeded")
             }
         };
         let mut shape = self.run.environment.streams.open("put under alarm", id, 0);
@@ -171,23 +172,23 @@ impl Operator<'_> {
             }
             if called.error().is_none() && self.lists(at, alarm).await == Some(true) {
                 self.run.looked(rule);
-                self.run.broken(rule, format!("{member} took a write while {id:016x} {why}"));
+                self.run.broken(rule, format!("{member} accepted a write while {id:016x} {why}"));
             }
         }
     }
 }
 
-/// A write that members do not take while such an alarm is raised.
+/// Returns a random write that members must reject while an alarm of type `kind` is active.
 fn forbidden(kind: AlarmType, value: String, shape: &mut Stream) -> Request {
     let (key, value) = (Blob::from("alarm"), Blob::from(value));
-    // Whoever has no space can still delete.
+    // NOSPACE still allows deletes.
     let deletes = kind == AlarmType::Corrupt && shape.below(3) == 0;
     let put = PutRequest { key: key.clone(), value, ..PutRequest::default() };
     let delete = DeleteRangeRequest { key, ..DeleteRangeRequest::default() };
     let op =
         if deletes { RequestOp::DeleteRange(delete.clone()) } else { RequestOp::Put(put.clone()) };
     let within = |op| TxnRequest { success: vec![op], ..TxnRequest::default() };
-    // However deep in a transaction it stands, a write is one; but for etcd, which looks at the first level.
+    // Mettle also rejects writes in nested transactions. etcd checks only the top level, so real runs omit them.
     match shape.below(if cfg!(madsim) { 3 } else { 2 }) {
         0 if deletes => Request::DeleteRange(delete),
         0 => Request::Put(put),

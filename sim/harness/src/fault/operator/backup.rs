@@ -1,4 +1,4 @@
-//! A snapshot that an operator saves: whole, and with the keys that clients read at its revision.
+//! Saves a snapshot, and checks that it is valid and matches a range read at its revision.
 
 use mettle_api::etcdserverpb::SnapshotResponse;
 use mettle_checker::history::{Blob, RangeRequest, Request, Response};
@@ -9,11 +9,11 @@ use tonic::{Status, Streaming};
 use super::Operator;
 use crate::member::Member;
 
-/// Key, value, revision of its creation, revision of its last change, version, lease.
+/// Key, value, and `[create_revision, mod_revision, version, lease]`.
 pub(super) type Held = (Blob, Blob, [i64; 4]);
 
 impl Operator<'_> {
-    /// Saves a snapshot of a member, and holds it against what the members say. Answers the file, if it came whole.
+    /// Downloads a snapshot from a member and compares it with a range read. Returns the file if it is complete.
     pub(super) async fn save(&mut self, from: Member) -> Option<Vec<u8>> {
         let deadline_ns = self.run.plan.traffic.deadline_ns;
         let pieces = self.client.snapshot(from, deadline_ns).await.ok()?;
@@ -22,7 +22,10 @@ impl Operator<'_> {
             Ok(read) => read,
             Err(why) => {
                 self.run.looked(checks::BACKUP_CONTENT);
-                self.run.broken(checks::BACKUP_CONTENT, format!("what {from} sent {why}"));
+                self.run.broken(
+                    checks::BACKUP_CONTENT,
+                    format!("cannot read the snapshot from {from}: {why}"),
+                );
                 return Some(saved);
             }
         };
@@ -39,8 +42,8 @@ impl Operator<'_> {
             if !told.eq(held.iter().cloned()) {
                 let (told, held) = (answer.kvs.len(), held.len());
                 let reason = format!(
-                    "the snapshot of {from} has {held} keys at revision {revision}, and its clients read {told} \
-                     there, or others"
+                    "the snapshot from {from} ({held} keys) differs from a range read at its revision {revision} \
+                     ({told} keys)"
                 );
                 self.run.broken(checks::BACKUP_CONTENT, reason);
             }
@@ -55,10 +58,10 @@ async fn all(mut pieces: Streaming<SnapshotResponse>) -> Result<Vec<u8>, Status>
         saved.extend(blob);
         left = remaining_bytes;
     }
-    if left == 0 { Ok(saved) } else { Err(Status::unavailable("it ended early")) }
+    if left == 0 { Ok(saved) } else { Err(Status::unavailable("the snapshot stream ended early")) }
 }
 
-/// The newest revision, and the keys that are there, in their order.
+/// Parses a snapshot file. Returns its revision and its live keys in key order.
 pub(super) fn read(saved: Vec<u8>) -> Result<(i64, Vec<Held>), String> {
     let bytes = saved.len() as u64;
     let reader =

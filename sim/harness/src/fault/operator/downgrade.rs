@@ -1,7 +1,7 @@
-//! An operator downgrades members one by one, and upgrades them again (`server/README.md`, "Another version").
+//! Downgrades the members one at a time, and upgrades them again (see `docs/operations.md`).
 //!
-//! A run has one program. The *earlier program* is that one without recycled segments. The real one refuses a log that
-//! has any, so the operator looks at the disk in its place.
+//! A simulation has only one server version, so the previous one is modelled as this one without WAL segment recycling.
+//! The real previous version rejects a WAL with recycled segments, so the operator checks the disk for them instead.
 
 use std::time::Duration;
 
@@ -17,12 +17,12 @@ use crate::observe::{Media as _, Segment};
 use crate::run_context::RunContext;
 use crate::stream::FaultId;
 
-/// The storage version of the earlier program.
+/// The storage version to downgrade to.
 const EARLIER: &str = "3.6.0";
-/// How long a member is down while its program is replaced.
+/// How long a member is down while its binary is replaced.
 const DOWN: Duration = Duration::from_millis(200);
 
-/// Why there is no downgrade now, if there is none.
+/// Returns the reason to skip the downgrade, if there is one.
 pub(super) fn objection(run: &RunContext, planned: &PlannedFault) -> Option<&'static str> {
     let faults = || run.plan.faults.iter();
     if faults().any(|other| other.fault.damages()) {
@@ -33,7 +33,7 @@ pub(super) fn objection(run: &RunContext, planned: &PlannedFault) -> Option<&'st
 }
 
 impl Operator<'_> {
-    /// Answers whether a member was downgraded. The operator stops wherever the end of the traffic finds the cluster.
+    /// Downgrades and upgrades again, stopping early if the workload ends. Returns whether a member was downgraded.
     pub(super) async fn downgrade(&self, planned: &PlannedFault, group: &[Member]) -> bool {
         let (run, fault) = (self.run, FaultId(planned.id));
         if !self.switches(DowngradeAction::Enable).await {
@@ -61,12 +61,12 @@ impl Operator<'_> {
         self.run.environment.now_ns() + SECOND_NS < self.run.plan.duration_ns
     }
 
-    /// Enables or cancels, until that is certain.
+    /// Enables or cancels the downgrade, and retries until that is confirmed. Returns `false` if it never is.
     async fn switches(&self, action: DowngradeAction) -> bool {
         for at in Member::all(self.run.plan.members).cycle().take_while(|_| self.has_time()) {
             let answer = self.client.downgrade(at, action, EARLIER, SECOND_NS).await;
             match answer.map_err(|status| status.code()) {
-                // The refusal says that an earlier call has done it.
+                // `FailedPrecondition` means that an earlier attempt succeeded.
                 Ok(_) | Err(Code::FailedPrecondition) => return true,
                 Err(Code::Unimplemented) => break,
                 Err(_) => self.client.pause(SECOND_NS / 10).await,
@@ -75,12 +75,13 @@ impl Operator<'_> {
         false
     }
 
-    /// No member allows a second downgrade.
+    /// Checks that a member rejects a second downgrade while one is enabled.
     async fn knows_downgrade(&self, at: Member) {
         match self.client.downgrade(at, DowngradeAction::Validate, EARLIER, SECOND_NS).await {
-            Ok(_) => {
-                self.run.broken(checks::DOWNGRADE_KNOWN, format!("{at} would allow another one"))
-            }
+            Ok(_) => self.run.broken(
+                checks::DOWNGRADE_KNOWN,
+                format!("{at} validated a second downgrade while one is enabled"),
+            ),
             Err(status) if status.code() == Code::FailedPrecondition => {
                 self.run.looked(checks::DOWNGRADE_KNOWN)
             }
@@ -88,7 +89,7 @@ impl Operator<'_> {
         }
     }
 
-    /// Waits until a member follows a leader, and says that the earlier program can read its storage.
+    /// Waits until a member has a leader and reports the downgraded storage version.
     async fn tells_earlier_storage(&self, member: Member) -> bool {
         while self.has_time() {
             let status = self.client.status(member, SECOND_NS).await;
@@ -101,7 +102,7 @@ impl Operator<'_> {
         false
     }
 
-    /// Restarts a member with one of the two programs, and waits until the member is back.
+    /// Restarts a member with the previous or the current version, and waits until it has a leader again.
     async fn replace_program(&self, member: Member, fault: FaultId, is_earlier: bool) -> bool {
         let (run, from_ns) = (self.run, self.run.environment.now_ns());
         if !self.has_time() || !run.cluster.take_down(member, fault) {
@@ -115,7 +116,7 @@ impl Operator<'_> {
         self.tells_earlier_storage(member).await
     }
 
-    /// A member has told the earlier storage version. That holds from then on, with or without a power loss.
+    /// Checks that a member that reported the downgraded version has no recycled WAL segment, cached or durable.
     fn judge_log(&self, member: Member) {
         let (disk, mut newer) = (&self.run.environment.disk, None);
         let mut look = |segments: &[Segment<'_>]| {
@@ -126,10 +127,10 @@ impl Operator<'_> {
         disk.log(member, &mut look);
         self.run.looked(checks::DOWNGRADE_FORMAT);
         if let Some(number) = newer {
-            let told = format!("{member} has told storage version {EARLIER}");
+            let told = format!("{member} reported storage version {EARLIER}");
             self.run.broken(
                 checks::DOWNGRADE_FORMAT,
-                format!("{told}, and its segment {number} is recycled"),
+                format!("{told}, but its WAL segment {number} is recycled, which that version cannot read"),
             );
         }
     }

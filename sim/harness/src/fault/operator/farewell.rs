@@ -1,5 +1,5 @@
-//! A member misses its own removal: the member is down meanwhile, and starts again with its disk. The others have to
-//! turn the member away, so that the member ends and does not serve an old state for ever.
+//! Removes a member while it is down, then restarts it with its old disk. Its former peers must reject it, so that it
+//! exits instead of serving stale data forever.
 
 use mettle_scenarios::checks;
 
@@ -7,26 +7,26 @@ use super::{Operator, SECOND_NS};
 use crate::member::Member;
 use crate::stream::FaultId;
 
-/// A leader stops calling a removed member after so many election timeouts.
+/// Number of election timeouts after which a leader stops contacting a removed member.
 const FORGOTTEN: u64 = 2;
 
-/// A member that answers clients has called its peers within this time, and an election timeout.
+/// A member that serves clients must have contacted its peers within this time plus one election timeout (ns).
 const CALLED_NS: u64 = 2 * SECOND_NS;
 
 impl Operator<'_> {
-    /// Kills a member that is about to be removed, in some faults. Gives back when.
+    /// Randomly decides whether to kill a member before its removal. If so, returns when this step began.
     pub(super) async fn lets_miss(&self, member: Member, id: FaultId) -> Option<u64> {
         let (run, since_ns) = (self.run, self.run.environment.now_ns());
         let is_drawn = run.environment.streams.open("missed removal", id.0.into(), 0).below(3) != 0;
         if !is_drawn || run.plan_damages_disks() || !self.is_only_fault(id, since_ns) {
             return None;
         }
-        // After this answer the member knows who its peers are, and where.
+        // A linearizable `MemberList` ensures that the member knows its peers and their URLs.
         self.client.member_list(member, true, SECOND_NS).await.ok()?;
         run.cluster.kill(member, id).then_some(since_ns)
     }
 
-    /// Starts the member that was removed while down. Where no other fault interferes, the member must end by itself.
+    /// Restarts the member that was removed while down, and checks that it exits unless another fault interferes.
     pub(super) async fn comes_back(&self, member: Member, id: FaultId, since_ns: u64) {
         let run = self.run;
         let election_ns = run.plan.cluster.election_ms * 1_000_000;
@@ -54,18 +54,19 @@ impl Operator<'_> {
         run.looked(checks::REMOVED_EXITS);
     }
 
-    /// The rule is broken if there is a quorum that could have told the member.
+    /// Reports that the removed member still serves, provided that a quorum was available to reject it.
     async fn still_serves(&self, member: Member, for_ns: u64) {
         if self.client.member_list(self.helper(member, 0), true, SECOND_NS).await.is_ok() {
             self.run.looked(checks::REMOVED_EXITS);
             let for_ms = for_ns / 1_000_000;
-            let reason =
-                format!("{member} was removed while down, and has served for {for_ms} ms since");
+            let reason = format!(
+                "{member} was removed while down, but has served for {for_ms} ms instead of exiting"
+            );
             self.run.broken(checks::REMOVED_EXITS, reason);
         }
     }
 
-    /// Whether the traffic goes on, and no other fault has held since then.
+    /// Returns whether the workload is still running and no other fault has been active since `since_ns`.
     fn is_only_fault(&self, id: FaultId, since_ns: u64) -> bool {
         let spans = self.run.ledger.spans();
         let mut others = spans.iter().filter(|span| span.id != id.0);

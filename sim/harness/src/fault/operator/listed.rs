@@ -1,4 +1,4 @@
-//! Whoever asks for the members after an answer to a change reads the change, at whichever member.
+//! Checks that an acknowledged membership change is visible to a linearizable `MemberList` on every member.
 
 use futures_util::future::join_all;
 use mettle_api::etcdserverpb::Member as Listed;
@@ -7,14 +7,14 @@ use mettle_scenarios::checks;
 use super::{Operator, SECOND_NS};
 use crate::member::Member;
 
-/// A change that was answered.
+/// An acknowledged membership change.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Changed<'c> {
     /// The member with this id was added.
     Added(u64),
-    /// The member with this id was removed. No other one ever has its id.
+    /// The member with this id was removed. Ids are never reused.
     Removed(u64),
-    /// The member with this id has this peer URL from now on. It moves once.
+    /// The member with this id has a new peer URL. A member moves at most once.
     Moved(u64, &'c str),
 }
 
@@ -32,8 +32,8 @@ impl Changed<'_> {
 }
 
 impl Operator<'_> {
-    /// Asks all members at once but the one that answered the change, and the one that comes or goes. Who does not answer
-    /// is not asked again: a moment later every member knows by itself.
+    /// Queries all members concurrently, except `at`, which acknowledged the change, and `whose`, its subject. Failed
+    /// calls are not retried, because a moment later even a stale read would show the change.
     pub(super) async fn is_listed_everywhere(
         &self,
         at: Member,
@@ -52,15 +52,17 @@ impl Operator<'_> {
             if !changed.is_in(&listed.members) {
                 let (changed, listed) = match changed {
                     Changed::Added(id) => {
-                        (format!("the addition of {id:016x}"), "does not list it")
+                        (format!("the addition of {id:016x}"), "omits that member")
                     }
-                    Changed::Removed(id) => (format!("the removal of {id:016x}"), "lists it"),
+                    Changed::Removed(id) => {
+                        (format!("the removal of {id:016x}"), "still has that member")
+                    }
                     Changed::Moved(id, url) => {
-                        (format!("the move of {id:016x} to {url}"), "lists it elsewhere")
+                        (format!("the move of {id:016x} to {url}"), "does not show that URL")
                     }
                 };
                 let reason = format!(
-                    "{at} had answered {changed}, and {other}, asked after that for what the cluster knows, {listed}"
+                    "{at} acknowledged {changed}, but a later linearizable MemberList on {other} {listed}"
                 );
                 self.run.broken(checks::CHANGE_LISTED, reason);
             }

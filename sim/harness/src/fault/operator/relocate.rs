@@ -1,4 +1,4 @@
-//! An operator moves a member to another port: the cluster is told first, then the member starts there.
+//! Moves a member to another peer port: calls `MemberUpdate`, then restarts the member on the new port.
 //!
 //! # Source
 //! etcd's guide to runtime reconfiguration, "Update advertise peer URLs".
@@ -15,10 +15,10 @@ use crate::run_context::RunContext;
 use crate::stream::FaultId;
 use crate::trace::Kind;
 
-/// Why a member may not move now, if it may not.
+/// Returns the reason to skip the move, if there is one.
 ///
-/// Who loses its disk looks for the others where they were when the cluster was declared. An operator would
-/// start such a member with the new list, and the simulator's does not.
+/// A member with an empty disk finds its peers through `--initial-cluster`. A real operator would update that flag
+/// after a move, but the simulated one does not.
 pub(super) fn objection(run: &RunContext) -> Option<&'static str> {
     if run.plan.faults.iter().any(|other| other.fault.damages()) {
         return Some("a member may lose its disk, and would not find who moved");
@@ -28,7 +28,7 @@ pub(super) fn objection(run: &RunContext) -> Option<&'static str> {
 }
 
 impl Operator<'_> {
-    /// Moves a member, which then starts after the duration. One that has moved stays.
+    /// Moves a member and restarts it after the fault's duration. A member moves at most once.
     pub(super) async fn relocate(&self, planned: &PlannedFault, member: Member) -> bool {
         let (run, fault) = (self.run, FaultId(planned.id));
         let listed = self.member_at(self.helper(member, 0), &peer_url(member)).await;
@@ -47,7 +47,7 @@ impl Operator<'_> {
         false
     }
 
-    /// Tells the cluster until it is certain that it knows. Nothing is begun after the traffic.
+    /// Retries `MemberUpdate` until the new URL is listed. The first attempt must start before the workload ends.
     async fn tells_of_move(&self, member: Member, id: u64) -> bool {
         let (run, url) = (self.run, moved_peer_url(member));
         let mut until_ns = run.plan.duration_ns;
@@ -60,7 +60,7 @@ impl Operator<'_> {
             let answer = match self.member_at(at, &url).await {
                 Ok(Some(_)) => return true,
                 Ok(None) => {
-                    // From here on it may happen, whatever the answer is.
+                    // The update may take effect even if the call fails, so keep retrying past the workload.
                     until_ns = run.plan.duration_ns + run.plan.converge_ns;
                     let updated = self.client.member_update(at, id, &url, PATIENCE_NS).await;
                     if updated.is_ok() {
@@ -76,6 +76,6 @@ impl Operator<'_> {
             }
             self.client.pause(SECOND_NS / 10).await;
         }
-        unreachable!("there is always another attempt")
+        unreachable!("the retry loop only exits by returning")
     }
 }

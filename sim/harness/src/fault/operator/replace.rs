@@ -1,5 +1,5 @@
-//! An operator puts another member in the place of one whose machine is lost, or is given up: the old member is
-//! removed, a new one is added at the same address, and joins the running cluster with an empty disk.
+//! Replaces a failed or retired member: removes it, adds a new member with the same peer URL, and starts that member
+//! with an empty disk.
 
 use mettle_api::etcdserverpb::{Member as Listed, MemberAddResponse};
 use mettle_scenarios::checks;
@@ -16,45 +16,45 @@ use crate::observe::Damage;
 use crate::stream::FaultId;
 use crate::trace::Kind;
 
-/// How a member refuses a change for which its voters have not been connected long enough.
+/// The error for a membership change while the voters have not been connected for long enough.
 const UNHEALTHY: &str = "etcdserver: unhealthy cluster";
 
-/// An operator waits so long for an answer.
+/// Timeout of a membership call (ns).
 pub(super) const PATIENCE_NS: u64 = 3 * SECOND_NS;
 
-/// A machine that comes late does so after this many election timeouts.
+/// Start delay of a late replacement, in election timeouts.
 const LATE: u64 = 5;
 
-/// A member that was removed ends by itself within this time, if anybody can tell it.
+/// How long to wait for a removed member to exit by itself (ns).
 const FAREWELL_NS: u64 = 10 * SECOND_NS;
 
-/// How far a change of members goes.
+/// The state at which a membership change is complete.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Goal {
     /// The old member is removed.
     Removed,
-    /// Another one has its address.
+    /// A new member has the old member's peer URL.
     Replaced,
 }
 
-/// The place that one member leaves to another.
+/// The parameters and progress of one member replacement.
 pub(super) struct Place {
     pub(super) member: Member,
     url: String,
     /// The id of the member that leaves.
     old: u64,
-    /// The new one votes only once it has caught up.
+    /// Whether the new member is added as a learner.
     for_learner: bool,
-    /// The old one may be removed already: somebody must take its place.
+    /// Whether the old member may already be removed, in which case the replacement must be completed.
     has_begun: bool,
-    /// The new one is part of the cluster for a while before its machine is there.
+    /// Whether the new member's process starts only some time after `MemberAdd`.
     comes_late: bool,
-    /// Two operators ask for each change at the same time.
+    /// Whether two operators request each change concurrently.
     pub(super) has_two_operators: bool,
 }
 
 impl Operator<'_> {
-    /// A machine is lost: replaces its member, and starts the new one after the duration.
+    /// Kills a member as if its machine had failed, replaces it, and starts the new one after the fault's duration.
     pub(super) async fn replace(&self, planned: &PlannedFault, member: Member) -> bool {
         let Some(mut place) = self.place(planned, member).await else { return false };
         if !self.run.cluster.take_down(member, FaultId(planned.id)) {
@@ -63,7 +63,7 @@ impl Operator<'_> {
         self.succeed(planned, &mut place).await
     }
 
-    /// Removes a member that runs, waits for its end, and puts another one in its place.
+    /// Removes a running member, waits for it to exit, and replaces it.
     pub(super) async fn retire(&self, planned: &PlannedFault, member: Member) -> bool {
         let (cluster, id) = (&self.run.cluster, FaultId(planned.id));
         let Some(mut place) = self.place(planned, member).await else { return false };
@@ -87,7 +87,7 @@ impl Operator<'_> {
         self.succeed(planned, &mut place).await
     }
 
-    /// Where a member is, if a quorum knows it.
+    /// Looks up the member's id and draws the parameters of its replacement. Returns `None` if the lookup fails.
     async fn place(&self, planned: &PlannedFault, member: Member) -> Option<Place> {
         let url = peer_url(member);
         let old = self.member_at(self.helper(member, 0), &url).await.ok()??.id;
@@ -104,7 +104,7 @@ impl Operator<'_> {
         })
     }
 
-    /// Gives the place of a member that is down to a new one with an empty disk.
+    /// Replaces a member that is down by a new one with an empty disk.
     async fn succeed(&self, planned: &PlannedFault, place: &mut Place) -> bool {
         let (run, id, member) = (self.run, FaultId(planned.id), place.member);
         run.observer.disk_damaged(member, Damage::Once);
@@ -123,9 +123,10 @@ impl Operator<'_> {
         is_replaced
     }
 
-    /// Removes the old member and adds the new one, each until that is certain. Nothing is begun after the traffic:
-    /// then the member comes back as one that has lost its disk. A cluster that cannot be changed for as long as it
-    /// may take to converge is given up, and has to show then whether it serves.
+    /// Removes the old member and adds the new one, retrying until the member list shows `goal`.
+    ///
+    /// If the workload ends before the first attempt, the old member restarts with an empty disk instead. A change that
+    /// has begun is abandoned at the convergence deadline; the converge phase then checks whether the cluster serves.
     async fn change(&self, place: &mut Place, goal: Goal) -> bool {
         let (run, member, old) = (self.run, place.member, place.old);
         run.observer.has_vote(member, false);
@@ -144,7 +145,7 @@ impl Operator<'_> {
                     return true;
                 }
                 Ok(Some(_)) => {
-                    // From here on it may happen, whatever the answer is.
+                    // The removal may take effect even if the call fails.
                     place.has_begun = true;
                     self.remove(place, attempt).await
                 }
@@ -158,7 +159,7 @@ impl Operator<'_> {
             }
             self.client.pause(SECOND_NS / 10).await;
         }
-        unreachable!("there is always another attempt")
+        unreachable!("the retry loop only exits by returning")
     }
 
     async fn remove(&self, place: &Place, attempt: usize) -> Result<(), Status> {
@@ -176,7 +177,7 @@ impl Operator<'_> {
         let [first, second] =
             asked.map(|at| self.client.member_add(at, &place.url, is_learner, PATIENCE_NS));
         let (at, added) = self.answer(place, asked, first, second).await;
-        // Where nothing is wrong with what was asked, the same is asked again.
+        // Retry as a learner only after "unhealthy cluster", which is not caused by the request itself.
         let is_asked_again = added.as_ref().is_err_and(|status| status.message() == UNHEALTHY);
         place.for_learner = is_learner && is_asked_again;
         let added = added?;
@@ -187,7 +188,7 @@ impl Operator<'_> {
         Ok(())
     }
 
-    /// An answer about a member that came names it, as it was asked for.
+    /// Checks that a `MemberAdd` response lists the new member with the requested URL and role.
     fn is_listed(&self, answer: &MemberAddResponse, url: &str, is_learner: bool) {
         let is_it = |listed: &Listed| listed.peer_urls == [url] && listed.is_learner == is_learner;
         self.run.looked(checks::ADDED);
@@ -195,31 +196,32 @@ impl Operator<'_> {
             let asked = if is_learner { "a learner" } else { "a voter" };
             self.run.broken(
                 checks::ADDED,
-                format!("{asked} at {url} was added, and the answer is {answer:?}"),
+                format!("MemberAdd for {asked} at {url} succeeded, but the response shows no such member: {answer:?}"),
             );
         }
     }
 
-    /// A learner whose process has not begun holds nothing of the log, so it cannot vote yet.
+    /// Checks that a learner cannot be promoted before its process has started, since it has no log entries.
     async fn promotes_nobody_absent(&self, at: Member, added: &MemberAddResponse) {
         let Some(learner) = added.member.as_ref().filter(|member| member.is_learner) else {
             return;
         };
         self.run.looked(checks::PROMOTION_READY);
         if self.client.member_promote(at, learner.id, SECOND_NS).await.is_ok() {
-            let reason = format!("{at} promoted {:016x}, which has not begun", learner.id);
+            let reason =
+                format!("{at} promoted the learner {:016x}, which has never started", learner.id);
             self.run.broken(checks::PROMOTION_READY, reason);
         }
     }
 
-    /// Another member, with each attempt the next.
+    /// Returns a member other than `lost`, round-robin by `attempt`.
     pub(super) fn helper(&self, lost: Member, attempt: usize) -> Member {
         let others: Vec<Member> =
             Member::all(self.run.plan.members).filter(|other| *other != lost).collect();
         others[attempt % others.len()]
     }
 
-    /// The member at a peer URL, as a quorum knows it.
+    /// Returns the member with the peer URL `url`, using a linearizable `MemberList` on `at`.
     pub(super) async fn member_at(&self, at: Member, url: &str) -> Result<Option<Listed>, Status> {
         let listed = self.client.member_list(at, true, PATIENCE_NS).await?;
         let mut members = listed.members.into_iter();

@@ -1,7 +1,7 @@
-//! An operator tries a backup: restores it on a spare machine, and asks the server there what it holds.
+//! Verifies a backup by restoring it on a spare machine and reading all keys there.
 //!
-//! The spare machine is a cluster of its own, which the observer does not hear and no fault strikes. It loses power as
-//! soon as the restore has said that it is done.
+//! The spare machine is a separate single-member cluster, which the observer ignores and no planned fault targets. It
+//! loses power as soon as the restore returns, to check that the restored files are durable.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -28,19 +28,19 @@ use crate::run_context::RunContext;
 use crate::stream::FaultId;
 use crate::system::config;
 
-/// Spare machines have the numbers from here on, one for each fault.
+/// Member number of the first spare machine. Each fault uses its own.
 const FIRST_SPARE: u32 = 50;
 const SPARES: u32 = 200;
 
-/// From the beginning of the restore to the end of the member.
+/// Timeout for restoring, starting, reading and stopping the spare member.
 const PATIENCE: Duration = Duration::from_mins(1);
 
-/// The restored member is asked so often, a tenth of a second apart.
+/// Maximum number of read attempts on the restored member, 100 ms apart.
 const ATTEMPTS: u32 = 100;
 
-/// Tries a file that `Maintenance.Snapshot` has sent.
+/// Checks that a file from `Maintenance.Snapshot` restores correctly, and that a corrupted copy is rejected.
 pub(super) async fn run(run: &RunContext, planned: &PlannedFault, saved: &[u8]) {
-    // A file that cannot be read has broken the rule of saving.
+    // `Operator::save` has already reported an unreadable file.
     let Ok((revision, held)) = read(saved.to_vec()) else { return };
     let mut stream = run.environment.streams.open("rot in a backup", planned.id.into(), 0);
     let (mut rotted, at) = (saved.to_vec(), stream.below(saved.len() as u64) as usize);
@@ -49,7 +49,7 @@ pub(super) async fn run(run: &RunContext, planned: &PlannedFault, saved: &[u8]) 
     if read(rotted).is_ok() {
         run.broken(
             checks::BACKUP_CORRUPT,
-            format!("a bit of byte {at} of {} flipped unnoticed", saved.len()),
+            format!("a snapshot was accepted with a flipped bit in byte {at} of {}", saved.len()),
         );
     }
     let place = run.plan.faults.iter().take_while(|other| other.id != planned.id).count();
@@ -60,7 +60,9 @@ pub(super) async fn run(run: &RunContext, planned: &PlannedFault, saved: &[u8]) 
         run.environment.power_loss(FaultId(planned.id), spare, PowerLoss::clean(Keep::Nothing));
         serve(&config, run.environment.boot(spare), revision).await
     });
-    let answer = tried.await.unwrap_or_else(|_| Err("nothing came of it in a minute".to_owned()));
+    let answer = tried
+        .await
+        .unwrap_or_else(|_| Err("restoring and reading it timed out after a minute".to_owned()));
     run.environment.kill(spare);
     run.environment.disk.discard(spare);
     run.looked(checks::BACKUP_RESTORED);
@@ -69,7 +71,7 @@ pub(super) async fn run(run: &RunContext, planned: &PlannedFault, saved: &[u8]) 
         Ok(answer) => {
             let (held, told) = (held.len(), answer.kvs.len());
             let reason = format!(
-                "the backup has {held} keys at revision {revision}, and the restored member {told}, or others"
+                "at revision {revision}, the restored member ({told} keys) differs from the backup ({held} keys)"
             );
             run.broken(checks::BACKUP_RESTORED, reason);
         }
@@ -83,7 +85,7 @@ pub(super) async fn run(run: &RunContext, planned: &PlannedFault, saved: &[u8]) 
     run.ledger.effect(planned.id, Effect::Seen);
 }
 
-/// A cluster of one on a spare machine, with the limits of the plan.
+/// Returns the configuration of a single-member cluster on a spare machine, with the plan's limits.
 fn alone(plan: &Plan, spare: Member) -> Config {
     let config = config(plan, spare, 1);
     let peer_addr = SocketAddr::new(config.listen_client[0].ip(), PEER_PORT);
@@ -92,9 +94,9 @@ fn alone(plan: &Plan, spare: Member) -> Config {
     Config { initial_cluster: vec![only], retention: None, ..config }
 }
 
-/// What `mettled snapshot restore` does.
+/// Restores the file as `mettled snapshot restore` does.
 async fn restore(config: &Config, platform: &Platform, saved: &[u8]) -> Result<(), String> {
-    let say = |error: &dyn std::fmt::Display| format!("it is not restored: {error}");
+    let say = |error: &dyn std::fmt::Display| format!("the restore failed: {error}");
     let cluster_id = config.identity().map_err(|error| say(&error))?.cluster_id;
     let reader = Reader::open(saved.to_vec(), saved.len() as u64, Waived::default());
     let (sender, chunks) = mpsc::channel(saved.len());
@@ -106,7 +108,7 @@ async fn restore(config: &Config, platform: &Platform, saved: &[u8]) -> Result<(
     server::restore(config, platform, chunks).await.map_err(|error| say(&error))
 }
 
-/// Starts the member, reads all keys of a revision there, and stops the member.
+/// Starts the member, reads all keys at `revision`, and stops the member.
 async fn serve(
     config: &Config,
     platform: Platform,
@@ -121,11 +123,11 @@ async fn serve(
     let member =
         Box::pin(server::run(config.clone(), platform.clone(), async { drop(stopped.await) }));
     let (ended, answer) = futures_util::future::join(member, asked).await;
-    ended.map_err(|fatal| format!("the restored member ended: {fatal}"))?;
-    answer.map_err(|status| format!("the restored member answers {:?}", status.message()))
+    ended.map_err(|fatal| format!("the restored member exited: {fatal}"))?;
+    answer.map_err(|status| format!("a read on the restored member failed: {:?}", status.message()))
 }
 
-/// Leases may have run out since the start, so the past is read.
+/// Reads all keys at `revision`. The latest revision could differ, because leases may have expired since the start.
 async fn ask(platform: &Platform, at: SocketAddr, revision: i64) -> Result<RangeResponse, Status> {
     let channel = Channel::new(platform.net.clone(), platform.clock.clone(), at, Settings::peer());
     let mut client = KvClient::new(channel).max_decoding_message_size(usize::MAX);
@@ -135,7 +137,7 @@ async fn ask(platform: &Platform, at: SocketAddr, revision: i64) -> Result<Range
         revision,
         ..RangeRequest::default()
     };
-    let mut answer = Err(Status::unavailable("nobody was asked"));
+    let mut answer = Err(Status::unavailable("no read was attempted"));
     for _ in 0..ATTEMPTS {
         platform.clock.sleep(Duration::from_millis(100)).await;
         let mut request = tonic::Request::new(all.clone());

@@ -1,5 +1,5 @@
-//! Two operators ask for the same change of members at the same time, at different members: the cluster makes it once,
-//! and begins no change before the last one is over.
+//! Sends the same membership change to two members concurrently. At most one call may succeed, because the cluster
+//! processes one change at a time.
 
 use mettle_scenarios::checks;
 use tonic::Status;
@@ -9,12 +9,12 @@ use super::replace::Place;
 use crate::member::Member;
 
 impl Operator<'_> {
-    /// The members that are asked for a change; the second only where there are two operators.
+    /// Returns the two members to send a change to. The second is used only if there are two operators.
     pub(super) fn asked(&self, place: &Place, attempt: usize) -> [Member; 2] {
         [attempt, attempt + 1].map(|attempt| self.helper(place.member, attempt))
     }
 
-    /// Waits for the answer, or for both; says who answered, and what.
+    /// Awaits the first call, or both with two operators. Returns a member and its result, preferring a success.
     pub(super) async fn answer<T>(
         &self,
         place: &Place,
@@ -30,7 +30,10 @@ impl Operator<'_> {
             self.run.looked(checks::CHANGE_ONCE);
         }
         if first.is_ok() && second.is_ok() {
-            let reason = format!("{at} and {other} both made the same change for {}", place.member);
+            let reason = format!(
+                "concurrent calls on {at} and {other} for the same change to {} both succeeded",
+                place.member
+            );
             self.run.broken(checks::CHANGE_ONCE, reason);
         }
         if second.is_ok() { (other, second) } else { (at, first) }

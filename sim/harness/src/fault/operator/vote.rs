@@ -1,4 +1,4 @@
-//! A new member learns first, and votes later.
+//! Waits for a new learner to become a voter, and checks its promotion.
 
 use mettle_scenarios::checks;
 
@@ -6,12 +6,12 @@ use super::{Operator, SECOND_NS};
 use crate::host::peer_url;
 use crate::member::Member;
 
-/// An operator who promotes by hand asks again after so long: the leader soon promotes by itself.
+/// Retry interval for a manual promotion (ns). It is short because the leader soon promotes the learner automatically.
 const AGAIN_NS: u64 = SECOND_NS / 5;
 
 impl Operator<'_> {
-    /// Waits until a quorum knows that the member votes, at most as long as the traffic lasts: until then the observer
-    /// counts the member as absent, and the judge of the service counts a learner to no quorum.
+    /// Waits until the member is listed as a voter, or the workload ends. Until then, neither the observer nor the
+    /// availability checks count the member towards a quorum.
     pub(super) async fn until_it_votes(&self, member: Member) {
         let (run, url) = (self.run, peer_url(member));
         let mut stream = run.environment.streams.open("by hand", u32::from(member).into(), 0);
@@ -33,14 +33,14 @@ impl Operator<'_> {
                 run.looked(checks::LEARNER_NOT_LEADER);
             }
             let led = run.observer.in_office().get(&member).copied();
-            // A leader that was killed has left its office without a word.
+            // A killed leader never reports that it stepped down, so require a live process.
             if let (Some(true), Some((term, since_ns))) = (is_learner, led)
                 && since_ns < asked_ns
                 && run.environment.is_alive(member)
             {
                 run.broken(
                     checks::LEARNER_NOT_LEADER,
-                    format!("{member} leads term {term}, and is a learner"),
+                    format!("{member} is the leader of term {term}, but is listed as a learner"),
                 );
             }
             match listed {
@@ -52,14 +52,16 @@ impl Operator<'_> {
         }
     }
 
-    /// Asks for the promotion of a learner for about a second. A yes does not name the member as a learner.
+    /// Retries `MemberPromote` for about a second. A successful response must not list the member as a learner.
     async fn promote(&self, at: Member, id: u64) {
         let until_ns = self.run.environment.now_ns() + SECOND_NS;
         while self.run.environment.now_ns() < until_ns.min(self.run.plan.duration_ns) {
             if let Ok(members) = self.client.member_promote(at, id, SECOND_NS).await {
                 self.run.looked(checks::PROMOTED);
                 if members.iter().any(|member| member.id == id && member.is_learner) {
-                    let reason = format!("{at} promoted {id:016x}, and answered with {members:?}");
+                    let reason = format!(
+                        "{at} promoted {id:016x}, but its response still lists a learner: {members:?}"
+                    );
                     self.run.broken(checks::PROMOTED, reason);
                 }
                 return;

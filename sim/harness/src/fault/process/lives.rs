@@ -1,4 +1,4 @@
-//! Processes that die again and again, stop when told to, or get a share of the time only.
+//! Crash loops, graceful stops and CPU throttling.
 
 use mettle_scenarios::plan::PlannedFault;
 
@@ -8,15 +8,15 @@ use crate::run_context::RunContext;
 use crate::stream::FaultId;
 use crate::target::ResolvedTarget;
 
-/// How long the processes of a crash loop live and stay down.
+/// The timing of a crash loop.
 pub(super) struct Loop {
-    /// At most so long alive.
+    /// Maximum uptime between two kills (ns).
     pub(super) up_ns: u64,
-    /// So long down each time.
+    /// Downtime after each kill (ns).
     pub(super) down_ns: u64,
 }
 
-/// The members die, start, and die again before they have lived long.
+/// Kills the members repeatedly, each time shortly after their restart.
 pub(super) async fn crash_loop(
     run: &RunContext,
     planned: &PlannedFault,
@@ -52,7 +52,7 @@ pub(super) async fn crash_loop(
     run.fault_ends(planned, span);
 }
 
-/// The members are told to stop; those that have not done so in time are killed.
+/// Requests a graceful stop, and restarts the members after the fault's duration. Kills any that are still running.
 pub(super) async fn stop(run: &RunContext, planned: &PlannedFault, resolved: &ResolvedTarget) {
     let id = FaultId(planned.id);
     let told = resolved.group.iter().copied().filter(|member| run.cluster.stop(*member, id));
@@ -73,15 +73,15 @@ pub(super) async fn stop(run: &RunContext, planned: &PlannedFault, resolved: &Re
     run.fault_ends(planned, span);
 }
 
-/// Which share of the time a process gets.
+/// A CPU quota, like that of a cgroup.
 pub(super) struct Quota {
-    /// Of a thousand.
+    /// Share of each period in which the process runs, in thousandths.
     pub(super) share_permille: u32,
-    /// In each period of so long.
+    /// Length of a period (ns).
     pub(super) period_ns: u64,
 }
 
-/// The members are frozen for the rest of each period.
+/// Throttles the members by pausing them for the part of each period that exceeds the quota.
 pub(super) async fn slow_cpu(
     run: &RunContext,
     planned: &PlannedFault,

@@ -1,4 +1,4 @@
-//! The ways to lose power: which moment each waits for, what it leaves on a disk, and what counts as its effect.
+//! The kinds of power loss. Each defines when to cut the power, what the disk keeps, and what counts as an effect.
 
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::settings::{Keep, TornFiles, Unsynced};
@@ -8,18 +8,18 @@ use crate::member::Member;
 use crate::run_context::RunContext;
 use crate::sabotage::sabotaged;
 
-/// A way to lose power.
+/// One kind of power loss.
 pub(super) struct Loss {
-    /// Whether a member's disk has something to lose in this way now.
+    /// Returns whether a member's disk currently has unsynced data that this kind can lose.
     pub(super) is_ripe: fn(&DiskHandle, Member) -> bool,
-    /// What the disk keeps.
+    /// What happens to the unsynced data.
     pub(super) policy: PowerLoss,
-    /// How much was lost in this way.
+    /// Returns the number of lost items that count as an effect of this kind.
     pub(super) counts: fn(PowerLossEffect) -> u64,
 }
 
 impl Loss {
-    /// Whatever the keys of the fault allow.
+    /// Returns a power loss with the settings from the scenario.
     pub(super) fn any(unsynced: Unsynced) -> Loss {
         Loss {
             is_ripe: DiskHandle::has_unsynced,
@@ -28,13 +28,13 @@ impl Loss {
         }
     }
 
-    /// Whole sectors are lost.
+    /// Returns a power loss that drops entire unsynced sectors and tears none.
     pub(super) fn of_sectors(run: &RunContext, planned: &PlannedFault) -> Loss {
         let keep = drawn(run, planned, [Keep::None, Keep::Prefix, Keep::Subset]);
         Loss { counts: |it| it.sectors_lost, ..Loss::any(Unsynced { keep, ..WHOLE }) }
     }
 
-    /// Sectors of any file are torn.
+    /// Returns a power loss that tears unsynced sectors of any file.
     pub(super) fn torn(run: &RunContext, planned: &PlannedFault) -> Loss {
         let unsynced = Unsynced {
             keep: Keep::Prefix,
@@ -45,7 +45,7 @@ impl Loss {
         Loss { counts: |it| it.sectors_torn + it.sectors_garbage, ..Loss::any(unsynced) }
     }
 
-    /// Changes of directories are undone.
+    /// Returns a power loss that undoes unsynced directory changes.
     pub(super) fn of_names() -> Loss {
         Loss {
             is_ripe: DiskHandle::has_unsynced_names,
@@ -55,7 +55,7 @@ impl Loss {
     }
 }
 
-/// Nothing that was not synced stays, and no sector is torn.
+/// Settings that drop all unsynced data and tear no sector.
 const WHOLE: Unsynced =
     Unsynced { keep: Keep::None, torn_permille: 0, sector_bytes: 512, torn_files: TornFiles::Wal };
 
@@ -73,7 +73,7 @@ fn policy(unsynced: Unsynced) -> PowerLoss {
             Keep::Prefix => disk::Keep::Prefix,
             Keep::Subset => disk::Keep::Subset,
         },
-        // Half of the torn sectors hold old bytes beside the new ones, half garbage.
+        // Half of the torn sectors mix old and new bytes, and the other half contain garbage.
         tear_ppm: unsynced.torn_permille * 500,
         garbage_ppm: unsynced.torn_permille * 500,
         damage: match unsynced.torn_files {
@@ -81,7 +81,7 @@ fn policy(unsynced: Unsynced) -> PowerLoss {
             TornFiles::Any => disk::FileClass::Any,
         },
         region: unsynced.sector_bytes.into(),
-        // redb trusts the sector of its header to be written as a whole, as devices promise.
+        // redb assumes that its header sector is written atomically, as real devices guarantee.
         spares_header: true,
     }
 }

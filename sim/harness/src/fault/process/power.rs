@@ -1,4 +1,4 @@
-//! Machines that lose power, and processes that die at a probe: only the simulated world can do it.
+//! Power losses, and crashes at a probe. Both are available only in the simulator.
 
 use std::time::Duration;
 
@@ -17,9 +17,9 @@ use crate::run_context::RunContext;
 use crate::stream::FaultId;
 use crate::target::ResolvedTarget;
 
-/// How long a power loss waits for a moment when there is something to lose.
+/// Maximum time that a power loss waits for the disk to have unsynced data (ns).
 const PATIENCE_NS: u64 = 200_000_000;
-/// How often it looks: well below the time of a sync.
+/// Polling interval during that wait, well below the duration of an fsync (ns).
 const LOOK_NS: u64 = 200_000;
 
 pub(super) async fn power_loss(

@@ -1,4 +1,4 @@
-//! `snapshot save` and `snapshot restore`, through the server's own code on a machine's disk.
+//! Runs the server's own `snapshot save` and `snapshot restore` code on a simulated disk.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use super::site::Site;
 use crate::member::Member;
 use crate::system::{CommandLine, config};
 
-/// Limits a command whose machine loses power meanwhile.
+/// Timeout for an offline command, which would hang if its machine lost power.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Site {
@@ -145,7 +145,7 @@ fn reader(file: Vec<u8>) -> Option<Reader<Vec<u8>>> {
     Reader::open(file, bytes, Waived::default()).ok()
 }
 
-/// The writes in a snapshot, in order.
+/// Returns the key of each write in a snapshot, in order, or `None` if the file is invalid.
 fn keys(file: &[u8]) -> Option<Vec<Blob>> {
     let mut keys = Vec::new();
     let read = reader(file.to_vec())?.changes(&mut |_, kv| {

@@ -1,4 +1,4 @@
-//! Which disks hold a write. The files are searched for its key, so no format of the server is trusted.
+//! Finds the disks that hold a write. It searches the raw files for the key, so it relies on no server file format.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use super::workload::{Ack, DIGITS, PREFIX, key};
 use crate::member::Member;
 
 impl Site {
-    /// The writes in the files that a member would open.
+    /// Returns the writes in the files that the member would open at a start.
     pub(super) fn held_by(&self, member: Member) -> BTreeSet<u32> {
         self.search(member, |path| path.matches('/').count() <= 1 && *path != *STATE_FILE_NEW)
     }
@@ -21,12 +21,12 @@ impl Site {
         files.flat_map(|(_, bytes)| numbers(bytes)).collect()
     }
 
-    /// For each machine, the writes in any of its files.
+    /// Returns, for each machine, the writes in any of its files.
     fn all_copies(&self) -> Vec<BTreeSet<u32>> {
         self.machines.keys().map(|member| self.search(*member, |_| true)).collect()
     }
 
-    /// Every acknowledged write is on some disk, unless the operator or a fault has removed it.
+    /// Checks that every acknowledged write is on some disk, unless the operator or a fault removed it.
     pub(super) fn check_copies(&mut self) {
         if self.machines.keys().any(|member| !self.run.atlas.is_whole(*member)) {
             return self.note_removed();
@@ -42,7 +42,7 @@ impl Site {
         self.run.looked(checks::LAST_COPY);
         if let Some(ack) = self.writes.acks().into_iter().find(is_gone) {
             let reason = format!(
-                "{} acknowledged {}, no operator action removed it, and no disk holds it any more",
+                "{} acknowledged the write of {}, but no disk holds it now, and no operator action removed it",
                 ack.member,
                 key(ack.number)
             );
@@ -51,7 +51,7 @@ impl Site {
         }
     }
 
-    /// Runs an action that deletes files.
+    /// Runs an action that deletes files, and records which writes it removed.
     pub(super) fn removing(&mut self, action: impl FnOnce(&Site)) {
         self.check_copies();
         action(self);
@@ -68,7 +68,8 @@ impl Site {
     }
 }
 
-/// The held writes that their holder knows to be committed, since it also holds a write requested after their response.
+/// Returns the writes in `held` that the member knows to be committed, because it also holds a write that was sent
+/// after they were acknowledged.
 pub(super) fn committed(held: &BTreeSet<u32>, acks: &[Ack]) -> Vec<u32> {
     let held = || acks.iter().filter(|ack| held.contains(&ack.number));
     let last_call_ns = held().map(|ack| ack.call_ns).max().unwrap_or(0);

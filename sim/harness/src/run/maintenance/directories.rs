@@ -1,4 +1,4 @@
-//! Actions on data directories: copy, put back, wipe, and a log disk that is mounted late.
+//! Operator actions on data directories: copy, restore a copy, wipe, and mount the WAL disk late.
 
 use std::time::Duration;
 
@@ -7,9 +7,9 @@ use crate::disk::{FileClass, Image};
 use crate::member::Member;
 use crate::stream::FaultId;
 
-/// How long a hot copy takes between its first files and its last.
+/// Delay between the first and the last files of a copy that is taken while the member runs.
 const COPY_TIME: Duration = Duration::from_millis(300);
-/// Between two members of a rolling copy.
+/// Delay between two members in a rolling copy.
 const ROLLING_PAUSE: Duration = Duration::from_millis(700);
 
 impl Site {
@@ -81,7 +81,7 @@ impl Site {
         let mut repaired = Vec::new();
         for (&member, log) in group.iter().zip(&logs) {
             let before = disks.copy(member);
-            // A member that was repaired meanwhile has a new log, which the mount hides.
+            // A member that was repaired in the meantime has a new WAL, which the late mount hides.
             if self.run.observer.began_since(member, unmounted_ns).is_some() {
                 repaired.push(member);
             }

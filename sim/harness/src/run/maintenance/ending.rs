@@ -1,4 +1,4 @@
-//! The end of a maintenance run. All faults are over, and each member serves or says why it does not.
+//! The final checks of a maintenance run. After all faults, each member must serve or log why it cannot.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,11 +12,11 @@ use super::site::Site;
 use crate::member::Member;
 use crate::outcome::Convergence;
 
-/// The fact that a server emits whenever it logs what it waits for, and what an operator can do.
+/// The hook event that the server emits whenever it logs why it is waiting (`server/src/node/waiting.rs`).
 const WAITS: &str = "waits";
-/// A waiting member repeats its message at least this often.
+/// A waiting member repeats its log message at least this often (ns).
 const REMINDER_NS: u64 = 15 * SECOND_NS;
-/// Members that were apart have met after this long.
+/// Time allowed for separated members to reconnect.
 const MEETING: Duration = Duration::from_secs(4);
 
 impl Site {
@@ -38,12 +38,14 @@ impl Site {
             members.into_iter().filter(|member| !serving.contains_key(member)).collect();
         self.check_explained(&silent);
         if let Some(member) = self.owed(&silent) {
-            let reason =
-                format!("{member} does not serve, though no action cost the cluster its quorum");
+            let reason = format!(
+                "{member} does not serve writes, although no operator action cost the cluster its quorum"
+            );
             return Convergence::Missed { reason };
         }
         if let Some(member) = self.restored_quorum.iter().find(|it| silent.contains(it)) {
-            let reason = format!("{member} does not serve, though it was restored with a quorum");
+            let reason =
+                format!("{member} does not serve writes, although a quorum was restored with it");
             return Convergence::Missed { reason };
         }
         if serving.is_empty() {
@@ -55,7 +57,7 @@ impl Site {
         }
     }
 
-    /// The members that acknowledge a write, with their cluster ids.
+    /// Sends a write to each member. Returns those that acknowledge it, with their cluster ids.
     async fn probe(&self, members: &[Member]) -> BTreeMap<Member, u64> {
         let write = async |member: &Member| {
             self.writes.write(&mut self.client.beside(), *member, 2 * SECOND_NS).await
@@ -64,9 +66,9 @@ impl Site {
         acks.into_iter().flatten().map(|ack| (ack.member, ack.cluster)).collect()
     }
 
-    /// A member that had to serve without help, and does not.
+    /// Returns a member of `silent` that should be serving without operator help, if there is one.
     fn owed(&self, silent: &[Member]) -> Option<Member> {
-        // A member that joins needs all its witnesses, so one voter that never starts may hold up another.
+        // A joining member waits for enough of its peers, so a voter that never starts can block it.
         let is_absent = |(member, listed): (&Member, &super::site::Listed)| {
             !listed.is_learner && !self.machines[member].is_enabled
         };
@@ -89,13 +91,13 @@ impl Site {
             if !waits && !refuses {
                 self.run.broken(
                     checks::SAYS_WHY,
-                    format!("{member} runs, takes no write, and does not say what it waits for"),
+                    format!("{member} is running but accepts no writes, and has not logged why"),
                 );
             }
         }
     }
 
-    /// A lone member does not serve beside a cluster of the same id that lists it, and so can reach it.
+    /// Checks that no member serves as a single-member cluster while a cluster with the same id lists it.
     async fn check_one_cluster(&self, serving: &BTreeMap<Member, u64>) {
         let mut lists = BTreeMap::new();
         for &member in serving.keys() {
@@ -111,22 +113,23 @@ impl Site {
             self.run.looked(checks::ONE_CLUSTER);
             if let Some((other, _)) = rival {
                 let reason = format!(
-                    "split brain: {lone} serves alone, and {other} serves a cluster of the same id that lists it"
+                    "{lone} serves as a single-member cluster, while {other} serves a cluster with the same id that \
+                     lists {lone} as a member"
                 );
                 self.run.broken(checks::ONE_CLUSTER, reason);
             }
         }
     }
 
-    /// Follows the manual: stops all members, and forces a new cluster on one, the most complete first. Where that is
-    /// refused, it salvages a directory.
+    /// Follows the documented disaster recovery: stops all members and tries `--force-new-cluster` on each, starting
+    /// with the one that holds the most writes. If every attempt fails, salvages that member's directory.
     async fn find_way_out(&mut self) {
         let mut members = self.in_service();
         members.retain(|member| !self.held_by(*member).is_empty());
         members.sort_by_cached_key(|member| std::cmp::Reverse(self.held_by(*member).len()));
         for &member in &members {
             self.run.looked(checks::RECOVERABLE);
-            // A start without the flag arms it again.
+            // `--force-new-cluster` takes effect again only after a start without it.
             self.kill(&self.in_service());
             self.machine(member).flags.force = false;
             self.start(&[member]);
@@ -143,7 +146,7 @@ impl Site {
         if self.probe(&[member]).await.is_empty() {
             self.run.broken(
                 checks::RECOVERABLE,
-                format!("no member serves, and {member} can be neither forced nor salvaged"),
+                format!("no member serves, and neither --force-new-cluster nor --salvage recovers {member}"),
             );
         }
     }

@@ -1,7 +1,8 @@
-//! Decides which operator actions may begin a new epoch, and which writes that epoch must keep.
+//! Decides which operator actions may start a new epoch (a history that lacks some acknowledged writes), and which
+//! writes must survive into it.
 //!
-//! A restore and a forced cluster always may. A wipe or an old copy may only if the members without a write can form a
-//! quorum. Even then the write must survive if a *witness*, a member that holds it, was reachable throughout.
+//! A restore and `--force-new-cluster` always may. A wipe or a restored old copy may only if the members that lack a
+//! write can form a quorum. Even then the write must survive if a *witness*, a member that holds it, stayed reachable.
 
 use std::collections::BTreeSet;
 
@@ -14,12 +15,12 @@ use super::site::Site;
 use super::workload::key;
 use crate::member::Member;
 
-/// A witness has acknowledged a write this recently, and connections have recovered from faults this old.
+/// Look-back before an action (ns). A witness must have acknowledged a write within it, and no fault may overlap it.
 const BEFORE_NS: u64 = 3 * SECOND_NS;
-/// A witness needs this long after the members' start to stop or to update them.
+/// Time that a witness needs, after the affected members restart, to stop them or bring them up to date (ns).
 const AFTER_NS: u64 = 6 * SECOND_NS;
 
-/// A member has lost what it promised.
+/// Records that a member has lost durable state, because its directory is new or was replaced.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Amnesia {
     since_ns: u64,
@@ -32,20 +33,20 @@ pub(super) struct Exposure {
     witnessed: Option<Witnessed>,
 }
 
-/// What must also survive, unless another fault strikes around this action.
+/// Additional writes that must survive an action, unless another fault occurs close to it.
 #[derive(Clone)]
 struct Witnessed {
     writes: Vec<Blob>,
     action: u32,
     until_ns: u64,
-    /// Members with old copies. They must have caught up in time.
+    /// The members that run on old copies. They must catch up before `until_ns`.
     copies: Vec<Member>,
 }
 
 impl Site {
     pub(super) fn forget(&mut self, member: Member, voters: Option<usize>) {
         self.machine(member).amnesia = Some(Amnesia { since_ns: self.now_ns(), voters });
-        // What a forced member had is gone, if it has not served by now.
+        // If this member was forced into a new cluster but has not served yet, its writes need not survive.
         let pending = |reset: &&mut Reset| {
             reset.member == Some(member.into())
                 && self.writes.served_since(member, reset.at_ns).is_none()
@@ -60,7 +61,8 @@ impl Site {
         amnesia.filter(|amnesia| self.writes.served_since(member, amnesia.since_ns).is_none())
     }
 
-    /// A member lists no fewer voters than the cluster had at any time since shortly before the member last served.
+    /// Returns a lower bound on the number of voters in a member's configuration: the smallest size of the cluster
+    /// since shortly before the member last served.
     pub(super) fn fewest_voters(&self, member: Member) -> usize {
         let acks = self.writes.acks();
         let last_ns = acks.iter().rfind(|ack| ack.member == member).map_or(0, |ack| ack.call_ns);
@@ -68,7 +70,7 @@ impl Site {
             self.sizes.iter().filter(|(_, at_ns)| **at_ns >= last_ns.saturating_sub(BEFORE_NS));
         let put_back = self.amnesia(member).and_then(|amnesia| amnesia.voters);
         let fewest = since.map(|(size, _)| *size).chain(put_back).fold(self.voters(), usize::min);
-        // After a reset, a member may belong to another cluster than the operator's.
+        // After a reset, the member may belong to a different cluster than the one that the operator tracks.
         if self.exposures.is_empty() { fewest } else { 1 }
     }
 
@@ -88,14 +90,14 @@ impl Site {
         self.expose(Start::Keeping(kept), Some(member), true);
     }
 
-    /// `overlaps` if the restored cluster lists other voters than the old one, so that both can have a quorum.
+    /// Records a restore. `overlaps` means that the old and new voters differ, so both clusters can have a quorum.
     pub(super) fn expose_restored(&mut self, group: &[Member], saved: Vec<Blob>, overlaps: bool) {
         let is_lagging = |member: &Member| self.fewest_voters(*member) < self.voters();
         let overlaps = overlaps || self.in_service().iter().chain(group).any(is_lagging);
         self.expose(Start::Snapshot(saved), None, overlaps);
     }
 
-    /// Notes what follows from an action that has replaced the directories of `group`.
+    /// Records the data loss that is permitted after an action has replaced the directories of `group`.
     pub(super) fn assess(&mut self, group: &[Member]) {
         let amnesiacs: Vec<_> =
             self.machines.keys().filter_map(|it| Some((*it, self.amnesia(*it)?))).collect();
@@ -118,7 +120,7 @@ impl Site {
         };
         let copies: Vec<_> =
             amnesiacs.iter().filter(|(_, it)| it.voters.is_some()).map(|(it, _)| *it).collect();
-        // Intact members recognise an empty directory. They may not recognise an old copy.
+        // Intact members detect an empty directory, but may form a quorum with an old copy.
         let accomplices = self.machines.keys().filter(|member| {
             is_amnesiac(member) || !copies.is_empty() && self.roster.contains_key(member)
         });
@@ -137,7 +139,7 @@ impl Site {
                 && !is_amnesiac(member)
                 && self.writes.served_since(**member, now_ns.saturating_sub(BEFORE_NS)).is_some()
         };
-        // A witness dials only the members that it lists.
+        // A witness connects only to the peer URLs in its own member list.
         let is_listed = |(member, _): &(Member, Amnesia)| {
             self.roster
                 .get(member)
@@ -152,14 +154,14 @@ impl Site {
         let (writes, action) = (held.map(key).collect(), self.action.id);
         let until_ns = now_ns + self.action.duration_ns + AFTER_NS;
         let witnessed = Witnessed { writes, action, until_ns, copies };
-        // Each disjoint quorum can begin an epoch, such as each empty member whose flags name only itself.
+        // Each disjoint quorum can start its own epoch, for example each empty member whose flags list only itself.
         for _ in 0..(group.len() / quorum).max(1) {
             self.expose(Start::Keeping(kept.clone()), None, true).witnessed =
                 Some(witnessed.clone());
         }
     }
 
-    /// Whether no other fault or action disturbed the witnesses.
+    /// Returns whether no other fault or action disturbed the witnesses, and the old copies caught up in time.
     fn is_undisturbed(&self, at_ns: u64, witnessed: &Witnessed) -> bool {
         let Witnessed { action, until_ns, copies, .. } = witnessed;
         let disturbs = self.run.ledger.spans().into_iter().any(|span| {

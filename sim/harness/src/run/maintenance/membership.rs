@@ -1,4 +1,4 @@
-//! Actions on the list of members, and on the flags that name them.
+//! Operator actions that change the membership or the members' cluster flags.
 
 use mettle_scenarios::fault::ClusterFlags;
 
@@ -8,7 +8,7 @@ use crate::host::{moved_peer_url, peer_url};
 use crate::member::Member;
 use crate::system::CommandLine;
 
-/// The operator repeats a request for this long.
+/// How long the operator retries a request (ns).
 const RETRY_NS: u64 = 5 * SECOND_NS;
 
 impl Site {
@@ -16,7 +16,7 @@ impl Site {
         self.machines.keys().copied().find(|member| !self.roster.contains_key(member))
     }
 
-    /// The members that a quorum lists, if `at` has one.
+    /// Returns the result of a linearizable `MemberList` on `at`, or `None` if the call fails.
     pub(super) async fn list_at(&self, at: Member) -> Option<Vec<(Member, Listed)>> {
         let members = self.client.member_list(at, true, SECOND_NS).await.ok()?.members;
         let listed = members.into_iter().filter_map(|member| {
@@ -29,7 +29,7 @@ impl Site {
         Some(listed.collect())
     }
 
-    /// Reads the roster again. Returns the member that responded.
+    /// Reloads the member list from any running member. Returns the member that responded.
     pub(super) async fn refresh(&mut self) -> Option<Member> {
         let running = self.run.cluster.running();
         for at in self.listed().into_iter().map(|(at, _)| at).filter(|at| running.contains(at)) {
@@ -41,7 +41,7 @@ impl Site {
         None
     }
 
-    /// Repeats a change until the roster shows it. After a timeout the change may still happen, unknown to the operator.
+    /// Retries a change until the member list shows it. After a timeout, the change may still take effect unnoticed.
     async fn change(&mut self, member: Member, change: Change) -> bool {
         let until_ns = self.now_ns() + RETRY_NS;
         let mut is_uncertain = false;
@@ -55,7 +55,7 @@ impl Site {
                     (Change::Add { learner }, None) => {
                         let added =
                             client.member_add(at, &peer_url(member), *learner, SECOND_NS).await;
-                        // The second voter takes the quorum away, so no list would show it.
+                        // Use the response: adding a second voter loses the quorum, so `MemberList` would fail.
                         if let Some(new) =
                             added.as_ref().ok().and_then(|added| added.member.as_ref())
                         {
@@ -152,7 +152,7 @@ impl Site {
                 ClusterFlags::Current => (current, true, false),
             };
         }
-        // A directory that is still empty may found a cluster with the new flags.
+        // A member whose directory is still empty may bootstrap a new cluster with these flags.
         let is_pending = |member: &Member| self.amnesia(*member).is_some();
         let pending: Vec<_> = group.iter().copied().filter(is_pending).collect();
         self.assess(&pending);
@@ -160,7 +160,7 @@ impl Site {
         self.start(group);
     }
 
-    /// Returns whether the member acknowledged a write with the flag.
+    /// Restarts a member with `--force-new-cluster`. Returns whether it then acknowledged a write.
     pub(super) async fn force(
         &mut self,
         member: Member,
@@ -181,7 +181,7 @@ impl Site {
         if is_served || stop_others {
             self.declare(&[(member, self.machines[&member].flags.peer_url.clone())]);
         }
-        // The running process keeps its arguments.
+        // This affects only the next start. The running process keeps its arguments.
         self.machine(member).flags.force = keep_flag;
         self.run.cluster.set_command_line(member, self.machines[&member].flags.clone());
         is_served
@@ -194,7 +194,7 @@ enum Change {
     Move(String),
 }
 
-/// Whether an error says that the change was not made.
+/// Returns whether an error message guarantees that the change was not applied.
 fn is_refusal(message: &str) -> bool {
     ["unhealthy cluster", "not enough started", "too many learner"]
         .iter()

@@ -1,6 +1,6 @@
 //! A maintenance run: an operator changes members, flags and data directories, while clients write.
 //!
-//! The operator performs one action at a time. Other faults of the plan strike in between and meanwhile.
+//! The operator performs one action at a time. The plan's other faults occur between and during the actions.
 
 mod backups;
 mod copies;
@@ -55,7 +55,7 @@ pub(super) async fn run(run: &RunContext, node: &NodeHandle) -> (Convergence, Ve
     (convergence, site.resets())
 }
 
-/// Discards the findings of the observer, whose rules assume one log and fixed machines.
+/// Discards the observer's findings, because its checks assume a single Raft log and a fixed set of machines.
 pub(super) fn drop_log_rules(outcome: &mut Outcome) {
     outcome.violations.clear();
     let own = [checks::LAST_COPY, checks::ONE_CLUSTER, checks::SAYS_WHY, checks::RECOVERABLE];
@@ -69,7 +69,7 @@ async fn perform(
     action: Maintenance,
 ) {
     let Some(planned) = fault::begin(&run, planned).await else { return };
-    // The steps that follow an action at time 0 must be waiting before it ends.
+    // Let the steps that follow an action at time 0 start waiting before the action ends.
     run.sleep(Duration::from_millis(1)).await;
     let mut site = site.lock().await;
     let now_ns = run.environment.now_ns();
@@ -107,7 +107,7 @@ async fn perform(
 }
 
 impl Site {
-    /// The machines that an action concerns, or why it is skipped.
+    /// Returns the machines that an action applies to, or the reason to skip it.
     fn choose(
         &self,
         action: Maintenance,

@@ -1,4 +1,4 @@
-//! The machines of a maintenance run, and what their operator knows of them.
+//! The machines of a maintenance run, and the operator's view of the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::stream::FaultId;
 use crate::system::CommandLine;
 use crate::trace::Kind;
 
-/// Keeps a machine's process down while the operator has stopped it.
+/// The reserved fault id that keeps a process down while the operator has stopped it.
 const STOPPED: FaultId = FaultId(u32::MAX - 16);
 /// A process that has not ended this long after SIGTERM is killed.
 const STOP_TIMEOUT_NS: u64 = 10 * SECOND_NS;
@@ -26,15 +26,15 @@ pub(super) const POLL: Duration = Duration::from_millis(50);
 
 pub(super) struct Machine {
     pub(super) flags: CommandLine,
-    /// Its supervisor starts it.
+    /// Whether the supervisor keeps the process running.
     pub(super) is_enabled: bool,
     /// The latest copy of its data directory, and the fewest voters that the copy may list.
     pub(super) copy: Option<(Image, usize)>,
-    /// Its directory was replaced or is new. That counts until it acknowledges a write.
+    /// Set if the directory is new or was replaced. Applies until the member acknowledges a write.
     pub(super) amnesia: Option<Amnesia>,
 }
 
-/// A member as the cluster lists it.
+/// A member's entry in `MemberList`.
 #[derive(Clone, Debug)]
 pub(super) struct Listed {
     pub(super) id: u64,
@@ -49,25 +49,25 @@ pub(super) struct Site {
     pub(super) machines: BTreeMap<Member, Machine>,
     /// The members of the cluster that the operator maintains, as last listed.
     pub(super) roster: BTreeMap<Member, Listed>,
-    /// Each number of voters that the cluster may have had, and when that was last the case.
+    /// Each voter count that the cluster may have had, with the last time at which it applied (ns).
     pub(super) sizes: BTreeMap<usize, u64>,
     pub(super) token: Option<String>,
     pub(super) backup: Option<Vec<u8>>,
     /// The current action.
     pub(super) action: PlannedFault,
     pub(super) exposures: Vec<Exposure>,
-    /// Writes of which the operator has removed every copy that is known to be committed.
+    /// The writes for which the operator has removed every copy that was known to be committed.
     pub(super) removed: BTreeSet<u32>,
     /// When the operator deleted files.
     pub(super) removals_ns: BTreeSet<u64>,
-    /// No action has cost the cluster its quorum, so every member must serve without help.
+    /// Whether no action has cost the cluster its quorum. If so, every member must serve without operator help.
     pub(super) is_sound: bool,
-    /// The members that the last action restored, if they are a quorum of several. They must serve without help.
+    /// The members that the last action restored, if they form a quorum of a multi-member cluster. They must serve.
     pub(super) restored_quorum: Vec<Member>,
 }
 
 impl Site {
-    /// Starts the founders.
+    /// Creates the machines and starts the initial members.
     pub(super) fn found(run: &RunContext, writes: Writes) -> Site {
         let founders = run.plan.faults.iter().find_map(|planned| match planned.fault {
             Fault::Maintenance(Maintenance::Found { founders }) => Some(founders),
@@ -125,7 +125,7 @@ impl Site {
         self.roster.values().filter(|listed| !listed.is_learner).count()
     }
 
-    /// The operator's cluster consists of these voters from now on.
+    /// Replaces the operator's member list with these voters.
     pub(super) fn declare(&mut self, cluster: &[(Member, String)]) {
         let listed = |url: &String| Listed { id: 0, url: url.clone(), is_learner: false };
         self.set_roster(cluster.iter().map(|(member, url)| (*member, listed(url))).collect());
@@ -138,7 +138,7 @@ impl Site {
         self.roster = roster;
     }
 
-    /// The roster as `--initial-cluster` has it.
+    /// Returns the members and peer URLs for `--initial-cluster`.
     pub(super) fn listed(&self) -> Vec<(Member, String)> {
         self.roster.iter().map(|(member, listed)| (*member, listed.url.clone())).collect()
     }

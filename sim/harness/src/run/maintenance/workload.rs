@@ -1,4 +1,4 @@
-//! One client for each machine. It adds a key or reads, and each response lists all keys.
+//! The workload of a maintenance run: one client per machine adds keys or reads, and every response lists all keys.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -12,7 +12,7 @@ use crate::run_context::RunContext;
 /// Every key begins with this, and ends with [`DIGITS`] digits.
 pub(super) const PREFIX: &str = "/w/";
 pub(super) const DIGITS: usize = 6;
-/// Responses grow with the number of keys, so the mean pause between requests is at least this.
+/// Minimum mean pause between requests (ns). It limits the number of keys, and so the size of the responses.
 const PACE_MIN_NS: u64 = 200_000_000;
 
 pub(super) fn key(number: u32) -> Blob {
@@ -38,12 +38,12 @@ impl Writes {
         self.0.lock().expect("no holder panics")
     }
 
-    /// In the order of their responses.
+    /// Returns the acknowledged writes, in response order.
     pub(super) fn acks(&self) -> Vec<Ack> {
         self.lock().1.clone()
     }
 
-    /// When a member first acknowledged a write that was requested at `since_ns` or later.
+    /// Returns when a member first acknowledged a write that was sent at `since_ns` or later.
     pub(super) fn served_since(&self, member: Member, since_ns: u64) -> Option<u64> {
         let is_it = |ack: &&Ack| ack.member == member && ack.call_ns >= since_ns;
         self.lock().1.iter().find(is_it).map(|ack| ack.return_ns)
@@ -80,7 +80,7 @@ fn all_keys() -> RangeRequest {
     }
 }
 
-/// Calls one machine until the traffic ends.
+/// Sends requests to one machine until the workload ends.
 pub(super) async fn client(run: RunContext, writes: Writes, member: Member) {
     let mut client = run.client(ClientNumber::traffic(member.number().into()));
     let mut stream = run.environment.streams.open("maintenance client", member.into(), 0);
@@ -94,7 +94,7 @@ pub(super) async fn client(run: RunContext, writes: Writes, member: Member) {
         } else {
             writes.write(&mut client, member, deadline_ns).await.is_some()
         };
-        // Quick retries reach a member in the first moments after its start.
+        // Retry quickly after a failure, so that requests reach a member just after it starts.
         client.pause(1 + stream.below(if is_served { 2 * pace_ns } else { PACE_MIN_NS / 2 })).await;
     }
 }

@@ -1,15 +1,14 @@
-//! Simple rules judge what members answer to questions that are no operations.
+//! Checks the responses to status, membership and hash queries.
 //!
-//! - MemberList names the members of the plan, with their peer addresses, and their client addresses once known.
-//! - Status names a leader that is a member or nobody, and one leader a term, whoever is asked; no entry
-//!   that is applied before it is committed, and no revision beyond what clients can have written. All members have
-//!   one version.
-//! - HashKV says one hash for one revision, compacted at one revision, whoever is asked; the revision is the one
-//!   that was asked for.
-//! - Hash is of a revision that clients can have written.
-//! - Downgrade refuses a version that never was.
-//! - A member that knows no leader does not say that it serves.
-//! - A member always answers under one id, which no other member has, and all name one cluster.
+//! - `MemberList` lists the plan's members with their peer URLs, and their client URLs once published.
+//! - `Status` names a member or none as the leader, and all members name the same leader for a term. The applied index
+//!   is at most the commit index, and the revision is at most what clients can have written. All versions are equal.
+//! - `HashKV` hashes the requested revision. All members return the same hash for the same revision and compact
+//!   revision.
+//! - `Hash` reports a revision that clients can have written.
+//! - `Downgrade` rejects a version that never existed.
+//! - A member without a leader does not report that it is healthy.
+//! - Each member always reports the same unique member id, and all report the same cluster id.
 
 use std::collections::BTreeMap;
 
@@ -21,28 +20,28 @@ use super::{Answer, Health, NO_VERSION};
 use crate::host::{client_url, moved_peer_url, peer_url};
 use crate::member::Member;
 
-/// A rule that is broken, and how.
+/// The violated check and a description, if there is a violation.
 type Broken = Option<(&'static str, String)>;
 
-/// A store's revision, and where it is compacted.
+/// A store's revision and compact revision.
 type Version = (i64, i64);
 
-/// What has been answered so far.
+/// The state accumulated from earlier responses.
 #[derive(Debug)]
 pub(super) struct Rules {
-    /// The peer addresses of each member: a second one where it may have moved.
+    /// The member for each valid peer URL. A member that may move has two URLs.
     peers: BTreeMap<String, Member>,
     members: u32,
     ids: BTreeMap<u64, Member>,
-    /// The cluster's id, as the first answer had it.
+    /// The cluster id in the first response.
     cluster: Option<u64>,
     hashes: BTreeMap<Version, (u32, Member)>,
-    /// The leader of each term, and the member that named it first.
+    /// The leader of each term, and the member that first reported it.
     leaders: BTreeMap<u64, (u64, Member)>,
-    /// The version of all members, and the member that named it first.
+    /// The server version, and the member that first reported it.
     version: Option<(String, Member)>,
     election_ns: u64,
-    /// An operator replaces members: a new one has another id, and meanwhile one is missing.
+    /// Whether the plan replaces members. Ids may then change, and one member may be missing from the list.
     replaced: bool,
 }
 
@@ -69,7 +68,7 @@ impl Rules {
         }
     }
 
-    /// The rules for which this answer is a case.
+    /// Returns the checks for which this response counts as a case.
     pub(super) fn judges(&self, answer: &Answer) -> Vec<&'static str> {
         match answer {
             Answer::Members(_) => vec![checks::STABLE_IDS, checks::MEMBER_LIST],
@@ -84,7 +83,7 @@ impl Rules {
         }
     }
 
-    /// Takes in what `member` answered while no revision above `most` can have been written.
+    /// Checks and records a response from `member`. `most` is the highest revision that clients can have written.
     pub(super) fn hear(&mut self, member: Member, answer: &Answer, most: i64) -> Broken {
         let header = match answer {
             Answer::Members(answer) => answer.header.as_ref(),
@@ -93,8 +92,9 @@ impl Rules {
             Answer::State(answer) => answer.header.as_ref(),
             Answer::Health(health) => return self.health(member, health),
             Answer::GoesBack => {
-                let reason =
-                    format!("{member} says that the cluster could go back to {NO_VERSION}");
+                let reason = format!(
+                    "{member} validated a downgrade to {NO_VERSION}, a version that does not exist"
+                );
                 return Some((checks::DOWNGRADE_TARGET, reason));
             }
         };
@@ -102,7 +102,9 @@ impl Rules {
         let (own, cluster) = header.map_or((0, 0), |header| (header.member_id, header.cluster_id));
         let first = *self.cluster.get_or_insert(cluster);
         if cluster == 0 || cluster != first {
-            let reason = format!("{member} is of cluster {cluster:x}, the first one of {first:x}");
+            let reason = format!(
+                "{member} reports cluster id {cluster:x}, which is 0 or differs from the first one seen, {first:x}"
+            );
             return Some((checks::STABLE_IDS, reason));
         }
         self.id(member, own).or_else(|| match answer {
@@ -111,7 +113,7 @@ impl Rules {
             Answer::Hash { asked, answer } => self.hash(member, *asked, answer),
             Answer::State(_) => (revision > most).then(|| {
                 let reason = format!(
-                    "{member} hashes revision {revision}, and clients can have written up to {most}"
+                    "Hash on {member} reports revision {revision}, but clients can have written only up to {most}"
                 );
                 (checks::HASH, reason)
             }),
@@ -125,13 +127,13 @@ impl Rules {
         if first != member {
             return Some((
                 checks::STABLE_IDS,
-                format!("{first} and {member} both answer under the id {id:016x}"),
+                format!("{first} and {member} both report the member id {id:016x}"),
             ));
         }
         (ids > 1 && !self.replaced).then(|| {
             (
                 checks::STABLE_IDS,
-                format!("{member} answers under the id {id:016x}, and did not before"),
+                format!("{member} has changed its member id, and now reports {id:016x}"),
             )
         })
     }
@@ -143,7 +145,7 @@ impl Rules {
             let name = listed.name.is_empty() || listed.name == whose.to_string();
             let own = [0, 1].map(|life| client_url(whose, life));
             let name = name && listed.client_urls.iter().all(|url| own.contains(url));
-            // A new member may have to catch up first.
+            // A replacement member may still be a learner.
             (name && (self.replaced || !listed.is_learner)).then_some(whose)
         };
         let mut found: Vec<Option<Member>> = answer.members.iter().map(named).collect();
@@ -157,7 +159,9 @@ impl Rules {
             let listed = &answer.members;
             return Some((
                 checks::MEMBER_LIST,
-                format!("{member} lists other members: {listed:?}"),
+                format!(
+                    "MemberList on {member} does not match the members that were started: {listed:?}"
+                ),
             ));
         }
         let listed = answer.members.iter().filter_map(|listed| Some((listed.id, named(listed)?)));
@@ -169,59 +173,74 @@ impl Rules {
         let revision = answer.header.as_ref().map_or(0, |header| header.revision);
         if revision > most {
             let reason = format!(
-                "{member} stands at revision {revision}, and clients can have written up to {most}"
+                "Status on {member} reports revision {revision}, but clients can have written only up to {most}"
             );
             return Some((checks::STATUS, reason));
         }
         let (applied, committed) = (answer.raft_applied_index, answer.raft_index);
         if applied > committed {
-            let reason = format!("{member} has applied entry {applied}; committed is {committed}");
+            let reason = format!(
+                "Status on {member} reports applied index {applied} above commit index {committed}"
+            );
             return Some((checks::STATUS, reason));
         }
         let (size, in_use) = (answer.db_size, answer.db_size_in_use);
         if in_use > size || size == 0 {
-            let reason = format!("{member} uses {in_use} bytes of a store of {size}");
+            let reason = format!(
+                "Status on {member} reports an impossible db size: {size} bytes, {in_use} in use"
+            );
             return Some((checks::STATUS, reason));
         }
         let (version, whose) =
             self.version.get_or_insert_with(|| (answer.version.clone(), member)).clone();
         if version.is_empty() || version != answer.version {
-            let reason =
-                format!("{member} has version {:?}, and {whose} had {version:?}", answer.version);
+            let reason = format!(
+                "Status on {member} reports version {:?}, but {whose} reported {version:?}",
+                answer.version
+            );
             return Some((checks::STATUS, reason));
         }
         let (term, leader) = (answer.raft_term, answer.leader);
         let header_term = answer.header.as_ref().map_or(0, |header| header.raft_term);
         if term != header_term {
-            let reason = format!("{member} says term {term}, and term {header_term} in the header");
+            let reason = format!(
+                "Status on {member} reports term {term}, but term {header_term} in its header"
+            );
             return Some((checks::STATUS, reason));
         }
         let said = (leader != 0).then(|| *self.leaders.entry(term).or_insert((leader, member)));
         if let Some((first, whose)) = said.filter(|(first, _)| *first != leader) {
             let reason = format!(
-                "{member} says that {leader:016x} leads term {term}, and {whose} said that {first:016x} does"
+                "{member} reports {leader:016x} as the leader of term {term}, but {whose} reported {first:016x}"
             );
             return Some((checks::STATUS, reason));
         }
         let whole = self.ids.len() == self.members as usize && !self.replaced;
         let unknown = answer.leader != 0 && whole && !self.ids.contains_key(&answer.leader);
         unknown.then(|| {
-            (checks::STATUS, format!("{member} follows {:016x}, which is no member", answer.leader))
+            (
+                checks::STATUS,
+                format!(
+                    "{member} reports the leader {:016x}, which is not a member",
+                    answer.leader
+                ),
+            )
         })
     }
 
-    /// In the same term, and in less time than an election takes, nobody came and went between the questions.
+    /// Returns whether the member had no leader throughout the health check. Both `Status` calls must show the same
+    /// term and no leader, and be too close together for a leader to have come and gone.
     fn is_leaderless(&self, health: &Health) -> bool {
         let Health { leaders: [before, after], took_ns, .. } = *health;
         before.1 == 0 && before == after && took_ns < self.election_ns / 2
     }
 
-    /// A member that knows no leader does not serve.
+    /// Checks that a member without a leader does not report that it is healthy.
     fn health(&self, member: Member, health: &Health) -> Broken {
         (health.serves && self.is_leaderless(health)).then(|| {
             (
                 checks::HEALTH_NEEDS_LEADER,
-                format!("{member} says that it serves, and knows no leader"),
+                format!("the health check on {member} returned SERVING while it had no leader"),
             )
         })
     }
@@ -229,20 +248,25 @@ impl Rules {
     fn hash(&mut self, member: Member, asked: i64, answer: &pb::HashKvResponse) -> Broken {
         let version = (answer.hash_revision, answer.compact_revision);
         if asked != 0 && version.0 != asked {
-            let reason = format!("{member} hashes revision {}, asked for {asked}", version.0);
+            let reason = format!(
+                "HashKV on {member} hashed revision {} instead of the requested {asked}",
+                version.0
+            );
             return Some((checks::HASH_KV, reason));
         }
         if answer.compact_revision > answer.hash_revision {
-            let reason =
-                format!("{member} hashes revision {}, compacted at {}", version.0, version.1);
+            let reason = format!(
+                "HashKV on {member} hashed revision {}, below its compact revision {}",
+                version.0, version.1
+            );
             return Some((checks::HASH_KV, reason));
         }
         let (first, whose) = *self.hashes.entry(version).or_insert((answer.hash, member));
         (first != answer.hash).then(|| {
             let (revision, compacted) = version;
             let reason = format!(
-                "at revision {revision}, compacted at {compacted}, {whose} said {first:08x} and \
-                 {member} {:08x}",
+                "HashKV differs at revision {revision} (compact revision {compacted}): {whose} returned {first:08x}, \
+                 and {member} returned {:08x}",
                 answer.hash
             );
             (checks::HASH_KV, reason)

@@ -1,4 +1,4 @@
-//! Each rule for answers holds on lawful answers and breaks on wrong ones.
+//! Tests that each response check accepts valid responses and rejects invalid ones.
 
 use mettle_scenarios::checks;
 use mettle_server::probe::NAMES;
@@ -73,14 +73,14 @@ fn members_are_listed_as_they_are() {
     assert_eq!(
         rule(&mut other, M1, &list(good())),
         Some(checks::STABLE_IDS),
-        "m2 answered under the id of m1"
+        "m2 has already reported the id of m1"
     );
 }
 
 #[test]
 fn a_status_is_one_that_can_be() {
     let unknown = rule(&mut rules(), M1, &status(50, 20, 99));
-    assert_eq!(unknown, None, "who is there is not known yet");
+    assert_eq!(unknown, None, "the member ids are not known yet");
     let mut rules = rules();
     let members = vec![listed(1, ""), listed(2, ""), listed(3, "")];
     assert_eq!(rule(&mut rules, M1, &list(members)), None);
@@ -119,7 +119,11 @@ fn who_knows_no_leader_does_not_serve() {
     assert_eq!(health(false, (4, 0), (4, 0), 1_000), None);
     assert_eq!(health(true, (4, 12), (4, 0), 1_000), None);
     assert_eq!(health(true, (4, 0), (5, 0), 1_000), None);
-    assert_eq!(health(true, (4, 0), (4, 0), SECOND_NS), None, "somebody may have led meanwhile");
+    assert_eq!(
+        health(true, (4, 0), (4, 0), SECOND_NS),
+        None,
+        "there may have been a leader between the calls"
+    );
 }
 
 #[test]
