@@ -1,7 +1,6 @@
-//! The command line: words, exit codes, and the refusal to run where nothing would be simulated.
+//! Parses the command line and dispatches to the subcommands. Rejects simulation commands in a non-simulated build.
 //!
-//! Exit codes: 0 pass, 1 a guarantee is broken, 2 no convergence, 3 unknown, 4 an error of usage,
-//! of input or of the harness itself.
+//! Exit codes: 0 pass, 1 guarantee violated, 2 no convergence, 3 unknown, 4 usage, input or harness error.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -20,15 +19,15 @@ use crate::custom::Custom;
 use crate::error::{EXIT_HARNESS, HarnessError};
 use crate::{child, command, sabotage};
 
-/// What is on the first page beside the commands.
+/// Footer of the top-level help.
 const AFTER_HELP: &str = "\
-Exit codes: 0 pass, 1 a guarantee is broken, 2 no convergence, 3 unknown, 4 usage or harness
+Exit codes: 0 pass, 1 guarantee violated, 2 no convergence, 3 unknown, 4 usage or harness error
 
-  cargo sim run faults/standard --seed 1                    one run, one verdict, one page
-  cargo sim sweep swarm --seeds 1..100                      many runs
-  cargo sim run planted/ack-before-durable --plant R2       a bug, to see what a failure looks like";
+  cargo sim run faults/standard --seed 1                    run once and write a report
+  cargo sim sweep swarm --seeds 1..100                      run many seeds
+  cargo sim run planted/ack-before-durable --plant R2       enable a bug to see a failure";
 
-/// Runs whole clusters in a simulated world and judges what their clients saw.
+/// Runs clusters in a deterministic simulation and checks the histories that their clients record.
 #[derive(Debug, Parser)]
 #[command(max_term_width = 100)]
 struct Cli {
@@ -38,55 +37,55 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run one scenario with one seed and judge it
+    /// Run one scenario with one seed and check the result
     Run(RunArgs),
-    /// Run a scenario on real processes of mettled or etcd, or check a cluster that runs already
+    /// Run a scenario on real mettled or etcd processes, or check an existing cluster
     Real(RealArgs),
     /// Run scenarios or plans over many seeds; report failures only
     Sweep(SweepArgs),
-    /// Put the files together that the shares of a sweep kept
+    /// Combine the checkpoint files of a sweep's shards
     Merge(MergeArgs),
-    /// Prove that a seed is one run: twice, in different surroundings, with equal hashes
+    /// Check determinism: run each seed twice in different environments and compare event hashes
     Same(SameArgs),
-    /// Run the plan of a report folder again: same hash, same verdict
+    /// Repeat the run of a report exactly; optionally list its events or stop and inspect it
     Replay(ReplayArgs),
-    /// Look for the smallest run that still fails in the same way; the same command goes on
+    /// Find the smallest run that still fails the same way; rerun the command to resume
     Shrink(ShrinkArgs),
-    /// Say since when the failure of a report was certain, and which faults decided it
+    /// Find when a report's failure became inevitable, and which faults caused it
     Why(WhyArgs),
-    /// Save the plan of a report for a repository, with only what differs from the defaults
+    /// Save a report's plan for version control, with only the settings that differ from the defaults
     Save(SaveArgs),
-    /// Wake each planted bug and see it caught; the clean server must pass the same seeds
+    /// Check that each planted bug is caught, and that the same seeds pass without it
     Planted(PlantedArgs),
-    /// Ask which fault alone still catches a planted bug, of those in the run that caught it
+    /// Find which single kind of fault is enough to catch a planted bug
     Ablate(HuntArgs),
     /// List the scenarios
     List(ListArgs),
-    /// Write a scenario file to begin with
+    /// Create a scenario file from a template
     New(NewArgs),
-    /// Print the faults that a seed draws and the operations that a file lists, without a run
+    /// Print the faults and scripted operations of a scenario and seed, without running it
     Plan(PlanArgs),
-    /// Print the faults that a scenario can name
+    /// List the kinds of fault that a scenario can inject
     Faults(FaultsArgs),
-    /// Print the JSON Schema of scenario files, for an editor
+    /// Print the JSON Schema of scenario files, for editors
     Schema,
-    /// Run one plan from standard input; for the commands above
+    /// Internal: run one plan read from stdin
     #[command(hide = true)]
     Child(child::ChildArgs),
 }
 
-/// The program.
+/// Runs the `mettle-sim` command line and returns its exit code.
 pub fn main() -> ExitCode {
     crate::name_the_build();
     invocation::set(typed());
     ExitCode::from(start(std::env::args_os()))
 }
 
-/// The command with which the user started this program.
+/// Returns the command that the user started the simulator with, such as `cargo sim`, for use in messages.
 fn typed() -> String {
     let own = std::env::args_os().next().unwrap_or_else(|| "mettle-sim".into());
     let own = Path::new(&own);
-    // Cargo names the package in the environment of what it runs.
+    // `cargo run` sets CARGO_PKG_NAME for the binary that it starts.
     if std::env::var_os("CARGO_PKG_NAME").is_none_or(|name| name != env!("CARGO_PKG_NAME")) {
         return command::quoted(own);
     }
@@ -94,7 +93,7 @@ fn typed() -> String {
     if is_lto { "cargo sim-lto" } else { invocation::CARGO_SIM }.to_owned()
 }
 
-/// Reads the words; whatever is not a command is an exit code and something to print.
+/// Parses the arguments. For help, version and usage errors, returns the exit code and the text to print.
 fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Cli, (u8, clap::Error)> {
     let name = invocation::command();
     let version: &str = Build::current().long().leak();
@@ -114,15 +113,17 @@ fn start(words: impl IntoIterator<Item = OsString>) -> u8 {
     };
     if !sabotage::enabled().is_empty() {
         let names = sabotage::enabled().join(", ");
-        warn(&format!("sabotaged, no verdict counts: {names}"));
+        warn(&format!(
+            "the simulator is deliberately sabotaged, so its verdicts are invalid: {names}"
+        ));
     }
     let surroundings = match &cli.command {
-        // The plain build runs real processes, and nothing else.
+        // A child for real processes needs the non-simulated build; every other child needs the simulated one.
         Command::Child(args) => simulated(cfg!(madsim) != args.is_real()),
         Command::Planted(args) if args.renew || args.record => {
             simulated(cfg!(madsim)).and_then(|()| at_root(Path::new(".")))
         }
-        // These simulate nothing.
+        // These commands work in either build.
         Command::Real(_)
         | Command::Save(_)
         | Command::List(_)
@@ -160,7 +161,7 @@ fn start(words: impl IntoIterator<Item = OsString>) -> u8 {
     })
 }
 
-/// Refuses a build in which time, network and disk are the real ones.
+/// Fails unless `on`, which states that time, network and disk are simulated in this build.
 fn simulated(on: bool) -> Result<(), HarnessError> {
     if on { Ok(()) } else { Err(HarnessError::NotSimulated) }
 }
@@ -222,7 +223,7 @@ mod tests {
             assert_eq!(code(words), Some(EXIT_HARNESS), "{words:?}");
         }
         assert_eq!(code(&["--help"]), Some(0));
-        // Only `main` records another command.
+        // Only `main` overrides the default command name, `cargo sim`.
         for (words, usage) in [
             (&["/x/mettle-sim", "--help"][..], "Usage: cargo sim <COMMAND>"),
             (&["/x/mettle-sim", "replay", "--help"], "Usage: cargo sim replay [OPTIONS]"),
@@ -234,14 +235,29 @@ mod tests {
     }
 
     #[test]
+    fn renamed_flags_accept_both_names() {
+        for flag in ["--check", "--checker"] {
+            assert_eq!(code(&["shrink", "x", flag, "session"]), None);
+            assert_eq!(code(&["why", "x", flag, "session"]), None);
+            assert_eq!(code(&["replay", "x", "--before-violation", flag, "session"]), None);
+        }
+        for flag in ["--checkpoint", "--keep"] {
+            assert_eq!(code(&["sweep", "x", "--seeds", "1..5", flag, "file"]), None);
+        }
+        for flag in ["--saved", "--kept"] {
+            assert_eq!(code(&["planted", flag, "--renew"]), None);
+        }
+    }
+
+    #[test]
     fn every_command_of_the_guides_can_be_typed() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
         let guides = [
             "README.md",
             "docs/simulator.md",
             "docs/testing.md",
-            "scenarios/README.md",
-            "ci/nightly/README.md",
+            "docs/scenarios.md",
+            "docs/nightly.md",
         ]
         .map(|guide| std::fs::read_to_string(root.join(guide)).unwrap());
         let lines = guides.iter().flat_map(|guide| guide.lines());

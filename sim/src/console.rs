@@ -1,6 +1,6 @@
-//! The output of commands: pages on standard output, or one JSON object there and all else on standard error.
+//! Command output. Text goes to stdout; with `--json`, stdout gets one JSON object and text goes to stderr.
 //!
-//! All text leaves the program here, and is escaped here. Only a styled page comes escaped already.
+//! All output passes through this module, which escapes control characters. Styled text must be escaped by the caller.
 
 use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
@@ -11,11 +11,11 @@ use serde::Serialize;
 
 use crate::error::HarnessError;
 
-/// The longest and the shortest line of a page, in characters.
+/// Upper and lower limits of the output width, in characters.
 const WIDTH_MAX: usize = 100;
 const WIDTH_MIN: usize = 40;
 
-/// Standard output and standard error, with their parts assigned.
+/// Routes a command's text and JSON output to stdout and stderr.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Console {
     json: bool,
@@ -24,22 +24,22 @@ pub(crate) struct Console {
 }
 
 impl Console {
-    /// With `json`, standard output is left to one object.
+    /// Creates a console. With `json`, stdout is reserved for the JSON object.
     pub(crate) fn new(json: bool) -> Console {
         Console { json, silent: false, quiet: false }
     }
 
-    /// Says nothing: another command has a page of its own.
+    /// Creates a console that prints nothing, for a command that runs as a step of another.
     pub(crate) fn silent() -> Console {
         Console { json: false, silent: true, quiet: false }
     }
 
-    /// Says only what [`Console::say_or`] gives in short.
+    /// Creates a console that prints only the short form passed to [`Console::say_or`].
     pub(crate) fn quiet() -> Console {
         Console { quiet: true, ..Console::silent() }
     }
 
-    /// Prints a styled page of `mettle_reports::text`, or on a quiet console its short form.
+    /// Prints styled text from `mettle_reports::text`, or its short form on a quiet console.
     pub(crate) fn say_or(self, page: &str, short: &str) {
         if self.quiet {
             Console::new(false).print(short);
@@ -48,7 +48,7 @@ impl Console {
         }
     }
 
-    /// Prints text for a person.
+    /// Prints human-readable text, with control characters escaped.
     pub(crate) fn say(self, text: &str) {
         self.print(&printable(text));
     }
@@ -57,7 +57,7 @@ impl Console {
         if self.silent {
             return;
         }
-        // A closed pipe ends nobody's run.
+        // Ignore write errors: a closed pipe must not abort a run.
         let _ = if self.json {
             writeln!(anstream::stderr(), "{text}")
         } else {
@@ -65,8 +65,7 @@ impl Console {
         };
     }
 
-    /// Gives the machine its object, when one was asked for: that it arrives is part of the work,
-    /// unless nobody reads any more.
+    /// Prints the JSON object if `--json` was given. Any write error other than a broken pipe fails the command.
     pub(crate) fn object(self, object: &impl Serialize) -> Result<(), HarnessError> {
         if !self.json {
             return Ok(());
@@ -82,35 +81,34 @@ impl Console {
     }
 }
 
-/// Says something that is no part of any page.
+/// Prints a warning or an error on stderr.
 pub(crate) fn warn(text: &str) {
     let _ = writeln!(anstream::stderr(), "{}", printable(text));
 }
 
-/// A sign of life for work of unknown length, if a person watches standard error.
+/// Returns a progress spinner, which is hidden unless stderr is a terminal.
 pub(crate) fn spinner(template: &str) -> ProgressBar {
     if !watched() {
         return ProgressBar::hidden();
     }
-    let style = ProgressStyle::with_template(template).expect("the template is right");
+    let style = ProgressStyle::with_template(template).expect("the template is valid");
     let bar = ProgressBar::new_spinner().with_style(style);
     bar.enable_steady_tick(Duration::from_millis(200));
     bar
 }
 
-/// How many characters a line of a page may have: as many as the terminal has columns, and a hundred at
-/// most, since longer lines are hard to read.
+/// Returns the output width in characters: the terminal's width, limited to 40..=100 for readability.
 pub(crate) fn width() -> usize {
     let columns = terminal_size::terminal_size_of(std::io::stdout()).map(|(width, _)| width.0);
     columns.map_or(WIDTH_MAX, |columns| usize::from(columns).clamp(WIDTH_MIN, WIDTH_MAX))
 }
 
-/// Whether a person reads what is said and can answer with Ctrl-C.
+/// Returns whether the session is interactive, that is, stdout and stderr are both terminals.
 pub(crate) fn is_terminal() -> bool {
     std::io::stdout().is_terminal() && watched()
 }
 
-/// Whether a person watches standard error, so that a progress bar makes sense.
+/// Returns whether stderr is a terminal, so that progress bars can be shown.
 pub(crate) fn watched() -> bool {
     std::io::stderr().is_terminal()
 }

@@ -1,7 +1,7 @@
 //! Mettle's simulator: the `mettle-sim` command, and [`scenario`] for a simulation inside a `#[test]`.
 //!
-//! This crate holds the commands and starts one child process for each run. The child's side is in `mettle-harness`
-//! and `mettle-world`, whose modules are re-exported here.
+//! This crate implements the commands and starts one child process per run. The code that runs in the child is in
+//! `mettle-harness` and `mettle-world`, whose modules are re-exported here.
 
 mod args;
 pub mod cli;
@@ -23,7 +23,7 @@ use mettle_harness::{child, seen};
 pub use mettle_harness::{cluster, environment};
 pub use simulation::{Failure, Simulation, Smallest, scenario};
 
-/// Makes results name the commit and the compiler of this crate.
+/// Registers this crate's commit and compiler as the build that reports and verdicts record.
 fn name_the_build() {
     mettle_build::this_build!().set_current();
 }

@@ -1,8 +1,8 @@
-//! `mettle-sim`; `cargo sim` in a checkout.
+//! Entry point of the `mettle-sim` binary, which is `cargo sim` in a checkout.
 
 use std::process::ExitCode;
 
-/// A run takes a fifth less of the processor than with glibc's.
+/// With mimalloc, a run uses about 20% less CPU time than with glibc's allocator.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

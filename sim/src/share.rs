@@ -1,4 +1,4 @@
-//! Shares of a sweep: the runs that one shard makes, and the passes that are made twice.
+//! Selects subsets of a sweep's runs: those of one shard, and those repeated for the determinism check.
 
 use std::fmt;
 use std::hash::Hasher as _;
@@ -8,26 +8,26 @@ use mettle_scenarios::Plan;
 use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher13;
 
-/// Share `number` of `of` shares, counted from 1.
+/// One shard of a sweep, written `number/of`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Shard {
-    /// Which share, from 1.
+    /// Shard number, starting at 1.
     pub(crate) number: u64,
-    /// Of how many.
+    /// Total number of shards.
     pub(crate) of: u64,
 }
 
 impl Shard {
-    /// Every run.
+    /// The only shard of an unsharded sweep.
     pub(crate) const WHOLE: Shard = Shard { number: 1, of: 1 };
 
-    /// Whether the share has the run at this place.
+    /// Returns whether the run with this index belongs to the shard.
     pub(crate) fn has(self, place: u64) -> bool {
         place % self.of == self.number - 1
     }
 
-    /// How many of so many runs the share has.
+    /// Returns how many of a sweep's `runs` belong to the shard.
     pub(crate) fn share(self, runs: u64) -> u64 {
         runs / self.of + u64::from(runs % self.of >= self.number)
     }
@@ -43,7 +43,7 @@ impl FromStr for Shard {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Shard, String> {
-        let wrong = || "write a share I/N, such as 2/4, with I from 1 to N".to_owned();
+        let wrong = || "expected a shard I/N, such as 2/4, with I from 1 to N".to_owned();
         let (number, of) = text.split_once('/').ok_or_else(wrong)?;
         let number: u64 = number.parse().map_err(|_| wrong())?;
         let of: u64 = of.parse().map_err(|_| wrong())?;
@@ -54,17 +54,17 @@ impl FromStr for Shard {
     }
 }
 
-/// A share of plans, in thousandths: which of them are in it depends on scenario and seed alone.
+/// A sampling rate for plans, in thousandths. Whether a plan is sampled depends only on its scenario and seed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Share(u32);
 
 impl Share {
-    /// In thousandths.
+    /// Returns the rate in thousandths.
     pub(crate) fn permille(self) -> u32 {
         self.0
     }
 
-    /// Whether a plan is in the share.
+    /// Returns whether the plan is in the sample.
     pub(crate) fn has(self, plan: &Plan) -> bool {
         let mut hasher = SipHasher13::new();
         hasher.write(plan.scenario.as_bytes());
@@ -77,7 +77,7 @@ impl FromStr for Share {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Share, String> {
-        let wrong = || "write a share in percent, such as 10%".to_owned();
+        let wrong = || "expected a percentage, such as 10%".to_owned();
         let percent: f64 =
             text.strip_suffix('%').ok_or_else(wrong)?.parse().map_err(|_| wrong())?;
         if !(0.0..=100.0).contains(&percent) {

@@ -1,4 +1,4 @@
-//! The words of `real`.
+//! Command-line arguments of `real`.
 
 use std::path::PathBuf;
 
@@ -8,53 +8,53 @@ use super::seed;
 use crate::error::HarnessError;
 use crate::machine::{Address, Allowed, Endpoints};
 
-/// `real`
+/// Arguments of `real`
 #[derive(Args, Debug)]
 pub(crate) struct RealArgs {
-    /// A scenario file, its name such as faults/kill-leader, or the plan.json of a report
+    /// Scenario file, scenario name such as faults/kill-leader, or a report's plan.json
     #[arg(required_unless_present = "endpoints")]
     pub(crate) scenario: Option<String>,
-    /// The server: a mettled or an etcd [default: the installed mettled; under Cargo, built from this source]
+    /// Server binary, mettled or etcd [default: the installed mettled; under Cargo, built from this checkout]
     #[arg(long, value_name = "PATH")]
     pub(crate) server: Option<PathBuf>,
-    /// A further flag for each member, such as --server-flag=--quota-backend-bytes=100000000; can be repeated
+    /// Extra flag for each member, such as --server-flag=--quota-backend-bytes=100000000; can be repeated
     #[arg(long, value_name = "FLAG", allow_hyphen_values = true)]
     pub(crate) server_flag: Vec<String>,
-    /// Hold another server to Mettle's own promises too, such as its limits on latency and recovery
+    /// Also apply Mettle's own guarantees, such as its latency and recovery limits, to another server
     #[arg(long)]
     pub(crate) mettle_promises: bool,
-    /// How long the clients call, such as 10m [default: as the scenario says; 30s without one]
+    /// Duration of client traffic, such as 10m [default: from the scenario; 30s without one]
     #[arg(long, value_name = "TIME", value_parser = mettle_scenarios::time::parse_ns, requires = "endpoints")]
     pub(crate) duration: Option<u64>,
-    /// How many members [default: as the scenario says]
+    /// Cluster size [default: from the scenario]
     #[arg(long, value_name = "N", value_parser = members)]
     pub(crate) members: Option<u32>,
-    /// The seed of the first run; the next ones follow it. Drawn and printed when absent
+    /// Seed of the first run; later runs count up from it [default: a random one, which is printed]
     #[arg(long, value_name = "N", value_parser = seed, allow_negative_numbers = true)]
     pub(crate) seed: Option<u64>,
-    /// How many runs
+    /// Number of runs
     #[arg(long, value_name = "N", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     pub(crate) runs: u64,
-    /// Runs at a time: they share this machine, and slow each other down
+    /// Number of parallel runs; they share this machine and slow each other down
     #[arg(long, value_name = "N", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=64))]
     pub(crate) jobs: u16,
-    /// One JSON object a run on standard output, everything else on standard error
+    /// Print one JSON object per run on stdout, and all other output on stderr
     #[arg(long)]
     pub(crate) json: bool,
-    /// Where to write the reports [default: target/reports/real-SCENARIO-SEED]
+    /// Report directory [default: target/reports/real-SCENARIO-SEED]
     #[arg(long, value_name = "DIR")]
     pub(crate) report_dir: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) cluster: EndpointArgs,
 }
 
-/// A cluster that runs already
+/// Options for checking an existing cluster
 #[derive(Args, Debug)]
-#[command(next_help_heading = "A cluster that runs already (you bring the faults)")]
+#[command(next_help_heading = "Check an existing cluster (no faults are injected)")]
 pub(crate) struct EndpointArgs {
-    /// Its client URLs, separated by commas
+    /// Client URLs of the cluster, separated by commas
     #[arg(long, value_name = "URLS", value_delimiter = ',', value_parser = url)]
     #[arg(conflicts_with_all = ["server", "server_flag", "members", "mettle_promises"])]
     endpoints: Vec<Url>,
@@ -70,18 +70,18 @@ pub(crate) struct EndpointArgs {
     /// Do not verify the servers' certificates
     #[arg(long, requires = "endpoints")]
     insecure_skip_tls_verify: bool,
-    /// Each run uses the keys below a new, random name behind this prefix
+    /// Key prefix; each run uses a new, randomly named key range under it
     #[arg(long, default_value = "/mettle-real/", requires = "endpoints")]
     prefix: String,
-    /// Also make these calls, which affect the whole cluster
+    /// Also send these requests, which affect the whole cluster
     #[arg(long, value_name = "CALLS", value_delimiter = ',', requires = "endpoints")]
     allow: Vec<Allowed>,
 }
 
-/// The most endpoints.
+/// Maximum number of URLs in `--endpoints`.
 const ENDPOINTS_MAX: usize = 16;
 
-/// An endpoint as the user wrote it.
+/// A parsed `--endpoints` URL.
 #[derive(Clone, Debug)]
 struct Url {
     address: Address,
@@ -89,13 +89,14 @@ struct Url {
 }
 
 impl EndpointArgs {
-    /// The cluster, if the user named one. As with etcdctl, an endpoint without a scheme uses TLS if a TLS flag is set.
+    /// Returns the cluster given with `--endpoints`, if any. As with etcdctl, an endpoint without a scheme uses TLS if
+    /// a TLS flag is set.
     pub(crate) fn cluster(&self) -> Result<Option<Endpoints>, HarnessError> {
         if self.endpoints.len() > ENDPOINTS_MAX {
-            let reason = format!("{} endpoints are named", self.endpoints.len());
+            let reason = format!("{} endpoints were given", self.endpoints.len());
             return Err(HarnessError::Endpoints {
                 reason,
-                remedy: format!("name at most {ENDPOINTS_MAX}"),
+                remedy: format!("give at most {ENDPOINTS_MAX}"),
             });
         }
         let has_tls = self.cacert.is_some() || self.cert.is_some() || self.insecure_skip_tls_verify;
@@ -115,7 +116,7 @@ impl EndpointArgs {
 }
 
 fn url(text: &str) -> Result<Url, String> {
-    let wrong = || "write a URL such as https://10.0.0.1:2379".to_owned();
+    let wrong = || "expected a URL such as https://10.0.0.1:2379".to_owned();
     let uri: http::Uri = text.trim().parse().map_err(|_| wrong())?;
     let is_tls = match uri.scheme_str() {
         None | Some("http") => false,
@@ -127,10 +128,10 @@ fn url(text: &str) -> Result<Url, String> {
     Ok(Url { address, has_scheme: uri.scheme().is_some() })
 }
 
-/// Reads how many members there are.
+/// Parses a cluster size.
 fn members(text: &str) -> Result<u32, String> {
     match text {
         "1" | "3" | "5" => Ok(text.parse().expect("these are numbers")),
-        _ => Err("write 1, 3 or 5".to_owned()),
+        _ => Err("expected 1, 3 or 5".to_owned()),
     }
 }

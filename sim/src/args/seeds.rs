@@ -1,4 +1,4 @@
-//! The value of `--seeds`.
+//! Parses and represents the value of `--seeds`.
 
 use std::fmt;
 use std::ops::Range;
@@ -8,12 +8,12 @@ use serde::{Deserialize, Serialize};
 
 use super::seed;
 
-/// Ranges of seeds: ascending, not empty, and apart from each other.
+/// A set of seeds, stored as ascending, non-empty ranges that neither overlap nor touch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Seeds(Vec<Range<u64>>);
 
 impl Seeds {
-    /// Every seed, ascending.
+    /// Returns all seeds in ascending order.
     pub(crate) fn all(self) -> impl Iterator<Item = u64> + Clone + Send + use<> {
         self.0.into_iter().flatten()
     }
@@ -22,17 +22,17 @@ impl Seeds {
         self.0.iter().map(|range| range.end - range.start).sum()
     }
 
-    /// From the first seed to behind the last.
+    /// Returns the smallest range that contains all seeds.
     pub(crate) fn span(&self) -> Range<u64> {
         self.0.first().map_or(0, |range| range.start)..self.0.last().map_or(0, |range| range.end)
     }
 
-    /// Whether the seeds are not one range.
+    /// Returns whether the set consists of more than one range.
     pub(crate) fn has_gaps(&self) -> bool {
         self.0.len() > 1
     }
 
-    /// The same seeds, counted from `base`.
+    /// Adds `base` to every seed.
     pub(crate) fn plus(self, base: u64) -> Seeds {
         Seeds(self.0.into_iter().map(|range| base + range.start..base + range.end).collect())
     }
@@ -63,13 +63,13 @@ impl FromStr for Seeds {
 }
 
 fn range(text: &str) -> Result<Range<u64>, String> {
-    let wrong = || "write seeds or ranges of them, such as 0..100 or 3,9".to_owned();
+    let wrong = || "expected seeds or ranges, such as 0..100 or 3,9".to_owned();
     let after = |last| seed(last)?.checked_add(1).ok_or_else(wrong);
     let (from, to) = match text.split_once("..") {
         None => (seed(text).map_err(|_| wrong())?, after(text)?),
         Some((from, to)) => (seed(from)?, to.strip_prefix('=').map_or_else(|| seed(to), after)?),
     };
-    if from < to { Ok(from..to) } else { Err(format!("{text} holds no seed; {}", wrong())) }
+    if from < to { Ok(from..to) } else { Err(format!("{text} is an empty range; {}", wrong())) }
 }
 
 impl fmt::Display for Seeds {

@@ -1,4 +1,4 @@
-//! `ablate`: which fault alone still catches a planted bug, of those in the plan that caught it.
+//! `ablate`: finds which single kind of fault, from a plan that caught a planted bug, is enough to catch it.
 
 use std::collections::BTreeMap;
 
@@ -15,18 +15,18 @@ use crate::error::{EXIT_HARNESS, HarnessError};
 use crate::parent::{self, RunJob};
 use crate::planner;
 
-/// One bug, and what is left of its catch when faults are taken away.
+/// The ablation result for one bug.
 #[derive(Debug, Serialize)]
 struct Row {
     bug: Bug,
     scenario: String,
-    /// The seed that caught it with all faults; nothing when no seed did.
+    /// First seed that caught the bug with all faults enabled, if any did.
     seed: Option<u64>,
-    /// Who caught it then.
+    /// The check that failed in that run.
     checker: Option<String>,
-    /// Who still catches it without any fault.
+    /// The check that still fails with all faults removed, if any.
     without_faults: Option<String>,
-    /// Each fault alone, and who still catches the bug. Empty when no fault is needed.
+    /// For each kind of fault, the check that fails with only that kind. Empty if the bug needs no fault.
     alone: BTreeMap<&'static str, Option<String>>,
 }
 
@@ -35,12 +35,12 @@ struct Object<'a> {
     bugs: &'a [Row],
 }
 
-/// Takes the faults apart.
+/// Runs the ablation for each selected bug and prints a table.
 pub(crate) fn ablate(args: &HuntArgs) -> Result<u8, HarnessError> {
     let console = Console::new(args.json);
     console.say(&format!(
         "sim=on {:<4} {:>5}  {:<38} {:<50} {}",
-        "bug", "seed", "checker", "one of these is enough", "not enough alone",
+        "bug", "seed", "check", "faults sufficient alone", "faults not sufficient alone",
     ));
     let (mut rows, mut errors) = (Vec::new(), Vec::new());
     for bug in args.chosen() {
@@ -96,7 +96,7 @@ fn row(args: &HuntArgs, bug: Bug, errors: &mut Vec<String>) -> Result<Row, Harne
     Ok(row)
 }
 
-/// What the rules of a plan begin with, each once.
+/// Returns the distinct kinds of fault that start the plan's `[[fault]]` rules, and the names of its directed tests.
 fn words(plan: &Plan) -> Vec<&'static str> {
     let mut words: Vec<_> = rules(plan).into_values().collect();
     words.extend(planner::directed_tests(plan).iter().map(|test| test.name()));
@@ -105,7 +105,7 @@ fn words(plan: &Plan) -> Vec<&'static str> {
     words
 }
 
-/// The fault with which each rule begins; those that follow it belong to the same rule.
+/// Maps each `[[fault]]` rule to the kind of its first fault. Repeats and follow-up steps belong to the same rule.
 fn rules(plan: &Plan) -> BTreeMap<u32, &'static str> {
     let mut first: BTreeMap<u32, (u32, &'static str)> = BTreeMap::new();
     for planned in &plan.faults {
@@ -116,7 +116,7 @@ fn rules(plan: &Plan) -> BTreeMap<u32, &'static str> {
     first.into_iter().map(|(rule, (_, word))| (rule, word)).collect()
 }
 
-/// The plan with the rules that begin with one fault, or with none.
+/// Returns the plan with only the rules or the directed test of one kind, or with none for `None`.
 fn only(plan: &Plan, word: Option<&str>) -> Plan {
     let rules = rules(plan);
     let mut plan = plan.clone();
@@ -133,7 +133,7 @@ fn line(row: &Row) -> String {
         faults.map(|(word, _)| *word).collect::<Vec<_>>().join(" ")
     };
     let enough = match &row.without_faults {
-        Some(_) => "none is needed".to_owned(),
+        Some(_) => "no fault needed".to_owned(),
         None => with(true),
     };
     let line = format!("       {:<4} {seed:>5}  {checker:<38} {enough:<50} ", row.bug.name());

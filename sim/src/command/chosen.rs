@@ -1,4 +1,4 @@
-//! The scenarios that the words of a command name.
+//! Resolves command-line arguments to scenarios and plans.
 
 use std::path::{Path, PathBuf};
 
@@ -12,7 +12,7 @@ use super::shipped::catalog;
 use crate::console::warn;
 use crate::error::HarnessError;
 
-/// Reads a scenario of the [`catalog`].
+/// Loads a scenario from the [`catalog`] and prints its warnings.
 pub(super) fn load(path: &Path) -> Result<Scenario, LoadError> {
     let scenario = catalog().load(path, NAMES, &CHECKERS)?;
     for warning in &scenario.warnings {
@@ -21,7 +21,7 @@ pub(super) fn load(path: &Path) -> Result<Scenario, LoadError> {
     Ok(scenario)
 }
 
-/// The one scenario that a word names.
+/// Loads the scenario that an argument names. Rejects plans and directories.
 pub(super) fn one_scenario(word: &str) -> Result<(PathBuf, Scenario), HarnessError> {
     no_plan(word)?;
     let mut files = catalog().find(word)?;
@@ -34,7 +34,7 @@ pub(super) fn one_scenario(word: &str) -> Result<(PathBuf, Scenario), HarnessErr
     Ok((path, scenario))
 }
 
-/// The plan that a file of JSON holds.
+/// Loads a plan from a JSON file.
 pub(super) fn kept_plan(file: &str) -> Result<Plan, HarnessError> {
     let text = catalog()
         .read(Path::new(file))
@@ -51,7 +51,7 @@ pub(super) fn parse_plan(file: &str, text: &str, probes: &[&str]) -> Result<Plan
     Ok(plan)
 }
 
-/// Every scenario that the words name, once each.
+/// Loads all scenarios that the arguments name, without duplicates.
 pub(super) fn scenarios(words: &[String]) -> Result<Vec<(PathBuf, Scenario)>, HarnessError> {
     let mut files: Vec<PathBuf> = Vec::new();
     for word in words {
@@ -65,7 +65,7 @@ pub(super) fn scenarios(words: &[String]) -> Result<Vec<(PathBuf, Scenario)>, Ha
     files.into_iter().map(|file| Ok((file.clone(), load(&file)?))).collect()
 }
 
-/// Refuses a plan where a scenario is needed, which has no seed of its own.
+/// Rejects a plan file where a scenario is required.
 fn no_plan(word: &str) -> Result<(), HarnessError> {
     let path = Path::new(word);
     if !is_plan(path) {

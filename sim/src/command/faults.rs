@@ -1,4 +1,4 @@
-//! `faults`: the faults that a scenario can name, as a page for people or for the repository.
+//! `faults`: lists the kinds of fault, as terminal text or as a Markdown reference page.
 
 use std::fmt::Write as _;
 use std::io::IsTerminal as _;
@@ -11,10 +11,10 @@ use crate::args::FaultsArgs;
 use crate::console::{self, Console};
 use crate::error::HarnessError;
 
-/// Where the sentence on a fault begins.
+/// Column at which a fault's description starts.
 const ABOUT: usize = 21;
 
-/// Prints one fault with its keys, or all of them: on a terminal a line or two each.
+/// Prints one fault with its keys, or all faults: a short list on a terminal, and Markdown otherwise.
 pub(crate) fn faults(args: &FaultsArgs, console: Console) -> Result<u8, HarnessError> {
     let width = console::width();
     let mut kinds = FAMILIES.iter().flat_map(|family| family.kinds.iter().copied());
@@ -42,12 +42,10 @@ fn all(width: usize) -> String {
             row(&mut text, kind.word, kind.about, width);
         }
     }
-    text + &adapt(
-        "\nOne of them with its keys: cargo sim faults NAME. The whole table: cargo sim faults | less",
-    )
+    text + &adapt("\nKeys of one fault: cargo sim faults NAME. Full table: cargo sim faults | less")
 }
 
-/// The fault as a scenario writes it, with every key at its usual value.
+/// Formats a fault as a `[[fault]]` table with every key at its default, followed by its description.
 fn one(kind: &Kind, width: usize) -> String {
     let mut text = format!("[[fault]]\nkind = \"{}\"\n", kind.word);
     let _ = writeln!(text, "target = \"{}\"", kind.usual_target);
@@ -55,9 +53,9 @@ fn one(kind: &Kind, width: usize) -> String {
         let _ = writeln!(text, "{key}");
     }
     text.push('\n');
-    row(&mut text, "what", kind.about, width);
-    row(&mut text, "lasts", &kind.lasts_in_words(), width);
-    row(&mut text, "felt when", kind.effect, width);
+    row(&mut text, "description", kind.about, width);
+    row(&mut text, "duration", &kind.lasts_in_words(), width);
+    row(&mut text, "has an effect if", kind.effect, width);
     text
 }
 
@@ -81,7 +79,7 @@ mod tests {
             let page = one(kind, 80);
             let (story, _) = page.split_once("\n\n").unwrap();
             let text = format!("title = 't'\nwhy = 'w'\n[cluster]\nmembers = 5\n{story}\n");
-            // A trap needs the name of a probe, which has no usual value.
+            // A probe-triggered fault needs a probe name, which has no default.
             let text = text.replace("\"none\"", "\"wal synced\"");
             let read = mettle_scenarios::parse("x", "x", &text, &["wal synced"]);
             assert!(read.is_ok(), "{}", read.unwrap_err());

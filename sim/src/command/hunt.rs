@@ -1,4 +1,4 @@
-//! Looks for the first seed in which a planted bug is caught, and whether the clean server passes.
+//! Searches for the first seed that catches a planted bug, and checks that the seeds pass without the bug.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -14,7 +14,7 @@ use crate::error::HarnessError;
 use crate::parent::{self, RunJob};
 use crate::planner;
 
-/// Who caught a bug, and why.
+/// A run that caught a planted bug: its seed, the check that failed, and the reason.
 #[derive(Debug)]
 pub(super) struct Catch {
     pub(super) seed: u64,
@@ -22,22 +22,22 @@ pub(super) struct Catch {
     pub(super) reason: String,
 }
 
-/// What one look for a bug found.
+/// The result of a search for one bug.
 #[derive(Debug, Default)]
 pub(super) struct Hunt {
     pub(super) caught: Option<Catch>,
-    /// Seeds whose run has no verdict.
+    /// Harness errors, by seed.
     pub(super) errors: BTreeMap<u64, HarnessError>,
 }
 
 impl HuntArgs {
-    /// The bugs to look for: those that are named, else all that have a scenario.
+    /// Returns the bugs named on the command line, or else all bugs that have a scenario.
     pub(super) fn chosen(&self) -> Vec<Bug> {
         let hunted = Bug::all().filter(|bug| !bug.is_regression());
         if self.bugs.is_empty() { hunted.collect() } else { self.bugs.clone() }
     }
 
-    /// Where to look for a bug.
+    /// Returns the scenario to search for `bug`.
     pub(super) fn scenario_of(&self, bug: Bug) -> Result<Scenario, HarnessError> {
         if bug.is_regression() && self.scenario.is_none() {
             return Err(HarnessError::BugWithoutScenario { bug });
@@ -46,23 +46,23 @@ impl HuntArgs {
         one_scenario(word).map(|(_, scenario)| scenario)
     }
 
-    /// How many seeds to look at for a bug.
+    /// Returns the maximum number of seeds to try for `bug`.
     pub(super) fn seeds_of(&self, bug: Bug) -> u64 {
         self.max_seeds.unwrap_or(bug.seeds())
     }
 
-    /// How many runs at a time.
+    /// Returns the number of parallel runs.
     pub(super) fn jobs(&self) -> usize {
         self.jobs.map_or_else(parent::cores, usize::from)
     }
 }
 
-/// The plan in which a bug is awake in all members.
+/// Returns the plan for a seed, with `bug` enabled on all members.
 pub(super) fn plan_with(bug: Bug, scenario: &Scenario, seed: u64) -> Plan {
     planner::plan(scenario, seed, &[Plant { bug, member: None }])
 }
 
-/// Who is the first to find something wrong in a run, if anybody is.
+/// Returns the verdict's first failure, if the run violated a guarantee or failed to converge.
 pub(super) fn caught(verdict: Verdict) -> Option<Catch> {
     let is_caught = matches!(verdict.verdict, Status::Broken | Status::NoConvergence);
     is_caught.then(|| Catch {
@@ -72,7 +72,7 @@ pub(super) fn caught(verdict: Verdict) -> Option<Catch> {
     })
 }
 
-/// Looks for the first seed, from 1 on, in which the bug is caught.
+/// Searches seeds `1..=most` for the first one that catches the bug.
 pub(super) fn hunt(bug: Bug, scenario: &Scenario, most: u64, jobs: usize) -> Hunt {
     let mut hunt = Hunt::default();
     let run = |seed| {
@@ -103,7 +103,7 @@ pub(super) struct Reseeded {
     pub(super) clean: Verdict,
 }
 
-/// The first seed, at these offsets from the plan's own, with which a plan catches a bug.
+/// Finds the first of these offsets from the plan's seed at which the plan catches the bug.
 pub(super) fn reseeded(
     bug: Bug,
     plan: &Plan,
@@ -114,7 +114,7 @@ pub(super) fn reseeded(
     first_catch(bug, offsets, seeded, jobs)
 }
 
-/// The first of the plans, by number, that catches a bug.
+/// Finds the first of `numbers` for which `plan_of(number)` catches the bug, and reruns that plan without the bug.
 pub(super) fn first_catch(
     bug: Bug,
     numbers: Range<u64>,
@@ -124,7 +124,7 @@ pub(super) fn first_catch(
     let checker_of = |number| {
         let plan = Plan { plants: vec![Plant { bug, member: None }], ..plan_of(number) };
         match parent::run(&RunJob { steps: Some(STEPS), ..RunJob::new(plan) }).verdict {
-            // A member that panics while it unwinds aborts the whole run.
+            // A member that panics during unwinding aborts the process, so there is no verdict.
             Err(HarnessError::Unanswered { has_aborted: true, .. }) => Ok(Some("no_panic".into())),
             verdict => verdict.map(|verdict| caught(verdict).map(|catch| catch.checker)),
         }
@@ -137,21 +137,21 @@ pub(super) fn first_catch(
     Ok(Some(Reseeded { plan, checker, clean }))
 }
 
-/// What the clean server came to, by scenario: bugs that share one share its runs.
+/// Cached results of runs without a planted bug, by scenario, so that bugs with the same scenario share them.
 #[derive(Debug, Default)]
 pub(super) struct CleanRuns(BTreeMap<String, Clean>);
 
-/// The clean server in one scenario.
+/// Results of one scenario without a planted bug.
 #[derive(Clone, Debug, Default)]
 struct Clean {
-    /// It was run with the seeds from 1 to this one.
+    /// Seeds from 1 up to this one have been run.
     seeds: u64,
-    /// The first seed that it did not pass, and why.
+    /// The first seed that failed, with the reason.
     failed: Option<(u64, String)>,
 }
 
 impl CleanRuns {
-    /// The first of the seeds from 1 on that the clean server does not pass, if there is one.
+    /// Returns the first seed in `1..=most` that fails without a planted bug, with the reason.
     pub(super) fn failed(
         &mut self,
         scenario: &Scenario,
@@ -168,7 +168,7 @@ impl CleanRuns {
     }
 }
 
-/// Why the server fails a seed without a planted bug, if it does.
+/// Runs a seed without a planted bug, and returns the reason if it does not pass.
 pub(super) fn failure(scenario: &Scenario, seed: u64) -> Option<String> {
     match parent::run(&RunJob::new(planner::plan(scenario, seed, &[]))).verdict {
         Ok(verdict) if verdict.verdict == Status::Pass => None,

@@ -1,4 +1,4 @@
-//! `planted --kept`: each saved plan fails with its planted bug, and passes without.
+//! `planted --saved`: checks that each saved plan fails with its planted bug and passes without it.
 //!
 //! A change to the server shifts the timing of a run, so a plan that misses its bug is tried with further seeds. A plan
 //! is stale when all of them miss.
@@ -21,10 +21,10 @@ use crate::console::{self, Console};
 use crate::error::HarnessError;
 use crate::parent::{self, RunJob};
 
-/// A plan is tried with this many seeds, its own first.
+/// Number of seeds to try per plan, starting with the plan's own.
 const SEEDS: u64 = 64;
 
-/// How much a plan holds.
+/// The number of faults and operations in a plan.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(super) struct Size {
     faults: usize,
@@ -32,7 +32,7 @@ pub(super) struct Size {
 }
 
 impl Size {
-    /// The faults of a plan, and the operations on its tape.
+    /// Counts a plan's faults, including directed tests, and the operations of its recorded workload.
     pub(super) fn of(plan: &Plan) -> Size {
         let operations = plan.tape.as_ref().map_or(0, |tape| tape.steps.len());
         Size { faults: plan.faults.len() + crate::planner::directed_tests(plan).len(), operations }
@@ -51,16 +51,16 @@ struct Row {
     bug: Bug,
     plan: PathBuf,
     size: Size,
-    /// How many seeds were tried.
+    /// Number of seeds tried.
     seeds: u64,
-    /// The checker that caught the bug.
+    /// The check that caught the bug.
     checker: Option<String>,
-    /// What is wrong with the plan.
+    /// The problem with the plan, if any.
     complaint: Option<String>,
     /// The plan with the seed that caught the bug.
     #[serde(skip)]
     caught: Option<Plan>,
-    /// The server fails the plan without the bug. That is a finding, so `--renew` must not replace the plan.
+    /// Whether the plan fails even without the bug. That may be a real bug, so `--renew` must not replace the plan.
     #[serde(skip)]
     is_regressed: bool,
 }
@@ -70,7 +70,7 @@ struct Object<'a> {
     bugs: &'a [Row],
 }
 
-/// Tries the plans of the chosen bugs.
+/// Checks the saved plans of the selected bugs, and renews them with `--renew`.
 pub(super) fn kept_plans(args: &PlantedArgs) -> Result<u8, HarnessError> {
     let console = Console::new(args.hunt.json);
     let bugs: Vec<Bug> =
@@ -80,14 +80,14 @@ pub(super) fn kept_plans(args: &PlantedArgs) -> Result<u8, HarnessError> {
     for (bug, test) in bugs.iter().filter_map(|bug| Some((bug, bug.test()?))) {
         console.say(&format!("{bug} has no saved plan: the unit test {test} covers it"));
     }
-    let bar = console::spinner("{spinner} {pos} plans tried");
+    let bar = console::spinner("{spinner} plans checked: {pos}");
     let mut rows = parent::all(&plans, args.hunt.jobs(), |(bug, path)| {
         bar.inc(1);
         tried(*bug, path)
     });
     bar.finish_and_clear();
     for row in rows.iter_mut().filter(|row| args.renew && !row.is_regressed) {
-        // One plan that cannot be renewed does not stop the others.
+        // A failure to renew one plan does not stop the others.
         if let Err(error) = rewrite(args, row, console) {
             row.complaint = Some(format!("{} was not renewed: {error}", row.plan.display()));
         }
@@ -98,12 +98,12 @@ pub(super) fn kept_plans(args: &PlantedArgs) -> Result<u8, HarnessError> {
     Ok(if failed { Status::Broken.exit_code() } else { 0 })
 }
 
-/// The saved plan of a bug.
+/// Loads a bug's first saved plan.
 pub(super) fn kept(bug: Bug) -> Result<Plan, HarnessError> {
     read(&bug.saved_plans().into_iter().next().unwrap_or_default(), NAMES)
 }
 
-/// Saves the plan of a report as that of a bug. The old plan stays if the new one is too large or has the wrong backend.
+/// Saves a report's plan as the bug's plan. The old plan stays if the new one is too large or uses the wrong backend.
 pub(super) fn keep(bug: Bug, report: &Path) -> Result<(), HarnessError> {
     let plan = read(report, NAMES)?;
     let has_its_backend = plan.limits.redb == u64::from(bug.needs_redb());
@@ -155,7 +155,7 @@ impl Row {
     }
 }
 
-/// Runs the plan of a row with its bug and without. Returns what is wrong with the plan.
+/// Runs a row's plan with and without its bug, and returns the problem with the plan, if any.
 fn complaint(row: &mut Row) -> Result<Option<String>, HarnessError> {
     let (saved, path) = (read(&row.plan, NAMES)?, row.plan.display());
     row.size = Size::of(&saved);
@@ -166,9 +166,9 @@ fn complaint(row: &mut Row) -> Result<Option<String>, HarnessError> {
         let failure = caught(parent::run(&RunJob::new(saved)).verdict?);
         row.is_regressed = failure.is_some();
         return Ok(Some(match failure {
-            Some(failure) => format!("the clean server does not pass {path}: {}", failure.reason),
+            Some(failure) => format!("{path} fails without the planted bug: {}", failure.reason),
             None if has_its_backend => format!("{path} is stale: {SEEDS} seeds miss the bug"),
-            None => format!("{path} does not run on the backend that planted.toml names"),
+            None => format!("{path} does not use the backend that planted.toml specifies"),
         }));
     };
     (row.seeds, row.checker) = (plan.seed.wrapping_sub(saved.seed) + 1, Some(checker));
@@ -176,20 +176,20 @@ fn complaint(row: &mut Row) -> Result<Option<String>, HarnessError> {
         row.is_regressed = clean.verdict != Status::Unknown;
         let (seed, reason) = (plan.seed, clean.reason.unwrap_or_default());
         return Ok(Some(format!(
-            "the clean server does not pass {path} with seed {seed}: {reason}"
+            "{path} does not pass with seed {seed} even without the planted bug: {reason}"
         )));
     }
     row.caught = Some(plan);
     Ok(None)
 }
 
-/// A line for all plans, and one for each that is wrong.
+/// Formats a summary line, one line per bad plan, and the command that renews the stale ones.
 fn summary(rows: &[Row]) -> String {
     let (wrong, good): (Vec<&Row>, Vec<&Row>) =
         rows.iter().partition(|row| row.complaint.is_some());
     let moved = good.iter().filter(|row| row.seeds > 1).count();
     let mut lines = vec![format!(
-        "sim=on {} of {} kept plans fail with their bug and pass without; {moved} needed another seed",
+        "sim=on saved plans that fail with their bug and pass without it: {} of {}; {moved} needed another seed",
         good.len(),
         rows.len()
     )];
@@ -200,7 +200,7 @@ fn summary(rows: &[Row]) -> String {
     names.dedup();
     if !names.is_empty() {
         let sim = invocation::command();
-        lines.push(format!("  remedy: {sim} planted --kept --renew {}", names.join(" ")));
+        lines.push(format!("  remedy: {sim} planted --saved --renew {}", names.join(" ")));
     }
     lines.join("\n")
 }
@@ -219,8 +219,8 @@ mod tests {
         let rows = [row("R1", 1, None), row("R2", 64, Some("it is stale")), row("C1", 3, None)];
         assert_eq!(
             summary(&rows),
-            "sim=on 2 of 3 kept plans fail with their bug and pass without; 1 needed another seed\n  \
-             R2   it is stale\n  remedy: cargo sim planted --kept --renew R2"
+            "sim=on saved plans that fail with their bug and pass without it: 2 of 3; 1 needed another seed\n  \
+             R2   it is stale\n  remedy: cargo sim planted --saved --renew R2"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! `list`: the scenarios there are.
+//! `list`: prints the available scenarios or probes.
 
 use std::io::{IsTerminal as _, stdout};
 
@@ -12,7 +12,7 @@ use crate::args::ListArgs;
 use crate::console::{self, Console};
 use crate::error::HarnessError;
 
-/// Prints a line for each scenario; broken files are named at the end.
+/// Prints one line per scenario. Invalid files are reported at the end.
 pub(crate) fn list(args: &ListArgs, console: Console) -> Result<u8, HarnessError> {
     if args.probes {
         console.say(&NAMES.join("\n"));
@@ -22,7 +22,7 @@ pub(crate) fn list(args: &ListArgs, console: Console) -> Result<u8, HarnessError
     let mut wrong = Vec::new();
     let names = files.iter().map(|file| mettle_scenarios::name_of(file));
     let width = names.map(|name| name.len()).max().unwrap_or(0);
-    // Whoever reads a file or a pipe gets whole lines.
+    // Truncate lines only on a terminal.
     let columns = if stdout().is_terminal() { console::width() } else { usize::MAX };
     for file in &files {
         match load(file) {

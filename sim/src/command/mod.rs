@@ -1,26 +1,25 @@
-//! The commands, one file each. None of them is simulated: each run is a child process.
+//! The subcommands. They are not simulated themselves: each run is a child process.
 //!
-//! | file | what |
+//! | module | purpose |
 //! |---|---|
-//! | `run` | one scenario, one seed, one verdict, one report |
-//! | `real` | the same on real processes |
-//! | `sweep` | many seeds of many scenarios |
-//! | `merge` | the shares of a sweep together |
-//! | `same` | seeds twice, in different surroundings |
-//! | `replay` | the plan of a report again |
+//! | `run` | runs one scenario with one seed and writes a report |
+//! | `real` | does the same on real processes |
+//! | `sweep` | runs many seeds of many scenarios; `merge` combines its shards |
+//! | `same` | checks determinism by running each seed twice |
+//! | `replay` | repeats the run of a report |
 //! | `recorded` | checks that this build reproduces a report |
-//! | `shrink` | the smallest run that fails like another one |
-//! | `why` | since when a failure was certain, and which faults decided it |
-//! | `planted` | every planted bug is caught |
-//! | `track_record` | how many runs it takes until each is caught |
-//! | `kept_plans`, `renew` | each bug's saved plan still catches it; replaces one that does not |
+//! | `shrink` | finds the smallest run that fails the same way |
+//! | `why` | finds when a failure became inevitable, and which faults caused it |
+//! | `planted` | checks that every planted bug is caught |
+//! | `track_record` | measures how many runs it takes to catch each planted bug |
+//! | `kept_plans`, `renew` | check that each saved plan still catches its bug, and replace stale plans |
 //! | `save` | writes a saved plan |
-//! | `ablate` | which fault alone catches which planted bug |
-//! | `list` | the scenarios there are |
-//! | `new` | a scenario file to begin with |
-//! | `plan` | what a seed makes of a scenario |
-//! | `faults` | the page of faults |
-//! | `schema` | the JSON Schema of scenario files |
+//! | `ablate` | finds which single kind of fault catches a planted bug |
+//! | `list` | lists the scenarios |
+//! | `new` | creates a scenario file from a template |
+//! | `plan` | prints the plan for a scenario and seed |
+//! | `faults` | lists the kinds of fault |
+//! | `schema` | prints the JSON Schema of scenario files |
 
 mod ablate;
 mod chosen;

@@ -1,4 +1,4 @@
-//! Finds where a replay has to stop, so that the world is seen as it was before something happened.
+//! Finds the point at which a replay must stop to show the state just before a violation.
 
 use std::fs::File;
 use std::io::{BufRead as _, BufReader};
@@ -10,17 +10,17 @@ use crate::error::HarnessError;
 use crate::trace::Stop;
 
 const SECOND_NS: u64 = 1_000_000_000;
-/// Events that are closer together than this belong to one step of the world (ns).
+/// Events less than this far apart count as one simulation step (ns).
 const STEP_NS: u64 = 20_000;
 
-/// A line of the trace, as far as it matters here.
+/// The only field of a trace line that is needed here.
 #[derive(Deserialize)]
 struct Event {
     at_ns: u64,
 }
 
-/// After the last event of the step before the one in which something happened. A very long trace is not
-/// recorded to its end: then a moment has to do.
+/// Returns a stop after the last event of the step that precedes `at_ns`. Very long traces are truncated; if the trace
+/// does not reach `at_ns`, returns a stop by time instead.
 pub(super) fn before(trace: &Path, at_ns: u64) -> Result<Stop, HarnessError> {
     let is_recorded = |times: &[u64]| times.last().is_some_and(|last| at_ns - last < SECOND_NS);
     let times = times(trace, at_ns)?;
@@ -44,7 +44,7 @@ fn step_before(times: &[u64], at_ns: u64) -> u64 {
     left.max(1) as u64
 }
 
-/// The times of all events up to a moment.
+/// Reads the times of all trace events up to `until_ns`.
 fn times(trace: &Path, until_ns: u64) -> Result<Vec<u64>, HarnessError> {
     let wrong = |cause| HarnessError::NoReport { path: trace.to_owned(), cause };
     let mut times = Vec::new();

@@ -1,4 +1,4 @@
-//! `new`: a scenario file to begin with.
+//! `new`: creates a scenario file from a template.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -9,12 +9,12 @@ use crate::args::NewArgs;
 use crate::console::Console;
 use crate::error::HarnessError;
 
-/// Writes the template under a name, and says what can be done with it.
+/// Writes the template under the given name and prints the next commands to try.
 pub(crate) fn new(args: &NewArgs, console: Console) -> Result<u8, HarnessError> {
     let name = args.name.trim_end_matches(".toml");
     let name = name.strip_prefix("scenarios/").unwrap_or(name);
     let path = Path::new(catalog::FOLDER).join(format!("{name}.toml"));
-    let folder = path.parent().expect("the folder of all scenarios is above it");
+    let folder = path.parent().expect("the path is under the scenarios directory");
     let depth = Path::new(name).components().count() - 1;
     let written = std::fs::create_dir_all(folder)
         .and_then(|()| std::fs::File::create_new(&path))

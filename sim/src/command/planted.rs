@@ -1,8 +1,7 @@
-//! `planted`: wakes each bug in the scenario that catches it, and expects that this happens as the
-//! table of planted bugs says.
+//! `planted`: enables each planted bug in its scenario, and verifies that it is caught as `planted.toml` specifies.
 //!
-//! The judge does not know which bug is awake. The clean server must pass every seed that was tried:
-//! otherwise the scenario proves nothing.
+//! The checks do not know which bug is enabled. Every seed that was tried must also pass without the bug; otherwise the
+//! failure proves nothing.
 
 use mettle_reports::verdict::Status;
 use mettle_scenarios::planted::Bug;
@@ -16,24 +15,24 @@ use crate::args::PlantedArgs;
 use crate::console::{self, Console};
 use crate::error::{EXIT_HARNESS, HarnessError};
 
-/// One line of the table.
+/// The result for one bug.
 #[derive(Debug, Serialize)]
 struct Row {
     bug: Bug,
     scenario: String,
-    /// The first checker that found something.
+    /// The first check that failed.
     checker: Option<String>,
-    /// What it found.
+    /// Description of that failure.
     reason: Option<String>,
     caught: bool,
-    /// Seeds looked at, from 1.
+    /// Number of seeds tried, starting at seed 1.
     seeds: u64,
-    /// The seed that caught it.
+    /// The seed that caught the bug.
     seed: Option<u64>,
     wall_seconds: f64,
-    /// Whether the clean server passed the same seeds; nothing if it was not asked.
+    /// Whether the same seeds pass without the bug; `None` with `--without-clean`.
     clean: Option<bool>,
-    /// What is not as the table of planted bugs says.
+    /// How the result differs from the bug's entry in `planted.toml`, if it does.
     complaint: Option<String>,
 }
 
@@ -42,7 +41,7 @@ struct Object<'a> {
     bugs: &'a [Row],
 }
 
-/// Hunts the bugs.
+/// Searches for each selected bug and prints a table, or dispatches to `--saved` or `--starts`.
 pub(crate) fn planted(args: &PlantedArgs) -> Result<u8, HarnessError> {
     if args.kept {
         return kept_plans(args);
@@ -53,7 +52,7 @@ pub(crate) fn planted(args: &PlantedArgs) -> Result<u8, HarnessError> {
     let console = Console::new(args.hunt.json);
     console.say(&format!(
         "sim=on {:<4} {:<30} {:>5} {:>7}  {:<5}  {:<38} {}",
-        "bug", "scenario", "seeds", "wall s", "clean", "checker", "what is done wrong",
+        "bug", "scenario", "seeds", "wall s", "clean", "check", "description",
     ));
     let (mut rows, mut errors) = (Vec::new(), Vec::new());
     let mut clean_runs = CleanRuns::default();
@@ -95,13 +94,15 @@ fn row(
     let clean = (!args.without_clean).then(|| {
         let unclean = clean_runs.failed(scenario, seeds, jobs);
         if let Some((seed, why)) = &unclean {
-            errors.push(format!("the clean server in {name} seed {seed}: {why}"));
+            errors.push(format!(
+                "{name} seed {seed} does not pass even without a planted bug: {why}"
+            ));
         }
         unclean.is_none()
     });
     let complaint = match &caught {
-        None => Some(format!("{bug} is not caught by seeds 1 to {most} of {name}")),
-        // The table speaks of the bug's own scenario.
+        None => Some(format!("{bug} was not caught by seeds 1 to {most} of {name}")),
+        // The expectations in `planted.toml` apply only to the bug's own scenario.
         Some(_) if args.hunt.scenario.is_some() => None,
         Some(catch) => complaint(bug, catch),
     };
@@ -120,21 +121,22 @@ fn row(
     }
 }
 
-/// What is not as the table of planted bugs says, when a bug was caught.
+/// Returns an error message if the bug was caught by another check, or later, than `planted.toml` specifies.
 fn complaint(bug: Bug, catch: &Catch) -> Option<String> {
     let Catch { seed, checker, reason } = catch;
-    let remedy =
-        "remedy: find out what its own checker missed, or correct scenarios/src/planted.toml";
+    let remedy = "remedy: find out why the expected check missed the bug, or update scenarios/src/planted.toml";
     if !bug.checkers().contains(&&checker[..]) {
         let named =
             bug.checkers().iter().map(|name| checks::id(name)).collect::<Vec<_>>().join(", ");
         let checker = checks::id(checker);
         return Some(format!(
-            "{bug} is caught by {checker}, its row names {named}\n  reason: {reason}\n  {remedy}"
+            "{bug} was caught by {checker}, but planted.toml expects {named}\n  reason: {reason}\n  {remedy}"
         ));
     }
     let most = bug.seeds();
-    (*seed > most).then(|| format!("{bug} takes {seed} seeds, and its row says {most}\n  {remedy}"))
+    (*seed > most).then(|| {
+        format!("{bug} was first caught by seed {seed}, but its seed limit is {most}\n  {remedy}")
+    })
 }
 
 fn line(row: &Row) -> String {
@@ -171,7 +173,7 @@ mod tests {
         let bug: Bug = "R2".parse().unwrap();
         let (named, most) = (bug.checkers()[0], bug.seeds());
         assert_eq!(complaint_of(most, named), None);
-        assert!(complaint_of(most + 1, named).unwrap().contains("and its row says"));
-        assert!(complaint_of(1, "watch.nothing").unwrap().contains("is caught by watch.nothing"));
+        assert!(complaint_of(most + 1, named).unwrap().contains("but its seed limit is"));
+        assert!(complaint_of(1, "watch.nothing").unwrap().contains("was caught by watch.nothing"));
     }
 }

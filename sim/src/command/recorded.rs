@@ -1,5 +1,5 @@
-//! Checks that this build makes the run that a report recorded. Otherwise `replay`, `why` and `shrink` would explain
-//! another run under the report's name.
+//! Checks that this build reproduces the run that a report recorded. Otherwise `replay`, `why` and `shrink` would
+//! silently analyze a different run.
 
 use std::path::Path;
 
@@ -11,14 +11,14 @@ use crate::console::warn;
 use crate::error::HarnessError;
 use crate::parent::{self, RunJob};
 
-/// The verdict of a report that is of Mettle's simulated server.
+/// Reads a report's verdict. Fails unless the report comes from a simulation of Mettle's server.
 pub(super) fn verdict(report: &Path) -> Result<Verdict, HarnessError> {
     let path = report.join("verdict.json");
     let text = mettle_scenarios::file::read_text(&path)
         .map_err(|cause| HarnessError::NoReport { path: path.clone(), cause })?;
     let verdict: Verdict =
         serde_json::from_str(&text).map_err(|cause| HarnessError::NoVerdict { path, cause })?;
-    // Older reports name no system, but real processes have no event hash.
+    // Older reports have no `system` field, but a run on real processes has an all-zero event hash.
     let is_real = verdict.trace_hash.bytes().all(|digit| digit == b'0');
     match verdict.system.as_deref().or(is_real.then_some("real processes")) {
         Some(METTLE) | None => Ok(verdict),
@@ -26,19 +26,19 @@ pub(super) fn verdict(report: &Path) -> Result<Verdict, HarnessError> {
     }
 }
 
-/// The directory of a report that is named by itself or by its `plan.json`, if it has a verdict.
+/// Returns the report directory for a path to it or to its `plan.json`, if the report has a verdict.
 fn report_at(path: &Path) -> Option<&Path> {
     let report = if path.ends_with("plan.json") { path.parent()? } else { path };
     report.join("verdict.json").is_file().then_some(report)
 }
 
-/// Comes before the plan is read, since another system's plan may name probes that Mettle lacks.
+/// Rejects a report of another server. Call this before reading the plan, which may name probes that Mettle lacks.
 pub(super) fn refuse_other_systems(path: &Path) -> Result<(), HarnessError> {
     report_at(path).map_or(Ok(()), |report| verdict(report).map(drop))
 }
 
-/// Runs the plan of a report, which is named by its directory or its `plan.json`, and compares the runs. A plan that
-/// stands alone has recorded no run, and neither has a `plan.json` that the user edited and names.
+/// Reruns a report's plan and compares the result with the recorded verdict. `path` is the report directory or its
+/// `plan.json`. A standalone plan is accepted unchecked, and so is an edited `plan.json` that is named directly.
 pub(super) fn reproduce(path: &Path, plan: &Plan, force: bool) -> Result<(), HarnessError> {
     let Some(report) = report_at(path) else { return Ok(()) };
     let recorded = verdict(report)?;
@@ -49,14 +49,14 @@ pub(super) fn reproduce(path: &Path, plan: &Plan, force: bool) -> Result<(), Har
     }
 }
 
-/// Whether a run is the recorded one. It is an error if not, unless `force` is set.
+/// Returns whether `now` matches the recorded verdict. A different run is an error unless `force` is set.
 pub(super) fn compare(
     recorded: &Verdict,
     now: &Verdict,
     force: bool,
 ) -> Result<bool, HarnessError> {
     let (was, is) = (recorded.trace_hash.clone(), now.trace_hash.clone());
-    // Two builds of a changed tree have the same name.
+    // Builds of a dirty tree can differ even though their commit is the same.
     let is_same_build = recorded.build == now.build;
     let is_surely_same =
         is_same_build && now.build.as_ref().is_some_and(|it| !it.dirty && it.commit.is_some());
@@ -80,7 +80,7 @@ pub(super) fn compare(
         (true, _) => {
             let (was, is) = (recorded.verdict.name(), now.verdict.name());
             warn(&format!(
-                "warning: the run is the recorded one, but this build checks it differently: {was} then, {is} now"
+                "warning: the run was reproduced, but this build's checks give a different result: recorded {was}, now {is}"
             ));
             return Ok(false);
         }

@@ -16,10 +16,10 @@ use crate::console;
 use crate::error::HarnessError;
 use crate::planner;
 
-/// The old plan is tried with this many seeds before a scenario is searched, unless `--scenario` names one.
+/// Number of seeds to try with the old plan before searching a scenario. `--scenario` skips the old plan.
 const OLD_SEEDS: u64 = 256;
 
-/// A plan within the size limit that fails with the bug and passes without, if one is found.
+/// Searches for a plan within the size limit that fails with the bug and passes without it.
 pub(super) fn renew(
     args: &HuntArgs,
     bug: Bug,
@@ -43,11 +43,11 @@ pub(super) fn renew(
         console::warn(&format!("the run that catches {bug} was not shrunk: {error}"));
         None
     });
-    // A drawn plan has no list of operations, so it is always small.
+    // The unshrunk plan has no recorded workload, so it is always within the size limit.
     Ok(Some(small.unwrap_or(plan)))
 }
 
-/// The shrunk plan, if it can be saved.
+/// Shrinks a plan. Returns `None` unless the result can be saved, still catches the bug and passes without it.
 fn shrunk(bug: Bug, plan: &Plan, checker: &str, jobs: usize) -> Result<Option<Plan>, HarnessError> {
     let plants = vec![mettle_scenarios::planted::Plant { bug, member: None }];
     let shrunk = shrink::of_plan(Plan { plants, ..plan.clone() }, checker, jobs)?;
@@ -62,12 +62,14 @@ fn fits(plan: &Plan) -> bool {
     plan.print_saved().len() <= SAVED_BYTES_MAX
 }
 
-/// Whether the run passes without the bug. If not, it is reported: it may have found a real bug.
+/// Returns whether the run passes without the planted bug. If not, prints a warning: it may have found a real bug.
 fn is_clean(Reseeded { plan, clean, .. }: &Reseeded) -> bool {
     if clean.verdict != Status::Pass {
         let (scenario, seed, reason) = (&plan.scenario, plan.seed, clean.reason.as_deref());
         let reason = reason.unwrap_or_default();
-        console::warn(&format!("the clean server does not pass {scenario} seed {seed}: {reason}"));
+        console::warn(&format!(
+            "{scenario} seed {seed} does not pass even without a planted bug: {reason}"
+        ));
     }
     clean.verdict == Status::Pass
 }

@@ -1,6 +1,6 @@
-//! `replay`: the plan of a report folder again; the same hash and the same verdict, or an error.
+//! `replay`: reruns a report's plan, and fails unless the event hash and the verdict match the recorded ones.
 //!
-//! On the way it can list events, one a line, or stop after one and show the world as it stands.
+//! It can also list events, or stop at a given point and print the state of every member and client.
 
 use mettle_reports::verdict::Verdict;
 use mettle_server::probe::NAMES;
@@ -15,12 +15,12 @@ use crate::member::Member;
 use crate::parent::{self, RunEnd, RunJob, Says};
 use crate::trace::{Look, Stop, Topic, Window};
 
-/// What of the members' log is listed when nobody says.
+/// Default log filter for event listings.
 const LOG: &str = "mettle_server=info";
 
 const SAME: &str = "same hash and same verdict as recorded";
 
-/// Runs a recorded plan.
+/// Replays the run of a report.
 pub(crate) fn replay(args: &ReplayArgs) -> Result<u8, HarnessError> {
     let console = Console::new(args.json);
     let folder = &args.report_dir;
@@ -71,7 +71,7 @@ pub(crate) fn replay(args: &ReplayArgs) -> Result<u8, HarnessError> {
     Ok(verdict.verdict.exit_code())
 }
 
-/// The events to be listed, if any were asked for. A member alone is asked for by whoever stops at it.
+/// Returns the filter for the event listing, if one was requested. With a stop, `--member` alone requests none.
 fn window(args: &LookArgs, stops: bool) -> Option<Window> {
     let LookArgs { from, to, member, only } = args;
     let is_asked = from.is_some() || to.is_some() || !only.is_empty();
@@ -83,7 +83,7 @@ fn window(args: &LookArgs, stops: bool) -> Option<Window> {
     })
 }
 
-/// Where the run is to stop, if it is to.
+/// Returns the point at which the replay must stop, if one was requested.
 fn stop(args: &ReplayArgs, recorded: &Verdict) -> Result<Option<Stop>, HarnessError> {
     let StopArgs { at, event, before_violation } = args.stop;
     if !before_violation {

@@ -1,4 +1,4 @@
-//! Where reports go.
+//! Names report directories, and adds the results of later analyses to a report's HTML page.
 
 use std::path::{Component, Path, PathBuf};
 
@@ -9,15 +9,15 @@ use serde::Serialize;
 
 use crate::error::HarnessError;
 
-/// Where reports go, below the current directory.
+/// Default parent of report directories, relative to the current directory.
 const REPORTS: &str = "target/reports";
 
-/// Where a plan's report goes when nobody says.
+/// Returns the default report directory for a plan.
 pub(super) fn report_folder(plan: &Plan) -> PathBuf {
     report_below(None, plan)
 }
 
-/// Where the report of one of many runs goes: below a folder, if somebody named one.
+/// Returns a plan's report directory under `folder`, or under the default parent.
 pub(super) fn report_below(folder: Option<&Path>, plan: &Plan) -> PathBuf {
     folder.unwrap_or(Path::new(REPORTS)).join(report_name(plan))
 }
@@ -30,9 +30,8 @@ fn planted(name: String, plants: &[Plant]) -> String {
     plants.iter().fold(name, |name, plant| name + "-" + &plant.to_string().replace('@', "-"))
 }
 
-/// Where the report of a kept plan goes when nobody says: `regressions-x` for `regressions/x.json`, and
-/// `shrunk-x` for `shrunk/x/plan.json`. A smaller plan must not replace the report that it came from, and neither must
-/// a run with further bugs `woken`.
+/// Returns the default report directory for a saved plan: `regressions-x` for `regressions/x.json`, and `shrunk-x` for
+/// `shrunk/x/plan.json`. Neither a shrunk plan nor a run with extra bugs `woken` may overwrite the original report.
 pub(super) fn kept_report_folder(file: &Path, woken: &[Plant]) -> PathBuf {
     let name = |path: Option<&Path>| {
         let stem = path.and_then(Path::file_stem).unwrap_or_default();
@@ -48,7 +47,7 @@ pub(super) fn kept_report_folder(file: &Path, woken: &[Plant]) -> PathBuf {
     Path::new(REPORTS).join(planted(folder, woken))
 }
 
-/// Refuses a folder that holds anything but a report.
+/// Fails if the directory is neither empty nor an earlier report.
 pub(super) fn is_free(folder: &Path) -> Result<(), HarnessError> {
     let is_empty = std::fs::read_dir(folder).map_or(true, |mut files| files.next().is_none());
     if is_empty || folder.join("plan.json").is_file() {
@@ -57,13 +56,13 @@ pub(super) fn is_free(folder: &Path) -> Result<(), HarnessError> {
     Err(HarnessError::NotAReportFolder { path: folder.to_owned() })
 }
 
-/// A path that means the same in another working folder.
+/// Makes a path absolute, so that a child with another working directory can use it.
 pub(super) fn absolute(path: &Path) -> Result<PathBuf, HarnessError> {
     std::path::absolute(path).map_err(|cause| HarnessError::Path { path: path.to_owned(), cause })
 }
 
-/// Writes what a command learnt of a run into the page of its report; `report` may be the report's
-/// plan. A plan without a page learns nothing.
+/// Embeds the result of `shrink` or `why` in a report's HTML page. `report` is the report directory or its plan file.
+/// Does nothing if there is no page.
 pub(super) fn teach(
     report: &Path,
     lesson: Lesson,
@@ -75,17 +74,17 @@ pub(super) fn teach(
     std::fs::write(&path, page).map_err(|cause| HarnessError::ReportUnwritten { path, cause })
 }
 
-/// The folder of a report that is named by itself or by its plan.
+/// Returns the report directory for a path to it or to its plan file.
 pub(super) fn folder_of(report: &Path) -> &Path {
     if report.is_dir() { report } else { report.parent().unwrap_or(report) }
 }
 
-/// The page of a report, open at what a checker found.
+/// Returns a link to a check's finding on a report's HTML page.
 pub(super) fn page_at(report: &Path, checker: &str) -> String {
     format!("{}/index.html#finding={}", report.display(), mettle_scenarios::checks::id(checker))
 }
 
-/// The way from one folder to another, for a link: `../../shrunk/x`.
+/// Returns the relative path from one directory to another, such as `../../shrunk/x`.
 pub(super) fn way(from: &Path, to: &Path) -> Result<PathBuf, HarnessError> {
     let (from, to) = (absolute(from)?, absolute(to)?);
     let shared = from.components().zip(to.components()).take_while(|(one, other)| one == other);

@@ -1,4 +1,4 @@
-//! The commands that make the same run again, as a shell takes them.
+//! Builds the shell commands that reproduce and analyze a run.
 
 use std::path::Path;
 
@@ -9,20 +9,20 @@ use mettle_scenarios::planted::Plant;
 
 use crate::args::RealArgs;
 
-/// Names a plan to a test, which then runs it instead of its seeds.
+/// Environment variable with the path of a plan that a library test runs instead of its seeds.
 pub(crate) const PLAN: &str = "METTLE_SIM_PLAN";
 
-/// Of a scenario, its seed and its plants.
+/// Returns the `run` command for a scenario with the plan's seed and planted bugs.
 pub(super) fn scenario(file: &Path, plan: &Plan) -> String {
     planted(format!("{} run {} --seed {}", sim(), quoted(file), plan.seed), &plan.plants)
 }
 
-/// The same command with these bugs awake.
+/// Appends a `--plant` flag for each planted bug.
 pub(super) fn planted(command: String, plants: &[Plant]) -> String {
     plants.iter().fold(command, |command, plant| format!("{command} --plant {plant}"))
 }
 
-/// Of a run of real processes.
+/// Returns the `real` command that repeats a run on real processes.
 pub(super) fn real(file: &Path, args: &RealArgs, plan: &Plan) -> String {
     let mut words = vec![format!("{} real {}", sim(), quoted(file))];
     words.extend(args.server.iter().map(|server| format!("--server {}", quoted(server))));
@@ -31,54 +31,55 @@ pub(super) fn real(file: &Path, args: &RealArgs, plan: &Plan) -> String {
     format!("{} --members {} --seed {}", words.join(" "), plan.members, plan.seed)
 }
 
-/// The command of this process.
+/// Returns the command line of the current process.
 pub(super) fn typed() -> String {
     let words = std::env::args_os().skip(1).map(|word| shell_word(&word.to_string_lossy()));
     std::iter::once(sim().to_owned()).chain(words).collect::<Vec<_>>().join(" ")
 }
 
-/// Of a plan that was kept.
+/// Returns the `run` command for a saved plan.
 pub(super) fn kept(file: &Path) -> String {
     format!("{} run {}", sim(), quoted(file))
 }
 
-/// Of a plan that a test runs by itself.
+/// Returns the `cargo test` command that runs a plan in a library test.
 pub(super) fn test(name: &str, file: &Path) -> String {
     format!("{PLAN}={} cargo test {name} -- --exact", quoted(file))
 }
 
-/// Of a report folder.
+/// Returns the `replay` command for a report.
 pub(super) fn replay(folder: &Path) -> String {
     format!("{} replay {}", sim(), quoted(folder))
 }
 
-/// Of a search for a smaller run than that of a report folder.
+/// Returns the `shrink` command for a report.
 pub(super) fn shrink(folder: &Path) -> String {
     format!("{} shrink {}", sim(), quoted(folder))
 }
 
-/// Of the question why a report's run failed.
+/// Returns the `why` command for a report.
 pub(super) fn why(folder: &Path) -> String {
     format!("{} why {}", sim(), quoted(folder))
 }
 
-/// The same command about what this checker found.
+/// Appends the `--check` flag that selects a check's violation.
 pub(super) fn about(command: &str, checker: &str) -> String {
-    format!("{command} --checker {}", mettle_scenarios::checks::id(checker))
+    format!("{command} --check {}", mettle_scenarios::checks::id(checker))
 }
 
-/// All that can be done with a report. `again` makes its run again.
+/// Returns all follow-up commands for a report. `again` is the command that reproduces its run.
 pub(super) fn commands(folder: &Path, again: &str) -> Commands {
     let (replay, shrink, why) = (replay(folder), shrink(folder), why(folder));
     Commands { again: again.to_owned(), shrink, why, replay }
 }
 
-/// For a run of another server than the simulated Mettle: `shrink`, `why` and `replay` would run that one instead.
+/// Returns only the reproduce command. This is for runs of real or custom servers, which `shrink`, `why` and `replay`
+/// do not support.
 pub(super) fn only(again: &str) -> Commands {
     Commands { again: again.to_owned(), ..Commands::default() }
 }
 
-/// A path as one word of a shell, and not as an option.
+/// Quotes a path as a single shell argument that cannot be mistaken for an option.
 pub(crate) fn quoted(path: &Path) -> String {
     let mut path = path.display().to_string();
     if path.starts_with('-') {

@@ -1,4 +1,4 @@
-//! `run`: one scenario, one seed, one verdict, and the report folder that shows it.
+//! `run`: runs one scenario with one seed, prints the verdict and writes a report.
 
 use std::path::Path;
 use std::time::Duration;
@@ -18,10 +18,10 @@ use crate::error::HarnessError;
 use crate::parent::{self, Judged, RunJob, Says};
 use crate::planner;
 
-/// How long a person waits for a smaller run that nobody asked for.
+/// Time limit for the automatic shrinking after a failure on a terminal.
 const SHRINK: Duration = Duration::from_secs(20);
 
-/// Runs a scenario once, or the plan that a file of JSON holds.
+/// Runs a scenario or a saved plan once.
 pub(crate) fn run(args: &RunArgs) -> Result<u8, HarnessError> {
     let console = if args.quiet { Console::quiet() } else { Console::new(args.json) };
     if is_plan(Path::new(&args.scenario)) {
@@ -48,8 +48,8 @@ pub(crate) fn run(args: &RunArgs) -> Result<u8, HarnessError> {
     finish(plan, &report, &repro, args, console)
 }
 
-/// Runs a plan that was kept: a regression survives changes of scenario and planner. `--plant` wakes further
-/// bugs in the plan, which shows whether the plan still reaches the bug that it was kept for.
+/// Runs a saved plan, which is unaffected by changes to its scenario or to the planner. `--plant` enables extra bugs,
+/// to check that the plan still catches the bug that it was saved for.
 fn run_plan(args: &RunArgs, console: Console) -> Result<u8, HarnessError> {
     let file = &args.scenario;
     let mut plan = kept_plan(file)?;
@@ -62,7 +62,7 @@ fn run_plan(args: &RunArgs, console: Console) -> Result<u8, HarnessError> {
     let file = Path::new(file);
     let (mut report, mut again) = (kept_report_folder(file, &args.plant), repro::kept(file));
     if let Some(seed) = args.seed {
-        // Another seed is another run, which must not replace the plan's own report.
+        // A run with another seed must not overwrite the report of the plan's own seed.
         report.as_mut_os_string().push(format!("-seed-{seed}"));
         again = format!("{again} --seed {seed}");
     }
@@ -70,7 +70,7 @@ fn run_plan(args: &RunArgs, console: Console) -> Result<u8, HarnessError> {
     finish(plan, &report, &repro::planted(again, &args.plant), args, console)
 }
 
-/// Runs a plan, shows its verdict, and says how the process should exit.
+/// Runs a plan, prints its verdict and returns the exit code.
 fn finish(
     plan: Plan,
     report: &Path,
@@ -98,22 +98,22 @@ fn finish(
     Ok(verdict.verdict.exit_code())
 }
 
-/// Looks for a smaller run while a person reads the page, and says what happens in it.
+/// Shrinks a failed run while the user reads its summary, and prints the result.
 fn shrunk(verdict: &Verdict, report: &Path, console: Console) {
     let checker = verdict.checker.as_deref().unwrap_or_default();
-    console
-        .say(&format!("looks for a smaller run, {} s at most; Ctrl-C ends it", SHRINK.as_secs()));
+    console.say(&format!("shrinking for at most {} s; press Ctrl-C to stop", SHRINK.as_secs()));
     match shrink::quietly(report, checker, parent::cores(), SHRINK) {
         Ok(shrunk) => {
-            let so_far = if shrunk.complete { "" } else { " so far; the command above goes on" };
-            console.say(&format!("the smallest run that fails alike{so_far}\n{}", shrunk.story));
+            let so_far =
+                if shrunk.complete { "" } else { " so far; the shrink command above resumes" };
+            console.say(&format!("smallest run that fails the same way{so_far}\n{}", shrunk.story));
         }
-        // The verdict counts; the smaller run is an extra.
-        Err(error) => console::warn(&format!("no smaller run: {error}")),
+        // Shrinking is best effort, and must not change the exit code.
+        Err(error) => console::warn(&format!("not shrunk: {error}")),
     }
 }
 
-/// Refuses a plant in a member that is not there.
+/// Rejects a planted bug on a member that the cluster does not have.
 fn check_plants(plan: &Plan) -> Result<(), HarnessError> {
     let nowhere = |plant: &&Plant| plant.member.is_some_and(|member| member > plan.members);
     match plan.plants.iter().find(nowhere) {
@@ -126,7 +126,7 @@ fn check_plants(plan: &Plan) -> Result<(), HarnessError> {
     }
 }
 
-/// A seed nobody chose: short enough to be typed again.
+/// Returns a random seed. It has only 32 bits, so that it is easy to retype.
 pub(super) fn drawn_seed() -> Result<u64, HarnessError> {
     use std::io::Read as _;
     let mut bytes = [0; 4];

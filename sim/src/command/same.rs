@@ -1,6 +1,6 @@
-//! `same`: one seed is one run, whatever surrounds the process.
+//! `same`: checks that runs are deterministic.
 //!
-//! Every seed of every scenario is run by two processes that differ in all that must not matter.
+//! Each seed of each scenario runs in two processes with different environments, which must produce identical events.
 
 use super::chosen::scenarios;
 use super::sweep::count;
@@ -10,7 +10,7 @@ use crate::console::Console;
 use crate::error::{EXIT_HARNESS, HarnessError};
 use crate::planner;
 
-/// Runs each seed twice and compares. One difference is told whole; all others are counted.
+/// Runs each seed twice, and prints the event hash or the first difference.
 pub(crate) fn same(args: &SameArgs) -> Result<u8, HarnessError> {
     let console = Console::new(false);
     let stories = scenarios(&args.scenarios)?;
@@ -32,7 +32,7 @@ pub(crate) fn same(args: &SameArgs) -> Result<u8, HarnessError> {
         }
     }
     if same + different > 1 {
-        console.say(&format!("{} the same, {different} different", count(same, "run")));
+        console.say(&format!("{} identical, {different} different", count(same, "run")));
     }
     Ok(if different == 0 { 0 } else { EXIT_HARNESS })
 }

@@ -1,4 +1,4 @@
-//! `save`: writes a plan in the form for a repository, with only what differs from the defaults.
+//! `save`: writes a plan for version control, with only the settings that differ from the defaults.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! `schema`: the JSON Schema of scenario files.
+//! `schema`: prints the JSON Schema of scenario files.
 
 use crate::console::Console;
 

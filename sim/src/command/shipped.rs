@@ -1,4 +1,4 @@
-//! The shipped scenarios and saved plans, wherever the simulator is started.
+//! Makes the shipped scenarios and saved plans available from any working directory.
 
 mod walk;
 
@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 use mettle_scenarios::catalog::Catalog;
 use mettle_scenarios::invocation;
 
-/// The files as they were when `build.rs` last ran.
+/// Path and contents of each shipped file, embedded by `build.rs`.
 static BUILT_IN: &[(&str, &str)] = &include!(concat!(env!("OUT_DIR"), "/built_in.rs"));
 
 /// Under Cargo the checkout's files replace the built-in ones, so that editing a scenario needs no rebuild.
@@ -18,7 +18,7 @@ static CHECKOUT: LazyLock<Option<Vec<(&str, &str)>>> = LazyLock::new(|| {
     Some(files.into_iter().map(|(path, text)| (&*path.leak(), &*text.leak())).collect())
 });
 
-/// The files below the current directory, and the shipped ones.
+/// Returns the catalog of the scenario files under the current directory and the shipped ones.
 pub(super) fn catalog() -> Catalog<'static> {
     Catalog { root: Path::new("."), built_in: CHECKOUT.as_deref().unwrap_or(BUILT_IN) }
 }

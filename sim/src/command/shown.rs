@@ -1,4 +1,4 @@
-//! The page and the object of one judged run.
+//! Prints the result of one run as text and as JSON.
 
 use std::path::Path;
 
@@ -12,7 +12,7 @@ use crate::console::{self, Console};
 use crate::error::HarnessError;
 use crate::parent::Cost;
 
-/// Prints the page, and the object when one was asked for.
+/// Prints the run's summary, and its JSON object if `--json` was given.
 pub(super) fn show(
     verdict: &Verdict,
     cost: Cost,
@@ -28,7 +28,7 @@ pub(super) fn show(
         report: Some(report.display().to_string()),
         commands,
     };
-    // Only findings need the words of their records; a page without them still names the ids.
+    // The history is needed only to describe the operations in findings. Without it, the summary shows their ids.
     let history = if verdict.findings.is_empty() {
         None
     } else {
@@ -44,8 +44,8 @@ pub(super) fn show(
     console.object(&summary.line())
 }
 
-/// Makes the path of the report's page a link (OSC 8). `folder` is `report` from the root on. The
-/// console takes the link out together with the colours.
+/// Turns the path of the HTML report into a terminal hyperlink (OSC 8). `folder` is the absolute form of `report`. The
+/// console strips the link whenever it strips colours.
 fn linked(page: &str, report: &Path, folder: &Path) -> String {
     let shown = format!("{}/index.html", report.display().to_string().trim_end_matches('/'));
     let shown = &*mettle_checker::words::printable(&shown);

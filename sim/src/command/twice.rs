@@ -1,7 +1,7 @@
-//! One plan twice: two processes that differ in all that must not matter.
+//! The determinism check: runs one plan in two processes and compares the results.
 //!
-//! The processes differ in environment, working folder and verbosity. Their event hashes and the files
-//! of their reports must be equal; otherwise the first event that differs is told.
+//! The processes differ in environment variables, working directory and log level. Their event hashes and report files
+//! must be identical; otherwise the first differing line is reported.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -16,13 +16,13 @@ use crate::error::HarnessError;
 use crate::parent::{self, RunJob};
 use crate::sabotage::sabotaged;
 
-/// Where both runs write.
+/// Parent directory of both runs' reports.
 const FOLDER: &str = "target/same";
 
-/// Files that must be equal, the one that explains most first.
+/// Report files that must be identical, most informative first.
 const FILES: [&str; 4] = ["trace.ndjson", "history.ndjson", "verdict.json", "plan.json"];
 
-/// The end of two runs of one plan.
+/// The results of two runs of one plan.
 pub(super) struct Twice {
     first: Verdict,
     second: Verdict,
@@ -31,30 +31,30 @@ pub(super) struct Twice {
 }
 
 impl Twice {
-    /// Whether both were one and the same run.
+    /// Returns whether the runs were identical.
     pub(super) fn same(&self) -> bool {
         self.difference.is_none() && self.first.trace_hash == self.second.trace_hash
     }
 
-    /// The event hash of the first run.
+    /// Returns the event hash of the first run.
     pub(super) fn hash(&self) -> &str {
         &self.first.trace_hash
     }
 
-    /// Where the runs differ, in a few lines.
+    /// Describes how the runs differ.
     pub(super) fn told(&self) -> String {
         format!(
             "different: event hashes {} and {}\n{}\n  reports: {} and {}",
             self.first.trace_hash,
             self.second.trace_hash,
-            self.difference.as_deref().unwrap_or("  no kept event differs"),
+            self.difference.as_deref().unwrap_or("  the recorded events are identical"),
             self.folders[0].display(),
             self.folders[1].display(),
         )
     }
 }
 
-/// Runs a plan twice with reports and compares them. Equal reports are not left behind.
+/// Runs a plan twice and compares the reports. Deletes the reports if they are identical.
 pub(super) fn run(plan: &Plan) -> Result<Twice, HarnessError> {
     let name = format!("{}-{}", plan.scenario.replace('/', "-"), plan.seed);
     let folders = ["a", "b"].map(|side| Path::new(FOLDER).join(format!("{name}-{side}")));
@@ -68,20 +68,20 @@ pub(super) fn run(plan: &Plan) -> Result<Twice, HarnessError> {
         ends[place] = Some(end.verdict);
         true
     });
-    let [Some(first), Some(second)] = ends else { unreachable!("both jobs end") };
+    let [Some(first), Some(second)] = ends else { unreachable!("both jobs finish") };
     let (first, second) = (first?, second?);
     let difference = difference(&folders)?;
     let twice = Twice { first, second, folders, difference };
     if twice.same() {
         for folder in &twice.folders {
-            // Left behind, they only take room.
+            // Best effort: this only frees disk space.
             let _ = std::fs::remove_dir_all(folder);
         }
     }
     Ok(twice)
 }
 
-/// The same job in surroundings that must not matter.
+/// Gives a job an unusual environment, working directory and log level, none of which may affect the run.
 pub(super) fn odd(mut job: RunJob) -> RunJob {
     if sabotaged!("both surroundings are alike") {
         return job;
@@ -101,7 +101,7 @@ pub(super) fn odd(mut job: RunJob) -> RunJob {
     job
 }
 
-/// The first line in which two reports differ.
+/// Describes the first line at which two reports differ, if any.
 fn difference(folders: &[PathBuf; 2]) -> Result<Option<String>, HarnessError> {
     for name in FILES {
         let open = |folder: &PathBuf| {

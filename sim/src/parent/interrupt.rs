@@ -1,7 +1,6 @@
-//! Ctrl-C: the first one asks to stop, the second one ends the process at once.
+//! Ctrl-C and SIGTERM handling: the first signal requests a graceful stop, and the second exits at once.
 //!
-//! A child process is in a process group of its own, so that Ctrl-C on a terminal reaches the parent
-//! alone, and runs that have begun can end.
+//! Each child has its own process group, so Ctrl-C on a terminal reaches only the parent and runs in flight can finish.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -12,18 +11,18 @@ use signal_hook::flag;
 
 use crate::error::HarnessError;
 
-/// Exit code of a process that a second Ctrl-C ended, as shells have it.
+/// Exit code after a second signal: 128 + SIGINT, as in shells.
 const INTERRUPTED: i32 = 130;
 
-/// Whether somebody asked to stop.
+/// A flag that is set by the first Ctrl-C or SIGTERM.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Interrupt(Arc<AtomicBool>);
 
 impl Interrupt {
-    /// Hears Ctrl-C and SIGTERM from the first call on. All that a process does is asked to stop at once.
+    /// Returns the process-wide flag. The first call installs the signal handlers.
     pub(crate) fn heard() -> Result<Interrupt, HarnessError> {
         static HEARD: Mutex<Option<Interrupt>> = Mutex::new(None);
-        let mut heard = HEARD.lock().expect("nobody panics while signals are registered");
+        let mut heard = HEARD.lock().expect("signal registration does not panic");
         if let Some(interrupt) = &*heard {
             return Ok(interrupt.clone());
         }
@@ -34,11 +33,11 @@ impl Interrupt {
     fn registered() -> Result<Interrupt, HarnessError> {
         let asked = Arc::new(AtomicBool::new(false));
         let hear = || {
-            // A signal that comes while its handlers are registered would be caught, and forgotten. It waits.
+            // Block the signals meanwhile: one that arrives during registration would be caught and lost.
             let signals: SigSet = [Signal::SIGINT, Signal::SIGTERM].into_iter().collect();
             signals.thread_block()?;
             for signal in [SIGINT, SIGTERM] {
-                // In this order: the second signal finds the flag set.
+                // Order matters: the shutdown handler runs first, so it sees the flag set only on the second signal.
                 flag::register_conditional_shutdown(signal, INTERRUPTED, asked.clone())?;
                 flag::register(signal, asked.clone())?;
             }
@@ -49,7 +48,7 @@ impl Interrupt {
         Ok(Interrupt(asked))
     }
 
-    /// Whether somebody asked to stop.
+    /// Returns whether a stop was requested.
     pub(crate) fn asked(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }

@@ -1,8 +1,7 @@
-//! The parent's side of a run: one process for each seed, its times, and its answer.
+//! The parent's side of a run: starts one child process per seed and collects its result and resource usage.
 //!
-//! Nothing here is simulated: real processes, real threads, real clocks. Static counters, the order
-//! of `select!` and hash seeds leak between two simulations in one process; so a process runs one
-//! simulation.
+//! Nothing here is simulated. Each process runs only one simulation, because static counters, `select!` order and hash
+//! seeds would leak from one simulation into the next.
 
 mod interrupt;
 mod pool;

@@ -1,18 +1,18 @@
-//! The engine of every command that makes many runs: threads that each wait for one child process.
+//! The worker pool for commands that make many runs. Each worker thread waits for one child process at a time.
 //!
-//! `sweep` takes results as they come. The searches for planted bugs, `ablate` and library tests need them in order, so
-//! that their results do not depend on the number of jobs.
+//! `sweep` takes results in completion order. Planted-bug searches, `ablate` and library tests take them in input
+//! order, so that their outcome does not depend on the number of jobs.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, mpsc};
 
-/// How many runs at a time when nobody says.
+/// Returns the default number of parallel runs.
 pub(crate) fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
 }
 
-/// Does `work` on each item, `jobs` at a time, begun in order; `done` hears each end as it comes,
-/// and says whether to go on. Items are made when their turn comes: there may be very many.
+/// Runs `work` on each item, starting them in order on up to `jobs` threads. `done` receives each index and result in
+/// completion order and returns whether to start more. Items are produced lazily, as there may be very many.
 pub(crate) fn each<I, R: Send>(
     items: I,
     jobs: usize,
@@ -27,7 +27,7 @@ pub(crate) fn each<I, R: Send>(
     let (left, work) = (&left, &work);
     let next = &|| left.lock().expect("no item panics").as_mut()?.next();
     std::thread::scope(|scope| {
-        // Rendezvous: nobody runs ahead of who hears, who may say stop.
+        // A rendezvous channel keeps the workers from running ahead of `done`, which may stop the pool.
         let (tx, rx) = mpsc::sync_channel(0);
         for _ in 0..jobs.clamp(1, most) {
             let tx = tx.clone();
@@ -50,7 +50,8 @@ pub(crate) fn each<I, R: Send>(
 
 /// Like [`each`], but `done` gets the results in the order of the items, and none after it has returned false.
 ///
-/// `is_last` tells from a result alone that no later item will be needed, so none is begun while earlier ones finish.
+/// `is_last` returns true for a result that makes all later items unnecessary. No new item is then started while the
+/// earlier ones finish.
 pub(crate) fn in_order<I, R: Send>(
     items: I,
     jobs: usize,
@@ -72,7 +73,7 @@ pub(crate) fn in_order<I, R: Send>(
     });
 }
 
-/// The result of the first item that has one.
+/// Returns the first `Some` result in item order.
 pub(crate) fn first<I, R: Send>(
     items: I,
     jobs: usize,
@@ -89,7 +90,7 @@ where
     first
 }
 
-/// The results of all items, in order.
+/// Returns the results of all items, in item order.
 pub(crate) fn all<I, R: Send>(items: I, jobs: usize, work: impl Fn(I::Item) -> R + Sync) -> Vec<R>
 where
     I: IntoIterator<IntoIter: Send>,

@@ -1,4 +1,4 @@
-//! Starts one child, gives it a plan, and takes back its answer and the times it used.
+//! Runs one child process: sends it a plan, then collects its result and resource usage.
 
 use std::ffi::OsString;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -21,68 +21,68 @@ use crate::error::HarnessError;
 use crate::machine::end_with_parent;
 use crate::stream::Fork;
 
-/// How much of a failed child's standard error is shown.
+/// Number of trailing stderr lines shown when a child fails.
 const STDERR_LINES: usize = 40;
 
-/// How often the parent looks for an interrupt to pass on.
+/// Interval at which the parent checks for an interrupt to forward to the child.
 const INTERRUPT_POLL: Duration = Duration::from_millis(50);
 
 /// `ru_maxrss` counts bytes on macOS, and KiB elsewhere.
 const MAXRSS_PER_MB: f64 = if cfg!(target_os = "macos") { 1024.0 * 1024.0 } else { 1024.0 };
 
-/// One run to be made.
+/// The plan and options of one run.
 #[derive(Clone, Debug)]
 pub(crate) struct RunJob {
-    /// What to run.
+    /// The plan to run.
     pub(crate) plan: Plan,
-    /// Where to write the report, absolute; none is written otherwise.
+    /// Absolute path of the report directory; `None` writes no report.
     pub(crate) report: Option<PathBuf>,
-    /// The commands that the report names.
+    /// Follow-up commands to show in the report.
     pub(crate) commands: Option<Commands>,
-    /// Show the servers' log.
+    /// Tracing filter for the servers' log; `None` shows no log.
     pub(crate) log: Option<String>,
-    /// What somebody wants to see of the run, as `child --look` takes it.
+    /// Inspection options (events to list, where to stop), encoded for `child --look`.
     pub(crate) look: Option<String>,
-    /// Leave the plan's own future for another one.
+    /// Reseeds the run from a given simulated time on.
     pub(crate) fork: Option<Fork>,
-    /// How many steps the judge may take to find the order of the operations.
+    /// Step limit of the linearizability search.
     pub(crate) steps: Option<u64>,
-    /// How long the run may take, in real seconds.
+    /// Wall-clock time limit, in seconds.
     pub(crate) seconds: Option<u64>,
-    /// Another program than this one.
+    /// Binary to run instead of the current one.
     pub(crate) runner: Option<PathBuf>,
-    /// More words for the child.
+    /// Extra arguments for the child.
     pub(crate) words: Vec<OsString>,
-    /// Extra environment.
+    /// Extra environment variables.
     pub(crate) env: Vec<(&'static str, OsString)>,
-    /// The child's working folder; the parent's when absent.
+    /// The child's working directory; `None` inherits the parent's.
     pub(crate) folder: Option<PathBuf>,
-    /// Where what the child says on standard error goes.
+    /// Destination of the child's stderr.
     pub(crate) says: Says,
-    /// Who plays the child.
+    /// Whether the child is the simulator binary or a test.
     pub(crate) program: Program,
-    /// Passed on to the child as SIGTERM, for a child that cleans up before it ends.
+    /// An interrupt to forward as SIGTERM, for a child that must clean up before it exits.
     pub(crate) interrupt: Option<Interrupt>,
 }
 
-/// Where a child's standard error goes.
+/// Destination of a child's stderr.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Says {
-    /// Nowhere: it is kept for errors.
+    /// Captured, for error messages.
     Nothing,
-    /// To standard error.
+    /// Forwarded to the parent's stderr.
     Beside,
-    /// To standard output: it is what was asked for.
+    /// Forwarded to the parent's stdout, because it is the output that the user requested.
     Aloud,
 }
 
 impl RunJob {
-    /// A quiet run without a report.
+    /// Creates a job for the simulator binary, with no output and no report.
     pub(crate) fn new(plan: Plan) -> RunJob {
         RunJob::by(Program::SIMULATOR, plan)
     }
 
-    /// The same by this program.
+    /// Like [`RunJob::new`], with `program` as the child.
     pub(crate) fn by(program: Program, plan: Plan) -> RunJob {
         RunJob {
             program,
@@ -104,34 +104,34 @@ impl RunJob {
     }
 }
 
-/// How a child ended.
+/// The outcome of a child process.
 #[derive(Debug)]
 pub(crate) struct RunEnd {
-    /// The verdict; or what went wrong with the harness.
+    /// The verdict, or the harness error that prevented one.
     pub(crate) verdict: Result<Verdict, HarnessError>,
-    /// What it took.
+    /// Resource usage of the child.
     pub(crate) cost: Cost,
 }
 
-/// What a child's process took.
+/// Resource usage of a child process.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Cost {
-    /// Real time, in seconds.
+    /// Wall-clock time, in seconds.
     pub(crate) wall_seconds: f64,
-    /// User and system time of the process, in seconds.
+    /// User and system CPU time, in seconds.
     pub(crate) cpu_seconds: f64,
-    /// The most memory it held, in MB.
+    /// Peak resident memory, in MB.
     pub(crate) peak_mb: f64,
 }
 
-/// Runs a job in a process of its own.
+/// Runs a job in a child process.
 pub(crate) fn run(job: &RunJob) -> RunEnd {
     let (judged, cost) = run_judged(job);
     let judged = judged.and_then(Judged::reported);
     RunEnd { verdict: judged.map(|judged| judged.verdict), cost }
 }
 
-/// The same, with what its faults did.
+/// Like [`run`], but returns the child's full result, which includes when and where each fault fired.
 pub(crate) fn run_judged(job: &RunJob) -> (Result<Judged, HarnessError>, Cost) {
     #[allow(clippy::disallowed_methods, reason = "the parent measures real time")]
     let begin = std::time::Instant::now();
@@ -147,13 +147,13 @@ pub(crate) fn run_judged(job: &RunJob) -> (Result<Judged, HarnessError>, Cost) {
     (judged, Cost { wall_seconds, cpu_seconds, peak_mb })
 }
 
-/// Runs a job whose look lists events; answers the lines.
+/// Runs a job whose `look` option requests an event listing, and returns the listing.
 pub(crate) fn listed(job: &RunJob) -> Result<String, HarnessError> {
     let Finished { judged, complained, .. } = finish(start(job)?, job);
     judged.map(|_| complained)
 }
 
-/// The command line of a job.
+/// Returns the child's command-line arguments.
 fn words(job: &RunJob) -> Vec<OsString> {
     let fork = job.fork.map(|fork| fork.to_string().into());
     let text = |commands| serde_json::to_string(commands).expect("commands have only string keys");
@@ -174,22 +174,22 @@ fn start(job: &RunJob) -> Result<Child, HarnessError> {
     let program = job.runner.clone().map_or_else(myself, Ok)?;
     let mut command = job.program.command(&program, &words(job));
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    // The thread that starts a child also waits for it.
+    // The parent-death signal is tied to the spawning thread. That is safe, as this thread also waits for the child.
     end_with_parent(&mut command, libc::SIGTERM);
     if let Some(folder) = &job.folder {
         command.current_dir(folder);
     }
-    // Ctrl-C on a terminal is the parent's.
+    // A separate process group keeps the terminal's Ctrl-C from reaching the child.
     command.process_group(0);
     command.envs(job.env.iter().map(|(name, value)| (name, value)));
     command.spawn().map_err(|cause| HarnessError::NoChild { cause })
 }
 
-/// What is left of a child.
+/// The result, resource usage and stderr of a child that has exited.
 struct Finished {
     judged: Result<Judged, HarnessError>,
     used: Used,
-    /// Its standard error, where that went nowhere.
+    /// The child's stderr; empty if it was forwarded.
     complained: String,
 }
 
@@ -200,7 +200,7 @@ fn finish(mut child: Child, job: &RunJob) -> Finished {
     let stderr = child.stderr.take().expect("stderr is piped");
     let pid = Pid::from_raw(child.id() as i32);
     let mut said = Vec::new();
-    // A child that ends before it has read or said everything shows in its exit.
+    // Pipe errors are ignored: if the child exits early, its exit status reports the problem.
     let complained = std::thread::scope(|scope| {
         scope.spawn(move || stdin.write_all(plan.as_bytes()));
         let complaints = scope.spawn(|| forward(stderr, job.says));
@@ -209,7 +209,7 @@ fn finish(mut child: Child, job: &RunJob) -> Finished {
             scope.spawn(move || {
                 while ended.recv_timeout(INTERRUPT_POLL) == Err(RecvTimeoutError::Timeout) {
                     if interrupt.asked() {
-                        // The child is not reaped yet, so the number is still its own.
+                        // The child has not been reaped, so its pid cannot have been reused.
                         let _ = kill(pid, Signal::SIGTERM);
                         return;
                     }
@@ -225,7 +225,7 @@ fn finish(mut child: Child, job: &RunJob) -> Finished {
     Finished { judged: answer(&said, exit, &complained), used, complained }
 }
 
-/// Prints a child's standard error, or returns it.
+/// Forwards a child's stderr line by line, or captures and returns it.
 fn forward(mut stderr: ChildStderr, says: Says) -> Vec<u8> {
     let mut kept = Vec::new();
     if says == Says::Nothing {
@@ -253,14 +253,14 @@ fn answer(said: &[u8], exit: Exit, complained: &str) -> Result<Judged, HarnessEr
     }
 }
 
-/// The last lines of what a child complained of.
+/// Returns the last lines of a child's stderr.
 fn tail(complained: &str) -> Vec<String> {
     let lines: Vec<&str> = complained.lines().collect();
     let last = &lines[lines.len().saturating_sub(STDERR_LINES)..];
     last.iter().map(ToString::to_string).collect()
 }
 
-/// How a process ended.
+/// Exit status of a process. `Lost` means that `wait4` failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Exit {
     Code(i32),
@@ -271,31 +271,31 @@ enum Exit {
 impl std::fmt::Display for Exit {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Exit::Code(0) => f.write_str("ended without an answer"),
-            Exit::Code(code) => write!(f, "ended with exit code {code}"),
-            Exit::Signal(signal) => write!(f, "was ended by signal {signal}"),
-            Exit::Lost => f.write_str("was lost"),
+            Exit::Code(0) => f.write_str("exited without a result"),
+            Exit::Code(code) => write!(f, "exited with code {code}"),
+            Exit::Signal(signal) => write!(f, "was killed by signal {signal}"),
+            Exit::Lost => f.write_str("could not be waited for"),
         }
     }
 }
 
-/// What a process used.
+/// CPU time and peak memory of a process.
 #[derive(Clone, Copy, Debug, Default)]
 struct Used {
     cpu_seconds: f64,
     peak_mb: f64,
 }
 
-/// Waits for a child and takes its usage, which `std` does not give.
-#[allow(unsafe_code, reason = "wait4 is the only way to one child's own CPU time")]
+/// Waits for a child and returns its exit status and resource usage. `std` does not expose the usage.
+#[allow(unsafe_code, reason = "only wait4 reports the CPU time of a single child")]
 fn reap(child: &Child) -> (Exit, Used) {
     let pid = child.id() as libc::pid_t;
     let mut status = 0;
-    // SAFETY: rusage is plain integers, for which all zero bytes are a value.
+    // SAFETY: rusage contains only integers, so all-zero bytes are a valid value.
     let mut usage: libc::rusage = unsafe { std::mem::zeroed() };
     loop {
-        // SAFETY: both pointers are to live locals of the right type; the pid is a child of ours
-        // that nobody else waits for.
+        // SAFETY: both pointers refer to live locals of the right type, and the pid is our own child, which no other
+        // code waits for.
         let reaped = unsafe { libc::wait4(pid, &raw mut status, 0, &raw mut usage) };
         if reaped == pid {
             break;
@@ -339,7 +339,7 @@ mod tests {
         let says = answer(b"", Exit::Code(101), "panicked at x\nindex out of range\n").unwrap_err();
         assert_eq!(
             says.to_string(),
-            "the child process ended with exit code 101\n  panicked at x\n  index out of range"
+            "the child process exited with code 101\n  panicked at x\n  index out of range"
         );
         let line = br#"{"harness":{"reason":"stuck","trace":["a","b"]}}"#;
         let says = answer(line, Exit::Code(0), "").unwrap_err();

@@ -1,4 +1,4 @@
-//! Which program plays the child: the simulator's own, or a test that runs itself again.
+//! Selects the executable for child processes: the simulator binary, or a test binary that re-executes itself.
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
@@ -10,25 +10,25 @@ use mettle_server::probe::NAMES;
 
 use crate::error::HarnessError;
 
-/// Makes a child of a test: the words of its command line, which the test harness would not let pass.
+/// Environment variable that marks a test process as a child. It carries the arguments, which libtest would reject.
 const WORDS: &str = "METTLE_SIM_CHILD";
-/// Stands between two words.
+/// Separator between the arguments in that variable.
 const BETWEEN: u8 = 0x1f;
 
-/// A program that can play the child, and what the parent has to know of its members.
+/// The kind of child process, and the probe names of the server that it simulates.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Program {
-    /// The test that runs itself again, by its full name; nothing for the simulator's own program.
+    /// Full name of the test to re-execute; `None` for the simulator binary.
     pub(crate) test: Option<&'static str>,
-    /// The names of its members' probes.
+    /// The server's probe names, needed to validate scenarios and plans.
     pub(crate) probes: &'static [&'static str],
 }
 
 impl Program {
-    /// `cargo sim`
+    /// The simulator binary, with Mettle's server.
     pub(crate) const SIMULATOR: Program = Program { test: None, probes: NAMES };
 
-    /// Its start as a child with these words.
+    /// Builds the command that starts a child with these arguments.
     pub(super) fn command(self, program: &Path, words: &[OsString]) -> Command {
         let mut command = Command::new(program);
         // The child derives the commands that it prints from this name.
@@ -43,13 +43,13 @@ impl Program {
     }
 }
 
-/// The words for this process, if it is the child of a test.
+/// Returns this process's child arguments, if a test started it as a child.
 pub(crate) fn words_of_a_test() -> Option<Vec<OsString>> {
     let words = std::env::var_os(WORDS)?.into_vec();
     Some(words.split(|byte| *byte == BETWEEN).map(|word| OsString::from_vec(word.into())).collect())
 }
 
-/// This very program, also when another build has taken its place on the disk meanwhile.
+/// Returns a path to the running executable. On Linux it stays valid if a rebuild replaces the file.
 pub(crate) fn myself() -> Result<PathBuf, HarnessError> {
     let running = Path::new("/proc/self/exe");
     if running.exists() {

@@ -1,31 +1,31 @@
-//! A failure as the test is told: what broke, and the smallest run in which it does.
+//! The failure that a simulation reports to the calling test.
 
 use std::fmt;
 use std::path::PathBuf;
 
-/// A run that breaks a guarantee, does not come back to life, or does too little to be judged.
+/// A run that violated a guarantee, failed to converge, or had too little activity to be checked.
 #[derive(Clone, Debug)]
 pub struct Failure {
     /// The first seed that fails.
     pub seed: u64,
-    /// Who found it: the name of a guarantee, or of an invariant.
+    /// Name of the check or invariant that failed.
     pub checker: String,
-    /// What was found, in words.
+    /// Description of the violation.
     pub reason: String,
-    /// Faults and operations of the smallest run that fails alike; nothing when there is none.
+    /// Size of the shrunk run, or `None` if the run could not be shrunk.
     pub smallest: Option<Smallest>,
-    /// The folder with the page, the history and the plan.
+    /// Report directory, with the HTML page, the history and the plan.
     pub report: PathBuf,
-    /// All of that for a person.
+    /// Human-readable summary, printed by `Display`.
     pub(super) page: String,
 }
 
-/// What is left of a run that was made small.
+/// Size of a shrunk run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Smallest {
-    /// Faults.
+    /// Number of faults.
     pub faults: u64,
-    /// Operations of clients.
+    /// Number of client operations.
     pub operations: u64,
 }
 

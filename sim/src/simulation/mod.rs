@@ -1,8 +1,8 @@
-//! A simulation inside a `#[test]` of any crate.
+//! Runs simulations from a `#[test]` in any crate.
 //!
-//! A process runs one simulation. So the test starts itself again for each seed, by its own name, and
-//! gives the plan to the new process. That one comes to the same call, runs the plan there and ends.
-//! Whatever stands before the call in the test happens in every process.
+//! A process can run only one simulation, so for each seed the test binary re-executes itself, filtered to the calling
+//! test, and passes the plan to that child. The child reaches the same call, runs the plan and exits. Any test code
+//! before the call therefore runs in every child too.
 
 mod failure;
 mod search;
@@ -22,12 +22,12 @@ use crate::parent;
 use crate::system::System;
 use crate::workload::Workload;
 
-/// Seeds that are run when nobody says.
+/// Default seeds.
 const SEEDS: Range<u64> = 0..10;
-/// How long a failure is made smaller when nobody says.
+/// Default time limit for shrinking a failure.
 const PATIENCE: Duration = Duration::from_mins(1);
 
-/// A scenario with its seeds, for a test.
+/// Builder for a test's simulation: a scenario, its seeds and optional customizations.
 #[must_use = "a simulation does nothing until it is run"]
 #[derive(Clone, Debug)]
 pub struct Simulation {
@@ -37,11 +37,11 @@ pub struct Simulation {
     custom: Custom,
 }
 
-/// A simulation of the scenario in a file, or of the text of one: whatever has several lines is text.
-/// The path begins where tests run, in the folder of their crate.
+/// Creates a simulation from a scenario file or from scenario text. An argument that contains a newline is text. A
+/// relative path starts at the test's working directory, which is the crate root.
 ///
-/// Time, network and disks are simulated only in a build with `--cfg madsim`; the folder of the crate
-/// says so in `.cargo/config.toml`:
+/// Time, network and disks are simulated only in a build with `--cfg madsim`. Set it in the crate's
+/// `.cargo/config.toml`:
 ///
 /// ```toml
 /// [target.'cfg(all())']
@@ -74,8 +74,8 @@ impl Simulation {
         Simulation { seeds, ..self }
     }
 
-    /// Runs another server than Mettle's own. It is not held to the [service rules](Simulation::service_rules), and
-    /// clients compact only if the scenario sets `compact_every`.
+    /// Tests a custom server instead of Mettle's. The [availability checks](Simulation::service_rules) are then off by
+    /// default, and clients compact only if the scenario sets `compact_every`.
     ///
     /// Only I/O through its `Platform` is simulated. `std::fs` and `std::net` use the real disk and network: a power
     /// loss does not touch such files, so a store that never syncs them passes.
@@ -84,15 +84,15 @@ impl Simulation {
         self
     }
 
-    /// Holds another server to the rules about availability too: the `service.*` checks, the trials after the last
-    /// fault, and rules such as that a leader without a quorum steps down.
+    /// Enables the availability checks for a custom server: the `service.*` checks, the directed tests after the last
+    /// fault, and liveness checks such as that a leader without a quorum steps down.
     pub fn service_rules(mut self) -> Simulation {
         self.custom.service_rules = true;
         self
     }
 
-    /// Has clients do this instead of what the scenario draws. Each client has a workload of its own;
-    /// clients are counted from 1.
+    /// Replaces the scenario's random traffic with a custom workload. `of_client` builds one workload per client;
+    /// clients are numbered from 1.
     pub fn workload<W: Workload + 'static>(
         mut self,
         of_client: impl Fn(u16) -> W + Send + Sync + 'static,
@@ -102,32 +102,32 @@ impl Simulation {
         self
     }
 
-    /// Holds a rule of one's own against each run, beside all that the judges ask for.
+    /// Adds a custom invariant, which is checked on each run along with the built-in checks.
     pub fn invariant(mut self, invariant: impl Invariant) -> Simulation {
         self.custom.invariants.push(Arc::new(invariant));
         self
     }
 
-    /// Makes a failure smaller for so long at most, instead of a minute.
+    /// Sets the time limit for shrinking a failure. The default is one minute.
     pub fn shrink_for(self, patience: Duration) -> Simulation {
         Simulation { patience, ..self }
     }
 
-    /// Runs the seeds, and panics with the first failure, made small.
+    /// Runs the seeds. If one fails, shrinks the first failure and panics with it.
     ///
     /// # Panics
-    /// When a run fails, and when there is none: the range of seeds is empty, the scenario cannot be read, the build is not
-    /// simulated, or this is no test.
+    /// If a run fails, or if no run can start: the seed range is empty, the scenario is invalid, the build is not
+    /// simulated, or the caller is not a test.
     pub fn run(self) {
         if let Some(failure) = self.find() {
             panic!("{failure}");
         }
     }
 
-    /// Runs the seeds, and answers the first failure, made small.
+    /// Runs the seeds and returns the first failure, shrunk.
     ///
     /// # Panics
-    /// When a run comes to no verdict at all, as [`Simulation::run`] does.
+    /// If no run can start (see [`Simulation::run`]), or if a run ends without a verdict.
     pub fn find(self) -> Option<Failure> {
         crate::name_the_build();
         if let Some(words) = parent::words_of_a_test() {

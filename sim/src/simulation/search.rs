@@ -1,4 +1,4 @@
-//! Looks for the first seed that fails, and makes its run small.
+//! Finds the first failing seed of a test's simulation and shrinks its run.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -16,10 +16,10 @@ use crate::error::HarnessError;
 use crate::parent::{self, Program, RunJob};
 use crate::{command, planner};
 
-/// Reports of tests, below the folder that cargo builds in.
+/// Directory for the reports of tests, under Cargo's target directory.
 const FOLDER: &str = "simulations";
 
-/// The first failure in the order of the seeds.
+/// Returns the failure with the lowest seed, if any seed fails.
 pub(super) fn first_failure(simulation: &Simulation) -> Result<Option<Failure>, HarnessError> {
     if simulation.seeds.is_empty() {
         return Err(HarnessError::NoSeeds);
@@ -39,26 +39,26 @@ pub(super) fn first_failure(simulation: &Simulation) -> Result<Option<Failure>, 
     Ok(Some(failing.told(simulation, program, folder)))
 }
 
-/// The test on whose thread this is: the harness of tests names it so.
+/// Returns the name of the calling test, which libtest gives to the test's thread.
 fn this_test() -> Result<&'static str, HarnessError> {
     static BEGUN: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
     let thread = std::thread::current();
     let name = thread.name().filter(|name| *name != "main").ok_or(HarnessError::NotInATest)?;
-    // A test has one simulation, so this is kept once for each.
+    // The leak is bounded: a test may run only one simulation.
     let name: &'static str = name.to_owned().leak();
     let is_first = BEGUN.lock().unwrap_or_else(PoisonError::into_inner).insert(name);
     if is_first { Ok(name) } else { Err(HarnessError::TwoInATest { test: name.to_owned() }) }
 }
 
-/// Where the reports of a test go: `target/simulations/module-test`.
+/// Returns a test's report directory: `target/simulations/module-test`.
 fn folder(test: &str) -> Result<PathBuf, HarnessError> {
     let program = std::env::current_exe().map_err(|cause| HarnessError::NoProgram { cause })?;
-    // The program is target/PROFILE/deps/NAME.
+    // The test binary is target/PROFILE/deps/NAME.
     let target = program.ancestors().nth(3).unwrap_or(Path::new("target"));
     Ok(target.join(FOLDER).join(test.replace("::", "-")))
 }
 
-/// A run that failed, and its report.
+/// The plan and verdict of a failed run.
 struct Failing {
     plan: Plan,
     verdict: Verdict,
@@ -97,7 +97,7 @@ fn scenario(source: &str, probes: &[&str]) -> Result<Scenario, HarnessError> {
     })
 }
 
-/// Runs a plan for its report; nothing when it passes.
+/// Runs a plan and writes its report. Returns `None` if the run passes.
 fn failing(program: Program, plan: Plan, folder: &Path) -> Result<Option<Failing>, HarnessError> {
     let mut job = RunJob::by(program, plan);
     job.report = Some(folder.to_owned());
@@ -107,7 +107,7 @@ fn failing(program: Program, plan: Plan, folder: &Path) -> Result<Option<Failing
 }
 
 impl Failing {
-    /// What the test is told, after the run was made as small as the time allows.
+    /// Shrinks the run within the time limit and builds the [`Failure`] for the test.
     fn told(self, simulation: &Simulation, program: Program, folder: PathBuf) -> Failure {
         let Failing { plan, verdict } = self;
         let checker = verdict.checker.clone().unwrap_or_default();
@@ -124,10 +124,10 @@ impl Failing {
                 let command::Left { faults, operations, .. } = shrunk.left;
                 (small, Some(Smallest { faults, operations }), shrunk.page)
             }
-            // A run that did too little gets no better when it does less.
+            // For example, a run that failed for too little activity cannot be shrunk.
             Err(why) => {
                 let page = folder.join("index.html");
-                let why = format!("no smaller run: {why}\n  report     {}", page.display());
+                let why = format!("not shrunk: {why}\n  report     {}", page.display());
                 (folder, None, why)
             }
         };

@@ -1,4 +1,4 @@
-//! `real --endpoints` on a TLS cluster of etcd that another client uses too.
+//! Tests `real --endpoints` against an etcd cluster with TLS that another client also uses.
 
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use crate::{read, wait_until};
 
 const TLS: [&str; 3] = ["--cacert=ca.pem", "--cert=own.pem", "--key=own.key"];
 
-/// Three members that demand a client certificate.
+/// A local three-member etcd cluster that requires client certificates.
 struct Cluster {
     directory: PathBuf,
     endpoints: String,
@@ -60,7 +60,7 @@ impl Cluster {
         cluster
     }
 
-    /// Standard output of etcdctl.
+    /// Runs etcdctl against the cluster and returns its stdout.
     fn etcdctl(&self, words: &str) -> String {
         let mut etcdctl = Command::new("etcdctl");
         etcdctl.args(["--endpoints", &self.endpoints]).args(TLS).args(words.split(' '));
@@ -91,7 +91,7 @@ impl Cluster {
         (run, keys.lines().next().unwrap().to_owned())
     }
 
-    /// Ends a run as Ctrl-C does, and returns its verdict.
+    /// Stops a run with SIGINT, checks that it deleted its keys, and returns its verdict.
     fn end(&self, mut run: Child) -> Value {
         kill(Pid::from_raw(run.id() as i32), Signal::SIGINT).unwrap();
         run.wait().unwrap();
@@ -109,7 +109,7 @@ impl Drop for Cluster {
     }
 }
 
-/// Writes an authority, and one certificate for servers and clients.
+/// Writes a CA certificate, and one certificate and key that servers and clients share.
 fn certify(directory: &Path) {
     let (authority_key, key) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
     let mut authority = CertificateParams::new(vec![]).unwrap();

@@ -1,4 +1,4 @@
-//! `cargo sim real` on three processes of `mettled` or etcd, and what is left when it is interrupted: nothing.
+//! Tests `cargo sim real` on three `mettled` or etcd processes, including cleanup after an interrupt.
 // The simulated build has no real processes, and only lints this target.
 #![cfg_attr(madsim, no_main)]
 #![cfg(not(madsim))]
@@ -17,13 +17,13 @@ use std::time::{Duration, Instant};
 use mettle_checker::service::{LATENCY, THROUGHPUT};
 use serde_json::{Value, json};
 
-/// How long members may take to start, and to be gone.
+/// Timeout for members to start or to exit.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// The scenario of this folder.
+/// The short scenario that most of these tests run.
 const SHORT: &str = "sim/tests/real/short.toml";
 
-/// How often each fault of that scenario fires, and how often it is skipped.
+/// Each fault of that scenario, with how often it fires and how often it is skipped.
 const FAULTS: [(&str, u64, u64); 4] =
     [("kill", 1, 0), ("partition", 1, 0), ("pause", 1, 0), ("clock_step", 0, 1)];
 
@@ -31,11 +31,11 @@ fn main() -> std::process::ExitCode {
     mettle_testing::main()
 }
 
-/// The command on a scenario and a server. All that it writes goes to a folder of this name.
+/// Builds the `real` command for a scenario and a server. Returns it with the directory that receives all its files.
 fn real(name: &str, scenario: &str, server: &Path) -> (Command, PathBuf) {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("real-{name}"));
     let _ = std::fs::remove_dir_all(&folder);
-    std::fs::create_dir_all(&folder).expect("the folder for tests can be written");
+    std::fs::create_dir_all(&folder).expect("the test directory is writable");
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("a crate of the workspace");
     let mut command = Command::new(env!("CARGO_BIN_EXE_mettle-sim"));
     command
@@ -49,7 +49,7 @@ fn real(name: &str, scenario: &str, server: &Path) -> (Command, PathBuf) {
     (command, folder)
 }
 
-/// The server, which the tests of `mettle-server` have built beside this program.
+/// Returns the path of `mettled`, which the tests of `mettle-server` build next to the simulator binary.
 fn mettled() -> PathBuf {
     let program = Path::new(env!("CARGO_BIN_EXE_mettle-sim")).with_file_name("mettled");
     assert!(program.exists(), "build the server first: cargo build --bin mettled");
@@ -69,7 +69,7 @@ fn three_processes_pass_a_scenario() {
     assert!(folder.join("report/index.html").is_file());
     let left: Vec<_> = std::fs::read_dir(&folder).unwrap().flatten().collect();
     let kept = if status.success() { 1 } else { 2 };
-    assert_eq!(left.len(), kept, "the data is kept of a run that did not pass: {left:?}");
+    assert_eq!(left.len(), kept, "member data remains only if the run failed: {left:?}");
 }
 
 #[test(slow)]
@@ -104,7 +104,7 @@ fn a_real_etcd_is_struck_and_stays_linearizable() {
     assert!(verdict["examined"]["linearizability"].as_u64().unwrap() > 0, "{said}");
     let findings = verdict["findings"].as_array().unwrap();
     let is_of_watches = |found: &Value| found["checker"].as_str().unwrap().starts_with("watch.");
-    assert!(findings.iter().all(is_of_watches), "Mettle's own promises do not count: {said}");
+    assert!(findings.iter().all(is_of_watches), "only watch checks may fail on etcd: {said}");
     assert!(
         verdict["examined"]["service.pending"].is_null() && said.contains("only etcd's documented")
     );
@@ -125,7 +125,7 @@ fn nothing_is_left_of_a_run_that_is_interrupted() {
     });
 }
 
-/// Whether the only findings are slow responses, which a busy test machine causes by itself.
+/// Returns whether the only findings are slow responses, which a busy test machine can cause.
 fn was_slow(findings: &Value) -> bool {
     let is_slow = |found: &Value| found["checker"] == LATENCY || found["checker"] == THROUGHPUT;
     findings.as_array().is_some_and(|all| !all.is_empty() && all.iter().all(is_slow))
@@ -140,26 +140,26 @@ fn only_slow_responses_are_excused() {
     }
 }
 
-/// Each fault of a run: its name, how often it fired, and how often it was skipped.
+/// Returns each fault's name, how often it fired and how often it was skipped.
 fn faults(verdict: &Value) -> Vec<(&str, u64, u64)> {
     let faults = verdict["faults"].as_array().expect("a verdict counts its faults");
     let counts = faults.iter().map(|fault| {
-        // A count of 0 is left out.
+        // The verdict omits counts of 0.
         let count = |key: &str| fault[key].as_u64().unwrap_or_default();
         (fault["name"].as_str().expect("a fault has a name"), count("fired"), count("skipped"))
     });
     counts.collect()
 }
 
-/// A file of a report.
+/// Reads a JSON file of a report.
 fn read(file: &Path) -> Value {
     let text = std::fs::read_to_string(file).expect("the run has written its report");
     serde_json::from_str(&text).expect("the file is JSON")
 }
 
-/// How many servers run with data in this folder.
+/// Counts the running server processes whose data is in this directory.
 fn members(folder: &Path) -> usize {
-    let folder = folder.to_str().expect("the folder has a name in UTF-8");
+    let folder = folder.to_str().expect("the directory's path is UTF-8");
     let processes = std::fs::read_dir("/proc").into_iter().flatten().flatten();
     let words = processes.filter_map(|it| std::fs::read(it.path().join("cmdline")).ok());
     let is_member = |words: &Vec<u8>| {
@@ -172,7 +172,7 @@ fn members(folder: &Path) -> usize {
 fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
     let end = Instant::now() + PATIENCE;
     while !is_so() {
-        assert!(Instant::now() < end, "not in time: {what}");
+        assert!(Instant::now() < end, "timed out waiting until {what}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }

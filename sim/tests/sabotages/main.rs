@@ -1,13 +1,13 @@
-//! Wakes every sabotage of the simulator, one at a time, and demands that somebody notices.
+//! Enables each sabotage (a deliberate bug in the simulator itself), one at a time, and checks that it is detected.
 //!
-//! Who notices is not told of sabotages. It is one of these:
+//! The detectors know nothing about sabotages. Each sabotage is detected by one of these:
 //!
-//! - a small sweep, whose verdict is no pass any more;
-//! - the golden facts of that sweep: what such a run has always looked at, met and done;
+//! - a small sweep, which no longer passes;
+//! - that sweep's expected coverage counters, one of which drops to zero;
 //! - a unit test of the simulator;
-//! - `cargo sim same`, for the leaks: sources of chance that a run must not have.
+//! - `cargo sim same`, for the leaks, which are sources of nondeterminism.
 //!
-//! Beside them, the same sweeps have to pass and have all their facts while every sabotage sleeps.
+//! With no sabotage enabled, the same sweeps must pass and have all their expected coverage.
 
 #![allow(
     clippy::disallowed_methods,
@@ -29,7 +29,7 @@ use story::{CUT, POWER, QUIET, Story};
 
 fn main() -> ExitCode {
     if cfg!(madsim) {
-        // The build that is simulated has nothing to start from here.
+        // These tests start the simulator as a child process, so they run only in the non-simulated build.
         return ExitCode::SUCCESS;
     }
     let clean = [QUIET, CUT, POWER].map(|story| {
@@ -46,19 +46,19 @@ fn main() -> ExitCode {
     mettle_testing::run(clean.into_iter().chain([same]).chain(sabotages).collect())
 }
 
-/// Who has to notice a sabotage.
+/// The detector that must catch a sabotage.
 enum Notices {
-    /// The sweep of a story, in these words.
+    /// A sweep of this scenario, whose failure must contain this text.
     Sweep(Story, &'static str),
-    /// This unit test.
+    /// The unit tests with this name prefix.
     Test(&'static str),
     /// `cargo sim same`.
     Same,
-    /// The trial of this leak, which is no longer caught.
+    /// The test of this leak, which the sabotage must hide from `cargo sim same`.
     Leak(&'static str),
 }
 
-/// A name without an entry here fails: a sabotage that nobody looks for shows nothing.
+/// Returns a sabotage's detector. Panics for an unlisted name, so that no sabotage goes untested.
 fn noticed_by(name: &str) -> Notices {
     use Notices::{Leak, Same, Sweep, Test};
     match name {
@@ -96,24 +96,26 @@ fn noticed_by(name: &str) -> Notices {
         }
         "both surroundings are alike" => Leak("leak: environment"),
         leak if leak.starts_with("leak: ") => Same,
-        other => panic!("nobody is named who notices `{other}`"),
+        other => panic!("no detector is listed for the sabotage `{other}`"),
     }
 }
 
 impl Notices {
-    /// Wakes the sabotage. The seed keeps the reports of trials apart that run at the same time.
+    /// Enables the sabotage and checks that it is detected. Distinct seeds keep the reports of parallel tests apart.
     fn notices(&self, name: &str, seed: u64) -> Result<(), Failed> {
         match self {
             Notices::Sweep(story, words) => match complaint(story, Some(name))? {
                 Some(complaint) if complaint.contains(words) => Ok(()),
-                Some(other) => Err(Failed::from(format!("`{words}` is not in this: {other}"))),
-                None => Err(Failed::from("the sweep passes and has all its facts")),
+                Some(other) => Err(Failed::from(format!("expected `{words}` in: {other}"))),
+                None => Err(Failed::from("the sweep passed with all its expected coverage")),
             },
             Notices::Test(test) => unit_tests::notice(test, name),
             Notices::Same => match difference(Some(name), seed)? {
                 Some(told) if told.contains("first difference: trace.ndjson line") => Ok(()),
-                Some(other) => Err(Failed::from(format!("no event is named: {other}"))),
-                None => Err(Failed::from("both runs are the same")),
+                Some(other) => {
+                    Err(Failed::from(format!("no differing event is reported: {other}")))
+                }
+                None => Err(Failed::from("the two runs are identical")),
             },
             Notices::Leak(leak) => match difference(Some(&format!("{name},{leak}")), seed)? {
                 None => Ok(()),
@@ -123,7 +125,7 @@ impl Notices {
     }
 }
 
-/// A story of which nobody complains.
+/// Checks that a scenario passes with all its expected coverage when no sabotage is enabled.
 fn passes(story: &Story) -> Result<(), Failed> {
     match complaint(story, None)? {
         None => Ok(()),
@@ -131,13 +133,13 @@ fn passes(story: &Story) -> Result<(), Failed> {
     }
 }
 
-/// What a sweep of a story complains of: its verdict, or facts that are missing.
+/// Sweeps a scenario and returns its failures and missing coverage, if there are any.
 fn complaint(story: &Story, sabotage: Option<&str>) -> Result<Option<String>, Failed> {
     let mut sweep = Command::new(simulator()?);
     sweep.arg("sweep").arg(story.path()).args(["--seeds", story.seeds, "--jobs", "1", "--json"]);
     let output = output(sweep.env(VARIABLE, sabotage.unwrap_or_default()))?;
     let summary: serde_json::Value = serde_json::from_slice(&output.stdout)
-        .map_err(|error| format!("{error} in the object of {}", told(&sweep, &output)))?;
+        .map_err(|error| format!("{error} in the JSON output of {}", told(&sweep, &output)))?;
     let missing = story.missing(&summary).map(|fact| format!("missing: {fact}\n"));
     let complaint: String = missing.collect();
     if output.status.success() {
@@ -146,7 +148,7 @@ fn complaint(story: &Story, sabotage: Option<&str>) -> Result<Option<String>, Fa
     Ok(Some(format!("{}\n{complaint}", summary["failures"])))
 }
 
-/// What `same` tells of two runs of the shortest story; nothing if they are one and the same.
+/// Runs `same` on the shortest scenario. Returns its output if the two runs differ.
 fn difference(sabotage: Option<&str>, seed: u64) -> Result<Option<String>, Failed> {
     let mut same = Command::new(simulator()?);
     same.args(["same", "sim/tests/sabotages/alone.toml", "--seed", &seed.to_string()]);

@@ -1,4 +1,4 @@
-//! Small sweeps, each with its golden facts: what such runs have always looked at, met and done.
+//! The small sweeps of the sabotage tests, each with the coverage counters that it must reach.
 
 use std::path::PathBuf;
 
@@ -6,18 +6,18 @@ use serde_json::Value;
 
 use crate::simulated::root;
 
-/// A scenario beside this file, and what its sweep has to show.
+/// A scenario in this directory, with its seeds and expected coverage.
 #[derive(Clone, Copy)]
 pub(crate) struct Story {
-    /// The file's name without its ending.
+    /// File name without the extension.
     pub(crate) file: &'static str,
-    /// Which seeds.
+    /// The value of `--seeds`.
     pub(crate) seeds: &'static str,
-    /// Names that the sweep counts in `examined` or `seen`.
+    /// Counters in the sweep's `examined` or `seen` that must not be zero.
     facts: &'static [&'static str],
 }
 
-/// Traffic of every kind, and no fault.
+/// Every kind of traffic, without faults.
 pub(crate) const QUIET: Story = Story {
     file: "quiet",
     seeds: "1..2",
@@ -85,12 +85,12 @@ pub(crate) const POWER: Story = Story {
 };
 
 impl Story {
-    /// The scenario's file.
+    /// Returns the path of the scenario file.
     pub(crate) fn path(&self) -> PathBuf {
         root().join("sim/tests/sabotages").join(self.file).with_extension("toml")
     }
 
-    /// The facts that a sweep has no count of.
+    /// Returns the expected counters that are zero or absent in a sweep's JSON summary.
     pub(crate) fn missing<'a>(
         &self,
         summary: &'a Value,

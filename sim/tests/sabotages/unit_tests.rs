@@ -1,11 +1,11 @@
-//! The simulator's unit tests, compiled into the simulated world, while a sabotage is awake.
+//! Runs the simulator's unit tests in the simulated build, with a sabotage enabled.
 
 use mettle_sim::sabotage::VARIABLE;
 use mettle_testing::Failed;
 
 use crate::simulated::{cargo, output, told};
 
-/// Runs the tests whose names begin so: at least one has to fail while the sabotage is awake.
+/// Runs the tests with this name prefix, and checks that at least one fails while the sabotage is enabled.
 pub(crate) fn notice(tests: &str, sabotage: &str) -> Result<(), Failed> {
     let mut run = cargo("test", "sim-test");
     // The same selection as in `cargo ci all unit-sim`, so that both share one build.

@@ -1,4 +1,4 @@
-//! Results name their build, and commands refuse a report whose run they do not reproduce.
+//! Tests that results record their build, and that commands reject a report whose run they cannot reproduce.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::simulated::simulator;
 use super::workspace::Workspace;
 
-/// A run of one member that loses a write.
+/// Arguments for a single-member run that loses a write.
 const FAILS: &str = "run scenarios/planted/plans/R2.json --plant R2 --quiet --report-dir r";
 
 fn holds(text: &str, words: &str) -> Result<(), Failed> {

@@ -1,21 +1,21 @@
-//! Every command and every flag of `cargo sim` that the manual names, with tiny arguments.
+//! Runs every `cargo sim` command and flag that the manual mentions, with minimal arguments.
 //!
-//! `named` fails when the manual names a command or a flag that no line here has.
+//! `named` fails if the manual mentions a command or flag that is missing here.
 
 use super::session::Sign::{Beside, File, Json, Out, That};
 use super::session::{Line, Session, value_at};
 
-/// Each session is a test.
+/// The fast sessions. Each is one test.
 pub(super) static SESSIONS: [Session; 6] = [
     Session { name: "without a run", lines: WITHOUT_A_RUN },
     Session { name: "run and replay", lines: RUN_AND_REPLAY },
     Session { name: "same", lines: SAME },
-    Session { name: "shares of a sweep", lines: SHARES },
-    Session { name: "bounds of a sweep", lines: BOUNDS },
+    Session { name: "shards of a sweep", lines: SHARES },
+    Session { name: "limits of a sweep", lines: BOUNDS },
     Session { name: "planted and ablate", lines: PLANTED },
 ];
 
-/// Sessions that search for a smaller run, which is slow.
+/// The sessions that shrink a run, which is slow.
 pub(super) static SEARCHES: [Session; 2] = [
     Session { name: "a sweep that shrinks", lines: SWEEP_SHRINKS },
     Session { name: "after a failure", lines: AFTER_A_FAILURE },
@@ -120,24 +120,25 @@ const SAME: &[Line] = &[
     Line {
         words: "same smoke/basic-1 --seeds 1..3",
         code: 0,
-        signs: &[Out("2 runs the same, 0 different")],
+        signs: &[Out("2 runs identical, 0 different")],
     },
 ];
 
 const SHARES: &[Line] = &[
     Line {
-        words: "sweep smoke/basic-1 --seeds 1..4 --shard 1/2 --keep kept/1 --same 100% --jobs 1 --json",
+        words: "sweep smoke/basic-1 --seeds 1..4 --shard 1/2 --checkpoint kept/1 --same 100% --jobs 1 --json",
         code: 0,
         signs: &[Json("/pass", "2"), Json("/repeated", "2"), Beside("1 at a time")],
     },
     Line {
+        // `--keep` is an alias of `--checkpoint`.
         words: "sweep smoke/basic-1 --seeds 1..4 --shard 1/2 --keep kept/1 --same 100%",
         code: 0,
-        signs: &[Out("goes on where kept/1 ends: 2 runs made before")],
+        signs: &[Out("resuming from kept/1: 2 runs already done")],
     },
-    Line { words: "merge kept/1", code: 3, signs: &[Out("share 2/2 is missing")] },
+    Line { words: "merge kept/1", code: 3, signs: &[Out("shard 2/2 is missing")] },
     Line {
-        words: "sweep smoke/basic-1 --seeds 1..4 --shard 2/2 --keep kept/2 --same 100% --junit 2.xml",
+        words: "sweep smoke/basic-1 --seeds 1..4 --shard 2/2 --checkpoint kept/2 --same 100% --junit 2.xml",
         code: 0,
         signs: &[Out("1 run: 1 pass"), File("2.xml", "name=\"seed 2\"")],
     },
@@ -158,7 +159,7 @@ const BOUNDS: &[Line] = &[
         code: 0,
         signs: &[
             Json("/stopped/hours", "0.0001"),
-            That("the seeds are those of a text", has_seeds_of_a_text),
+            That("the seeds are derived from --seed-base", has_seeds_of_a_text),
         ],
     },
     Line {
@@ -189,17 +190,23 @@ const AFTER_A_FAILURE: &[Line] = &[
         signs: &[Json("/verdict", "\"broken\"")],
     },
     Line {
+        words: "replay failed --before-violation --check linearizability",
+        code: 0,
+        signs: &[Beside("before linearizability: "), Out(" s, after event ")],
+    },
+    Line {
+        // `--checker` is an alias of `--check`.
         words: "replay failed --before-violation --checker linearizability",
         code: 0,
         signs: &[Beside("before linearizability: "), Out(" s, after event ")],
     },
     Line {
-        words: "shrink failed --checker linearizability --max-seconds 1",
+        words: "shrink failed --check linearizability --max-seconds 1",
         code: 1,
-        signs: &[Out("\n  linearizability"), Out("; the same command goes on")],
+        signs: &[Out("\n  linearizability"), Out("; rerun the command to resume")],
     },
     Line {
-        words: "why failed --checker linearizability --max-seconds 2 --json",
+        words: "why failed --check linearizability --max-seconds 2 --json",
         code: 1,
         signs: &[Json("/checker", "\"linearizability\""), Json("/plants", "[\"R2\"]")],
     },
@@ -222,8 +229,8 @@ const PLANTED: &[Line] = &[
     Line {
         words: "ablate R2 --max-seeds 1 --json",
         code: 0,
-        // The observer sees this bug before the first fault.
-        signs: &[Json("/bugs/0/seed", "1"), Beside("none is needed")],
+        // A run-time check catches this bug before the first fault.
+        signs: &[Json("/bugs/0/seed", "1"), Beside("no fault needed")],
     },
 ];
 
@@ -231,19 +238,19 @@ fn is_the_schema(text: &str) -> bool {
     text.trim_end() == include_str!("../../../scenarios/schema.json").trim_end()
 }
 
-/// The members that have a column on the page of a run that stopped.
+/// Returns the members that have a column in the state table of a stopped replay.
 fn shown(page: &str) -> Vec<&str> {
     page.lines().nth(1).unwrap_or_default().split_whitespace().collect()
 }
 
-/// Whatever is awake at the stop still does its work, so some events may follow.
+/// Tasks that are already runnable at the stop still run, so a few more events may follow.
 fn stops_at_event_1000(page: &str) -> bool {
     let last_word = page.lines().next().and_then(|head| head.rsplit(' ').next());
     let events = last_word.and_then(|word| word.parse::<u64>().ok());
     events.is_some_and(|events| (1000..1200).contains(&events))
 }
 
-/// Each event lies between 3 s and 4 s, is at m2 or at no member, and is about raft or disk.
+/// Returns whether each event is between 3 s and 4 s, is at m2 or cluster-wide, and has the topic raft or disk.
 fn is_in_window(listing: &str) -> bool {
     listing.lines().all(|line| {
         let columns: Vec<&str> = line.split_whitespace().collect();
@@ -252,7 +259,7 @@ fn is_in_window(listing: &str) -> bool {
     })
 }
 
-/// The first seed of a day has 14 digits. That of a text has 15, and ends with six zeros as well.
+/// A date's first seed has 14 digits. One derived from `--seed-base` has 15, and also ends in six zeros.
 fn has_seeds_of_a_text(summary: &str) -> bool {
     let seeds = value_at(summary, "/seeds").unwrap_or_default();
     let first = seeds.as_str().and_then(|seeds| seeds.split("..").next());

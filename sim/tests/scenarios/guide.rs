@@ -1,4 +1,4 @@
-//! The console lines of the guides, typed as they stand there: a failing run, and a first scenario.
+//! Runs the console examples of the guides exactly as written, and compares the output with what they quote.
 
 use std::process::Command;
 
@@ -7,19 +7,19 @@ use mettle_testing::Failed;
 use super::simulated::{output, root, simulator, told};
 use super::workspace::Workspace;
 
-/// Exit code of a broken guarantee.
+/// Exit code for a violated guarantee.
 const BROKEN: i32 = 1;
-/// The heading of the example.
+/// Heading of the example in the README.
 const EXAMPLE: &str = "## Example: find, shrink and explain a bug";
 
-/// A command of a guide, and the lines that the guide quotes of its answer.
+/// A command from a guide, and the output lines that the guide quotes for it.
 struct Typed<'r> {
     words: &'r str,
     quoted: Vec<&'r str>,
 }
 
-/// Every command of the example answers, and says what README quotes of it. The guide of the night goes on
-/// with the same report folders, so its commands follow in this trial.
+/// Checks that each command of the README's example prints what the README quotes. The nightly guide uses the same
+/// report directories, so its commands run afterwards in the same test.
 pub(super) fn first_failure() -> Result<(), Failed> {
     let readme = std::fs::read_to_string(root().join("README.md"))?;
     let example = readme.split_once(EXAMPLE).ok_or("README has no example")?.1;
@@ -28,7 +28,7 @@ pub(super) fn first_failure() -> Result<(), Failed> {
         let mut words = example.iter().flat_map(|typed| typed.words.split_whitespace());
         words
             .find(|word| word.starts_with(place))
-            .ok_or_else(|| format!("no folder in {place} is named"))
+            .ok_or_else(|| format!("the example names no directory under {place}"))
     };
     let (report, shrunk) = (folder("target/reports/")?, folder("target/shrunk/")?);
     for folder in [report, shrunk] {
@@ -40,27 +40,27 @@ pub(super) fn first_failure() -> Result<(), Failed> {
     }
     let quiet = says(&format!("{} --quiet", example[0].words))?;
     if quiet.lines().count() != 1 || !quiet.contains(report) {
-        return Err(format!("--quiet says other than one line with the report:\n{quiet}").into());
+        return Err(format!("--quiet must print one line with the report path:\n{quiet}").into());
     }
     let page = std::fs::read_to_string(root().join(report).join("index.html"))?;
     let next = format!("cargo sim shrink {report}");
     if !page.contains(&next) {
-        return Err(format!("the page does not say {next}").into());
+        return Err(format!("the HTML report does not contain `{next}`").into());
     }
-    let night = std::fs::read_to_string(root().join("ci/nightly/README.md"))?;
+    let night = std::fs::read_to_string(root().join("docs/nightly.md"))?;
     all_answer(&typed(&night), says)
 }
 
-/// The commands of the guide to scenarios pass. Their sweep makes two runs, since more take too long.
+/// Checks that the commands of the scenario guide pass. Its sweep is reduced to two seeds to save time.
 pub(super) fn first_scenario() -> Result<(), Failed> {
-    let guide = std::fs::read_to_string(root().join("scenarios/README.md"))?;
+    let guide = std::fs::read_to_string(root().join("docs/scenarios.md"))?;
     let guide = guide.replace("--seeds 1..20", "--seeds 1..3");
     let workspace = Workspace::new("first scenario")?;
     all_answer(&typed(&guide), |words| Ok(workspace.run(words, 0)?.out))?;
     workspace.remove()
 }
 
-/// Runs the commands in their order. Each one has to say what its guide quotes.
+/// Runs the commands in order, and checks that each prints the lines that its guide quotes.
 fn all_answer(
     commands: &[Typed<'_>],
     answer: impl Fn(&str) -> Result<String, Failed>,
@@ -72,13 +72,13 @@ fn all_answer(
         let said = answer(words)?;
         let missing = quoted.iter().find(|line| !holds(&said, line));
         if let Some(line) = missing {
-            return Err(format!("{words}\nthe guide quotes: {line}\nit says:\n{said}").into());
+            return Err(format!("{words}\nthe guide quotes: {line}\nactual output:\n{said}").into());
         }
     }
     Ok(())
 }
 
-/// The commands of `cargo sim` in a text, in their order.
+/// Extracts the `cargo sim` commands from a guide, in order.
 fn typed(text: &str) -> Vec<Typed<'_>> {
     let mut all: Vec<Typed<'_>> = Vec::new();
     let mut is_answer = false;
@@ -96,7 +96,7 @@ fn typed(text: &str) -> Vec<Typed<'_>> {
     all
 }
 
-/// What a command says; it has to say something, and to find the failure or to stop before it.
+/// Runs a command and returns its stdout, which must not be empty. It must find the failure or stop before it.
 fn says(words: &str) -> Result<String, Failed> {
     let mut command = Command::new(simulator()?);
     let output = output(command.args(words.split_whitespace()))?;
@@ -107,8 +107,8 @@ fn says(words: &str) -> Result<String, Failed> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// Whether an answer holds a line that is quoted. Numbers differ with each change of the server; `…` stands for
-/// whatever does.
+/// Returns whether the output contains a quoted line. Numbers are ignored, because they change with the server. `…`
+/// matches any text.
 fn holds(said: &str, quoted: &str) -> bool {
     let said = stable(said);
     let mut rest = said.as_str();
@@ -121,7 +121,7 @@ fn holds(said: &str, quoted: &str) -> bool {
     })
 }
 
-/// The words of a text without its lines, its numbers, and the units and plurals that depend on these.
+/// Normalizes text for comparison: drops line breaks and numbers, and the units and plurals that depend on them.
 fn stable(text: &str) -> String {
     let word = |word: &str| {
         let has_digit = word.contains(|letter: char| letter.is_ascii_digit());

@@ -1,4 +1,4 @@
-//! Saved plans and reference scenarios: the server passes each, and each still catches its planted bug.
+//! Tests that each saved plan and reference scenario passes without its planted bug and fails with it.
 
 use std::path::Path;
 use std::process::Command;
@@ -10,17 +10,17 @@ use mettle_testing::Failed;
 use super::simulated::{output, root, simulator, succeeds, told};
 use super::workspace::Workspace;
 
-/// The server passes a plan.
+/// Checks that the server passes a plan.
 pub(super) fn passes(plan: &Path) -> Result<(), Failed> {
     succeeds(Command::new(simulator()?).arg("run").arg(plan))
 }
 
-/// Every saved plan, those of regressions included, fails with its bug and passes without.
+/// Checks that every saved plan, including those of regressions, fails with its bug and passes without it.
 pub(super) fn of_planted_bugs() -> Result<(), Failed> {
-    succeeds(Command::new(simulator()?).args(["planted", "--kept"]))
+    succeeds(Command::new(simulator()?).args(["planted", "--saved"]))
 }
 
-/// A reference scenario passes, and fails with the bug that it is named after.
+/// Checks that a reference scenario passes, and fails with the bug that it is named after.
 pub(super) fn reference(scenario: &Path) -> Result<(), Failed> {
     let mut run = Command::new(simulator()?);
     succeeds(run.arg("run").arg(scenario).args(["--seed", "1"]))?;
@@ -28,7 +28,7 @@ pub(super) fn reference(scenario: &Path) -> Result<(), Failed> {
     if ended.status.code() == Some(1) { Ok(()) } else { Err(told(&run, &ended).into()) }
 }
 
-/// One `--renew` replaces a plan that cannot catch its bug, and converts a plan of version 1 on redb.
+/// Checks that one `--renew` replaces a plan that cannot catch its bug, and converts a version 1 plan that uses redb.
 pub(super) fn are_renewed() -> Result<(), Failed> {
     let workspace = Workspace::new("renew")?;
     let file = |bug| format!("scenarios/planted/plans/{bug}.json");
@@ -41,11 +41,12 @@ pub(super) fn are_renewed() -> Result<(), Failed> {
     on_redb.limits.redb = 1;
     workspace.write(&file("R2"), &on_redb.print())?;
     workspace.write("Cargo.toml", "[workspace]\n")?;
-    let stale = workspace.run("planted --kept R2 C15", 1)?.out;
+    let stale = workspace.run("planted --saved R2 C15", 1)?.out;
     if !stale.contains("C15.json is stale") || !stale.contains("--renew R2 C15") {
         return Err(stale.into());
     }
-    workspace.run("planted --kept --renew R2 C15", 0)?;
+    workspace.run("planted --saved --renew R2 C15", 0)?;
+    // `--kept` is an alias of `--saved`.
     workspace.run("planted --kept R2 C15", 0)?;
     if !workspace.read(&file("R2")).is_some_and(|text| text.contains("\"version\": 2")) {
         return Err("the renewed plan is not of version 2".into());

@@ -34,14 +34,14 @@ use simulated::root;
 
 fn main() -> ExitCode {
     if cfg!(madsim) {
-        // The build that is simulated has nothing to start from here.
+        // These tests start the simulator as a child process, so they run only in the non-simulated build.
         return ExitCode::SUCCESS;
     }
     let slow = [scenarios(), planted(), searches()].into_iter().flatten().map(Test::slow);
     mettle_testing::run(sample::tests().into_iter().chain(fast()).chain(slow).collect())
 }
 
-/// What every `cargo test` runs beside the sample.
+/// Returns the tests that every `cargo test` runs in addition to the scenario sample.
 fn fast() -> Vec<Test> {
     let mut tests = vec![
         Test::new("build::has planted bugs", simulator::has_planted_bugs),
@@ -72,16 +72,16 @@ fn fast() -> Vec<Test> {
     tests
 }
 
-/// Every shipped scenario with all its seeds.
+/// Returns one test per shipped scenario, which runs all its seeds.
 fn scenarios() -> Vec<Test> {
     shipped().into_iter().map(test_of).collect()
 }
 
-/// Planted bugs are caught by their saved plans, their scenarios and their reference scenarios.
+/// Returns the tests that planted bugs are caught by their saved plans, scenarios and reference scenarios.
 fn planted() -> Vec<Test> {
     let mut tests = vec![
         Test::new("planted::saved plans catch their bugs", kept::of_planted_bugs),
-        // Bugs that share the swarm take hours: `cargo sim planted` searches for those too.
+        // Bugs that only the swarm catches take hours, so they are left to `cargo sim planted`.
         Test::new("planted::scenarios catch their bugs", || {
             let own = Bug::all().filter(|bug| bug.has_own_scenario());
             simulator::planted(&own.map(Bug::name).collect::<Vec<_>>())
@@ -94,7 +94,7 @@ fn planted() -> Vec<Test> {
     tests
 }
 
-/// The commands that search: `shrink`, `why` and `--renew`.
+/// Returns the tests of the slow search commands: `shrink`, `why` and `--renew`.
 fn searches() -> Vec<Test> {
     let mut tests = vec![
         Test::new("search::the example of README works", guide::first_failure),
@@ -111,7 +111,7 @@ fn searches() -> Vec<Test> {
     tests
 }
 
-/// Scenario files that ship, sorted.
+/// Returns the paths of the shipped scenarios.
 fn shipped() -> Vec<PathBuf> {
     ["smoke", "traffic", "faults", "swarm", "planted"]
         .into_iter()
@@ -119,7 +119,7 @@ fn shipped() -> Vec<PathBuf> {
         .collect()
 }
 
-/// The files of a folder of scenarios with this ending, sorted.
+/// Returns the sorted paths of the files with this extension in a directory under `scenarios/`.
 fn files(folder: &str, ending: &str) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(root().join("scenarios").join(folder));
     let mut paths: Vec<PathBuf> = entries
@@ -132,13 +132,13 @@ fn files(folder: &str, ending: &str) -> Vec<PathBuf> {
     paths
 }
 
-/// The name of a test: folder and file without ending.
+/// Returns a file's path relative to `scenarios/`, without its extension.
 fn name_of(path: &Path) -> String {
     let name = path.strip_prefix(root().join("scenarios")).unwrap_or(path).with_extension("");
     name.to_string_lossy().into_owned()
 }
 
-/// A scenario's seeds with the clean server, the first of them twice: both must be the same run.
+/// Builds the test that a scenario passes with all its seeds. The first seed runs twice, to check determinism.
 fn test_of(path: PathBuf) -> Test {
     let name = format!("scenario::{}", name_of(&path));
     let run = move || {

@@ -1,4 +1,4 @@
-//! The commands and flags of `cargo sim` that the manual names: a test has to run each of them.
+//! Checks that the tests run every `cargo sim` command and flag that the manual mentions.
 
 use std::collections::BTreeSet;
 
@@ -7,28 +7,31 @@ use mettle_testing::Failed;
 use super::commands::{SEARCHES, SESSIONS};
 use super::simulated::root;
 
-/// Command lines that are left to other tests.
-const ELSEWHERE: [&str; 5] = [
+/// Commands and flags that are covered outside `commands`.
+const ELSEWHERE: [&str; 7] = [
     // `sim/tests/real` runs these.
     "real --server --members --seed --runs --server-flag --endpoints --cacert --cert --key --duration --allow",
     // `builds` runs these.
     "replay --force",
     "why --force",
     "shrink --force",
-    // These work on files that are checked in; the tests of the track record and of kept plans cover them.
-    "planted --kept --renew --record",
+    // `shrunk` and `why` run these aliases of `--check`.
+    "shrink --checker",
+    "why --checker",
+    // These modify checked-in files. The tests of the track record and of saved plans cover them.
+    "planted --saved --kept --renew --record",
 ];
 
-/// The manual names so many commands and flags at least. With fewer it was not read rightly.
+/// Minimum number of commands and flags in the manual. Finding fewer means that it was parsed incorrectly.
 const LEAST: usize = 50;
 
-/// Fails with each command and flag that the manual names and no line of `commands` has.
+/// Fails with a list of the manual's commands and flags that no test runs.
 pub(super) fn all_are_run() -> Result<(), Failed> {
     let read = |page| std::fs::read_to_string(root().join(page));
     let manual = read("README.md")? + &read("docs/simulator.md")?;
     let named: BTreeSet<String> = manual.lines().flat_map(named_in).collect();
     if named.len() < LEAST {
-        return Err(format!("the manual seems to name only these: {named:?}").into());
+        return Err(format!("too few commands and flags found in the manual: {named:?}").into());
     }
     let lines =
         SESSIONS.iter().chain(&SEARCHES).flat_map(|session| session.lines).map(|line| line.words);
@@ -38,10 +41,11 @@ pub(super) fn all_are_run() -> Result<(), Failed> {
         return Ok(());
     }
     let remedy = "remedy: add a line to sim/tests/scenarios/commands.rs";
-    Err(format!("the manual names what no test runs: {}\n  {remedy}", missing.join(", ")).into())
+    Err(format!("in the manual, but not run by any test: {}\n  {remedy}", missing.join(", "))
+        .into())
 }
 
-/// What a line of the manual names. A flag belongs to the command that was named last in its line.
+/// Returns the commands and flags in a line of the manual. A flag belongs to the preceding command in its line.
 fn named_in(line: &str) -> Vec<String> {
     let codes: Vec<&str> = match line.strip_prefix("$ ") {
         Some(typed) => vec![typed],
@@ -62,7 +66,7 @@ fn named_in(line: &str) -> Vec<String> {
     named
 }
 
-/// The command with which the words begin, and that command with each flag: `run`, `run --seed`.
+/// Splits a command line into the command itself and the command with each flag: `run`, `run --seed`.
 fn names(words: &str) -> Vec<String> {
     let mut words = words.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '-');
     let command = words.next().unwrap_or_default();

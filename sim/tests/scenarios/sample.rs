@@ -14,10 +14,10 @@ use serde_json::Value;
 use super::simulated::{output, root, simulator, told};
 use super::{files, name_of};
 
-/// A number of fresh seeds, or a range of seeds.
+/// Environment variable that gives a number of fresh seeds, or a range of seeds.
 const VARIABLE: &str = "METTLE_SEEDS";
 
-/// Each runs with [`SEED`]. Together they have a fault of every family.
+/// The sampled scenarios. With [`SEED`], they together include a fault of every family.
 const SAMPLE: &[&str] = &[
     "smoke/basic-5",
     "traffic/values",
@@ -50,7 +50,7 @@ pub(super) fn tests() -> Vec<Test> {
             names.extend(files("swarm", "toml").iter().map(|path| name_of(path)));
             let Some(seeds) = seeds(&text, fresh()) else {
                 let error = format!(
-                    "{VARIABLE}={text}: write a count such as 20, or a range such as 100..120"
+                    "{VARIABLE}={text}: expected a count such as 20, or a range such as 100..120"
                 );
                 return vec![Test::new("sample::seeds", move || Err(error.into()))];
             };
@@ -69,7 +69,7 @@ pub(super) fn tests() -> Vec<Test> {
     names.into_iter().map(test).chain(own).collect()
 }
 
-/// The seeds that a value of [`VARIABLE`] asks for. A count begins at `fresh`.
+/// Parses the value of [`VARIABLE`]. A count gives that many seeds, starting at `fresh`.
 fn seeds(text: &str, fresh: u64) -> Option<Range<u64>> {
     let number = |text: &str| text.trim().parse::<u64>().ok();
     let seeds = match text.split_once("..") {
@@ -82,12 +82,12 @@ fn seeds(text: &str, fresh: u64) -> Option<Range<u64>> {
     Some(seeds).filter(|seeds| !seeds.is_empty())
 }
 
-/// A first seed that no earlier run had: a run takes far longer than a millisecond.
+/// Returns an unused starting seed: the time in milliseconds. A run takes far longer than 1 ms, so none overlap.
 fn fresh() -> u64 {
     SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_millis() as u64
 }
 
-/// Fails with one line for each run that does not pass, and the command that reproduces it.
+/// Sweeps a scenario. On failure, lists the reason and the reproduce command of each failed run.
 fn sweep(name: &str, seeds: Range<u64>) -> Result<(), Failed> {
     let mut sweep = Command::new(simulator()?);
     sweep.args(["sweep", name, "--seeds", &format!("{seeds:?}"), "--jobs", "1", "--json"]);
@@ -105,7 +105,7 @@ fn sweep(name: &str, seeds: Range<u64>) -> Result<(), Failed> {
     Err(if lines.is_empty() { told(&sweep, &ended) } else { lines.join("\n") }.into())
 }
 
-/// A run fails its minimum activity unless its planned faults fire, so planning them is enough.
+/// Checking the plans is enough, because a run misses its minimum activity unless its planned faults fire.
 fn covers_every_family() -> Result<(), Failed> {
     let mut words = BTreeSet::new();
     for name in SAMPLE {
@@ -115,7 +115,9 @@ fn covers_every_family() -> Result<(), Failed> {
     }
     for family in FAMILIES {
         if !family.kinds.iter().any(|kind| words.contains(kind.word)) {
-            return Err(format!("SAMPLE has no fault such as {}", family.kinds[0].word).into());
+            return Err(
+                format!("SAMPLE has no fault from the family of {}", family.kinds[0].word).into()
+            );
         }
     }
     Ok(())

@@ -1,42 +1,42 @@
-//! Command lines that are typed one after another, and what each of them has to answer.
+//! Runs a sequence of command lines and checks the exit code and output of each.
 
 use mettle_testing::Failed;
 use serde_json::Value;
 
 use super::workspace::{Said, Workspace};
 
-/// The command lines of one trial. A line may use what the lines before it wrote.
+/// The command lines of one test. A command may use the files that earlier ones wrote.
 pub(super) struct Session {
     pub(super) name: &'static str,
     pub(super) lines: &'static [Line],
 }
 
-/// A command line.
+/// A command line and its expected results.
 pub(super) struct Line {
-    /// The words that follow `cargo sim`.
+    /// The arguments after `cargo sim`.
     pub(super) words: &'static str,
-    /// The exit code.
+    /// The expected exit code.
     pub(super) code: i32,
     pub(super) signs: &'static [Sign],
 }
 
-/// Something that shows that a command did its work.
+/// An expectation on a command's output.
 #[derive(Clone, Copy)]
 pub(super) enum Sign {
-    /// Standard output holds this text.
+    /// Stdout contains this text.
     Out(&'static str),
-    /// Standard error holds this text.
+    /// Stderr contains this text.
     Beside(&'static str),
-    /// Standard output is one JSON object. The value at this pointer is this JSON text.
+    /// Stdout is one JSON object, whose value at this JSON pointer equals this JSON text.
     Json(&'static str, &'static str),
-    /// This file holds this text.
+    /// This file contains this text.
     File(&'static str, &'static str),
-    /// This sentence is true of standard output; the function decides that.
+    /// A description and a predicate that must hold for stdout.
     That(&'static str, fn(&str) -> bool),
 }
 
 impl Session {
-    /// Types the lines in a workspace of their own.
+    /// Runs the command lines in a new working directory.
     pub(super) fn run(&self) -> Result<(), Failed> {
         let workspace = Workspace::new(self.name)?;
         for Line { words, code, signs } in self.lines {
@@ -66,16 +66,16 @@ impl Sign {
 
     fn wanted(self) -> String {
         match self {
-            Sign::Out(text) => format!("standard output holds `{text}`"),
-            Sign::Beside(text) => format!("standard error holds `{text}`"),
+            Sign::Out(text) => format!("stdout contains `{text}`"),
+            Sign::Beside(text) => format!("stderr contains `{text}`"),
             Sign::Json(pointer, text) => format!("{pointer} is {text}"),
-            Sign::File(file, text) => format!("{file} holds `{text}`"),
+            Sign::File(file, text) => format!("{file} contains `{text}`"),
             Sign::That(sentence, _) => sentence.to_owned(),
         }
     }
 }
 
-/// The value at a pointer, if the text is JSON and has one there.
+/// Parses `json` and returns the value at a JSON pointer, if there is one.
 pub(super) fn value_at(json: &str, pointer: &str) -> Option<Value> {
     serde_json::from_str::<Value>(json).ok()?.pointer(pointer).cloned()
 }

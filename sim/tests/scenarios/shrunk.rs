@@ -1,4 +1,4 @@
-//! A shrunk run of a planted bug: all that is left is needed, and its test and its scenario fail.
+//! Tests that a shrunk run of a planted bug is minimal, and that its generated test and scenario fail too.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -11,11 +11,11 @@ use serde_json::Value;
 
 use super::simulated::{output, root, simulator, succeeds, target, told};
 
-/// An acknowledged write is lost when the power fails: that takes a write, a fault and a reader.
+/// A run that loses an acknowledged write in a power loss. The failure needs a write, a fault and a read.
 const RUN: [&str; 6] = ["run", "planted/ack-before-durable", "--seed", "1", "--plant", "R2"];
 const CHECKER: &str = "linearizability";
 
-/// Shrinks a run that fails, and takes away from the result whatever is left, one by one.
+/// Shrinks a failing run, and checks that removing any one remaining fault or operation removes the failure.
 pub(super) fn is_needed() -> Result<(), Failed> {
     let folder = target().join("reports/shrunk-test");
     let (failed, smallest, tried) =
@@ -28,12 +28,17 @@ pub(super) fn is_needed() -> Result<(), Failed> {
     let plan = Plan::parse("plan.json", &plan, NAMES)?;
     let buckets = buckets(&smallest)?;
     let bucket = buckets.iter().find(|bucket| bucket.checker == CHECKER);
-    let bucket = bucket.ok_or("the smallest run breaks another guarantee")?;
+    let bucket = bucket.ok_or("the shrunk run violates a different guarantee")?;
     if plan.faults.is_empty() || plan.faults.len() > 2 {
-        return Err(format!("{} faults are left of 7", plan.faults.len()).into());
+        return Err(format!(
+            "expected 1 or 2 of the 7 faults to remain, found {}",
+            plan.faults.len()
+        )
+        .into());
     }
     test_fails(&smallest.join("test.rs"), &folder)?;
-    let scenario = printed["scenario_repro"].as_str().ok_or("no scenario fails alike")?;
+    let scenario =
+        printed["scenario_repro"].as_str().ok_or("no scenario reproduces the failure")?;
     scenario_fails(scenario, bucket, &folder.join("scenario"))?;
     for (what, less) in one_less(&plan) {
         let file = folder.join("less.json");
@@ -46,7 +51,7 @@ pub(super) fn is_needed() -> Result<(), Failed> {
     Ok(std::fs::remove_dir_all(folder)?)
 }
 
-/// Compiles the printed test as a test of `sim`, and runs it. Its `cargo sim` finds the simulator built.
+/// Compiles the generated test as a test of `sim`, and checks that it fails. It reuses the built simulator.
 fn test_fails(source: &Path, folder: &Path) -> Result<(), Failed> {
     let program = folder.join("printed");
     let mut rustc = Command::new("rustc");
@@ -59,10 +64,10 @@ fn test_fails(source: &Path, folder: &Path) -> Result<(), Failed> {
     if ["1 failed", "BROKEN", CHECKER].iter().all(|words| said.contains(words)) {
         return Ok(());
     }
-    Err(format!("the printed test does not fail by {CHECKER}: {said}").into())
+    Err(format!("the generated test does not fail with {CHECKER}: {said}").into())
 }
 
-/// Runs the printed command of the scenario. A shell reads it, since its path may stand in quotes.
+/// Checks that the generated scenario fails. Its command runs in a shell, because the path may be quoted.
 fn scenario_fails(printed: &str, bucket: &Bucket, report: &Path) -> Result<(), Failed> {
     let words = printed.strip_prefix("cargo sim ").ok_or("the command is not `cargo sim`")?;
     let mut shell = Command::new("sh");
@@ -74,7 +79,7 @@ fn scenario_fails(printed: &str, bucket: &Bucket, report: &Path) -> Result<(), F
     Err(format!("{printed} does not find {bucket}").into())
 }
 
-/// The plan without each of its faults and without each of its operations.
+/// Returns each variant of the plan with one fault or one operation removed, and the name of what was removed.
 fn one_less(plan: &Plan) -> Vec<(String, Plan)> {
     let faults = (0..plan.faults.len()).map(|place| {
         let mut less = plan.clone();
@@ -89,14 +94,14 @@ fn one_less(plan: &Plan) -> Vec<(String, Plan)> {
     faults.chain(steps).collect()
 }
 
-/// What a report tells of.
+/// Returns the buckets of a report's findings.
 fn buckets(report: &Path) -> Result<Vec<Bucket>, Failed> {
     let verdict: PathBuf = report.join("verdict.json");
     let verdict: Verdict = serde_json::from_str(&std::fs::read_to_string(verdict)?)?;
     Ok(verdict.findings.iter().map(Finding::bucket).collect())
 }
 
-/// Runs a command that has to find a broken guarantee.
+/// Runs a command that must exit with a violated guarantee.
 fn breaks(command: &mut Command) -> Result<Output, Failed> {
     let output = output(command)?;
     if output.status.code() == Some(1) { Ok(output) } else { Err(told(command, &output).into()) }

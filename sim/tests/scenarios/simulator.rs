@@ -1,4 +1,4 @@
-//! The commands of the simulator that the trials are made of.
+//! Helpers and small tests that invoke the simulator binary.
 
 use std::path::Path;
 use std::process::Command;
@@ -7,21 +7,20 @@ use mettle_testing::Failed;
 
 use super::simulated::{output, root, simulator, succeeds, told};
 
-/// Runs one seed of a scenario; a pass is the only verdict that is not a failure. A sweep of one
-/// seed, since that writes a report for a failure only.
+/// Checks that one seed of a scenario passes. It uses `sweep`, which writes a report only on failure.
 pub(super) fn run(scenario: &Path, seed: u64) -> Result<(), Failed> {
     let seeds = format!("{seed}..={seed}");
     succeeds(Command::new(simulator()?).arg("sweep").arg(scenario).args(["--seeds", &seeds]))
 }
 
-/// The same, and once more in a process that differs in all that must not matter.
+/// Like [`run`], and checks that a second run in a different environment is identical.
 pub(super) fn run_twice(scenario: &Path, seed: u64) -> Result<(), Failed> {
     let seeds = format!("{seed}..={seed}");
     let mut sweep = Command::new(simulator()?);
     succeeds(sweep.arg("sweep").arg(scenario).args(["--seeds", &seeds, "--same", "100%"]))
 }
 
-/// A request without an end is refused. No checker would miss that refusal, since any request may get no answer.
+/// Checks that the server rejects a request that never completes. The checker cannot, as any request may time out.
 pub(super) fn refuses_a_slow_request() -> Result<(), Failed> {
     let mut run = Command::new(simulator()?);
     run.arg("run").arg(root().join("scenarios/traffic/impatience.toml"));
@@ -31,12 +30,12 @@ pub(super) fn refuses_a_slow_request() -> Result<(), Failed> {
     if is_reached { Ok(()) } else { Err(format!("no {probe}\n{}", told(&run, &ended)).into()) }
 }
 
-/// Wakes the planted bugs one by one.
+/// Checks that each of these planted bugs is caught.
 pub(super) fn planted(bugs: &[&str]) -> Result<(), Failed> {
     succeeds(Command::new(simulator()?).arg("planted").args(bugs))
 }
 
-/// The mark that `server/tests/it/planted.rs` must not find in `mettled` can be found here.
+/// Checks that the simulator has the planted-bug marker, which `server/tests/it/planted.rs` must not find in `mettled`.
 pub(super) fn has_planted_bugs() -> Result<(), Failed> {
     let binary = std::fs::read(simulator()?)?;
     let has_mark =

@@ -1,4 +1,4 @@
-//! The tape of a report tells the same story, and steps can be taken away from it.
+//! Tests that a report's recorded workload reproduces its run, and that single operations can be removed from it.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use mettle_testing::Failed;
 
 use super::simulated::{root, simulator, succeeds, target};
 
-/// A run whose operations are drawn and the run of its report's plan have one event hash.
+/// Checks that replaying the recorded workload gives the same event hash as the original random traffic.
 pub(super) fn retold(scenario: &str, seed: u64) -> Result<(), Failed> {
     let folder = recorded(scenario, seed, "retold")?;
     if plan(&folder)?.tape.is_none_or(|tape| tape.steps.is_empty()) {
@@ -21,12 +21,12 @@ pub(super) fn retold(scenario: &str, seed: u64) -> Result<(), Failed> {
     succeeds(Command::new(simulator()?).arg("replay").arg(folder))
 }
 
-/// A run with a step less: all others are asked the same, most at the same time, and most
-/// take as long.
+/// Removes one put from the recorded workload. All other puts must keep their key and value, and most must keep their
+/// start time and latency.
 pub(super) fn a_step_less(scenario: &str, seed: u64) -> Result<(), Failed> {
     let folder = recorded(scenario, seed, "whole")?;
     let mut plan = plan(&folder)?;
-    let steps = &mut plan.tape.as_mut().ok_or("the report's plan has no tape")?.steps;
+    let steps = &mut plan.tape.as_mut().ok_or("the report's plan has no recorded workload")?.steps;
     let is_put = |step: &Step| step.op == "put";
     let place = steps.iter().skip(steps.len() / 4).position(is_put).ok_or("no put")?;
     let gone = steps.remove(steps.len() / 4 + place);
@@ -41,28 +41,31 @@ pub(super) fn a_step_less(scenario: &str, seed: u64) -> Result<(), Failed> {
         if *value == format!("{}.1", gone.name) {
             continue;
         }
-        let again = after.remove(value).ok_or(format!("{value} is not put any more"))?;
+        let again = after.remove(value).ok_or(format!("the put of {value} is missing"))?;
         if again.key != put.key {
             return Err(Failed::from(format!("{value} was {put:?}, and is {again:?}")));
         }
         let is_near = |before: u64, now: u64| now.abs_diff(before) <= SLIGHTLY_NS;
-        // Whoever waits for an operation that now takes longer comes later.
+        // An operation may start later if it waits for one that now takes longer.
         let is_as_before =
             is_near(put.call_ns, again.call_ns) && is_near(put.took_ns, again.took_ns);
         as_before += usize::from(is_as_before);
     }
     if !after.is_empty() || as_before * 4 < before.len() * 3 {
-        let told =
-            format!("{as_before} of {} are as before, {} are new", before.len(), after.len());
+        let told = format!(
+            "{as_before} of {} puts kept their timing; new puts: {}",
+            before.len(),
+            after.len()
+        );
         return Err(Failed::from(told));
     }
     Ok(())
 }
 
-/// The executor's own steps take a little time, and one run has fewer of them.
+/// Timing tolerance (ns). Executor steps consume simulated time, and the second run has fewer of them.
 const SLIGHTLY_NS: u64 = 100_000;
 
-/// Runs a scenario into a folder of its own.
+/// Runs a scenario and returns its report directory.
 fn recorded(scenario: &str, seed: u64, purpose: &str) -> Result<PathBuf, Failed> {
     let name = format!("{}-{seed}", scenario.replace('/', "-"));
     let folder = target().join("tapes").join(purpose).join(name);
@@ -77,7 +80,7 @@ fn plan(folder: &Path) -> Result<Plan, Failed> {
     Ok(Plan::parse("plan.json", &text, NAMES)?)
 }
 
-/// A put of the history.
+/// A put from a history.
 #[derive(Debug)]
 struct Put {
     key: String,
@@ -85,7 +88,7 @@ struct Put {
     took_ns: u64,
 }
 
-/// The answered puts of a report with a value of their own, by this value.
+/// Returns a report's completed puts of non-empty values, by value.
 fn puts(folder: &Path) -> Result<BTreeMap<String, Put>, Failed> {
     let history = read_file(&folder.join("history.ndjson"), Limits::default())?;
     let put = |record: mettle_checker::history::Record| match record.request {

@@ -1,4 +1,4 @@
-//! The instant that `why` names, for bugs of which it is known; and that a fork leaves the past alone.
+//! Tests that `why` finds the right time and fault for known bugs, and that reseeding leaves earlier events unchanged.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -9,8 +9,8 @@ use serde_json::Value;
 
 use super::simulated::{output, root, simulator, target, told};
 
-/// Bugs whose story in `scenarios/planted/reference/` has one fault, and who finds the failure that this fault brings
-/// about. Without the fault the run passes, and after it nothing is left to chance: its begin is the decisive instant.
+/// Bugs whose scenario in `scenarios/planted/reference/` has a single fault, each with the check that this fault
+/// violates. The run passes without the fault and always fails after it, so `why` must report the fault's start.
 pub(super) const KNOWN: [(&str, &str); 11] = [
     ("R1", "linearizability"),
     ("R2", "linearizability"),
@@ -25,13 +25,13 @@ pub(super) const KNOWN: [(&str, &str); 11] = [
     ("M47", "service.leader"),
 ];
 
-/// A fault that comes earlier, and decides nothing.
+/// An earlier fault that is irrelevant to the failure.
 const DECOY: &str = "\n[[fault]]\nkind = 'clock_offset'\ntarget = 'm1'\nat = '500ms'\nfor = '1s'\n";
 
-/// How far from the fault the named instant may be (ns).
+/// Maximum distance between the reported time and the fault's start (ns).
 const NEAR_NS: u64 = 200_000_000;
 
-/// Asks about the story of a bug, with a decoy in it.
+/// Runs `why` on a bug's reference scenario with the decoy fault added.
 pub(super) fn names_the_instant(bug: &str, checker: &str) -> Result<(), Failed> {
     let folder = target().join("reports/why-test").join(bug);
     std::fs::create_dir_all(&folder)?;
@@ -43,20 +43,25 @@ pub(super) fn names_the_instant(bug: &str, checker: &str) -> Result<(), Failed> 
     breaks(run.arg(&report))?;
     breaks(Command::new(simulator()?).arg("why").arg(&report).args(["--checker", checker]))?;
     let answer: Value = serde_json::from_str(&std::fs::read_to_string(report.join("why.json"))?)?;
-    let certain_ns = answer["certain_ns"].as_u64().ok_or("the failure was never certain")?;
+    let certain_ns = answer["certain_ns"].as_u64().ok_or("the failure never became inevitable")?;
     let faults = answer["faults"].as_array().map_or(&[][..], Vec::as_slice);
-    let [decoy, fault] = faults else { return Err(format!("the faults: {faults:?}").into()) };
+    let [decoy, fault] = faults else {
+        return Err(format!("expected two faults: {faults:?}").into());
+    };
     if decoy["decided"] != false || fault["decided"] != true {
-        return Err(format!("the wrong fault decided: {faults:?}").into());
+        return Err(format!("the wrong fault is reported as the cause: {faults:?}").into());
     }
     let known_ns = fault["start_ns"].as_u64().ok_or("the fault has no time")?;
     if certain_ns.abs_diff(known_ns) > NEAR_NS {
-        return Err(format!("certain from {certain_ns} ns, the fault was at {known_ns}").into());
+        return Err(format!(
+            "inevitable from {certain_ns} ns, but the fault started at {known_ns} ns"
+        )
+        .into());
     }
     Ok(std::fs::remove_dir_all(folder)?)
 }
 
-/// Runs a recorded plan with other futures: every event before the fork is as recorded, byte for byte.
+/// Reseeds a recorded run partway through, and checks that every earlier event is byte-identical.
 pub(super) fn the_past_stays() -> Result<(), Failed> {
     const FORK_NS: u64 = 2_500_000_000;
     let folder = target().join("reports/fork-test");
@@ -84,15 +89,15 @@ pub(super) fn the_past_stays() -> Result<(), Failed> {
     };
     let expected = past(&traces[0]);
     if expected.len() < 1000 || traces[1..].iter().any(|trace| past(trace) != expected) {
-        return Err("a fork changed what was before it".into());
+        return Err("reseeding changed events before the fork".into());
     }
     if traces[0] == traces[1] || traces[1] == traces[2] {
-        return Err("two futures are the same".into());
+        return Err("two reseeded continuations are identical".into());
     }
     Ok(std::fs::remove_dir_all(folder)?)
 }
 
-/// The lines of a trace with their times.
+/// Returns the time (ns) and text of each line of a report's trace.
 fn trace(report: &Path) -> Result<Vec<(u64, String)>, Failed> {
     let file: PathBuf = report.join("trace.ndjson");
     let text = std::fs::read_to_string(file)?;
@@ -103,7 +108,7 @@ fn trace(report: &Path) -> Result<Vec<(u64, String)>, Failed> {
     timed.collect()
 }
 
-/// Runs a command that has to find a broken guarantee.
+/// Runs a command that must exit with a violated guarantee.
 fn breaks(command: &mut Command) -> Result<(), Failed> {
     let output = output(command)?;
     if output.status.code() == Some(1) { Ok(()) } else { Err(told(command, &output).into()) }

@@ -7,19 +7,17 @@ use mettle_testing::Failed;
 
 use super::simulated::{simulator, target, told};
 
-/// A folder below `target/commands`. It stays when its trial fails.
+/// A directory under `target/commands`. It is left in place if its test fails.
 pub(super) struct Workspace(PathBuf);
 
-/// What a command has said.
+/// The output of a command.
 pub(super) struct Said {
-    /// Its standard output.
     pub(super) out: String,
-    /// Its standard error.
     pub(super) err: String,
 }
 
 impl Workspace {
-    /// Makes the folder anew.
+    /// Creates the directory, removing any earlier contents.
     pub(super) fn new(name: &str) -> Result<Workspace, Failed> {
         let folder = target().join("commands").join(name.replace(' ', "-"));
         let _ = std::fs::remove_dir_all(&folder);
@@ -27,13 +25,13 @@ impl Workspace {
         Ok(Workspace(folder))
     }
 
-    /// Runs the words that follow `cargo sim`. The command has to end with this exit code.
+    /// Runs `cargo sim` with these arguments, and checks its exit code.
     pub(super) fn run(&self, words: &str, code: i32) -> Result<Said, Failed> {
         let mut command = Command::new(simulator()?);
         command.args(words.split_whitespace()).current_dir(&self.0).stdin(Stdio::null());
         let output = command.output()?;
         if output.status.code() != Some(code) {
-            return Err(format!("the exit code is not {code}: {}", told(&command, &output)).into());
+            return Err(format!("expected exit code {code}: {}", told(&command, &output)).into());
         }
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         Ok(Said { out: text(&output.stdout), err: text(&output.stderr) })
@@ -43,7 +41,7 @@ impl Workspace {
         &self.0
     }
 
-    /// The text of a file, if a command has written it.
+    /// Returns the contents of a file in the directory, if it exists.
     pub(super) fn read(&self, file: &str) -> Option<String> {
         std::fs::read_to_string(self.0.join(file)).ok()
     }
@@ -55,7 +53,7 @@ impl Workspace {
         Ok(std::fs::write(path, text)?)
     }
 
-    /// Removes the folder.
+    /// Removes the directory.
     pub(super) fn remove(self) -> Result<(), Failed> {
         Ok(std::fs::remove_dir_all(self.0)?)
     }

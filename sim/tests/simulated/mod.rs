@@ -1,4 +1,4 @@
-//! Builds the simulator once, and starts it: what both test programs beside this folder share.
+//! Builds the simulator once and runs it. Shared by the `scenarios` and `sabotages` test binaries.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -6,21 +6,21 @@ use std::sync::OnceLock;
 
 use mettle_testing::Failed;
 
-/// What makes a build simulated; the same words as the alias in `.cargo/config.toml`.
+/// The flags of a simulated build. They must match the alias in `.cargo/config.toml`.
 const FLAGS: &str = "target.'cfg(all())'.rustflags=['--cfg','madsim','--cfg','planted']";
 
-/// The workspace's root.
+/// Returns the workspace root.
 pub(crate) fn root() -> PathBuf {
     let own = Path::new(env!("CARGO_MANIFEST_DIR"));
-    own.parent().expect("sim lies in the workspace").to_path_buf()
+    own.parent().expect("sim is inside the workspace").to_path_buf()
 }
 
-/// The target directory of the Cargo that built this test.
+/// Returns the target directory that this test was built in.
 pub(crate) fn target() -> PathBuf {
     Path::new(env!("CARGO_TARGET_TMPDIR")).parent().expect("tmp is in the target directory").into()
 }
 
-/// The simulator, built on first use. `METTLE_SIM_PROFILE=sim-lto` selects the build for sweeps.
+/// Returns the simulator's path, building it on first use. `METTLE_SIM_PROFILE=sim-lto` selects the sweep build.
 pub(crate) fn simulator() -> Result<PathBuf, Failed> {
     static BUILT: OnceLock<Result<PathBuf, String>> = OnceLock::new();
     let profile = std::env::var("METTLE_SIM_PROFILE").unwrap_or_else(|_| "sim".to_owned());
@@ -37,7 +37,7 @@ pub(crate) fn built(profile: &str) -> Result<PathBuf, Failed> {
     Ok(target().join(profile).join("mettle-sim"))
 }
 
-/// Cargo for the simulated build. It inherits the caller's settings, except flags that would replace the cfgs.
+/// Returns a Cargo command for the simulated build. It inherits the environment, except flags that override the cfgs.
 pub(crate) fn cargo(verb: &str, profile: &str) -> Command {
     let mut command = Command::new("cargo");
     command.args([verb, "--profile", profile, "--config", FLAGS, "--target-dir"]).arg(target());
@@ -47,18 +47,18 @@ pub(crate) fn cargo(verb: &str, profile: &str) -> Command {
     command
 }
 
-/// Runs a command at the workspace's root to its end.
+/// Runs a command in the workspace root and collects its output.
 pub(crate) fn output(command: &mut Command) -> Result<Output, Failed> {
     Ok(command.current_dir(root()).stdin(Stdio::null()).output()?)
 }
 
-/// Runs a command that has to succeed.
+/// Runs a command that must succeed.
 pub(crate) fn succeeds(command: &mut Command) -> Result<(), Failed> {
     let output = output(command)?;
     if output.status.success() { Ok(()) } else { Err(Failed::from(told(command, &output))) }
 }
 
-/// A command with all that it said.
+/// Formats a command with its exit status, stdout and stderr, for failure messages.
 pub(crate) fn told(command: &Command, output: &Output) -> String {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     format!("{command:?}\n{}\n{}{}", output.status, text(&output.stdout), text(&output.stderr))

@@ -1,4 +1,4 @@
-//! `plan`: what a seed makes of a scenario, without running it.
+//! `plan`: prints the plan that a scenario and a seed produce, without running it.
 
 mod order;
 
@@ -12,16 +12,17 @@ use mettle_scenarios::time::{MILLISECOND, written};
 use serde_json::Value;
 
 use super::chosen::one_scenario;
+use super::sweep::count;
 use crate::args::PlanArgs;
 use crate::console::Console;
 use crate::error::HarnessError;
 use crate::planner;
 
-/// The most operations and watches that have a line.
+/// Maximum number of operations and watches to list.
 const LISTED_MOST: usize = 20;
 
-/// Prints the faults that a seed draws, and the operations and watches that the file lists; with `--json` the
-/// whole plan, which `run` takes.
+/// Prints the plan's faults and its scripted operations and watches. With `--json`, prints the full plan in the form
+/// that `run` accepts.
 pub(crate) fn plan(args: &PlanArgs, console: Console) -> Result<u8, HarnessError> {
     let (_, scenario) = one_scenario(&args.scenario)?;
     let plan = planner::plan(&scenario, args.seed, &args.plant);
@@ -32,15 +33,14 @@ pub(crate) fn plan(args: &PlanArgs, console: Console) -> Result<u8, HarnessError
 
 fn page(plan: &Plan) -> String {
     let seconds = plan.duration_ns as f64 / 1e9;
-    let (members, clients) = (plan.members, plan.traffic.clients);
-    let mut page = format!(
-        "{}  seed {}  {members} members, {clients} clients, {seconds:.0} s\n",
-        plan.scenario, plan.seed
-    );
+    let (members, clients) =
+        (count(plan.members.into(), "member"), count(plan.traffic.clients, "client"));
+    let mut page =
+        format!("{}  seed {}  {members}, {clients}, {seconds:.0} s\n", plan.scenario, plan.seed);
     let mut above = None;
     for (from_ns, planned) in order::causal(&plan.faults) {
         let before = order::step_before(&plan.faults, planned);
-        // `then` speaks of the line above. A step that stands elsewhere names the step before.
+        // `then` refers to the previous line. A step that is printed elsewhere names its predecessor.
         let apart = before.filter(|before| Some(before.id) != above);
         let when = match &planned.start {
             Some(_) if before.is_some() && apart.is_none() => "then".to_owned(),
@@ -63,7 +63,7 @@ fn page(plan: &Plan) -> String {
     page
 }
 
-/// A line for each of the first operations and watches, in the order of time, and a count of the rest.
+/// Formats the first operations and watches in time order, followed by a count of the rest.
 fn listed(tape: &Tape) -> String {
     let steps = tape.steps.iter().map(|Step { name, member, at_ns, op, request, .. }| {
         (*at_ns, format!("operation {name} at m{member}: {op} {request}"))
@@ -78,17 +78,17 @@ fn listed(tape: &Tape) -> String {
         let _ = writeln!(lines, "  {:>13}  {line}", moment(*at_ns));
     }
     if all.len() > LISTED_MOST {
-        let _ = writeln!(lines, "  and {} more; --json has them all", all.len() - LISTED_MOST);
+        let _ = writeln!(lines, "  and {} more; --json prints all", all.len() - LISTED_MOST);
     }
     lines
 }
 
-/// `7.213 s`
+/// Formats a time as `7.213 s`.
 fn moment(ns: u64) -> String {
     format!("{:.3} s", ns as f64 / 1e9)
 }
 
-/// `slow_disk of leader for 5s, after leader_elected, delay 2s: factor 20`
+/// Formats a fault as `slow_disk of leader for 5s, after leader_elected, delay 2s: factor 20`.
 fn what(planned: &PlannedFault, follows: Option<&PlannedFault>) -> String {
     let PlannedFault { fault, target, duration_ns, .. } = planned;
     let mut line = format!("{} of {target}", fault.word());
@@ -114,7 +114,7 @@ fn what(planned: &PlannedFault, follows: Option<&PlannedFault>) -> String {
     line
 }
 
-/// The fault's own numbers and words, as the plan has them.
+/// Formats each of the fault's parameters as `name value`.
 fn settings(fault: &Fault) -> Vec<String> {
     let Ok(Value::Object(fields)) = serde_json::to_value(fault) else { return Vec::new() };
     let own = fields.iter().filter(|(name, _)| *name != "kind");

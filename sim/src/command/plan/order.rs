@@ -1,19 +1,19 @@
-//! The faults of a plan in causal order: a fault stands behind the faults that it waits for.
+//! Sorts a plan's faults in causal order, so that each comes after the faults that it waits for.
 
 use std::collections::BTreeMap;
 
 use mettle_scenarios::fault::Trigger;
 use mettle_scenarios::plan::PlannedFault;
 
-/// The earliest beginning of a fault.
+/// The earliest time at which a fault can start.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Earliest {
     ns: u64,
-    /// How many waits lead to the fault. Of two faults with equal times, the cause has fewer.
+    /// Length of the dependency chain that leads to the fault. It breaks ties, so that a cause precedes its effect.
     waits: usize,
 }
 
-/// Each fault with the earliest time (ns) at which it can begin, in the order of these times.
+/// Returns each fault with its earliest possible start time (ns), sorted by that time.
 pub(super) fn causal(faults: &[PlannedFault]) -> Vec<(u64, &PlannedFault)> {
     let mut known = BTreeMap::new();
     let mut all: Vec<(Earliest, &PlannedFault)> =
@@ -22,7 +22,7 @@ pub(super) fn causal(faults: &[PlannedFault]) -> Vec<(u64, &PlannedFault)> {
     all.into_iter().map(|(begins, planned)| (begins.ns, planned)).collect()
 }
 
-/// The step that a fault follows.
+/// Returns the fault that `planned` follows, if it is a `[[fault.then]]` step.
 pub(super) fn step_before<'p>(
     faults: &'p [PlannedFault],
     planned: &PlannedFault,
@@ -31,7 +31,7 @@ pub(super) fn step_before<'p>(
     faults.iter().find(|other| other.id == id)
 }
 
-/// The recursion ends, since the reader of scenarios refuses faults that wait in a circle.
+/// Computes a fault's earliest start. The recursion terminates because the scenario parser rejects cycles.
 fn earliest(
     faults: &[PlannedFault],
     planned: &PlannedFault,
@@ -50,7 +50,7 @@ fn earliest(
     }
     if let Some(Trigger::Fault(name)) = &start.after {
         let named = faults.iter().filter(|other| other.name.as_ref() == Some(name));
-        // A repeat that began before the wait wakes nobody.
+        // A repeat that started before the wait began cannot trigger this fault.
         let to_come = named.filter(|other| other.start.is_some() || other.at_ns >= from.ns);
         let first = to_come.map(|other| earliest(faults, other, known)).min();
         from = first.map_or(from, |first| first.max(from));

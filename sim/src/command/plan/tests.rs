@@ -1,11 +1,11 @@
-//! What `plan` prints.
+//! Tests of the output of `plan`.
 
 use mettle_scenarios::parse;
 
 use super::{LISTED_MOST, page};
 use crate::planner;
 
-/// The lines below the heading, for a scenario with these tables.
+/// Returns the output lines below the heading, for a scenario with these TOML tables.
 fn lines(tables: &str) -> Vec<String> {
     let text = format!("title = 't'\nwhy = 'w'\n[cluster]\n{tables}");
     let scenario = parse("x", "faults/x", &text, &[]).unwrap();
@@ -92,5 +92,5 @@ fn operations_beyond_twenty_are_counted() {
     assert!(twenty.last().unwrap().contains("operation 1.20 "), "{twenty:?}");
     let more = lines(&operation.repeat(LISTED_MOST + 3));
     assert_eq!(more[..twenty.len()], twenty[..]);
-    assert_eq!(more[twenty.len()..], ["and 3 more; --json has them all"]);
+    assert_eq!(more[twenty.len()..], ["and 3 more; --json prints all"]);
 }

@@ -1,5 +1,5 @@
-//! `real`: a scenario on real processes of mettled or etcd, with the same clients, faults and checker.
-//! `running` has the same command for a cluster that runs already.
+//! `real`: runs a scenario on real mettled or etcd processes, with the simulator's clients, faults and checker.
+//! `running` implements the variant for an existing cluster.
 //!
 //! The simulated build cannot open a real socket, so each run is a child process of `mettle-real`.
 
@@ -37,29 +37,29 @@ pub(crate) fn real(args: &RealArgs) -> Result<u8, HarnessError> {
     let server = programs::server(args.server.as_deref(), console)?;
     let promises = args.mettle_promises || programs::is_mettled(&server);
     let programs = Programs { runner: programs::runner(console)?, server, promises };
-    let first = plans.first().expect("there is a run at least");
+    let first = plans.first().expect("there is at least one run");
     console.say(&format!(
-        "sim=off {} on {} members of {}, seeds from {}{}",
+        "sim=off {} on {} of {}, seeds from {}{}",
         first.scenario,
-        first.members,
+        count(first.members.into(), "member"),
         programs.server.display(),
         first.seed,
-        if promises { "" } else { "; only etcd's documented guarantees count" }
+        if promises { "" } else { "; only etcd's documented guarantees are checked" }
     ));
     let left_out = left_out(&plans);
     Ok(each(args, plans, |plan| Run::make(args, &path, plan, &programs), &left_out, console))
 }
 
-/// What is started for a run.
+/// The binaries that a run starts.
 struct Programs {
-    /// Runs the clients and the checker; this program itself when absent.
+    /// The binary that runs the clients and the checker; `None` for the current one.
     runner: Option<PathBuf>,
     server: PathBuf,
-    /// Whether the server is held to Mettle's own promises.
+    /// Whether Mettle's own guarantees are checked in addition to etcd's.
     promises: bool,
 }
 
-/// Makes and shows the runs, and returns the worst exit code.
+/// Executes the runs, prints their results and returns the most severe exit code.
 fn each(
     args: &RealArgs,
     plans: impl IntoIterator<Item = Plan, IntoIter: Send>,
@@ -80,7 +80,7 @@ fn each(
         true
     });
     if !left_out.is_empty() {
-        console.say(&format!("  left out   {}", left_out.join("\n             ")));
+        console.say(&format!("  skipped    {}", left_out.join("\n             ")));
     }
     if args.runs > 1 {
         console.say(&sum(&codes));
@@ -88,7 +88,7 @@ fn each(
     codes.into_iter().max_by_key(|code| severity(*code)).unwrap_or(EXIT_HARNESS)
 }
 
-/// The verdicts of all runs in one line, from their exit codes.
+/// Formats a one-line count of the verdicts, given the runs' exit codes.
 fn sum(codes: &[u8]) -> String {
     let words = [
         (Status::Pass.exit_code(), "pass"),
@@ -104,7 +104,7 @@ fn sum(codes: &[u8]) -> String {
     format!("{}: {}", count(codes.len() as u64, "run"), counts.join(", "))
 }
 
-/// An error of the harness hides what the run would have shown; then the first exit codes are the worst.
+/// Ranks an exit code. A harness error is worst, as it may hide any verdict; then come 1, 2, 3 and 0.
 fn severity(code: u8) -> (u8, u8) {
     let rank = match code {
         0 => 0,
@@ -114,7 +114,7 @@ fn severity(code: u8) -> (u8, u8) {
     (rank, code)
 }
 
-/// The plan of each run, and the file that they come from.
+/// Returns the scenario or plan file, and the plan of each run.
 fn plans(args: &RealArgs, word: &str) -> Result<(PathBuf, Vec<Plan>), HarnessError> {
     let file = Path::new(word);
     let with_members =
@@ -136,20 +136,20 @@ fn plans(args: &RealArgs, word: &str) -> Result<(PathBuf, Vec<Plan>), HarnessErr
     Ok((path, plans.collect()))
 }
 
-/// The plan with a floor that can be reached: faults that are left out do not fire.
+/// Lowers the plan's minimum of fired faults by the number of faults that cannot be injected into real processes.
 fn attainable(mut plan: Plan) -> Plan {
     let left_out = plan.faults.iter().filter(|planned| can_do(planned).is_err()).count() as u64;
     plan.floor.faults_fired = plan.floor.faults_fired.saturating_sub(left_out);
     plan
 }
 
-/// A run that was made.
+/// A finished run.
 struct Run {
     verdict: Verdict,
     cost: Cost,
     report: PathBuf,
     repro: String,
-    /// The folder of the members' data, if it was kept.
+    /// The members' data directory, which is retained if the run did not pass.
     data: Option<PathBuf>,
 }
 
@@ -172,7 +172,7 @@ impl Run {
         let job = job(plan, &real, programs.runner.clone(), &report, &repro)?;
         let RunEnd { verdict, cost } = parent::run(&job);
         let verdict = verdict.map_err(|cause| {
-            cause.of_run(&format!("{repro}\n  the members' data and logs: {}", data.display()))
+            cause.of_run(&format!("{repro}\n  member data and logs: {}", data.display()))
         })?;
         let passed = verdict.verdict == Status::Pass;
         keep_logs(&data, &report, job.plan.members)?;
@@ -183,7 +183,7 @@ impl Run {
         Ok(Run { verdict, cost, report, repro, data })
     }
 
-    /// Shows the run: as a page if it is the only one or no pass, and as a line otherwise.
+    /// Prints the result and returns the exit code. A passing run among several gets only one line.
     fn tell(&self, is_only: bool, console: Console) -> Result<u8, HarnessError> {
         let Run { verdict, cost, report, repro, data } = self;
         if is_only || verdict.verdict != Status::Pass {
@@ -193,13 +193,13 @@ impl Run {
             console.object(verdict)?;
         }
         if let Some(data) = data {
-            console.say(&format!("  members    their data and logs: {}", data.display()));
+            console.say(&format!("  members    data and logs are in {}", data.display()));
         }
         Ok(verdict.verdict.exit_code())
     }
 }
 
-/// The job of a child that makes a run on real servers.
+/// Builds the job for a child that runs the plan against real servers.
 fn job(
     plan: Plan,
     real: &Real,
@@ -227,21 +227,21 @@ fn keep_logs(data: &Path, report: &Path, members: u32) -> Result<(), HarnessErro
     })
 }
 
-/// `seed 7 pass: 812 ok, 3 fail, 0 unknown, kill 3/3, 4 leaders`.
+/// Formats a passing run as `seed 7 pass: 812 ok, 3 fail, 0 unknown, kill 3/3, 4 leaders`.
 fn line(verdict: &Verdict) -> String {
     let Verdict { seed, operations, faults, leaders, .. } = verdict;
     let faults = faults.iter().filter(|fault| fault.fired > 0);
     let faults = faults.map(|fault| format!("{} {}/{}, ", fault.name, fault.effect, fault.fired));
     let faults = faults.collect::<Vec<_>>().concat();
     let (ok, fail, unknown) = (operations.ok, operations.fail, operations.unknown);
-    let notes: BTreeSet<&str> = verdict.notes.iter().map(|note| &note.checker[..]).collect();
+    let notes: BTreeSet<&str> =
+        verdict.notes.iter().map(|note| mettle_scenarios::checks::id(&note.checker)).collect();
     let notes = notes.iter().map(|check| format!("; note: {check}")).collect::<Vec<_>>().concat();
-    format!(
-        "seed {seed} pass: {ok} ok, {fail} fail, {unknown} unknown, {faults}{leaders} leaders{notes}"
-    )
+    let leaders = count(*leaders, "leader");
+    format!("seed {seed} pass: {ok} ok, {fail} fail, {unknown} unknown, {faults}{leaders}{notes}")
 }
 
-/// The folder of a run's report.
+/// Returns a run's report directory.
 fn report(args: &RealArgs, plan: &Plan) -> PathBuf {
     let usual = report_folder(plan);
     let name = usual.file_name().unwrap_or_default().to_string_lossy().into_owned();
@@ -252,7 +252,7 @@ fn report(args: &RealArgs, plan: &Plan) -> PathBuf {
     }
 }
 
-/// The faults of all plans that no real machine can do, each kind once, with how many and why.
+/// Lists the kinds of fault in the plans that cannot be injected into real processes, with a count and the reason.
 fn left_out(plans: &[Plan]) -> Vec<String> {
     let mut kinds: Vec<(&Fault, &str, u64)> = Vec::new();
     for planned in plans.iter().flat_map(|plan| &plan.faults) {

@@ -1,6 +1,6 @@
-//! The programs of a run of real processes: the server, and a harness that was built without `cfg(madsim)`.
+//! Locates the binaries that `real` needs: the server, and a harness built without `cfg(madsim)`.
 //!
-//! An installed simulator uses installed programs. Only under Cargo, in a checkout, are they built from the source.
+//! An installed simulator uses installed binaries. Under Cargo, in a checkout, they are built from source.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -10,11 +10,11 @@ use mettle_scenarios::invocation;
 use crate::console::Console;
 use crate::error::HarnessError;
 
-/// A program of this project.
+/// A binary of this workspace.
 struct Ours {
     program: &'static str,
     package: &'static str,
-    /// What a user can do instead of installing it.
+    /// An alternative to installing the binary, appended to the error message.
     or: &'static str,
 }
 
@@ -22,17 +22,17 @@ const RUNNER: Ours = Ours { program: "mettle-real", package: "mettle-real", or: 
 const SERVER: Ours =
     Ours { program: "mettled", package: "mettle-server", or: ", or name a server with --server" };
 
-/// The program that runs the clients and the checker; `None` if it is this one.
+/// Returns the binary that runs the clients and the checker, or `None` if the current one can.
 pub(super) fn runner(console: Console) -> Result<Option<PathBuf>, HarnessError> {
     cfg!(madsim).then(|| find(&RUNNER, console)).transpose()
 }
 
-/// The server, absolute. `named` is what `--server` says.
+/// Returns the absolute path of the server binary. `named` is the value of `--server`.
 pub(super) fn server(named: Option<&Path>, console: Console) -> Result<PathBuf, HarnessError> {
     named.map_or_else(|| find(&SERVER, console), named_server)
 }
 
-/// Whether a server is `mettled`, whatever its file is called.
+/// Returns whether a binary is `mettled`, by its `--version` output rather than its file name.
 pub(super) fn is_mettled(server: &Path) -> bool {
     let version = Command::new(server).arg("--version").stdin(Stdio::null()).output();
     version.is_ok_and(|it| it.stdout.starts_with(b"mettled "))
@@ -42,7 +42,7 @@ fn find(ours: &Ours, console: Console) -> Result<PathBuf, HarnessError> {
     if invocation::is_cargo() { built(ours, console) } else { installed(ours) }
 }
 
-/// A path, or a bare name on `PATH`.
+/// Resolves `--server`, which is a path or a bare name on `PATH`.
 fn named_server(server: &Path) -> Result<PathBuf, HarnessError> {
     let is_bare = server.components().count() == 1 && !server.exists();
     let found = if is_bare { on_path(server) } else { None };
@@ -66,7 +66,7 @@ fn installed(&Ours { program, package, or }: &Ours) -> Result<PathBuf, HarnessEr
     found.ok_or(HarnessError::NotInstalled { program, package, or })
 }
 
-/// Builds a program in the target directory that holds this one, as `TARGET/PROFILE/mettle-sim`.
+/// Builds a binary into the target directory of the running simulator, which is `TARGET/PROFILE/mettle-sim`.
 fn built(&Ours { program, package, .. }: &Ours, console: Console) -> Result<PathBuf, HarnessError> {
     let own = own_path()?;
     let target = own.ancestors().nth(2).unwrap_or(Path::new("target"));

@@ -1,4 +1,4 @@
-//! `real --endpoints`: checks a cluster that runs already.
+//! `real --endpoints`: checks an existing cluster.
 
 use mettle_scenarios::Plan;
 use mettle_scenarios::settings::Floor;
@@ -14,11 +14,11 @@ use crate::machine::{Endpoints, Real, Servers};
 use crate::parent::{self, Interrupt, RunEnd, Says};
 use crate::planner;
 
-/// The scenario of a command that names none.
-const DEFAULT: &str = "title = 'A cluster that runs already'\nwhy = 'Its operator brings the faults.'\n[cluster]\n\
+/// The scenario used when the command names none.
+const DEFAULT: &str = "title = 'An existing cluster'\nwhy = 'Any faults are injected by its operator.'\n[cluster]\n\
                        [traffic]\npace = '20ms'";
 
-/// Checks that a run on a shared cluster gives nothing to look at.
+/// Checks that are exempt from the minimum activity, because a run on a shared cluster gives them no cases.
 const NOT_EXAMINED: [&str; 3] = ["session", "watch.live", "watch.prev_kv"];
 
 pub(super) fn check(
@@ -60,7 +60,7 @@ pub(super) fn check(
     Ok(each(args, plans.into_iter().take_while(|_| !interrupt.asked()), run, &left_out, console))
 }
 
-/// Of a scenario only the duration, the number of clients and keys, the pace and the deadlines apply.
+/// Adapts a plan to an existing cluster. Only its duration, client and key counts, pace and deadlines apply.
 fn without_faults(plan: Plan, duration_ns: Option<u64>) -> Plan {
     let floor = Floor { not_examined: NOT_EXAMINED.map(str::to_owned).into(), ..Floor::default() };
     let duration_ns = duration_ns.unwrap_or(plan.duration_ns);

@@ -3,12 +3,12 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-/// The directory of the shipped files, if `manifest_dir` is this crate's directory in a checkout.
+/// Returns the directory of the shipped files, if `manifest_dir` is this crate's directory in a checkout.
 pub(crate) fn in_checkout(manifest_dir: &Path) -> Option<PathBuf> {
     Some(manifest_dir.join("../scenarios")).filter(|it| it.join("src/planted.toml").is_file())
 }
 
-/// Path and text of each file, sorted. Paths begin with `scenarios/`.
+/// Returns the path and contents of each file, sorted by path. Paths start with `scenarios/`.
 pub(crate) fn read(root: &Path) -> io::Result<Vec<(String, String)>> {
     let mut files = Vec::new();
     let mut directories = vec![PathBuf::new()];
@@ -22,7 +22,7 @@ pub(crate) fn read(root: &Path) -> io::Result<Vec<(String, String)>> {
             if root.join(&path).is_dir() {
                 directories.push(path);
             } else if path.extension().is_some_and(|it| it == "toml" || it == "json") {
-                // One unreadable file must not stop every command. Naming it reports the error.
+                // Skip an unreadable file, so that it breaks only the commands that name it.
                 let Ok(text) = fs::read_to_string(root.join(&path)) else { continue };
                 files.push((format!("scenarios/{}", path.display()), text));
             }

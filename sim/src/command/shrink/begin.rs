@@ -1,4 +1,4 @@
-//! The run that a search begins with: it fails, and its plan says what every client does.
+//! The initial run of a shrink, which confirms the failure and records the clients' workload in the plan.
 
 use mettle_checker::CHECKERS;
 use mettle_reports::verdict::Bucket;
@@ -10,8 +10,8 @@ use super::search::Smallest;
 use crate::error::HarnessError;
 use crate::parent::{self, Program, RunJob};
 
-/// Runs the plan, and says what it is that a smaller one has to keep: the first thing that was found,
-/// or the first that this checker found.
+/// Runs the plan. Returns the failure that candidates must preserve, and the plan with its recorded workload. That
+/// failure is the first one of `checker`, or the first of all if none is given.
 pub(super) fn begin(
     plan: Plan,
     checker: Option<&str>,
@@ -28,9 +28,9 @@ pub(super) fn begin(
     Ok((bucket, Smallest { plan, found }))
 }
 
-/// Too little can happen in no candidate: the smallest run is there for one guarantee, and once that is
-/// kept it passes. That guarantee still has to look at something; but the only event that `watch.range` saw may be one
-/// that must not come.
+/// Returns a minimum activity that any candidate meets, so that the shrunk run passes once the bug is fixed. Only the
+/// violated check must still have a case. `watch.range` is exempt even then, because its only case may be an event
+/// that a correct server does not send.
 fn floor(bucket: &Bucket) -> Floor {
     let others = CHECKERS.iter().filter(|name| **name != bucket.checker || **name == "watch.range");
     Floor { not_examined: others.map(|name| (*name).to_owned()).collect(), ..Floor::default() }

@@ -1,49 +1,48 @@
-//! The real time of a search. The limit holds for the first run and for the report too.
+//! Splits the wall-clock time limit of a shrink between the initial run, the candidates and the final report.
 //!
-//! Nobody knows how long the run for the report will take. The first run is the measure: it is whole, and no later
-//! plan is larger.
+//! The duration of the report's run is estimated from the initial run, which is not cut short and has the largest plan.
 
 use std::time::{Duration, Instant};
 
-/// The report is given the time of so many first runs. Writing it adds up to half a run.
+/// Time reserved for the report, as a multiple of the initial run's. Writing the files adds up to half a run.
 const REPORT_RUNS: u32 = 2;
 
-/// A run for the report is given so long at least: to give it up loses the smallest plan.
+/// Minimum timeout of a report run, because a timeout discards the smallest plan.
 const REPORT_LEAST: Duration = Duration::from_secs(5);
 
-/// How much time there is.
+/// The time budget of a shrink.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Clock {
     begun: Instant,
     limit: Option<Duration>,
-    /// What the report is expected to take at most.
+    /// Estimated upper bound on the time that the report takes.
     report: Duration,
 }
 
 impl Clock {
-    /// Starts before the first run.
+    /// Starts the clock. Call this before the initial run.
     #[allow(clippy::disallowed_methods, reason = "the parent measures real time")]
     pub(super) fn start(limit: Option<Duration>) -> Clock {
         Clock { begun: Instant::now(), limit, report: Duration::ZERO }
     }
 
-    /// The first run has just ended.
+    /// Estimates the report's time from the elapsed time. Call this right after the initial run.
     pub(super) fn after_first_run(self) -> Clock {
         Clock { report: self.elapsed() * REPORT_RUNS, ..self }
     }
 
-    /// Real time since the start.
+    /// Returns the wall-clock time since the start.
     pub(super) fn elapsed(&self) -> Duration {
         self.begun.elapsed()
     }
 
-    /// How long candidates may still run, if there is a limit. They leave the report half of the limit at most.
+    /// Returns the time left for candidates, if there is a limit. At most half of the limit is reserved for the report.
     pub(super) fn for_candidates(&self) -> Option<Duration> {
         let limit = self.limit?;
         Some(limit.saturating_sub(self.elapsed() + self.report.min(limit / 2)))
     }
 
-    /// How long a run for the report may take, if there is a limit.
+    /// Returns the timeout of a report run, if there is a limit.
     pub(super) fn for_report(&self) -> Option<Duration> {
         Some(self.limit?.saturating_sub(self.elapsed()).max(self.report).max(REPORT_LEAST))
     }
@@ -53,7 +52,7 @@ impl Clock {
 mod tests {
     use super::*;
 
-    /// The seconds for candidates and for the report, after a first run of so many seconds.
+    /// Returns the seconds available for candidates and for the report after an initial run of `first_run` seconds.
     fn after(first_run: u64, limit: Option<u64>) -> [Option<u64>; 2] {
         let mut clock = Clock::start(limit.map(Duration::from_secs));
         clock.begun = clock.begun.checked_sub(Duration::from_secs(first_run)).unwrap();
@@ -65,7 +64,7 @@ mod tests {
     #[test]
     fn the_first_run_counts_and_the_report_has_its_time() {
         assert_eq!(after(3, Some(110)), [Some(101), Some(107)]);
-        assert_eq!(after(4, Some(10)), [Some(1), Some(8)], "half of the limit is searched");
+        assert_eq!(after(4, Some(10)), [Some(1), Some(8)], "at most half is reserved");
         assert_eq!(after(2, Some(1)), [Some(0), Some(5)], "there is always a report");
         assert_eq!(after(3, None), [None, None]);
     }

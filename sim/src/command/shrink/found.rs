@@ -1,4 +1,4 @@
-//! How a run failed, as far as the search for a smaller one has to know.
+//! Selects the failure to shrink for, and extracts what the search needs to know about a failing run.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -11,22 +11,22 @@ use super::journal::looked_for;
 use crate::error::HarnessError;
 use crate::parent::{Judged, Strike};
 
-/// The failure that is looked for, in one run.
+/// The details of one run that reproduces the target failure.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Found {
-    /// When it showed (ns), if it has a place in time.
+    /// Simulated time at which the failure was detected (ns), if it has one.
     pub(super) at_ns: Option<u64>,
-    /// How long the run was (ns).
+    /// Simulated duration of the run (ns).
     pub(super) end_ns: u64,
-    /// How many operations clients called.
+    /// Number of client operations.
     pub(super) operations: u64,
-    /// What the faults struck, and when.
+    /// When each fault fired, and which members it affected.
     pub(super) strikes: Vec<Strike>,
 }
 
 impl Found {
-    /// The failure of this bucket, if the run has it; whatever else it has does not matter.
+    /// Returns the details if the run has a failure in `bucket`. Other failures are ignored.
     pub(super) fn of(judged: Judged, bucket: &Bucket) -> Option<Found> {
         let Judged { verdict, strikes, .. } = judged;
         let finding = finding(&verdict.findings, bucket)?;
@@ -40,7 +40,7 @@ impl Found {
     }
 }
 
-/// The first finding of a bucket.
+/// Returns the first failure that belongs to `bucket`.
 pub(in super::super) fn finding<'f>(
     findings: &'f [Finding],
     bucket: &Bucket,
@@ -48,8 +48,8 @@ pub(in super::super) fn finding<'f>(
     findings.iter().find(|finding| is_failure(finding) && finding.bucket() == *bucket)
 }
 
-/// The failure of a report that somebody asks about: what this checker found; else what the run was made
-/// small for, if it was; else the first one.
+/// Selects the failure of a report to analyze: the first one of `checker` if given, else the one that the run was
+/// shrunk for, else the first one.
 pub(in super::super) fn asked<'f>(
     verdict: &'f Verdict,
     checker: Option<&str>,
@@ -60,7 +60,7 @@ pub(in super::super) fn asked<'f>(
     kept.map_or_else(|| wanted(verdict, checker), Ok)
 }
 
-/// The failure that somebody asks about: the first one, or the first that this checker found.
+/// Returns the first failure of `checker`, or the first of all if none is given.
 pub(in super::super) fn wanted<'f>(
     verdict: &'f Verdict,
     checker: Option<&str>,
@@ -72,14 +72,14 @@ pub(in super::super) fn wanted<'f>(
     failures.find(is_wanted).ok_or_else(no_such)
 }
 
-/// The checkers that found a failure, without this one; each once.
+/// Returns the distinct names of the failed checks other than `checker`.
 pub(in super::super) fn others(verdict: &Verdict, checker: &str) -> Vec<String> {
     let failures = verdict.findings.iter().filter(|finding| is_failure(finding));
     let names = failures.map(|finding| finding.checker.clone()).filter(|name| name != checker);
     names.collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-/// Whether a finding is worth a search: a doubt is none, since a small run leaves more in doubt.
+/// Returns whether a finding can be shrunk. An unknown verdict cannot, because small runs are often inconclusive.
 fn is_failure(finding: &Finding) -> bool {
     matches!(finding.verdict, Status::Broken | Status::NoConvergence)
 }
@@ -103,7 +103,7 @@ mod tests {
         .unwrap();
         let folder = std::env::temp_dir().join(format!("mettle-asked-{}", std::process::id()));
         let about = |checker| asked(&verdict, checker, &folder).unwrap().checker.clone();
-        assert_eq!(about(None), "first", "the folder is not there");
+        assert_eq!(about(None), "first", "the directory does not exist");
         Journal::open(&folder, "p", &verdict.findings[1].bucket()).unwrap();
         assert_eq!((about(None), about(Some("first"))), ("kept".to_owned(), "first".to_owned()));
         std::fs::remove_dir_all(folder).unwrap();

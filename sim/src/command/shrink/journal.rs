@@ -1,8 +1,7 @@
-//! The file in which a search keeps what each candidate came to.
+//! The journal of candidate results, which lets an interrupted shrink resume.
 //!
-//! A search is a pure function of the plan and of what its candidates came to. So a search that was
-//! stopped goes on by beginning again: what stands in the file is not run a second time. The first
-//! line says which search it is; the file of another one is written anew.
+//! The search is a pure function of the plan and the candidates' results. It resumes by restarting and taking known
+//! results from the journal. The first line identifies the search; the journal of a different search is overwritten.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -16,32 +15,32 @@ use super::super::sweep::hash_of_build;
 use super::found::Found;
 use crate::error::HarnessError;
 
-/// The file's name in the folder of the result.
+/// File name of the journal in the output directory.
 const FILE: &str = "shrink.ndjson";
 
-/// Which search it is.
+/// The journal's first line, which identifies the search.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Head {
-    /// Hash over the program's bytes.
+    /// Hash of the simulator binary.
     build: String,
-    /// Hash over the plan that the search began with.
+    /// Hash of the initial plan.
     plan: String,
-    /// What is looked for.
+    /// The failure to preserve.
     bucket: Bucket,
 }
 
-/// A candidate.
+/// The result of one candidate.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Tried {
-    /// Hash over its plan.
+    /// Hash of the candidate's plan.
     plan: String,
-    /// How it failed, if it did.
+    /// Details of the failure; `None` if the candidate did not reproduce it.
     found: Option<Found>,
 }
 
-/// What is known of candidates, on disk as well.
+/// Candidate results by plan hash, cached in memory and appended to a file.
 #[derive(Debug)]
 pub(super) struct Journal {
     tried: BTreeMap<String, Option<Found>>,
@@ -50,7 +49,7 @@ pub(super) struct Journal {
 }
 
 impl Journal {
-    /// Opens the file of a search: goes on with it, or begins it.
+    /// Opens or creates the journal. Existing results are loaded if they belong to the same search.
     pub(super) fn open(
         folder: &Path,
         plan: &str,
@@ -72,17 +71,17 @@ impl Journal {
         Ok(journal)
     }
 
-    /// How many candidates are known.
+    /// Returns the number of recorded candidates.
     pub(super) fn len(&self) -> usize {
         self.tried.len()
     }
 
-    /// What a plan came to, by its hash.
+    /// Returns the recorded result for a plan hash.
     pub(super) fn known(&self, plan: &str) -> Option<&Option<Found>> {
         self.tried.get(plan)
     }
 
-    /// Keeps what a plan came to.
+    /// Records the result for a plan hash.
     pub(super) fn keep(&mut self, plan: String, found: Option<Found>) -> Result<(), HarnessError> {
         if self.tried.contains_key(&plan) {
             return Ok(());
@@ -101,14 +100,14 @@ impl Journal {
     }
 }
 
-/// What the search looked for whose result lies in a folder; nothing for any other folder.
+/// Returns the failure that the run in `folder` was shrunk for, or `None` if `shrink` did not write that directory.
 pub(super) fn looked_for(folder: &Path) -> Option<Bucket> {
     let mut first = String::new();
     BufReader::new(File::open(folder.join(FILE)).ok()?).read_line(&mut first).ok()?;
     serde_json::from_str(&first).ok().map(|head: Head| head.bucket)
 }
 
-/// The candidates of a file, if it is of this search. A last line that was cut off is left out.
+/// Parses a journal's results, if it belongs to this search. Ignores a truncated last line.
 fn read(text: &str, head: &Head) -> Vec<Tried> {
     let mut lines = text.split_inclusive('\n').filter(|line| line.ends_with('\n'));
     let first = lines.next().and_then(|line| serde_json::from_str::<Head>(line).ok());

@@ -1,4 +1,4 @@
-//! What is left of a plan, in a line.
+//! Measures the size of a plan and formats it as one line.
 
 use std::fmt;
 
@@ -7,19 +7,19 @@ use serde::Serialize;
 use super::super::sweep::count;
 use super::search::Smallest;
 
-/// How much is left of a plan.
+/// The size of a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub(crate) struct Left {
     pub(crate) faults: u64,
     pub(crate) operations: u64,
     clients: u64,
     members: u32,
-    /// Traffic and faults go on for so long.
+    /// Simulated duration of traffic and faults.
     seconds: f64,
 }
 
 impl Left {
-    /// Of a plan: the operations on its tape, or those that its clients called.
+    /// Measures a plan. Operations are counted from its recorded workload, or from the run if it has none.
     pub(super) fn of(smallest: &Smallest) -> Left {
         let Smallest { plan, found } = smallest;
         let (operations, clients) = match &plan.tape {
@@ -46,7 +46,7 @@ impl fmt::Display for Left {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "{}, {} of {}, {}, {:.1} s",
+            "{}, {} by {}, {}, {:.1} s",
             count(self.faults, "fault"),
             count(self.operations, "operation"),
             count(self.clients, "client"),

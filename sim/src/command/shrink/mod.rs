@@ -1,18 +1,18 @@
-//! `shrink`: the smallest run that still breaks the same guarantee in the same way.
+//! `shrink`: finds the smallest run that still violates the same guarantee in the same way.
 //!
-//! A candidate is a plan, and each one is run in a process of its own. Nothing here depends on time or
-//! on the number of cores: the same plan and the same program come to the same smallest plan.
+//! Each candidate is a plan and runs in its own process. Unless a time limit stops it, the search is deterministic: the
+//! same plan and binary give the same result on any number of cores.
 //!
-//! | file | what |
+//! | module | purpose |
 //! |---|---|
-//! | `begin` | the run that the search begins with |
-//! | `order` | what is tried first |
-//! | `search` | takes changes after which the run still fails |
-//! | `part/` | what can be taken away |
-//! | `runs`, `journal` | runs candidates, and keeps what they came to |
-//! | `clock` | shares the time limit between candidates and the report |
-//! | `found`, `left` | how a run failed, and what is left of it |
-//! | `reported`, `result`, `story`, `test_text` | the folder: report, scenario, test |
+//! | `begin` | makes the initial run |
+//! | `order` | decides which reductions to try, in which order |
+//! | `search` | applies the reductions after which the run still fails |
+//! | `part` | defines the elements that can be removed |
+//! | `runs`, `journal` | run candidates and record their results |
+//! | `clock` | splits the time limit between candidates and the report |
+//! | `found`, `left` | describe a failing run and the size of its plan |
+//! | `reported`, `result`, `story`, `test_text` | write the output: report, scenario and test |
 
 mod begin;
 mod clock;
@@ -54,13 +54,13 @@ pub(super) use runs::STEPS;
 use runs::{Bounds, Runs};
 use search::Search;
 
-/// Where results go, below the current directory.
+/// Default parent of output directories, relative to the current directory.
 const FOLDER: &str = "target/shrunk";
 
-/// How long a search may take that a sweep or a hunt begins. A failure is to be shown small within two minutes.
+/// Time limit for a shrink that `sweep` or `planted` starts, chosen to give a result within two minutes.
 pub(super) const TIME: Duration = Duration::from_secs(110);
 
-/// Looks for the smallest run that fails like the one of a report or a plan.
+/// Shrinks the failing run of a report or a plan.
 pub(crate) fn shrink(args: &ShrinkArgs) -> Result<u8, HarnessError> {
     recorded::refuse_other_systems(&args.plan)?;
     let plan = read(&args.plan, NAMES)?;
@@ -73,7 +73,7 @@ pub(crate) fn shrink(args: &ShrinkArgs) -> Result<u8, HarnessError> {
         program: Program::SIMULATOR,
     };
     let console = Console::new(args.json);
-    // A run that was made small before is made smaller for the same failure.
+    // A run that was already shrunk is by default shrunk further for the same failure.
     let before = || Some(journal::looked_for(folder_of(&args.plan))?.checker);
     let checker = args.checker.clone().or_else(before);
     let shrunk = smallest(plan, checker.as_deref(), &folder, bounds, console)?;
@@ -81,7 +81,7 @@ pub(crate) fn shrink(args: &ShrinkArgs) -> Result<u8, HarnessError> {
     Ok(shrunk.exit_code)
 }
 
-/// The same for the report of a sweep, without a word and for so long at most.
+/// Shrinks the run of a report within a time limit, without printing anything.
 pub(super) fn quietly(
     report: &Path,
     checker: &str,
@@ -93,7 +93,7 @@ pub(super) fn quietly(
     Ok(shrunk)
 }
 
-/// The same for a plan that has no report, within [`TIME`].
+/// Shrinks a plan that has no report within [`TIME`], without printing anything.
 pub(super) fn of_plan(plan: Plan, checker: &str, jobs: usize) -> Result<Shrunk, HarnessError> {
     within(plan, checker, jobs, TIME)
 }
@@ -104,7 +104,7 @@ fn within(plan: Plan, checker: &str, jobs: usize, time: Duration) -> Result<Shru
     smallest(plan, Some(checker), &folder, bounds, Console::silent())
 }
 
-/// The same for a plan that a test runs by itself.
+/// Shrinks the plan of a library test within a time limit, without printing anything.
 pub(crate) fn shrink_of_test(
     plan: Plan,
     checker: &str,
@@ -126,10 +126,11 @@ fn smallest(
     console.say(&format!("sim=on {} seed={} (shrink)", plan.scenario, plan.seed));
     let clock = Clock::start(bounds.time);
     let (bucket, begin) = begin::begin(plan, checker, bounds.program)?;
-    console.say(&format!("looks for {bucket}"));
+    console.say(&format!("shrinking for {bucket}"));
     let mut runs = Runs::open(folder, &begin.plan, &bucket, bounds, clock.after_first_run())?;
     if runs.known() > 0 {
-        console.say(&format!("goes on: {} candidates are known from before", runs.known()));
+        let known = super::sweep::count(runs.known() as u64, "candidate");
+        console.say(&format!("resuming: {known} already tried"));
     }
     runs.show(&begin);
     let mut search = Search::new(begin.clone(), &mut runs);
@@ -139,7 +140,7 @@ fn smallest(
     ending.write(way_back, &mut runs, console)
 }
 
-/// The plan of a report folder, or of a file, for members that have these probes.
+/// Reads a plan from a report directory or a file. `probes` are the probe names that it may use.
 pub(crate) fn read(path: &Path, probes: &[&str]) -> Result<Plan, HarnessError> {
     let file = if path.is_dir() { path.join("plan.json") } else { path.to_owned() };
     let text = catalog()
@@ -148,7 +149,7 @@ pub(crate) fn read(path: &Path, probes: &[&str]) -> Result<Plan, HarnessError> {
     parse_plan(&file.display().to_string(), &text, probes)
 }
 
-/// Where the result goes when nobody says.
+/// Returns the default output directory for a plan.
 fn folder(plan: &Plan) -> PathBuf {
     let report = report_folder(plan);
     Path::new(FOLDER).join(report.file_name().unwrap_or_default())

@@ -1,12 +1,11 @@
-//! The order in which a plan is made smaller.
+//! The shrinking strategy: which reductions are tried, and in which order.
 //!
-//! What makes every further run cheaper comes first: the operations of a busy run, and time. Then
-//! faults and operations one by one, then settings. It goes round until a whole round changes nothing.
-//! So in the end the run passes, or fails in another way, without any single fault and without any
-//! single operation that is left.
+//! Reductions that make later runs cheaper come first: bulk removal of operations, and a shorter duration. Individual
+//! faults and operations follow, then settings. Rounds repeat until one changes nothing, so the result is 1-minimal:
+//! removing any single fault or operation makes the run pass or fail differently.
 //!
-//! The first rounds cut each run short soon after its failure is due. The last ones make whole runs.
-//! Where much is left, changes are tried with other seeds too: the smallest run may have another seed than the first.
+//! Early rounds cut each run short soon after the failure is expected; the last rounds use full runs. While the plan is
+//! still large, reductions are also tried with other seeds, so the result's seed may differ from the original.
 
 use mettle_reports::verdict::Bucket;
 use mettle_scenarios::Plan;
@@ -19,30 +18,30 @@ use super::part::{
 };
 use super::search::{Number, Part, Search, Smallest, Stop};
 
-/// How many elements are taken away at a time at most, after the first round.
+/// Maximum number of elements removed at once after the first round.
 const LATER_PIECES: usize = 4;
 
-/// A run with more operations is busy: most of them go before the faults.
+/// Above this many operations, operations are removed in bulk before individual faults are tried.
 const BUSY: usize = 500;
 
-/// The last moments before the failure showed (ns): often it needs no operation before these, or none at
-/// all. The longest is the whole run up to there.
+/// Lengths of the time window before the failure whose operations are retained (ns), in the order tried. A failure
+/// often needs only the most recent operations, or none. The last window covers the whole run.
 const RECENT_NS: [u64; 6] = [0, SECOND, 2 * SECOND, 4 * SECOND, 8 * SECOND, u64::MAX];
 
-/// So many faults and operations are read at a glance. Other seeds are tried only for more.
+/// Other seeds are tried only while the plan has more faults or operations than this. Fewer are easy to read.
 const READABLE_FAULTS: usize = 3;
 const READABLE_STEPS: usize = 12;
 
-/// With so many seeds a change is tried then.
+/// Number of seeds with which each reduction is tried while the plan is still large.
 const SEEDS: usize = 8;
 
-/// A run that is cut short goes on for so long after its failure is due (ns).
+/// Time that a truncated run continues after the failure is expected (ns).
 const GRACE_NS: u64 = SECOND;
 
-/// A converge phase that takes longer is worth a shorter deadline.
+/// The converge deadline is lowered only if the converge phase takes longer than this (ns).
 pub(super) const LONG_CONVERGE_NS: u64 = 10 * SECOND;
 
-/// How long traffic and faults go on. What a run shows at a time it shows as well when it ends then.
+/// Duration of traffic and faults. A failure detected at some time usually recurs if the traffic ends at that time.
 const DURATION: Number = Number {
     least: 100 * MILLISECOND,
     get: |plan| plan.duration_ns,
@@ -104,12 +103,12 @@ const WATCHERS: Number = Number {
     hint: |_| None,
 };
 
-/// Makes the plan of a search as small as it gets.
+/// Shrinks the search's plan until no reduction preserves the failure.
 pub(super) fn shrink(search: &mut Search<'_>, bucket: &Bucket) -> Result<(), Stop> {
     if search.smallest.found.at_ns.is_none() {
         return settle(search, bucket);
     }
-    // The service is found wanting at a call, and that is known only when the call has ended.
+    // A `service.*` violation is dated at the start of a request, but detected only when the request ends.
     let is_service = bucket.checker.starts_with("service.");
     let waits_ns = if is_service { search.smallest.plan.traffic.deadline_ns + SECOND } else { 0 };
     search.cut_runs_short(GRACE_NS + waits_ns);
@@ -119,7 +118,7 @@ pub(super) fn shrink(search: &mut Search<'_>, bucket: &Bucket) -> Result<(), Sto
     rounds(search, bucket, if search.smallest.plan == left { LATER_PIECES } else { usize::MAX })
 }
 
-/// Goes round; and where much is left, tries other seeds and goes round again.
+/// Runs rounds of reductions. While the plan is still large, tries other seeds and repeats.
 fn settle(search: &mut Search<'_>, bucket: &Bucket) -> Result<(), Stop> {
     rounds(search, bucket, usize::MAX)?;
     loop {
@@ -137,7 +136,7 @@ fn settle(search: &mut Search<'_>, bucket: &Bucket) -> Result<(), Stop> {
     }
 }
 
-/// Goes round until nothing changes. The first round takes up to `most` elements at a time.
+/// Repeats all reductions until the plan stops changing. The first round removes up to `most` elements at once.
 fn rounds(search: &mut Search<'_>, bucket: &Bucket, mut most: usize) -> Result<(), Stop> {
     let settings = Settings { usual: usual(search.smallest.plan.seed) };
     loop {
@@ -173,7 +172,7 @@ fn rounds(search: &mut Search<'_>, bucket: &Bucket, mut most: usize) -> Result<(
     }
 }
 
-/// Takes most operations away from a busy run, with few runs.
+/// Removes operations in bulk, using few runs, until at most [`BUSY`] remain or no progress is made.
 fn calm(search: &mut Search<'_>) -> Result<(), Stop> {
     loop {
         let before = Steps.count(&search.smallest);
@@ -186,7 +185,7 @@ fn calm(search: &mut Search<'_>) -> Result<(), Stop> {
         if Steps.count(&search.smallest) <= BUSY {
             return Ok(());
         }
-        // A calm run costs a tenth of a busy one, so many seeds of a calm one come first.
+        // A run with few operations is about ten times cheaper, so first try such runs with many seeds.
         let calmer = |from: &Smallest, place| match place {
             0 => recent(from, SECOND),
             _ => sparse(from, BUSY / 2),
@@ -206,7 +205,7 @@ fn takes_long(smallest: &Smallest) -> bool {
     smallest.found.end_ns > smallest.plan.duration_ns + LONG_CONVERGE_NS
 }
 
-/// The plan of a smaller cluster: what was called at a member that is gone is called at another.
+/// Returns the plan for a smaller cluster, if possible. Requests to removed members move to the remaining ones.
 fn members(plan: &Plan, members: u32) -> Option<Plan> {
     let is_gone = |group: Group| matches!(group, Group::Member(number) if number > members);
     let mut groups = plan.faults.iter().flat_map(|fault| fault.target.groups());

@@ -1,14 +1,16 @@
-//! The plans that are tried for the report, in their order.
+//! Chooses the plans to try for the final report.
 
 use mettle_reports::verdict::Bucket;
 
 use super::order::LONG_CONVERGE_NS;
 use super::search::Smallest;
 
-/// The smallest plan comes first, with the time to converge that the first plan had: once the bug is mended, members
-/// must have that time. Members that never agree use all of it, and the run may outlast the limit. So the same plan
-/// with little time comes next, unless the failure is that they do not agree. The way back follows. Its end stays the
-/// last plan.
+/// Returns the plans to try for the report, in order:
+///
+/// 1. The smallest plan with the original converge deadline, which the members need once the bug is fixed.
+/// 2. The same plan with a short deadline, unless the failure is non-convergence. Members that never converge use up
+///    the whole deadline, so the first run may exceed the time limit.
+/// 3. The larger fallback plans of `way_back`, ending with the one that is known to fail.
 pub(super) fn plans(
     mut way_back: Vec<Smallest>,
     converge_ns: u64,
@@ -41,7 +43,7 @@ mod tests {
     use super::super::part::usual;
     use super::*;
 
-    /// The seed of each plan, and its seconds to converge.
+    /// Returns the seed and the converge deadline (s) of each plan to try.
     fn tried(seeds: &[u64], checker: &str) -> Vec<(u64, u64)> {
         let smallest = |seed: &u64| Smallest {
             plan: Plan { seed: *seed, converge_ns: 60 * SECOND, ..usual(1) },

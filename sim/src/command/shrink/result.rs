@@ -1,4 +1,4 @@
-//! The result of a search: the folder with the smallest run, and what is said of it.
+//! Writes the output directory of a shrink and prints its summary.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -23,10 +23,10 @@ use crate::console::{self, Console};
 use crate::error::HarnessError;
 use crate::parent::{self, Judged, Program, RunJob, Strike};
 
-/// The most operations that are listed while the search is incomplete.
+/// If the shrink is incomplete, its operations are listed only if there are at most this many.
 const TOLD: usize = 40;
 
-/// How a search ended.
+/// The final state of a search.
 pub(super) struct Ending<'a> {
     pub(super) folder: &'a Path,
     pub(super) bucket: &'a Bucket,
@@ -35,7 +35,7 @@ pub(super) struct Ending<'a> {
     pub(super) stopped: Option<Stop>,
 }
 
-/// What `--json` prints.
+/// The output of `--json`.
 #[derive(Serialize)]
 struct Object<'a> {
     sim: &'static str,
@@ -43,7 +43,7 @@ struct Object<'a> {
     seed: u64,
     checker: &'a str,
     reason: &'a str,
-    /// Whether everything was tried: then each fault and each operation that is left is needed.
+    /// Whether the search finished. If so, every remaining fault and operation is needed.
     complete: bool,
     before: Left,
     left: Left,
@@ -52,41 +52,41 @@ struct Object<'a> {
     wall_seconds: f64,
     report: String,
     repro: String,
-    /// Runs a scenario that fails alike, if there is one.
+    /// The command that runs the generated scenario, if that reproduces the failure.
     scenario_repro: Option<String>,
     build: Build,
 }
 
-/// What a search came to, for a command that shrinks as one of several things.
+/// The result of a shrink, for commands that shrink as one of their steps.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Shrunk {
-    /// Whether everything was tried.
+    /// Whether the search finished.
     pub(in crate::command) complete: bool,
     pub(crate) left: Left,
-    /// The folder with the smallest plan.
+    /// The output directory, which holds the smallest plan and its report.
     pub(in crate::command) report: String,
     pub(in crate::command) repro: String,
-    /// Who found the failure that was kept.
+    /// The check whose failure was preserved.
     #[serde(skip)]
     pub(super) checker: String,
-    /// What the search began with.
+    /// The size of the original plan.
     #[serde(skip)]
     pub(super) before: Left,
-    /// The ids of the faults that are left.
+    /// Ids of the remaining faults.
     #[serde(skip)]
     pub(super) faults: Vec<u32>,
-    /// What was there before, what is left in the order of time, and where its page is.
+    /// Short summary: the sizes before and after, a timeline of the shrunk run, and the path of its HTML page.
     #[serde(skip)]
     pub(in crate::command) story: String,
-    /// The same for a person, with the commands that go on.
+    /// Full summary, including follow-up commands.
     #[serde(skip)]
     pub(crate) page: String,
-    /// How a process should exit that did nothing else.
+    /// The exit code for the preserved failure.
     #[serde(skip)]
     pub(super) exit_code: u8,
 }
 
-/// What the page of the run that was shrunk says of it.
+/// The data that is embedded in the HTML page of the original run.
 #[derive(Serialize)]
 struct Told<'a> {
     checker: &'a str,
@@ -98,7 +98,7 @@ struct Told<'a> {
 }
 
 impl Shrunk {
-    /// Writes what is left into the page of the run that was shrunk.
+    /// Adds this result to the HTML page of the original run.
     pub(super) fn teach(&self, report: &Path) -> Result<(), HarnessError> {
         let folder = way(folder_of(report), Path::new(&self.report))?;
         let told = Told {
@@ -114,7 +114,7 @@ impl Shrunk {
 }
 
 impl Ending<'_> {
-    /// Writes the folder for the first plan on the way back whose whole run fails, and says what is left.
+    /// Writes the output for the first plan of `way_back` that fails as a full run, and prints the summary.
     pub(super) fn write(
         mut self,
         way_back: Vec<Smallest>,
@@ -124,10 +124,10 @@ impl Ending<'_> {
         let folder = self.folder;
         let program = runs.program();
         let Judged { verdict, strikes, .. } = self.report(way_back, runs)?;
-        let found = finding(&verdict.findings, self.bucket).expect("it was just looked for");
+        let found = finding(&verdict.findings, self.bucket).expect("`report` checked for it");
         let scenario = match self.stopped {
             None => story::write(folder, &self.smallest.plan, self.bucket, runs)?,
-            Some(_) => Err("none yet".to_owned()),
+            Some(_) => Err("not written: the shrink is incomplete".to_owned()),
         };
         let test = match program.test {
             None => Some(self.write_test()?),
@@ -138,7 +138,8 @@ impl Ending<'_> {
         let mut page = head(&verdict, found);
         let mut story = self.story(&strikes, console::width());
         page += &story;
-        let took = format!("{:.0} s, {} runs", runs.clock.elapsed().as_secs_f64(), runs.started);
+        let started = super::super::sweep::count(runs.started, "run");
+        let took = format!("{:.0} s, {started}", runs.clock.elapsed().as_secs_f64());
         row(&mut page, "took", &took);
         row(&mut page, "reproduce", &verdict.with_build(&repro));
         row(&mut page, "scenario", scenario.as_ref().unwrap_or_else(|why| why));
@@ -149,10 +150,10 @@ impl Ending<'_> {
         row(&mut page, "report", &page_at(folder, &found.checker));
         row(&mut story, "report", &page_at(folder, &found.checker));
         if let Some(error) = &runs.failed {
-            row(&mut page, "beware", &format!("a candidate came to no verdict: {error}"));
+            row(&mut page, "warning", &format!("a candidate ended without a verdict: {error}"));
         }
         if let Some(stop) = self.stopped {
-            let _ = write!(page, "\n  {stop}; the same command goes on");
+            let _ = write!(page, "\n  {stop}; rerun the command to resume");
         }
         console.say(page.trim_end());
         let shrunk = Shrunk {
@@ -187,7 +188,7 @@ impl Ending<'_> {
         Ok(shrunk)
     }
 
-    /// The command that makes the smallest run again.
+    /// Returns the command that reproduces the shrunk run.
     fn again(&self, program: Program) -> String {
         let plan = self.folder.join("plan.json");
         match program.test {
@@ -196,7 +197,7 @@ impl Ending<'_> {
         }
     }
 
-    /// Writes a test that runs the smallest plan; answers where it is.
+    /// Writes a Rust test that runs the smallest plan, and returns its path.
     fn write_test(&self) -> Result<PathBuf, HarnessError> {
         let path = self.folder.join("test.rs");
         let text = test_text::test(&self.smallest.plan, self.bucket);
@@ -206,7 +207,7 @@ impl Ending<'_> {
         }
     }
 
-    /// Runs plans until one fails, for its report. Each but the last is given up when its time is over.
+    /// Runs the fallback plans with a report until one reproduces the failure. All but the last have a timeout.
     fn report(&mut self, way_back: Vec<Smallest>, runs: &Runs) -> Result<Judged, HarnessError> {
         let program = runs.program();
         let plans = reported::plans(way_back, self.begin.plan.converge_ns, self.bucket);
@@ -216,7 +217,7 @@ impl Ending<'_> {
             job.report = Some(absolute(self.folder)?);
             let mut commands = repro::commands(self.folder, &self.again(program));
             if self.stopped.is_none() {
-                // There is nothing left to take away.
+                // The search finished, so the report need not suggest `shrink`.
                 commands.shrink.clear();
             }
             if program.test.is_some() {
@@ -235,18 +236,20 @@ impl Ending<'_> {
                 return Ok(judged);
             }
         }
-        Err(HarnessError::NotTheSame { told: "the smallest run passes now".to_owned() })
+        Err(HarnessError::NotTheSame {
+            told: "the shrunk plan passed when it was rerun for the report".to_owned(),
+        })
     }
 
-    /// What was there before, and what is left: the faults, and the operations if they are few.
+    /// Formats the sizes before and after, and a timeline of the remaining faults and operations.
     fn story(&self, strikes: &[Strike], width: usize) -> String {
         let plan = &self.smallest.plan;
         let mut text = String::new();
         row(&mut text, "before", &Left::of(self.begin).to_string());
-        row(&mut text, "left", &Left::of(&self.smallest).to_string());
+        row(&mut text, "after", &Left::of(&self.smallest).to_string());
         let mut lines = faults(plan, strikes);
         let operations = operations(self.folder, plan);
-        // A complete search has left only what is needed.
+        // After a complete search every remaining operation is needed, so list them all.
         if operations.len() <= TOLD || self.stopped.is_none() {
             lines.extend(operations);
         }
@@ -277,7 +280,7 @@ fn row(page: &mut String, name: &str, value: &str) {
     let _ = writeln!(page, "  {name:<11}{value}");
 }
 
-/// Each fault with its time.
+/// Returns the start time (ns) and a description of each fault and directed test.
 fn faults(plan: &Plan, strikes: &[Strike]) -> Vec<(u64, String)> {
     let line = |fault: &mettle_scenarios::plan::PlannedFault| {
         let strike = strikes.iter().find(|strike| strike.id == fault.id);
@@ -300,7 +303,7 @@ fn faults(plan: &Plan, strikes: &[Strike]) -> Vec<(u64, String)> {
         .collect()
 }
 
-/// Each operation of the traffic with its time.
+/// Returns the call time (ns) and a description of each client operation in the report's history.
 fn operations(folder: &Path, plan: &Plan) -> Vec<(u64, String)> {
     let history = history::read_file(&folder.join("history.ndjson"), Limits::default());
     let records = history.map(|history| history.records).unwrap_or_default();

@@ -1,7 +1,7 @@
-//! Runs candidates, several at a time, each in a process of its own.
+//! Runs shrink candidates in parallel, each in its own process.
 //!
-//! Candidates begin in their order, and those that have begun end, unless the time is over. So of several that fail the first
-//! one is known, and it does not matter how many ran at a time or which of them was done first.
+//! Candidates start in order, and every started one runs to completion unless time runs out. The first failing
+//! candidate is therefore well defined, whatever the number of jobs or the completion order.
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -23,43 +23,43 @@ use crate::error::HarnessError;
 use crate::parent::{self, Interrupt, Program, RunJob};
 use crate::trace::Look;
 
-/// Steps for the order of a candidate's operations: what is left of a run has more writes of unknown outcome than the
-/// whole, and an order that is hard to find is not what a person wants to read.
+/// Step limit of the linearizability search for a candidate. A shrunk run has more writes with unknown outcomes than
+/// the original, and a history that is expensive to check would also be hard to read.
 pub(in super::super) const STEPS: u64 = 200_000;
 
-/// How far a search may go.
+/// The limits of a search.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Bounds {
-    /// Runs at a time.
+    /// Number of parallel runs.
     pub(super) jobs: usize,
-    /// Candidates, those known from before included.
+    /// Maximum number of candidates, including those found in the journal.
     pub(super) runs: u64,
-    /// Real time, with the first run and the report.
+    /// Wall-clock time limit, including the initial run and the report.
     pub(super) time: Option<Duration>,
-    /// Who runs the candidates.
+    /// The executable that runs the candidates.
     pub(super) program: Program,
 }
 
-/// Runs candidates, and knows those that were run before.
+/// Runs candidates, skipping those whose result is already in the journal.
 pub(super) struct Runs {
     bucket: Bucket,
     bounds: Bounds,
-    /// Whether the first plan can be written as a scenario. Then every candidate has to be.
+    /// Whether the initial plan can be written as a scenario. If so, candidates that cannot are rejected.
     is_readable: bool,
     journal: Journal,
     folder: PathBuf,
     pub(super) clock: Clock,
-    /// Candidates so far, those known from before included.
+    /// Number of candidates tried, including those found in the journal.
     pub(super) tried: u64,
-    /// Processes that were started.
+    /// Number of child processes started.
     pub(super) started: u64,
-    /// A candidate without a verdict, and why there is none; it counts as one that does not fail.
+    /// The most recent harness error. A candidate with an error counts as not reproducing the failure.
     pub(super) failed: Option<HarnessError>,
     stop: Interrupt,
     bar: ProgressBar,
 }
 
-/// What a candidate came to.
+/// The result of one candidate.
 struct Ended {
     hash: String,
     plan: Plan,
@@ -68,7 +68,7 @@ struct Ended {
 }
 
 impl Runs {
-    /// Begins, or goes on with what stands in the folder.
+    /// Starts a search, or resumes it from the journal in `folder`.
     pub(super) fn open(
         folder: &Path,
         plan: &Plan,
@@ -87,26 +87,26 @@ impl Runs {
             started: 0,
             failed: None,
             stop: Interrupt::heard()?,
-            bar: console::spinner("{spinner} {pos} tried in {elapsed}; left: {msg}"),
+            bar: console::spinner("{spinner} {pos} tried in {elapsed}; smallest: {msg}"),
         })
     }
 
-    /// Who runs the candidates.
+    /// Returns the executable that runs the candidates.
     pub(super) fn program(&self) -> Program {
         self.bounds.program
     }
 
-    /// How many candidates are known from before.
+    /// Returns the number of candidates in the journal.
     pub(super) fn known(&self) -> usize {
         self.journal.len()
     }
 
-    /// Shows what is left.
+    /// Shows the size of the smallest plan in the progress bar.
     pub(super) fn show(&self, smallest: &Smallest) {
         self.bar.set_message(Left::of(smallest).to_string());
     }
 
-    /// Takes the progress bar away.
+    /// Clears the progress bar.
     pub(super) fn end(&self) {
         self.bar.finish_and_clear();
     }
@@ -115,7 +115,7 @@ impl Runs {
         self.clock.for_candidates() == Some(Duration::ZERO)
     }
 
-    /// What a candidate comes to; nothing when the time was over before that was known.
+    /// Runs a candidate, or looks it up in the journal. Returns `None` if time ran out first.
     fn one(&self, plan: Plan, beyond_ns: Option<u64>) -> Option<Ended> {
         let cut_ns = beyond_ns.map(|beyond_ns| plan.duration_ns + beyond_ns);
         let hash = hash(format!("{cut_ns:?} {}", plan.print()).as_bytes());
@@ -134,7 +134,7 @@ impl Runs {
         Some(Ended { hash, plan, found, is_new: true })
     }
 
-    /// Keeps what a candidate came to; answers how it failed, if it did.
+    /// Records a candidate's result, and returns the candidate if it reproduced the failure.
     fn hear(&mut self, ended: Ended) -> Option<Smallest> {
         let Ended { hash, plan, found, is_new } = ended;
         self.started += u64::from(is_new);
@@ -151,7 +151,7 @@ impl Runs {
         }
     }
 
-    /// Keeps the smallest plan so far where the result will be.
+    /// Saves the smallest plan so far in the output directory.
     fn keep(&mut self, smallest: &Smallest) {
         let path = self.folder.join("plan.json");
         if let Err(cause) = std::fs::write(&path, smallest.plan.print()) {
@@ -179,7 +179,7 @@ impl Trials for Runs {
 }
 
 impl Runs {
-    /// The first of so many candidates that fails in the way that is looked for.
+    /// Returns the first of the candidates that reproduces the failure.
     pub(super) fn first_failing(
         &mut self,
         candidates: usize,

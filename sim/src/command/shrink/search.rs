@@ -1,7 +1,7 @@
-//! Takes elements away from a plan, and makes its numbers smaller, as long as the run still fails.
+//! The shrinking primitives: remove elements from a plan and lower its numbers while the run still fails.
 //!
-//! Whether a plan still fails is asked of [`Trials`]. These take the first success in the order of
-//! the candidates: how many run at a time changes nothing.
+//! [`Trials`] decides whether a candidate still fails. It returns the first failing candidate in order, so parallelism
+//! does not affect the result.
 
 use std::fmt;
 use std::ops::{Range, RangeInclusive};
@@ -10,10 +10,10 @@ use mettle_scenarios::Plan;
 
 use super::found::Found;
 
-/// Into so many pieces elements are divided at most where few runs have to do.
+/// Maximum number of chunks that a coarse pass splits the elements into.
 const ROUGH_PIECES: usize = 8;
 
-/// The smallest plan so far, and how it failed.
+/// The smallest failing plan so far, with the details of its failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Smallest {
     pub(super) plan: Plan,
@@ -21,47 +21,47 @@ pub(super) struct Smallest {
 }
 
 impl Smallest {
-    /// Its faults, and the operations on its tape.
+    /// Returns the number of faults plus recorded operations.
     fn size(&self) -> usize {
         self.plan.faults.len() + self.plan.tape.as_ref().map_or(0, |tape| tape.steps.len())
     }
 }
 
-/// Why a search ends before everything is tried.
+/// The reason why a search stopped early.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stop {
-    /// Somebody asked for it.
+    /// Ctrl-C or SIGTERM was received.
     Asked,
-    /// As many candidates were tried as were allowed.
+    /// The candidate limit was reached.
     Runs,
-    /// The time is up.
+    /// The time limit was reached.
     Time,
 }
 
 impl fmt::Display for Stop {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Stop::Asked => "stopped",
-            Stop::Runs => "stopped after --max-runs",
-            Stop::Time => "stopped after --max-seconds",
+            Stop::Asked => "interrupted",
+            Stop::Runs => "stopped by --max-runs",
+            Stop::Time => "stopped by --max-seconds",
         })
     }
 }
 
-/// Makes the candidate of each place; nothing where a change has no meaning.
+/// Builds the candidate with a given index, or returns `None` if that change does not apply.
 pub(super) type Candidate<'a> = &'a (dyn Fn(usize) -> Option<Plan> + Sync);
 
-/// The first candidate that still fails.
+/// The first candidate that still fails, with its index.
 #[derive(Debug)]
 pub(super) struct Hit {
     pub(super) place: usize,
     pub(super) smallest: Smallest,
 }
 
-/// Runs candidates.
+/// Evaluates candidates. Unit tests implement it without running a simulation.
 pub(super) trait Trials {
-    /// The first of so many candidates that still fails, if one does. With `beyond_ns` each run is cut short so long
-    /// after the end of its traffic.
+    /// Returns the first of the candidates that still fails. With `beyond_ns`, each run is cut short that long after
+    /// its traffic ends.
     fn first(
         &mut self,
         candidates: usize,
@@ -70,58 +70,58 @@ pub(super) trait Trials {
     ) -> Result<Option<Hit>, Stop>;
 }
 
-/// Something of which a plan has several, and that can be taken away one by one.
+/// A list of plan elements that can be removed or reduced individually.
 pub(super) trait Part: Sync {
-    /// How many there are.
+    /// Returns the number of elements.
     fn count(&self, from: &Smallest) -> usize;
-    /// The plan without those at these places; nothing when it would mean nothing.
+    /// Returns the plan without the elements at these indices, or `None` if that does not apply.
     fn without(&self, from: &Smallest, places: Range<usize>) -> Option<Plan>;
 }
 
-/// A number of a plan that is better small.
+/// A numeric setting of a plan that the search tries to lower.
 #[derive(Clone, Copy)]
 pub(super) struct Number {
     pub(super) least: u64,
     pub(super) get: fn(&Plan) -> u64,
     pub(super) set: fn(&Plan, u64) -> Option<Plan>,
-    /// A number that is likely to do.
+    /// Suggests a value that is likely to preserve the failure.
     pub(super) hint: fn(&Smallest) -> Option<u64>,
 }
 
-/// A search on its way.
+/// The state of a running search.
 pub(super) struct Search<'t> {
     pub(super) smallest: Smallest,
     trials: &'t mut dyn Trials,
-    /// Runs are cut short so long after the failure is due (ns); without this they are whole.
+    /// Time after the expected failure at which runs are cut short (ns); `None` for full runs.
     grace_ns: Option<u64>,
-    /// Plans to go back to while runs are cut short. The first one fails as a whole run. Each further one is less than
-    /// half as large as the one before it.
+    /// Fallback plans, collected while runs are cut short. The first is known to fail as a full run. Each later one is
+    /// less than half the size of its predecessor.
     earlier: Vec<Smallest>,
-    /// With so many seeds each change is tried, the plan's own first.
+    /// Number of seeds with which each change is tried, starting with the plan's own.
     seeds: usize,
 }
 
 impl<'t> Search<'t> {
-    /// Begins with a plan whose whole run fails.
+    /// Starts a search from a plan whose full run fails.
     pub(super) fn new(smallest: Smallest, trials: &'t mut dyn Trials) -> Search<'t> {
         Search { smallest, trials, grace_ns: None, earlier: Vec::new(), seeds: 1 }
     }
 
-    /// From now on a run is cut short so long after its failure is due. The converge phase is most of a small run.
+    /// Cuts later runs short `grace_ns` after the expected failure. This skips the converge phase, most of a small run.
     pub(super) fn cut_runs_short(&mut self, grace_ns: u64) {
         self.grace_ns = Some(grace_ns);
     }
 
-    /// The smallest plan, and then ever larger ones. The last one is known to fail as a whole run. The others may be
-    /// known only from runs that were cut short, and the judge may read a whole history in another way.
+    /// Returns the smallest plan, followed by ever larger fallbacks. Only the last is known to fail as a full run: the
+    /// others may have been cut short, and the checker can reach another verdict on the full history.
     pub(super) fn way_back(&self) -> Vec<Smallest> {
         std::iter::once(&self.smallest).chain(self.earlier.iter().rev()).cloned().collect()
     }
 
-    /// From now on runs are whole. The search goes back to a plan whose whole run fails.
+    /// Stops cutting runs short, and falls back to the smallest plan whose full run fails.
     pub(super) fn make_runs_whole(&mut self) -> Result<(), Stop> {
         let mut doubtful = self.way_back();
-        let known = doubtful.pop().expect("the way back has the smallest plan");
+        let known = doubtful.pop().expect("the list includes the smallest plan");
         let plan = |place: usize| Some(doubtful[place].plan.clone());
         let hit = self.trials.first(doubtful.len(), &plan, None)?;
         self.smallest = hit.map_or(known, |hit| hit.smallest);
@@ -130,8 +130,8 @@ impl<'t> Search<'t> {
         Ok(())
     }
 
-    /// Searches while each change is tried with so many seeds. A failure that needs a race is lost by almost any
-    /// change. The same story with other latencies may win the race again.
+    /// Runs `search` with each change tried on `seeds` seeds. Almost any change breaks a failure that depends on a
+    /// race, but the same plan with other latencies may hit the race again.
     pub(super) fn with_seeds<T>(&mut self, seeds: usize, search: impl FnOnce(&mut Self) -> T) -> T {
         self.seeds = seeds;
         let result = search(self);
@@ -139,7 +139,7 @@ impl<'t> Search<'t> {
         result
     }
 
-    /// Takes the first change after which the run still fails; answers its place.
+    /// Applies the first change after which the run still fails, and returns its index.
     pub(super) fn take(
         &mut self,
         changes: usize,
@@ -162,24 +162,24 @@ impl<'t> Search<'t> {
         Ok(Some(hit.place % changes))
     }
 
-    /// Takes away all elements at once, if they can be missed.
+    /// Removes all elements at once, if the run still fails without them.
     pub(super) fn clear(&mut self, part: &dyn Part) -> Result<(), Stop> {
         self.take(1, |from, _| part.without(from, 0..part.count(from))).map(drop)
     }
 
-    /// Takes away as many elements as can be missed: up to `most` at a time, then half as many, and
-    /// at last single ones, until each that is left is needed.
+    /// Removes elements in chunks of up to `most`, halving the chunk size down to one, until every remaining element is
+    /// needed.
     pub(super) fn thin(&mut self, part: &dyn Part, most: usize) -> Result<(), Stop> {
         self.thin_by(part, 1..=most)
     }
 
-    /// Takes away elements in big pieces only: what is left may still hold many that can be missed.
+    /// Removes elements in large chunks only. This takes few runs, but may leave many that are not needed.
     pub(super) fn thin_roughly(&mut self, part: &dyn Part) -> Result<(), Stop> {
         let least = part.count(&self.smallest).div_ceil(ROUGH_PIECES).max(1);
         self.thin_by(part, least..=usize::MAX)
     }
 
-    /// Pieces of these sizes, the biggest first.
+    /// Removes chunks whose sizes are in `sizes`, largest first.
     fn thin_by(&mut self, part: &dyn Part, sizes: RangeInclusive<usize>) -> Result<(), Stop> {
         let mut size = part.count(&self.smallest).min(*sizes.end());
         while size >= *sizes.start() {
@@ -193,7 +193,7 @@ impl<'t> Search<'t> {
                     begin..(begin + size).min(count)
                 };
                 match self.take(chunks, |from, place| part.without(from, chunk(place)))? {
-                    // What stood behind the chunk stands in its place now.
+                    // The following elements have moved into the removed chunk's position.
                     Some(place) => from += place * size,
                     None => break,
                 }
@@ -204,7 +204,7 @@ impl<'t> Search<'t> {
         Ok(())
     }
 
-    /// Makes a number as small as can be found by halving and by its hint.
+    /// Lowers a number as far as possible, trying its hint and fractions of its current value.
     pub(super) fn lower(&mut self, number: Number) -> Result<(), Stop> {
         let Number { least, get, set, hint } = number;
         loop {

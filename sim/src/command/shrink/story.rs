@@ -1,10 +1,9 @@
-//! The scenario of a plan, as a person would write it: only what is not as usual.
+//! Writes a shrunk plan as a scenario file that lists only non-default settings.
 //!
-//! The scenario holds the tape, exact times and the ids of the faults. So with the plan's seed it is
-//! nearly always the same run. It cannot say skipped starts, calls after the end of the traffic, or a
-//! fault that gives up waiting before that end. So a few more seeds are tried, and it is written with
-//! the first one that fails in the same way. Where no seed does, there is none. The search keeps to plans
-//! whose scenario the reader accepts.
+//! The scenario includes the recorded workload, exact times and fault ids, so with the plan's seed it nearly always
+//! gives the same run. It cannot express skipped arrivals, requests after the end of the traffic, or a trigger that
+//! expires before that end. A few more seeds are therefore tried, and the scenario is written only if one of them
+//! reproduces the failure. The search considers only plans whose scenario the parser accepts.
 
 mod keys;
 mod tables;
@@ -20,12 +19,12 @@ use super::runs::Runs;
 use crate::error::HarnessError;
 use crate::planner;
 
-/// So many seeds are tried after the plan's own.
+/// Number of seeds to try after the plan's own.
 const SEEDS: u64 = 20;
-/// So often the time of the traffic is doubled for a reader that asks for more.
+/// Maximum number of times that the traffic duration is doubled to satisfy the scenario parser.
 const DOUBLINGS: u32 = 10;
 
-/// Writes the scenario; answers the command that makes it fail, or why there is none.
+/// Writes the scenario. Returns the command that reproduces the failure with it, or the reason it was not written.
 pub(super) fn write(
     folder: &Path,
     plan: &Plan,
@@ -33,12 +32,14 @@ pub(super) fn write(
     runs: &mut Runs,
 ) -> Result<Result<String, String>, HarnessError> {
     let file = folder.join("scenario.toml");
-    // One that is left from before may belong to another plan.
+    // A file from an earlier shrink may belong to another plan.
     let _ = std::fs::remove_file(&file);
     let name = mettle_scenarios::scenario::name_of(&file);
     let (text, scenario) = match told(plan, bucket, &name, runs.program().probes) {
         Ok(told) => told,
-        Err(error) => return Ok(Err(format!("none: no scenario can say it: {error}"))),
+        Err(error) => {
+            return Ok(Err(format!("not written: no scenario can express the plan: {error}")));
+        }
     };
     let seeds: Vec<u64> = std::iter::once(plan.seed).chain(1..=SEEDS).collect();
     let drawn = |place: usize| Some(planner::plan(&scenario, seeds[place], &plan.plants));
@@ -46,9 +47,9 @@ pub(super) fn write(
         Ok(Some(hit)) => hit,
         Ok(None) => {
             let tried = seeds.len();
-            return Ok(Err(format!("none: the scenario fails alike with none of {tried} seeds")));
+            return Ok(Err(format!("not written: none of {tried} seeds reproduces the failure")));
         }
-        Err(stop) => return Ok(Err(format!("none yet: {stop}; the same command goes on"))),
+        Err(stop) => return Ok(Err(format!("not written: {stop}; rerun the command to resume"))),
     };
     std::fs::write(&file, text)
         .map_err(|cause| HarnessError::ReportUnwritten { path: file.clone(), cause })?;
@@ -59,13 +60,13 @@ pub(super) fn write(
     }))
 }
 
-/// Whether the scenario reader accepts the settings and the faults of a plan.
+/// Returns whether the scenario parser accepts the plan's settings and faults.
 pub(super) fn is_readable(plan: &Plan, bucket: &Bucket, probes: &[&str]) -> bool {
     told(&Plan { tape: None, ..plan.clone() }, bucket, "scenario", probes).is_ok()
 }
 
-/// The scenario as text and as it is read. The reader refuses a fault that begins after the
-/// traffic; then the traffic lasts longer than in the plan.
+/// Returns the plan's scenario as text and parsed. The parser rejects a fault that starts after the traffic ends, so
+/// the scenario's duration may be longer than the plan's.
 fn told(
     plan: &Plan,
     bucket: &Bucket,
@@ -85,7 +86,7 @@ fn told(
     }
 }
 
-/// Whether longer traffic may resolve a refusal.
+/// Returns whether a longer traffic duration may fix a parse error.
 fn asks_for_time(refusal: &LoadError) -> bool {
     let LoadError::Wrong(complaint) = refusal else { return false };
     complaint.remedy.contains("raise `duration`")

@@ -1,13 +1,13 @@
-//! A test that runs a plan, as text: it needs nothing but the simulator.
+//! Generates the source of a standalone Rust test that runs a plan with the simulator.
 
 use mettle_reports::verdict::Bucket;
 use mettle_scenarios::{Plan, invocation};
 
-/// Starts `cargo sim`. `RUSTFLAGS` would replace the alias's flags.
+/// Test code that starts `cargo sim`. It unsets `RUSTFLAGS`, which would override the alias's flags.
 const IN_A_CHECKOUT: &str = r#"let mut simulator = Command::new("cargo");
     simulator.arg("sim").current_dir(env!("CARGO_MANIFEST_DIR")).env_remove("RUSTFLAGS");"#;
 
-/// The test for a plan. It fails as long as the run does.
+/// Returns the source of a test that fails as long as the plan's run fails.
 pub(super) fn test(plan: &Plan, bucket: &Bucket) -> String {
     let name: String =
         plan.scenario.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect();
@@ -43,7 +43,7 @@ fn {name}_seed_{seed}() {{
     )
 }
 
-/// The longest row of `#` in a text.
+/// Returns the length of the longest run of `#` in `text`.
 fn hashes(text: &str) -> usize {
     text.split(|c| c != '#').map(str::len).max().unwrap_or(0)
 }

@@ -1,4 +1,4 @@
-//! The search on plans whose failure is a plain condition: nothing is run.
+//! Tests of the search, with a predicate on the plan in place of a simulation.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -13,7 +13,7 @@ use super::part::{Steps, usual};
 use super::search::{Candidate, Hit, Part as _, Search, Smallest, Stop, Trials};
 use super::*;
 
-/// Plans fail as long as they hold all of something.
+/// Treats a plan as failing if the predicate `fails` holds for it.
 struct Condition<F> {
     fails: F,
     tried: usize,
@@ -58,7 +58,7 @@ fn step(number: u64) -> Step {
     }
 }
 
-/// A plan with 20 faults and 1000 operations in 20 s.
+/// Returns a plan with 20 faults and 1000 operations in 20 s.
 fn plan() -> Plan {
     let text = "title = 't'\nwhy = 'w'\n[cluster]\n[traffic]\nduration = '20s'\n[[fault]]\n\
                 kind = 'kill'\nat = '500ms'\nfor = '400ms'\nevery = '900ms'\ntimes = 20\n";
@@ -69,7 +69,7 @@ fn plan() -> Plan {
     Plan { tape: Some(tape), ..plan }
 }
 
-/// What is left of a plan: the ids of its faults, and the numbers of its operations.
+/// Returns the plan's fault ids and operation numbers.
 fn left(plan: &Plan) -> (BTreeSet<u32>, BTreeSet<u64>) {
     let steps = plan.tape.iter().flat_map(|tape| &tape.steps);
     (
@@ -98,7 +98,7 @@ proptest! {
         });
         prop_assert_eq!(left(&plan), (faults, steps));
         prop_assert!(tried < 900, "{}", tried);
-        prop_assert!(plan.duration_ns < 2 * SECOND, "idle time goes: {}", plan.duration_ns);
+        prop_assert!(plan.duration_ns < 2 * SECOND, "idle time remains: {}", plan.duration_ns);
         prop_assert_eq!((plan.members, plan.traffic.evidence), (1, false));
     }
 }
@@ -123,7 +123,7 @@ fn a_busy_run_is_made_calm_before_its_faults_are_tried() {
         faults.contains(&1007) && steps.is_superset(&[10, 990].into())
     });
     assert_eq!(left(&plan), ([1007].into(), [10, 990].into()));
-    assert!(busy.get() <= 24, "big pieces go first: {} busy runs", busy.get());
+    assert!(busy.get() <= 24, "large chunks must go first: {} busy runs", busy.get());
 }
 
 #[test]
@@ -162,7 +162,7 @@ fn settings_that_do_not_matter_are_as_usual() {
     assert_eq!((plan.limits, plan.traffic.weights), (usual(7).limits, usual(7).traffic.weights));
 }
 
-/// Runs that are cut short need step 990 alone; whole runs need step 980 as well.
+/// A truncated run fails if it has step 990; a full run also needs step 980.
 #[derive(Default)]
 struct Misleading {
     whole_and_busy: usize,
@@ -186,7 +186,7 @@ impl Trials for Misleading {
     }
 }
 
-/// The failure shows when the traffic ends.
+/// Wraps a plan whose failure is detected at the end of its traffic.
 fn timed(plan: Plan) -> Smallest {
     Smallest { found: Found { at_ns: Some(plan.duration_ns), ..Found::default() }, plan }
 }
@@ -197,7 +197,7 @@ fn what_is_left_fails_as_a_whole_run() {
     let mut search = Search::new(timed(plan()), &mut trials);
     order::shrink(&mut search, &bucket()).unwrap();
     assert_eq!(left(&search.smallest.plan), ([].into(), [980, 990].into()));
-    assert!(trials.whole_and_busy <= 2, "it went back too far: {}", trials.whole_and_busy);
+    assert!(trials.whole_and_busy <= 2, "fell back too far: {}", trials.whole_and_busy);
 }
 
 #[test]

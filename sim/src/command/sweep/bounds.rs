@@ -1,4 +1,4 @@
-//! What ends a sweep before all of its runs are made: failures, time, or somebody who asks.
+//! The conditions that stop a sweep early: the failure limit, the time limit and interrupts.
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,15 +10,15 @@ use crate::args::SweepArgs;
 use crate::error::HarnessError;
 use crate::parent::Interrupt;
 
-/// Why a sweep began no further run.
+/// The reason why a sweep stopped starting runs.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Stopped {
-    /// Somebody asked for it.
+    /// Ctrl-C or SIGTERM was received.
     Asked,
-    /// As many runs failed as `--max-failures` allows.
+    /// The `--max-failures` limit was reached.
     MaxFailures(u64),
-    /// The real time of `--hours` was over.
+    /// The `--hours` limit was reached.
     Hours(f64),
 }
 
@@ -32,7 +32,7 @@ impl fmt::Display for Stopped {
     }
 }
 
-/// How far a sweep may go. Every thread that is about to begin a run asks.
+/// The limits of a sweep. Each worker checks them before it starts a run.
 #[derive(Debug)]
 pub(super) struct Bounds {
     stop: Interrupt,
@@ -43,7 +43,7 @@ pub(super) struct Bounds {
 }
 
 impl Bounds {
-    /// Of a sweep that begins now and has so many failures from before.
+    /// Starts the clock. `failures` is the number of failures loaded from the checkpoint file.
     pub(super) fn new(args: &SweepArgs, failures: u64) -> Result<Bounds, HarnessError> {
         Ok(Bounds {
             stop: Interrupt::heard()?,
@@ -55,12 +55,12 @@ impl Bounds {
         })
     }
 
-    /// Hears how many runs have failed.
+    /// Updates the number of failed runs.
     pub(super) fn failed(&self, failures: u64) {
         self.failures.store(failures, Ordering::Relaxed);
     }
 
-    /// Why no further run may begin, if none may.
+    /// Returns the reason to start no more runs, if there is one.
     pub(super) fn reached(&self) -> Option<Stopped> {
         let failures = self.failures.load(Ordering::Relaxed);
         let full = self.max_failures.filter(|most| failures >= *most);

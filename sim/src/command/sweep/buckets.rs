@@ -1,11 +1,11 @@
-//! Failures that are one and the same as far as a sweep can tell, with one example each.
+//! Groups a sweep's failures into buckets of likely duplicates, with one example each.
 //!
-//! A bucket is what was broken, the sentence without what differs from run to run, and the kinds of
-//! faults in the plan. The example is the failure with the lowest seed: how many runs are made at a
-//! time does not matter. Only the example has a report, so that a bad night does not fill the disk.
+//! A bucket's key is the failed check, its message without run-specific details, and the kinds of fault in the plan.
+//! The example is the failure with the lowest seed, so it does not depend on parallelism. Only the example keeps its
+//! report, so that many failures do not fill the disk.
 //!
-//! In a swarm nearly every plan has other kinds of faults, so one bug fills many buckets. Only the
-//! buckets that are found first keep a report.
+//! In a swarm nearly every plan has a different set of faults, so one bug fills many buckets. Only the first few of
+//! those keep a report.
 
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::fmt::Write as _;
@@ -21,24 +21,24 @@ use super::ended::Ended;
 use super::shrunk::can_shrink;
 use super::tally::count;
 
-/// So many buckets with the same guarantee and sentence keep a report.
+/// Maximum number of buckets with the same check and message that keep a report.
 const REPORTS_ALIKE: usize = 3;
 
-/// So many buckets of a sweep keep a report.
+/// Maximum number of reports per sweep.
 const REPORTS_MAX: usize = 60;
 
-/// What the failures of a bucket have in common.
+/// The key of a bucket.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub(super) struct Kind {
-    /// The guarantee and the sentence.
+    /// The failed check and its normalized message.
     #[serde(flatten)]
     pub(super) bucket: Bucket,
-    /// The kinds of faults in the plan.
+    /// The kinds of fault in the plan.
     pub(super) faults: Vec<String>,
 }
 
 impl Kind {
-    /// Of a run and what was found in it.
+    /// Returns the bucket key for a run and its finding.
     pub(super) fn of(ended: &Ended, finding: &Finding) -> Kind {
         Kind { bucket: finding.bucket(), faults: ended.faults.clone() }
     }
@@ -52,12 +52,12 @@ pub(super) struct Failure {
     verdict: &'static str,
     checker: String,
     reason: String,
-    /// The folder of the second run's report: the example of a bucket has one, if there is room.
+    /// The report directory. Only a bucket's example has one, and only within the report limits.
     report: Option<String>,
     repro: String,
 }
 
-/// Several failures of one kind.
+/// A bucket's key, failure count and example.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Group {
     #[serde(flatten)]
@@ -65,27 +65,27 @@ pub(super) struct Group {
     count: u64,
     /// The failure with the lowest seed.
     first: Failure,
-    /// What is left of it after `--shrink`, or why there is nothing.
+    /// The result of shrinking the example, with `--shrink`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) shrunk: Option<Small>,
 }
 
-/// What came of `--shrink`.
+/// The result of shrinking a bucket's example.
 #[derive(Clone, Debug, Serialize)]
 #[serde(untagged)]
 pub(super) enum Small {
-    /// The run that is left.
+    /// The shrunk run.
     Run(Box<Shrunk>),
-    /// Why there is none.
+    /// The reason why shrinking failed.
     None(String),
 }
 
-/// What a failure is to its bucket.
+/// The effect of adding a failure to its bucket.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Place {
-    /// Whether it is the example from now on.
+    /// Whether the failure became the bucket's example.
     pub(super) is_first: bool,
-    /// The folder of a report that nobody needs any more.
+    /// A report directory that is no longer needed and should be deleted.
     pub(super) spare: Option<String>,
 }
 
@@ -93,11 +93,11 @@ pub(super) struct Place {
 #[derive(Debug, Default)]
 pub(super) struct Buckets {
     failures: Vec<Failure>,
-    /// How many there are of each kind, and the place of the example.
+    /// For each bucket, its failure count and the index of its example in `failures`.
     kinds: BTreeMap<Kind, (u64, usize)>,
     /// The buckets whose example may keep its report.
     reported: Vec<Kind>,
-    /// What came of `--shrink` so far.
+    /// The results of `--shrink` so far.
     small: BTreeMap<Kind, Small>,
 }
 
@@ -140,7 +140,7 @@ impl Buckets {
         Place { spare: unwanted.or(place.spare), ..place }
     }
 
-    /// Gives a bucket room for a report, if room is left. Answers whether the bucket has room.
+    /// Returns whether the bucket may keep a report, and reserves a slot for it if the limits allow.
     fn admit(&mut self, kind: &Kind) -> bool {
         if self.reported.contains(kind) {
             return true;
@@ -153,17 +153,17 @@ impl Buckets {
         has_room
     }
 
-    /// Keeps what came of the search for the smallest run of a bucket.
+    /// Records the result of shrinking a bucket's example.
     pub(super) fn shrunk(&mut self, kind: Kind, small: Small) {
         self.small.insert(kind, small);
     }
 
-    /// Every failure, as they came.
+    /// Returns all failures in the order in which they were added.
     pub(super) fn failures(&self) -> &[Failure] {
         &self.failures
     }
 
-    /// Every bucket, the one with most failures first.
+    /// Returns all buckets, largest first.
     pub(super) fn groups(&self) -> Vec<Group> {
         let group = |(kind, (count, first)): (&Kind, &(u64, usize))| Group {
             kind: kind.clone(),
@@ -177,21 +177,21 @@ impl Buckets {
     }
 }
 
-/// The line that tells of buckets without a report. A run that the harness could not make has none anyway.
+/// Returns a notice if some buckets have no report because of the limits. Harness errors are not counted.
 pub(super) fn unreported(groups: &[Group]) -> Option<String> {
     let lacks = |group: &&Group| group.first.report.is_none() && group.first.verdict != "error";
     let lacking = groups.iter().filter(lacks).count() as u64;
     (lacking > 0).then(|| {
         format!(
-            "no report for {} below: a sweep keeps {REPORTS_ALIKE} for one sentence and \
-             {REPORTS_MAX} in all; the command after `reproduce` writes the report",
+            "no report for {} below: the limits are {REPORTS_ALIKE} reports per message and \
+             {REPORTS_MAX} per sweep; run a group's `reproduce` command to write its report",
             count(lacking, "failure group")
         )
     })
 }
 
 impl Small {
-    /// The line that tells of the smallest run of a bucket.
+    /// Formats the result as one line of progress output.
     pub(super) fn line(&self, kind: &Kind) -> String {
         match self {
             Small::Run(shrunk) => {
@@ -205,14 +205,14 @@ impl Small {
 }
 
 impl Group {
-    /// The report to shrink and the checker to keep to, unless that was done or cannot be done.
+    /// Returns the example's report and failed check, if it can be shrunk and has not been yet.
     pub(super) fn to_shrink(&self) -> Option<(&str, &str)> {
         let Failure { verdict, report, checker, .. } = &self.first;
         let is_open = self.shrunk.is_none() && can_shrink(verdict);
         report.as_deref().filter(|_| is_open).map(|report| (report, checker.as_str()))
     }
 
-    /// The entry of the bucket on the page of a sweep.
+    /// Formats the bucket for the sweep's summary.
     pub(super) fn entry(&self) -> String {
         let Group { kind, count: all, first, shrunk } = self;
         let mut entry = format!("\n{}  {}  {}", first.verdict, count(*all, "run"), kind.bucket);
@@ -230,11 +230,11 @@ impl Group {
         row("reproduce", &first.repro);
         match shrunk {
             Some(Small::Run(shrunk)) => {
-                row("left", &shrunk.left.to_string());
-                row("shrunk", &shrunk.repro);
-                row("its page", &page_at(Path::new(&shrunk.report), &kind.bucket.checker));
+                row("shrunk to", &shrunk.left.to_string());
+                row("run it", &shrunk.repro);
+                row("its report", &page_at(Path::new(&shrunk.report), &kind.bucket.checker));
                 if let Some(folder) = first.report.as_ref().filter(|_| !shrunk.complete) {
-                    row("smaller", &repro::shrink(Path::new(folder)));
+                    row("resume", &repro::shrink(Path::new(folder)));
                 }
             }
             Some(Small::None(why)) => row("not shrunk", why),

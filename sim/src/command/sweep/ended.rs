@@ -1,4 +1,4 @@
-//! How one run of a sweep ended, as a line that can be kept.
+//! The result of one run of a sweep, which is also one line of the checkpoint file.
 
 use std::path::Path;
 
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::HarnessError;
 use crate::parent::RunEnd;
 
-/// The end of one run: a verdict, or the error of the harness.
+/// The result of one run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Ended {
@@ -18,36 +18,36 @@ pub(super) struct Ended {
     pub(super) scenario: String,
     /// The seed.
     pub(super) seed: u64,
-    /// The kinds of faults in its plan, by name.
+    /// The distinct kinds of fault in the plan, sorted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) faults: Vec<String>,
-    /// What the run came to.
+    /// The verdict or harness error.
     pub(super) judged: Judged,
-    /// User and system time of all processes that the run took, in seconds.
+    /// Total user and system CPU time of the run's processes, in seconds.
     pub(super) cpu_seconds: f64,
-    /// The most memory that one of these processes held, in MB.
+    /// Highest peak memory among the run's processes, in MB.
     pub(super) peak_mb: f64,
-    /// Whether the run was made twice and came to the same both times.
+    /// Whether the run passed and was repeated for `--same` with an identical result.
     pub(super) repeated: bool,
-    /// The folder of the report, if one was written.
+    /// The report directory, if a report was written.
     pub(super) report: Option<String>,
-    /// The command that makes the run again.
+    /// The command that reproduces the run.
     pub(super) repro: String,
 }
 
-/// A verdict, or the error of the harness in words.
+/// A verdict, or the message of a harness error.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Judged {
-    /// The verdict.
+    /// The run was checked.
     Verdict(Box<Verdict>),
-    /// The error.
+    /// The harness failed.
     Error(String),
 }
 
 impl Ended {
-    /// From the ends of the processes that made the run: one, or two when a failure was run again
-    /// for its `report` or a pass was run again for comparison.
+    /// Combines the outcomes of a run's processes. There are two if a failure was rerun to write its `report`, or a
+    /// pass was rerun for `--same`.
     pub(super) fn of(repro: String, plan: &Plan, report: &Path, ends: Vec<RunEnd>) -> Ended {
         let cpu_seconds = ends.iter().map(|end| end.cost.cpu_seconds).sum();
         let peak_mb = ends.iter().map(|end| end.cost.peak_mb).fold(0.0, f64::max);
@@ -78,7 +78,7 @@ impl Ended {
         }
     }
 
-    /// The word of a failure, and the finding that counts; nothing for a pass.
+    /// Returns the verdict's name and the primary finding, or `None` if the run passed.
     pub(super) fn finding(&self) -> Option<(&'static str, Finding)> {
         let (word, status, checker, reason) = match &self.judged {
             Judged::Verdict(verdict) if verdict.verdict == Status::Pass => return None,
@@ -94,7 +94,7 @@ impl Ended {
         Some((word, finding))
     }
 
-    /// The line that tells of a failure; nothing for a pass.
+    /// Formats a failure as one line of progress output. Returns `None` if the run passed.
     pub(super) fn failure_line(&self) -> Option<String> {
         let Ended { scenario, seed, repro, .. } = self;
         let (word, Finding { checker, reason, .. }) = self.finding()?;
@@ -108,10 +108,10 @@ impl Ended {
     }
 }
 
-/// What the ends of one run say together: a second run that says another thing is an error.
+/// Returns the verdict of a run's processes, or an error if the rerun failed or disagrees with the first.
 fn agreed(ends: Vec<RunEnd>) -> Result<Verdict, HarnessError> {
     let mut verdicts = ends.into_iter().map(|end| end.verdict);
-    let first = verdicts.next().expect("a run has at least one end")?;
+    let first = verdicts.next().expect("a run has at least one process")?;
     match verdicts.next() {
         None => Ok(first),
         Some(Ok(second)) if second == first => Ok(first),

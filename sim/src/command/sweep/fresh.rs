@@ -1,7 +1,7 @@
-//! Seeds that no sweep has had so far: those of a day, or those of a text such as a commit.
+//! `--fresh`: derives a block of unused seeds from the date, or from a text such as a commit hash.
 //!
-//! Each day and each text has [`EACH`] seeds of its own. A seed of a day begins with the date, so that
-//! `20261218000007` can be told from a seed of another night.
+//! Each block has [`EACH`] seeds. A date's seeds start with its digits, so a seed such as `20261218000007` identifies
+//! the nightly run that used it.
 
 use std::hash::Hasher as _;
 use std::ops::Range;
@@ -13,10 +13,10 @@ use super::kept;
 use crate::args::{Seeds, SweepArgs};
 use crate::error::HarnessError;
 
-/// How many seeds a day or a text has.
+/// Number of seeds in a block.
 const EACH: u64 = 1_000_000;
 
-/// The seeds of a sweep. With `--fresh`, `--seeds` counts from the first seed of the day or the text.
+/// Returns the seeds of a sweep. With `--fresh`, `--seeds` gives offsets into the block.
 pub(super) fn seeds(args: &SweepArgs) -> Result<Seeds, HarnessError> {
     let seeds = args.seeds.clone().unwrap_or_else(|| (0..EACH).into());
     if !args.fresh {
@@ -32,30 +32,30 @@ pub(super) fn seeds(args: &SweepArgs) -> Result<Seeds, HarnessError> {
     Ok(seeds.plus(base))
 }
 
-/// The first seed of the day on which a kept sweep began, if the sweep is to go on.
+/// Returns the block of an unfinished sweep in the checkpoint file, so that it can resume on a later day.
 fn begun(args: &SweepArgs, seeds: &Range<u64>) -> Option<u64> {
     let kept = kept::read(args.keep.as_ref()?).ok()?;
     let is_done = kept.ended.len() as u64 >= kept.head.runs();
     kept.head.from.checked_sub(seeds.start).filter(|base| !is_done && base % EACH == 0)
 }
 
-/// Days since 1970, in UTC.
+/// Returns the number of days since 1970-01-01, in UTC.
 fn today() -> u64 {
-    #[allow(clippy::disallowed_methods, reason = "the parent asks for the real day")]
+    #[allow(clippy::disallowed_methods, reason = "the parent needs the real date")]
     let now = SystemTime::now();
     now.duration_since(SystemTime::UNIX_EPOCH).map_or(0, |time| time.as_secs() / 86_400)
 }
 
-/// The first seed of a text: above those of all days.
+/// Returns the first seed of a text's block, which is above the blocks of all dates.
 fn of_text(text: &str) -> u64 {
     let mut hasher = SipHasher13::new();
     hasher.write(text.as_bytes());
     (100_000_000 + hasher.finish() % 900_000_000) * EACH
 }
 
-/// The first seed of a day: year, month and day as eight digits, and zeros.
+/// Returns the first seed of a date's block: `YYYYMMDD000000`.
 fn of_day(days: u64) -> u64 {
-    // Years begin in March here, so that the day that only some years have is their last one.
+    // This computation starts years in March, so that the leap day is the last day of a year.
     let days = days + 719_468;
     let (era, day) = (days / 146_097, days % 146_097);
     let year = (day - day / 1_460 + day / 36_524 - day / 146_096) / 365;
@@ -86,6 +86,6 @@ mod tests {
     fn a_text_has_seeds_of_its_own() {
         assert_eq!(of_text("0dd73aa"), of_text("0dd73aa"));
         assert_ne!(of_text("0dd73aa"), of_text("9a76a4a"));
-        assert!(of_text("") > of_day(2_000_000) && of_text("") < 1 << 53, "JSON holds it");
+        assert!(of_text("") > of_day(2_000_000) && of_text("") < 1 << 53, "exact as a JSON number");
     }
 }

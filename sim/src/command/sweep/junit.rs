@@ -1,4 +1,4 @@
-//! Collects the runs of a sweep for JUnit: a suite for each scenario, and a case with its CPU time for each seed.
+//! Collects a sweep's results as JUnit XML: one suite per scenario, and one case with its CPU time per seed.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use mettle_page::junit::{self, Case, Problem, Status, Suite};
 
 use super::ended::Ended;
 
-/// Every run so far, by scenario and seed.
+/// The test cases so far, by scenario and seed.
 #[derive(Debug, Default)]
 pub(super) struct Junit(BTreeMap<String, BTreeMap<u64, Case>>);
 
@@ -23,7 +23,7 @@ impl Junit {
         self.0.entry(ended.scenario.clone()).or_default().insert(ended.seed, case);
     }
 
-    /// The file's text. A `shortfall` of the whole sweep is an error of its own, so that the file is not green.
+    /// Returns the XML. A `shortfall` of the sweep as a whole adds an error case, so that CI does not show a pass.
     pub(super) fn print(&self, shortfall: Option<&str>) -> String {
         let incomplete = shortfall.map(|reason| {
             let status = Status::Error(Problem { kind: "incomplete".into(), text: reason.into() });

@@ -1,8 +1,8 @@
-//! The file in which a sweep keeps its runs: what was to be done, then a line for each run that is done.
+//! The checkpoint file of a sweep, in NDJSON.
 //!
-//! The first line is the [`Head`]. Every further line is an [`Ended`], or says why a sweep stopped. A sweep that finds its own
-//! file goes on where the file ends; `cargo sim merge` puts the files of several shards together.
-//! A last line without a line feed was cut off when its process ended; the run is made again.
+//! The first line is the [`Head`]. Each further line is an [`Ended`], or records why the sweep stopped. A sweep resumes
+//! from its own checkpoint file, and `cargo sim merge` combines the files of several shards. A last line without a
+//! newline was truncated by a crash, so that run is repeated.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -20,37 +20,37 @@ use crate::args::{Seeds, SweepArgs};
 use crate::error::HarnessError;
 use crate::share::Shard;
 
-/// Version of the file's format.
+/// Version of the file format.
 const VERSION: u32 = 1;
 
-/// What a sweep was asked to do, and with which program.
+/// The first line of a checkpoint file: the sweep's parameters and build.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Head {
     /// Always [`VERSION`].
     pub(super) version: u32,
-    /// Hash over the program's bytes, 32 hex digits.
+    /// Hash of the simulator binary, as 32 hex digits.
     pub(super) build: String,
-    /// Each scenario, with the hash over its file's bytes.
+    /// Hash of each scenario's file, by scenario name.
     pub(super) scenarios: BTreeMap<String, String>,
     /// The first seed.
     pub(super) from: u64,
-    /// The seed after the last one.
+    /// The end of the seed range (exclusive).
     pub(super) to: u64,
-    /// The seeds, if they are not all of those from `from` to `to`.
+    /// The exact seeds, if the range `from..to` has gaps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) listed: Option<Seeds>,
-    /// The share of the runs.
+    /// The shard that this file belongs to.
     pub(super) shard: Shard,
-    /// How many of 1000 passes are run a second time.
+    /// Fraction of passing runs that are repeated for `--same`, in thousandths.
     pub(super) same_permille: u32,
-    /// The planted bugs that are awake.
+    /// The enabled planted bugs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) plants: Vec<Plant>,
 }
 
 impl Head {
-    /// The head of a sweep of this program.
+    /// Builds the header for a sweep by the running binary.
     pub(super) fn new(
         scenarios: BTreeMap<String, String>,
         seeds: &Seeds,
@@ -73,53 +73,53 @@ impl Head {
         })
     }
 
-    /// The same sweep, whatever the share.
+    /// Returns whether both headers belong to the same sweep. The shard number and the build may differ.
     pub(super) fn is_shard_of(&self, other: &Head) -> bool {
         Head { shard: other.shard, build: other.build.clone(), ..self.clone() } == *other
             && self.shard.of == other.shard.of
     }
 
-    /// How many runs the share has.
+    /// Returns the number of runs in this shard.
     pub(super) fn runs(&self) -> u64 {
         let seeds = self.listed.as_ref().map_or(self.to - self.from, Seeds::count);
         self.shard.share(seeds.saturating_mul(self.scenarios.len() as u64))
     }
 }
 
-/// The line of a sweep that was stopped. It may go on after the line.
+/// The line that records why a sweep stopped. If the sweep is resumed, more results follow it.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct End {
     stopped: Stopped,
 }
 
-/// The hash over a file's bytes, 32 hex digits.
+/// Returns the hash of a scenario or plan file, as 32 hex digits.
 pub(in super::super) fn hash_of(path: &Path) -> Result<String, HarnessError> {
     let text = catalog().read(path);
     Ok(hash(text.map_err(|cause| HarnessError::Path { path: path.to_owned(), cause })?.as_bytes()))
 }
 
-/// The hash over this program's file.
+/// Returns the hash of the running binary.
 pub(in super::super) fn hash_of_build() -> Result<String, HarnessError> {
     let bytes = std::fs::read(crate::parent::myself()?);
     Ok(hash(&bytes.map_err(|cause| HarnessError::NoProgram { cause })?))
 }
 
-/// What a file holds.
+/// The contents of a checkpoint file.
 #[derive(Debug)]
 pub(super) struct Kept {
-    /// What was to be done.
+    /// The sweep's parameters.
     pub(super) head: Head,
-    /// What is done.
+    /// The finished runs.
     pub(super) ended: Vec<Ended>,
-    /// Why no further run was begun, if the sweep said so at its end.
+    /// The reason why the sweep stopped, if the last line records one.
     pub(super) stopped: Option<Stopped>,
-    /// How many bytes of the file are whole lines.
+    /// Length of the file up to the end of its last complete line, in bytes.
     whole: u64,
 }
 
 impl Kept {
-    /// How many runs the share was to make; those for which `--hours` left no time do not count.
+    /// Returns the number of runs expected of this shard. Runs that `--hours` cut off do not count.
     pub(super) fn wanted(&self) -> u64 {
         match self.stopped {
             Some(Stopped::Hours(_)) => self.ended.len() as u64,
@@ -128,7 +128,7 @@ impl Kept {
     }
 }
 
-/// Reads a file.
+/// Reads a checkpoint file.
 pub(super) fn read(path: &Path) -> Result<Kept, HarnessError> {
     let text = std::fs::read_to_string(path)
         .map_err(|cause| HarnessError::Path { path: path.to_owned(), cause })?;
@@ -151,7 +151,7 @@ pub(super) fn read(path: &Path) -> Result<Kept, HarnessError> {
     Ok(Kept { head, ended, stopped, whole: whole as u64 })
 }
 
-/// The open file of a sweep.
+/// Appends to a checkpoint file.
 #[derive(Debug)]
 pub(super) struct Keeper {
     file: File,
@@ -159,7 +159,7 @@ pub(super) struct Keeper {
 }
 
 impl Keeper {
-    /// Opens the file of a sweep: makes it, or goes on with it. Gives back what is done already.
+    /// Creates or reopens a checkpoint file, and returns the runs that it already has. Rejects another sweep's file.
     pub(super) fn open(path: &Path, head: &Head) -> Result<(Keeper, Vec<Ended>), HarnessError> {
         let failed = |cause| HarnessError::KeptUnwritten { path: path.to_owned(), cause };
         if let Some(folder) = path.parent() {
@@ -188,12 +188,12 @@ impl Keeper {
         Ok((Keeper { file, path: path.to_owned() }, kept.ended))
     }
 
-    /// Keeps one run.
+    /// Appends the result of one run.
     pub(super) fn keep(&mut self, ended: &Ended) -> Result<(), HarnessError> {
         self.line(ended)
     }
 
-    /// Keeps why no further run was begun.
+    /// Appends the reason why the sweep stopped.
     pub(super) fn stop(&mut self, stopped: Stopped) -> Result<(), HarnessError> {
         self.line(&End { stopped })
     }

@@ -1,4 +1,4 @@
-//! `merge`: the files that the shares of one sweep kept, put together as one sweep.
+//! `merge`: combines the checkpoint files of a sweep's shards into one result.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -10,7 +10,7 @@ use crate::console::Console;
 use crate::error::HarnessError;
 use crate::share::Shard;
 
-/// Reads the files, sums them up, and says what is missing.
+/// Reads the checkpoint files, and prints the combined summary and any missing or incomplete shards.
 pub(crate) fn merge(args: &MergeArgs) -> Result<u8, HarnessError> {
     let console = Console::new(args.json);
     let mut shares: BTreeMap<Shard, Kept> = BTreeMap::new();
@@ -22,10 +22,12 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<u8, HarnessError> {
         if let Some(other) = shares.values().next()
             && !kept.head.is_shard_of(&other.head)
         {
-            return Err(refused("scenarios, seeds, --same or the number of shares differ"));
+            return Err(refused(
+                "the scenarios, seeds, --plant, --same or the number of shards differ",
+            ));
         }
         if shares.insert(kept.head.shard, kept).is_some() {
-            return Err(refused("another file holds the same share"));
+            return Err(refused("another file holds the same shard"));
         }
     }
     let page = pages(first, &shares);
@@ -59,7 +61,7 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<u8, HarnessError> {
     Ok(tally.exit_code())
 }
 
-/// How many runs all shares were to make, those whose files are missing included.
+/// Returns the number of runs expected of all shards, including those whose files are missing.
 fn wanted(shares: &BTreeMap<Shard, Kept>) -> u64 {
     let Some((shard, kept)) = shares.first_key_value() else { return 0 };
     let of = shard.of;
@@ -71,23 +73,23 @@ fn wanted(shares: &BTreeMap<Shard, Kept>) -> u64 {
     (1..=of).map(share).fold(0, u64::saturating_add)
 }
 
-/// What stands below the figures: shares that are missing or stopped, builds that differ.
+/// Returns notices about shards that are missing, stopped early, or come from different builds.
 fn pages(first: &Path, shares: &BTreeMap<Shard, Kept>) -> Vec<String> {
     let mut lines = Vec::new();
     let of = shares.keys().next().map_or(0, |shard| shard.of);
     for number in 1..=of {
         let shard = Shard { number, of };
         match shares.get(&shard) {
-            None => lines.push(format!("  share {shard} is missing")),
+            None => lines.push(format!("  shard {shard} is missing")),
             Some(kept) => {
                 let left = kept.wanted() - kept.ended.len() as u64;
                 let by = kept.stopped.map_or_else(String::new, |stopped| format!(" {stopped}"));
                 if left > 0 {
                     let left = count(left, "run");
-                    lines.push(format!("  share {shard} stopped{by} before its last {left}"));
+                    lines.push(format!("  shard {shard} stopped{by} with {left} remaining"));
                 } else if kept.stopped.is_some() {
                     let made = count(kept.ended.len() as u64, "run");
-                    lines.push(format!("  share {shard} stopped{by} after {made}"));
+                    lines.push(format!("  shard {shard} stopped{by} after {made}"));
                 }
             }
         }
@@ -95,7 +97,7 @@ fn pages(first: &Path, shares: &BTreeMap<Shard, Kept>) -> Vec<String> {
     let build = shares.values().next().map(|kept| kept.head.build.as_str());
     if shares.values().any(|kept| Some(kept.head.build.as_str()) != build) {
         let first = first.display();
-        lines.push(format!("  not all shares were made by the build that made {first}"));
+        lines.push(format!("  some shards come from a different build than {first}"));
     }
     lines
 }

@@ -1,8 +1,7 @@
-//! `sweep`: many seeds of many scenarios, several at a time; one report for failures that are alike.
+//! `sweep`: runs many seeds of many scenarios in parallel, and writes one report per group of similar failures.
 //!
-//! A sweep can outlive its process. With `--keep FILE` every run is kept as it ends, and the same
-//! command goes on where the file ends. With `--shard I/N` a sweep makes its share of the runs, and
-//! `merge` puts the files of all shares together.
+//! With `--checkpoint FILE`, each result is appended to the file, and the same command resumes from it. With
+//! `--shard I/N`, only one shard of the runs is executed, and `merge` combines the shards' checkpoint files.
 
 mod bounds;
 mod buckets;
@@ -38,7 +37,7 @@ use story::Story;
 use tally::Tally;
 pub(super) use tally::count;
 
-/// Runs all seeds of all scenarios, or a share of these runs.
+/// Runs all seeds of all scenarios, or one shard of these runs.
 pub(crate) fn sweep(args: &SweepArgs) -> Result<u8, HarnessError> {
     let console = Console::new(args.json);
     let stories = story::stories(&args.scenarios)?;
@@ -47,7 +46,7 @@ pub(crate) fn sweep(args: &SweepArgs) -> Result<u8, HarnessError> {
     let mut tally =
         Tally::new(args.shard.share(all), seeds.span().start).with_junit(args.junit.as_ref());
     tally.listed = seeds.has_gaps().then(|| seeds.to_string());
-    // A sweep that is killed must not leave an earlier, green file behind.
+    // Overwrite the JUnit file now, so that a killed sweep does not leave an earlier passing result behind.
     tally.write_junit(args.junit.as_ref())?;
     let mut done = BTreeSet::new();
     let mut keeper = None;
@@ -60,12 +59,12 @@ pub(crate) fn sweep(args: &SweepArgs) -> Result<u8, HarnessError> {
         }
         if !done.is_empty() {
             let (file, done) = (file.display(), count(done.len() as u64, "run"));
-            console.say(&format!("goes on where {file} ends: {done} made before"));
+            console.say(&format!("resuming from {file}: {done} already done"));
         }
         keeper = Some(opened);
     }
     let jobs = args.jobs.map_or_else(parent::cores, usize::from);
-    let time = args.hours.map_or_else(String::new, |hours| format!(" or {hours} hours"));
+    let time = args.hours.map_or_else(String::new, |hours| format!(" or {hours} h"));
     console.say(&format!(
         "sim=on {}, seeds {seeds}, {}{time}, {jobs} at a time",
         count(stories.len() as u64, "scenario"),
@@ -91,7 +90,7 @@ pub(crate) fn sweep(args: &SweepArgs) -> Result<u8, HarnessError> {
     Ok(tally.exit_code())
 }
 
-/// Makes the runs until all are made, a bound is reached, or a run cannot be kept.
+/// Executes runs until all are done, a limit is reached, or writing the checkpoint file fails.
 fn run_all(
     args: &SweepArgs,
     stories: &[Story],
@@ -131,7 +130,7 @@ fn run_all(
                 Err(why) => {
                     if stopped.replace(why).is_none() {
                         bar.suspend(|| {
-                            console::warn("stopping: the runs that have begun will end");
+                            console::warn("stopping: waiting for the runs in progress to finish");
                         });
                     }
                     return false;
@@ -162,34 +161,34 @@ fn run_all(
     Ok(())
 }
 
-/// Counts a run, and removes the report that is spare then. Answers whether the run is the example of
-/// its bucket.
+/// Adds a run to the tally and deletes any report that this makes redundant. Returns whether the run became its
+/// bucket's example.
 fn sort_in(tally: &mut Tally, ended: &mut Ended) -> bool {
     let place = tally.add(ended);
     if let Some(folder) = place.spare {
-        // No line, no search and no kept file may name a report that is gone.
+        // The output, the shrink queue and the checkpoint file must not refer to the deleted report.
         ended.report.take_if(|own| *own == folder);
-        // Left behind, it only takes room.
+        // Best effort: this only frees disk space.
         let _ = std::fs::remove_dir_all(folder);
     }
     place.is_first
 }
 
-/// The names of the scenarios, each with the hash over its file.
+/// Returns the hash of each scenario's file, by scenario name.
 fn files(stories: &[Story]) -> Result<BTreeMap<String, String>, HarnessError> {
     let hashed = |story: &Story| Ok((story.name.clone(), kept::hash_of(&story.path)?));
     stories.iter().map(hashed).collect()
 }
 
-/// Every seed of every scenario, seed by seed, so that an early end has seen all scenarios.
+/// Returns the shard's (scenario index, seed) pairs, ordered by seed so that an early stop still covers all scenarios.
 fn pairs(stories: usize, seeds: Seeds, shard: Shard) -> impl Iterator<Item = (usize, u64)> + Send {
     let all = seeds.all().flat_map(move |seed| (0..stories).map(move |story| (story, seed)));
     let own = (0..).zip(all).filter(move |(place, _)| shard.has(*place));
     own.map(|(_, run)| run)
 }
 
-/// One run; a second one with a report when the first is no pass, and a second one in other
-/// surroundings when the first is a pass and its turn has come.
+/// Executes one run. A failing run is repeated to write its report. A passing run that `--same` samples is repeated in
+/// a different environment.
 fn one(story: &Story, seed: u64, args: &SweepArgs) -> Ended {
     let (plan, again) = story.plan(seed, &args.plant);
     let report = report_below(args.report_dir.as_deref(), &plan);
@@ -209,8 +208,8 @@ fn one(story: &Story, seed: u64, args: &SweepArgs) -> Ended {
     Ended::of(again, &job.plan, &report, ends)
 }
 
-/// The run and its repetition in other surroundings. If these differ, both are made again with
-/// reports, which name the first event that differs.
+/// Repeats a run in a different environment and returns both outcomes. If they differ, runs the plan twice more with
+/// reports to find the first differing event.
 fn repeated(plan: &mettle_scenarios::Plan, first: RunEnd) -> Vec<RunEnd> {
     let mut second = parent::run(&twice::odd(RunJob::new(plan.clone())));
     if let (Ok(one), Ok(other)) = (&first.verdict, &second.verdict)
@@ -227,7 +226,7 @@ fn bar(runs: u64) -> ProgressBar {
         return ProgressBar::hidden();
     }
     let style = ProgressStyle::with_template("{bar:30} {pos}/{len} {msg} ({eta} left)")
-        .expect("the template is right");
+        .expect("the template is valid");
     ProgressBar::new(runs).with_style(style)
 }
 

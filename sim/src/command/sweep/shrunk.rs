@@ -1,8 +1,8 @@
-//! `--shrink`: the example of each bucket is made small as soon as it is found, while the sweep goes on.
+//! `sweep --shrink`: shrinks each bucket's example as soon as it is found, while the sweep continues.
 //!
-//! Somebody waits for the first search: it has all jobs, and no run begins meanwhile. Later, one search
-//! at a time takes the place of a run. Examples for which there was no place are made small
-//! at the end, and so are those of a sweep that goes on.
+//! The user is waiting for the first result, so the first shrink gets all jobs and pauses new runs. Later shrinks run
+//! one at a time, each in one job slot. Examples that are still queued, or were loaded from a checkpoint file, are
+//! shrunk at the end.
 
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard};
@@ -15,54 +15,54 @@ use crate::console::Console;
 use crate::error::HarnessError;
 use crate::parent::Interrupt;
 
-/// What is to be done next.
+/// A task for a sweep worker.
 pub(super) enum Work {
-    /// The run of a story with a seed.
+    /// Run the scenario with this index and this seed.
     Run(usize, u64),
-    /// The search for a smaller run.
+    /// Shrink a bucket's example.
     Shrink(Example),
 }
 
-/// What was done.
+/// The result of a [`Work`] item.
 pub(super) enum Done {
-    /// A run.
+    /// A finished run.
     Run(Box<Ended>),
-    /// A search.
+    /// A finished shrink of this bucket's example.
     Shrunk(Kind, Small),
 }
 
-/// The example of a bucket.
+/// A bucket's example that is queued for shrinking.
 pub(super) struct Example {
     kind: Kind,
     report: String,
-    /// How many runs its search makes at a time.
+    /// Number of parallel runs for its shrink.
     jobs: usize,
 }
 
-/// Examples that wait for their search.
+/// The queue of examples to shrink.
 pub(super) struct Waiting {
     queue: Mutex<Queue>,
-    /// How many runs the sweep makes at a time.
+    /// Number of parallel runs of the sweep.
     jobs: usize,
-    /// A search that has all jobs holds this lock.
+    /// Held by a shrink that uses all jobs.
     all_jobs: Mutex<()>,
 }
 
 #[derive(Default)]
 struct Queue {
     examples: Vec<Example>,
-    /// Those whose search has begun.
+    /// The buckets whose shrink has started.
     begun: Vec<Kind>,
     is_busy: bool,
 }
 
 impl Waiting {
-    /// Of a sweep that makes so many runs at a time.
+    /// Creates an empty queue for a sweep with `jobs` parallel runs.
     pub(super) fn new(jobs: usize) -> Waiting {
         Waiting { queue: Mutex::default(), jobs, all_jobs: Mutex::default() }
     }
 
-    /// Looks for the smallest run that fails like the example.
+    /// Shrinks an example.
     pub(super) fn shrink(&self, example: Example) -> Done {
         let Example { kind, report, jobs } = example;
         let _held = (jobs > 1).then(|| self.all_jobs.lock());
@@ -70,12 +70,12 @@ impl Waiting {
         Done::Shrunk(kind, small)
     }
 
-    /// Waits while a search has all jobs.
+    /// Blocks while a shrink is using all jobs.
     pub(super) fn give_way(&self) {
         drop(self.all_jobs.lock());
     }
 
-    /// A failure is the example of its bucket from now on.
+    /// Queues a failure that has become its bucket's example, unless that bucket's shrink has already started.
     pub(super) fn add(&self, ended: &Ended) {
         let (Some((verdict, finding)), Some(report)) = (ended.finding(), &ended.report) else {
             return;
@@ -83,18 +83,18 @@ impl Waiting {
         let kind = Kind::of(ended, &finding);
         let mut queue = self.queue();
         if can_shrink(verdict) && !queue.begun.contains(&kind) {
-            // The report of the example before is gone.
+            // Drop the bucket's previous example, whose report has been deleted.
             queue.examples.retain(|example| example.kind != kind);
             queue.examples.push(Example { kind, report: report.clone(), jobs: 1 });
         }
     }
 
-    /// A search is over.
+    /// Marks the current shrink as finished, so that the next can start.
     pub(super) fn over(&self) {
         self.queue().is_busy = false;
     }
 
-    /// The runs, with a search before the next one where an example waits.
+    /// Interleaves `runs` with shrinks. A queued example goes first whenever no other shrink is running.
     pub(super) fn between(
         &self,
         mut runs: impl Iterator<Item = (usize, u64)> + Send,
@@ -120,11 +120,11 @@ impl Waiting {
     }
 
     fn queue(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().expect("nobody panics with the queue")
+        self.queue.lock().expect("the queue's lock is not poisoned")
     }
 }
 
-/// Whether a run with this verdict can be made small: a doubt and an error cannot.
+/// Returns whether a run with this verdict can be shrunk. Unknown verdicts and harness errors cannot.
 pub(super) fn can_shrink(verdict: &str) -> bool {
     ["broken", "no_convergence"].contains(&verdict)
 }
@@ -136,7 +136,7 @@ fn small(report: &str, checker: &str, jobs: usize) -> Small {
     }
 }
 
-/// Shrinks the examples that are left, until somebody asks to stop.
+/// Shrinks the remaining examples, until interrupted.
 pub(super) fn shrink_rest(
     groups: &mut [Group],
     jobs: usize,
@@ -147,7 +147,7 @@ pub(super) fn shrink_rest(
         groups.iter_mut().filter(|group| group.to_shrink().is_some()).collect();
     if !groups.is_empty() {
         let (first, seconds) = (count(groups.len() as u64, "failure"), shrink::TIME.as_secs());
-        console.say(&format!("shrinks {first}, for at most {seconds} s each"));
+        console.say(&format!("shrinking {first}, for at most {seconds} s each"));
     }
     for group in &mut groups {
         let Some((report, checker)) = group.to_shrink().filter(|_| !stop.asked()) else { break };
@@ -163,7 +163,7 @@ mod tests {
     use super::super::ended::Judged;
     use super::*;
 
-    /// A failure whose kind is its fault.
+    /// Returns a failed run whose bucket is determined by `fault`.
     fn broken(seed: u64, fault: &str) -> Ended {
         let verdict = serde_json::json!({
             "version": 1, "scenario": "x", "seed": seed, "plants": [], "verdict": "broken",

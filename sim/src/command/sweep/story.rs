@@ -1,4 +1,4 @@
-//! What a sweep runs with each seed: a scenario, or a plan.
+//! Loads the inputs of a sweep, each of which is a scenario or a plan.
 
 use std::path::{Path, PathBuf};
 
@@ -11,21 +11,21 @@ use super::super::repro;
 use crate::error::HarnessError;
 use crate::planner;
 
-/// A scenario or a plan, with its file.
+/// One input of a sweep: a scenario or a plan, with its file.
 pub(super) struct Story {
     pub(super) path: PathBuf,
-    /// Its name in the sweep.
+    /// The name shown in the sweep's results.
     pub(super) name: String,
     source: Source,
 }
 
 enum Source {
     Scenario(Box<Scenario>),
-    /// Its faults and listed operations stay. A seed changes the timing, and all that the run still draws.
+    /// A plan keeps its faults and recorded operations. The seed varies the timing and other run-time randomness.
     Plan(Box<Plan>),
 }
 
-/// Everything that the words name, in the order of the names, so that all shards number the runs alike.
+/// Loads the inputs that the arguments name, sorted by name so that all shards number the runs identically.
 pub(super) fn stories(words: &[String]) -> Result<Vec<Story>, HarnessError> {
     let (plans, others): (Vec<String>, Vec<String>) =
         words.iter().cloned().partition(|word| is_plan(Path::new(word)));
@@ -47,7 +47,7 @@ pub(super) fn stories(words: &[String]) -> Result<Vec<Story>, HarnessError> {
 }
 
 impl Story {
-    /// The plan of one run, and the command that makes this run again.
+    /// Returns the plan for a seed, and the command that reproduces its run.
     pub(super) fn plan(&self, seed: u64, plants: &[Plant]) -> (Plan, String) {
         match &self.source {
             Source::Scenario(scenario) => {

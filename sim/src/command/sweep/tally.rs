@@ -1,4 +1,4 @@
-//! Counts the ends of a sweep: verdicts, effects of faults, time used, and what failed.
+//! Aggregates a sweep's results: verdicts, fault effects, coverage, resource usage and failures.
 
 mod summary;
 
@@ -17,24 +17,24 @@ use super::unreached::{EVERYTHING, Unreached};
 use crate::error::{EXIT_HARNESS, HarnessError};
 use summary::Summary;
 
-/// A kind of fault that fired so often in a sweep and never had an effect is a defect of ours.
+/// A kind of fault that fired this often in a sweep without any effect indicates a harness bug.
 const FIRED_ENOUGH: u64 = 30;
 
-/// So is a kind that was armed so often: it is always skipped, or what it waits for never comes.
+/// The same limit for how often a kind was armed. It catches faults that are always skipped or never triggered.
 const ARMED_ENOUGH: u64 = 100;
 
-/// What a sweep has come to so far.
+/// The running totals of a sweep.
 #[derive(Debug, Default)]
 pub(super) struct Tally {
     words: BTreeMap<Status, u64>,
     errors: u64,
     runs: u64,
-    /// Runs of the scenario that is meant to reach everything.
+    /// Number of runs of `swarm/everything`, which determines how much coverage is required.
     runs_of_everything: u64,
     wanted: u64,
-    /// From the first seed up to, but not including, the end of those that were run.
+    /// The range from the sweep's first seed through the highest seed run so far.
     seeds: Range<u64>,
-    /// `--seeds`, if it is no range.
+    /// The value of `--seeds`, if it is not a single range.
     pub(super) listed: Option<String>,
     stopped: Option<Stopped>,
     repeated: u64,
@@ -47,23 +47,23 @@ pub(super) struct Tally {
     examined: BTreeMap<String, u64>,
     seen: BTreeMap<String, u64>,
     buckets: Buckets,
-    /// Where every run goes, if somebody wants a file of them.
+    /// Per-run results, collected only with `--junit`.
     junit: Option<Junit>,
 }
 
 impl Tally {
-    /// Of a sweep of so many runs that begins with this seed.
+    /// Creates the tally for a sweep of `wanted` runs whose first seed is `first`.
     pub(super) fn new(wanted: u64, first: u64) -> Tally {
         Tally { wanted, seeds: first..first, ..Tally::default() }
     }
 
-    /// With every run in a file at its end, if somebody wants one.
+    /// Enables collecting per-run results if a JUnit path is given.
     pub(super) fn with_junit(mut self, path: Option<&PathBuf>) -> Tally {
         self.junit = path.map(|_| Junit::default());
         self
     }
 
-    /// Hears why no further run was begun. Runs for which there was no time were not asked for.
+    /// Records why the sweep stopped. Runs that `--hours` cut off do not count as missing.
     pub(super) fn stop(&mut self, stopped: Stopped) {
         if let Stopped::Hours(_) = stopped {
             self.wanted = self.runs;
@@ -71,17 +71,17 @@ impl Tally {
         self.stopped = Some(stopped);
     }
 
-    /// Whether somebody waits for the sweep to end.
+    /// Returns whether the sweep was stopped by Ctrl-C or SIGTERM.
     pub(super) fn was_asked_to_stop(&self) -> bool {
         self.stopped == Some(Stopped::Asked)
     }
 
-    /// How many runs did not pass.
+    /// Returns the number of runs that did not pass.
     pub(super) fn failed(&self) -> u64 {
         self.buckets.failures().len() as u64
     }
 
-    /// Runs that were asked for and not made so far.
+    /// Returns the number of requested runs that have not finished.
     pub(super) fn left(&self) -> u64 {
         self.wanted.saturating_sub(self.runs)
     }
@@ -104,28 +104,32 @@ impl Tally {
         self.buckets.add(ended)
     }
 
-    /// Hears what came of the search for the smallest run of a bucket.
+    /// Records the result of shrinking a bucket's example.
     pub(super) fn shrunk(&mut self, kind: Kind, small: Small) {
         self.buckets.shrunk(kind, small);
     }
 
-    /// Writes the file of all runs, if there is to be one.
+    /// Writes the JUnit file, if one was requested.
     pub(super) fn write_junit(&self, path: Option<&PathBuf>) -> Result<(), HarnessError> {
         let (Some(path), Some(junit)) = (path, &self.junit) else { return Ok(()) };
         std::fs::write(path, junit.print(self.shortfall().as_deref()))
             .map_err(|cause| HarnessError::Path { path: path.clone(), cause })
     }
 
-    /// Why the sweep is no pass even if each of its runs is.
+    /// Returns the reason why the sweep does not pass even if all its runs did, if there is one.
     fn shortfall(&self) -> Option<String> {
         let (missing, without_effect) = (self.missing(), self.without_effect());
         if self.left() > 0 {
-            Some(format!("the sweep was stopped after {} of {} runs", self.runs, self.wanted))
+            Some(format!(
+                "the sweep was stopped after {} of {}",
+                self.runs,
+                count(self.wanted, "run")
+            ))
         } else if !missing.is_empty() {
-            Some(format!("had to occur in this sweep and did not: {}", missing.join(", ")))
+            Some(format!("required coverage is missing: {}", missing.join(", ")))
         } else {
             (!without_effect.is_empty())
-                .then(|| format!("no effect in the whole sweep: {}", without_effect.join(", ")))
+                .then(|| format!("faults that never had an effect: {}", without_effect.join(", ")))
         }
     }
 
@@ -156,9 +160,9 @@ impl Tally {
         self.words.get(&word).copied().unwrap_or(0)
     }
 
-    /// For the progress bar.
+    /// Returns the short status for the progress bar.
     pub(super) fn brief(&self) -> String {
-        format!("pass {}, other {}", self.word(Status::Pass), self.buckets.failures().len())
+        format!("{} passed, {} failed", self.word(Status::Pass), self.buckets.failures().len())
     }
 
     fn without_effect(&self) -> Vec<String> {
@@ -178,8 +182,8 @@ impl Tally {
         self.unreached().missing(self.runs_of_everything)
     }
 
-    /// The worst that happened: 1 > 4 > 2 > 3 > 0. A sweep is unknown when it was stopped, or misses
-    /// what had to occur.
+    /// Returns the most severe exit code, in the order 1, 4, 2, 3, 0. A sweep is unknown (3) if it has unfinished runs
+    /// or lacks required coverage.
     pub(super) fn exit_code(&self) -> u8 {
         if self.word(Status::Broken) > 0 {
             Status::Broken.exit_code()
@@ -194,16 +198,16 @@ impl Tally {
         }
     }
 
-    /// What somebody can do whose sweep was stopped.
+    /// Returns a hint on how to resume, if the sweep was stopped.
     pub(super) fn hint(&self, is_kept: bool) -> Option<&'static str> {
         Some(match (self.stopped?, is_kept) {
-            (Stopped::MaxFailures(_), true) => "with a higher --max-failures the command goes on",
-            (_, true) => "the same command goes on where this one stopped",
-            (_, false) => "with --keep FILE the same command could go on",
+            (Stopped::MaxFailures(_), true) => "rerun with a higher --max-failures to resume",
+            (_, true) => "rerun the command to resume",
+            (_, false) => "use --checkpoint FILE to make a sweep resumable",
         })
     }
 
-    /// The object of the sweep.
+    /// Returns the summary of the sweep so far.
     pub(super) fn summary(&self) -> Summary {
         let per_cpu =
             |amount: f64| if self.cpu_seconds > 0.0 { amount / self.cpu_seconds } else { 0.0 };
@@ -239,14 +243,14 @@ impl Tally {
     }
 }
 
-/// Adds counts to counts.
+/// Adds each of `counts` to the entry of the same name in `sums`.
 fn add(sums: &mut BTreeMap<String, u64>, counts: &BTreeMap<String, u64>) {
     for (name, count) in counts {
         *sums.entry(name.clone()).or_default() += count;
     }
 }
 
-/// So many of them.
+/// Formats a number with a noun in the singular or plural: `1 run`, `2 runs`.
 pub(in crate::command) fn count(number: u64, what: &str) -> String {
     if number == 1 { format!("1 {what}") } else { format!("{number} {what}s") }
 }

@@ -1,5 +1,5 @@
-//! What a whole sweep did not reach: guarantees that looked at nothing, refusals and answers that no
-//! client met, probes that no member passed, methods that nobody called.
+//! The coverage gaps of a sweep: checks without a case, responses that no client saw, probes never reached and gRPC
+//! methods never called.
 
 use std::collections::BTreeMap;
 
@@ -11,53 +11,54 @@ use serde::Serialize;
 
 use crate::seen::{ANSWERS, refusal};
 
-/// Refusals of authentication, which runs do not use.
+/// Authentication errors, which cannot occur because runs do not use authentication.
 const NOT_SERVED: [&str; 3] = [
     "etcdserver: permission denied",
     "etcdserver: user name is empty",
     "etcdserver: invalid auth token",
 ];
 
-/// A history has no words for the requests that get these refusals. The probes of the same texts count them.
+/// Errors for requests that the history format cannot represent. Probes with the same text cover them instead.
 const NOT_RECORDED: [&str; 1] = ["etcdserver: invalid sort option"];
 
-/// Guarantees about a field that only histories of others have; clients here read it off the revisions.
+/// Checks of a field that only imported histories have. The simulator's clients derive it from the revisions.
 const RECORDED_ELSEWHERE: [&str; 1] = ["watch.is_create"];
 
-/// What so many runs did not reach is worth its names.
+/// From this many runs on, the summary lists every kind of coverage gap.
 const NAMED_FROM: u64 = 200;
 
-/// The scenario that is meant to reach everything.
+/// The scenario that is expected to reach full coverage.
 pub(super) const EVERYTHING: &str = "swarm/everything";
 
-/// After so many runs of it, a sweep that misses something is unknown.
+/// From this many runs of [`EVERYTHING`] on, a sweep that lacks the basic coverage has an unknown result.
 const DEMANDED_FROM: u64 = 200;
 
-/// After so many runs every rule must have had a case, and every method a call. The rarest rule has one in about 450 runs.
+/// From this many runs of [`EVERYTHING`] on, every run-time check must have had a case and every method a call. The
+/// rarest check has a case about once in 450 runs.
 const RULES_DEMANDED_FROM: u64 = 3000;
 
 /// The probe of a snapshot that has more than one chunk.
 const CHUNKED: &str = "snapshot takes another chunk";
 
-/// What was not reached, by name.
+/// The coverage gaps of a sweep, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub(super) struct Unreached {
-    /// Guarantees that had nothing to look at.
+    /// History checks without a case.
     guarantees: Vec<String>,
-    /// Rules of the observer, of clients and of trials that had no case.
+    /// Run-time checks without a case: those of the observer, the clients and the directed tests.
     rules: Vec<String>,
-    /// Refusals and answers that no client met.
+    /// Errors and responses that no client saw.
     answers: Vec<String>,
-    /// Probes, the text of each refusal of the server among them.
+    /// Probes never reached, including the probe for each of the server's error messages.
     probes: Vec<String>,
-    /// Methods of gRPC that no member was asked for.
+    /// gRPC methods never called.
     methods: Vec<String>,
-    /// Those of all these that a long sweep has to reach, in words.
+    /// Descriptions of the gaps in the basic coverage that a long sweep requires.
     demanded: Vec<String>,
 }
 
 impl Unreached {
-    /// What has no count in a sweep.
+    /// Computes the gaps from a sweep's counters.
     pub(super) fn of(
         probes: &BTreeMap<String, u64>,
         examined: &BTreeMap<String, u64>,
@@ -83,7 +84,7 @@ impl Unreached {
         }
     }
 
-    /// What had to occur in a sweep with so many runs of [`EVERYTHING`], and did not.
+    /// Returns the required coverage that is missing, for a sweep with `runs` runs of [`EVERYTHING`].
     pub(super) fn missing(self, runs: u64) -> Vec<String> {
         let demanded = self.demanded.into_iter().filter(|_| runs >= DEMANDED_FROM);
         let rules = self
@@ -94,7 +95,7 @@ impl Unreached {
         demanded.chain(rules.chain(calls).filter(|_| runs >= RULES_DEMANDED_FROM)).collect()
     }
 
-    /// The gaps as lines. A short sweep leaves many, so it names only the guarantees without a case.
+    /// Formats the gaps as lines. A short sweep has many, so it lists only the guarantees without a case.
     pub(super) fn lines(&self, runs: u64) -> Vec<String> {
         let all = [
             ("guarantees without a case", &self.guarantees),
@@ -112,7 +113,7 @@ impl Unreached {
     }
 }
 
-/// What has to occur in a long sweep, and has no count. The `idle` guarantees looked at nothing.
+/// Describes the gaps in the basic coverage that a long sweep requires. `idle` lists the guarantees without a case.
 fn demanded(
     idle: &[String],
     probes: &BTreeMap<String, u64>,
@@ -120,7 +121,10 @@ fn demanded(
 ) -> Vec<String> {
     let refused = refusal("");
     let demands = [
-        ("a refusal", seen.keys().any(|name| name.starts_with(&refused) && has(seen, name))),
+        (
+            "a rejected request",
+            seen.keys().any(|name| name.starts_with(&refused) && has(seen, name)),
+        ),
         ("a watch fragment", has(seen, "watch fragment")),
         ("a compacted watch", has(seen, "watch compacted")),
         ("a chunked snapshot", has(probes, CHUNKED)),
@@ -148,7 +152,7 @@ mod tests {
         let unreached = Unreached::of(&none, &counts(&[("lease", 0)]), &none);
         assert!(unreached.clone().missing(199).is_empty());
         let all = [
-            "a refusal",
+            "a rejected request",
             "a watch fragment",
             "a compacted watch",
             "a chunked snapshot",
@@ -164,10 +168,8 @@ mod tests {
         probes.extend(method_probes().map(|path| (path.to_owned(), 1)));
         probes.remove("/etcdserverpb.Maintenance/Hash");
         let missing = Unreached::of(&probes, &cases, &seen).missing(3000);
-        let both = [
-            "a case for the rule observe.logs_are_cut",
-            "a call of /etcdserverpb.Maintenance/Hash",
-        ];
+        let both =
+            ["a case for the check wal.truncated", "a call of /etcdserverpb.Maintenance/Hash"];
         assert_eq!(missing, both);
     }
 
@@ -188,7 +190,7 @@ mod tests {
         assert_eq!(unreached.answers.len(), met - 2);
         let [few, many] = [5, 500].map(|runs| unreached.lines(runs));
         assert_eq!((few.len(), many.len()), (1, 5));
-        assert!(few[0].starts_with("guarantees that looked at nothing: 1, rules"), "{few:?}");
-        assert!(many[0].starts_with("guarantees that looked at nothing (1): lease"), "{many:?}");
+        assert_eq!(few[0], "guarantees without a case (1): lease");
+        assert_eq!(many[0], few[0]);
     }
 }

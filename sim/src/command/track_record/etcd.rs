@@ -1,18 +1,18 @@
-//! What etcd needed to find the bugs that it shipped and that are planted here.
+//! How etcd found and reproduces the bugs that it shipped and that are planted here.
 //!
-//! The source is the track record of etcd's own robustness tests and the issues that it links.
+//! The source is the track record of etcd's robustness tests, and the issues that it links.
 
 /// A bug that etcd shipped.
 pub(super) struct Shipped {
-    /// Its name among the planted bugs.
+    /// Id of the corresponding planted bug.
     pub(super) bug: &'static str,
-    /// Its issue at etcd-io/etcd.
+    /// Issue number in etcd-io/etcd.
     pub(super) issue: u32,
-    /// The finder, and the effort that shows the bug again.
+    /// How etcd found the bug, and what it takes to reproduce it there.
     pub(super) needed: &'static str,
 }
 
-/// Where the facts are from.
+/// URL of etcd's track record.
 pub(super) const SOURCE: &str =
     "https://github.com/etcd-io/etcd/blob/main/tests/robustness/README.md";
 
@@ -20,25 +20,29 @@ const fn shipped(bug: &'static str, issue: u32, needed: &'static str) -> Shipped
     Shipped { bug, issue, needed }
 }
 
-/// In the order of the table of planted bugs.
+/// The bugs, in the order of `planted.toml`.
 pub(super) const SHIPPED: &[Shipped] = &[
-    shipped("R1", 13766, "users; the load of its own test is too low for it today"),
+    shipped("R1", 13766, "users; its dedicated test generates too little load to reproduce it"),
     shipped(
         "R2",
         14370,
-        "users; a test of its own with etcd 3.5.4: about 20 s, in four tries of five",
+        "users; a dedicated test with etcd 3.5.4 takes about 20 s and reproduces it in four of five tries",
     ),
-    shipped("R5", 15220, "users; a test of its own with etcd 3.5.7"),
-    shipped("R6", 15271, "robustness tests; a test of its own with etcd 3.5.7"),
-    shipped("R8", 17529, "users; a test of its own with a patched etcd 3.5.12"),
+    shipped("R5", 15220, "users; a dedicated test with etcd 3.5.7"),
+    shipped("R6", 15271, "robustness tests; a dedicated test with etcd 3.5.7"),
+    shipped("R8", 17529, "users; a dedicated test with a patched etcd 3.5.12"),
     shipped(
         "R9",
         17780,
-        "robustness tests, half a year after the first sign; a patched etcd 3.5.13",
+        "robustness tests, six months after the first symptom; a patched etcd 3.5.13",
     ),
-    shipped("R10", 18089, "robustness tests; a test of its own with a patched etcd 3.5.12"),
-    shipped("R11", 18055, "robustness tests and Antithesis; no test sees it again"),
-    shipped("R12", 18667, "users; no test sees it: reads in transactions name no revision there"),
+    shipped("R10", 18089, "robustness tests; a dedicated test with a patched etcd 3.5.12"),
+    shipped("R11", 18055, "robustness tests and Antithesis; no test reproduces it"),
+    shipped(
+        "R12",
+        18667,
+        "users; no test reproduces it, as the tests' transactions never read at a revision",
+    ),
     shipped(
         "R13",
         19179,
@@ -49,7 +53,7 @@ pub(super) const SHIPPED: &[Shipped] = &[
     shipped(
         "R17",
         20418,
-        "Antithesis; seven months until the cause was known, no test sees it again",
+        "Antithesis; the root cause took seven months to find, and no test reproduces it",
     ),
 ];
 

@@ -1,7 +1,7 @@
-//! Median and 95th percentile over the starts of a bug.
+//! Computes the median and 95th percentile of the runs needed to catch a bug, over its starting seeds.
 //!
-//! A start without a catch counts as slower than every catch, and is written as `>500`. Of two in the
-//! middle the slower one is the median.
+//! A search that missed the bug ranks as slower than every catch, and is printed as `>500`. With an even number of
+//! searches, the median is the slower of the middle two.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -11,16 +11,16 @@ use serde::{Serialize, Serializer};
 
 use super::kept::{Measured, Start};
 
-/// Above the lines of [`Figures::line`].
-pub(super) const HEAD: &str = "bug  starts median   95 %  core s  smallest run                 \
-                               caught by, and what is done wrong";
+/// Column headings for [`Figures::line`].
+pub(super) const HEAD: &str = "bug  starts median    p95   CPU s  smallest run                 \
+                               caught by: description";
 
-/// How many runs a start took.
+/// The number of runs in the search from one starting seed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Runs {
-    /// The last of so many caught the bug.
+    /// The last of these runs caught the bug.
     Caught(u64),
-    /// None of so many did.
+    /// None of these runs caught the bug.
     Without(u64),
 }
 
@@ -48,21 +48,21 @@ impl Runs {
     }
 }
 
-/// The figures of one bug.
+/// The statistics for one bug.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub(super) struct Figures {
-    /// How many starts there are.
+    /// Number of starting seeds measured.
     pub(super) starts: usize,
     pub(super) median: Option<Runs>,
     pub(super) percentile_95: Option<Runs>,
-    /// Processor time of the start in the middle.
+    /// Median CPU time of a search, in seconds.
     pub(super) cpu_seconds: f64,
-    /// Who caught the bug.
+    /// The checks that caught the bug.
     pub(super) checkers: BTreeSet<String>,
 }
 
 impl Figures {
-    /// Over all starts that have made a run.
+    /// Computes the statistics over all searches that have at least one run.
     pub(super) fn of(measured: &Measured) -> Figures {
         let starts = measured.starts.values().filter(|start| start.runs > 0);
         let mut runs: Vec<Runs> = starts.clone().map(Runs::of).collect();
@@ -79,12 +79,13 @@ impl Figures {
         }
     }
 
-    /// The names of whoever caught the bug; empty when nobody did.
+    /// Returns the comma-separated ids of the checks that caught the bug; empty if none did.
     pub(super) fn caught_by(&self) -> String {
-        self.checkers.iter().map(String::as_str).collect::<Vec<_>>().join(", ")
+        let ids = self.checkers.iter().map(|name| mettle_scenarios::checks::id(name));
+        ids.collect::<Vec<_>>().join(", ")
     }
 
-    /// As a line for a terminal.
+    /// Formats the statistics as one table row for the terminal.
     pub(super) fn line(&self, bug: Bug, measured: &Measured) -> String {
         let small = or_dash(measured.small.as_ref());
         let checkers = match self.caught_by() {
@@ -103,7 +104,7 @@ impl Figures {
     }
 }
 
-/// What was measured, or a dash.
+/// Formats a value, or a dash if it was not measured.
 pub(super) fn or_dash(measured: Option<impl fmt::Display>) -> String {
     measured.map_or_else(|| "-".to_owned(), |it| it.to_string())
 }

@@ -1,4 +1,4 @@
-//! The file of all that was measured, so that a measurement can be stopped and go on.
+//! The checkpoint file of `planted --starts`, which lets an interrupted measurement resume.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,13 +10,13 @@ use serde::{Deserialize, Serialize};
 use super::super::sweep::{count, hash, hash_of, hash_of_build};
 use crate::error::HarnessError;
 
-/// Where the files are, from the workspace root: one for each scenario.
+/// Directory of the checkpoint files, one per scenario, relative to the workspace root.
 const FOLDER: &str = "target/planted";
 
-/// Version of the format.
+/// Version of the file format.
 const VERSION: u32 = 1;
 
-/// All that was measured in one scenario.
+/// All measurements for one scenario.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Kept {
@@ -24,36 +24,36 @@ struct Kept {
     version: u32,
     scenario: String,
     bugs: BTreeMap<Bug, Measured>,
-    /// What the clean server came to.
+    /// Results of the runs without a planted bug.
     clean: Clean,
 }
 
-/// What was measured of one bug.
+/// The measurements for one bug.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Measured {
-    /// By their numbers, from 1.
+    /// The search from each starting seed, numbered from 1.
     pub(super) starts: BTreeMap<u64, Start>,
-    /// The smallest run that catches the bug.
+    /// The shrunk run that catches the bug.
     pub(super) small: Option<Small>,
 }
 
-/// The runs from one first seed on.
+/// The search through consecutive seeds from one starting seed.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Start {
-    /// Hash over program and scenario.
+    /// Hash of the simulator binary and the scenario file.
     pub(super) build: String,
-    /// How many runs were made, the one that caught the bug included.
+    /// Number of runs, including the one that caught the bug.
     pub(super) runs: u64,
     pub(super) caught: Option<Caught>,
-    /// Seeds that caught something, and the clean server does not pass them.
+    /// Seeds whose failure does not count, because they also fail without the bug.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) not_clean: Vec<u64>,
-    /// Seeds whose run has no verdict.
+    /// Seeds whose run ended with a harness error.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) errors: Vec<u64>,
-    /// What the runs with the bug took.
+    /// Total CPU time of the runs with the bug, in seconds.
     pub(super) cpu_seconds: f64,
 }
 
@@ -66,17 +66,17 @@ pub(super) struct Caught {
     pub(super) reason: String,
 }
 
-/// The smallest run that catches a bug.
+/// The size of a shrunk run that catches a bug.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Small {
     pub(super) faults: u64,
     pub(super) operations: u64,
-    /// Whether nothing that is left could be taken away.
+    /// Whether shrinking finished, so that every remaining fault and operation is needed.
     pub(super) complete: bool,
-    /// Real time of the search.
+    /// Wall-clock time of the shrink, in seconds.
     pub(super) seconds: f64,
-    /// The folder of its report.
+    /// The report directory of the shrunk run.
     pub(super) report: PathBuf,
 }
 
@@ -89,16 +89,16 @@ impl fmt::Display for Small {
     }
 }
 
-/// Which seeds the clean server passes, as far as it was asked.
+/// Cached results of runs without a planted bug: whether each seed passes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Clean {
-    /// Hash over program and scenario.
+    /// Hash of the simulator binary and the scenario file.
     build: String,
     passes: BTreeMap<u64, bool>,
 }
 
-/// The open file.
+/// An open checkpoint file.
 #[derive(Debug)]
 pub(super) struct Keeper {
     path: PathBuf,
@@ -107,7 +107,7 @@ pub(super) struct Keeper {
 }
 
 impl Keeper {
-    /// Opens the file of a scenario, or begins one.
+    /// Loads a scenario's checkpoint file, or starts an empty one.
     pub(super) fn open(scenario: &Path, name: &str) -> Result<Keeper, HarnessError> {
         let program = hash_of_build()?;
         let build = hash(format!("{program} {}", hash_of(scenario)?).as_bytes());
@@ -135,18 +135,18 @@ impl Keeper {
         Ok(Keeper { path, build, kept })
     }
 
-    /// Where it is.
+    /// Returns the path of the file.
     pub(super) fn path(&self) -> &Path {
         &self.path
     }
 
-    /// What is known of a bug.
+    /// Returns the measurements for a bug.
     pub(super) fn measured(&self, bug: Bug) -> Measured {
         self.kept.bugs.get(&bug).cloned().unwrap_or_default()
     }
 
-    /// A start as it stands. One that another build left without a catch begins again: its runs
-    /// say nothing of this build.
+    /// Returns the progress of one search. A search in which another build had not yet caught the bug restarts, because
+    /// its runs say nothing about this build.
     pub(super) fn start(&self, bug: Bug, number: u64) -> Start {
         let start = self.kept.bugs.get(&bug).and_then(|measured| measured.starts.get(&number));
         start
@@ -155,7 +155,7 @@ impl Keeper {
             .unwrap_or_else(|| Start { build: self.build.clone(), ..Start::default() })
     }
 
-    /// Keeps how far a start is.
+    /// Saves the progress of one search.
     pub(super) fn keep(
         &mut self,
         bug: Bug,
@@ -166,23 +166,23 @@ impl Keeper {
         self.write()
     }
 
-    /// Keeps the smallest run of a bug.
+    /// Saves the shrunk run of a bug.
     pub(super) fn keep_small(&mut self, bug: Bug, small: Small) -> Result<(), HarnessError> {
         self.kept.bugs.entry(bug).or_default().small = Some(small);
         self.write()
     }
 
-    /// Whether the clean server passes a seed, if it was asked.
+    /// Returns whether a seed passes without a planted bug, if that is known.
     pub(super) fn is_clean(&self, seed: u64) -> Option<bool> {
         self.kept.clean.passes.get(&seed).copied()
     }
 
-    /// Keeps whether the clean server passes a seed; written with what is kept next.
+    /// Records whether a seed passes without a planted bug. The next save writes it to disk.
     pub(super) fn keep_clean(&mut self, seed: u64, passes: bool) {
         self.kept.clean.passes.insert(seed, passes);
     }
 
-    /// Writes the whole file anew, so that it is there as a whole or as it was.
+    /// Replaces the file atomically.
     fn write(&self) -> Result<(), HarnessError> {
         let failed = |cause| HarnessError::MeasuredUnwritten { path: self.path.clone(), cause };
         let text = serde_json::to_string_pretty(&self.kept).expect("all keys are strings");

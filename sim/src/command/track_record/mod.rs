@@ -1,16 +1,16 @@
-//! `planted --starts N`: how many runs of the swarm it takes until each planted bug is caught.
+//! `planted --starts N`: measures how many swarm runs it takes to catch each planted bug.
 //!
-//! A start is a first seed: the runs from there on are made in order until one catches the bug. A catch
-//! counts if the clean server passes the same seed. All that was measured is kept in a file, and the
-//! same command goes on where the file ends.
+//! Each of the N searches, or starts, runs consecutive seeds from its own starting seed until one catches the bug. A
+//! catch counts only if the same seed passes without the bug. Results go to a checkpoint file, from which the same
+//! command resumes.
 //!
-//! | file | what |
+//! | module | purpose |
 //! |---|---|
-//! | `kept` | what was measured so far |
-//! | `start` | the runs of one start, in order |
-//! | `small` | the smallest run that catches a bug |
-//! | `figures` | median and 95th percentile |
-//! | `page`, `reference`, `etcd` | `scenarios/planted/TRACK_RECORD.md` |
+//! | `kept` | stores the measurements so far |
+//! | `start` | runs the search from one starting seed |
+//! | `small` | shrinks the first run that catches a bug |
+//! | `figures` | computes the median and 95th percentile |
+//! | `page`, `reference`, `etcd` | generate `docs/reference/track-record.md` |
 
 mod etcd;
 mod figures;
@@ -34,13 +34,13 @@ use figures::Figures;
 use kept::{Keeper, Measured};
 use start::Hunt;
 
-/// Where bugs are looked for when nobody says.
+/// Default scenario to search.
 const SCENARIO: &str = "swarm/everything";
 
-/// So many runs does a start make at most when nobody says.
+/// Default limit on the runs per starting seed.
 const RUNS: u64 = 500;
 
-/// What `--json` prints.
+/// The output of `--json`.
 #[derive(Serialize)]
 struct Object<'a> {
     scenario: &'a str,
@@ -54,7 +54,7 @@ struct Row {
     measured: Measured,
 }
 
-/// Measures the chosen bugs.
+/// Measures each selected bug from `starts` starting seeds, and prints a table.
 pub(super) fn track_record(args: &PlantedArgs, starts: u64) -> Result<u8, HarnessError> {
     let console = Console::new(args.hunt.json);
     let word = args.hunt.scenario.as_deref().unwrap_or(SCENARIO);
@@ -84,7 +84,7 @@ pub(super) fn track_record(args: &PlantedArgs, starts: u64) -> Result<u8, Harnes
             small::make_small(&hunt, &mut keeper)?;
         }
         let measured = keeper.measured(bug);
-        // What a search has left half done does not take the place of a kept plan.
+        // The result of an unfinished shrink must not replace an existing saved plan.
         if let Some(small) = &measured.small
             && args.record
             && small.report.exists()
@@ -103,7 +103,7 @@ pub(super) fn track_record(args: &PlantedArgs, starts: u64) -> Result<u8, Harnes
     }
     console.object(&Object { scenario: &scenario.name, bugs: &rows })?;
     if stop.asked() {
-        console::warn("stopped: the same command goes on");
+        console::warn("interrupted; rerun the command to resume");
         return Ok(Status::Unknown.exit_code());
     }
     let is_missed = |row: &Row| row.measured.starts.values().any(|start| start.caught.is_none());

@@ -1,6 +1,6 @@
-//! `scenarios/planted/TRACK_RECORD.md`, written from what was measured.
+//! Generates `docs/reference/track-record.md` from the measurements.
 //!
-//! The row of a bug that was not measured on this machine stays as it is on the page.
+//! A bug that was not measured on this machine keeps its existing row.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -13,14 +13,14 @@ use super::kept::{Keeper, Measured};
 use super::reference::beside_references;
 use crate::error::HarnessError;
 
-/// The page, from the workspace root.
-const PAGE: &str = "scenarios/planted/TRACK_RECORD.md";
+/// Path of the page, relative to the workspace root.
+const PAGE: &str = "docs/reference/track-record.md";
 
-/// With fewer starts a row says so.
+/// Figures from fewer starting seeds than this are marked with an asterisk.
 const ENOUGH: usize = 3;
 
 const HEAD: &str = "\
-| bug | what is done wrong | runs: median | runs: 95 % | starts | core s | caught by | smallest run | found in |";
+| bug | description | runs: median | runs: p95 | starts | CPU s | caught by | smallest run | shrink time |";
 
 /// Writes the page.
 pub(super) fn write(keeper: &Keeper) -> Result<(), HarnessError> {
@@ -44,18 +44,21 @@ fn page(before: &str, measured: impl Fn(Bug) -> Measured) -> String {
     let rows =
         Bug::all().filter(|bug| !bug.is_regression()).map(row).collect::<Vec<_>>().join("\n");
     format!(
-        "# How soon planted bugs are caught\n\n\
-         The table has the [planted bugs](../PLANTED.md) that had a scenario at the last measurement; a dash means not measured.\n\
-         Each is enabled in runs of `scenarios/swarm/everything.toml`, one seed \
-         after another, until a checker finds something.\n\
-         A catch counts only if the server without the bug passes the same seed.\n\
-         A start is a first seed; after 500 runs without a catch it ends as `>500`, and a start that was \
-         stopped earlier says how far it came.\n\
-         Figures marked with \\* come from fewer than {ENOUGH} starts. Core s is the processor time of the \
-         start in the middle. The smallest run is what `cargo sim shrink` leaves of the first catch, \
-         in a search of two minutes; [plans](plans) has these runs, and `cargo sim planted --kept` tries them.\n\n\
-         `cargo sim planted --starts {ENOUGH} --shrink --record` writes this page, and goes on when it was \
-         stopped.\n\n\
+        "# Planted bug track record\n\n\
+         This page shows how many random runs the simulator needs to catch each [planted bug](planted-bugs.md) that has a \
+         scenario.\n\
+         The bug is enabled in `scenarios/swarm/everything.toml`, and consecutive seeds run until a check fails.\n\
+         A failure counts only if the same seed passes without the bug. The search is repeated from several starting \
+         seeds.\n\n\
+         To regenerate the page, run `cargo sim planted --starts {ENOUGH} --shrink --record`. If it is interrupted, the \
+         same command resumes.\n\n\
+         - **runs**: runs until the first failure. `>N` means that N runs missed the bug; a search gives up after 500.\n\
+         - **starts**: the number of starting seeds. Figures marked with \\* come from fewer than {ENOUGH}.\n\
+         - **CPU s**: the median CPU time of a search, in seconds.\n\
+         - **smallest run**: the first failing run after at most two minutes of `cargo sim shrink`. \"At most\" means that \
+         shrinking did not finish. The plans are in [`scenarios/planted/plans`](../../scenarios/planted/plans), and \
+         `cargo sim planted --saved` checks them.\n\
+         - A dash means not measured.\n\n\
          {HEAD}\n|---|---|--:|--:|--:|--:|---|---|--:|\n{rows}\n\n{}\n{}",
         beside_references(),
         beside_etcd()
@@ -81,13 +84,13 @@ fn row(bug: Bug, measured: &Measured) -> String {
     row
 }
 
-/// What etcd needed for the bugs that it shipped.
+/// Returns the section on how etcd found the bugs that it shipped.
 fn beside_etcd() -> String {
     let mut text = format!(
-        "## What etcd needed\n\n\
-         The R bugs were shipped by etcd. This is who found them there, and what it takes to see them \
-         again, as the [track record of etcd's robustness tests]({SOURCE}) and the issues say.\n\n\
-         | bug | issue | found by, and seen again with |\n|---|---|---|\n"
+        "## How etcd found the same bugs\n\n\
+         The R bugs are bugs that etcd shipped. The table shows how each was found and what it takes to reproduce it in \
+         etcd, according to the [track record of etcd's robustness tests]({SOURCE}) and the linked issues.\n\n\
+         | bug | etcd issue | found by; reproduced with |\n|---|---|---|\n"
     );
     for shipped in SHIPPED {
         let (bug, issue, needed) = (shipped.bug, shipped.issue, shipped.needed);
@@ -111,7 +114,7 @@ mod tests {
             }
             _ => Measured::default(),
         };
-        let before = "| R2 | as it was |\n\n## What etcd needed\n\n| R1 | of etcd |\n";
+        let before = "| R2 | as it was |\n\n## How etcd found the same bugs\n\n| R1 | of etcd |\n";
         let page = page(before, measured);
         assert!(page.contains("\n| R2 | as it was |\n"));
         assert!(
@@ -120,6 +123,6 @@ mod tests {
             )
         );
         assert!(page.contains("| R1 | The applied index is durable ahead of its data | - |"));
-        assert_eq!(super::page(&page, |_| Measured::default()), page, "written again");
+        assert_eq!(super::page(&page, |_| Measured::default()), page, "regenerating is idempotent");
     }
 }

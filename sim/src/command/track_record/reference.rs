@@ -8,12 +8,12 @@ use super::super::chosen::load;
 use super::super::kept_plans::{Size, kept};
 use crate::planner;
 
-/// The part of the page. It is made from the files alone, so it needs no measurement.
+/// Returns the section that compares the sizes. It is generated from the files alone and needs no measurement.
 pub(super) fn beside_references() -> String {
-    let mut text = "## Beside reference scenarios\n\n\
-         The [reference scenarios](reference) are model-written: each was written from the code of its bug, to be as \
-         small as possible.\n\
-         Beside each is the bug's saved plan, which `shrink` produced. A size is faults + operations.\n\n\
+    let mut text = "## Shrunk plans compared with reference scenarios\n\n\
+        The [reference scenarios](../../scenarios/planted/reference) are model-written: each was written from the code \
+        of its bug, to be as small as possible.\n\
+        The table compares each with the bug's saved plan, which `shrink` produced. Sizes are faults + operations.\n\n\
          | bug | reference | shrunk |\n|---|--:|--:|\n"
         .to_owned();
     for bug in Bug::all() {

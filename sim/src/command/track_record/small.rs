@@ -1,4 +1,4 @@
-//! The smallest run that catches a bug, as `cargo sim shrink` finds it.
+//! Shrinks the first run that catches a bug, for `planted --starts N --shrink`.
 
 use std::time::Instant;
 
@@ -9,7 +9,7 @@ use super::start::Hunt;
 use crate::console;
 use crate::error::HarnessError;
 
-/// Makes the first catch of a bug small, unless that was done before.
+/// Shrinks a bug's first failing run, unless the checkpoint file already has a result.
 pub(super) fn make_small(hunt: &Hunt<'_>, keeper: &mut Keeper) -> Result<(), HarnessError> {
     let measured = keeper.measured(hunt.bug);
     let first = measured.starts.values().find_map(|start| start.caught.as_ref());
@@ -21,7 +21,7 @@ pub(super) fn make_small(hunt: &Hunt<'_>, keeper: &mut Keeper) -> Result<(), Har
         Ok(shrunk) if !hunt.stop.asked() => shrunk,
         Ok(_) => return Ok(()),
         Err(error) => {
-            console::warn(&format!("{} seed {} stays as it is: {error}", hunt.bug, caught.seed));
+            console::warn(&format!("{} seed {} was not shrunk: {error}", hunt.bug, caught.seed));
             return Ok(());
         }
     };

@@ -1,4 +1,4 @@
-//! The runs of one start: several at a time, and heard in the order of their seeds.
+//! The search from one starting seed. Runs execute in parallel, and their results are processed in seed order.
 
 use indicatif::ProgressBar;
 use mettle_scenarios::Scenario;
@@ -10,21 +10,21 @@ use crate::console;
 use crate::error::HarnessError;
 use crate::parent::{self, Interrupt, RunEnd, RunJob};
 
-/// So many seeds lie between the first seeds of two starts: as many as a start can make.
+/// Distance between starting seeds. It equals the largest `--max-seeds`, so searches never overlap.
 const APART: u64 = 1_000_000;
 
-/// One bug that is looked for.
+/// The parameters of the searches for one bug.
 pub(super) struct Hunt<'a> {
     pub(super) bug: Bug,
     pub(super) scenario: &'a Scenario,
-    /// A start gives up after so many runs.
+    /// Maximum number of runs per starting seed.
     pub(super) most: u64,
-    /// Runs at a time.
+    /// Number of parallel runs.
     pub(super) jobs: usize,
     pub(super) stop: &'a Interrupt,
 }
 
-/// A run whose turn to be heard may not have come.
+/// The result of one run.
 struct Ended {
     caught: Result<Option<Catch>, HarnessError>,
     cpu_seconds: f64,
@@ -37,11 +37,11 @@ impl Ended {
 }
 
 impl Hunt<'_> {
-    /// Makes the runs that a start lacks, until the bug is caught or somebody asks to stop.
+    /// Resumes search `number`, until it catches the bug, reaches the run limit or is interrupted.
     pub(super) fn go_on(&self, number: u64, keeper: &mut Keeper) -> Result<(), HarnessError> {
         let mut start = keeper.start(self.bug, number);
         let bar = console::spinner("{spinner} {msg}");
-        // After a catch that does not count the start goes on.
+        // The search continues past a failure that also occurs without the bug.
         while start.caught.is_none() && start.runs < self.most && !self.stop.asked() {
             self.until_a_catch(number, &mut start, keeper, &bar)?;
         }
@@ -69,13 +69,13 @@ impl Hunt<'_> {
             let Some((seed, ended)) = ended else { return false };
             self.hear(seed, ended, start, keeper);
             kept = keeper.keep(self.bug, number, start);
-            bar.set_message(format!("{} start {number}: {} runs", self.bug, start.runs));
+            bar.set_message(format!("{} start {number}: run {}", self.bug, start.runs));
             start.caught.is_none() && kept.is_ok()
         });
         kept
     }
 
-    /// Takes in the run that follows those made so far.
+    /// Records the result of the next run in seed order.
     fn hear(&self, seed: u64, ended: Ended, start: &mut Start, keeper: &mut Keeper) {
         start.runs += 1;
         start.cpu_seconds += ended.cpu_seconds;
@@ -92,7 +92,7 @@ impl Hunt<'_> {
         }
     }
 
-    /// Whether the clean server passes a seed.
+    /// Returns whether a seed passes without the bug, running it unless the result is cached.
     fn passes_clean(&self, seed: u64, keeper: &mut Keeper) -> bool {
         if let Some(known) = keeper.is_clean(seed) {
             return known;

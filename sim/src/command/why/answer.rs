@@ -1,4 +1,4 @@
-//! The result as `why.json` and `--json` have it: equal bytes for equal reports.
+//! The result of `why`, as written to `why.json` and `--json`. It contains no wall-clock times, so it is reproducible.
 
 use std::path::Path;
 
@@ -8,64 +8,64 @@ use serde::Serialize;
 use super::super::report_folder::{folder_of, teach};
 use crate::error::HarnessError;
 
-/// The name of the file in the report folder.
+/// File name of the result in the report directory.
 const FILE: &str = "why.json";
 
-/// Since when a failure was certain, and why.
+/// When a failure became inevitable, and which faults caused it.
 #[derive(Debug, Serialize)]
 pub(super) struct Answer {
     pub(super) scenario: String,
     pub(super) seed: u64,
     pub(super) plants: Vec<String>,
-    /// The folder of the run that was asked about: a smaller one than was named, where that takes long.
+    /// Report directory of the analyzed run. If the original run was slow, this is its shrunk version.
     pub(super) report: String,
-    /// Who found the failure.
+    /// The check that failed.
     pub(super) checker: String,
-    /// What was found.
+    /// Description of the failure.
     pub(super) reason: String,
-    /// Who else found a failure in the run.
+    /// The other checks that failed in the run.
     pub(super) others: Vec<String>,
-    /// When it showed, if it has a place in time.
+    /// Simulated time at which the failure was detected (ns), if it has one.
     pub(super) shown_ns: Option<u64>,
-    /// Every future from here on fails alike; nothing when one still passed as the failure showed, or when
-    /// there was no time to ask.
+    /// Time from which every reseeded continuation fails the same way (ns). `None` if some continuation still passed at
+    /// the time of detection, or if the analysis timed out.
     pub(super) certain_ns: Option<u64>,
-    /// How many futures were tried of each instant.
+    /// Number of continuations run from each point in time.
     pub(super) futures: u64,
-    /// The last instant at which it was open; nothing when it never was, or when there was no time to ask.
+    /// The latest point at which the failure was still avoidable. `None` if it never was, or if the analysis timed out.
     pub(super) before: Option<Before>,
-    /// The faults that had begun by then, in order of time.
+    /// The faults that had started when the failure became inevitable, in time order.
     pub(super) faults: Vec<AskedFault>,
-    /// How many more there were: the time was up.
+    /// Number of such faults that were not analyzed because time ran out.
     pub(super) not_asked: usize,
-    /// What happened up to that instant, and after it.
+    /// The events just before and just after the failure became inevitable.
     pub(super) events: [Vec<String>; 2],
 }
 
-/// An instant at which a failure was open.
+/// A point in time at which the failure was still avoidable.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(super) struct Before {
     pub(super) at_ns: u64,
-    /// How many futures from there on fail alike; nothing when there was no time to count them.
+    /// Number of continuations from this point that fail the same way; `None` if time ran out.
     pub(super) failing: Option<u64>,
 }
 
-/// A fault, and whether the failure needed it.
+/// A fault, and whether the failure depends on it.
 #[derive(Debug, Serialize)]
 pub(super) struct AskedFault {
     pub(super) id: u32,
     pub(super) name: String,
     pub(super) target: String,
     pub(super) start_ns: u64,
-    /// Without it not every future fails alike; nothing while that was not asked.
+    /// Whether some continuation avoids the failure once this fault is removed; `None` until analyzed.
     pub(super) decided: Option<bool>,
 }
 
 impl Answer {
-    /// Writes the file beside the report, and the answer into its page.
+    /// Writes `why.json` to the report directory, and embeds the result in the report's HTML page.
     pub(super) fn write(&self, report: &Path) -> Result<(), HarnessError> {
         let path = folder_of(report).join(FILE);
-        let mut text = serde_json::to_string_pretty(self).expect("an answer has only string keys");
+        let mut text = serde_json::to_string_pretty(self).expect("the result has only string keys");
         text.push('\n');
         std::fs::write(&path, text)
             .map_err(|cause| HarnessError::ReportUnwritten { path, cause })?;

@@ -1,4 +1,4 @@
-//! The few events around an instant, in the words of `replay --from --to`.
+//! Lists the events around a point in time, in the format of `replay --from --to`.
 
 use mettle_checker::words::fitted;
 use mettle_scenarios::Plan;
@@ -7,16 +7,16 @@ use crate::error::HarnessError;
 use crate::parent::{self, RunJob};
 use crate::trace::{Look, Topic, Window};
 
-/// How far from the instant events are looked for (ns).
+/// Length of the window on each side of the point in time (ns).
 const REACH_NS: u64 = 250_000_000;
 
-/// Events up to the instant, and after it.
+/// Number of events shown before and after the point in time.
 const SHOWN: [usize; 2] = [7, 2];
 
-/// The longest line, in characters.
+/// Maximum line length, in characters.
 const WIDTH: usize = 100;
 
-/// What happened right before an instant of the recorded run, and right after it.
+/// Reruns the plan and returns the events just before and just after `at_ns`.
 pub(super) fn events(plan: &Plan, at_ns: u64) -> Result<[Vec<String>; 2], HarnessError> {
     let list = Window {
         from_ns: at_ns.saturating_sub(REACH_NS),

@@ -1,10 +1,10 @@
-//! Which faults decided: the run without each fault that had begun when the failure was certain.
+//! Finds the faults that caused a failure, by rerunning without those that had started when it became inevitable.
 //!
-//! Later faults are left out of every run here. Otherwise the next power loss would do what the one
-//! that was taken away had done.
+//! Later faults are omitted from all these runs. Otherwise a later power loss, for example, could have the same effect
+//! as the removed one.
 //!
-//! Faults are taken away together first, since most decide nothing: of those without which every future still
-//! fails, no single one is asked for.
+//! Most faults are irrelevant, so they are removed in groups. A group is bisected only if removing it lets some
+//! continuation avoid the failure.
 
 use mettle_scenarios::Plan;
 
@@ -15,8 +15,8 @@ use super::instant::Asked;
 use crate::error::HarnessError;
 use crate::parent::Strike;
 
-/// Asks of each fault that struck until an instant whether every future still fails without it. Those for which
-/// there was no time are left out, and counted.
+/// Determines, for each fault that fired by `until_ns`, whether every continuation still fails without it. Returns the
+/// analyzed faults, and the number of those skipped because time ran out.
 pub(super) fn asked(
     plan: &Plan,
     strikes: &[Strike],
@@ -45,10 +45,10 @@ pub(super) fn asked(
     Ok((asked, not_asked))
 }
 
-/// Whether every future fails without some faults; nothing when there is no time to ask.
+/// Returns whether every continuation fails without the faults with these ids, or `None` if time ran out.
 type Fails<'a, E> = dyn FnMut(&[u32]) -> Result<Option<bool>, E> + 'a;
 
-/// Marks the faults that decided, and those that did not.
+/// Sets `decided` on each fault by recursive bisection.
 fn decide<E>(faults: &mut [AskedFault], fails: &mut Fails<'_, E>) -> Result<(), E> {
     let ids: Vec<u32> = faults.iter().map(|fault| fault.id).collect();
     if ids.is_empty() {

@@ -1,4 +1,4 @@
-//! Runs a plan with other futures, several at a time, and counts those that fail alike.
+//! Runs reseeded continuations ("futures") of a plan in parallel, and counts those that fail the same way.
 
 use std::time::{Duration, Instant};
 
@@ -13,10 +13,10 @@ use crate::error::HarnessError;
 use crate::parent::{self, Interrupt, RunJob};
 use crate::stream::Fork;
 
-/// So many futures say on which side of an instant the answer lies.
+/// Number of continuations for a quick bisection step.
 const FEW: usize = 3;
 
-/// The futures that are tried of each instant.
+/// Runs reseeded continuations of a plan, within a time limit.
 pub(super) struct Futures {
     bucket: Bucket,
     numbers: Vec<u64>,
@@ -24,13 +24,13 @@ pub(super) struct Futures {
     begun: Instant,
     max: Duration,
     stop: Interrupt,
-    /// Runs so far.
+    /// Number of runs so far.
     pub(super) runs: u64,
     bar: ProgressBar,
 }
 
 impl Futures {
-    /// So many futures at each instant, and so many runs at a time; `max` is the time for the whole answer.
+    /// Creates a runner with `futures` continuations per point in time. `max` is the time limit of the whole analysis.
     pub(super) fn new(
         bucket: Bucket,
         futures: u16,
@@ -47,11 +47,11 @@ impl Futures {
             max,
             stop,
             runs: 0,
-            bar: console::spinner("{spinner} {pos} runs in {elapsed}; futures from {msg}"),
+            bar: console::spinner("{spinner} {pos} tried in {elapsed}; reseeding at {msg}"),
         }
     }
 
-    /// How many futures are asked.
+    /// Returns the number of continuations in a sample of the given size.
     pub(super) fn number(&self, asked: Asked) -> usize {
         match asked {
             Asked::Few => self.numbers.len().min(FEW),
@@ -59,8 +59,8 @@ impl Futures {
         }
     }
 
-    /// Whether every future from an instant on fails alike, or each of a few. The first that does not ends the
-    /// question. Nothing when the time was over before the answer.
+    /// Returns whether every sampled continuation from `at_ns` fails the same way, or `None` if time ran out. Stops at
+    /// the first one that does not.
     pub(super) fn all_fail(
         &mut self,
         plan: &Plan,
@@ -72,7 +72,7 @@ impl Futures {
         Ok(failing.map(|failing| failing == futures as u64))
     }
 
-    /// How many futures from an instant on fail alike; nothing when the time was over before that was known.
+    /// Returns how many continuations from `at_ns` fail the same way, or `None` if time ran out.
     pub(super) fn failing(&mut self, plan: &Plan, at_ns: u64) -> Result<Option<u64>, HarnessError> {
         self.count(plan, at_ns, self.numbers.len(), |_| true)
     }
@@ -123,17 +123,17 @@ impl Futures {
         }
     }
 
-    /// Takes the progress bar away.
+    /// Clears the progress bar.
     pub(super) fn end(&self) {
         self.bar.finish_and_clear();
     }
 
-    /// Whether this share of the time is used up, or somebody asked to stop.
+    /// Returns whether this fraction of the time limit is used up, or the command was interrupted.
     pub(super) fn is_over(&self, share: f64) -> bool {
         self.stop.asked() || self.begun.elapsed() >= self.max.mul_f64(share)
     }
 
-    /// Real time since the beginning.
+    /// Returns the wall-clock time since the start.
     pub(super) fn elapsed(&self) -> Duration {
         self.begun.elapsed()
     }

@@ -1,33 +1,33 @@
-//! The earliest instant from which every future fails, found by halves.
+//! Bisects for the earliest time from which every reseeded continuation fails.
 //!
-//! A few futures say which half; all of them are asked about the instant that is left. A few may miss the one that
-//! passes: then the search goes on behind that instant, with all.
+//! Each bisection step runs only a few continuations, and the result is then confirmed with all of them. If one of
+//! those passes, the bisection resumes after that time, with all continuations at each step.
 
-/// How close the answer is (ns).
+/// Precision of the result (ns).
 const NEAR_NS: u64 = 1_000_000;
 
-/// Since when a failure is certain, as far as that is known. Nothing at all is known when there was no time.
+/// Bounds on the time at which a failure became inevitable. Both are `None` if time ran out too early.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Instant {
-    /// Every future from here on fails; nothing when some future still passed at the end.
+    /// Time from which every continuation fails (ns); `None` if one still passed at the end.
     pub(super) certain_ns: Option<u64>,
-    /// The latest instant that was tried from which not every future fails.
+    /// The latest time tried from which some continuation does not fail (ns).
     pub(super) before_ns: Option<u64>,
-    /// Who says so.
+    /// The sample size that the bounds are based on.
     pub(super) asked: Asked,
 }
 
-/// Who is asked of an instant.
+/// The number of continuations to run from a point in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Asked {
-    /// A few futures.
+    /// A small sample.
     Few,
-    /// Every future.
+    /// As many as `--futures` specifies.
     All,
 }
 
-/// Asks `all_fail` of instants from 0 to `end_ns`; it has no answer once the time is up. What is certain
-/// stays certain, so each answer halves what is left. No further half is begun with when `is_over`.
+/// Bisects the times from 0 to `end_ns`, assuming that a failure stays inevitable once it is. `all_fail` returns `None`
+/// when time has run out. No new bisection step starts once `is_over` returns true.
 pub(super) fn earliest<E>(
     end_ns: u64,
     mut all_fail: impl FnMut(u64, Asked) -> Result<Option<bool>, E>,

@@ -1,26 +1,25 @@
-//! `why`: the instant after which a failure was certain, and the faults that decided it.
+//! `why`: finds the time at which a failure became inevitable, and the faults that caused it.
 //!
-//! The plan of a report is run again and again. Up to an instant each run is the recorded one, byte
-//! for byte; then it has another future ([`Fork`](crate::stream::Fork)). A failure is certain from the
-//! earliest instant after which every future that is tried fails alike.
+//! The report's plan is rerun many times. Each rerun is identical to the recorded run up to a chosen time, and is then
+//! reseeded ([`Fork`](crate::stream::Fork)). The failure counts as inevitable from the earliest time at which all such
+//! continuations ("futures") fail the same way.
 //!
-//! Another future has no further fault. With the faults still to come, a run with many of them would
-//! fail whatever happens, and the answer would be its beginning. Latencies, times of disks and of
-//! restarts, and elections after a restart differ. The steps of the clients keep their times; moving
-//! these a little was not tried, since the answers are close without it.
+//! A continuation injects no further faults. Otherwise a run with many faults would fail in every continuation, and the
+//! result would always be time zero. Network, disk and restart latencies vary, and so do elections after a restart.
+//! Client operations keep their start times, which is precise enough.
 //!
-//! Measured, one seed each: R2 is certain 0.4 ms after the power loss, and C15 0.5 ms after the sync
-//! error. R17 is certain 58 ms before the stale read; a millisecond earlier 3 of 4 futures failed.
+//! For example, with one seed each, R2 becomes inevitable 0.4 ms after the power loss, C15 0.5 ms after the fsync
+//! error, and R17 58 ms before the stale read.
 //!
-//! | file | what |
+//! | module | purpose |
 //! |---|---|
-//! | `subject` | the run that is asked about: a smaller one where it takes long |
-//! | `shorter` | the run without what came after the failure |
-//! | `futures` | how many futures fail alike |
-//! | `instant` | the search for the earliest certain instant |
-//! | `faults` | the run without each fault that came before that instant |
-//! | `around` | what happened at that instant |
-//! | `answer`, `page` | the result as `why.json` has it, and for people |
+//! | `subject` | selects the run to analyze, and shrinks it if it is slow |
+//! | `shorter` | truncates the run after the failure |
+//! | `futures` | runs continuations and counts those that fail |
+//! | `instant` | bisects for the time at which the failure became inevitable |
+//! | `faults` | reruns without the faults that started before that time |
+//! | `around` | lists the events around that time |
+//! | `answer`, `page` | output the result as JSON and as text |
 
 mod answer;
 mod around;
@@ -46,17 +45,17 @@ use answer::{Answer, Before};
 use futures::Futures;
 use subject::Subject;
 
-/// This share of the time is for the instant, the rest for the faults.
+/// Fraction of the time limit for the bisection over time. The rest is for analyzing the faults.
 const INSTANT_SHARE: f64 = 0.6;
 
-/// Asks since when the failure of a report was certain, and why.
+/// Analyzes the failure of a report.
 pub(crate) fn why(args: &WhyArgs) -> Result<u8, HarnessError> {
     let console = Console::new(args.json);
     #[allow(clippy::disallowed_methods, reason = "the parent measures real time")]
     let begun = Instant::now();
     let left = || Duration::from_secs(args.max_seconds).saturating_sub(begun.elapsed());
     let jobs = args.jobs.map_or_else(parent::cores, usize::from);
-    // Whoever has waited long enough is told what is known by then.
+    // On Ctrl-C, print the partial result instead of exiting.
     let stop = Interrupt::heard()?;
     recorded::refuse_other_systems(&args.report_dir)?;
     let plan = read(&args.report_dir, NAMES)?;
@@ -70,7 +69,7 @@ pub(crate) fn why(args: &WhyArgs) -> Result<u8, HarnessError> {
     Ok(subject.found.verdict.exit_code())
 }
 
-/// Asks about a run; writes the answer beside its report, and shows it.
+/// Analyzes a run, writes the result to its report directory and prints it.
 fn asked(subject: &Subject, futures: Futures, console: Console) -> Result<Answer, HarnessError> {
     let Subject { report, plan, shown_ns, found, verdict, strikes, .. } = subject;
     let end_ns = shown_ns.unwrap_or((verdict.sim_seconds * 1e9) as u64);
@@ -85,7 +84,7 @@ fn asked(subject: &Subject, futures: Futures, console: Console) -> Result<Answer
         Some(at_ns) => Some(Before { at_ns, failing: futures.failing(plan, at_ns)? }),
         None => None,
     };
-    // What is certain only when it shows is asked for at that time.
+    // If the failure never became inevitable, analyze the faults at the time of its detection.
     let until_ns = instant.certain_ns.unwrap_or(end_ns);
     let (faults, not_asked) = faults::asked(plan, strikes, until_ns, &mut futures)?;
     let answer = Answer {

@@ -1,37 +1,39 @@
-//! The result on one screen, in the shape of the page of a run.
+//! Formats the result of `why` as text, in the same layout as a run's summary.
 
 use std::fmt::Write as _;
 use std::path::Path;
 
 use mettle_checker::words::{duration, fitted, folded, time};
+use mettle_scenarios::checks;
 use mettle_scenarios::time::MILLISECOND;
 
 use super::super::report_folder::page_at;
+use super::super::sweep::count;
 use super::answer::{Answer, AskedFault, Before};
 use super::futures::Futures;
 use crate::console::width;
 
-/// What lies further apart is no instant.
+/// Bounds further apart than this are reported as an interval instead of a point in time (ns).
 const WIDE_NS: u64 = 20 * MILLISECOND;
 
-/// The page, with a line feed at its end.
+/// Returns the text, which ends with a newline.
 pub(super) fn page(answer: &Answer, futures: &Futures) -> String {
     let mut page = format!("WHY  {}  seed {}", answer.scenario, answer.seed);
     if !answer.plants.is_empty() {
         let _ = write!(page, "  planted {}", answer.plants.join(" "));
     }
     let at = answer.shown_ns.map_or_else(String::new, |at_ns| format!(" at {}", time(at_ns)));
-    let _ = writeln!(page, "\n\n  {}{at}", answer.checker);
+    let _ = writeln!(page, "\n\n  {}{at}", checks::id(&answer.checker));
     sentence(&mut page, &answer.reason);
     page.push('\n');
     sentence(&mut page, &certain(answer));
-    page += "\n  around that instant\n";
+    page += "\n  events around that time\n";
     let [before, after] = &answer.events;
-    let instant = answer.certain_ns.map(|_| "  ---------- certain from here on".to_owned());
+    let instant = answer.certain_ns.map(|_| "  ---------- failure inevitable from here".to_owned());
     for line in before.iter().chain(&instant).chain(after) {
         let _ = writeln!(page, "  {}", fitted(line, width() - 2));
     }
-    page += "\n  faults until then\n";
+    page += "\n  faults up to that time\n";
     if answer.faults.is_empty() && answer.not_asked == 0 {
         page += "    none\n";
     }
@@ -40,17 +42,18 @@ pub(super) fn page(answer: &Answer, futures: &Futures) -> String {
     }
     if answer.not_asked > 0 {
         let left = format!(
-            "  {} more, for which there was no time: --max-seconds gives more, `shrink` leaves fewer",
+            "  {} more not analyzed: raise --max-seconds, or run `shrink` first",
             answer.not_asked
         );
         sentence(&mut page, &left);
     }
     if answer.certain_ns == Some(0) && !answer.others.is_empty() {
-        page += "\n  ask with --checker about\n";
-        sentence(&mut page, &format!("  {}", answer.others.join(", ")));
+        page += "\n  other failed checks, which --check can select\n";
+        let others: Vec<&str> = answer.others.iter().map(|name| checks::id(name)).collect();
+        sentence(&mut page, &format!("  {}", others.join(", ")));
     }
     let took = futures.elapsed().as_secs_f64();
-    let _ = writeln!(page, "\n  took       {took:.0} s, {} runs", futures.runs);
+    let _ = writeln!(page, "\n  took       {took:.0} s, {}", count(futures.runs, "run"));
     let _ = writeln!(page, "  report     {}", page_at(Path::new(&answer.report), &answer.checker));
     page
 }
@@ -61,42 +64,49 @@ fn sentence(page: &mut String, text: &str) {
     }
 }
 
-/// Since when, and how sure that is.
+/// Describes when the failure became inevitable, and on how many continuations that is based.
 fn certain(answer: &Answer) -> String {
     let Answer { certain_ns, before, futures, shown_ns, .. } = answer;
+    let continuations = count(*futures, "reseeded continuation");
     match (certain_ns, before) {
         (Some(certain_ns), Some(Before { at_ns, .. })) if certain_ns - at_ns > WIDE_NS => format!(
-            "certain from an instant between {} and {}, when {futures} of {futures} other futures fail \
-             alike; --max-seconds gives a closer answer",
+            "became inevitable between {} and {}, when {futures} of {continuations} failed the same \
+             way; raise --max-seconds for a more precise result",
             time(*at_ns),
             time(*certain_ns),
         ),
         (Some(certain_ns), Some(Before { at_ns, failing })) => {
             let early = shown_ns.map_or_else(String::new, |shown_ns| {
-                format!(", {} before it showed", duration(shown_ns.saturating_sub(*certain_ns)))
+                format!(
+                    ", {} before it was detected",
+                    duration(shown_ns.saturating_sub(*certain_ns))
+                )
             });
             let earlier = failing.map_or_else(String::new, |failing| {
-                format!(", and {} earlier {failing} of {futures}", duration(certain_ns - at_ns))
+                format!(
+                    ", compared with {failing} of {futures} from {} earlier",
+                    duration(certain_ns - at_ns)
+                )
             });
             format!(
-                "certain from {}{early}: {futures} of {futures} other futures fail alike{earlier}",
+                "became inevitable at {}{early}: {futures} of {continuations} failed the same way{earlier}",
                 time(*certain_ns),
             )
         }
         (Some(_), None) => {
             format!(
-                "certain from the beginning: {futures} of {futures} other runs without faults fail alike"
+                "inevitable from the start: {futures} of {continuations} without faults failed the same way"
             )
         }
         (None, Some(Before { failing, .. })) => {
             let failing =
                 failing.map_or_else(|| "not all".to_owned(), |failing| failing.to_string());
             format!(
-                "never certain before it showed: even then {failing} of {futures} other futures fail alike"
+                "not inevitable before it was detected: even then {failing} of {continuations} failed the same way"
             )
         }
         (None, None) => {
-            "there was no time to say since when it was certain: --max-seconds gives more"
+            "timed out before finding when the failure became inevitable; raise --max-seconds"
                 .to_owned()
         }
     }
@@ -105,9 +115,9 @@ fn certain(answer: &Answer) -> String {
 fn told(fault: &AskedFault) -> String {
     let AskedFault { name, target, start_ns, decided, .. } = fault;
     let part = if *decided == Some(true) {
-        "decided: without it the run can pass"
+        "cause: the run can pass without it"
     } else {
-        "the run fails alike without it"
+        "not a cause: the run fails without it"
     };
     format!("{:>12}  {:<32} {part}", time(*start_ns), format!("{name} of {target}"))
 }
@@ -140,16 +150,18 @@ mod tests {
                 events: [Vec::new(), Vec::new()],
             })
         };
-        let near = "certain from 5.000000 s, 4 s before it showed: 8 of 8 other futures fail alike";
-        assert_eq!(told(Some(5000), Some(4999)), format!("{near}, and 1 ms earlier 2 of 8"));
+        let near = "became inevitable at 5.000000 s, 4 s before it was detected: \
+                    8 of 8 reseeded continuations failed the same way";
+        assert_eq!(
+            told(Some(5000), Some(4999)),
+            format!("{near}, compared with 2 of 8 from 1 ms earlier")
+        );
         let wide = told(Some(5000), Some(900));
+        assert!(wide.starts_with("became inevitable between 0.900000 s and 5.000000 s"), "{wide}");
         assert!(
-            wide.starts_with("certain from an instant between 0.900000 s and 5.000000 s"),
-            "{wide}"
+            told(None, Some(5000))
+                .starts_with("not inevitable before it was detected: even then 2 of 8")
         );
-        assert!(
-            told(None, Some(5000)).starts_with("never certain before it showed: even then 2 of 8")
-        );
-        assert!(told(None, None).starts_with("there was no time"));
+        assert!(told(None, None).starts_with("timed out before finding"));
     }
 }

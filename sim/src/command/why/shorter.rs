@@ -1,4 +1,4 @@
-//! The run without what came after the failure: each of the many runs to come is so much cheaper.
+//! Truncates a run just after its failure, to make the many reruns of `why` cheaper.
 
 use mettle_reports::verdict::Finding;
 use mettle_scenarios::Plan;
@@ -8,19 +8,19 @@ use super::super::shrink::{finding, until};
 use crate::error::HarnessError;
 use crate::parent::{self, RunJob};
 
-/// Some timers are set for the end of a run, so a shorter one is not the same run to the last nanosecond.
+/// Margin after the failure (ns). Some timers depend on the run's duration, so truncating shifts the timing slightly.
 const NEAR_NS: u64 = 10 * MILLISECOND;
 
-/// A run that ends when the failure has shown; the whole run where a shorter one does not show it.
+/// A run that ends just after its failure, or the full run if the truncated one does not reproduce the failure.
 pub(super) struct Shorter {
     pub(super) plan: Plan,
-    /// When the failure shows there, if it has a place in time.
+    /// Simulated time at which this run detects the failure (ns), if it has one.
     pub(super) shown_ns: Option<u64>,
-    /// What it takes, in seconds of processor time.
+    /// CPU time of one run, in seconds.
     pub(super) seconds: f64,
 }
 
-/// Makes a run shorter that takes so many `seconds` of processor time.
+/// Truncates `plan` after the failure `found`. `seconds` is the CPU time of the full run.
 pub(super) fn shorter(plan: Plan, found: &Finding, seconds: f64) -> Result<Shorter, HarnessError> {
     let whole = Shorter { plan, shown_ns: found.at_ns, seconds };
     let Some(end_ns) = found.at_ns.map(|at_ns| at_ns + NEAR_NS) else { return Ok(whole) };

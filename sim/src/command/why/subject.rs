@@ -1,6 +1,6 @@
-//! The run that is asked about: that of the report, or a smaller one where a run takes long.
+//! Selects the run that `why` analyzes: the report's run, or a shrunk version if that is slow.
 //!
-//! An answer takes a hundred runs and more. Where one takes seconds there would be no time for them.
+//! An analysis needs a hundred runs or more, which do not fit in the time limit if each takes seconds.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -16,35 +16,35 @@ use crate::console::{Console, warn};
 use crate::error::HarnessError;
 use crate::parent::{self, Judged, RunJob, Strike};
 
-/// A run that takes more processor time than this is made smaller first (s).
+/// A run that uses more CPU time than this is shrunk first (s).
 const LONG: f64 = 1.0;
 
-/// A run that failed, and its failure.
+/// The failed run to analyze.
 pub(super) struct Subject {
-    /// The folder of its report.
+    /// The report directory.
     pub(super) report: PathBuf,
-    /// The run, without what came after the failure.
+    /// The plan, truncated after the failure.
     pub(super) plan: Plan,
-    /// When the failure showed, if it has a place in time.
+    /// Simulated time at which the failure was detected (ns), if it has one.
     pub(super) shown_ns: Option<u64>,
-    /// The failure.
+    /// The failure to analyze.
     pub(super) found: Finding,
-    /// What the whole run came to.
+    /// The verdict of the full run.
     pub(super) verdict: Verdict,
-    /// What its faults did.
+    /// When each fault fired, and which members it affected.
     pub(super) strikes: Vec<Strike>,
-    /// What a run takes, in seconds of processor time.
+    /// CPU time of one run, in seconds.
     seconds: f64,
 }
 
 impl Subject {
-    /// The run of a report, whose plan is run once more.
+    /// Reruns a report's plan and selects the failure to analyze.
     pub(super) fn of(
         plan: Plan,
         report: &Path,
         checker: Option<&str>,
     ) -> Result<Subject, HarnessError> {
-        // Too little may happen in a run without its faults.
+        // Runs with faults removed may not reach the minimum activity, so drop that requirement.
         let plan = Plan { floor: Floor::default(), ..plan };
         let (judged, cost) = parent::run_judged(&RunJob::new(plan.clone()));
         let Judged { verdict, strikes, .. } = judged?;
@@ -53,13 +53,13 @@ impl Subject {
         Ok(Subject { report: report.to_owned(), plan, shown_ns, found, verdict, strikes, seconds })
     }
 
-    /// The smallest run that fails alike, where this one takes long and the time is enough to find another.
+    /// Shrinks the run within `time` if it is slow. Returns the original run if shrinking fails.
     pub(super) fn small_enough(self, jobs: usize, time: Duration, console: Console) -> Subject {
         if self.seconds <= LONG {
             return self;
         }
         console.say(&format!(
-            "a run takes {:.1} s: looks for a smaller one first, {} s at most",
+            "one run takes {:.1} s, so shrinking it first, for at most {} s",
             self.seconds,
             time.as_secs()
         ));
@@ -69,7 +69,7 @@ impl Subject {
             Subject::of(read(report, NAMES)?, report, None)
         };
         smaller().unwrap_or_else(|error| {
-            warn(&format!("no smaller run: {error}"));
+            warn(&format!("not shrunk: {error}"));
             self
         })
     }

@@ -1,4 +1,4 @@
-//! Faults: without some of them, without those that struck nobody, without triggers and coins.
+//! Fault reductions: remove faults, and replace triggers and symbolic targets with fixed times and members.
 
 use std::ops::Range;
 
@@ -11,7 +11,7 @@ use super::super::search::{Part, Smallest};
 use crate::parent::Strike;
 use crate::planner::directed_tests;
 
-/// The ids of a plan's faults and directed tests.
+/// Returns the ids of a plan's faults and directed tests.
 pub(in super::super) fn fault_ids(plan: &Plan) -> Vec<u32> {
     let tests = directed_tests(plan).into_iter().map(DirectedTest::id);
     plan.faults.iter().map(|fault| fault.id).chain(tests).collect()
@@ -30,7 +30,7 @@ impl Part for Faults {
     }
 }
 
-/// Faults that struck nobody.
+/// Faults that did not fire in the last run.
 pub(in super::super) struct IdleFaults;
 
 impl IdleFaults {
@@ -51,12 +51,12 @@ impl Part for IdleFaults {
     }
 }
 
-/// Faults that leave something to the run: what they wait for, and whom they strike. Taken away is
-/// what is open; the fault stays, with the time and the members of the last run.
+/// Faults whose start time or target is resolved at run time. Reducing one keeps the fault, but pins it to the time and
+/// members of the last run.
 pub(in super::super) struct OpenWords;
 
 impl OpenWords {
-    /// Each open fault with its place, as the last run had it.
+    /// Returns the index and the pinned form of each fault that is not pinned yet.
     fn closed(from: &Smallest) -> Vec<(usize, PlannedFault)> {
         let faults = from.plan.faults.iter().enumerate();
         let closed = faults.filter_map(|(place, fault)| {
@@ -83,17 +83,17 @@ impl Part for OpenWords {
     }
 }
 
-/// The fault as it struck.
+/// Pins a fault to the start time and the members that `strike` recorded.
 fn closed(fault: &PlannedFault, strike: &Strike, members: u32) -> PlannedFault {
     let target = target(&strike.target, members).unwrap_or(fault.target);
-    // It strikes a little after its time. Without an event to wait for it keeps that time, or it would
-    // come later with each run.
+    // A fault fires slightly after its planned time. One without a trigger keeps the planned time, or it would drift
+    // later with each run.
     let at_ns = if fault.start.is_some() { strike.start_ns } else { fault.at_ns };
     PlannedFault { at_ns, start: None, target, ..fault.clone() }
 }
 
-/// The target that strikes exactly these members: `m1`, `m1 m2`, `m1 -> m2`. Nothing when no word of
-/// a scenario says it.
+/// Converts a list of affected members (`m1`, `m1 m2`, `m1 -> m2`) to a target. Returns `None` if the scenario syntax
+/// cannot express it.
 fn target(struck: &str, members: u32) -> Option<Target> {
     let groups = |text: &str| -> Option<Vec<Group>> {
         text.split_whitespace().map(|word| word.parse().ok()).collect()
@@ -110,7 +110,7 @@ fn target(struck: &str, members: u32) -> Option<Target> {
     }
 }
 
-/// The plan without faults. A step after a removed fault comes after the fault before.
+/// Removes the faults and directed tests with these ids. A step after a removed fault follows its predecessor instead.
 pub(in super::super::super) fn without(plan: &Plan, ids: &[u32]) -> Plan {
     let mut plan = plan.clone();
     let tests = directed_tests(&plan).into_iter().filter(|test| !ids.contains(&test.id()));
@@ -141,7 +141,7 @@ pub(in super::super::super) fn without(plan: &Plan, ids: &[u32]) -> Plan {
     plan
 }
 
-/// Puts faults in the order that a plan has.
+/// Restores the canonical order of a plan's faults.
 fn sort(plan: &mut Plan) {
     plan.faults.sort_by_key(|fault| (fault.at_ns, fault.id));
 }
@@ -157,7 +157,7 @@ mod tests {
         {
             assert_eq!(target(struck, 3).unwrap().to_string(), is);
         }
-        assert_eq!(target("m1 -> m2 m3", 3), None, "no scenario can say that");
+        assert_eq!(target("m1 -> m2 m3", 3), None, "no scenario can express this target");
         assert_eq!(target("m1 m2 m3", 5), None);
     }
 }

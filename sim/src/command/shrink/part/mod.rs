@@ -1,4 +1,4 @@
-//! What a plan has several of: faults, operations, watches, settings, stretches of time.
+//! The removable elements of a plan: faults, operations, watches, settings and idle time.
 
 mod faults;
 mod settings;

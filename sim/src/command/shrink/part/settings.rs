@@ -1,4 +1,4 @@
-//! Settings: what traffic does besides its operations, and everything that is not as usual.
+//! Settings reductions: turn off background traffic, and reset settings to their defaults.
 
 use std::ops::Range;
 
@@ -8,10 +8,10 @@ use mettle_server::probe::NAMES;
 use super::super::search::{Part, Smallest};
 use crate::planner;
 
-/// What clients do besides their operations. Taken away, nobody does it.
+/// Kinds of background traffic, such as compactions and watchers. Removing one turns it off.
 pub(in super::super) struct Habits;
 
-/// Each stops one habit.
+/// Each function turns off one kind of background traffic.
 const HABITS: [fn(&mut Plan); 5] = [
     |plan| (plan.traffic.calls.questions, plan.traffic.calls.wrong_questions) = (0, 0),
     |plan| plan.traffic.progress_every_ns = 0,
@@ -20,13 +20,13 @@ const HABITS: [fn(&mut Plan); 5] = [
     |plan| plan.traffic.evidence = false,
 ];
 
-/// Settings as usual, one or a few at a time.
+/// Settings that differ from the defaults. Removing one resets it.
 pub(in super::super) struct Settings {
-    /// The plan in which all are.
+    /// A plan with every setting at its default.
     pub(in super::super) usual: Plan,
 }
 
-/// Each takes one setting from the second plan.
+/// Each function copies one setting or group of settings from the second plan to the first.
 const SETTINGS: [fn(&mut Plan, &Plan); 19] = [
     |plan, usual| plan.cluster.clone_from(&usual.cluster),
     |plan, usual| plan.limits.clone_from(&usual.limits),
@@ -43,7 +43,7 @@ const SETTINGS: [fn(&mut Plan, &Plan); 19] = [
     |plan, usual| plan.traffic.calls.hurried_permille = usual.traffic.calls.hurried_permille,
     |plan, usual| plan.traffic.calls.abandoned_permille = usual.traffic.calls.abandoned_permille,
     |plan, usual| plan.traffic.calls.readers_permille = usual.traffic.calls.readers_permille,
-    // With a tape these would say when its steps are called.
+    // With a recorded workload, resetting the following settings would change when its operations start.
     |plan, usual| {
         if plan.tape.is_none() {
             plan.traffic.depth = usual.traffic.depth;
@@ -66,14 +66,14 @@ const SETTINGS: [fn(&mut Plan, &Plan); 19] = [
     },
 ];
 
-/// The plan of a scenario that says nothing, with the same seed.
+/// Returns the plan of an empty scenario, in which every setting has its default.
 pub(in super::super) fn usual(seed: u64) -> Plan {
     let text = "title = 'usual'\nwhy = 'nothing is said'\n[cluster]\n";
     let scenario = mettle_scenarios::parse("usual", "usual", text, NAMES);
-    planner::plan(&scenario.expect("a scenario may leave everything open"), seed, &[])
+    planner::plan(&scenario.expect("every setting has a default"), seed, &[])
 }
 
-/// The changes that change something.
+/// Returns the changes that would modify `plan`.
 fn effective<C: Fn(&mut Plan)>(plan: &Plan, changes: impl Iterator<Item = C>) -> Vec<C> {
     let is_effective = |change: &C| {
         let mut changed = plan.clone();

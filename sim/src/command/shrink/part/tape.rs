@@ -1,4 +1,4 @@
-//! Operations and watches on the tape of a plan.
+//! Workload reductions: remove operations, clients and watches from a plan's recorded workload.
 
 use std::ops::Range;
 
@@ -12,14 +12,14 @@ fn tape(from: &Smallest) -> Option<&Tape> {
     from.plan.tape.as_ref()
 }
 
-/// The plan with another tape.
+/// Returns the plan with `change` applied to its recorded workload, or `None` if it has none.
 fn with(from: &Smallest, change: impl FnOnce(&mut Tape)) -> Option<Plan> {
     let mut plan = from.plan.clone();
     change(plan.tape.as_mut()?);
     Some(plan)
 }
 
-/// Operations, in the order in which they were called.
+/// The recorded operations, in call order.
 pub(in super::super) struct Steps;
 
 impl Part for Steps {
@@ -32,8 +32,7 @@ impl Part for Steps {
     }
 }
 
-/// The plan that ends when the failure has shown, with nothing but the operations that were called shortly
-/// before.
+/// Ends the plan when the failure is detected, and retains only the operations of the last `reach_ns` before that.
 pub(in super::super) fn recent(from: &Smallest, reach_ns: u64) -> Option<Plan> {
     let plan = &from.plan;
     let end_ns = shown_by(from).unwrap_or(u64::MAX).min(plan.duration_ns);
@@ -43,7 +42,7 @@ pub(in super::super) fn recent(from: &Smallest, reach_ns: u64) -> Option<Plan> {
     Some(plan)
 }
 
-/// The plan with so many operations at most, from all parts of its time.
+/// Retains at most `most` operations, sampled evenly from the recorded workload.
 pub(in super::super) fn sparse(from: &Smallest, most: usize) -> Option<Plan> {
     with(from, |tape| {
         let stride = tape.steps.len().div_ceil(most).max(1);
@@ -51,7 +50,7 @@ pub(in super::super) fn sparse(from: &Smallest, most: usize) -> Option<Plan> {
     })
 }
 
-/// Clients, each with all that it does.
+/// The clients. Removing one removes all its operations.
 pub(in super::super) struct Clients;
 
 impl Clients {
@@ -76,7 +75,7 @@ impl Part for Clients {
     }
 }
 
-/// Watches, in the order in which they began.
+/// The recorded watches, in start order.
 pub(in super::super) struct Watches;
 
 impl Part for Watches {
@@ -89,7 +88,7 @@ impl Part for Watches {
     }
 }
 
-/// Starts at which nothing was called.
+/// The recorded arrivals of open-loop traffic at which no request was sent.
 pub(in super::super) struct Skipped;
 
 impl Part for Skipped {

@@ -1,4 +1,4 @@
-//! Time: the end of the traffic, the stretches in which nothing new begins, how long faults last.
+//! Time reductions: end the traffic earlier, and shorten idle gaps and fault durations.
 
 use std::ops::Range;
 
@@ -7,19 +7,19 @@ use mettle_scenarios::time::MILLISECOND;
 
 use super::super::search::{Part, Smallest};
 
-/// Shorter times are not made shorter still.
+/// Gaps and fault durations up to this length are not shortened further (ns).
 const SHORT_NS: u64 = 50 * MILLISECOND;
 
-/// A fault may come this soon after what was before it. What one operation has not written to the disk
-/// by then is lost, and no others have to hold the disk up.
+/// The lower limit for a gap that ends with a fault (ns). A fault this soon after a write can fire before the fsync,
+/// so no other operations are needed to keep the disk busy.
 const PROMPT_NS: u64 = 5 * MILLISECOND;
 
-/// The millisecond in which the failure has shown (ns), if it has a place in time.
+/// Returns the time at which the failure was detected, rounded up to the next millisecond (ns), if it has one.
 pub(in super::super) fn shown_by(smallest: &Smallest) -> Option<u64> {
     Some((smallest.found.at_ns? / MILLISECOND + 1) * MILLISECOND)
 }
 
-/// The plan whose traffic ends at a time, without what would come later.
+/// Returns the plan with its traffic ending at `duration_ns`, and all later faults and operations removed.
 pub(in super::super::super) fn until(plan: &Plan, duration_ns: u64) -> Plan {
     let mut plan = plan.clone();
     plan.duration_ns = duration_ns;
@@ -34,11 +34,11 @@ pub(in super::super::super) fn until(plan: &Plan, duration_ns: u64) -> Plan {
     plan
 }
 
-/// Stretches of time between a beginning and the next one, of faults and of operations. One that is taken away loses half of itself.
+/// The idle gaps between the start times of consecutive faults and operations. Reducing one halves it.
 pub(in super::super) struct Gaps;
 
 impl Gaps {
-    /// The longer stretches, from the start of the run to the end of the traffic.
+    /// Returns the gaps that are long enough to shorten, from the start of the run to the end of the traffic.
     fn all(plan: &Plan) -> Vec<Range<u64>> {
         let steps = plan.tape.iter().flat_map(|tape| &tape.steps).map(|step| step.at_ns);
         let mut begins: Vec<u64> = plan.faults.iter().map(|fault| fault.at_ns).collect();
@@ -60,7 +60,7 @@ impl Part for Gaps {
 
     fn without(&self, from: &Smallest, places: Range<usize>) -> Option<Plan> {
         let mut plan = from.plan.clone();
-        // The last one first: the others stay where they are.
+        // Go from last to first, so that shortening a gap does not move those still to be processed.
         for gap in Gaps::all(&from.plan)[places].iter().rev() {
             let cut_ns = (gap.end - gap.start) / 2 / MILLISECOND * MILLISECOND;
             let earlier = |at_ns: &mut u64| {
@@ -85,7 +85,7 @@ impl Part for Gaps {
     }
 }
 
-/// Faults that last a while. One that is taken away lasts half as long.
+/// The durations of long faults. Reducing one halves it.
 pub(in super::super) struct FaultTimes;
 
 impl FaultTimes {

@@ -1,4 +1,4 @@
-//! The fields of a plan as keys of TOML, in the words of a scenario.
+//! Converts the fields of a plan to the TOML keys of a scenario.
 
 use std::fmt::Write as _;
 
@@ -6,7 +6,7 @@ use mettle_scenarios::time::written;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-/// A key of TOML with its value.
+/// A TOML key and its formatted value.
 pub(super) type Key = (String, String);
 
 pub(super) fn table(text: &mut String, head: &str, keys: Vec<Key>) {
@@ -19,7 +19,7 @@ pub(super) fn table(text: &mut String, head: &str, keys: Vec<Key>) {
     }
 }
 
-/// The keys of a setting in which it is not like another one.
+/// Returns the keys for the fields of `setting` that differ from `usual`.
 pub(super) fn unlike(setting: &impl Serialize, usual: &impl Serialize) -> Vec<Key> {
     keys(&value(setting), &value(usual))
 }
@@ -31,7 +31,7 @@ fn keys(setting: &Value, usual: &Value) -> Vec<Key> {
     unlike.flat_map(|(name, value)| written_as(name, value, other(name))).collect()
 }
 
-/// How a scenario writes the field of a plan.
+/// Converts one plan field to its scenario keys.
 fn written_as(name: &str, value: &Value, usual: &Value) -> Vec<Key> {
     let one = |key: &str, value: String| vec![(key.to_owned(), value)];
     match (name, value) {
@@ -39,7 +39,7 @@ fn written_as(name: &str, value: &Value, usual: &Value) -> Vec<Key> {
         ("read" | "write" | "sync", Value::Object(latency)) => {
             one(name, time(latency["base_ns"].as_u64().unwrap_or(0)))
         }
-        // A mix that is written is the whole mix.
+        // A `weights` table replaces all default weights, so write every non-zero one.
         ("weights", Value::Object(weights)) => {
             let weights = weights.iter().filter(|(_, weight)| weight.as_u64() != Some(0));
             let weights: Map<String, Value> =
@@ -74,12 +74,12 @@ pub(super) fn value(of: &impl Serialize) -> Value {
     serde_json::to_value(of).expect("settings have only string keys")
 }
 
-/// A text in quotes; TOML reads what JSON writes, but for a bare DEL.
+/// Quotes a string for TOML. JSON string syntax is valid TOML, except for an unescaped DEL.
 pub(super) fn json(text: &str) -> String {
     Value::from(text).to_string().replace('\u{7f}', "\\u007f")
 }
 
-/// A value on one line. TOML has no null, so such fields are left out.
+/// Formats a value as inline TOML. Null fields are omitted, as TOML has no null.
 pub(super) fn toml(value: &Value) -> String {
     match value {
         Value::Object(fields) => {
@@ -93,7 +93,7 @@ pub(super) fn toml(value: &Value) -> String {
     }
 }
 
-/// A key with its value.
+/// Builds a [`Key`].
 pub(super) fn key(name: &str, value: String) -> Key {
     (name.to_owned(), value)
 }

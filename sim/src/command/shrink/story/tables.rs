@@ -1,4 +1,4 @@
-//! The text of a plan's scenario, table by table: settings, faults, operations and watches.
+//! Formats a plan as the TOML tables of a scenario: settings, faults, operations and watches.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,13 +12,13 @@ use serde_json::Value;
 use super::super::part::usual;
 use super::keys::{Key, json, key, table, time, toml, unlike, value};
 
-/// The scenario as text, with traffic that lasts so long (ns).
+/// Returns the scenario text for a plan, with a traffic duration of `duration_ns`.
 pub(super) fn text(plan: &Plan, bucket: &Bucket, duration_ns: u64) -> String {
     let usual = usual(plan.seed);
     let mut text = format!(
         "title = {}\nwhy = {}\n",
         json(&plan.title),
-        json(&format!("It broke this with seed {}: {bucket}", plan.seed))
+        json(&format!("Shrunk from a failure with seed {}: {bucket}", plan.seed))
     );
     if plan.unrestricted {
         text.push_str("unrestricted = true\n");
@@ -39,7 +39,7 @@ pub(super) fn text(plan: &Plan, bucket: &Bucket, duration_ns: u64) -> String {
     }
     traffic.extend(unlike(&plan.traffic, &usual.traffic));
     if plan.traffic.rate > 0 {
-        // These mean nothing in an open loop, and the reader refuses them there.
+        // These keys do not apply to open-loop traffic, and the parser rejects them there.
         traffic.retain(|(name, _)| !["depth", "pace", "together"].contains(&name.as_str()));
     }
     table(&mut text, "[cluster]", cluster);
@@ -59,7 +59,7 @@ pub(super) fn text(plan: &Plan, bucket: &Bucket, duration_ns: u64) -> String {
     text
 }
 
-/// The id of the fault that this one is a step after.
+/// Returns the id of the fault that `planned` follows, if it is a `[[fault.then]]` step.
 fn follows(planned: &PlannedFault) -> Option<u32> {
     planned.start.as_ref()?.follows
 }
@@ -73,7 +73,7 @@ fn faults(text: &mut String, plan: &Plan, duration_ns: u64) {
         });
         for planned in steps.take(plan.faults.len()) {
             let mut keys = fault(planned, duration_ns);
-            // Repeats share a name, and a file may give it once.
+            // The repeats of a fault share its name, but a scenario may use each name only once.
             if let Some(name) = planned.name.as_ref().filter(|name| names.insert(*name)) {
                 keys.push(key("name", json(name)));
             }
@@ -101,10 +101,10 @@ fn fault(planned: &PlannedFault, duration_ns: u64) -> Vec<Key> {
     keys
 }
 
-/// The tables of the operations and watches that a run of the plan begins.
+/// Formats the recorded operations and watches that a run of the plan actually starts.
 ///
-/// A watch whose time is after the traffic begins when the traffic ends. A watch waits for the one before it, and the
-/// reader orders them by time. So the file says these times.
+/// A watch that is scheduled after the traffic starts when the traffic ends, and each watch waits for the watcher's
+/// previous one. The parser sorts watches by time, so these effective start times are written.
 fn taped(plan: &Plan, duration_ns: u64) -> String {
     let mut text = String::new();
     let Some(tape) = &plan.tape else { return text };

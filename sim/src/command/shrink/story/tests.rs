@@ -1,4 +1,4 @@
-//! The scenario of a plan yields that plan again.
+//! Tests that a plan survives the round trip through its generated scenario.
 
 use mettle_scenarios::fault;
 use mettle_scenarios::settings::Floor;
@@ -15,13 +15,13 @@ fn bucket() -> Bucket {
     Bucket { checker: "x".to_owned(), clause: "it \"broke\"".to_owned() }
 }
 
-/// The plan of a scenario with the usual seed.
+/// Parses a scenario and returns its plan for a fixed seed.
 fn plan(text: &str) -> Result<Plan, String> {
     let scenario = mettle_scenarios::parse("x", "x", text, NAMES);
     scenario.map(|scenario| planner::plan(&scenario, 7, &[])).map_err(|error| error.to_string())
 }
 
-/// The plan of a plan's scenario. It has the floor of the first, which no scenario tells.
+/// Converts a plan to a scenario and back. The minimum activity is copied, because the scenario does not preserve it.
 fn again(first: &Plan) -> Result<Plan, String> {
     let (_, scenario) = told(first, &bucket(), "x", NAMES).map_err(|error| error.to_string())?;
     Ok(Plan { floor: first.floor.clone(), ..planner::plan(&scenario, first.seed, &[]) })
@@ -62,7 +62,7 @@ fn a_scenario_says_the_tape_and_the_steps_of_faults() {
          [[fault.then]]\nkind = 'pause'\nafter = 'leader_elected'\n"
     );
     let mut taped = Plan { floor: Floor::default(), ..plan(&text).unwrap() };
-    // The ids that are left are not those of a file's first fault.
+    // Remove the first rule, so that the remaining faults have non-default ids.
     taped.faults.retain(|planned| planner::rule_of(planned.id) == 2);
     let txn = json!({
         "compare": [{ "key": "k", "target": "MOD", "mod_revision": { "last_seen": -1 } }],
@@ -81,7 +81,7 @@ fn a_scenario_says_the_tape_and_the_steps_of_faults() {
     taped.tape = Some(serde_json::from_value(tape.clone()).unwrap());
     assert_eq!(again(&taped).unwrap(), taped);
 
-    // A null is left out, and so is what comes when the time is over.
+    // Null fields and operations after the end of the traffic are omitted.
     tape["watches"][0]["watch"]["stops_reading"] = serde_json::Value::Null;
     tape["steps"][1]["at_ns"] = taped.duration_ns.into();
     let late = Plan { tape: Some(serde_json::from_value(tape).unwrap()), ..taped.clone() };
@@ -113,7 +113,7 @@ fn a_scenario_says_what_the_plan_says() {
     for word in fault::words() {
         let more = match word {
             "crash_at" => "probe = 'log cut'\n",
-            // Else a seed may draw one that is over before it has acted.
+            // With a random duration, the fault might end before its first flap.
             "flap" => "for = '6s'\n",
             _ => "",
         };

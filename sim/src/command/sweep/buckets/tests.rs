@@ -1,9 +1,9 @@
-//! Failures of one kind are one entry, and one report.
+//! Tests of failure grouping and of the report limits.
 
 use super::super::ended::Judged;
 use super::*;
 
-/// A run that the harness could not judge.
+/// Returns a run that ended with a harness error.
 fn failed(seed: u64, reason: &str, fault: &str) -> Ended {
     Ended {
         scenario: "test/x".to_owned(),
@@ -28,7 +28,7 @@ fn one_report_a_bucket_is_left() {
     let spare = |seed: u64| Some(format!("reports/{seed}"));
     assert_eq!(add(failed(5, "stuck: no event in 10 s", "kill")), (true, None));
     assert_eq!(add(failed(9, "stuck: no event in 17 s", "kill")), (false, spare(9)));
-    // A lower seed that ended later is the example from then on.
+    // A lower seed replaces the example, even if it finishes later.
     assert_eq!(add(failed(4, "stuck: no event in 10 s", "kill")), (true, spare(5)));
     assert_eq!(add(failed(6, "stuck: no event in 10 s", "pause")), (true, None));
     assert_eq!(add(failed(7, "cannot read the plan", "kill")), (true, None));
@@ -58,9 +58,9 @@ fn three_buckets_of_a_sentence_keep_a_report() {
     }
     let without = |seed: u64| Place { is_first: true, spare: Some(format!("reports/{seed}")) };
     assert_eq!(add(8, "stuck", "wipe"), without(8));
-    assert_eq!(add(2, "stuck", "wipe"), without(2), "a lower seed makes no room");
-    assert_eq!(add(3, "stuck", "kill"), without(5), "a bucket keeps its room");
-    assert_eq!(add(9, "lost", "wipe").spare, None, "another sentence has its own room");
+    assert_eq!(add(2, "stuck", "wipe"), without(2), "a lower seed gets no slot");
+    assert_eq!(add(3, "stuck", "kill"), without(5), "a bucket keeps its slot");
+    assert_eq!(add(9, "lost", "wipe").spare, None, "another message has its own slots");
     assert_eq!(buckets.groups().len(), 5);
 }
 

@@ -1,4 +1,4 @@
-//! A sweep goes on where its file ends, and only its own file.
+//! Tests that a sweep resumes from its own checkpoint file and rejects others.
 
 use super::*;
 use crate::command::sweep::ended::Judged;
@@ -41,7 +41,7 @@ fn a_sweep_goes_on_where_its_file_ends() {
     drop(keeper);
     let kept = read(&path).unwrap();
     assert_eq!((kept.stopped, kept.wanted()), (Some(Stopped::Hours(0.5)), 2));
-    // The process died in the middle of a line.
+    // Simulate a crash in the middle of a line.
     let mut torn = OpenOptions::new().append(true).open(&path).unwrap();
     torn.write_all(b"{\"scenario\":\"test/x\",\"se").unwrap();
     let (mut keeper, done) = Keeper::open(&path, &head(5)).unwrap();
@@ -50,7 +50,7 @@ fn a_sweep_goes_on_where_its_file_ends() {
     let kept = read(&path).unwrap();
     std::fs::remove_file(&path).unwrap();
     assert_eq!(kept.ended, [ended(1), ended(2), ended(3)]);
-    assert_eq!((kept.stopped, kept.wanted()), (None, 5), "the sweep went on");
+    assert_eq!((kept.stopped, kept.wanted()), (None, 5), "the sweep was resumed");
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn the_file_of_another_sweep_is_refused() {
     let refused = Keeper::open(&path, &head(6)).unwrap_err().to_string();
     assert!(refused.contains("keeps another sweep"), "{refused}");
     let planted = Head { plants: vec!["R2".parse().unwrap()], ..head(5) };
-    assert!(Keeper::open(&path, &planted).is_err(), "its runs are others");
+    assert!(Keeper::open(&path, &planted).is_err(), "planted bugs make it another sweep");
     std::fs::write(&path, "{}\n").unwrap();
     let refused = Keeper::open(&path, &head(5)).unwrap_err().to_string();
     std::fs::remove_file(&path).unwrap();

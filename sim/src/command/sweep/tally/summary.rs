@@ -1,4 +1,4 @@
-//! What a sweep says at its end: the object of `--json`, and the page.
+//! The final summary of a sweep, as JSON and as text.
 
 use std::collections::BTreeMap;
 
@@ -11,17 +11,17 @@ use super::super::buckets::{Failure, Group, unreported};
 use super::super::unreached::Unreached;
 use super::count;
 
-/// What `--json` prints.
+/// The output of `--json`.
 #[derive(Debug, Serialize)]
 pub(in super::super) struct Summary {
     pub(super) runs: u64,
-    /// Runs that were asked for and not made; none when `--hours` was over.
+    /// Number of requested runs that were not executed; 0 if `--hours` stopped the sweep.
     pub(super) left: u64,
-    /// `--seeds` of the runs that were made.
+    /// The seeds that were run, in the syntax of `--seeds`.
     pub(super) seeds: String,
-    /// Why no further run was begun.
+    /// The reason why the sweep stopped early, if it did.
     pub(super) stopped: Option<Stopped>,
-    /// Runs that were made twice and came to the same.
+    /// Number of runs that were repeated for `--same` with an identical result.
     pub(super) repeated: u64,
     pub(super) pass: u64,
     pub(super) broken: u64,
@@ -32,25 +32,25 @@ pub(in super::super) struct Summary {
     pub(super) sim_seconds_per_cpu_second: f64,
     pub(super) ok_operations: u64,
     pub(super) failures: Vec<Failure>,
-    /// Failures that are alike, with an example each.
+    /// Groups of similar failures, with one example each.
     pub(in super::super) buckets: Vec<Group>,
     pub(super) peak_mb: f64,
     pub(super) faults: Vec<FaultCount>,
     pub(super) faults_without_effect: Vec<String>,
     pub(super) probes: BTreeMap<String, u64>,
-    /// How much each guarantee looked at.
+    /// Number of cases that each check examined.
     pub(super) examined: BTreeMap<String, u64>,
-    /// What clients met, and what faults did to network and disks.
+    /// Counts of the operations and responses that clients saw, and of the faults' effects on network and disks.
     pub(super) seen: BTreeMap<String, u64>,
-    /// What the sweep did not reach.
+    /// The coverage gaps.
     pub(super) unreached: Unreached,
-    /// What had to occur in a sweep of this size and did not; the sweep is unknown then.
+    /// The coverage that a sweep of this size requires but lacks. If there is any, the sweep's result is unknown.
     pub(super) missing: Vec<String>,
     pub(super) build: Build,
 }
 
 impl Summary {
-    /// The page of the sweep, up to the failures.
+    /// Formats the summary as text, without the failure groups.
     pub(in super::super) fn page(&self) -> String {
         let mut lines = vec![format!(
             "{}: {} pass, {} broken, {} no convergence, {} unknown, {} error",
@@ -66,10 +66,13 @@ impl Summary {
             lines.push(format!("  stopped {stopped}"));
         }
         if self.left > 0 {
-            lines.push(format!("  not made: {}", count(self.left, "run")));
+            lines.push(format!("  not started: {}", count(self.left, "run")));
         }
         if self.repeated > 0 {
-            lines.push(format!("  made twice, with the same end: {}", count(self.repeated, "run")));
+            lines.push(format!(
+                "  repeated with an identical result: {}",
+                count(self.repeated, "run")
+            ));
         }
         for fault in &self.faults {
             let FaultCount { name, armed, fired, effect, skipped } = fault;
@@ -81,16 +84,16 @@ impl Summary {
         }
         if !self.faults_without_effect.is_empty() {
             let names = self.faults_without_effect.join(", ");
-            lines.push(format!("harness error: no effect in the whole sweep: {names}"));
+            lines.push(format!("harness error: faults that never had an effect: {names}"));
         }
         if !self.missing.is_empty() {
             let names = self.missing.join(", ");
-            lines.push(format!("unknown: had to occur in this sweep and did not: {names}"));
+            lines.push(format!("unknown: required coverage is missing: {names}"));
         }
         lines.extend(self.unreached.lines(self.runs).iter().map(|line| format!("  {line}")));
         lines.push(format!(
-            "  {} operations ok; {:.0} runs a core-hour, {:.1} simulated seconds a CPU-second, peak {:.0} MB",
-            self.ok_operations,
+            "  {} ok; {:.0} runs per core-hour, {:.1} simulated seconds per CPU-second, peak {:.0} MB",
+            count(self.ok_operations, "operation"),
             self.runs_per_core_hour,
             self.sim_seconds_per_cpu_second,
             self.peak_mb,

@@ -1,4 +1,4 @@
-//! The worst end of a sweep decides; a failure is told once, with the command that repeats it.
+//! Tests of a sweep's exit code, totals and failure lines.
 
 use std::path::Path;
 
@@ -9,7 +9,7 @@ use super::*;
 use crate::parent::{Cost, RunEnd};
 use crate::planner;
 
-/// A run of `test/x` with seed 7 that ended so.
+/// Returns a run of `test/x` with seed 7 whose processes had these outcomes.
 fn ended(ends: Vec<RunEnd>) -> Ended {
     let text = "title='t'\nwhy='w'\n[cluster]\n";
     let plan = planner::plan(&parse("x", "test/x", text, &[]).unwrap(), 7, &[]);
@@ -66,7 +66,7 @@ fn failed(reason: &str) -> RunEnd {
     end(Err(HarnessError::InChild { reason: reason.to_owned(), trace: Vec::new() }))
 }
 
-/// A run that was made once, or twice if it failed.
+/// Returns a run with this verdict. A failing run has two processes, as in a real sweep.
 fn judged(word: Status, effect: u64) -> Ended {
     let times = if word == Status::Pass { 1 } else { 2 };
     ended((0..times).map(|_| end(Ok(verdict(word, effect)))).collect())
@@ -91,7 +91,7 @@ fn a_sweep_that_was_stopped_is_unknown() {
     let mut tally = Tally::new(2, 7);
     tally.add(&judged(Status::Pass, 1));
     assert_eq!((tally.left(), tally.exit_code()), (1, 3));
-    assert!(tally.summary().page().contains("not made: 1 run"));
+    assert!(tally.summary().page().contains("not started: 1 run"));
     tally.add(&judged(Status::Pass, 1));
     assert_eq!((tally.left(), tally.exit_code()), (0, 0));
 }
@@ -108,7 +108,7 @@ fn a_sweep_that_had_no_more_time_is_a_pass() {
         page.contains("\n  seeds 5..8, build ") && page.contains("\n  stopped by --hours 0.5\n"),
         "{page}"
     );
-    assert!(!page.contains("not made"), "{page}");
+    assert!(!page.contains("not started"), "{page}");
 }
 
 #[test]
@@ -185,7 +185,7 @@ fn a_fault_without_effect_in_a_whole_sweep_is_an_error() {
 
 #[test]
 fn a_fault_that_is_armed_often_and_never_fires_is_an_error() {
-    // What the planner dropped is skipped and was never armed.
+    // Faults that the planner dropped count as skipped, but not as armed.
     for (armed, code) in [(0, 0), (99, 0), (100, EXIT_HARNESS)] {
         let mut verdict = verdict(Status::Pass, 0);
         verdict.faults =
@@ -209,9 +209,6 @@ fn a_long_sweep_of_everything_that_misses_something_is_unknown() {
     tally.add(&everything);
     assert_eq!(tally.exit_code(), 3);
     let page = tally.summary().page();
-    assert!(
-        page.contains("\nunknown: had to occur in this sweep and did not: a refusal"),
-        "{page}"
-    );
-    assert_eq!(serde_json::to_value(tally.summary()).unwrap()["missing"][0], "a refusal");
+    assert!(page.contains("\nunknown: required coverage is missing: a rejected request"), "{page}");
+    assert_eq!(serde_json::to_value(tally.summary()).unwrap()["missing"][0], "a rejected request");
 }
