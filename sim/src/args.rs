@@ -250,7 +250,7 @@ pub(crate) struct StopArgs {
 #[derive(Args, Debug)]
 pub(crate) struct PlantedArgs {
     #[command(flatten)]
-    pub(crate) hunt: HuntArgs,
+    pub(crate) hunt: SearchArgs,
     /// Skip checking that the same seeds pass without the bug
     #[arg(long)]
     pub(crate) without_clean: bool,
@@ -274,7 +274,7 @@ pub(crate) struct PlantedArgs {
 
 /// Arguments of `ablate`, shared with `planted`
 #[derive(Args, Debug)]
-pub(crate) struct HuntArgs {
+pub(crate) struct SearchArgs {
     /// Planted bugs to search for [default: all]
     #[arg(value_name = "BUG")]
     pub(crate) bugs: Vec<Bug>,

@@ -11,8 +11,8 @@ use mettle_checker::build::Build;
 use mettle_scenarios::invocation;
 
 use crate::args::{
-    FaultsArgs, HuntArgs, ListArgs, MergeArgs, NewArgs, PlanArgs, PlantedArgs, RealArgs,
-    ReplayArgs, RunArgs, SameArgs, SaveArgs, ShrinkArgs, SweepArgs, WhyArgs,
+    FaultsArgs, ListArgs, MergeArgs, NewArgs, PlanArgs, PlantedArgs, RealArgs, ReplayArgs, RunArgs,
+    SameArgs, SaveArgs, SearchArgs, ShrinkArgs, SweepArgs, WhyArgs,
 };
 use crate::console::{Console, warn};
 use crate::custom::Custom;
@@ -58,7 +58,7 @@ enum Command {
     /// Check that each planted bug is caught, and that the same seeds pass without it
     Planted(PlantedArgs),
     /// Find which single kind of fault is enough to catch a planted bug
-    Ablate(HuntArgs),
+    Ablate(SearchArgs),
     /// List the scenarios
     List(ListArgs),
     /// Create a scenario file from a template
@@ -76,7 +76,7 @@ enum Command {
 
 /// Runs the `mettle-sim` command line and returns its exit code.
 pub fn main() -> ExitCode {
-    crate::name_the_build();
+    crate::register_build();
     invocation::set(typed());
     ExitCode::from(start(std::env::args_os()))
 }
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn every_command_of_the_guides_can_be_typed() {
+    fn every_command_in_the_guides_parses() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
         let guides = [
             "README.md",
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unsimulated_build_and_a_foreign_folder_are_refused_with_a_remedy() {
+    fn an_unsimulated_build_and_a_wrong_directory_are_rejected_with_a_remedy() {
         assert!(simulated(false).unwrap_err().to_string().contains("unset RUSTFLAGS"));
         assert!(at_root(Path::new("/")).unwrap_err().to_string().contains("is not its root"));
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();

@@ -34,13 +34,13 @@ impl Console {
         Console { json: false, silent: true, quiet: false }
     }
 
-    /// Creates a console that prints only the short form passed to [`Console::say_or`].
+    /// Creates a console that prints only the short form passed to [`Console::styled_or`].
     pub(crate) fn quiet() -> Console {
         Console { quiet: true, ..Console::silent() }
     }
 
     /// Prints styled text from `mettle_reports::text`, or its short form on a quiet console.
-    pub(crate) fn say_or(self, page: &str, short: &str) {
+    pub(crate) fn styled_or(self, page: &str, short: &str) {
         if self.quiet {
             Console::new(false).print(short);
         } else {
@@ -49,7 +49,7 @@ impl Console {
     }
 
     /// Prints human-readable text, with control characters escaped.
-    pub(crate) fn say(self, text: &str) {
+    pub(crate) fn text(self, text: &str) {
         self.print(&printable(text));
     }
 
@@ -88,7 +88,7 @@ pub(crate) fn warn(text: &str) {
 
 /// Returns a progress spinner, which is hidden unless stderr is a terminal.
 pub(crate) fn spinner(template: &str) -> ProgressBar {
-    if !watched() {
+    if !stderr_is_terminal() {
         return ProgressBar::hidden();
     }
     let style = ProgressStyle::with_template(template).expect("the template is valid");
@@ -105,10 +105,10 @@ pub(crate) fn width() -> usize {
 
 /// Returns whether the session is interactive, that is, stdout and stderr are both terminals.
 pub(crate) fn is_terminal() -> bool {
-    std::io::stdout().is_terminal() && watched()
+    std::io::stdout().is_terminal() && stderr_is_terminal()
 }
 
 /// Returns whether stderr is a terminal, so that progress bars can be shown.
-pub(crate) fn watched() -> bool {
+pub(crate) fn stderr_is_terminal() -> bool {
     std::io::stderr().is_terminal()
 }

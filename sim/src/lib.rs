@@ -24,6 +24,6 @@ pub use mettle_harness::{cluster, environment};
 pub use simulation::{Failure, Simulation, Smallest, scenario};
 
 /// Registers this crate's commit and compiler as the build that reports and verdicts record.
-fn name_the_build() {
+fn register_build() {
     mettle_build::this_build!().set_current();
 }

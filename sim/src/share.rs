@@ -56,9 +56,9 @@ impl FromStr for Shard {
 
 /// A sampling rate for plans, in thousandths. Whether a plan is sampled depends only on its scenario and seed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Share(u32);
+pub(crate) struct SampleRate(u32);
 
-impl Share {
+impl SampleRate {
     /// Returns the rate in thousandths.
     pub(crate) fn permille(self) -> u32 {
         self.0
@@ -73,17 +73,17 @@ impl Share {
     }
 }
 
-impl FromStr for Share {
+impl FromStr for SampleRate {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<Share, String> {
+    fn from_str(text: &str) -> Result<SampleRate, String> {
         let wrong = || "expected a percentage, such as 10%".to_owned();
         let percent: f64 =
             text.strip_suffix('%').ok_or_else(wrong)?.parse().map_err(|_| wrong())?;
         if !(0.0..=100.0).contains(&percent) {
             return Err(wrong());
         }
-        Ok(Share((percent * 10.0).round() as u32))
+        Ok(SampleRate((percent * 10.0).round() as u32))
     }
 }
 
@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_run_is_in_one_share() {
+    fn every_run_is_in_one_shard() {
         for of in 1..=5 {
             let shards = (1..=of).map(|number| Shard { number, of });
             for runs in 0..=11 {
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn a_share_is_read_as_it_is_shown() {
+    fn a_shard_round_trips_through_text() {
         assert_eq!("2/4".parse(), Ok(Shard { number: 2, of: 4 }));
         assert_eq!(Shard { number: 2, of: 4 }.to_string(), "2/4");
         for wrong in ["0/4", "5/4", "1", "a/b", "1/0", "1/9999999"] {
@@ -117,18 +117,18 @@ mod tests {
     }
 
     #[test]
-    fn a_share_is_a_share_of_seeds() {
+    fn a_sample_rate_selects_that_fraction_of_seeds() {
         let text = "title='t'\nwhy='w'\n[cluster]\n";
         let scenario = mettle_scenarios::parse("x", "test/x", text, &[]).unwrap();
         let plan = |seed| crate::planner::plan(&scenario, seed, &[]);
         let of = |share: &str| {
-            let share: Share = share.parse().unwrap();
+            let share: SampleRate = share.parse().unwrap();
             (0..500).filter(|seed| share.has(&plan(*seed))).count()
         };
         assert_eq!((of("0%"), of("100%")), (0, 500));
         assert!((25..75).contains(&of("10%")), "{}", of("10%"));
         for wrong in ["10", "x%", "101%", "-1%"] {
-            assert!(wrong.parse::<Share>().is_err(), "{wrong}");
+            assert!(wrong.parse::<SampleRate>().is_err(), "{wrong}");
         }
     }
 }

@@ -6,7 +6,7 @@ use clap::Args;
 use mettle_scenarios::planted::Plant;
 
 use super::Seeds;
-use crate::share::{Shard, Share};
+use crate::share::{SampleRate, Shard};
 
 /// Arguments of `sweep`
 #[derive(Args, Debug)]
@@ -44,7 +44,7 @@ pub(crate) struct SweepArgs {
     pub(crate) keep: Option<PathBuf>,
     /// Check determinism: repeat this percentage of the passing runs in a different environment
     #[arg(long, value_name = "PERCENT", default_value = "0%", hide_default_value = true)]
-    pub(crate) same: Share,
+    pub(crate) same: SampleRate,
     /// During the sweep, shrink each failure that gets a report, for at most 110 s each
     #[arg(long)]
     pub(crate) shrink: bool,
@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hours_may_be_parts_of_one() {
+    fn hours_may_be_fractional() {
         assert_eq!((hours("8"), hours("0.25")), (Ok(8.0), Ok(0.25)));
         assert!(["0", "-1", "NaN", "inf", "8h"].iter().all(|text| hours(text).is_err()));
     }

@@ -9,7 +9,7 @@ use mettle_scenarios::{Plan, checks};
 use serde::Serialize;
 
 use super::hunt::{caught, hunt, plan_with};
-use crate::args::HuntArgs;
+use crate::args::SearchArgs;
 use crate::console::{self, Console};
 use crate::error::{EXIT_HARNESS, HarnessError};
 use crate::parent::{self, RunJob};
@@ -36,16 +36,16 @@ struct Object<'a> {
 }
 
 /// Runs the ablation for each selected bug and prints a table.
-pub(crate) fn ablate(args: &HuntArgs) -> Result<u8, HarnessError> {
+pub(crate) fn ablate(args: &SearchArgs) -> Result<u8, HarnessError> {
     let console = Console::new(args.json);
-    console.say(&format!(
+    console.text(&format!(
         "sim=on {:<4} {:>5}  {:<38} {:<50} {}",
         "bug", "seed", "check", "faults sufficient alone", "faults not sufficient alone",
     ));
     let (mut rows, mut errors) = (Vec::new(), Vec::new());
     for bug in args.chosen() {
         let row = row(args, bug, &mut errors)?;
-        console.say(&line(&row));
+        console.text(&line(&row));
         rows.push(row);
     }
     for error in &errors {
@@ -61,7 +61,7 @@ pub(crate) fn ablate(args: &HuntArgs) -> Result<u8, HarnessError> {
     })
 }
 
-fn row(args: &HuntArgs, bug: Bug, errors: &mut Vec<String>) -> Result<Row, HarnessError> {
+fn row(args: &SearchArgs, bug: Bug, errors: &mut Vec<String>) -> Result<Row, HarnessError> {
     let scenario = args.scenario_of(bug)?;
     let hunted = hunt(bug, &scenario, args.seeds_of(bug), args.jobs());
     errors.extend(hunted.errors.iter().map(|(seed, why)| format!("{bug} seed {seed}: {why}")));

@@ -35,7 +35,7 @@ pub(super) fn one_scenario(word: &str) -> Result<(PathBuf, Scenario), HarnessErr
 }
 
 /// Loads a plan from a JSON file.
-pub(super) fn kept_plan(file: &str) -> Result<Plan, HarnessError> {
+pub(super) fn load_plan(file: &str) -> Result<Plan, HarnessError> {
     let text = catalog()
         .read(Path::new(file))
         .map_err(|cause| HarnessError::PlanUnreadable { file: file.to_owned(), cause })?;
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_plan_is_no_scenario() {
+    fn a_plan_is_rejected_where_a_scenario_is_required() {
         let refused =
             "a b.json is a plan, not a scenario\n  remedy: run it with `cargo sim run 'a b.json'`";
         let same = one_scenario("a b.json").map(drop);

@@ -26,7 +26,7 @@ pub(crate) fn faults(args: &FaultsArgs, console: Console) -> Result<u8, HarnessE
         None if std::io::stdout().is_terminal() => all(width),
         None => adapt(&page()),
     };
-    console.say(page.trim_end());
+    console.text(page.trim_end());
     Ok(0)
 }
 
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_fault_fits_a_terminal_and_can_be_written_as_it_is_shown() {
+    fn every_fault_fits_a_terminal_and_its_example_parses() {
         assert!(all(80).lines().filter(|line| line.starts_with(' ')).all(|line| line.len() <= 80));
         let kinds = FAMILIES.iter().flat_map(|family| family.kinds.iter());
         for kind in kinds {

@@ -9,7 +9,7 @@ use mettle_scenarios::{Plan, Scenario};
 
 use super::chosen::one_scenario;
 use super::shrink::STEPS;
-use crate::args::HuntArgs;
+use crate::args::SearchArgs;
 use crate::error::HarnessError;
 use crate::parent::{self, RunJob};
 use crate::planner;
@@ -24,13 +24,13 @@ pub(super) struct Catch {
 
 /// The result of a search for one bug.
 #[derive(Debug, Default)]
-pub(super) struct Hunt {
+pub(super) struct SearchResult {
     pub(super) caught: Option<Catch>,
     /// Harness errors, by seed.
     pub(super) errors: BTreeMap<u64, HarnessError>,
 }
 
-impl HuntArgs {
+impl SearchArgs {
     /// Returns the bugs named on the command line, or else all bugs that have a scenario.
     pub(super) fn chosen(&self) -> Vec<Bug> {
         let hunted = Bug::all().filter(|bug| !bug.is_regression());
@@ -73,8 +73,8 @@ pub(super) fn caught(verdict: Verdict) -> Option<Catch> {
 }
 
 /// Searches seeds `1..=most` for the first one that catches the bug.
-pub(super) fn hunt(bug: Bug, scenario: &Scenario, most: u64, jobs: usize) -> Hunt {
-    let mut hunt = Hunt::default();
+pub(super) fn hunt(bug: Bug, scenario: &Scenario, most: u64, jobs: usize) -> SearchResult {
+    let mut hunt = SearchResult::default();
     let run = |seed| {
         (seed, parent::run(&RunJob::new(plan_with(bug, scenario, seed))).verdict.map(caught))
     };

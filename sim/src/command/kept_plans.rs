@@ -78,7 +78,7 @@ pub(super) fn kept_plans(args: &PlantedArgs) -> Result<u8, HarnessError> {
     let plans_of = |bug: Bug| bug.saved_plans().into_iter().map(move |path| (bug, path));
     let plans: Vec<(Bug, PathBuf)> = bugs.iter().copied().flat_map(plans_of).collect();
     for (bug, test) in bugs.iter().filter_map(|bug| Some((bug, bug.test()?))) {
-        console.say(&format!("{bug} has no saved plan: the unit test {test} covers it"));
+        console.text(&format!("{bug} has no saved plan: the unit test {test} covers it"));
     }
     let bar = console::spinner("{spinner} plans checked: {pos}");
     let mut rows = parent::all(&plans, args.hunt.jobs(), |(bug, path)| {
@@ -92,7 +92,7 @@ pub(super) fn kept_plans(args: &PlantedArgs) -> Result<u8, HarnessError> {
             row.complaint = Some(format!("{} was not renewed: {error}", row.plan.display()));
         }
     }
-    console.say(&summary(&rows));
+    console.text(&summary(&rows));
     console.object(&Object { bugs: &rows })?;
     let failed = rows.iter().any(|row| row.complaint.is_some());
     Ok(if failed { Status::Broken.exit_code() } else { 0 })
@@ -122,7 +122,7 @@ fn rewrite(args: &PlantedArgs, row: &mut Row, console: Console) -> Result<(), Ha
         None | Some(Err(HarnessError::PlanTooLarge { .. })) => {}
         Some(written) => return written,
     }
-    console.say(&format!("renewing {}", row.plan.display()));
+    console.text(&format!("renewing {}", row.plan.display()));
     let old = read(&row.plan, NAMES).ok();
     if let Some(plan) = renew(&args.hunt, row.bug, old)? {
         save::write(&plan, &row.plan)?;
@@ -193,8 +193,9 @@ fn summary(rows: &[Row]) -> String {
         good.len(),
         rows.len()
     )];
-    let told = |row: &&Row| Some(format!("  {:<4} {}", row.bug.name(), row.complaint.as_ref()?));
-    lines.extend(wrong.iter().filter_map(told));
+    let describe =
+        |row: &&Row| Some(format!("  {:<4} {}", row.bug.name(), row.complaint.as_ref()?));
+    lines.extend(wrong.iter().filter_map(describe));
     let stale = wrong.iter().filter(|row| !row.is_regressed);
     let mut names: Vec<&str> = stale.map(|row| row.bug.name()).collect();
     names.dedup();
@@ -210,7 +211,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_plan_that_is_wrong_is_named_with_its_remedy() {
+    fn a_stale_plan_is_listed_with_its_remedy() {
         let row = |bug: &str, seeds, complaint: Option<&str>| Row {
             seeds,
             complaint: complaint.map(str::to_owned),

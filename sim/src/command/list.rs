@@ -15,7 +15,7 @@ use crate::error::HarnessError;
 /// Prints one line per scenario. Invalid files are reported at the end.
 pub(crate) fn list(args: &ListArgs, console: Console) -> Result<u8, HarnessError> {
     if args.probes {
-        console.say(&NAMES.join("\n"));
+        console.text(&NAMES.join("\n"));
         return Ok(0);
     }
     let files = catalog().all()?;
@@ -36,7 +36,7 @@ pub(crate) fn list(args: &ListArgs, console: Console) -> Result<u8, HarnessError
                     scenario.duration_ns / 1_000_000_000,
                     scenario.title,
                 );
-                console.say(&fitted(&line, columns));
+                console.text(&fitted(&line, columns));
             }
             Err(why) => wrong.push(why),
         }

@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_step_in_which_it_happened_is_left_out_whole() {
+    fn the_stop_precedes_the_step_of_the_violation() {
         let times = [1_000, 500_000, 900_000, 905_000, 910_000];
         assert_eq!(step_before(&times, 915_000), 2);
         assert_eq!(step_before(&times, 950_000), 5);

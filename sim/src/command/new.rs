@@ -27,7 +27,7 @@ pub(crate) fn new(args: &NewArgs, console: Console) -> Result<u8, HarnessError> 
             .map_err(|cause| HarnessError::Path { path: schema_path, cause })?;
     }
     let sim = invocation::command();
-    console.say(&format!(
+    console.text(&format!(
         "{}\n  run it       {sim} run {name} --seed 1\n  its faults   {sim} plan {name} --seed 1\n  \
          more seeds   {sim} sweep {name} --seeds 1..20\n  all faults   {sim} faults",
         path.display()

@@ -8,7 +8,7 @@ use mettle_scenarios::planted::Bug;
 use mettle_scenarios::{Scenario, checks};
 use serde::Serialize;
 
-use super::hunt::{Catch, CleanRuns, Hunt, hunt};
+use super::hunt::{Catch, CleanRuns, SearchResult, hunt};
 use super::kept_plans::kept_plans;
 use super::track_record::track_record;
 use crate::args::PlantedArgs;
@@ -50,7 +50,7 @@ pub(crate) fn planted(args: &PlantedArgs) -> Result<u8, HarnessError> {
         return track_record(args, starts);
     }
     let console = Console::new(args.hunt.json);
-    console.say(&format!(
+    console.text(&format!(
         "sim=on {:<4} {:<30} {:>5} {:>7}  {:<5}  {:<38} {}",
         "bug", "scenario", "seeds", "wall s", "clean", "check", "description",
     ));
@@ -59,7 +59,7 @@ pub(crate) fn planted(args: &PlantedArgs) -> Result<u8, HarnessError> {
     for bug in args.hunt.chosen() {
         let scenario = args.hunt.scenario_of(bug)?;
         let row = row(args, bug, &scenario, &mut clean_runs, &mut errors);
-        console.say(&line(&row));
+        console.text(&line(&row));
         rows.push(row);
     }
     for complaint in rows.iter().filter_map(|row| row.complaint.as_ref()).chain(&errors) {
@@ -86,7 +86,7 @@ fn row(
     #[allow(clippy::disallowed_methods, reason = "the table shows real time")]
     let begin = std::time::Instant::now();
     let (most, jobs) = (args.hunt.seeds_of(bug), args.hunt.jobs());
-    let Hunt { caught, errors: failed } = hunt(bug, scenario, most, jobs);
+    let SearchResult { caught, errors: failed } = hunt(bug, scenario, most, jobs);
     let wall_seconds = begin.elapsed().as_secs_f64();
     let seeds = caught.as_ref().map_or(most, |catch| catch.seed);
     let name = &scenario.name;
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bug_is_caught_by_whom_its_row_names_and_in_time() {
+    fn a_bug_must_be_caught_by_the_expected_check_within_its_seed_limit() {
         let bug: Bug = "R2".parse().unwrap();
         let (named, most) = (bug.checkers()[0], bug.seeds());
         assert_eq!(complaint_of(most, named), None);

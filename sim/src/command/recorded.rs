@@ -80,7 +80,7 @@ pub(super) fn compare(
         (true, _) => {
             let (was, is) = (recorded.verdict.name(), now.verdict.name());
             warn(&format!(
-                "warning: the run was reproduced, but this build's checks give a different result: recorded {was}, now {is}"
+                "warning: the run was reproduced, but this build checks it differently: recorded {was}, now {is}"
             ));
             return Ok(false);
         }

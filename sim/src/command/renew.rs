@@ -11,7 +11,7 @@ use mettle_server::probe::NAMES;
 use super::chosen::one_scenario;
 use super::hunt::{Reseeded, first_catch, reseeded};
 use super::shrink;
-use crate::args::HuntArgs;
+use crate::args::SearchArgs;
 use crate::console;
 use crate::error::HarnessError;
 use crate::planner;
@@ -21,7 +21,7 @@ const OLD_SEEDS: u64 = 256;
 
 /// Searches for a plan within the size limit that fails with the bug and passes without it.
 pub(super) fn renew(
-    args: &HuntArgs,
+    args: &SearchArgs,
     bug: Bug,
     old: Option<Plan>,
 ) -> Result<Option<Plan>, HarnessError> {

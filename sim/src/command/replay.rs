@@ -12,7 +12,7 @@ use crate::args::{LookArgs, ReplayArgs, StopArgs};
 use crate::console::{Console, warn};
 use crate::error::HarnessError;
 use crate::member::Member;
-use crate::parent::{self, RunEnd, RunJob, Says};
+use crate::parent::{self, RunEnd, RunJob, StderrMode};
 use crate::trace::{Look, Stop, Topic, Window};
 
 /// Default log filter for event listings.
@@ -33,24 +33,24 @@ pub(crate) fn replay(args: &ReplayArgs) -> Result<u8, HarnessError> {
     let look = Look { list: window(&args.look, stop.is_some()), stop, of, cut_ns: None };
     let mut job = RunJob::new(plan);
     job.log = args.log.filter();
-    job.says = if job.log.is_some() { Says::Beside } else { Says::Nothing };
+    job.stderr_mode = if job.log.is_some() { StderrMode::Stderr } else { StderrMode::Capture };
     let is_looked_at = look != Look::default();
     if is_looked_at {
         // A run that stops early has no hash to compare, and a listing is printed before the hash is known.
         recorded::reproduce(folder, &job.plan, args.force)?;
         job.look = Some(look.argument());
     } else {
-        console.say(&format!("sim=on {} seed={} (replay)", job.plan.scenario, job.plan.seed));
+        console.text(&format!("sim=on {} seed={} (replay)", job.plan.scenario, job.plan.seed));
     }
     if let Some(window) = &look.list {
-        job.says = if args.json { Says::Beside } else { Says::Aloud };
+        job.stderr_mode = if args.json { StderrMode::Stderr } else { StderrMode::Stdout };
         let has_log = window.only.is_empty() || window.only.contains(&Topic::Log);
         job.log = job.log.or_else(|| has_log.then(|| LOG.to_owned()));
     }
     let RunEnd { verdict, cost } = parent::run(&job);
     let verdict = match verdict {
         Err(HarnessError::Stopped { page }) => {
-            console.say(page.trim_end());
+            console.text(page.trim_end());
             return Ok(0);
         }
         verdict => verdict.map_err(|cause| cause.of_run(&repro))?,
@@ -65,7 +65,7 @@ pub(crate) fn replay(args: &ReplayArgs) -> Result<u8, HarnessError> {
         let is_same = recorded::compare(&recorded, &verdict, args.force)?;
         show(&verdict, cost, folder, repro::commands(folder, &repro), console)?;
         if is_same {
-            console.say(SAME);
+            console.text(SAME);
         }
     }
     Ok(verdict.verdict.exit_code())

@@ -31,8 +31,8 @@ fn planted(name: String, plants: &[Plant]) -> String {
 }
 
 /// Returns the default report directory for a saved plan: `regressions-x` for `regressions/x.json`, and `shrunk-x` for
-/// `shrunk/x/plan.json`. Neither a shrunk plan nor a run with extra bugs `woken` may overwrite the original report.
-pub(super) fn kept_report_folder(file: &Path, woken: &[Plant]) -> PathBuf {
+/// `shrunk/x/plan.json`. Neither a shrunk plan nor a run with `extra_plants` may overwrite the original report.
+pub(super) fn saved_plan_report_dir(file: &Path, extra_plants: &[Plant]) -> PathBuf {
     let name = |path: Option<&Path>| {
         let stem = path.and_then(Path::file_stem).unwrap_or_default();
         stem.to_string_lossy().into_owned()
@@ -44,7 +44,7 @@ pub(super) fn kept_report_folder(file: &Path, woken: &[Plant]) -> PathBuf {
         _ if above == "reports" => own,
         _ => [above, own].join("-"),
     };
-    Path::new(REPORTS).join(planted(folder, woken))
+    Path::new(REPORTS).join(planted(folder, extra_plants))
 }
 
 /// Fails if the directory is neither empty nor an earlier report.
@@ -63,14 +63,14 @@ pub(super) fn absolute(path: &Path) -> Result<PathBuf, HarnessError> {
 
 /// Embeds the result of `shrink` or `why` in a report's HTML page. `report` is the report directory or its plan file.
 /// Does nothing if there is no page.
-pub(super) fn teach(
+pub(super) fn add_to_page(
     report: &Path,
     lesson: Lesson,
-    learnt: &impl Serialize,
+    result: &impl Serialize,
 ) -> Result<(), HarnessError> {
     let path = folder_of(report).join("index.html");
     let Ok(page) = std::fs::read_to_string(&path) else { return Ok(()) };
-    let Some(page) = html::learns(&page, lesson, learnt) else { return Ok(()) };
+    let Some(page) = html::learns(&page, lesson, result) else { return Ok(()) };
     std::fs::write(&path, page).map_err(|cause| HarnessError::ReportUnwritten { path, cause })
 }
 
@@ -85,7 +85,7 @@ pub(super) fn page_at(report: &Path, checker: &str) -> String {
 }
 
 /// Returns the relative path from one directory to another, such as `../../shrunk/x`.
-pub(super) fn way(from: &Path, to: &Path) -> Result<PathBuf, HarnessError> {
+pub(super) fn relative_path(from: &Path, to: &Path) -> Result<PathBuf, HarnessError> {
     let (from, to) = (absolute(from)?, absolute(to)?);
     let shared = from.components().zip(to.components()).take_while(|(one, other)| one == other);
     let shared = shared.count();
@@ -101,7 +101,7 @@ mod tests {
     use crate::planner;
 
     #[test]
-    fn reports_tell_runs_apart() {
+    fn report_names_include_seed_and_planted_bugs() {
         let text = "title = 't'\nwhy = 'w'\n[cluster]\n";
         let scenario = mettle_scenarios::parse("x", "faults/x", text, NAMES).unwrap();
         let plan = planner::plan(&scenario, 7, &["C1@m2".parse().unwrap(), "R2".parse().unwrap()]);
@@ -112,21 +112,23 @@ mod tests {
     }
 
     #[test]
-    fn a_kept_plan_has_a_report_of_its_own() {
+    fn a_saved_plan_has_its_own_report_directory() {
         let folder = |file: &str| {
-            let folder = kept_report_folder(Path::new(file), &[]);
+            let folder = saved_plan_report_dir(Path::new(file), &[]);
             folder.strip_prefix(REPORTS).unwrap().to_str().unwrap().to_owned()
         };
         assert_eq!(folder("scenarios/regressions/wiped.json"), "regressions-wiped");
-        let woken = kept_report_folder(Path::new("reports/x/plan.json"), &["S5".parse().unwrap()]);
-        assert!(woken.ends_with("x-S5"), "{woken:?}");
+        let extra_plants =
+            saved_plan_report_dir(Path::new("reports/x/plan.json"), &["S5".parse().unwrap()]);
+        assert!(extra_plants.ends_with("x-S5"), "{extra_plants:?}");
         assert_eq!(folder("target/shrunk/faults-x-7/plan.json"), "shrunk-faults-x-7");
         assert_eq!(folder("target/reports/faults-x-7/plan.json"), "faults-x-7", "the same run");
     }
 
     #[test]
-    fn a_link_goes_up_to_what_both_folders_share() {
-        let way = way(Path::new("target/reports/x-7"), Path::new("target/shrunk/x-7")).unwrap();
-        assert_eq!(way, Path::new("../../shrunk/x-7"));
+    fn a_relative_path_goes_through_the_common_ancestor() {
+        let relative_path =
+            relative_path(Path::new("target/reports/x-7"), Path::new("target/shrunk/x-7")).unwrap();
+        assert_eq!(relative_path, Path::new("../../shrunk/x-7"));
     }
 }

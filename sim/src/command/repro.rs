@@ -104,7 +104,7 @@ mod tests {
     use crate::planner;
 
     #[test]
-    fn a_path_is_one_word_of_a_shell() {
+    fn a_path_is_quoted_as_one_shell_argument() {
         let words = [
             "target/reports/x-7",
             "a b",

@@ -8,14 +8,14 @@ use mettle_scenarios::Plan;
 use mettle_scenarios::file::is_plan;
 use mettle_scenarios::planted::Plant;
 
-use super::chosen::{kept_plan, one_scenario};
-use super::report_folder::{absolute, is_free, kept_report_folder, report_folder};
+use super::chosen::{load_plan, one_scenario};
+use super::report_folder::{absolute, is_free, report_folder, saved_plan_report_dir};
 use super::shown::show;
 use super::{repro, shrink};
 use crate::args::RunArgs;
 use crate::console::{self, Console};
 use crate::error::HarnessError;
-use crate::parent::{self, Judged, RunJob, Says};
+use crate::parent::{self, Judged, RunJob, StderrMode};
 use crate::planner;
 
 /// Time limit for the automatic shrinking after a failure on a terminal.
@@ -33,13 +33,13 @@ pub(crate) fn run(args: &RunArgs) -> Result<u8, HarnessError> {
         None => drawn_seed()?,
     };
     let begins = format!("sim=on {} seed={seed}", scenario.name);
-    console.say(&begins);
+    console.text(&begins);
     if args.quiet && args.seed.is_none() {
         // If the run is killed, this is the only record of its seed.
-        Console::new(false).say(&begins);
+        Console::new(false).text(&begins);
     }
     if let Some(drawn) = planner::drawn(&scenario, seed) {
-        console.say(&format!("drawn: {drawn}"));
+        console.text(&format!("drawn: {drawn}"));
     }
     let plan = planner::plan(&scenario, seed, &args.plant);
     check_plants(&plan)?;
@@ -52,15 +52,15 @@ pub(crate) fn run(args: &RunArgs) -> Result<u8, HarnessError> {
 /// to check that the plan still catches the bug that it was saved for.
 fn run_plan(args: &RunArgs, console: Console) -> Result<u8, HarnessError> {
     let file = &args.scenario;
-    let mut plan = kept_plan(file)?;
+    let mut plan = load_plan(file)?;
     plan.seed = args.seed.unwrap_or(plan.seed);
     plan.plants.extend(&args.plant);
     plan.plants.sort_unstable();
     plan.plants.dedup();
     check_plants(&plan)?;
-    console.say(&format!("sim=on {} seed={} (plan)", plan.scenario, plan.seed));
+    console.text(&format!("sim=on {} seed={} (plan)", plan.scenario, plan.seed));
     let file = Path::new(file);
-    let (mut report, mut again) = (kept_report_folder(file, &args.plant), repro::kept(file));
+    let (mut report, mut again) = (saved_plan_report_dir(file, &args.plant), repro::kept(file));
     if let Some(seed) = args.seed {
         // A run with another seed must not overwrite the report of the plan's own seed.
         report.as_mut_os_string().push(format!("-seed-{seed}"));
@@ -83,7 +83,7 @@ fn finish(
     let mut job = RunJob::new(plan);
     job.report = Some(absolute(report)?);
     job.commands = Some(repro::commands(report, repro));
-    job.says = if log.is_some() { Says::Beside } else { Says::Nothing };
+    job.stderr_mode = if log.is_some() { StderrMode::Stderr } else { StderrMode::Capture };
     job.log = log;
     let (judged, cost) = parent::run_judged(&job);
     let Judged { verdict, unwritten, .. } = judged.map_err(|cause| cause.of_run(repro))?;
@@ -101,12 +101,13 @@ fn finish(
 /// Shrinks a failed run while the user reads its summary, and prints the result.
 fn shrunk(verdict: &Verdict, report: &Path, console: Console) {
     let checker = verdict.checker.as_deref().unwrap_or_default();
-    console.say(&format!("shrinking for at most {} s; press Ctrl-C to stop", SHRINK.as_secs()));
+    console.text(&format!("shrinking for at most {} s; press Ctrl-C to stop", SHRINK.as_secs()));
     match shrink::quietly(report, checker, parent::cores(), SHRINK) {
         Ok(shrunk) => {
             let so_far =
                 if shrunk.complete { "" } else { " so far; the shrink command above resumes" };
-            console.say(&format!("smallest run that fails the same way{so_far}\n{}", shrunk.story));
+            console
+                .text(&format!("smallest run that fails the same way{so_far}\n{}", shrunk.story));
         }
         // Shrinking is best effort, and must not change the exit code.
         Err(error) => console::warn(&format!("not shrunk: {error}")),
@@ -143,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_plant_names_a_member_that_is_there() {
+    fn a_planted_bug_needs_an_existing_member() {
         let text = "title = 't'\nwhy = 'w'\n[cluster]\n";
         let scenario = mettle_scenarios::parse("x", "faults/x", text, NAMES).unwrap();
         let planted = |plant: &str| planner::plan(&scenario, 1, &[plant.parse().unwrap()]);

@@ -13,10 +13,10 @@ use crate::planner;
 /// Runs each seed twice, and prints the event hash or the first difference.
 pub(crate) fn same(args: &SameArgs) -> Result<u8, HarnessError> {
     let console = Console::new(false);
-    let stories = scenarios(&args.scenarios)?;
+    let loaded = scenarios(&args.scenarios)?;
     let seeds = args.seeds();
     let (mut same, mut different) = (0, 0);
-    for (path, scenario) in &stories {
+    for (path, scenario) in &loaded {
         for seed in seeds.clone() {
             let plan = planner::plan(scenario, seed, &[]);
             let repro = super::repro::scenario(path, &plan);
@@ -24,15 +24,15 @@ pub(crate) fn same(args: &SameArgs) -> Result<u8, HarnessError> {
             let run = format!("sim=on {} seed={seed} (twice)", scenario.name);
             if twice.same() {
                 same += 1;
-                console.say(&format!("{run}: same: event hash {}", twice.hash()));
+                console.text(&format!("{run}: same: event hash {}", twice.hash()));
             } else {
                 different += 1;
-                console.say(&format!("{run}: {}", twice.told()));
+                console.text(&format!("{run}: {}", twice.describe()));
             }
         }
     }
     if same + different > 1 {
-        console.say(&format!("{} identical, {different} different", count(same, "run")));
+        console.text(&format!("{} identical, {different} different", count(same, "run")));
     }
     Ok(if different == 0 { 0 } else { EXIT_HARNESS })
 }

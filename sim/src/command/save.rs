@@ -16,7 +16,7 @@ pub(crate) fn save(args: &SaveArgs, console: Console) -> Result<u8, HarnessError
     let plan = shrink::read(&args.plan, NAMES)?;
     write(&plan, &args.file)?;
     let run = repro::planted(repro::kept(&args.file), &plan.plants);
-    console.say(&format!("{}\n  run it   {run}", args.file.display()));
+    console.text(&format!("{}\n  run it   {run}", args.file.display()));
     Ok(0)
 }
 

@@ -4,5 +4,5 @@ use crate::console::Console;
 
 /// Prints the schema.
 pub(crate) fn schema(console: Console) {
-    console.say(&mettle_scenarios::schema());
+    console.text(&mettle_scenarios::schema());
 }

@@ -40,7 +40,7 @@ pub(super) fn show(
         Ok(folder) if console::is_terminal() => linked(&page, report, &folder),
         _ => page,
     };
-    console.say_or(page.trim_end(), &text::one_line(&summary, &screen));
+    console.styled_or(page.trim_end(), &text::one_line(&summary, &screen));
     console.object(&summary.line())
 }
 
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_path_of_the_page_is_a_link_that_can_be_taken_out() {
+    fn the_report_path_is_a_link_that_can_be_stripped() {
         let page = "report r/index.html\nwhy r\n";
         let linked = linked(page, Path::new("r/"), Path::new("/a b/r"));
         assert_eq!(

@@ -42,7 +42,7 @@ impl Twice {
     }
 
     /// Describes how the runs differ.
-    pub(super) fn told(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         format!(
             "different: event hashes {} and {}\n{}\n  reports: {} and {}",
             self.first.trace_hash,

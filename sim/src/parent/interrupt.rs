@@ -20,36 +20,36 @@ pub(crate) struct Interrupt(Arc<AtomicBool>);
 
 impl Interrupt {
     /// Returns the process-wide flag. The first call installs the signal handlers.
-    pub(crate) fn heard() -> Result<Interrupt, HarnessError> {
-        static HEARD: Mutex<Option<Interrupt>> = Mutex::new(None);
-        let mut heard = HEARD.lock().expect("signal registration does not panic");
-        if let Some(interrupt) = &*heard {
+    pub(crate) fn install() -> Result<Interrupt, HarnessError> {
+        static INSTALLED: Mutex<Option<Interrupt>> = Mutex::new(None);
+        let mut installed = INSTALLED.lock().expect("signal registration does not panic");
+        if let Some(interrupt) = &*installed {
             return Ok(interrupt.clone());
         }
         let interrupt = Interrupt::registered()?;
-        Ok(heard.insert(interrupt).clone())
+        Ok(installed.insert(interrupt).clone())
     }
 
     fn registered() -> Result<Interrupt, HarnessError> {
-        let asked = Arc::new(AtomicBool::new(false));
-        let hear = || {
+        let requested = Arc::new(AtomicBool::new(false));
+        let register_handlers = || {
             // Block the signals meanwhile: one that arrives during registration would be caught and lost.
             let signals: SigSet = [Signal::SIGINT, Signal::SIGTERM].into_iter().collect();
             signals.thread_block()?;
             for signal in [SIGINT, SIGTERM] {
                 // Order matters: the shutdown handler runs first, so it sees the flag set only on the second signal.
-                flag::register_conditional_shutdown(signal, INTERRUPTED, asked.clone())?;
-                flag::register(signal, asked.clone())?;
+                flag::register_conditional_shutdown(signal, INTERRUPTED, requested.clone())?;
+                flag::register(signal, requested.clone())?;
             }
             signals.thread_unblock()?;
             Ok(())
         };
-        hear().map_err(|cause| HarnessError::NoSignals { cause })?;
-        Ok(Interrupt(asked))
+        register_handlers().map_err(|cause| HarnessError::NoSignals { cause })?;
+        Ok(Interrupt(requested))
     }
 
     /// Returns whether a stop was requested.
-    pub(crate) fn asked(&self) -> bool {
+    pub(crate) fn is_set(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
 }

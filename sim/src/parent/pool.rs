@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn it_stops_when_told() {
+    fn the_pool_stops_when_done_returns_false() {
         let items = vec![(); 10_000];
         let mut ends = 0;
         each(

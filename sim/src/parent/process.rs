@@ -14,7 +14,7 @@ use mettle_scenarios::Plan;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use super::program::myself;
+use super::program::current_binary;
 use super::{Answer, Interrupt, Judged, Program};
 use crate::console::{Console, warn};
 use crate::error::HarnessError;
@@ -58,7 +58,7 @@ pub(crate) struct RunJob {
     /// The child's working directory; `None` inherits the parent's.
     pub(crate) folder: Option<PathBuf>,
     /// Destination of the child's stderr.
-    pub(crate) says: Says,
+    pub(crate) stderr_mode: StderrMode,
     /// Whether the child is the simulator binary or a test.
     pub(crate) program: Program,
     /// An interrupt to forward as SIGTERM, for a child that must clean up before it exits.
@@ -67,13 +67,13 @@ pub(crate) struct RunJob {
 
 /// Destination of a child's stderr.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Says {
+pub(crate) enum StderrMode {
     /// Captured, for error messages.
-    Nothing,
+    Capture,
     /// Forwarded to the parent's stderr.
-    Beside,
+    Stderr,
     /// Forwarded to the parent's stdout, because it is the output that the user requested.
-    Aloud,
+    Stdout,
 }
 
 impl RunJob {
@@ -98,7 +98,7 @@ impl RunJob {
             words: Vec::new(),
             env: Vec::new(),
             folder: None,
-            says: Says::Nothing,
+            stderr_mode: StderrMode::Capture,
             interrupt: None,
         }
     }
@@ -149,8 +149,8 @@ pub(crate) fn run_judged(job: &RunJob) -> (Result<Judged, HarnessError>, Cost) {
 
 /// Runs a job whose `look` option requests an event listing, and returns the listing.
 pub(crate) fn listed(job: &RunJob) -> Result<String, HarnessError> {
-    let Finished { judged, complained, .. } = finish(start(job)?, job);
-    judged.map(|_| complained)
+    let Finished { judged, captured, .. } = finish(start(job)?, job);
+    judged.map(|_| captured)
 }
 
 /// Returns the child's command-line arguments.
@@ -171,7 +171,7 @@ fn words(job: &RunJob) -> Vec<OsString> {
 }
 
 fn start(job: &RunJob) -> Result<Child, HarnessError> {
-    let program = job.runner.clone().map_or_else(myself, Ok)?;
+    let program = job.runner.clone().map_or_else(current_binary, Ok)?;
     let mut command = job.program.command(&program, &words(job));
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     // The parent-death signal is tied to the spawning thread. That is safe, as this thread also waits for the child.
@@ -190,7 +190,7 @@ struct Finished {
     judged: Result<Judged, HarnessError>,
     used: Used,
     /// The child's stderr; empty if it was forwarded.
-    complained: String,
+    captured: String,
 }
 
 fn finish(mut child: Child, job: &RunJob) -> Finished {
@@ -199,16 +199,16 @@ fn finish(mut child: Child, job: &RunJob) -> Finished {
     let mut stdout = child.stdout.take().expect("stdout is piped");
     let stderr = child.stderr.take().expect("stderr is piped");
     let pid = Pid::from_raw(child.id() as i32);
-    let mut said = Vec::new();
+    let mut output = Vec::new();
     // Pipe errors are ignored: if the child exits early, its exit status reports the problem.
-    let complained = std::thread::scope(|scope| {
+    let captured = std::thread::scope(|scope| {
         scope.spawn(move || stdin.write_all(plan.as_bytes()));
-        let complaints = scope.spawn(|| forward(stderr, job.says));
+        let complaints = scope.spawn(|| forward(stderr, job.stderr_mode));
         let (running, ended) = mpsc::channel::<()>();
         if let Some(interrupt) = &job.interrupt {
             scope.spawn(move || {
                 while ended.recv_timeout(INTERRUPT_POLL) == Err(RecvTimeoutError::Timeout) {
-                    if interrupt.asked() {
+                    if interrupt.is_set() {
                         // The child has not been reaped, so its pid cannot have been reused.
                         let _ = kill(pid, Signal::SIGTERM);
                         return;
@@ -216,31 +216,35 @@ fn finish(mut child: Child, job: &RunJob) -> Finished {
                 }
             });
         }
-        let _ = stdout.read_to_end(&mut said);
+        let _ = stdout.read_to_end(&mut output);
         drop(running);
         complaints.join().unwrap_or_default()
     });
     let (exit, used) = reap(&child);
-    let complained = String::from_utf8_lossy(&complained).into_owned();
-    Finished { judged: answer(&said, exit, &complained), used, complained }
+    let captured = String::from_utf8_lossy(&captured).into_owned();
+    Finished { judged: parse_result(&output, exit, &captured), used, captured }
 }
 
 /// Forwards a child's stderr line by line, or captures and returns it.
-fn forward(mut stderr: ChildStderr, says: Says) -> Vec<u8> {
+fn forward(mut stderr: ChildStderr, stderr_mode: StderrMode) -> Vec<u8> {
     let mut kept = Vec::new();
-    if says == Says::Nothing {
+    if stderr_mode == StderrMode::Capture {
         let _ = stderr.read_to_end(&mut kept);
         return kept;
     }
     for line in BufReader::new(stderr).split(b'\n').map_while(Result::ok) {
         let line = String::from_utf8_lossy(&line);
-        if says == Says::Aloud { Console::new(false).say(&line) } else { warn(&line) }
+        if stderr_mode == StderrMode::Stdout {
+            Console::new(false).text(&line)
+        } else {
+            warn(&line)
+        }
     }
     kept
 }
 
-fn answer(said: &[u8], exit: Exit, complained: &str) -> Result<Judged, HarnessError> {
-    let line = said.split(|byte| *byte == b'\n').rfind(|line| !line.is_empty());
+fn parse_result(output: &[u8], exit: Exit, captured: &str) -> Result<Judged, HarnessError> {
+    let line = output.split(|byte| *byte == b'\n').rfind(|line| !line.is_empty());
     match line.map(serde_json::from_slice::<Answer>) {
         Some(Ok(Answer::Judged(judged))) if exit == Exit::Code(0) => Ok(*judged),
         Some(Ok(Answer::Stopped { page })) => Err(HarnessError::Stopped { page }),
@@ -248,14 +252,14 @@ fn answer(said: &[u8], exit: Exit, complained: &str) -> Result<Judged, HarnessEr
         _ => Err(HarnessError::Unanswered {
             exit: exit.to_string(),
             has_aborted: exit == Exit::Signal(libc::SIGABRT),
-            complaints: tail(complained),
+            complaints: tail(captured),
         }),
     }
 }
 
 /// Returns the last lines of a child's stderr.
-fn tail(complained: &str) -> Vec<String> {
-    let lines: Vec<&str> = complained.lines().collect();
+fn tail(captured: &str) -> Vec<String> {
+    let lines: Vec<&str> = captured.lines().collect();
     let last = &lines[lines.len().saturating_sub(STDERR_LINES)..];
     last.iter().map(ToString::to_string).collect()
 }
@@ -335,14 +339,15 @@ mod tests {
     }
 
     #[test]
-    fn a_child_without_an_answer_is_a_harness_error_with_its_last_words() {
-        let says = answer(b"", Exit::Code(101), "panicked at x\nindex out of range\n").unwrap_err();
+    fn a_child_without_a_result_is_a_harness_error_with_its_stderr() {
+        let error =
+            parse_result(b"", Exit::Code(101), "panicked at x\nindex out of range\n").unwrap_err();
         assert_eq!(
-            says.to_string(),
+            error.to_string(),
             "the child process exited with code 101\n  panicked at x\n  index out of range"
         );
         let line = br#"{"harness":{"reason":"stuck","trace":["a","b"]}}"#;
-        let says = answer(line, Exit::Code(0), "").unwrap_err();
-        assert_eq!(says.to_string(), "stuck; last events:\n  a\n  b");
+        let error = parse_result(line, Exit::Code(0), "").unwrap_err();
+        assert_eq!(error.to_string(), "stuck; last events:\n  a\n  b");
     }
 }

@@ -11,9 +11,9 @@ use mettle_server::probe::NAMES;
 use crate::error::HarnessError;
 
 /// Environment variable that marks a test process as a child. It carries the arguments, which libtest would reject.
-const WORDS: &str = "METTLE_SIM_CHILD";
+const CHILD_ARGS: &str = "METTLE_SIM_CHILD";
 /// Separator between the arguments in that variable.
-const BETWEEN: u8 = 0x1f;
+const SEPARATOR: u8 = 0x1f;
 
 /// The kind of child process, and the probe names of the server that it simulates.
 #[derive(Clone, Copy, Debug)]
@@ -37,20 +37,25 @@ impl Program {
             None => command.args(words),
             Some(test) => command
                 .args([test, "--exact", "--include-ignored", "--nocapture"])
-                .env(WORDS, words.join(OsStr::from_bytes(&[BETWEEN]))),
+                .env(CHILD_ARGS, words.join(OsStr::from_bytes(&[SEPARATOR]))),
         };
         command
     }
 }
 
 /// Returns this process's child arguments, if a test started it as a child.
-pub(crate) fn words_of_a_test() -> Option<Vec<OsString>> {
-    let words = std::env::var_os(WORDS)?.into_vec();
-    Some(words.split(|byte| *byte == BETWEEN).map(|word| OsString::from_vec(word.into())).collect())
+pub(crate) fn test_child_args() -> Option<Vec<OsString>> {
+    let words = std::env::var_os(CHILD_ARGS)?.into_vec();
+    Some(
+        words
+            .split(|byte| *byte == SEPARATOR)
+            .map(|word| OsString::from_vec(word.into()))
+            .collect(),
+    )
 }
 
 /// Returns a path to the running executable. On Linux it stays valid if a rebuild replaces the file.
-pub(crate) fn myself() -> Result<PathBuf, HarnessError> {
+pub(crate) fn current_binary() -> Result<PathBuf, HarnessError> {
     let running = Path::new("/proc/self/exe");
     if running.exists() {
         return Ok(running.to_owned());

@@ -25,7 +25,7 @@ use crate::workload::Workload;
 /// Default seeds.
 const SEEDS: Range<u64> = 0..10;
 /// Default time limit for shrinking a failure.
-const PATIENCE: Duration = Duration::from_mins(1);
+const SHRINK_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Builder for a test's simulation: a scenario, its seeds and optional customizations.
 #[must_use = "a simulation does nothing until it is run"]
@@ -33,7 +33,7 @@ const PATIENCE: Duration = Duration::from_mins(1);
 pub struct Simulation {
     source: String,
     seeds: Range<u64>,
-    patience: Duration,
+    shrink_timeout: Duration,
     custom: Custom,
 }
 
@@ -65,7 +65,7 @@ pub struct Simulation {
 /// ```
 pub fn scenario(path_or_text: &str) -> Simulation {
     let source = path_or_text.to_owned();
-    Simulation { source, seeds: SEEDS, patience: PATIENCE, custom: Custom::default() }
+    Simulation { source, seeds: SEEDS, shrink_timeout: SHRINK_TIMEOUT, custom: Custom::default() }
 }
 
 impl Simulation {
@@ -109,8 +109,8 @@ impl Simulation {
     }
 
     /// Sets the time limit for shrinking a failure. The default is one minute.
-    pub fn shrink_for(self, patience: Duration) -> Simulation {
-        Simulation { patience, ..self }
+    pub fn shrink_for(self, shrink_timeout: Duration) -> Simulation {
+        Simulation { shrink_timeout, ..self }
     }
 
     /// Runs the seeds. If one fails, shrinks the first failure and panics with it.
@@ -129,8 +129,8 @@ impl Simulation {
     /// # Panics
     /// If no run can start (see [`Simulation::run`]), or if a run ends without a verdict.
     pub fn find(self) -> Option<Failure> {
-        crate::name_the_build();
-        if let Some(words) = parent::words_of_a_test() {
+        crate::register_build();
+        if let Some(words) = parent::test_child_args() {
             child::child_of_test(words, &self.custom);
         }
         match search::first_failure(&self) {

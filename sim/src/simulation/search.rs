@@ -36,7 +36,7 @@ pub(super) fn first_failure(simulation: &Simulation) -> Result<Option<Failure>, 
         None => first(simulation, program, &folder)?,
     };
     let Some(failing) = failing else { return Ok(None) };
-    Ok(Some(failing.told(simulation, program, folder)))
+    Ok(Some(failing.into_failure(simulation, program, folder)))
 }
 
 /// Returns the name of the calling test, which libtest gives to the test's thread.
@@ -108,12 +108,13 @@ fn failing(program: Program, plan: Plan, folder: &Path) -> Result<Option<Failing
 
 impl Failing {
     /// Shrinks the run within the time limit and builds the [`Failure`] for the test.
-    fn told(self, simulation: &Simulation, program: Program, folder: PathBuf) -> Failure {
+    fn into_failure(self, simulation: &Simulation, program: Program, folder: PathBuf) -> Failure {
         let Failing { plan, verdict } = self;
         let checker = verdict.checker.clone().unwrap_or_default();
         let reason = verdict.reason.clone().unwrap_or_default();
         let small = folder.join("smallest");
-        let shrunk = command::shrink_of_test(plan, &checker, &small, program, simulation.patience);
+        let shrunk =
+            command::shrink_of_test(plan, &checker, &small, program, simulation.shrink_timeout);
         let head = format!(
             "seed {} fails: {}: {reason}",
             verdict.seed,
@@ -121,7 +122,7 @@ impl Failing {
         );
         let (report, smallest, page) = match shrunk {
             Ok(shrunk) => {
-                let command::Left { faults, operations, .. } = shrunk.left;
+                let command::PlanSize { faults, operations, .. } = shrunk.left;
                 (small, Some(Smallest { faults, operations }), shrunk.page)
             }
             // For example, a run that failed for too little activity cannot be shrunk.

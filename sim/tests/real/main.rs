@@ -18,7 +18,7 @@ use mettle_checker::service::{LATENCY, THROUGHPUT};
 use serde_json::{Value, json};
 
 /// Timeout for members to start or to exit.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The short scenario that most of these tests run.
 const SHORT: &str = "sim/tests/real/short.toml";
@@ -92,7 +92,7 @@ fn members_and_runs_can_be_chosen() {
 
 /// The verdict need not be a pass: etcd 3.4 is known to break `watch.bookmarkable`.
 #[test(needs(ETCD))]
-fn a_real_etcd_is_struck_and_stays_linearizable() {
+fn a_real_etcd_stays_linearizable_under_faults() {
     let (mut command, folder) = real("etcd", SHORT, Path::new("etcd"));
     command.args(["--server-flag", "--snapshot-count=123456789"]);
     let Output { status, stderr, .. } = command.output().unwrap();
@@ -132,7 +132,7 @@ fn was_slow(findings: &Value) -> bool {
 }
 
 #[test]
-fn only_slow_responses_are_excused() {
+fn only_slow_responses_are_exempt() {
     let of = |checkers: &[&str]| checkers.iter().map(|it| json!({ "checker": it })).collect();
     assert!(was_slow(&of(&[LATENCY, THROUGHPUT])));
     for checkers in [&[][..], &["service.answered"], &[LATENCY, "service.stale"]] {
@@ -170,7 +170,7 @@ fn members(folder: &Path) -> usize {
 }
 
 fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while !is_so() {
         assert!(Instant::now() < end, "timed out waiting until {what}");
         std::thread::sleep(Duration::from_millis(20));

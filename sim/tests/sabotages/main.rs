@@ -24,8 +24,8 @@ use std::process::{Command, ExitCode};
 use mettle_sim::sabotage::{NAMES, VARIABLE};
 use mettle_testing::{Failed, Test};
 
-use simulated::{output, simulator, told};
-use story::{CUT, POWER, QUIET, Story};
+use simulated::{describe, output, simulator};
+use story::{CUT, POWER, QUIET, SweepSpec};
 
 fn main() -> ExitCode {
     if cfg!(madsim) {
@@ -33,23 +33,24 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     let clean = [QUIET, CUT, POWER].map(|story| {
-        Test::new(format!("nothing is wrong with {}", story.file), move || passes(&story))
+        Test::new(format!("{} passes without sabotage", story.file), move || passes(&story))
     });
-    let same = Test::new("nothing leaks", || match difference(None, 0)? {
-        None => Ok(()),
-        Some(difference) => Err(Failed::from(difference)),
-    });
+    let same =
+        Test::new("runs are deterministic without sabotage", || match difference(None, 0)? {
+            None => Ok(()),
+            Some(difference) => Err(Failed::from(difference)),
+        });
     let sabotages = (1..).zip(NAMES).map(|(seed, name)| {
-        let noticed = move || noticed_by(name).notices(name, seed);
+        let noticed = move || detector_of(name).notices(name, seed);
         Test::new(format!("sabotaged::{name}"), noticed).slow()
     });
     mettle_testing::run(clean.into_iter().chain([same]).chain(sabotages).collect())
 }
 
 /// The detector that must catch a sabotage.
-enum Notices {
+enum Detector {
     /// A sweep of this scenario, whose failure must contain this text.
-    Sweep(Story, &'static str),
+    Sweep(SweepSpec, &'static str),
     /// The unit tests with this name prefix.
     Test(&'static str),
     /// `cargo sim same`.
@@ -59,8 +60,8 @@ enum Notices {
 }
 
 /// Returns a sabotage's detector. Panics for an unlisted name, so that no sabotage goes untested.
-fn noticed_by(name: &str) -> Notices {
-    use Notices::{Leak, Same, Sweep, Test};
+fn detector_of(name: &str) -> Detector {
+    use Detector::{Leak, Same, Sweep, Test};
     match name {
         "refusals are recorded as unknown" => Sweep(QUIET, "service.answered"),
         "times are blurred by a millisecond" => Sweep(QUIET, "assumptions"),
@@ -100,33 +101,33 @@ fn noticed_by(name: &str) -> Notices {
     }
 }
 
-impl Notices {
+impl Detector {
     /// Enables the sabotage and checks that it is detected. Distinct seeds keep the reports of parallel tests apart.
     fn notices(&self, name: &str, seed: u64) -> Result<(), Failed> {
         match self {
-            Notices::Sweep(story, words) => match complaint(story, Some(name))? {
+            Detector::Sweep(story, words) => match complaint(story, Some(name))? {
                 Some(complaint) if complaint.contains(words) => Ok(()),
                 Some(other) => Err(Failed::from(format!("expected `{words}` in: {other}"))),
                 None => Err(Failed::from("the sweep passed with all its expected coverage")),
             },
-            Notices::Test(test) => unit_tests::notice(test, name),
-            Notices::Same => match difference(Some(name), seed)? {
-                Some(told) if told.contains("first difference: trace.ndjson line") => Ok(()),
+            Detector::Test(test) => unit_tests::notice(test, name),
+            Detector::Same => match difference(Some(name), seed)? {
+                Some(report) if report.contains("first difference: trace.ndjson line") => Ok(()),
                 Some(other) => {
                     Err(Failed::from(format!("no differing event is reported: {other}")))
                 }
                 None => Err(Failed::from("the two runs are identical")),
             },
-            Notices::Leak(leak) => match difference(Some(&format!("{name},{leak}")), seed)? {
+            Detector::Leak(leak) => match difference(Some(&format!("{name},{leak}")), seed)? {
                 None => Ok(()),
-                Some(told) => Err(Failed::from(format!("`{leak}` is still caught: {told}"))),
+                Some(report) => Err(Failed::from(format!("`{leak}` is still caught: {report}"))),
             },
         }
     }
 }
 
 /// Checks that a scenario passes with all its expected coverage when no sabotage is enabled.
-fn passes(story: &Story) -> Result<(), Failed> {
+fn passes(story: &SweepSpec) -> Result<(), Failed> {
     match complaint(story, None)? {
         None => Ok(()),
         Some(complaint) => Err(Failed::from(complaint)),
@@ -134,12 +135,12 @@ fn passes(story: &Story) -> Result<(), Failed> {
 }
 
 /// Sweeps a scenario and returns its failures and missing coverage, if there are any.
-fn complaint(story: &Story, sabotage: Option<&str>) -> Result<Option<String>, Failed> {
+fn complaint(story: &SweepSpec, sabotage: Option<&str>) -> Result<Option<String>, Failed> {
     let mut sweep = Command::new(simulator()?);
     sweep.arg("sweep").arg(story.path()).args(["--seeds", story.seeds, "--jobs", "1", "--json"]);
     let output = output(sweep.env(VARIABLE, sabotage.unwrap_or_default()))?;
     let summary: serde_json::Value = serde_json::from_slice(&output.stdout)
-        .map_err(|error| format!("{error} in the JSON output of {}", told(&sweep, &output)))?;
+        .map_err(|error| format!("{error} in the JSON output of {}", describe(&sweep, &output)))?;
     let missing = story.missing(&summary).map(|fact| format!("missing: {fact}\n"));
     let complaint: String = missing.collect();
     if output.status.success() {
@@ -153,5 +154,5 @@ fn difference(sabotage: Option<&str>, seed: u64) -> Result<Option<String>, Faile
     let mut same = Command::new(simulator()?);
     same.args(["same", "sim/tests/sabotages/alone.toml", "--seed", &seed.to_string()]);
     let output = output(same.env(VARIABLE, sabotage.unwrap_or_default()))?;
-    Ok((!output.status.success()).then(|| told(&same, &output)))
+    Ok((!output.status.success()).then(|| describe(&same, &output)))
 }

@@ -8,7 +8,7 @@ use crate::simulated::root;
 
 /// A scenario in this directory, with its seeds and expected coverage.
 #[derive(Clone, Copy)]
-pub(crate) struct Story {
+pub(crate) struct SweepSpec {
     /// File name without the extension.
     pub(crate) file: &'static str,
     /// The value of `--seeds`.
@@ -18,7 +18,7 @@ pub(crate) struct Story {
 }
 
 /// Every kind of traffic, without faults.
-pub(crate) const QUIET: Story = Story {
+pub(crate) const QUIET: SweepSpec = SweepSpec {
     file: "quiet",
     seeds: "1..2",
     facts: &[
@@ -65,14 +65,14 @@ pub(crate) const QUIET: Story = Story {
 };
 
 /// A partition.
-pub(crate) const CUT: Story = Story {
+pub(crate) const CUT: SweepSpec = SweepSpec {
     file: "cut",
     seeds: "1..2",
     facts: &["fault isolate bytes_held", "fault isolate bytes_held_down", "watch progress"],
 };
 
 /// Power losses.
-pub(crate) const POWER: Story = Story {
+pub(crate) const POWER: SweepSpec = SweepSpec {
     file: "power",
     seeds: "1..3",
     facts: &[
@@ -84,7 +84,7 @@ pub(crate) const POWER: Story = Story {
     ],
 };
 
-impl Story {
+impl SweepSpec {
     /// Returns the path of the scenario file.
     pub(crate) fn path(&self) -> PathBuf {
         root().join("sim/tests/sabotages").join(self.file).with_extension("toml")

@@ -3,7 +3,7 @@
 use mettle_sim::sabotage::VARIABLE;
 use mettle_testing::Failed;
 
-use crate::simulated::{cargo, output, told};
+use crate::simulated::{cargo, describe, output};
 
 /// Runs the tests with this name prefix, and checks that at least one fails while the sabotage is enabled.
 pub(crate) fn notice(tests: &str, sabotage: &str) -> Result<(), Failed> {
@@ -14,5 +14,5 @@ pub(crate) fn notice(tests: &str, sabotage: &str) -> Result<(), Failed> {
     if String::from_utf8_lossy(&output.stdout).contains("test result: FAILED") {
         return Ok(());
     }
-    Err(Failed::from(format!("no test fails\n{}", told(&run, &output))))
+    Err(Failed::from(format!("no test fails\n{}", describe(&run, &output))))
 }

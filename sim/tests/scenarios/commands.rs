@@ -2,7 +2,7 @@
 //!
 //! `named` fails if the manual mentions a command or flag that is missing here.
 
-use super::session::Sign::{Beside, File, Json, Out, That};
+use super::session::Expect::{File, Json, Stderr, Stdout, That};
 use super::session::{Line, Session, value_at};
 
 /// The fast sessions. Each is one test.
@@ -10,7 +10,7 @@ pub(super) static SESSIONS: [Session; 6] = [
     Session { name: "without a run", lines: WITHOUT_A_RUN },
     Session { name: "run and replay", lines: RUN_AND_REPLAY },
     Session { name: "same", lines: SAME },
-    Session { name: "shards of a sweep", lines: SHARES },
+    Session { name: "shards of a sweep", lines: SHARDS },
     Session { name: "limits of a sweep", lines: BOUNDS },
     Session { name: "planted and ablate", lines: PLANTED },
 ];
@@ -22,12 +22,16 @@ pub(super) static SEARCHES: [Session; 2] = [
 ];
 
 const WITHOUT_A_RUN: &[Line] = &[
-    Line { words: "list", code: 0, signs: &[Out("One member, no faults"), Out("[catches R2")] },
-    Line { words: "list --probes", code: 0, signs: &[Out("\nwal synced\n")] },
+    Line {
+        words: "list",
+        code: 0,
+        expected: &[Stdout("One member, no faults"), Stdout("[catches R2")],
+    },
+    Line { words: "list --probes", code: 0, expected: &[Stdout("\nwal synced\n")] },
     Line {
         words: "new faults/mine",
         code: 0,
-        signs: &[
+        expected: &[
             File("scenarios/faults/mine.toml", "kind = \"partition\""),
             File("scenarios/schema.json", "$schema"),
         ],
@@ -35,33 +39,41 @@ const WITHOUT_A_RUN: &[Line] = &[
     Line {
         words: "plan faults/mine --seed 7",
         code: 0,
-        signs: &[Out("faults/mine  seed 7  3 members"), Out("partition of ")],
+        expected: &[Stdout("faults/mine  seed 7  3 members"), Stdout("partition of ")],
     },
     Line {
         words: "plan faults/mine --seed 7 --json",
         code: 0,
-        signs: &[Json("/seed", "7"), Json("/members", "3")],
+        expected: &[Json("/seed", "7"), Json("/members", "3")],
     },
-    Line { words: "faults", code: 0, signs: &[Out("power_loss"), Out("slow_disk")] },
-    Line { words: "faults slow_disk", code: 0, signs: &[Out("[[fault]]\nkind = \"slow_disk\"")] },
-    Line { words: "schema", code: 0, signs: &[That("it is scenarios/schema.json", is_the_schema)] },
+    Line { words: "faults", code: 0, expected: &[Stdout("power_loss"), Stdout("slow_disk")] },
+    Line {
+        words: "faults slow_disk",
+        code: 0,
+        expected: &[Stdout("[[fault]]\nkind = \"slow_disk\"")],
+    },
+    Line {
+        words: "schema",
+        code: 0,
+        expected: &[That("it is scenarios/schema.json", is_the_schema)],
+    },
 ];
 
 const RUN_AND_REPLAY: &[Line] = &[
     Line {
         words: "run smoke/basic-1 --seed 1 --quiet",
         code: 0,
-        signs: &[That("it is one line", |out| out.lines().count() == 1), Out("PASS")],
+        expected: &[That("it is one line", |out| out.lines().count() == 1), Stdout("PASS")],
     },
     Line {
         words: "run smoke/basic-1 --seed 1 --verbose",
         code: 0,
-        signs: &[Beside(" m1  log   ")],
+        expected: &[Stderr(" m1  log   ")],
     },
     Line {
         words: "run smoke/basic-3 --seed 2 --json --report-dir passed",
         code: 0,
-        signs: &[
+        expected: &[
             Json("/verdict", "\"pass\""),
             Json("/seed", "2"),
             File("passed/index.html", "basic-3"),
@@ -70,32 +82,32 @@ const RUN_AND_REPLAY: &[Line] = &[
     Line {
         words: "plan smoke/basic-1 --seed 1 --json",
         code: 0,
-        signs: &[Json("/version", "1"), Json("/limits/redb", "0")],
+        expected: &[Json("/version", "1"), Json("/limits/redb", "0")],
     },
     Line {
         words: "save scenarios/planted/plans/R2.json saved/r2.json",
         code: 0,
-        signs: &[File("saved/r2.json", "\"version\": 2"), Out("cargo sim run saved/r2.json")],
+        expected: &[File("saved/r2.json", "\"version\": 2"), Stdout("cargo sim run saved/r2.json")],
     },
-    Line { words: "run saved/r2.json --quiet", code: 0, signs: &[Out("PASS")] },
-    Line { words: "save passed large.json", code: 4, signs: &[Beside("may have 50000")] },
+    Line { words: "run saved/r2.json --quiet", code: 0, expected: &[Stdout("PASS")] },
+    Line { words: "save passed large.json", code: 4, expected: &[Stderr("may have 50000")] },
     Line {
         words: "replay passed",
         code: 0,
-        signs: &[Out("same hash and same verdict as recorded")],
+        expected: &[Stdout("same hash and same verdict as recorded")],
     },
     Line {
         words: "replay passed --at 2s",
         code: 0,
-        signs: &[
-            Out("at 2."),
+        expected: &[
+            Stdout("at 2."),
             That("all members are shown", |page| shown(page) == ["m1", "m2", "m3"]),
         ],
     },
     Line {
         words: "replay passed --event 1000 --member m2",
         code: 0,
-        signs: &[
+        expected: &[
             That("the run stops soon after event 1000", stops_at_event_1000),
             That("only m2 is shown", |page| shown(page) == ["m2"]),
         ],
@@ -103,9 +115,9 @@ const RUN_AND_REPLAY: &[Line] = &[
     Line {
         words: "replay passed --from 3s --to 4s --member m2 --only raft,disk",
         code: 0,
-        signs: &[
-            Out(" m2  raft "),
-            Out(" m2  disk "),
+        expected: &[
+            Stdout(" m2  raft "),
+            Stdout(" m2  disk "),
             That("no other event is listed", is_in_window),
         ],
     },
@@ -115,37 +127,37 @@ const SAME: &[Line] = &[
     Line {
         words: "same smoke/basic-1 --seed 3",
         code: 0,
-        signs: &[Out("seed=3 (twice): same: event hash")],
+        expected: &[Stdout("seed=3 (twice): same: event hash")],
     },
     Line {
         words: "same smoke/basic-1 --seeds 1..3",
         code: 0,
-        signs: &[Out("2 runs identical, 0 different")],
+        expected: &[Stdout("2 runs identical, 0 different")],
     },
 ];
 
-const SHARES: &[Line] = &[
+const SHARDS: &[Line] = &[
     Line {
         words: "sweep smoke/basic-1 --seeds 1..4 --shard 1/2 --checkpoint kept/1 --same 100% --jobs 1 --json",
         code: 0,
-        signs: &[Json("/pass", "2"), Json("/repeated", "2"), Beside("1 at a time")],
+        expected: &[Json("/pass", "2"), Json("/repeated", "2"), Stderr("1 at a time")],
     },
     Line {
         // `--keep` is an alias of `--checkpoint`.
         words: "sweep smoke/basic-1 --seeds 1..4 --shard 1/2 --keep kept/1 --same 100%",
         code: 0,
-        signs: &[Out("resuming from kept/1: 2 runs already done")],
+        expected: &[Stdout("resuming from kept/1: 2 runs already done")],
     },
-    Line { words: "merge kept/1", code: 3, signs: &[Out("shard 2/2 is missing")] },
+    Line { words: "merge kept/1", code: 3, expected: &[Stdout("shard 2/2 is missing")] },
     Line {
         words: "sweep smoke/basic-1 --seeds 1..4 --shard 2/2 --checkpoint kept/2 --same 100% --junit 2.xml",
         code: 0,
-        signs: &[Out("1 run: 1 pass"), File("2.xml", "name=\"seed 2\"")],
+        expected: &[Stdout("1 run: 1 pass"), File("2.xml", "name=\"seed 2\"")],
     },
     Line {
         words: "merge kept/1 kept/2 --junit all.xml --json",
         code: 0,
-        signs: &[
+        expected: &[
             Json("/pass", "3"),
             Json("/seeds", "\"1..4\""),
             File("all.xml", "tests=\"3\" failures=\"0\""),
@@ -157,7 +169,7 @@ const BOUNDS: &[Line] = &[
     Line {
         words: "sweep smoke/basic-1 --fresh --seed-base a-commit --hours 0.0001 --jobs 1 --json",
         code: 0,
-        signs: &[
+        expected: &[
             Json("/stopped/hours", "0.0001"),
             That("the seeds are derived from --seed-base", has_seeds_of_a_text),
         ],
@@ -165,7 +177,7 @@ const BOUNDS: &[Line] = &[
     Line {
         words: "sweep planted/ack-before-durable --seeds 1..20 --plant R2 --max-failures 1 --jobs 1 --json --junit j.xml",
         code: 1,
-        signs: &[
+        expected: &[
             Json("/stopped/max_failures", "1"),
             Json("/failures/0/seed", "1"),
             File("j.xml", "stopped after"),
@@ -176,9 +188,9 @@ const BOUNDS: &[Line] = &[
 const SWEEP_SHRINKS: &[Line] = &[Line {
     words: "sweep planted/ack-before-durable --seeds 1..2 --plant R2 --shrink --report-dir failed",
     code: 1,
-    signs: &[
+    expected: &[
         File("failed/planted-ack-before-durable-1-R2/verdict.json", "\"broken\""),
-        Out("cargo sim run target/shrunk/planted-ack-before-durable-1-R2/plan.json"),
+        Stdout("cargo sim run target/shrunk/planted-ack-before-durable-1-R2/plan.json"),
         File("target/shrunk/planted-ack-before-durable-1-R2/verdict.json", "\"broken\""),
     ],
 }];
@@ -187,28 +199,28 @@ const AFTER_A_FAILURE: &[Line] = &[
     Line {
         words: "run planted/ack-before-durable --seed 1 --plant R2 --json --report-dir failed",
         code: 1,
-        signs: &[Json("/verdict", "\"broken\"")],
+        expected: &[Json("/verdict", "\"broken\"")],
     },
     Line {
         words: "replay failed --before-violation --check linearizability",
         code: 0,
-        signs: &[Beside("before linearizability: "), Out(" s, after event ")],
+        expected: &[Stderr("before linearizability: "), Stdout(" s, after event ")],
     },
     Line {
         // `--checker` is an alias of `--check`.
         words: "replay failed --before-violation --checker linearizability",
         code: 0,
-        signs: &[Beside("before linearizability: "), Out(" s, after event ")],
+        expected: &[Stderr("before linearizability: "), Stdout(" s, after event ")],
     },
     Line {
         words: "shrink failed --check linearizability --max-seconds 1",
         code: 1,
-        signs: &[Out("\n  linearizability"), Out("; rerun the command to resume")],
+        expected: &[Stdout("\n  linearizability"), Stdout("; rerun the command to resume")],
     },
     Line {
         words: "why failed --check linearizability --max-seconds 2 --json",
         code: 1,
-        signs: &[Json("/checker", "\"linearizability\""), Json("/plants", "[\"R2\"]")],
+        expected: &[Json("/checker", "\"linearizability\""), Json("/plants", "[\"R2\"]")],
     },
 ];
 
@@ -216,12 +228,12 @@ const PLANTED: &[Line] = &[
     Line {
         words: "planted R2 --max-seeds 1 --json",
         code: 0,
-        signs: &[Json("/bugs/0/caught", "true"), Json("/bugs/0/clean", "true")],
+        expected: &[Json("/bugs/0/caught", "true"), Json("/bugs/0/clean", "true")],
     },
     Line {
         words: "planted R2 --starts 1 --max-seeds 1 --scenario planted/ack-before-durable --json",
         code: 0,
-        signs: &[
+        expected: &[
             Json("/bugs/0/measured/starts/1/caught/seed", "1"),
             File("target/planted/planted-ack-before-durable.json", "\"R2\""),
         ],
@@ -230,7 +242,7 @@ const PLANTED: &[Line] = &[
         words: "ablate R2 --max-seeds 1 --json",
         code: 0,
         // A run-time check catches this bug before the first fault.
-        signs: &[Json("/bugs/0/seed", "1"), Beside("no fault needed")],
+        expected: &[Json("/bugs/0/seed", "1"), Stderr("no fault needed")],
     },
 ];
 

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use mettle_testing::Failed;
 
-use super::simulated::{output, root, simulator, told};
+use super::simulated::{describe, output, root, simulator};
 use super::workspace::Workspace;
 
 /// Exit code for a violated guarantee.
@@ -34,7 +34,7 @@ pub(super) fn first_failure() -> Result<(), Failed> {
     for folder in [report, shrunk] {
         let _ = std::fs::remove_dir_all(root().join(folder));
     }
-    all_answer(&example, says)?;
+    check_all(&example, says)?;
     for more in ["", " --only log"] {
         says(&format!("replay {report}{more}"))?;
     }
@@ -48,7 +48,7 @@ pub(super) fn first_failure() -> Result<(), Failed> {
         return Err(format!("the HTML report does not contain `{next}`").into());
     }
     let night = std::fs::read_to_string(root().join("docs/nightly.md"))?;
-    all_answer(&typed(&night), says)
+    check_all(&typed(&night), says)
 }
 
 /// Checks that the commands of the scenario guide pass. Its sweep is reduced to two seeds to save time.
@@ -56,12 +56,12 @@ pub(super) fn first_scenario() -> Result<(), Failed> {
     let guide = std::fs::read_to_string(root().join("docs/scenarios.md"))?;
     let guide = guide.replace("--seeds 1..20", "--seeds 1..3");
     let workspace = Workspace::new("first scenario")?;
-    all_answer(&typed(&guide), |words| Ok(workspace.run(words, 0)?.out))?;
+    check_all(&typed(&guide), |words| Ok(workspace.run(words, 0)?.out))?;
     workspace.remove()
 }
 
 /// Runs the commands in order, and checks that each prints the lines that its guide quotes.
-fn all_answer(
+fn check_all(
     commands: &[Typed<'_>],
     answer: impl Fn(&str) -> Result<String, Failed>,
 ) -> Result<(), Failed> {
@@ -102,7 +102,7 @@ fn says(words: &str) -> Result<String, Failed> {
     let output = output(command.args(words.split_whitespace()))?;
     let expected = if words.contains("--before-violation") { 0 } else { BROKEN };
     if output.status.code() != Some(expected) || output.stdout.is_empty() {
-        return Err(told(&command, &output).into());
+        return Err(describe(&command, &output).into());
     }
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }

@@ -7,7 +7,7 @@ use mettle_scenarios::Plan;
 use mettle_server::probe::NAMES;
 use mettle_testing::Failed;
 
-use super::simulated::{output, root, simulator, succeeds, told};
+use super::simulated::{describe, output, root, simulator, succeeds};
 use super::workspace::Workspace;
 
 /// Checks that the server passes a plan.
@@ -25,7 +25,7 @@ pub(super) fn reference(scenario: &Path) -> Result<(), Failed> {
     let mut run = Command::new(simulator()?);
     succeeds(run.arg("run").arg(scenario).args(["--seed", "1"]))?;
     let ended = output(run.arg("--plant").arg(scenario.file_stem().unwrap_or_default()))?;
-    if ended.status.code() == Some(1) { Ok(()) } else { Err(told(&run, &ended).into()) }
+    if ended.status.code() == Some(1) { Ok(()) } else { Err(describe(&run, &ended).into()) }
 }
 
 /// Checks that one `--renew` replaces a plan that cannot catch its bug, and converts a version 1 plan that uses redb.

@@ -45,18 +45,18 @@ fn main() -> ExitCode {
 fn fast() -> Vec<Test> {
     let mut tests = vec![
         Test::new("build::has planted bugs", simulator::has_planted_bugs),
-        Test::new("build::results name it", builds::are_named),
+        Test::new("build::results record the build", builds::are_named),
         Test::new("build::a report of another run is refused", builds::another_run_is_refused),
         Test::new(
             "commands::a killed run leaves no child",
             builds::a_killed_run_leaves_its_seed_and_no_child,
         ),
         Test::new("commands::control characters stay text", builds::control_characters_stay_text),
-        Test::new("commands::all that the manual names is run", named::all_are_run),
-        Test::new("commands::the first scenario of its guide runs", guide::first_scenario),
+        Test::new("commands::every documented command and flag is tested", named::all_are_run),
+        Test::new("commands::the scenario guide works", guide::first_scenario),
         Test::new("commands::a slow request is refused", simulator::refuses_a_slow_request),
-        Test::new("commands::a fork leaves the past as it was", why::the_past_stays),
-        Test::new("tape::a step can be removed", || tape::a_step_less("smoke/basic-3", 1)),
+        Test::new("commands::a fork keeps earlier events", why::fork_keeps_earlier_events),
+        Test::new("tape::a step can be removed", || tape::without_one_step("smoke/basic-3", 1)),
     ];
     for session in &commands::SESSIONS {
         tests.push(Test::new(format!("commands::{}", session.name), move || session.run()));
@@ -66,8 +66,8 @@ fn fast() -> Vec<Test> {
         tests.push(Test::new(name, move || kept::passes(&path)));
     }
     for (scenario, seed) in [("smoke/basic-3", 1), ("traffic/drawn", 2), ("swarm/everything", 3)] {
-        let name = format!("tape::{scenario} replays from its tape");
-        tests.push(Test::new(name, move || tape::retold(scenario, seed)));
+        let name = format!("tape::{scenario} replays from its recorded workload");
+        tests.push(Test::new(name, move || tape::replays(scenario, seed)));
     }
     tests
 }
@@ -98,14 +98,14 @@ fn planted() -> Vec<Test> {
 fn searches() -> Vec<Test> {
     let mut tests = vec![
         Test::new("search::the example of README works", guide::first_failure),
-        Test::new("search::what is left of a shrunk run is needed", shrunk::is_needed),
+        Test::new("search::a shrunk run is minimal", shrunk::is_needed),
         Test::new("search::stale plans are renewed", kept::are_renewed),
     ];
     for session in &commands::SEARCHES {
         tests.push(Test::new(format!("search::{}", session.name), move || session.run()));
     }
     for (bug, checker) in why::KNOWN {
-        let name = format!("search::why names the instant of {bug}");
+        let name = format!("search::why finds the cause of {bug}");
         tests.push(Test::new(name, move || why::names_the_instant(bug, checker)));
     }
     tests

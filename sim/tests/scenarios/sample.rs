@@ -11,7 +11,7 @@ use mettle_sim::planner;
 use mettle_testing::{Failed, Test};
 use serde_json::Value;
 
-use super::simulated::{output, root, simulator, told};
+use super::simulated::{describe, output, root, simulator};
 use super::{files, name_of};
 
 /// Environment variable that gives a number of fresh seeds, or a range of seeds.
@@ -102,7 +102,7 @@ fn sweep(name: &str, seeds: Range<u64>) -> Result<(), Failed> {
     };
     let lines: Vec<String> =
         summary["failures"].as_array().into_iter().flatten().map(line).collect();
-    Err(if lines.is_empty() { told(&sweep, &ended) } else { lines.join("\n") }.into())
+    Err(if lines.is_empty() { describe(&sweep, &ended) } else { lines.join("\n") }.into())
 }
 
 /// Checking the plans is enough, because a run misses its minimum activity unless its planned faults fire.

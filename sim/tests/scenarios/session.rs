@@ -3,7 +3,7 @@
 use mettle_testing::Failed;
 use serde_json::Value;
 
-use super::workspace::{Said, Workspace};
+use super::workspace::{CommandOutput, Workspace};
 
 /// The command lines of one test. A command may use the files that earlier ones wrote.
 pub(super) struct Session {
@@ -17,16 +17,16 @@ pub(super) struct Line {
     pub(super) words: &'static str,
     /// The expected exit code.
     pub(super) code: i32,
-    pub(super) signs: &'static [Sign],
+    pub(super) expected: &'static [Expect],
 }
 
 /// An expectation on a command's output.
 #[derive(Clone, Copy)]
-pub(super) enum Sign {
+pub(super) enum Expect {
     /// Stdout contains this text.
-    Out(&'static str),
+    Stdout(&'static str),
     /// Stderr contains this text.
-    Beside(&'static str),
+    Stderr(&'static str),
     /// Stdout is one JSON object, whose value at this JSON pointer equals this JSON text.
     Json(&'static str, &'static str),
     /// This file contains this text.
@@ -39,10 +39,10 @@ impl Session {
     /// Runs the command lines in a new working directory.
     pub(super) fn run(&self) -> Result<(), Failed> {
         let workspace = Workspace::new(self.name)?;
-        for Line { words, code, signs } in self.lines {
+        for Line { words, code, expected } in self.lines {
             let said = workspace.run(words, *code)?;
-            if let Some(sign) = signs.iter().find(|sign| !sign.is_there(&said, &workspace)) {
-                let (wanted, Said { out, err }) = (sign.wanted(), said);
+            if let Some(sign) = expected.iter().find(|sign| !sign.is_there(&said, &workspace)) {
+                let (wanted, CommandOutput { out, err }) = (sign.wanted(), said);
                 return Err(format!("cargo sim {words}\nexpected: {wanted}\n{out}{err}").into());
             }
         }
@@ -50,27 +50,27 @@ impl Session {
     }
 }
 
-impl Sign {
-    fn is_there(self, said: &Said, workspace: &Workspace) -> bool {
+impl Expect {
+    fn is_there(self, said: &CommandOutput, workspace: &Workspace) -> bool {
         match self {
-            Sign::Out(text) => said.out.contains(text),
-            Sign::Beside(text) => said.err.contains(text),
-            Sign::Json(pointer, text) => {
+            Expect::Stdout(text) => said.out.contains(text),
+            Expect::Stderr(text) => said.err.contains(text),
+            Expect::Json(pointer, text) => {
                 let wanted = serde_json::from_str::<Value>(text).ok();
                 wanted.is_some() && value_at(&said.out, pointer) == wanted
             }
-            Sign::File(file, text) => workspace.read(file).is_some_and(|all| all.contains(text)),
-            Sign::That(_, is_true) => is_true(&said.out),
+            Expect::File(file, text) => workspace.read(file).is_some_and(|all| all.contains(text)),
+            Expect::That(_, is_true) => is_true(&said.out),
         }
     }
 
     fn wanted(self) -> String {
         match self {
-            Sign::Out(text) => format!("stdout contains `{text}`"),
-            Sign::Beside(text) => format!("stderr contains `{text}`"),
-            Sign::Json(pointer, text) => format!("{pointer} is {text}"),
-            Sign::File(file, text) => format!("{file} contains `{text}`"),
-            Sign::That(sentence, _) => sentence.to_owned(),
+            Expect::Stdout(text) => format!("stdout contains `{text}`"),
+            Expect::Stderr(text) => format!("stderr contains `{text}`"),
+            Expect::Json(pointer, text) => format!("{pointer} is {text}"),
+            Expect::File(file, text) => format!("{file} contains `{text}`"),
+            Expect::That(sentence, _) => sentence.to_owned(),
         }
     }
 }

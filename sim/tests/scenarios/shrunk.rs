@@ -9,7 +9,7 @@ use mettle_server::probe::NAMES;
 use mettle_testing::Failed;
 use serde_json::Value;
 
-use super::simulated::{output, root, simulator, succeeds, target, told};
+use super::simulated::{describe, output, root, simulator, succeeds, target};
 
 /// A run that loses an acknowledged write in a power loss. The failure needs a write, a fault and a read.
 const RUN: [&str; 6] = ["run", "planted/ack-before-durable", "--seed", "1", "--plant", "R2"];
@@ -60,7 +60,7 @@ fn test_fails(source: &Path, folder: &Path) -> Result<(), Failed> {
     succeeds(rustc.arg(source).arg("-o").arg(&program))?;
     let mut test = Command::new(program);
     let ended = output(test.env("TMPDIR", folder))?;
-    let said = told(&test, &ended);
+    let said = describe(&test, &ended);
     if ["1 failed", "BROKEN", CHECKER].iter().all(|words| said.contains(words)) {
         return Ok(());
     }
@@ -104,5 +104,9 @@ fn buckets(report: &Path) -> Result<Vec<Bucket>, Failed> {
 /// Runs a command that must exit with a violated guarantee.
 fn breaks(command: &mut Command) -> Result<Output, Failed> {
     let output = output(command)?;
-    if output.status.code() == Some(1) { Ok(output) } else { Err(told(command, &output).into()) }
+    if output.status.code() == Some(1) {
+        Ok(output)
+    } else {
+        Err(describe(command, &output).into())
+    }
 }

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use mettle_testing::Failed;
 
-use super::simulated::{output, root, simulator, succeeds, told};
+use super::simulated::{describe, output, root, simulator, succeeds};
 
 /// Checks that one seed of a scenario passes. It uses `sweep`, which writes a report only on failure.
 pub(super) fn run(scenario: &Path, seed: u64) -> Result<(), Failed> {
@@ -27,7 +27,7 @@ pub(super) fn refuses_a_slow_request() -> Result<(), Failed> {
     let ended = output(run.args(["--seed", "1", "--json"]))?;
     let probe = r#""refused a request that came too slowly":1"#;
     let is_reached = String::from_utf8_lossy(&ended.stdout).contains(probe);
-    if is_reached { Ok(()) } else { Err(format!("no {probe}\n{}", told(&run, &ended)).into()) }
+    if is_reached { Ok(()) } else { Err(format!("no {probe}\n{}", describe(&run, &ended)).into()) }
 }
 
 /// Checks that each of these planted bugs is caught.

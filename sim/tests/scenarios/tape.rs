@@ -13,7 +13,7 @@ use mettle_testing::Failed;
 use super::simulated::{root, simulator, succeeds, target};
 
 /// Checks that replaying the recorded workload gives the same event hash as the original random traffic.
-pub(super) fn retold(scenario: &str, seed: u64) -> Result<(), Failed> {
+pub(super) fn replays(scenario: &str, seed: u64) -> Result<(), Failed> {
     let folder = recorded(scenario, seed, "retold")?;
     if plan(&folder)?.tape.is_none_or(|tape| tape.steps.is_empty()) {
         return Err(Failed::from("the report's plan has no operations"));
@@ -23,7 +23,7 @@ pub(super) fn retold(scenario: &str, seed: u64) -> Result<(), Failed> {
 
 /// Removes one put from the recorded workload. All other puts must keep their key and value, and most must keep their
 /// start time and latency.
-pub(super) fn a_step_less(scenario: &str, seed: u64) -> Result<(), Failed> {
+pub(super) fn without_one_step(scenario: &str, seed: u64) -> Result<(), Failed> {
     let folder = recorded(scenario, seed, "whole")?;
     let mut plan = plan(&folder)?;
     let steps = &mut plan.tape.as_mut().ok_or("the report's plan has no recorded workload")?.steps;
@@ -52,12 +52,12 @@ pub(super) fn a_step_less(scenario: &str, seed: u64) -> Result<(), Failed> {
         as_before += usize::from(is_as_before);
     }
     if !after.is_empty() || as_before * 4 < before.len() * 3 {
-        let told = format!(
+        let message = format!(
             "{as_before} of {} puts kept their timing; new puts: {}",
             before.len(),
             after.len()
         );
-        return Err(Failed::from(told));
+        return Err(Failed::from(message));
     }
     Ok(())
 }

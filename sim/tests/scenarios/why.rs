@@ -7,7 +7,7 @@ use std::process::Command;
 use mettle_testing::Failed;
 use serde_json::Value;
 
-use super::simulated::{output, root, simulator, target, told};
+use super::simulated::{describe, output, root, simulator, target};
 
 /// Bugs whose scenario in `scenarios/planted/reference/` has a single fault, each with the check that this fault
 /// violates. The run passes without the fault and always fails after it, so `why` must report the fault's start.
@@ -62,7 +62,7 @@ pub(super) fn names_the_instant(bug: &str, checker: &str) -> Result<(), Failed> 
 }
 
 /// Reseeds a recorded run partway through, and checks that every earlier event is byte-identical.
-pub(super) fn the_past_stays() -> Result<(), Failed> {
+pub(super) fn fork_keeps_earlier_events() -> Result<(), Failed> {
     const FORK_NS: u64 = 2_500_000_000;
     let folder = target().join("reports/fork-test");
     let recorded = folder.join("recorded");
@@ -70,7 +70,7 @@ pub(super) fn the_past_stays() -> Result<(), Failed> {
     run.args(["run", "smoke/kill-3", "--seed", "1", "--report-dir"]).arg(&recorded);
     let ended = output(&mut run)?;
     if !ended.status.success() {
-        return Err(told(&run, &ended).into());
+        return Err(describe(&run, &ended).into());
     }
     let mut traces = vec![trace(&recorded)?];
     for number in 1..=2 {
@@ -79,7 +79,7 @@ pub(super) fn the_past_stays() -> Result<(), Failed> {
         child.args(["child", "--fork", &format!("{FORK_NS}:{number}"), "--report"]).arg(&report);
         let ended = child.stdin(File::open(recorded.join("plan.json"))?).output()?;
         if !ended.status.success() {
-            return Err(told(&child, &ended).into());
+            return Err(describe(&child, &ended).into());
         }
         traces.push(trace(&report)?);
     }
@@ -111,5 +111,5 @@ fn trace(report: &Path) -> Result<Vec<(u64, String)>, Failed> {
 /// Runs a command that must exit with a violated guarantee.
 fn breaks(command: &mut Command) -> Result<(), Failed> {
     let output = output(command)?;
-    if output.status.code() == Some(1) { Ok(()) } else { Err(told(command, &output).into()) }
+    if output.status.code() == Some(1) { Ok(()) } else { Err(describe(command, &output).into()) }
 }

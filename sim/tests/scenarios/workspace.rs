@@ -5,13 +5,13 @@ use std::process::{Command, Stdio};
 
 use mettle_testing::Failed;
 
-use super::simulated::{simulator, target, told};
+use super::simulated::{describe, simulator, target};
 
 /// A directory under `target/commands`. It is left in place if its test fails.
 pub(super) struct Workspace(PathBuf);
 
 /// The output of a command.
-pub(super) struct Said {
+pub(super) struct CommandOutput {
     pub(super) out: String,
     pub(super) err: String,
 }
@@ -26,15 +26,17 @@ impl Workspace {
     }
 
     /// Runs `cargo sim` with these arguments, and checks its exit code.
-    pub(super) fn run(&self, words: &str, code: i32) -> Result<Said, Failed> {
+    pub(super) fn run(&self, words: &str, code: i32) -> Result<CommandOutput, Failed> {
         let mut command = Command::new(simulator()?);
         command.args(words.split_whitespace()).current_dir(&self.0).stdin(Stdio::null());
         let output = command.output()?;
         if output.status.code() != Some(code) {
-            return Err(format!("expected exit code {code}: {}", told(&command, &output)).into());
+            return Err(
+                format!("expected exit code {code}: {}", describe(&command, &output)).into()
+            );
         }
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        Ok(Said { out: text(&output.stdout), err: text(&output.stderr) })
+        Ok(CommandOutput { out: text(&output.stdout), err: text(&output.stderr) })
     }
 
     pub(super) fn path(&self) -> &std::path::Path {

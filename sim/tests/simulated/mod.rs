@@ -55,11 +55,11 @@ pub(crate) fn output(command: &mut Command) -> Result<Output, Failed> {
 /// Runs a command that must succeed.
 pub(crate) fn succeeds(command: &mut Command) -> Result<(), Failed> {
     let output = output(command)?;
-    if output.status.success() { Ok(()) } else { Err(Failed::from(told(command, &output))) }
+    if output.status.success() { Ok(()) } else { Err(Failed::from(describe(command, &output))) }
 }
 
 /// Formats a command with its exit status, stdout and stderr, for failure messages.
-pub(crate) fn told(command: &Command, output: &Output) -> String {
+pub(crate) fn describe(command: &Command, output: &Output) -> String {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     format!("{command:?}\n{}\n{}{}", output.status, text(&output.stdout), text(&output.stderr))
 }

@@ -27,7 +27,7 @@ pub(crate) fn plan(args: &PlanArgs, console: Console) -> Result<u8, HarnessError
     let (_, scenario) = one_scenario(&args.scenario)?;
     let plan = planner::plan(&scenario, args.seed, &args.plant);
     let page = if args.json { plan.print() } else { page(&plan) };
-    console.say(page.trim_end());
+    console.text(page.trim_end());
     Ok(0)
 }
 

@@ -27,7 +27,7 @@ fn each_fault_has_a_line() {
 }
 
 #[test]
-fn a_fault_stands_behind_the_fault_that_it_waits_for() {
+fn a_fault_is_listed_after_the_fault_that_it_waits_for() {
     let tables = "[[fault]]\nkind = 'isolate'\ntarget = 'm1'\nafter = 'fault:slow'\ndelay = '2s'\nfor = '1s'\n\
         [[fault]]\nkind = 'kill'\ntarget = 'm2'\nafter = 'fault:slow'\nfor = '1s'\n\
         [[fault]]\nkind = 'slow_disk'\nname = 'slow'\nat = '6s'\nfor = '5s'\nfactor = 7\n";
@@ -57,7 +57,7 @@ fn a_fault_waits_for_the_next_repeat() {
 }
 
 #[test]
-fn a_step_behind_another_fault_names_the_step_before() {
+fn a_step_listed_apart_names_its_predecessor() {
     let tables = "[[fault]]\nkind = 'isolate'\ntarget = 'm1'\nat = '2s'\nfor = '5s'\n\
         [[fault.then]]\nkind = 'kill'\ntarget = 'struck'\ndelay = '1s'\nfor = '1s'\n\
         [[fault]]\nkind = 'kill'\ntarget = 'm2'\nat = '4s'\nfor = '1s'\n";

@@ -14,7 +14,7 @@ use mettle_scenarios::Plan;
 use mettle_scenarios::fault::Fault;
 use mettle_scenarios::file::is_plan;
 
-use super::chosen::{kept_plan, one_scenario};
+use super::chosen::{load_plan, one_scenario};
 use super::report_folder::{absolute, report_folder};
 use super::repro;
 use super::run::drawn_seed;
@@ -38,7 +38,7 @@ pub(crate) fn real(args: &RealArgs) -> Result<u8, HarnessError> {
     let promises = args.mettle_promises || programs::is_mettled(&server);
     let programs = Programs { runner: programs::runner(console)?, server, promises };
     let first = plans.first().expect("there is at least one run");
-    console.say(&format!(
+    console.text(&format!(
         "sim=off {} on {} of {}, seeds from {}{}",
         first.scenario,
         count(first.members.into(), "member"),
@@ -69,7 +69,7 @@ fn each(
 ) -> u8 {
     let mut codes = Vec::new();
     parent::each(plans, args.jobs.into(), run, |_, run| {
-        let code = match run.and_then(|run| run.tell(args.runs == 1, console)) {
+        let code = match run.and_then(|run| run.print(args.runs == 1, console)) {
             Ok(code) => code,
             Err(error) => {
                 warn(&format!("error: {error}"));
@@ -80,10 +80,10 @@ fn each(
         true
     });
     if !left_out.is_empty() {
-        console.say(&format!("  skipped    {}", left_out.join("\n             ")));
+        console.text(&format!("  skipped    {}", left_out.join("\n             ")));
     }
     if args.runs > 1 {
-        console.say(&sum(&codes));
+        console.text(&sum(&codes));
     }
     codes.into_iter().max_by_key(|code| severity(*code)).unwrap_or(EXIT_HARNESS)
 }
@@ -120,7 +120,7 @@ fn plans(args: &RealArgs, word: &str) -> Result<(PathBuf, Vec<Plan>), HarnessErr
     let with_members =
         |plan: Plan| attainable(Plan { members: args.members.unwrap_or(plan.members), ..plan });
     if is_plan(file) {
-        let plan = kept_plan(word)?;
+        let plan = load_plan(word)?;
         let seed = args.seed.unwrap_or(plan.seed);
         let seeds = seed..seed.saturating_add(args.runs);
         let plans = seeds.map(|seed| with_members(Plan { seed, ..plan.clone() }));
@@ -184,16 +184,16 @@ impl Run {
     }
 
     /// Prints the result and returns the exit code. A passing run among several gets only one line.
-    fn tell(&self, is_only: bool, console: Console) -> Result<u8, HarnessError> {
+    fn print(&self, is_only: bool, console: Console) -> Result<u8, HarnessError> {
         let Run { verdict, cost, report, repro, data } = self;
         if is_only || verdict.verdict != Status::Pass {
             show(verdict, *cost, report, repro::only(repro), console)?;
         } else {
-            console.say(&line(verdict));
+            console.text(&line(verdict));
             console.object(verdict)?;
         }
         if let Some(data) = data {
-            console.say(&format!("  members    data and logs are in {}", data.display()));
+            console.text(&format!("  members    data and logs are in {}", data.display()));
         }
         Ok(verdict.verdict.exit_code())
     }
@@ -243,12 +243,12 @@ fn line(verdict: &Verdict) -> String {
 
 /// Returns a run's report directory.
 fn report(args: &RealArgs, plan: &Plan) -> PathBuf {
-    let usual = report_folder(plan);
-    let name = usual.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    let default = report_folder(plan);
+    let name = default.file_name().unwrap_or_default().to_string_lossy().into_owned();
     match &args.report_dir {
         Some(folder) if args.runs == 1 => folder.clone(),
         Some(folder) => folder.join(name),
-        None => usual.with_file_name(format!("real-{name}")),
+        None => default.with_file_name(format!("real-{name}")),
     }
 }
 
@@ -273,7 +273,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn faults_that_are_left_out_are_named_once_each() {
+    fn skipped_faults_are_listed_once_per_kind() {
         let text = "title = 't'\nwhy = 'w'\n[cluster]\n[traffic]\nduration = '30s'\n\
                     [[fault]]\nkind = 'power_loss'\nat = '1s'\nevery = '9s'\ntimes = 3\n\
                     [[fault]]\nkind = 'kill'\n";

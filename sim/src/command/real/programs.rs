@@ -11,16 +11,16 @@ use crate::console::Console;
 use crate::error::HarnessError;
 
 /// A binary of this workspace.
-struct Ours {
+struct Binary {
     program: &'static str,
     package: &'static str,
     /// An alternative to installing the binary, appended to the error message.
     or: &'static str,
 }
 
-const RUNNER: Ours = Ours { program: "mettle-real", package: "mettle-real", or: "" };
-const SERVER: Ours =
-    Ours { program: "mettled", package: "mettle-server", or: ", or name a server with --server" };
+const RUNNER: Binary = Binary { program: "mettle-real", package: "mettle-real", or: "" };
+const SERVER: Binary =
+    Binary { program: "mettled", package: "mettle-server", or: ", or name a server with --server" };
 
 /// Returns the binary that runs the clients and the checker, or `None` if the current one can.
 pub(super) fn runner(console: Console) -> Result<Option<PathBuf>, HarnessError> {
@@ -38,8 +38,8 @@ pub(super) fn is_mettled(server: &Path) -> bool {
     version.is_ok_and(|it| it.stdout.starts_with(b"mettled "))
 }
 
-fn find(ours: &Ours, console: Console) -> Result<PathBuf, HarnessError> {
-    if invocation::is_cargo() { built(ours, console) } else { installed(ours) }
+fn find(binary: &Binary, console: Console) -> Result<PathBuf, HarnessError> {
+    if invocation::is_cargo() { built(binary, console) } else { installed(binary) }
 }
 
 /// Resolves `--server`, which is a path or a bare name on `PATH`.
@@ -60,21 +60,24 @@ fn own_path() -> Result<PathBuf, HarnessError> {
     std::env::current_exe().map_err(|cause| HarnessError::NoProgram { cause })
 }
 
-fn installed(&Ours { program, package, or }: &Ours) -> Result<PathBuf, HarnessError> {
+fn installed(&Binary { program, package, or }: &Binary) -> Result<PathBuf, HarnessError> {
     let beside = Some(own_path()?.with_file_name(program)).filter(|path| path.is_file());
     let found = beside.or_else(|| on_path(Path::new(program)));
     found.ok_or(HarnessError::NotInstalled { program, package, or })
 }
 
 /// Builds a binary into the target directory of the running simulator, which is `TARGET/PROFILE/mettle-sim`.
-fn built(&Ours { program, package, .. }: &Ours, console: Console) -> Result<PathBuf, HarnessError> {
+fn built(
+    &Binary { program, package, .. }: &Binary,
+    console: Console,
+) -> Result<PathBuf, HarnessError> {
     let own = own_path()?;
     let target = own.ancestors().nth(2).unwrap_or(Path::new("target"));
     // Both packages are selected each time, so that both builds have the same features and share their libraries.
     let args = ["build", "--release", "-p", RUNNER.package, "-p", SERVER.package, "--bin", program];
     let mut cargo = Command::new("cargo");
     cargo.args(args).arg("--quiet").arg("--target-dir").arg(target);
-    console.say(&format!("building {package} for real processes"));
+    console.text(&format!("building {package} for real processes"));
     let cause = match cargo.stdin(Stdio::null()).stdout(Stdio::null()).status() {
         Ok(status) if status.success() => return Ok(target.join("release").join(program)),
         Ok(status) => status.to_string(),

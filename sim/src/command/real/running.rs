@@ -11,7 +11,7 @@ use crate::args::RealArgs;
 use crate::console::Console;
 use crate::error::HarnessError;
 use crate::machine::{Endpoints, Real, Servers};
-use crate::parent::{self, Interrupt, RunEnd, Says};
+use crate::parent::{self, Interrupt, RunEnd, StderrMode};
 use crate::planner;
 
 /// The scenario used when the command names none.
@@ -44,20 +44,20 @@ pub(super) fn check(
     let under = format!("keys under {}", cluster.prefix);
     let real = Real { servers: Servers::Running(cluster), promises: false };
     let seconds = plans.first().map_or(0.0, |plan| plan.duration_ns as f64 / 1e9);
-    console.say(&format!(
+    console.text(&format!(
         "sim=off {}, {under}, for {seconds} s; Ctrl-C ends the traffic early",
         real.system()
     ));
-    let interrupt = Interrupt::heard()?;
+    let interrupt = Interrupt::install()?;
     let run = |plan: Plan| {
         let report = report(args, &plan);
         is_free(&report)?;
         let mut job = job(plan, &real, runner.clone(), &report, &repro)?;
-        (job.says, job.interrupt) = (Says::Beside, Some(interrupt.clone()));
+        (job.stderr_mode, job.interrupt) = (StderrMode::Stderr, Some(interrupt.clone()));
         let RunEnd { verdict, cost } = parent::run(&job);
         Ok(Run { verdict: verdict?, cost, report, repro: repro.clone(), data: None })
     };
-    Ok(each(args, plans.into_iter().take_while(|_| !interrupt.asked()), run, &left_out, console))
+    Ok(each(args, plans.into_iter().take_while(|_| !interrupt.is_set()), run, &left_out, console))
 }
 
 /// Adapts a plan to an existing cluster. Only its duration, client and key counts, pace and deadlines apply.

@@ -7,7 +7,7 @@ use mettle_reports::verdict::{Bucket, Finding, Status, Verdict};
 use serde::{Deserialize, Serialize};
 
 use super::super::report_folder::folder_of;
-use super::journal::looked_for;
+use super::journal::shrunk_for;
 use crate::error::HarnessError;
 use crate::parent::{Judged, Strike};
 
@@ -55,7 +55,7 @@ pub(in super::super) fn asked<'f>(
     checker: Option<&str>,
     report: &Path,
 ) -> Result<&'f Finding, HarnessError> {
-    let kept = if checker.is_none() { looked_for(folder_of(report)) } else { None };
+    let kept = if checker.is_none() { shrunk_for(folder_of(report)) } else { None };
     let kept = kept.and_then(|bucket| finding(&verdict.findings, &bucket));
     kept.map_or_else(|| wanted(verdict, checker), Ok)
 }
@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_small_run_is_asked_about_what_it_was_made_small_for() {
+    fn a_shrunk_run_defaults_to_the_failure_it_was_shrunk_for() {
         let finding = |checker: &str| json!({"verdict": "broken", "checker": checker, "reason": "it broke", "at_ns": 5, "records": []});
         let verdict: Verdict = serde_json::from_value(json!({
             "version": 1, "scenario": "x", "seed": 1, "plants": [], "verdict": "broken",

@@ -101,7 +101,7 @@ impl Journal {
 }
 
 /// Returns the failure that the run in `folder` was shrunk for, or `None` if `shrink` did not write that directory.
-pub(super) fn looked_for(folder: &Path) -> Option<Bucket> {
+pub(super) fn shrunk_for(folder: &Path) -> Option<Bucket> {
     let mut first = String::new();
     BufReader::new(File::open(folder.join(FILE)).ok()?).read_line(&mut first).ok()?;
     serde_json::from_str(&first).ok().map(|head: Head| head.bucket)
@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_search_finds_what_it_has_tried_and_no_other_search_does() {
+    fn only_the_same_search_resumes_from_a_journal() {
         let folder = std::env::temp_dir().join(format!("mettle-shrink-{}", std::process::id()));
         let bucket = |checker: &str| Bucket { checker: checker.to_owned(), clause: String::new() };
         let mut journal = Journal::open(&folder, "p", &bucket("a")).unwrap();
@@ -139,9 +139,9 @@ mod tests {
             assert_eq!(again.known("2"), Some(&Some(Found::default())));
             assert_eq!(again.known("3"), None);
         }
-        assert_eq!(looked_for(&folder), Some(bucket("a")));
+        assert_eq!(shrunk_for(&folder), Some(bucket("a")));
         assert_eq!(Journal::open(&folder, "p", &bucket("b")).unwrap().len(), 0);
-        assert_eq!((looked_for(&folder), looked_for(&path)), (Some(bucket("b")), None));
+        assert_eq!((shrunk_for(&folder), shrunk_for(&path)), (Some(bucket("b")), None));
         std::fs::remove_dir_all(folder).unwrap();
     }
 }

@@ -9,7 +9,7 @@ use super::search::Smallest;
 
 /// The size of a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-pub(crate) struct Left {
+pub(crate) struct PlanSize {
     pub(crate) faults: u64,
     pub(crate) operations: u64,
     clients: u64,
@@ -18,9 +18,9 @@ pub(crate) struct Left {
     seconds: f64,
 }
 
-impl Left {
+impl PlanSize {
     /// Measures a plan. Operations are counted from its recorded workload, or from the run if it has none.
-    pub(super) fn of(smallest: &Smallest) -> Left {
+    pub(super) fn of(smallest: &Smallest) -> PlanSize {
         let Smallest { plan, found } = smallest;
         let (operations, clients) = match &plan.tape {
             Some(tape) => {
@@ -32,7 +32,7 @@ impl Left {
             }
             None => (found.operations, plan.traffic.clients),
         };
-        Left {
+        PlanSize {
             faults: (plan.faults.len() + crate::planner::directed_tests(plan).len()) as u64,
             operations,
             clients,
@@ -42,7 +42,7 @@ impl Left {
     }
 }
 
-impl fmt::Display for Left {
+impl fmt::Display for PlanSize {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,

@@ -46,7 +46,7 @@ use crate::error::HarnessError;
 use crate::parent::{self, Program};
 use clock::Clock;
 pub(super) use found::{asked, finding, others};
-pub(crate) use left::Left;
+pub(crate) use left::PlanSize;
 pub(super) use part::{until, without};
 use result::Ending;
 pub(crate) use result::Shrunk;
@@ -74,10 +74,10 @@ pub(crate) fn shrink(args: &ShrinkArgs) -> Result<u8, HarnessError> {
     };
     let console = Console::new(args.json);
     // A run that was already shrunk is by default shrunk further for the same failure.
-    let before = || Some(journal::looked_for(folder_of(&args.plan))?.checker);
+    let before = || Some(journal::shrunk_for(folder_of(&args.plan))?.checker);
     let checker = args.checker.clone().or_else(before);
     let shrunk = smallest(plan, checker.as_deref(), &folder, bounds, console)?;
-    shrunk.teach(&args.plan)?;
+    shrunk.add_to_page(&args.plan)?;
     Ok(shrunk.exit_code)
 }
 
@@ -89,7 +89,7 @@ pub(super) fn quietly(
     time: Duration,
 ) -> Result<Shrunk, HarnessError> {
     let shrunk = within(read(report, NAMES)?, checker, jobs, time)?;
-    shrunk.teach(report)?;
+    shrunk.add_to_page(report)?;
     Ok(shrunk)
 }
 
@@ -123,21 +123,21 @@ fn smallest(
     bounds: Bounds,
     console: Console,
 ) -> Result<Shrunk, HarnessError> {
-    console.say(&format!("sim=on {} seed={} (shrink)", plan.scenario, plan.seed));
+    console.text(&format!("sim=on {} seed={} (shrink)", plan.scenario, plan.seed));
     let clock = Clock::start(bounds.time);
     let (bucket, begin) = begin::begin(plan, checker, bounds.program)?;
-    console.say(&format!("shrinking for {bucket}"));
+    console.text(&format!("shrinking for {bucket}"));
     let mut runs = Runs::open(folder, &begin.plan, &bucket, bounds, clock.after_first_run())?;
     if runs.known() > 0 {
         let known = super::sweep::count(runs.known() as u64, "candidate");
-        console.say(&format!("resuming: {known} already tried"));
+        console.text(&format!("resuming: {known} already tried"));
     }
     runs.show(&begin);
     let mut search = Search::new(begin.clone(), &mut runs);
     let stopped = order::shrink(&mut search, &bucket).err();
-    let (way_back, smallest) = (search.way_back(), search.smallest);
+    let (fallbacks, smallest) = (search.fallbacks(), search.smallest);
     let ending = Ending { folder, bucket: &bucket, begin: &begin, smallest, stopped };
-    ending.write(way_back, &mut runs, console)
+    ending.write(fallbacks, &mut runs, console)
 }
 
 /// Reads a plan from a report directory or a file. `probes` are the probe names that it may use.

@@ -13,8 +13,8 @@ use mettle_scenarios::fault::Group;
 use mettle_scenarios::time::{MILLISECOND, SECOND};
 
 use super::part::{
-    Clients, FaultTimes, Faults, Gaps, Habits, IdleFaults, OpenWords, Settings, Skipped, Steps,
-    Watches, recent, shown_by, sparse, until, usual,
+    BackgroundTraffic, Clients, FaultTimes, Faults, Gaps, Settings, Skipped, Steps, UnfiredFaults,
+    UnpinnedFaults, Watches, defaults, recent, shown_by, sparse, until,
 };
 use super::search::{Number, Part, Search, Smallest, Stop};
 
@@ -138,24 +138,24 @@ fn settle(search: &mut Search<'_>, bucket: &Bucket) -> Result<(), Stop> {
 
 /// Repeats all reductions until the plan stops changing. The first round removes up to `most` elements at once.
 fn rounds(search: &mut Search<'_>, bucket: &Bucket, mut most: usize) -> Result<(), Stop> {
-    let settings = Settings { usual: usual(search.smallest.plan.seed) };
+    let settings = Settings { defaults: defaults(search.smallest.plan.seed) };
     loop {
         let before = search.smallest.plan.clone();
-        calm(search)?;
+        remove_in_bulk(search)?;
         search.lower(DURATION)?;
         search.clear(&Steps)?;
         search.clear(&Watches)?;
         if bucket.checker != "converge" && takes_long(&search.smallest) {
             search.lower(CONVERGE)?;
         }
-        search.thin(&IdleFaults, most)?;
-        search.thin(&OpenWords, most)?;
+        search.thin(&UnfiredFaults, most)?;
+        search.thin(&UnpinnedFaults, most)?;
         search.thin(&Faults, most)?;
         search.thin(&Clients, most)?;
         search.thin(&Steps, most)?;
         search.thin(&Watches, most)?;
         search.thin(&Skipped, most)?;
-        search.thin(&Habits, most)?;
+        search.thin(&BackgroundTraffic, most)?;
         for number in [MEMBERS, CLIENTS, WATCHERS] {
             search.lower(number)?;
         }
@@ -173,7 +173,7 @@ fn rounds(search: &mut Search<'_>, bucket: &Bucket, mut most: usize) -> Result<(
 }
 
 /// Removes operations in bulk, using few runs, until at most [`BUSY`] remain or no progress is made.
-fn calm(search: &mut Search<'_>) -> Result<(), Stop> {
+fn remove_in_bulk(search: &mut Search<'_>) -> Result<(), Stop> {
     loop {
         let before = Steps.count(&search.smallest);
         if before <= BUSY {

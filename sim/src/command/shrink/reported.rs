@@ -10,22 +10,22 @@ use super::search::Smallest;
 /// 1. The smallest plan with the original converge deadline, which the members need once the bug is fixed.
 /// 2. The same plan with a short deadline, unless the failure is non-convergence. Members that never converge use up
 ///    the whole deadline, so the first run may exceed the time limit.
-/// 3. The larger fallback plans of `way_back`, ending with the one that is known to fail.
+/// 3. The larger fallback plans of `fallbacks`, ending with the one that is known to fail.
 pub(super) fn plans(
-    mut way_back: Vec<Smallest>,
+    mut fallbacks: Vec<Smallest>,
     converge_ns: u64,
     bucket: &Bucket,
 ) -> Vec<Smallest> {
     let within = |converge_ns: u64| {
-        let mut smallest = way_back[0].clone();
+        let mut smallest = fallbacks[0].clone();
         smallest.plan.converge_ns = converge_ns;
         smallest
     };
-    let short_ns = way_back[0].plan.converge_ns.min(LONG_CONVERGE_NS);
+    let short_ns = fallbacks[0].plan.converge_ns.min(LONG_CONVERGE_NS);
     let hasty = (bucket.checker != "converge").then(|| within(short_ns));
     let mut plans = vec![within(converge_ns)];
-    let known = way_back.pop();
-    for further in hasty.into_iter().chain(way_back) {
+    let known = fallbacks.pop();
+    for further in hasty.into_iter().chain(fallbacks) {
         if !plans.contains(&further) {
             plans.push(further);
         }
@@ -40,13 +40,13 @@ mod tests {
     use mettle_scenarios::time::SECOND;
 
     use super::super::found::Found;
-    use super::super::part::usual;
+    use super::super::part::defaults;
     use super::*;
 
     /// Returns the seed and the converge deadline (s) of each plan to try.
     fn tried(seeds: &[u64], checker: &str) -> Vec<(u64, u64)> {
         let smallest = |seed: &u64| Smallest {
-            plan: Plan { seed: *seed, converge_ns: 60 * SECOND, ..usual(1) },
+            plan: Plan { seed: *seed, converge_ns: 60 * SECOND, ..defaults(1) },
             found: Found::default(),
         };
         let bucket = Bucket { checker: checker.to_owned(), clause: String::new() };

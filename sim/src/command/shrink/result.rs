@@ -12,10 +12,10 @@ use mettle_scenarios::Plan;
 use mettle_scenarios::time::{MILLISECOND, written};
 use serde::Serialize;
 
-use super::super::report_folder::{absolute, folder_of, page_at, teach, way};
+use super::super::report_folder::{absolute, add_to_page, folder_of, page_at, relative_path};
 use super::super::repro;
 use super::found::finding;
-use super::left::Left;
+use super::left::PlanSize;
 use super::runs::Runs;
 use super::search::{Smallest, Stop};
 use super::{reported, story, test_text};
@@ -24,7 +24,7 @@ use crate::error::HarnessError;
 use crate::parent::{self, Judged, Program, RunJob, Strike};
 
 /// If the shrink is incomplete, its operations are listed only if there are at most this many.
-const TOLD: usize = 40;
+const LISTED_MAX: usize = 40;
 
 /// The final state of a search.
 pub(super) struct Ending<'a> {
@@ -45,8 +45,8 @@ struct Object<'a> {
     reason: &'a str,
     /// Whether the search finished. If so, every remaining fault and operation is needed.
     complete: bool,
-    before: Left,
-    left: Left,
+    before: PlanSize,
+    left: PlanSize,
     candidates: u64,
     runs: u64,
     wall_seconds: f64,
@@ -62,7 +62,7 @@ struct Object<'a> {
 pub(crate) struct Shrunk {
     /// Whether the search finished.
     pub(in crate::command) complete: bool,
-    pub(crate) left: Left,
+    pub(crate) left: PlanSize,
     /// The output directory, which holds the smallest plan and its report.
     pub(in crate::command) report: String,
     pub(in crate::command) repro: String,
@@ -71,7 +71,7 @@ pub(crate) struct Shrunk {
     pub(super) checker: String,
     /// The size of the original plan.
     #[serde(skip)]
-    pub(super) before: Left,
+    pub(super) before: PlanSize,
     /// Ids of the remaining faults.
     #[serde(skip)]
     pub(super) faults: Vec<u32>,
@@ -88,7 +88,7 @@ pub(crate) struct Shrunk {
 
 /// The data that is embedded in the HTML page of the original run.
 #[derive(Serialize)]
-struct Told<'a> {
+struct PageData<'a> {
     checker: &'a str,
     complete: bool,
     before: String,
@@ -99,9 +99,9 @@ struct Told<'a> {
 
 impl Shrunk {
     /// Adds this result to the HTML page of the original run.
-    pub(super) fn teach(&self, report: &Path) -> Result<(), HarnessError> {
-        let folder = way(folder_of(report), Path::new(&self.report))?;
-        let told = Told {
+    pub(super) fn add_to_page(&self, report: &Path) -> Result<(), HarnessError> {
+        let folder = relative_path(folder_of(report), Path::new(&self.report))?;
+        let data = PageData {
             checker: &self.checker,
             complete: self.complete,
             before: self.before.to_string(),
@@ -109,21 +109,21 @@ impl Shrunk {
             faults: &self.faults,
             page: folder.join("index.html"),
         };
-        teach(report, Lesson::Shrunk, &told)
+        add_to_page(report, Lesson::Shrunk, &data)
     }
 }
 
 impl Ending<'_> {
-    /// Writes the output for the first plan of `way_back` that fails as a full run, and prints the summary.
+    /// Writes the output for the first plan of `fallbacks` that fails as a full run, and prints the summary.
     pub(super) fn write(
         mut self,
-        way_back: Vec<Smallest>,
+        fallbacks: Vec<Smallest>,
         runs: &mut Runs,
         console: Console,
     ) -> Result<Shrunk, HarnessError> {
         let folder = self.folder;
         let program = runs.program();
-        let Judged { verdict, strikes, .. } = self.report(way_back, runs)?;
+        let Judged { verdict, strikes, .. } = self.report(fallbacks, runs)?;
         let found = finding(&verdict.findings, self.bucket).expect("`report` checked for it");
         let scenario = match self.stopped {
             None => story::write(folder, &self.smallest.plan, self.bucket, runs)?,
@@ -155,14 +155,14 @@ impl Ending<'_> {
         if let Some(stop) = self.stopped {
             let _ = write!(page, "\n  {stop}; rerun the command to resume");
         }
-        console.say(page.trim_end());
+        console.text(page.trim_end());
         let shrunk = Shrunk {
             complete: self.stopped.is_none(),
-            left: Left::of(&self.smallest),
+            left: PlanSize::of(&self.smallest),
             report: folder.display().to_string(),
             repro: repro.clone(),
             checker: found.checker.clone(),
-            before: Left::of(self.begin),
+            before: PlanSize::of(self.begin),
             faults: super::part::fault_ids(&self.smallest.plan),
             story,
             page,
@@ -175,8 +175,8 @@ impl Ending<'_> {
             checker: &found.checker,
             reason: &found.reason,
             complete: self.stopped.is_none(),
-            before: Left::of(self.begin),
-            left: Left::of(&self.smallest),
+            before: PlanSize::of(self.begin),
+            left: PlanSize::of(&self.smallest),
             candidates: runs.tried,
             runs: runs.started,
             wall_seconds: runs.clock.elapsed().as_secs_f64(),
@@ -208,9 +208,9 @@ impl Ending<'_> {
     }
 
     /// Runs the fallback plans with a report until one reproduces the failure. All but the last have a timeout.
-    fn report(&mut self, way_back: Vec<Smallest>, runs: &Runs) -> Result<Judged, HarnessError> {
+    fn report(&mut self, fallbacks: Vec<Smallest>, runs: &Runs) -> Result<Judged, HarnessError> {
         let program = runs.program();
-        let plans = reported::plans(way_back, self.begin.plan.converge_ns, self.bucket);
+        let plans = reported::plans(fallbacks, self.begin.plan.converge_ns, self.bucket);
         let mut plans = plans.into_iter().peekable();
         while let Some(tried) = plans.next() {
             let mut job = RunJob::by(program, tried.plan.clone());
@@ -237,7 +237,7 @@ impl Ending<'_> {
             }
         }
         Err(HarnessError::NotTheSame {
-            told: "the shrunk plan passed when it was rerun for the report".to_owned(),
+            data: "the shrunk plan passed when it was rerun for the report".to_owned(),
         })
     }
 
@@ -245,12 +245,12 @@ impl Ending<'_> {
     fn story(&self, strikes: &[Strike], width: usize) -> String {
         let plan = &self.smallest.plan;
         let mut text = String::new();
-        row(&mut text, "before", &Left::of(self.begin).to_string());
-        row(&mut text, "after", &Left::of(&self.smallest).to_string());
+        row(&mut text, "before", &PlanSize::of(self.begin).to_string());
+        row(&mut text, "after", &PlanSize::of(&self.smallest).to_string());
         let mut lines = faults(plan, strikes);
         let operations = operations(self.folder, plan);
         // After a complete search every remaining operation is needed, so list them all.
-        if operations.len() <= TOLD || self.stopped.is_none() {
+        if operations.len() <= LISTED_MAX || self.stopped.is_none() {
             lines.extend(operations);
         }
         lines.sort();
@@ -325,7 +325,7 @@ mod tests {
     use crate::planner;
 
     #[test]
-    fn what_is_left_fits_the_screen() {
+    fn the_timeline_fits_the_screen() {
         let text = "title = 't'\nwhy = 'w'\n[cluster]\n[[fault]]\nkind = 'kill'\nat = '2s'\n\
                     for = '3s'\ntarget = 'm2'\n";
         let scenario = mettle_scenarios::parse("x", "x", text, &[]).unwrap();

@@ -15,8 +15,8 @@ use super::super::sweep::hash;
 use super::clock::Clock;
 use super::found::Found;
 use super::journal::Journal;
-use super::left::Left;
-use super::search::{Candidate, Hit, Smallest, Stop, Trials};
+use super::left::PlanSize;
+use super::search::{Candidate, Evaluator, Hit, Smallest, Stop};
 use super::story::is_readable;
 use crate::console;
 use crate::error::HarnessError;
@@ -86,7 +86,7 @@ impl Runs {
             tried: 0,
             started: 0,
             failed: None,
-            stop: Interrupt::heard()?,
+            stop: Interrupt::install()?,
             bar: console::spinner("{spinner} {pos} tried in {elapsed}; smallest: {msg}"),
         })
     }
@@ -103,7 +103,7 @@ impl Runs {
 
     /// Shows the size of the smallest plan in the progress bar.
     pub(super) fn show(&self, smallest: &Smallest) {
-        self.bar.set_message(Left::of(smallest).to_string());
+        self.bar.set_message(PlanSize::of(smallest).to_string());
     }
 
     /// Clears the progress bar.
@@ -135,7 +135,7 @@ impl Runs {
     }
 
     /// Records a candidate's result, and returns the candidate if it reproduced the failure.
-    fn hear(&mut self, ended: Ended) -> Option<Smallest> {
+    fn record(&mut self, ended: Ended) -> Option<Smallest> {
         let Ended { hash, plan, found, is_new } = ended;
         self.started += u64::from(is_new);
         let kept = found.and_then(|found| {
@@ -161,7 +161,7 @@ impl Runs {
     }
 }
 
-impl Trials for Runs {
+impl Evaluator for Runs {
     fn first(
         &mut self,
         candidates: usize,
@@ -194,7 +194,7 @@ impl Runs {
             &places,
             this.bounds.jobs,
             |place| {
-                if this.stop.asked() || this.is_late() {
+                if this.stop.is_set() || this.is_late() {
                     return ControlFlow::Break(());
                 }
                 let Some(plan) = plan(*place) else { return ControlFlow::Continue(None) };
@@ -213,7 +213,7 @@ impl Runs {
         ends.sort_by_key(|(place, _)| *place);
         let mut hit = None;
         for (place, ended) in ends {
-            let smallest = self.hear(ended);
+            let smallest = self.record(ended);
             if hit.is_none() {
                 hit = smallest.map(|smallest| Hit { place, smallest });
             }
@@ -222,7 +222,7 @@ impl Runs {
             self.tried += hit.place as u64 + 1;
             return Ok(Some(hit));
         }
-        if self.stop.asked() {
+        if self.stop.is_set() {
             return Err(Stop::Asked);
         }
         if self.is_late() {

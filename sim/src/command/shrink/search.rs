@@ -1,7 +1,7 @@
 //! The shrinking primitives: remove elements from a plan and lower its numbers while the run still fails.
 //!
-//! [`Trials`] decides whether a candidate still fails. It returns the first failing candidate in order, so parallelism
-//! does not affect the result.
+//! [`Evaluator`] decides whether a candidate still fails. It returns the first failing candidate in order, so
+//! parallelism does not affect the result.
 
 use std::fmt;
 use std::ops::{Range, RangeInclusive};
@@ -59,7 +59,7 @@ pub(super) struct Hit {
 }
 
 /// Evaluates candidates. Unit tests implement it without running a simulation.
-pub(super) trait Trials {
+pub(super) trait Evaluator {
     /// Returns the first of the candidates that still fails. With `beyond_ns`, each run is cut short that long after
     /// its traffic ends.
     fn first(
@@ -91,7 +91,7 @@ pub(super) struct Number {
 /// The state of a running search.
 pub(super) struct Search<'t> {
     pub(super) smallest: Smallest,
-    trials: &'t mut dyn Trials,
+    evaluator: &'t mut dyn Evaluator,
     /// Time after the expected failure at which runs are cut short (ns); `None` for full runs.
     grace_ns: Option<u64>,
     /// Fallback plans, collected while runs are cut short. The first is known to fail as a full run. Each later one is
@@ -103,8 +103,8 @@ pub(super) struct Search<'t> {
 
 impl<'t> Search<'t> {
     /// Starts a search from a plan whose full run fails.
-    pub(super) fn new(smallest: Smallest, trials: &'t mut dyn Trials) -> Search<'t> {
-        Search { smallest, trials, grace_ns: None, earlier: Vec::new(), seeds: 1 }
+    pub(super) fn new(smallest: Smallest, evaluator: &'t mut dyn Evaluator) -> Search<'t> {
+        Search { smallest, evaluator, grace_ns: None, earlier: Vec::new(), seeds: 1 }
     }
 
     /// Cuts later runs short `grace_ns` after the expected failure. This skips the converge phase, most of a small run.
@@ -114,16 +114,16 @@ impl<'t> Search<'t> {
 
     /// Returns the smallest plan, followed by ever larger fallbacks. Only the last is known to fail as a full run: the
     /// others may have been cut short, and the checker can reach another verdict on the full history.
-    pub(super) fn way_back(&self) -> Vec<Smallest> {
+    pub(super) fn fallbacks(&self) -> Vec<Smallest> {
         std::iter::once(&self.smallest).chain(self.earlier.iter().rev()).cloned().collect()
     }
 
     /// Stops cutting runs short, and falls back to the smallest plan whose full run fails.
     pub(super) fn make_runs_whole(&mut self) -> Result<(), Stop> {
-        let mut doubtful = self.way_back();
+        let mut doubtful = self.fallbacks();
         let known = doubtful.pop().expect("the list includes the smallest plan");
         let plan = |place: usize| Some(doubtful[place].plan.clone());
-        let hit = self.trials.first(doubtful.len(), &plan, None)?;
+        let hit = self.evaluator.first(doubtful.len(), &plan, None)?;
         self.smallest = hit.map_or(known, |hit| hit.smallest);
         self.grace_ns = None;
         self.earlier.clear();
@@ -152,7 +152,7 @@ impl<'t> Search<'t> {
         };
         let late_ns = from.found.at_ns.map(|at_ns| at_ns.saturating_sub(from.plan.duration_ns));
         let beyond_ns = late_ns.zip(self.grace_ns).map(|(late_ns, grace_ns)| late_ns + grace_ns);
-        let hit = self.trials.first(changes * self.seeds, &changed, beyond_ns)?;
+        let hit = self.evaluator.first(changes * self.seeds, &changed, beyond_ns)?;
         let Some(hit) = hit else { return Ok(None) };
         let before = std::mem::replace(&mut self.smallest, hit.smallest);
         let is_far = self.earlier.last().is_none_or(|last| 2 * before.size() < last.size());

@@ -35,8 +35,8 @@ pub(super) fn write(
     // A file from an earlier shrink may belong to another plan.
     let _ = std::fs::remove_file(&file);
     let name = mettle_scenarios::scenario::name_of(&file);
-    let (text, scenario) = match told(plan, bucket, &name, runs.program().probes) {
-        Ok(told) => told,
+    let (text, scenario) = match to_scenario(plan, bucket, &name, runs.program().probes) {
+        Ok(parsed) => parsed,
         Err(error) => {
             return Ok(Err(format!("not written: no scenario can express the plan: {error}")));
         }
@@ -62,12 +62,12 @@ pub(super) fn write(
 
 /// Returns whether the scenario parser accepts the plan's settings and faults.
 pub(super) fn is_readable(plan: &Plan, bucket: &Bucket, probes: &[&str]) -> bool {
-    told(&Plan { tape: None, ..plan.clone() }, bucket, "scenario", probes).is_ok()
+    to_scenario(&Plan { tape: None, ..plan.clone() }, bucket, "scenario", probes).is_ok()
 }
 
 /// Returns the plan's scenario as text and parsed. The parser rejects a fault that starts after the traffic ends, so
 /// the scenario's duration may be longer than the plan's.
-fn told(
+fn to_scenario(
     plan: &Plan,
     bucket: &Bucket,
     name: &str,
@@ -77,7 +77,7 @@ fn told(
     loop {
         let text = tables::text(plan, bucket, duration_ns);
         match mettle_scenarios::parse("scenario.toml", name, &text, probes) {
-            Err(refusal) if doublings < DOUBLINGS && asks_for_time(&refusal) => {
+            Err(refusal) if doublings < DOUBLINGS && needs_longer_traffic(&refusal) => {
                 duration_ns = 2 * duration_ns.max(MILLISECOND);
                 doublings += 1;
             }
@@ -87,7 +87,7 @@ fn told(
 }
 
 /// Returns whether a longer traffic duration may fix a parse error.
-fn asks_for_time(refusal: &LoadError) -> bool {
+fn needs_longer_traffic(refusal: &LoadError) -> bool {
     let LoadError::Wrong(complaint) = refusal else { return false };
     complaint.remedy.contains("raise `duration`")
 }

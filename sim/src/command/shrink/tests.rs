@@ -9,8 +9,8 @@ use mettle_scenarios::time::SECOND;
 use proptest::prelude::*;
 
 use super::found::Found;
-use super::part::{Steps, usual};
-use super::search::{Candidate, Hit, Part as _, Search, Smallest, Stop, Trials};
+use super::part::{Steps, defaults};
+use super::search::{Candidate, Evaluator, Hit, Part as _, Search, Smallest, Stop};
 use super::*;
 
 /// Treats a plan as failing if the predicate `fails` holds for it.
@@ -19,7 +19,7 @@ struct Condition<F> {
     tried: usize,
 }
 
-impl<F: Fn(&Plan) -> bool> Trials for Condition<F> {
+impl<F: Fn(&Plan) -> bool> Evaluator for Condition<F> {
     fn first(
         &mut self,
         candidates: usize,
@@ -79,16 +79,16 @@ fn left(plan: &Plan) -> (BTreeSet<u32>, BTreeSet<u64>) {
 }
 
 fn shrunk(fails: impl Fn(&Plan) -> bool) -> (Plan, usize) {
-    let mut trials = Condition { fails, tried: 0 };
-    let mut search = Search::new(smallest(plan()), &mut trials);
+    let mut evaluator = Condition { fails, tried: 0 };
+    let mut search = Search::new(smallest(plan()), &mut evaluator);
     order::shrink(&mut search, &bucket()).unwrap();
-    (search.smallest.plan, trials.tried)
+    (search.smallest.plan, evaluator.tried)
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
     #[test]
-    fn what_is_needed_is_left_and_nothing_else(
+    fn exactly_the_needed_elements_remain(
         faults in proptest::collection::btree_set(1000u32..1020, 0..4),
         steps in proptest::collection::btree_set(0u64..1000, 0..12),
     ) {
@@ -104,7 +104,7 @@ proptest! {
 }
 
 #[test]
-fn a_busy_run_is_made_calm_before_its_faults_are_tried() {
+fn operations_are_removed_in_bulk_before_faults() {
     let busy = Cell::new(0);
     let count = |plan: &Plan| {
         let (faults, steps) = left(plan);
@@ -137,7 +137,7 @@ fn one_of_several_causes_is_left() {
 }
 
 #[test]
-fn a_prompt_fault_needs_no_operations_that_hold_the_disk_up() {
+fn an_early_fault_needs_no_operations_to_keep_the_disk_busy() {
     let (plan, _) = shrunk(|plan| {
         let (_, steps) = left(plan);
         let last_ns = plan.tape.iter().flat_map(|tape| &tape.steps).map(|step| step.at_ns).max();
@@ -149,17 +149,21 @@ fn a_prompt_fault_needs_no_operations_that_hold_the_disk_up() {
 }
 
 #[test]
-fn settings_that_do_not_matter_are_as_usual() {
+fn irrelevant_settings_are_reset_to_defaults() {
     let mut begin = plan();
     begin.traffic.weights.malformed = 9;
     begin.limits.inbox_events = 3;
     begin.cluster.election_ms = 700;
-    let mut trials = Condition { fails: |plan: &Plan| plan.cluster.election_ms < 1000, tried: 0 };
-    let mut search = Search::new(smallest(begin), &mut trials);
+    let mut evaluator =
+        Condition { fails: |plan: &Plan| plan.cluster.election_ms < 1000, tried: 0 };
+    let mut search = Search::new(smallest(begin), &mut evaluator);
     order::shrink(&mut search, &bucket()).unwrap();
     let plan = search.smallest.plan;
     assert_eq!(plan.cluster.election_ms, 700);
-    assert_eq!((plan.limits, plan.traffic.weights), (usual(7).limits, usual(7).traffic.weights));
+    assert_eq!(
+        (plan.limits, plan.traffic.weights),
+        (defaults(7).limits, defaults(7).traffic.weights)
+    );
 }
 
 /// A truncated run fails if it has step 990; a full run also needs step 980.
@@ -168,7 +172,7 @@ struct Misleading {
     whole_and_busy: usize,
 }
 
-impl Trials for Misleading {
+impl Evaluator for Misleading {
     fn first(
         &mut self,
         candidates: usize,
@@ -192,12 +196,12 @@ fn timed(plan: Plan) -> Smallest {
 }
 
 #[test]
-fn what_is_left_fails_as_a_whole_run() {
-    let mut trials = Misleading::default();
-    let mut search = Search::new(timed(plan()), &mut trials);
+fn the_result_fails_as_a_full_run() {
+    let mut evaluator = Misleading::default();
+    let mut search = Search::new(timed(plan()), &mut evaluator);
     order::shrink(&mut search, &bucket()).unwrap();
     assert_eq!(left(&search.smallest.plan), ([].into(), [980, 990].into()));
-    assert!(trials.whole_and_busy <= 2, "fell back too far: {}", trials.whole_and_busy);
+    assert!(evaluator.whole_and_busy <= 2, "fell back too far: {}", evaluator.whole_and_busy);
 }
 
 #[test]
@@ -212,15 +216,15 @@ fn a_race_that_is_lost_with_one_seed_is_won_with_another() {
 }
 
 #[test]
-fn the_way_back_is_short_and_ends_at_the_first_plan() {
-    let mut trials = Condition { fails: |_: &Plan| true, tried: 0 };
-    let mut search = Search::new(timed(plan()), &mut trials);
+fn fallbacks_are_few_and_end_at_the_first_plan() {
+    let mut evaluator = Condition { fails: |_: &Plan| true, tried: 0 };
+    let mut search = Search::new(timed(plan()), &mut evaluator);
     search.cut_runs_short(SECOND);
     for _ in 0..900 {
         search.take(1, |from, _| Steps.without(from, 0..1)).unwrap();
     }
     let steps = |search: &Search<'_>| -> Vec<usize> {
-        search.way_back().iter().map(|earlier| Steps.count(earlier)).collect()
+        search.fallbacks().iter().map(|earlier| Steps.count(earlier)).collect()
     };
     assert_eq!(steps(&search), [100, 106, 234, 489, 1000]);
     search.make_runs_whole().unwrap();

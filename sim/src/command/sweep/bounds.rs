@@ -46,7 +46,7 @@ impl Bounds {
     /// Starts the clock. `failures` is the number of failures loaded from the checkpoint file.
     pub(super) fn new(args: &SweepArgs, failures: u64) -> Result<Bounds, HarnessError> {
         Ok(Bounds {
-            stop: Interrupt::heard()?,
+            stop: Interrupt::install()?,
             failures: AtomicU64::new(failures),
             max_failures: args.max_failures,
             hours: args.hours,
@@ -65,7 +65,7 @@ impl Bounds {
         let failures = self.failures.load(Ordering::Relaxed);
         let full = self.max_failures.filter(|most| failures >= *most);
         let over = |hours: &f64| self.begun.elapsed() >= Duration::from_secs_f64(hours * 3600.0);
-        let asked = self.stop.asked().then_some(Stopped::Asked);
+        let asked = self.stop.is_set().then_some(Stopped::Asked);
         asked
             .or(full.map(Stopped::MaxFailures))
             .or_else(|| self.hours.filter(over).map(Stopped::Hours))
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn failures_and_time_have_an_end() {
+    fn failure_and_time_limits_stop_a_sweep() {
         let failures = bounds(Some(2), None);
         failures.failed(1);
         assert_eq!(failures.reached(), None);

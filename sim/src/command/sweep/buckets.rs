@@ -22,7 +22,7 @@ use super::shrunk::can_shrink;
 use super::tally::count;
 
 /// Maximum number of buckets with the same check and message that keep a report.
-const REPORTS_ALIKE: usize = 3;
+const REPORTS_PER_MESSAGE: usize = 3;
 
 /// Maximum number of reports per sweep.
 const REPORTS_MAX: usize = 60;
@@ -67,13 +67,13 @@ pub(super) struct Group {
     first: Failure,
     /// The result of shrinking the example, with `--shrink`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) shrunk: Option<Small>,
+    pub(super) shrunk: Option<ShrinkOutcome>,
 }
 
 /// The result of shrinking a bucket's example.
 #[derive(Clone, Debug, Serialize)]
 #[serde(untagged)]
-pub(super) enum Small {
+pub(super) enum ShrinkOutcome {
     /// The shrunk run.
     Run(Box<Shrunk>),
     /// The reason why shrinking failed.
@@ -82,7 +82,7 @@ pub(super) enum Small {
 
 /// The effect of adding a failure to its bucket.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct Placement {
     /// Whether the failure became the bucket's example.
     pub(super) is_first: bool,
     /// A report directory that is no longer needed and should be deleted.
@@ -98,13 +98,13 @@ pub(super) struct Buckets {
     /// The buckets whose example may keep its report.
     reported: Vec<Kind>,
     /// The results of `--shrink` so far.
-    small: BTreeMap<Kind, Small>,
+    small: BTreeMap<Kind, ShrinkOutcome>,
 }
 
 impl Buckets {
     /// Adds a run, if it failed.
-    pub(super) fn add(&mut self, ended: &Ended) -> Place {
-        let Some((verdict, finding)) = ended.finding() else { return Place::default() };
+    pub(super) fn add(&mut self, ended: &Ended) -> Placement {
+        let Some((verdict, finding)) = ended.finding() else { return Placement::default() };
         let mut failure = Failure {
             scenario: ended.scenario.clone(),
             seed: ended.seed,
@@ -120,7 +120,7 @@ impl Buckets {
         let place = match self.kinds.entry(kind) {
             Entry::Vacant(entry) => {
                 entry.insert((1, own));
-                Place { is_first: true, spare: None }
+                Placement { is_first: true, spare: None }
             }
             Entry::Occupied(mut entry) => {
                 let (count, first) = entry.get_mut();
@@ -133,11 +133,11 @@ impl Buckets {
                 if is_first {
                     *first = own;
                 }
-                Place { is_first, spare }
+                Placement { is_first, spare }
             }
         };
         self.failures.push(failure);
-        Place { spare: unwanted.or(place.spare), ..place }
+        Placement { spare: unwanted.or(place.spare), ..place }
     }
 
     /// Returns whether the bucket may keep a report, and reserves a slot for it if the limits allow.
@@ -146,15 +146,15 @@ impl Buckets {
             return true;
         }
         let alike = self.reported.iter().filter(|other| other.bucket == kind.bucket).count();
-        let has_room = alike < REPORTS_ALIKE && self.reported.len() < REPORTS_MAX;
-        if has_room {
+        let has_slot = alike < REPORTS_PER_MESSAGE && self.reported.len() < REPORTS_MAX;
+        if has_slot {
             self.reported.push(kind.clone());
         }
-        has_room
+        has_slot
     }
 
     /// Records the result of shrinking a bucket's example.
-    pub(super) fn shrunk(&mut self, kind: Kind, small: Small) {
+    pub(super) fn shrunk(&mut self, kind: Kind, small: ShrinkOutcome) {
         self.small.insert(kind, small);
     }
 
@@ -183,21 +183,21 @@ pub(super) fn unreported(groups: &[Group]) -> Option<String> {
     let lacking = groups.iter().filter(lacks).count() as u64;
     (lacking > 0).then(|| {
         format!(
-            "no report for {} below: the limits are {REPORTS_ALIKE} reports per message and \
+            "no report for {} below: the limits are {REPORTS_PER_MESSAGE} reports per message and \
              {REPORTS_MAX} per sweep; run a group's `reproduce` command to write its report",
             count(lacking, "failure group")
         )
     })
 }
 
-impl Small {
+impl ShrinkOutcome {
     /// Formats the result as one line of progress output.
     pub(super) fn line(&self, kind: &Kind) -> String {
         match self {
-            Small::Run(shrunk) => {
+            ShrinkOutcome::Run(shrunk) => {
                 format!("shrunk: {}: {}; {}", kind.bucket, shrunk.left, shrunk.repro)
             }
-            Small::None(why) => {
+            ShrinkOutcome::None(why) => {
                 format!("not shrunk: {}: {}", kind.bucket, why.lines().next().unwrap_or_default())
             }
         }
@@ -229,7 +229,7 @@ impl Group {
         }
         row("reproduce", &first.repro);
         match shrunk {
-            Some(Small::Run(shrunk)) => {
+            Some(ShrinkOutcome::Run(shrunk)) => {
                 row("shrunk to", &shrunk.left.to_string());
                 row("run it", &shrunk.repro);
                 row("its report", &page_at(Path::new(&shrunk.report), &kind.bucket.checker));
@@ -237,7 +237,7 @@ impl Group {
                     row("resume", &repro::shrink(Path::new(folder)));
                 }
             }
-            Some(Small::None(why)) => row("not shrunk", why),
+            Some(ShrinkOutcome::None(why)) => row("not shrunk", why),
             None => {}
         }
         entry

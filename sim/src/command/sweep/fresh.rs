@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_day_is_read_in_its_seeds() {
+    fn seeds_of_a_day_start_with_the_date() {
         let days =
             [(0, 19_700_101), (11_016, 20_000_229), (20_453, 20_251_231), (20_454, 20_260_101)];
         for (day, date) in days {

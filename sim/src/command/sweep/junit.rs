@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reason_is_text_whatever_stands_in_it() {
+    fn special_characters_in_a_reason_are_escaped() {
         let mut junit = Junit::default();
         junit.add(&Ended {
             scenario: "test/x".to_owned(),

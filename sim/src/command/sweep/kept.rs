@@ -1,8 +1,8 @@
 //! The checkpoint file of a sweep, in NDJSON.
 //!
-//! The first line is the [`Head`]. Each further line is an [`Ended`], or records why the sweep stopped. A sweep resumes
-//! from its own checkpoint file, and `cargo sim merge` combines the files of several shards. A last line without a
-//! newline was truncated by a crash, so that run is repeated.
+//! The first line is the [`Header`]. Each further line is an [`Ended`], or records why the sweep stopped. A sweep
+//! resumes from its own checkpoint file, and `cargo sim merge` combines the files of several shards. A last line
+//! without a newline was truncated by a crash, so that run is repeated.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -26,7 +26,7 @@ const VERSION: u32 = 1;
 /// The first line of a checkpoint file: the sweep's parameters and build.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Head {
+pub(super) struct Header {
     /// Always [`VERSION`].
     pub(super) version: u32,
     /// Hash of the simulator binary, as 32 hex digits.
@@ -49,18 +49,18 @@ pub(super) struct Head {
     pub(super) plants: Vec<Plant>,
 }
 
-impl Head {
+impl Header {
     /// Builds the header for a sweep by the running binary.
     pub(super) fn new(
         scenarios: BTreeMap<String, String>,
         seeds: &Seeds,
         args: &SweepArgs,
-    ) -> Result<Head, HarnessError> {
+    ) -> Result<Header, HarnessError> {
         let build = hash_of_build()?;
         let (from, to) = (seeds.span().start, seeds.span().end);
         let listed = seeds.has_gaps().then(|| seeds.clone());
         let (shard, same_permille, plants) = (args.shard, args.same.permille(), args.plant.clone());
-        Ok(Head {
+        Ok(Header {
             version: VERSION,
             build,
             scenarios,
@@ -74,8 +74,8 @@ impl Head {
     }
 
     /// Returns whether both headers belong to the same sweep. The shard number and the build may differ.
-    pub(super) fn is_shard_of(&self, other: &Head) -> bool {
-        Head { shard: other.shard, build: other.build.clone(), ..self.clone() } == *other
+    pub(super) fn is_shard_of(&self, other: &Header) -> bool {
+        Header { shard: other.shard, build: other.build.clone(), ..self.clone() } == *other
             && self.shard.of == other.shard.of
     }
 
@@ -101,15 +101,15 @@ pub(in super::super) fn hash_of(path: &Path) -> Result<String, HarnessError> {
 
 /// Returns the hash of the running binary.
 pub(in super::super) fn hash_of_build() -> Result<String, HarnessError> {
-    let bytes = std::fs::read(crate::parent::myself()?);
+    let bytes = std::fs::read(crate::parent::current_binary()?);
     Ok(hash(&bytes.map_err(|cause| HarnessError::NoProgram { cause })?))
 }
 
 /// The contents of a checkpoint file.
 #[derive(Debug)]
-pub(super) struct Kept {
+pub(super) struct Checkpoint {
     /// The sweep's parameters.
-    pub(super) head: Head,
+    pub(super) head: Header,
     /// The finished runs.
     pub(super) ended: Vec<Ended>,
     /// The reason why the sweep stopped, if the last line records one.
@@ -118,7 +118,7 @@ pub(super) struct Kept {
     whole: u64,
 }
 
-impl Kept {
+impl Checkpoint {
     /// Returns the number of runs expected of this shard. Runs that `--hours` cut off do not count.
     pub(super) fn wanted(&self) -> u64 {
         match self.stopped {
@@ -129,7 +129,7 @@ impl Kept {
 }
 
 /// Reads a checkpoint file.
-pub(super) fn read(path: &Path) -> Result<Kept, HarnessError> {
+pub(super) fn read(path: &Path) -> Result<Checkpoint, HarnessError> {
     let text = std::fs::read_to_string(path)
         .map_err(|cause| HarnessError::Path { path: path.to_owned(), cause })?;
     let whole = text.rfind('\n').map_or(0, |at| at + 1);
@@ -140,7 +140,7 @@ pub(super) fn read(path: &Path) -> Result<Kept, HarnessError> {
     };
     let mut lines = text[..whole].lines().enumerate();
     let (_, first) = lines.next().unwrap_or_default();
-    let head: Head = serde_json::from_str(first).map_err(|cause| wrong(1, cause))?;
+    let head: Header = serde_json::from_str(first).map_err(|cause| wrong(1, cause))?;
     let (mut ended, mut stopped) = (Vec::new(), None);
     for (at, line) in lines {
         stopped = serde_json::from_str(line).ok().map(|End { stopped }| stopped);
@@ -148,19 +148,22 @@ pub(super) fn read(path: &Path) -> Result<Kept, HarnessError> {
             ended.push(serde_json::from_str(line).map_err(|cause| wrong(at + 1, cause))?);
         }
     }
-    Ok(Kept { head, ended, stopped, whole: whole as u64 })
+    Ok(Checkpoint { head, ended, stopped, whole: whole as u64 })
 }
 
 /// Appends to a checkpoint file.
 #[derive(Debug)]
-pub(super) struct Keeper {
+pub(super) struct CheckpointWriter {
     file: File,
     path: PathBuf,
 }
 
-impl Keeper {
+impl CheckpointWriter {
     /// Creates or reopens a checkpoint file, and returns the runs that it already has. Rejects another sweep's file.
-    pub(super) fn open(path: &Path, head: &Head) -> Result<(Keeper, Vec<Ended>), HarnessError> {
+    pub(super) fn open(
+        path: &Path,
+        head: &Header,
+    ) -> Result<(CheckpointWriter, Vec<Ended>), HarnessError> {
         let failed = |cause| HarnessError::KeptUnwritten { path: path.to_owned(), cause };
         if let Some(folder) = path.parent() {
             std::fs::create_dir_all(folder).map_err(failed)?;
@@ -175,7 +178,7 @@ impl Keeper {
             .map_err(failed)?;
         let mut byte = [0];
         if file.read(&mut byte).map_err(failed)? == 0 {
-            let mut keeper = Keeper { file, path: path.to_owned() };
+            let mut keeper = CheckpointWriter { file, path: path.to_owned() };
             keeper.line(head)?;
             return Ok((keeper, Vec::new()));
         }
@@ -185,7 +188,7 @@ impl Keeper {
         }
         file.set_len(kept.whole).map_err(failed)?;
         file.seek(SeekFrom::End(0)).map_err(failed)?;
-        Ok((Keeper { file, path: path.to_owned() }, kept.ended))
+        Ok((CheckpointWriter { file, path: path.to_owned() }, kept.ended))
     }
 
     /// Appends the result of one run.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use super::kept::{self, Head, Kept};
+use super::kept::{self, Checkpoint, Header};
 use super::tally::{Tally, count};
 use crate::args::MergeArgs;
 use crate::console::Console;
@@ -13,7 +13,7 @@ use crate::share::Shard;
 /// Reads the checkpoint files, and prints the combined summary and any missing or incomplete shards.
 pub(crate) fn merge(args: &MergeArgs) -> Result<u8, HarnessError> {
     let console = Console::new(args.json);
-    let mut shares: BTreeMap<Shard, Kept> = BTreeMap::new();
+    let mut shares: BTreeMap<Shard, Checkpoint> = BTreeMap::new();
     let first = &args.files[0];
     for file in &args.files {
         let kept = kept::read(file)?;
@@ -49,12 +49,12 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<u8, HarnessError> {
         tally.add(ended);
     }
     let summary = tally.summary();
-    console.say(&summary.page());
+    console.text(&summary.page());
     for line in &page {
-        console.say(line);
+        console.text(line);
     }
     for group in &summary.buckets {
-        console.say(&group.entry());
+        console.text(&group.entry());
     }
     console.object(&summary)?;
     tally.write_junit(args.junit.as_ref())?;
@@ -62,19 +62,19 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<u8, HarnessError> {
 }
 
 /// Returns the number of runs expected of all shards, including those whose files are missing.
-fn wanted(shares: &BTreeMap<Shard, Kept>) -> u64 {
+fn wanted(shares: &BTreeMap<Shard, Checkpoint>) -> u64 {
     let Some((shard, kept)) = shares.first_key_value() else { return 0 };
     let of = shard.of;
     let share = |number| {
         let shard = Shard { number, of };
-        let missing = || Head { shard, ..kept.head.clone() }.runs();
-        shares.get(&shard).map_or_else(missing, Kept::wanted)
+        let missing = || Header { shard, ..kept.head.clone() }.runs();
+        shares.get(&shard).map_or_else(missing, Checkpoint::wanted)
     };
     (1..=of).map(share).fold(0, u64::saturating_add)
 }
 
 /// Returns notices about shards that are missing, stopped early, or come from different builds.
-fn pages(first: &Path, shares: &BTreeMap<Shard, Kept>) -> Vec<String> {
+fn pages(first: &Path, shares: &BTreeMap<Shard, Checkpoint>) -> Vec<String> {
     let mut lines = Vec::new();
     let of = shares.keys().next().map_or(0, |shard| shard.of);
     for number in 1..=of {

@@ -29,20 +29,20 @@ use crate::parent::{self, RunEnd, RunJob};
 use crate::share::Shard;
 use bounds::{Bounds, Stopped};
 use ended::Ended;
-use kept::{Head, Keeper};
+use kept::{CheckpointWriter, Header};
 pub(super) use kept::{hash, hash_of, hash_of_build};
 pub(crate) use merge::merge;
-use shrunk::{Done, Waiting, Work};
-use story::Story;
+use shrunk::{Done, ShrinkQueue, Work};
+use story::SweepInput;
 use tally::Tally;
 pub(super) use tally::count;
 
 /// Runs all seeds of all scenarios, or one shard of these runs.
 pub(crate) fn sweep(args: &SweepArgs) -> Result<u8, HarnessError> {
     let console = Console::new(args.json);
-    let stories = story::stories(&args.scenarios)?;
+    let inputs = story::inputs(&args.scenarios)?;
     let seeds = fresh::seeds(args)?;
-    let all = seeds.count().saturating_mul(stories.len() as u64);
+    let all = seeds.count().saturating_mul(inputs.len() as u64);
     let mut tally =
         Tally::new(args.shard.share(all), seeds.span().start).with_junit(args.junit.as_ref());
     tally.listed = seeds.has_gaps().then(|| seeds.to_string());
@@ -51,41 +51,41 @@ pub(crate) fn sweep(args: &SweepArgs) -> Result<u8, HarnessError> {
     let mut done = BTreeSet::new();
     let mut keeper = None;
     if let Some(file) = &args.keep {
-        let head = Head::new(files(&stories)?, &seeds, args)?;
-        let (opened, ended) = Keeper::open(file, &head)?;
+        let head = Header::new(files(&inputs)?, &seeds, args)?;
+        let (opened, ended) = CheckpointWriter::open(file, &head)?;
         for ended in ended {
             tally.add(&ended);
             done.insert((ended.scenario, ended.seed));
         }
         if !done.is_empty() {
             let (file, done) = (file.display(), count(done.len() as u64, "run"));
-            console.say(&format!("resuming from {file}: {done} already done"));
+            console.text(&format!("resuming from {file}: {done} already done"));
         }
         keeper = Some(opened);
     }
     let jobs = args.jobs.map_or_else(parent::cores, usize::from);
     let time = args.hours.map_or_else(String::new, |hours| format!(" or {hours} h"));
-    console.say(&format!(
+    console.text(&format!(
         "sim=on {}, seeds {seeds}, {}{time}, {jobs} at a time",
-        count(stories.len() as u64, "scenario"),
+        count(inputs.len() as u64, "scenario"),
         count(tally.left(), "run"),
     ));
-    let runs = pairs(stories.len(), seeds, args.shard)
-        .filter(|(story, seed)| !done.contains(&(stories[*story].name.clone(), *seed)));
-    let unkept = run_all(args, &stories, runs, &mut tally, keeper.as_mut(), console);
+    let runs = pairs(inputs.len(), seeds, args.shard)
+        .filter(|(story, seed)| !done.contains(&(inputs[*story].name.clone(), *seed)));
+    let written = run_all(args, &inputs, runs, &mut tally, keeper.as_mut(), console);
     let mut summary = tally.summary();
-    if args.shrink && unkept.is_ok() && !tally.was_asked_to_stop() {
+    if args.shrink && written.is_ok() && !tally.was_interrupted() {
         shrunk::shrink_rest(&mut summary.buckets, jobs, console)?;
     }
-    console.say(&summary.page());
-    if let Some(hint) = tally.hint(args.keep.is_some()).filter(|_| unkept.is_ok()) {
-        console.say(&format!("  {hint}"));
+    console.text(&summary.page());
+    if let Some(hint) = tally.hint(args.keep.is_some()).filter(|_| written.is_ok()) {
+        console.text(&format!("  {hint}"));
     }
     for group in &summary.buckets {
-        console.say(&group.entry());
+        console.text(&group.entry());
     }
     tally.write_junit(args.junit.as_ref())?;
-    unkept?;
+    written?;
     console.object(&summary)?;
     Ok(tally.exit_code())
 }
@@ -93,27 +93,27 @@ pub(crate) fn sweep(args: &SweepArgs) -> Result<u8, HarnessError> {
 /// Executes runs until all are done, a limit is reached, or writing the checkpoint file fails.
 fn run_all(
     args: &SweepArgs,
-    stories: &[Story],
+    inputs: &[SweepInput],
     runs: impl Iterator<Item = (usize, u64)> + Send,
     tally: &mut Tally,
-    mut keeper: Option<&mut Keeper>,
+    mut keeper: Option<&mut CheckpointWriter>,
     console: Console,
 ) -> Result<(), HarnessError> {
     let jobs = args.jobs.map_or_else(parent::cores, usize::from);
     let bounds = Bounds::new(args, tally.failed())?;
     let bar = bar(tally.left());
-    let mut unkept = Ok(());
+    let mut written = Ok(());
     let mut stopped = None;
-    let waiting = Waiting::new(jobs);
+    let waiting = ShrinkQueue::new(jobs);
     parent::each(
         waiting.between(runs),
         jobs,
         |work| {
-            waiting.give_way();
+            waiting.wait_for_shrink();
             match (bounds.reached(), work) {
                 (Some(stopped), _) => Err(stopped),
                 (None, Work::Run(story, seed)) => {
-                    Ok(Done::Run(Box::new(one(&stories[story], seed, args))))
+                    Ok(Done::Run(Box::new(one(&inputs[story], seed, args))))
                 }
                 (None, Work::Shrink(example)) => Ok(waiting.shrink(example)),
             }
@@ -122,7 +122,7 @@ fn run_all(
             let mut ended = match done {
                 Ok(Done::Run(ended)) => ended,
                 Ok(Done::Shrunk(kind, small)) => {
-                    bar.suspend(|| console.say(&small.line(&kind)));
+                    bar.suspend(|| console.text(&small.line(&kind)));
                     tally.shrunk(kind, small);
                     waiting.over();
                     return true;
@@ -136,24 +136,24 @@ fn run_all(
                     return false;
                 }
             };
-            let is_first = sort_in(tally, &mut ended);
+            let is_first = record_run(tally, &mut ended);
             bounds.failed(tally.failed());
             if let Some(line) = ended.failure_line().filter(|_| is_first) {
-                bar.suspend(|| console.say(&line));
+                bar.suspend(|| console.text(&line));
                 if args.shrink {
                     waiting.add(&ended);
                 }
             }
             if let Some(Err(error)) = keeper.as_mut().map(|keeper| keeper.keep(&ended)) {
-                unkept = Err(error);
+                written = Err(error);
             }
             bar.set_message(tally.brief());
             bar.inc(1);
-            unkept.is_ok()
+            written.is_ok()
         },
     );
     bar.finish_and_clear();
-    unkept?;
+    written?;
     if let Some(stopped) = stopped {
         tally.stop(stopped);
         keeper.map_or(Ok(()), |keeper| keeper.stop(stopped))?;
@@ -163,7 +163,7 @@ fn run_all(
 
 /// Adds a run to the tally and deletes any report that this makes redundant. Returns whether the run became its
 /// bucket's example.
-fn sort_in(tally: &mut Tally, ended: &mut Ended) -> bool {
+fn record_run(tally: &mut Tally, ended: &mut Ended) -> bool {
     let place = tally.add(ended);
     if let Some(folder) = place.spare {
         // The output, the shrink queue and the checkpoint file must not refer to the deleted report.
@@ -175,21 +175,21 @@ fn sort_in(tally: &mut Tally, ended: &mut Ended) -> bool {
 }
 
 /// Returns the hash of each scenario's file, by scenario name.
-fn files(stories: &[Story]) -> Result<BTreeMap<String, String>, HarnessError> {
-    let hashed = |story: &Story| Ok((story.name.clone(), kept::hash_of(&story.path)?));
-    stories.iter().map(hashed).collect()
+fn files(inputs: &[SweepInput]) -> Result<BTreeMap<String, String>, HarnessError> {
+    let hashed = |story: &SweepInput| Ok((story.name.clone(), kept::hash_of(&story.path)?));
+    inputs.iter().map(hashed).collect()
 }
 
 /// Returns the shard's (scenario index, seed) pairs, ordered by seed so that an early stop still covers all scenarios.
-fn pairs(stories: usize, seeds: Seeds, shard: Shard) -> impl Iterator<Item = (usize, u64)> + Send {
-    let all = seeds.all().flat_map(move |seed| (0..stories).map(move |story| (story, seed)));
+fn pairs(inputs: usize, seeds: Seeds, shard: Shard) -> impl Iterator<Item = (usize, u64)> + Send {
+    let all = seeds.all().flat_map(move |seed| (0..inputs).map(move |story| (story, seed)));
     let own = (0..).zip(all).filter(move |(place, _)| shard.has(*place));
     own.map(|(_, run)| run)
 }
 
 /// Executes one run. A failing run is repeated to write its report. A passing run that `--same` samples is repeated in
 /// a different environment.
-fn one(story: &Story, seed: u64, args: &SweepArgs) -> Ended {
+fn one(story: &SweepInput, seed: u64, args: &SweepArgs) -> Ended {
     let (plan, again) = story.plan(seed, &args.plant);
     let report = report_below(args.report_dir.as_deref(), &plan);
     let mut job = RunJob::new(plan);
@@ -215,14 +215,15 @@ fn repeated(plan: &mettle_scenarios::Plan, first: RunEnd) -> Vec<RunEnd> {
     if let (Ok(one), Ok(other)) = (&first.verdict, &second.verdict)
         && one != other
     {
-        let told = twice::run(plan).map_or_else(|error| error.to_string(), |twice| twice.told());
+        let told =
+            twice::run(plan).map_or_else(|error| error.to_string(), |twice| twice.describe());
         second.verdict = Err(HarnessError::NotTheSame { told });
     }
     vec![first, second]
 }
 
 fn bar(runs: u64) -> ProgressBar {
-    if !console::watched() {
+    if !console::stderr_is_terminal() {
         return ProgressBar::hidden();
     }
     let style = ProgressStyle::with_template("{bar:30} {pos}/{len} {msg} ({eta} left)")

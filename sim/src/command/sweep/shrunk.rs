@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::{Mutex, MutexGuard};
 
 use super::super::shrink;
-use super::buckets::{Group, Kind, Small};
+use super::buckets::{Group, Kind, ShrinkOutcome};
 use super::ended::Ended;
 use super::tally::count;
 use crate::console::Console;
@@ -28,7 +28,7 @@ pub(super) enum Done {
     /// A finished run.
     Run(Box<Ended>),
     /// A finished shrink of this bucket's example.
-    Shrunk(Kind, Small),
+    Shrunk(Kind, ShrinkOutcome),
 }
 
 /// A bucket's example that is queued for shrinking.
@@ -40,7 +40,7 @@ pub(super) struct Example {
 }
 
 /// The queue of examples to shrink.
-pub(super) struct Waiting {
+pub(super) struct ShrinkQueue {
     queue: Mutex<Queue>,
     /// Number of parallel runs of the sweep.
     jobs: usize,
@@ -56,10 +56,10 @@ struct Queue {
     is_busy: bool,
 }
 
-impl Waiting {
+impl ShrinkQueue {
     /// Creates an empty queue for a sweep with `jobs` parallel runs.
-    pub(super) fn new(jobs: usize) -> Waiting {
-        Waiting { queue: Mutex::default(), jobs, all_jobs: Mutex::default() }
+    pub(super) fn new(jobs: usize) -> ShrinkQueue {
+        ShrinkQueue { queue: Mutex::default(), jobs, all_jobs: Mutex::default() }
     }
 
     /// Shrinks an example.
@@ -71,7 +71,7 @@ impl Waiting {
     }
 
     /// Blocks while a shrink is using all jobs.
-    pub(super) fn give_way(&self) {
+    pub(super) fn wait_for_shrink(&self) {
         drop(self.all_jobs.lock());
     }
 
@@ -129,10 +129,10 @@ pub(super) fn can_shrink(verdict: &str) -> bool {
     ["broken", "no_convergence"].contains(&verdict)
 }
 
-fn small(report: &str, checker: &str, jobs: usize) -> Small {
+fn small(report: &str, checker: &str, jobs: usize) -> ShrinkOutcome {
     match shrink::quietly(Path::new(report), checker, jobs, shrink::TIME) {
-        Ok(shrunk) => Small::Run(Box::new(shrunk)),
-        Err(error) => Small::None(error.to_string()),
+        Ok(shrunk) => ShrinkOutcome::Run(Box::new(shrunk)),
+        Err(error) => ShrinkOutcome::None(error.to_string()),
     }
 }
 
@@ -142,17 +142,17 @@ pub(super) fn shrink_rest(
     jobs: usize,
     console: Console,
 ) -> Result<(), HarnessError> {
-    let stop = Interrupt::heard()?;
+    let stop = Interrupt::install()?;
     let mut groups: Vec<&mut Group> =
         groups.iter_mut().filter(|group| group.to_shrink().is_some()).collect();
     if !groups.is_empty() {
         let (first, seconds) = (count(groups.len() as u64, "failure"), shrink::TIME.as_secs());
-        console.say(&format!("shrinking {first}, for at most {seconds} s each"));
+        console.text(&format!("shrinking {first}, for at most {seconds} s each"));
     }
     for group in &mut groups {
-        let Some((report, checker)) = group.to_shrink().filter(|_| !stop.asked()) else { break };
+        let Some((report, checker)) = group.to_shrink().filter(|_| !stop.is_set()) else { break };
         let small = small(report, checker, jobs);
-        console.say(&small.line(&group.kind));
+        console.text(&small.line(&group.kind));
         group.shrunk = Some(small);
     }
     Ok(())
@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     fn one_example_of_each_bucket_takes_the_place_of_a_run() {
-        let waiting = Waiting::new(2);
+        let waiting = ShrinkQueue::new(2);
         let mut work = waiting.between((0..9).map(|seed| (0, seed)));
         let mut next = || match work.next() {
             Some(Work::Run(_, seed)) => format!("run {seed}"),

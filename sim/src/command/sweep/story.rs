@@ -6,13 +6,13 @@ use mettle_scenarios::file::is_plan;
 use mettle_scenarios::planted::Plant;
 use mettle_scenarios::{Plan, Scenario, name_of};
 
-use super::super::chosen::{kept_plan, scenarios};
+use super::super::chosen::{load_plan, scenarios};
 use super::super::repro;
 use crate::error::HarnessError;
 use crate::planner;
 
 /// One input of a sweep: a scenario or a plan, with its file.
-pub(super) struct Story {
+pub(super) struct SweepInput {
     pub(super) path: PathBuf,
     /// The name shown in the sweep's results.
     pub(super) name: String,
@@ -26,27 +26,27 @@ enum Source {
 }
 
 /// Loads the inputs that the arguments name, sorted by name so that all shards number the runs identically.
-pub(super) fn stories(words: &[String]) -> Result<Vec<Story>, HarnessError> {
+pub(super) fn inputs(words: &[String]) -> Result<Vec<SweepInput>, HarnessError> {
     let (plans, others): (Vec<String>, Vec<String>) =
         words.iter().cloned().partition(|word| is_plan(Path::new(word)));
-    let mut all: Vec<Story> = scenarios(&others)?
+    let mut all: Vec<SweepInput> = scenarios(&others)?
         .into_iter()
-        .map(|(path, it)| Story {
+        .map(|(path, it)| SweepInput {
             path,
             name: it.name.clone(),
             source: Source::Scenario(Box::new(it)),
         })
         .collect();
     for file in plans {
-        let (source, path) = (Source::Plan(Box::new(kept_plan(&file)?)), PathBuf::from(file));
-        all.push(Story { name: name_of(&path), path, source });
+        let (source, path) = (Source::Plan(Box::new(load_plan(&file)?)), PathBuf::from(file));
+        all.push(SweepInput { name: name_of(&path), path, source });
     }
     all.sort_by(|a, b| a.name.cmp(&b.name));
     all.dedup_by(|a, b| a.name == b.name);
     Ok(all)
 }
 
-impl Story {
+impl SweepInput {
     /// Returns the plan for a seed, and the command that reproduces its run.
     pub(super) fn plan(&self, seed: u64, plants: &[Plant]) -> (Plan, String) {
         match &self.source {

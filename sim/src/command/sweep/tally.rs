@@ -10,7 +10,7 @@ use mettle_checker::build::Build;
 use mettle_reports::verdict::{FaultCount, Status, Verdict};
 
 use super::bounds::Stopped;
-use super::buckets::{Buckets, Kind, Place, Small};
+use super::buckets::{Buckets, Kind, Placement, ShrinkOutcome};
 use super::ended::{Ended, Judged};
 use super::junit::Junit;
 use super::unreached::{EVERYTHING, Unreached};
@@ -72,7 +72,7 @@ impl Tally {
     }
 
     /// Returns whether the sweep was stopped by Ctrl-C or SIGTERM.
-    pub(super) fn was_asked_to_stop(&self) -> bool {
+    pub(super) fn was_interrupted(&self) -> bool {
         self.stopped == Some(Stopped::Asked)
     }
 
@@ -87,7 +87,7 @@ impl Tally {
     }
 
     /// Counts one run.
-    pub(super) fn add(&mut self, ended: &Ended) -> Place {
+    pub(super) fn add(&mut self, ended: &Ended) -> Placement {
         self.runs += 1;
         self.runs_of_everything += u64::from(ended.scenario == EVERYTHING);
         self.seeds.end = self.seeds.end.max(ended.seed.saturating_add(1));
@@ -105,7 +105,7 @@ impl Tally {
     }
 
     /// Records the result of shrinking a bucket's example.
-    pub(super) fn shrunk(&mut self, kind: Kind, small: Small) {
+    pub(super) fn shrunk(&mut self, kind: Kind, small: ShrinkOutcome) {
         self.buckets.shrunk(kind, small);
     }
 

@@ -64,9 +64,9 @@ impl Unreached {
         examined: &BTreeMap<String, u64>,
         seen: &BTreeMap<String, u64>,
     ) -> Unreached {
-        let looked_at_nothing =
+        let has_no_case =
             |name: &&String| examined[*name] == 0 && !RECORDED_ELSEWHERE.contains(&name.as_str());
-        let guarantees: Vec<String> = examined.keys().filter(looked_at_nothing).cloned().collect();
+        let guarantees: Vec<String> = examined.keys().filter(has_no_case).cloned().collect();
         let rules = checks::all().map(|check| checks::long_name(check.rule));
         let served = REFUSALS.iter().map(|(_, text)| *text);
         let refusals = served
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn many_runs_must_have_met_each_demand() {
+    fn a_long_sweep_requires_coverage() {
         let none = counts(&[]);
         let unreached = Unreached::of(&none, &counts(&[("lease", 0)]), &none);
         assert!(unreached.clone().missing(199).is_empty());
@@ -174,12 +174,12 @@ mod tests {
     }
 
     #[test]
-    fn the_demanded_probe_is_one_of_the_server() {
+    fn the_required_probe_exists() {
         assert!(NAMES.contains(&CHUNKED));
     }
 
     #[test]
-    fn what_has_a_count_is_not_listed() {
+    fn covered_items_are_not_listed() {
         let probes = counts(&[("wal synced", 3)]);
         let examined = counts(&[("lease", 0), ("header", 9), ("watch.is_create", 0)]);
         let seen = counts(&[("watch fragment", 1), ("refused etcdserver: key is not provided", 1)]);

@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_says_what_was_not_caught() {
+    fn a_missed_bug_is_marked_not_caught() {
         let bug: Bug = "R2".parse().unwrap();
         let line = |starts: &[Runs]| {
             let measured = measured(starts);

@@ -19,7 +19,7 @@ const VERSION: u32 = 1;
 /// All measurements for one scenario.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Kept {
+struct Measurements {
     /// Always [`VERSION`].
     version: u32,
     scenario: String,
@@ -35,7 +35,7 @@ pub(super) struct Measured {
     /// The search from each starting seed, numbered from 1.
     pub(super) starts: BTreeMap<u64, Start>,
     /// The shrunk run that catches the bug.
-    pub(super) small: Option<Small>,
+    pub(super) small: Option<ShrunkRun>,
 }
 
 /// The search through consecutive seeds from one starting seed.
@@ -69,7 +69,7 @@ pub(super) struct Caught {
 /// The size of a shrunk run that catches a bug.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Small {
+pub(super) struct ShrunkRun {
     pub(super) faults: u64,
     pub(super) operations: u64,
     /// Whether shrinking finished, so that every remaining fault and operation is needed.
@@ -80,7 +80,7 @@ pub(super) struct Small {
     pub(super) report: PathBuf,
 }
 
-impl fmt::Display for Small {
+impl fmt::Display for ShrunkRun {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (faults, operations) =
             (count(self.faults, "fault"), count(self.operations, "operation"));
@@ -100,29 +100,29 @@ struct Clean {
 
 /// An open checkpoint file.
 #[derive(Debug)]
-pub(super) struct Keeper {
+pub(super) struct Checkpoint {
     path: PathBuf,
     build: String,
-    kept: Kept,
+    kept: Measurements,
 }
 
-impl Keeper {
+impl Checkpoint {
     /// Loads a scenario's checkpoint file, or starts an empty one.
-    pub(super) fn open(scenario: &Path, name: &str) -> Result<Keeper, HarnessError> {
+    pub(super) fn open(scenario: &Path, name: &str) -> Result<Checkpoint, HarnessError> {
         let program = hash_of_build()?;
         let build = hash(format!("{program} {}", hash_of(scenario)?).as_bytes());
         let path = Path::new(FOLDER).join(name.replace('/', "-") + ".json");
-        Keeper::read(path, build, name)
+        Checkpoint::read(path, build, name)
     }
 
-    fn read(path: PathBuf, build: String, name: &str) -> Result<Keeper, HarnessError> {
+    fn read(path: PathBuf, build: String, name: &str) -> Result<Checkpoint, HarnessError> {
         let mut kept = if path.exists() {
             let text = std::fs::read_to_string(&path)
                 .map_err(|cause| HarnessError::Path { path: path.clone(), cause })?;
             serde_json::from_str(&text)
                 .map_err(|cause| HarnessError::MeasuredUnreadable { path: path.clone(), cause })?
         } else {
-            Kept {
+            Measurements {
                 version: VERSION,
                 scenario: name.to_owned(),
                 bugs: BTreeMap::new(),
@@ -132,7 +132,7 @@ impl Keeper {
         if kept.clean.build != build {
             kept.clean = Clean { build: build.clone(), passes: BTreeMap::new() };
         }
-        Ok(Keeper { path, build, kept })
+        Ok(Checkpoint { path, build, kept })
     }
 
     /// Returns the path of the file.
@@ -167,7 +167,7 @@ impl Keeper {
     }
 
     /// Saves the shrunk run of a bug.
-    pub(super) fn keep_small(&mut self, bug: Bug, small: Small) -> Result<(), HarnessError> {
+    pub(super) fn keep_small(&mut self, bug: Bug, small: ShrunkRun) -> Result<(), HarnessError> {
         self.kept.bugs.entry(bug).or_default().small = Some(small);
         self.write()
     }
@@ -200,18 +200,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_measured_is_there_again_and_counts_for_its_build() {
+    fn measurements_persist_and_depend_on_the_build() {
         let folder = std::env::temp_dir().join(format!("mettle-planted-{}", std::process::id()));
         let path = folder.join("x.json");
-        let open = |build: &str| Keeper::read(path.clone(), build.to_owned(), "x").unwrap();
+        let open = |build: &str| Checkpoint::read(path.clone(), build.to_owned(), "x").unwrap();
         let (caught, hunted): (Bug, Bug) = ("R2".parse().unwrap(), "C1".parse().unwrap());
-        let mut keeper = open("a");
-        let half = Start { runs: 7, ..keeper.start(hunted, 1) };
+        let mut checkpoint = open("a");
+        let half = Start { runs: 7, ..checkpoint.start(hunted, 1) };
         let catch = Caught { seed: 3, checker: "c".to_owned(), reason: "r".to_owned() };
-        let whole = Start { runs: 3, caught: Some(catch), ..keeper.start(caught, 1) };
-        keeper.keep_clean(3, true);
-        keeper.keep(hunted, 1, &half).unwrap();
-        keeper.keep(caught, 1, &whole).unwrap();
+        let whole = Start { runs: 3, caught: Some(catch), ..checkpoint.start(caught, 1) };
+        checkpoint.keep_clean(3, true);
+        checkpoint.keep(hunted, 1, &half).unwrap();
+        checkpoint.keep(caught, 1, &whole).unwrap();
         let again = open("a");
         assert_eq!((again.start(hunted, 1), again.start(caught, 1)), (half, whole.clone()));
         assert_eq!(again.is_clean(3), Some(true));
@@ -219,7 +219,7 @@ mod tests {
         assert_eq!((other.start(hunted, 1).runs, other.start(caught, 1)), (0, whole));
         assert_eq!(other.is_clean(3), None);
         std::fs::write(&path, "{").unwrap();
-        let refused = Keeper::read(path.clone(), "a".to_owned(), "x").unwrap_err().to_string();
+        let refused = Checkpoint::read(path.clone(), "a".to_owned(), "x").unwrap_err().to_string();
         assert!(refused.contains("remedy: remove the file"), "{refused}");
         std::fs::remove_dir_all(folder).unwrap();
     }

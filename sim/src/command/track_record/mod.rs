@@ -31,8 +31,8 @@ use crate::console::{self, Console};
 use crate::error::HarnessError;
 use crate::parent::Interrupt;
 use figures::Figures;
-use kept::{Keeper, Measured};
-use start::Hunt;
+use kept::{Checkpoint, Measured};
+use start::BugSearch;
 
 /// Default scenario to search.
 const SCENARIO: &str = "swarm/everything";
@@ -59,15 +59,15 @@ pub(super) fn track_record(args: &PlantedArgs, starts: u64) -> Result<u8, Harnes
     let console = Console::new(args.hunt.json);
     let word = args.hunt.scenario.as_deref().unwrap_or(SCENARIO);
     let (path, scenario) = one_scenario(word)?;
-    let mut keeper = Keeper::open(&path, &scenario.name)?;
-    let stop = Interrupt::heard()?;
-    console.say(&format!(
+    let mut checkpoint = Checkpoint::open(&path, &scenario.name)?;
+    let stop = Interrupt::install()?;
+    console.text(&format!(
         "sim=on {}, {}\n  {}",
         scenario.name,
-        keeper.path().display(),
+        checkpoint.path().display(),
         figures::HEAD
     ));
-    let hunt = |bug| Hunt {
+    let hunt = |bug| BugSearch {
         bug,
         scenario: &scenario,
         most: args.hunt.max_seeds.unwrap_or(RUNS),
@@ -78,12 +78,12 @@ pub(super) fn track_record(args: &PlantedArgs, starts: u64) -> Result<u8, Harnes
     for bug in args.hunt.chosen() {
         let hunt = hunt(bug);
         for number in 1..=starts {
-            hunt.go_on(number, &mut keeper)?;
+            hunt.resume(number, &mut checkpoint)?;
         }
-        if args.shrink && !stop.asked() {
-            small::make_small(&hunt, &mut keeper)?;
+        if args.shrink && !stop.is_set() {
+            small::shrink_first_catch(&hunt, &mut checkpoint)?;
         }
-        let measured = keeper.measured(bug);
+        let measured = checkpoint.measured(bug);
         // The result of an unfinished shrink must not replace an existing saved plan.
         if let Some(small) = &measured.small
             && args.record
@@ -94,15 +94,15 @@ pub(super) fn track_record(args: &PlantedArgs, starts: u64) -> Result<u8, Harnes
         }
         let figures = Figures::of(&measured);
         if !measured.starts.is_empty() {
-            console.say(&format!("  {}", figures.line(bug, &measured)));
+            console.text(&format!("  {}", figures.line(bug, &measured)));
         }
         rows.push(Row { bug, figures, measured });
     }
     if args.record {
-        page::write(&keeper)?;
+        page::write(&checkpoint)?;
     }
     console.object(&Object { scenario: &scenario.name, bugs: &rows })?;
-    if stop.asked() {
+    if stop.is_set() {
         console::warn("interrupted; rerun the command to resume");
         return Ok(Status::Unknown.exit_code());
     }

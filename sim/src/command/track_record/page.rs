@@ -9,8 +9,8 @@ use mettle_scenarios::planted::Bug;
 
 use super::etcd::{SHIPPED, SOURCE};
 use super::figures::{Figures, Runs, or_dash};
-use super::kept::{Keeper, Measured};
-use super::reference::beside_references;
+use super::kept::{Checkpoint, Measured};
+use super::reference::references_section;
 use crate::error::HarnessError;
 
 /// Path of the page, relative to the workspace root.
@@ -23,10 +23,10 @@ const HEAD: &str = "\
 | bug | description | runs: median | runs: p95 | starts | CPU s | caught by | smallest run | shrink time |";
 
 /// Writes the page.
-pub(super) fn write(keeper: &Keeper) -> Result<(), HarnessError> {
+pub(super) fn write(checkpoint: &Checkpoint) -> Result<(), HarnessError> {
     let path = Path::new(PAGE);
     let before = std::fs::read_to_string(path).unwrap_or_default();
-    std::fs::write(path, page(&before, |bug| keeper.measured(bug)))
+    std::fs::write(path, page(&before, |bug| checkpoint.measured(bug)))
         .map_err(|cause| HarnessError::MeasuredUnwritten { path: path.to_owned(), cause })
 }
 
@@ -45,23 +45,24 @@ fn page(before: &str, measured: impl Fn(Bug) -> Measured) -> String {
         Bug::all().filter(|bug| !bug.is_regression()).map(row).collect::<Vec<_>>().join("\n");
     format!(
         "# Planted bug track record\n\n\
-         This page shows how many random runs the simulator needs to catch each [planted bug](planted-bugs.md) that has a \
-         scenario.\n\
+         This page shows how many random runs the simulator needs to catch each [planted bug](planted-bugs.md) that \
+         has a scenario.\n\
          The bug is enabled in `scenarios/swarm/everything.toml`, and consecutive seeds run until a check fails.\n\
-         A failure counts only if the same seed passes without the bug. The search is repeated from several starting \
-         seeds.\n\n\
-         To regenerate the page, run `cargo sim planted --starts {ENOUGH} --shrink --record`. If it is interrupted, the \
-         same command resumes.\n\n\
-         - **runs**: runs until the first failure. `>N` means that N runs missed the bug; a search gives up after 500.\n\
+         A failure counts only if the same seed passes without the bug. The search is repeated from several \
+         starting seeds.\n\n\
+         To regenerate the page, run `cargo sim planted --starts {ENOUGH} --shrink --record`. If it is interrupted, \
+         the same command resumes.\n\n\
+         - **runs**: runs until the first failure. `>N` means that N runs missed the bug; the limit is 500.\n\
          - **starts**: the number of starting seeds. Figures marked with \\* come from fewer than {ENOUGH}.\n\
          - **CPU s**: the median CPU time of a search, in seconds.\n\
-         - **smallest run**: the first failing run after at most two minutes of `cargo sim shrink`. \"At most\" means that \
-         shrinking did not finish. The plans are in [`scenarios/planted/plans`](../../scenarios/planted/plans), and \
+         - **smallest run**: the first failing run after at most two minutes of `cargo sim shrink`. \"At most\" \
+         means that shrinking did not finish. The plans are in \
+         [`scenarios/planted/plans`](../../scenarios/planted/plans), and \
          `cargo sim planted --saved` checks them.\n\
          - A dash means not measured.\n\n\
          {HEAD}\n|---|---|--:|--:|--:|--:|---|---|--:|\n{rows}\n\n{}\n{}",
-        beside_references(),
-        beside_etcd()
+        references_section(),
+        etcd_section()
     )
 }
 
@@ -85,11 +86,11 @@ fn row(bug: Bug, measured: &Measured) -> String {
 }
 
 /// Returns the section on how etcd found the bugs that it shipped.
-fn beside_etcd() -> String {
+fn etcd_section() -> String {
     let mut text = format!(
         "## How etcd found the same bugs\n\n\
-         The R bugs are bugs that etcd shipped. The table shows how each was found and what it takes to reproduce it in \
-         etcd, according to the [track record of etcd's robustness tests]({SOURCE}) and the linked issues.\n\n\
+         The R bugs are bugs that etcd shipped. The table shows how each was found and what it takes to reproduce it \
+         in etcd, according to the [track record of etcd's robustness tests]({SOURCE}) and the linked issues.\n\n\
          | bug | etcd issue | found by; reproduced with |\n|---|---|---|\n"
     );
     for shipped in SHIPPED {

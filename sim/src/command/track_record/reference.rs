@@ -9,7 +9,7 @@ use super::super::kept_plans::{Size, kept};
 use crate::planner;
 
 /// Returns the section that compares the sizes. It is generated from the files alone and needs no measurement.
-pub(super) fn beside_references() -> String {
+pub(super) fn references_section() -> String {
     let mut text = "## Shrunk plans compared with reference scenarios\n\n\
         The [reference scenarios](../../scenarios/planted/reference) are model-written: each was written from the code \
         of its bug, to be as small as possible.\n\

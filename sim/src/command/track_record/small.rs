@@ -4,33 +4,36 @@ use std::time::Instant;
 
 use super::super::hunt::plan_with;
 use super::super::shrink;
-use super::kept::{Keeper, Small};
-use super::start::Hunt;
+use super::kept::{Checkpoint, ShrunkRun};
+use super::start::BugSearch;
 use crate::console;
 use crate::error::HarnessError;
 
 /// Shrinks a bug's first failing run, unless the checkpoint file already has a result.
-pub(super) fn make_small(hunt: &Hunt<'_>, keeper: &mut Keeper) -> Result<(), HarnessError> {
-    let measured = keeper.measured(hunt.bug);
+pub(super) fn shrink_first_catch(
+    hunt: &BugSearch<'_>,
+    checkpoint: &mut Checkpoint,
+) -> Result<(), HarnessError> {
+    let measured = checkpoint.measured(hunt.bug);
     let first = measured.starts.values().find_map(|start| start.caught.as_ref());
     let (Some(caught), None) = (first, &measured.small) else { return Ok(()) };
     let plan = plan_with(hunt.bug, hunt.scenario, caught.seed);
     #[allow(clippy::disallowed_methods, reason = "the page shows real time")]
     let begin = Instant::now();
     let shrunk = match shrink::of_plan(plan, &caught.checker, hunt.jobs) {
-        Ok(shrunk) if !hunt.stop.asked() => shrunk,
+        Ok(shrunk) if !hunt.stop.is_set() => shrunk,
         Ok(_) => return Ok(()),
         Err(error) => {
             console::warn(&format!("{} seed {} was not shrunk: {error}", hunt.bug, caught.seed));
             return Ok(());
         }
     };
-    let small = Small {
+    let small = ShrunkRun {
         faults: shrunk.left.faults,
         operations: shrunk.left.operations,
         complete: shrunk.complete,
         seconds: begin.elapsed().as_secs_f64(),
         report: shrunk.report.into(),
     };
-    keeper.keep_small(hunt.bug, small)
+    checkpoint.keep_small(hunt.bug, small)
 }

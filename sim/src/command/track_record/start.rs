@@ -5,7 +5,7 @@ use mettle_scenarios::Scenario;
 use mettle_scenarios::planted::Bug;
 
 use super::super::hunt::{Catch, caught, failure, plan_with};
-use super::kept::{Caught, Keeper, Start};
+use super::kept::{Caught, Checkpoint, Start};
 use crate::console;
 use crate::error::HarnessError;
 use crate::parent::{self, Interrupt, RunEnd, RunJob};
@@ -14,7 +14,7 @@ use crate::parent::{self, Interrupt, RunEnd, RunJob};
 const APART: u64 = 1_000_000;
 
 /// The parameters of the searches for one bug.
-pub(super) struct Hunt<'a> {
+pub(super) struct BugSearch<'a> {
     pub(super) bug: Bug,
     pub(super) scenario: &'a Scenario,
     /// Maximum number of runs per starting seed.
@@ -36,14 +36,18 @@ impl Ended {
     }
 }
 
-impl Hunt<'_> {
+impl BugSearch<'_> {
     /// Resumes search `number`, until it catches the bug, reaches the run limit or is interrupted.
-    pub(super) fn go_on(&self, number: u64, keeper: &mut Keeper) -> Result<(), HarnessError> {
-        let mut start = keeper.start(self.bug, number);
+    pub(super) fn resume(
+        &self,
+        number: u64,
+        checkpoint: &mut Checkpoint,
+    ) -> Result<(), HarnessError> {
+        let mut start = checkpoint.start(self.bug, number);
         let bar = console::spinner("{spinner} {msg}");
         // The search continues past a failure that also occurs without the bug.
-        while start.caught.is_none() && start.runs < self.most && !self.stop.asked() {
-            self.until_a_catch(number, &mut start, keeper, &bar)?;
+        while start.caught.is_none() && start.runs < self.most && !self.stop.is_set() {
+            self.until_a_catch(number, &mut start, checkpoint, &bar)?;
         }
         bar.finish_and_clear();
         Ok(())
@@ -53,13 +57,13 @@ impl Hunt<'_> {
         &self,
         number: u64,
         start: &mut Start,
-        keeper: &mut Keeper,
+        checkpoint: &mut Checkpoint,
         bar: &ProgressBar,
     ) -> Result<(), HarnessError> {
         let first = (number - 1) * APART + 1;
         let run = |seed| {
             let job = RunJob::new(plan_with(self.bug, self.scenario, seed));
-            (!self.stop.asked()).then(|| (seed, Ended::of(parent::run(&job))))
+            (!self.stop.is_set()).then(|| (seed, Ended::of(parent::run(&job))))
         };
         let is_last = |ended: &Option<(u64, Ended)>| {
             ended.as_ref().is_none_or(|(_, it)| matches!(it.caught, Ok(Some(_))))
@@ -67,8 +71,8 @@ impl Hunt<'_> {
         let mut kept = Ok(());
         parent::in_order(first + start.runs..first + self.most, self.jobs, run, is_last, |ended| {
             let Some((seed, ended)) = ended else { return false };
-            self.hear(seed, ended, start, keeper);
-            kept = keeper.keep(self.bug, number, start);
+            self.record(seed, ended, start, checkpoint);
+            kept = checkpoint.keep(self.bug, number, start);
             bar.set_message(format!("{} start {number}: run {}", self.bug, start.runs));
             start.caught.is_none() && kept.is_ok()
         });
@@ -76,12 +80,12 @@ impl Hunt<'_> {
     }
 
     /// Records the result of the next run in seed order.
-    fn hear(&self, seed: u64, ended: Ended, start: &mut Start, keeper: &mut Keeper) {
+    fn record(&self, seed: u64, ended: Ended, start: &mut Start, checkpoint: &mut Checkpoint) {
         start.runs += 1;
         start.cpu_seconds += ended.cpu_seconds;
         match ended.caught {
             Ok(Some(Catch { checker, reason, .. })) => {
-                if self.passes_clean(seed, keeper) {
+                if self.passes_clean(seed, checkpoint) {
                     start.caught = Some(Caught { seed, checker, reason });
                 } else {
                     start.not_clean.push(seed);
@@ -93,12 +97,12 @@ impl Hunt<'_> {
     }
 
     /// Returns whether a seed passes without the bug, running it unless the result is cached.
-    fn passes_clean(&self, seed: u64, keeper: &mut Keeper) -> bool {
-        if let Some(known) = keeper.is_clean(seed) {
+    fn passes_clean(&self, seed: u64, checkpoint: &mut Checkpoint) -> bool {
+        if let Some(known) = checkpoint.is_clean(seed) {
             return known;
         }
         let passes = failure(self.scenario, seed).is_none();
-        keeper.keep_clean(seed, passes);
+        checkpoint.keep_clean(seed, passes);
         passes
     }
 }

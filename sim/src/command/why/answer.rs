@@ -5,7 +5,7 @@ use std::path::Path;
 use mettle_reports::html::Lesson;
 use serde::Serialize;
 
-use super::super::report_folder::{folder_of, teach};
+use super::super::report_folder::{add_to_page, folder_of};
 use crate::error::HarnessError;
 
 /// File name of the result in the report directory.
@@ -13,7 +13,7 @@ const FILE: &str = "why.json";
 
 /// When a failure became inevitable, and which faults caused it.
 #[derive(Debug, Serialize)]
-pub(super) struct Answer {
+pub(super) struct Analysis {
     pub(super) scenario: String,
     pub(super) seed: u64,
     pub(super) plants: Vec<String>,
@@ -35,7 +35,7 @@ pub(super) struct Answer {
     /// The latest point at which the failure was still avoidable. `None` if it never was, or if the analysis timed out.
     pub(super) before: Option<Before>,
     /// The faults that had started when the failure became inevitable, in time order.
-    pub(super) faults: Vec<AskedFault>,
+    pub(super) faults: Vec<AnalyzedFault>,
     /// Number of such faults that were not analyzed because time ran out.
     pub(super) not_asked: usize,
     /// The events just before and just after the failure became inevitable.
@@ -52,7 +52,7 @@ pub(super) struct Before {
 
 /// A fault, and whether the failure depends on it.
 #[derive(Debug, Serialize)]
-pub(super) struct AskedFault {
+pub(super) struct AnalyzedFault {
     pub(super) id: u32,
     pub(super) name: String,
     pub(super) target: String,
@@ -61,7 +61,7 @@ pub(super) struct AskedFault {
     pub(super) decided: Option<bool>,
 }
 
-impl Answer {
+impl Analysis {
     /// Writes `why.json` to the report directory, and embeds the result in the report's HTML page.
     pub(super) fn write(&self, report: &Path) -> Result<(), HarnessError> {
         let path = folder_of(report).join(FILE);
@@ -69,6 +69,6 @@ impl Answer {
         text.push('\n');
         std::fs::write(&path, text)
             .map_err(|cause| HarnessError::ReportUnwritten { path, cause })?;
-        teach(report, Lesson::Why, self)
+        add_to_page(report, Lesson::Why, self)
     }
 }

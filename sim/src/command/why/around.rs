@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_nearest_events_stand_on_their_side_of_the_instant() {
+    fn the_nearest_events_are_split_at_the_instant() {
         let line = |at: u64| format!("  {at}.000000 m1  raft  commits {at}\n");
         let listing = "a warning\n".to_owned() + &(1..=20).map(line).collect::<String>();
         let [before, after] = nearest(&listing, 12_000_000_000);

@@ -9,9 +9,9 @@
 use mettle_scenarios::Plan;
 
 use super::super::shrink::without;
-use super::answer::AskedFault;
+use super::answer::AnalyzedFault;
 use super::futures::Futures;
-use super::instant::Asked;
+use super::instant::Sample;
 use crate::error::HarnessError;
 use crate::parent::Strike;
 
@@ -22,14 +22,14 @@ pub(super) fn asked(
     strikes: &[Strike],
     until_ns: u64,
     futures: &mut Futures,
-) -> Result<(Vec<AskedFault>, usize), HarnessError> {
+) -> Result<(Vec<AnalyzedFault>, usize), HarnessError> {
     let mut asked = Vec::new();
     let tests =
         crate::planner::directed_tests(plan).into_iter().map(|test| (test.id(), test.name()));
     for (id, name) in plan.faults.iter().map(|it| (it.id, it.fault.word())).chain(tests) {
         let struck = strikes.iter().find(|strike| strike.id == id);
         let Some(strike) = struck.filter(|strike| strike.start_ns <= until_ns) else { continue };
-        asked.push(AskedFault {
+        asked.push(AnalyzedFault {
             id,
             name: name.to_owned(),
             target: strike.target.clone(),
@@ -38,7 +38,7 @@ pub(super) fn asked(
         });
     }
     asked.sort_by_key(|fault| (fault.start_ns, fault.id));
-    decide(&mut asked, &mut |ids| futures.all_fail(&without(plan, ids), until_ns, Asked::All))?;
+    decide(&mut asked, &mut |ids| futures.all_fail(&without(plan, ids), until_ns, Sample::All))?;
     let struck = asked.len();
     asked.retain(|fault| fault.decided.is_some());
     let not_asked = struck - asked.len();
@@ -49,7 +49,7 @@ pub(super) fn asked(
 type Fails<'a, E> = dyn FnMut(&[u32]) -> Result<Option<bool>, E> + 'a;
 
 /// Sets `decided` on each fault by recursive bisection.
-fn decide<E>(faults: &mut [AskedFault], fails: &mut Fails<'_, E>) -> Result<(), E> {
+fn decide<E>(faults: &mut [AnalyzedFault], fails: &mut Fails<'_, E>) -> Result<(), E> {
     let ids: Vec<u32> = faults.iter().map(|fault| fault.id).collect();
     if ids.is_empty() {
         return Ok(());
@@ -71,24 +71,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_faults_that_decided_are_found_with_few_questions() {
-        let fault = |id| AskedFault {
+    fn causal_faults_are_found_with_few_runs() {
+        let fault = |id| AnalyzedFault {
             id,
             name: String::new(),
             target: String::new(),
             start_ns: 0,
             decided: None,
         };
-        let mut faults: Vec<AskedFault> = (0..64).map(fault).collect();
-        let mut questions = 0;
+        let mut faults: Vec<AnalyzedFault> = (0..64).map(fault).collect();
+        let mut calls = 0;
         let mut fails = |ids: &[u32]| {
-            questions += 1;
+            calls += 1;
             Ok::<_, ()>(Some(!ids.contains(&9) && !ids.contains(&50)))
         };
         decide(&mut faults, &mut fails).unwrap();
         let decided: Vec<u32> =
             faults.iter().filter(|it| it.decided == Some(true)).map(|it| it.id).collect();
         assert_eq!(decided, [9, 50]);
-        assert!(questions <= 25, "{questions}");
+        assert!(calls <= 25, "{calls}");
     }
 }

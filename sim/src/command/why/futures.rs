@@ -7,7 +7,7 @@ use mettle_reports::verdict::Bucket;
 use mettle_scenarios::Plan;
 
 use super::super::shrink::finding;
-use super::instant::Asked;
+use super::instant::Sample;
 use crate::console;
 use crate::error::HarnessError;
 use crate::parent::{self, Interrupt, RunJob};
@@ -52,10 +52,10 @@ impl Futures {
     }
 
     /// Returns the number of continuations in a sample of the given size.
-    pub(super) fn number(&self, asked: Asked) -> usize {
+    pub(super) fn number(&self, asked: Sample) -> usize {
         match asked {
-            Asked::Few => self.numbers.len().min(FEW),
-            Asked::All => self.numbers.len(),
+            Sample::Few => self.numbers.len().min(FEW),
+            Sample::All => self.numbers.len(),
         }
     }
 
@@ -65,7 +65,7 @@ impl Futures {
         &mut self,
         plan: &Plan,
         at_ns: u64,
-        asked: Asked,
+        asked: Sample,
     ) -> Result<Option<bool>, HarnessError> {
         let futures = self.number(asked);
         let failing = self.count(plan, at_ns, futures, |fails| fails)?;
@@ -130,7 +130,7 @@ impl Futures {
 
     /// Returns whether this fraction of the time limit is used up, or the command was interrupted.
     pub(super) fn is_over(&self, share: f64) -> bool {
-        self.stop.asked() || self.begun.elapsed() >= self.max.mul_f64(share)
+        self.stop.is_set() || self.begun.elapsed() >= self.max.mul_f64(share)
     }
 
     /// Returns the wall-clock time since the start.

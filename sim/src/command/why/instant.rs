@@ -14,12 +14,12 @@ pub(super) struct Instant {
     /// The latest time tried from which some continuation does not fail (ns).
     pub(super) before_ns: Option<u64>,
     /// The sample size that the bounds are based on.
-    pub(super) asked: Asked,
+    pub(super) asked: Sample,
 }
 
 /// The number of continuations to run from a point in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Asked {
+pub(super) enum Sample {
     /// A small sample.
     Few,
     /// As many as `--futures` specifies.
@@ -30,16 +30,16 @@ pub(super) enum Asked {
 /// when time has run out. No new bisection step starts once `is_over` returns true.
 pub(super) fn earliest<E>(
     end_ns: u64,
-    mut all_fail: impl FnMut(u64, Asked) -> Result<Option<bool>, E>,
+    mut all_fail: impl FnMut(u64, Sample) -> Result<Option<bool>, E>,
     is_over: impl Fn() -> bool,
 ) -> Result<Instant, E> {
     let known = |certain_ns, before_ns, asked| Instant { certain_ns, before_ns, asked };
-    if all_fail(0, Asked::Few)? == Some(true) && all_fail(0, Asked::All)? == Some(true) {
-        return Ok(known(Some(0), None, Asked::All));
+    if all_fail(0, Sample::Few)? == Some(true) && all_fail(0, Sample::All)? == Some(true) {
+        return Ok(known(Some(0), None, Sample::All));
     }
     let mut open_ns = 0;
-    let mut instant = known(None, None, Asked::Few);
-    for asked in [Asked::Few, Asked::All] {
+    let mut instant = known(None, None, Sample::Few);
+    for asked in [Sample::Few, Sample::All] {
         match all_fail(end_ns, asked)? {
             Some(true) => {}
             Some(false) => return Ok(known(None, Some(end_ns), asked)),
@@ -55,11 +55,11 @@ pub(super) fn earliest<E>(
             }
         }
         instant = known(Some(certain_ns), Some(open_ns), asked);
-        if asked == Asked::All {
+        if asked == Sample::All {
             break;
         }
-        match all_fail(certain_ns, Asked::All)? {
-            Some(true) => return Ok(known(Some(certain_ns), Some(open_ns), Asked::All)),
+        match all_fail(certain_ns, Sample::All)? {
+            Some(true) => return Ok(known(Some(certain_ns), Some(open_ns), Sample::All)),
             Some(false) => open_ns = certain_ns,
             None => break,
         }
@@ -79,7 +79,7 @@ mod tests {
     #[test]
     fn the_instant_is_found_within_a_millisecond() {
         for certain_ns in [1, 4_945_643_042, 7_900_000_000] {
-            let Instant { certain_ns: Some(after), before_ns: Some(before), asked: Asked::All } =
+            let Instant { certain_ns: Some(after), before_ns: Some(before), asked: Sample::All } =
                 found(7_927_657_252, certain_ns)
             else {
                 panic!("{certain_ns} is not found")
@@ -96,15 +96,15 @@ mod tests {
     }
 
     #[test]
-    fn what_a_few_futures_miss_all_of_them_find() {
-        let certain_ns = |asked| if asked == Asked::Few { 100 * NEAR_NS } else { 900 * NEAR_NS };
+    fn the_full_sample_corrects_the_small_one() {
+        let certain_ns = |asked| if asked == Sample::Few { 100 * NEAR_NS } else { 900 * NEAR_NS };
         let asks = |at_ns, asked| Ok::<_, ()>(Some(at_ns >= certain_ns(asked)));
         let found = earliest(1000 * NEAR_NS, asks, || false).unwrap().certain_ns;
         assert!(found.is_some_and(|ns| ns.abs_diff(900 * NEAR_NS) <= NEAR_NS), "{found:?}");
     }
 
     #[test]
-    fn a_search_that_is_over_says_what_it_knows() {
+    fn a_stopped_search_returns_its_bounds() {
         let asked = std::cell::Cell::new(0);
         let asks = |at_ns, _| {
             asked.set(asked.get() + 1);
@@ -112,11 +112,11 @@ mod tests {
         };
         let found = earliest(1000 * NEAR_NS, asks, || asked.get() >= 4).unwrap();
         let (certain_ns, before_ns) = (Some(500 * NEAR_NS), Some(250 * NEAR_NS));
-        assert_eq!(found, Instant { certain_ns, before_ns, asked: Asked::All });
+        assert_eq!(found, Instant { certain_ns, before_ns, asked: Sample::All });
     }
 
     #[test]
-    fn an_answer_that_came_too_late_says_no_more_than_was_known() {
+    fn a_timeout_does_not_narrow_the_bounds() {
         let found = |answers: usize| {
             let mut left = answers;
             let asks = |at_ns, _| {
@@ -131,7 +131,7 @@ mod tests {
         let known = |certain: Option<u64>, before: Option<u64>| Instant {
             certain_ns: certain.map(|at| at * NEAR_NS),
             before_ns: before.map(|at| at * NEAR_NS),
-            asked: Asked::Few,
+            asked: Sample::Few,
         };
         assert_eq!(found(0), known(None, None));
         assert_eq!(found(1), known(None, None));

@@ -41,7 +41,7 @@ use crate::args::WhyArgs;
 use crate::console::Console;
 use crate::error::HarnessError;
 use crate::parent::{self, Interrupt};
-use answer::{Answer, Before};
+use answer::{Analysis, Before};
 use futures::Futures;
 use subject::Subject;
 
@@ -56,11 +56,11 @@ pub(crate) fn why(args: &WhyArgs) -> Result<u8, HarnessError> {
     let left = || Duration::from_secs(args.max_seconds).saturating_sub(begun.elapsed());
     let jobs = args.jobs.map_or_else(parent::cores, usize::from);
     // On Ctrl-C, print the partial result instead of exiting.
-    let stop = Interrupt::heard()?;
+    let stop = Interrupt::install()?;
     recorded::refuse_other_systems(&args.report_dir)?;
     let plan = read(&args.report_dir, NAMES)?;
     recorded::reproduce(&args.report_dir, &plan, args.force)?;
-    console.say(&format!("sim=on {} seed={} (why)", plan.scenario, plan.seed));
+    console.text(&format!("sim=on {} seed={} (why)", plan.scenario, plan.seed));
     let subject = Subject::of(plan, &args.report_dir, args.checker.as_deref())?;
     let subject = subject.small_enough(jobs, left() / 2, console);
     let futures = Futures::new(subject.found.bucket(), args.futures, jobs, left(), stop);
@@ -70,7 +70,7 @@ pub(crate) fn why(args: &WhyArgs) -> Result<u8, HarnessError> {
 }
 
 /// Analyzes a run, writes the result to its report directory and prints it.
-fn asked(subject: &Subject, futures: Futures, console: Console) -> Result<Answer, HarnessError> {
+fn asked(subject: &Subject, futures: Futures, console: Console) -> Result<Analysis, HarnessError> {
     let Subject { report, plan, shown_ns, found, verdict, strikes, .. } = subject;
     let end_ns = shown_ns.unwrap_or((verdict.sim_seconds * 1e9) as u64);
     let futures = RefCell::new(futures);
@@ -87,7 +87,7 @@ fn asked(subject: &Subject, futures: Futures, console: Console) -> Result<Answer
     // If the failure never became inevitable, analyze the faults at the time of its detection.
     let until_ns = instant.certain_ns.unwrap_or(end_ns);
     let (faults, not_asked) = faults::asked(plan, strikes, until_ns, &mut futures)?;
-    let answer = Answer {
+    let answer = Analysis {
         scenario: plan.scenario.clone(),
         seed: plan.seed,
         plants: verdict.plants.clone(),
@@ -105,6 +105,6 @@ fn asked(subject: &Subject, futures: Futures, console: Console) -> Result<Answer
     };
     futures.end();
     answer.write(report)?;
-    console.say(page::page(&answer, &futures).trim_end());
+    console.text(page::page(&answer, &futures).trim_end());
     Ok(answer)
 }

@@ -9,7 +9,7 @@ use mettle_scenarios::time::MILLISECOND;
 
 use super::super::report_folder::page_at;
 use super::super::sweep::count;
-use super::answer::{Answer, AskedFault, Before};
+use super::answer::{Analysis, AnalyzedFault, Before};
 use super::futures::Futures;
 use crate::console::width;
 
@@ -17,7 +17,7 @@ use crate::console::width;
 const WIDE_NS: u64 = 20 * MILLISECOND;
 
 /// Returns the text, which ends with a newline.
-pub(super) fn page(answer: &Answer, futures: &Futures) -> String {
+pub(super) fn page(answer: &Analysis, futures: &Futures) -> String {
     let mut page = format!("WHY  {}  seed {}", answer.scenario, answer.seed);
     if !answer.plants.is_empty() {
         let _ = write!(page, "  planted {}", answer.plants.join(" "));
@@ -38,7 +38,7 @@ pub(super) fn page(answer: &Answer, futures: &Futures) -> String {
         page += "    none\n";
     }
     for fault in &answer.faults {
-        let _ = writeln!(page, "  {}", told(fault));
+        let _ = writeln!(page, "  {}", describe(fault));
     }
     if answer.not_asked > 0 {
         let left = format!(
@@ -65,8 +65,8 @@ fn sentence(page: &mut String, text: &str) {
 }
 
 /// Describes when the failure became inevitable, and on how many continuations that is based.
-fn certain(answer: &Answer) -> String {
-    let Answer { certain_ns, before, futures, shown_ns, .. } = answer;
+fn certain(answer: &Analysis) -> String {
+    let Analysis { certain_ns, before, futures, shown_ns, .. } = answer;
     let continuations = count(*futures, "reseeded continuation");
     match (certain_ns, before) {
         (Some(certain_ns), Some(Before { at_ns, .. })) if certain_ns - at_ns > WIDE_NS => format!(
@@ -112,8 +112,8 @@ fn certain(answer: &Answer) -> String {
     }
 }
 
-fn told(fault: &AskedFault) -> String {
-    let AskedFault { name, target, start_ns, decided, .. } = fault;
+fn describe(fault: &AnalyzedFault) -> String {
+    let AnalyzedFault { name, target, start_ns, decided, .. } = fault;
     let part = if *decided == Some(true) {
         "cause: the run can pass without it"
     } else {
@@ -127,13 +127,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_instant_is_named_that_is_not_known() {
-        let told = |certain_ms: Option<u64>, before_ms: Option<u64>| {
+    fn an_imprecise_result_is_not_shown_as_an_instant() {
+        let describe = |certain_ms: Option<u64>, before_ms: Option<u64>| {
             let before = before_ms.map(|at| Before {
                 at_ns: at * MILLISECOND,
                 failing: Some(2).filter(|_| at > 1000),
             });
-            certain(&Answer {
+            certain(&Analysis {
                 scenario: String::new(),
                 seed: 1,
                 plants: Vec::new(),
@@ -153,15 +153,15 @@ mod tests {
         let near = "became inevitable at 5.000000 s, 4 s before it was detected: \
                     8 of 8 reseeded continuations failed the same way";
         assert_eq!(
-            told(Some(5000), Some(4999)),
+            describe(Some(5000), Some(4999)),
             format!("{near}, compared with 2 of 8 from 1 ms earlier")
         );
-        let wide = told(Some(5000), Some(900));
+        let wide = describe(Some(5000), Some(900));
         assert!(wide.starts_with("became inevitable between 0.900000 s and 5.000000 s"), "{wide}");
         assert!(
-            told(None, Some(5000))
+            describe(None, Some(5000))
                 .starts_with("not inevitable before it was detected: even then 2 of 8")
         );
-        assert!(told(None, None).starts_with("timed out before finding"));
+        assert!(describe(None, None).starts_with("timed out before finding"));
     }
 }

@@ -58,7 +58,7 @@ impl Subject {
         if self.seconds <= LONG {
             return self;
         }
-        console.say(&format!(
+        console.text(&format!(
             "one run takes {:.1} s, so shrinking it first, for at most {} s",
             self.seconds,
             time.as_secs()

@@ -31,31 +31,32 @@ impl Part for Faults {
 }
 
 /// Faults that did not fire in the last run.
-pub(in super::super) struct IdleFaults;
+pub(in super::super) struct UnfiredFaults;
 
-impl IdleFaults {
+impl UnfiredFaults {
     fn ids(from: &Smallest) -> impl Iterator<Item = u32> {
         let struck = |id: u32| from.found.strikes.iter().any(|strike| strike.id == id);
         fault_ids(&from.plan).into_iter().filter(move |id| !struck(*id))
     }
 }
 
-impl Part for IdleFaults {
+impl Part for UnfiredFaults {
     fn count(&self, from: &Smallest) -> usize {
-        IdleFaults::ids(from).count()
+        UnfiredFaults::ids(from).count()
     }
 
     fn without(&self, from: &Smallest, places: Range<usize>) -> Option<Plan> {
-        let ids: Vec<u32> = IdleFaults::ids(from).skip(places.start).take(places.len()).collect();
+        let ids: Vec<u32> =
+            UnfiredFaults::ids(from).skip(places.start).take(places.len()).collect();
         Some(without(&from.plan, &ids))
     }
 }
 
 /// Faults whose start time or target is resolved at run time. Reducing one keeps the fault, but pins it to the time and
 /// members of the last run.
-pub(in super::super) struct OpenWords;
+pub(in super::super) struct UnpinnedFaults;
 
-impl OpenWords {
+impl UnpinnedFaults {
     /// Returns the index and the pinned form of each fault that is not pinned yet.
     fn closed(from: &Smallest) -> Vec<(usize, PlannedFault)> {
         let faults = from.plan.faults.iter().enumerate();
@@ -68,14 +69,14 @@ impl OpenWords {
     }
 }
 
-impl Part for OpenWords {
+impl Part for UnpinnedFaults {
     fn count(&self, from: &Smallest) -> usize {
-        OpenWords::closed(from).len()
+        UnpinnedFaults::closed(from).len()
     }
 
     fn without(&self, from: &Smallest, places: Range<usize>) -> Option<Plan> {
         let mut plan = from.plan.clone();
-        for (place, fault) in &OpenWords::closed(from)[places] {
+        for (place, fault) in &UnpinnedFaults::closed(from)[places] {
             plan.faults[*place] = fault.clone();
         }
         sort(&mut plan);
@@ -151,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_target_is_what_was_struck() {
+    fn affected_members_convert_to_a_target() {
         for (struck, is) in
             [("m2", "m2"), ("m1 m3", "m1 and m3"), ("m1 m2 m3", "all"), ("m1 -> m3", "m1->m3")]
         {

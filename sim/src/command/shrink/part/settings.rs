@@ -9,10 +9,10 @@ use super::super::search::{Part, Smallest};
 use crate::planner;
 
 /// Kinds of background traffic, such as compactions and watchers. Removing one turns it off.
-pub(in super::super) struct Habits;
+pub(in super::super) struct BackgroundTraffic;
 
 /// Each function turns off one kind of background traffic.
-const HABITS: [fn(&mut Plan); 5] = [
+const BACKGROUND_TRAFFIC: [fn(&mut Plan); 5] = [
     |plan| (plan.traffic.calls.questions, plan.traffic.calls.wrong_questions) = (0, 0),
     |plan| plan.traffic.progress_every_ns = 0,
     |plan| plan.traffic.compact_every_ns = 0,
@@ -23,53 +23,55 @@ const HABITS: [fn(&mut Plan); 5] = [
 /// Settings that differ from the defaults. Removing one resets it.
 pub(in super::super) struct Settings {
     /// A plan with every setting at its default.
-    pub(in super::super) usual: Plan,
+    pub(in super::super) defaults: Plan,
 }
 
 /// Each function copies one setting or group of settings from the second plan to the first.
 const SETTINGS: [fn(&mut Plan, &Plan); 19] = [
-    |plan, usual| plan.cluster.clone_from(&usual.cluster),
-    |plan, usual| plan.limits.clone_from(&usual.limits),
-    |plan, usual| plan.network.clone_from(&usual.network),
-    |plan, usual| plan.disk.clone_from(&usual.disk),
-    |plan, usual| plan.disk.unsynced = usual.disk.unsynced,
-    |plan, usual| plan.unrestricted = usual.unrestricted,
-    |plan, usual| plan.traffic.key_space.clone_from(&usual.traffic.key_space),
-    |plan, usual| plan.traffic.values.clone_from(&usual.traffic.values),
-    |plan, usual| plan.traffic.watch.clone_from(&usual.traffic.watch),
-    |plan, usual| plan.traffic.weights.clone_from(&usual.traffic.weights),
-    |plan, usual| plan.traffic.deadline_ns = usual.traffic.deadline_ns,
-    |plan, usual| plan.traffic.compact_ahead = usual.traffic.compact_ahead,
-    |plan, usual| plan.traffic.calls.hurried_permille = usual.traffic.calls.hurried_permille,
-    |plan, usual| plan.traffic.calls.abandoned_permille = usual.traffic.calls.abandoned_permille,
-    |plan, usual| plan.traffic.calls.readers_permille = usual.traffic.calls.readers_permille,
+    |plan, defaults| plan.cluster.clone_from(&defaults.cluster),
+    |plan, defaults| plan.limits.clone_from(&defaults.limits),
+    |plan, defaults| plan.network.clone_from(&defaults.network),
+    |plan, defaults| plan.disk.clone_from(&defaults.disk),
+    |plan, defaults| plan.disk.unsynced = defaults.disk.unsynced,
+    |plan, defaults| plan.unrestricted = defaults.unrestricted,
+    |plan, defaults| plan.traffic.key_space.clone_from(&defaults.traffic.key_space),
+    |plan, defaults| plan.traffic.values.clone_from(&defaults.traffic.values),
+    |plan, defaults| plan.traffic.watch.clone_from(&defaults.traffic.watch),
+    |plan, defaults| plan.traffic.weights.clone_from(&defaults.traffic.weights),
+    |plan, defaults| plan.traffic.deadline_ns = defaults.traffic.deadline_ns,
+    |plan, defaults| plan.traffic.compact_ahead = defaults.traffic.compact_ahead,
+    |plan, defaults| plan.traffic.calls.hurried_permille = defaults.traffic.calls.hurried_permille,
+    |plan, defaults| {
+        plan.traffic.calls.abandoned_permille = defaults.traffic.calls.abandoned_permille
+    },
+    |plan, defaults| plan.traffic.calls.readers_permille = defaults.traffic.calls.readers_permille,
     // With a recorded workload, resetting the following settings would change when its operations start.
-    |plan, usual| {
+    |plan, defaults| {
         if plan.tape.is_none() {
-            plan.traffic.depth = usual.traffic.depth;
+            plan.traffic.depth = defaults.traffic.depth;
         }
     },
-    |plan, usual| {
+    |plan, defaults| {
         if plan.tape.is_none() {
-            plan.traffic.rate = usual.traffic.rate;
+            plan.traffic.rate = defaults.traffic.rate;
         }
     },
-    |plan, usual| {
+    |plan, defaults| {
         if plan.tape.is_none() {
-            plan.traffic.pace_ns = usual.traffic.pace_ns;
+            plan.traffic.pace_ns = defaults.traffic.pace_ns;
         }
     },
-    |plan, usual| {
+    |plan, defaults| {
         if plan.tape.is_none() {
-            plan.traffic.together_ns = usual.traffic.together_ns;
+            plan.traffic.together_ns = defaults.traffic.together_ns;
         }
     },
 ];
 
 /// Returns the plan of an empty scenario, in which every setting has its default.
-pub(in super::super) fn usual(seed: u64) -> Plan {
-    let text = "title = 'usual'\nwhy = 'nothing is said'\n[cluster]\n";
-    let scenario = mettle_scenarios::parse("usual", "usual", text, NAMES);
+pub(in super::super) fn defaults(seed: u64) -> Plan {
+    let text = "title = 'defaults'\nwhy = 'No setting is changed.'\n[cluster]\n";
+    let scenario = mettle_scenarios::parse("defaults", "defaults", text, NAMES);
     planner::plan(&scenario.expect("every setting has a default"), seed, &[])
 }
 
@@ -91,34 +93,34 @@ fn changed(plan: &Plan, changes: &[impl Fn(&mut Plan)]) -> Plan {
     plan
 }
 
-impl Habits {
+impl BackgroundTraffic {
     fn left(plan: &Plan) -> Vec<impl Fn(&mut Plan)> {
-        effective(plan, HABITS.iter())
+        effective(plan, BACKGROUND_TRAFFIC.iter())
     }
 }
 
-impl Part for Habits {
+impl Part for BackgroundTraffic {
     fn count(&self, from: &Smallest) -> usize {
-        Habits::left(&from.plan).len()
+        BackgroundTraffic::left(&from.plan).len()
     }
 
     fn without(&self, from: &Smallest, places: Range<usize>) -> Option<Plan> {
-        Some(changed(&from.plan, &Habits::left(&from.plan)[places]))
+        Some(changed(&from.plan, &BackgroundTraffic::left(&from.plan)[places]))
     }
 }
 
 impl Settings {
-    fn unusual<'u>(&'u self, plan: &Plan) -> Vec<impl Fn(&mut Plan) + use<'u>> {
-        effective(plan, SETTINGS.iter().map(|set| |plan: &mut Plan| set(plan, &self.usual)))
+    fn non_default<'u>(&'u self, plan: &Plan) -> Vec<impl Fn(&mut Plan) + use<'u>> {
+        effective(plan, SETTINGS.iter().map(|set| |plan: &mut Plan| set(plan, &self.defaults)))
     }
 }
 
 impl Part for Settings {
     fn count(&self, from: &Smallest) -> usize {
-        self.unusual(&from.plan).len()
+        self.non_default(&from.plan).len()
     }
 
     fn without(&self, from: &Smallest, places: Range<usize>) -> Option<Plan> {
-        Some(changed(&from.plan, &self.unusual(&from.plan)[places]))
+        Some(changed(&from.plan, &self.non_default(&from.plan)[places]))
     }
 }

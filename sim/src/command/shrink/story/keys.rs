@@ -19,23 +19,23 @@ pub(super) fn table(text: &mut String, head: &str, keys: Vec<Key>) {
     }
 }
 
-/// Returns the keys for the fields of `setting` that differ from `usual`.
-pub(super) fn unlike(setting: &impl Serialize, usual: &impl Serialize) -> Vec<Key> {
-    keys(&value(setting), &value(usual))
+/// Returns the keys for the fields of `setting` that differ from `defaults`.
+pub(super) fn unlike(setting: &impl Serialize, defaults: &impl Serialize) -> Vec<Key> {
+    keys(&value(setting), &value(defaults))
 }
 
-fn keys(setting: &Value, usual: &Value) -> Vec<Key> {
+fn keys(setting: &Value, defaults: &Value) -> Vec<Key> {
     let Value::Object(fields) = setting else { return Vec::new() };
-    let other = |name: &String| usual.get(name).unwrap_or(&Value::Null);
+    let other = |name: &String| defaults.get(name).unwrap_or(&Value::Null);
     let unlike = fields.iter().filter(|(name, value)| other(name) != *value);
     unlike.flat_map(|(name, value)| written_as(name, value, other(name))).collect()
 }
 
 /// Converts one plan field to its scenario keys.
-fn written_as(name: &str, value: &Value, usual: &Value) -> Vec<Key> {
+fn written_as(name: &str, value: &Value, defaults: &Value) -> Vec<Key> {
     let one = |key: &str, value: String| vec![(key.to_owned(), value)];
     match (name, value) {
-        ("latency" | "unsynced", _) => keys(value, usual),
+        ("latency" | "unsynced", _) => keys(value, defaults),
         ("read" | "write" | "sync", Value::Object(latency)) => {
             one(name, time(latency["base_ns"].as_u64().unwrap_or(0)))
         }
@@ -48,7 +48,7 @@ fn written_as(name: &str, value: &Value, usual: &Value) -> Vec<Key> {
         }
         (_, Value::Object(_)) => {
             let keys =
-                keys(value, usual).into_iter().map(|(key, value)| format!("{key} = {value}"));
+                keys(value, defaults).into_iter().map(|(key, value)| format!("{key} = {value}"));
             one(name, format!("{{ {} }}", keys.collect::<Vec<_>>().join(", ")))
         }
         ("mib_ns", _) => one("per_mib", time(value.as_u64().unwrap_or(0))),

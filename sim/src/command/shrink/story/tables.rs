@@ -9,12 +9,12 @@ use mettle_scenarios::settings::ServiceSettings;
 use mettle_scenarios::tape::{Aim, Step, Watch};
 use serde_json::Value;
 
-use super::super::part::usual;
+use super::super::part::defaults;
 use super::keys::{Key, json, key, table, time, toml, unlike, value};
 
 /// Returns the scenario text for a plan, with a traffic duration of `duration_ns`.
 pub(super) fn text(plan: &Plan, bucket: &Bucket, duration_ns: u64) -> String {
-    let usual = usual(plan.seed);
+    let defaults = defaults(plan.seed);
     let mut text = format!(
         "title = {}\nwhy = {}\n",
         json(&plan.title),
@@ -28,8 +28,8 @@ pub(super) fn text(plan: &Plan, bucket: &Bucket, duration_ns: u64) -> String {
         text = text + "directed_tests = " + &toml(&value(&tests)) + "\n";
     }
     let mut cluster = vec![key("members", plan.members.to_string())];
-    cluster.extend(unlike(&plan.cluster, &usual.cluster));
-    if plan.converge_ns != usual.converge_ns {
+    cluster.extend(unlike(&plan.cluster, &defaults.cluster));
+    if plan.converge_ns != defaults.converge_ns {
         cluster.push(key("converge_within", time(plan.converge_ns)));
     }
     let taped = taped(plan, duration_ns);
@@ -37,20 +37,20 @@ pub(super) fn text(plan: &Plan, bucket: &Bucket, duration_ns: u64) -> String {
     if plan.tape.is_some() && taped.is_empty() {
         traffic.push(key("drawn", false.to_string()));
     }
-    traffic.extend(unlike(&plan.traffic, &usual.traffic));
+    traffic.extend(unlike(&plan.traffic, &defaults.traffic));
     if plan.traffic.rate > 0 {
         // These keys do not apply to open-loop traffic, and the parser rejects them there.
         traffic.retain(|(name, _)| !["depth", "pace", "together"].contains(&name.as_str()));
     }
     table(&mut text, "[cluster]", cluster);
-    table(&mut text, "[limits]", unlike(&plan.limits, &usual.limits));
-    table(&mut text, "[network]", unlike(&plan.network, &usual.network));
-    table(&mut text, "[disk]", unlike(&plan.disk, &usual.disk));
+    table(&mut text, "[limits]", unlike(&plan.limits, &defaults.limits));
+    table(&mut text, "[network]", unlike(&plan.network, &defaults.network));
+    table(&mut text, "[disk]", unlike(&plan.disk, &defaults.disk));
     table(&mut text, "[traffic]", traffic);
     table(
         &mut text,
         "[service]",
-        unlike(&ServiceSettings { trials: false, ..plan.service.clone() }, &usual.service),
+        unlike(&ServiceSettings { trials: false, ..plan.service.clone() }, &defaults.service),
     );
     faults(&mut text, plan, duration_ns);
     text.push_str(&taped);
@@ -134,12 +134,12 @@ fn taped(plan: &Plan, duration_ns: u64) -> String {
     text
 }
 
-fn operation(step: &Step, usual_deadline_ns: u64) -> Vec<Key> {
+fn operation(step: &Step, default_deadline_ns: u64) -> Vec<Key> {
     let keys = [
         Some(key("at", time(step.at_ns))),
         Some(key("member", step.member.to_string())),
         Some(key("name", json(&step.name.to_string()))),
-        (step.deadline_ns != usual_deadline_ns).then(|| key("deadline", time(step.deadline_ns))),
+        (step.deadline_ns != default_deadline_ns).then(|| key("deadline", time(step.deadline_ns))),
         step.hurried.then(|| key("hurried", true.to_string())),
         step.abandoned_ns.map(|ns| key("abandoned", time(ns))),
         (step.aim != Aim::Answer).then(|| key("aim", toml(&value(&step.aim)))),

@@ -23,7 +23,8 @@ fn plan(text: &str) -> Result<Plan, String> {
 
 /// Converts a plan to a scenario and back. The minimum activity is copied, because the scenario does not preserve it.
 fn again(first: &Plan) -> Result<Plan, String> {
-    let (_, scenario) = told(first, &bucket(), "x", NAMES).map_err(|error| error.to_string())?;
+    let (_, scenario) =
+        to_scenario(first, &bucket(), "x", NAMES).map_err(|error| error.to_string())?;
     Ok(Plan { floor: first.floor.clone(), ..planner::plan(&scenario, first.seed, &[]) })
 }
 
@@ -40,7 +41,7 @@ fn a_short_run_without_operations_keeps_its_times() {
 }
 
 #[test]
-fn traffic_lasts_longer_where_the_reader_asks_for_it() {
+fn traffic_is_extended_if_the_parser_requires_it() {
     let text = format!("{HEAD}[[fault]]\nkind = 'kill'\nat = '7s'\n");
     let short = Plan { duration_ns: 2 * SECOND, ..plan(&text).unwrap() };
     assert_eq!(again(&short).unwrap().duration_ns, 8 * SECOND);
@@ -54,7 +55,7 @@ fn a_fault_that_one_member_cannot_have_is_not_readable() {
 }
 
 #[test]
-fn a_scenario_says_the_tape_and_the_steps_of_faults() {
+fn recorded_workload_and_fault_steps_round_trip() {
     let text = format!(
         "{HEAD}retention = 3\n[traffic]\ndepth = 2\n[service]\ntrials = false\n\
          [[fault]]\nkind = 'pause'\n[[fault]]\nkind = 'partition'\nname = 'cut'\nat = '2s..3s'\n\
@@ -108,7 +109,7 @@ fn watches_keep_their_order_and_one_after_the_traffic_stays() {
 }
 
 #[test]
-fn a_scenario_says_what_the_plan_says() {
+fn settings_and_every_fault_kind_round_trip() {
     let mut unsaid = Vec::new();
     for word in fault::words() {
         let more = match word {

@@ -19,10 +19,10 @@ fn failed(seed: u64, reason: &str, fault: &str) -> Ended {
 }
 
 #[test]
-fn one_report_a_bucket_is_left() {
+fn each_bucket_keeps_one_report() {
     let mut buckets = Buckets::default();
     let mut add = |ended: Ended| {
-        let Place { is_first, spare } = buckets.add(&ended);
+        let Placement { is_first, spare } = buckets.add(&ended);
         (is_first, spare)
     };
     let spare = |seed: u64| Some(format!("reports/{seed}"));
@@ -50,13 +50,13 @@ fn one_report_a_bucket_is_left() {
 }
 
 #[test]
-fn three_buckets_of_a_sentence_keep_a_report() {
+fn three_buckets_per_message_keep_a_report() {
     let mut buckets = Buckets::default();
     let mut add = |seed: u64, reason: &str, fault: &str| buckets.add(&failed(seed, reason, fault));
     for (seed, fault) in [(5, "kill"), (6, "pause"), (7, "partition")] {
         assert_eq!(add(seed, "stuck", fault).spare, None);
     }
-    let without = |seed: u64| Place { is_first: true, spare: Some(format!("reports/{seed}")) };
+    let without = |seed: u64| Placement { is_first: true, spare: Some(format!("reports/{seed}")) };
     assert_eq!(add(8, "stuck", "wipe"), without(8));
     assert_eq!(add(2, "stuck", "wipe"), without(2), "a lower seed gets no slot");
     assert_eq!(add(3, "stuck", "kill"), without(5), "a bucket keeps its slot");
@@ -65,7 +65,7 @@ fn three_buckets_of_a_sentence_keep_a_report() {
 }
 
 #[test]
-fn a_sweep_keeps_sixty_reports_and_tells_of_the_rest() {
+fn a_sweep_keeps_sixty_reports_and_counts_the_rest() {
     let mut buckets = Buckets::default();
     for seed in 1..=62 {
         buckets.add(&failed(seed, &"x".repeat(seed as usize), "kill"));

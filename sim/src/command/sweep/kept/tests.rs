@@ -3,11 +3,11 @@
 use super::*;
 use crate::command::sweep::ended::Judged;
 
-fn head(to: u64) -> Head {
+fn head(to: u64) -> Header {
     let scenarios = BTreeMap::from([("test/x".to_owned(), "0".to_owned())]);
     let (version, build) = (VERSION, "b".to_owned());
     let (from, shard, plants) = (0, Shard::WHOLE, Vec::new());
-    Head { version, build, scenarios, from, to, listed: None, shard, same_permille: 0, plants }
+    Header { version, build, scenarios, from, to, listed: None, shard, same_permille: 0, plants }
 }
 
 fn ended(seed: u64) -> Ended {
@@ -31,9 +31,9 @@ fn file(name: &str) -> PathBuf {
 }
 
 #[test]
-fn a_sweep_goes_on_where_its_file_ends() {
+fn a_sweep_resumes_from_its_checkpoint() {
     let path = file("resumed");
-    let (mut keeper, done) = Keeper::open(&path, &head(5)).unwrap();
+    let (mut keeper, done) = CheckpointWriter::open(&path, &head(5)).unwrap();
     assert!(done.is_empty());
     keeper.keep(&ended(1)).unwrap();
     keeper.keep(&ended(2)).unwrap();
@@ -44,7 +44,7 @@ fn a_sweep_goes_on_where_its_file_ends() {
     // Simulate a crash in the middle of a line.
     let mut torn = OpenOptions::new().append(true).open(&path).unwrap();
     torn.write_all(b"{\"scenario\":\"test/x\",\"se").unwrap();
-    let (mut keeper, done) = Keeper::open(&path, &head(5)).unwrap();
+    let (mut keeper, done) = CheckpointWriter::open(&path, &head(5)).unwrap();
     assert_eq!(done, [ended(1), ended(2)]);
     keeper.keep(&ended(3)).unwrap();
     let kept = read(&path).unwrap();
@@ -56,22 +56,22 @@ fn a_sweep_goes_on_where_its_file_ends() {
 #[test]
 fn the_file_of_another_sweep_is_refused() {
     let path = file("other");
-    drop(Keeper::open(&path, &head(5)).unwrap());
-    let refused = Keeper::open(&path, &head(6)).unwrap_err().to_string();
+    drop(CheckpointWriter::open(&path, &head(5)).unwrap());
+    let refused = CheckpointWriter::open(&path, &head(6)).unwrap_err().to_string();
     assert!(refused.contains("keeps another sweep"), "{refused}");
-    let planted = Head { plants: vec!["R2".parse().unwrap()], ..head(5) };
-    assert!(Keeper::open(&path, &planted).is_err(), "planted bugs make it another sweep");
+    let planted = Header { plants: vec!["R2".parse().unwrap()], ..head(5) };
+    assert!(CheckpointWriter::open(&path, &planted).is_err(), "planted bugs make it another sweep");
     std::fs::write(&path, "{}\n").unwrap();
-    let refused = Keeper::open(&path, &head(5)).unwrap_err().to_string();
+    let refused = CheckpointWriter::open(&path, &head(5)).unwrap_err().to_string();
     std::fs::remove_file(&path).unwrap();
     assert!(refused.contains(":1: not a line of a sweep"), "{refused}");
 }
 
 #[test]
-fn shares_of_one_sweep_belong_together_whoever_built_them() {
-    let share = |number| Head { shard: Shard { number, of: 2 }, ..head(5) };
-    let elsewhere = Head { build: "other".to_owned(), ..share(2) };
+fn shards_of_one_sweep_match_across_builds() {
+    let share = |number| Header { shard: Shard { number, of: 2 }, ..head(5) };
+    let elsewhere = Header { build: "other".to_owned(), ..share(2) };
     assert!(elsewhere.is_shard_of(&share(1)));
     assert!(!head(5).is_shard_of(&share(1)));
-    assert!(!Head { to: 6, ..share(2) }.is_shard_of(&share(1)));
+    assert!(!Header { to: 6, ..share(2) }.is_shard_of(&share(1)));
 }

@@ -73,7 +73,7 @@ fn judged(word: Status, effect: u64) -> Ended {
 }
 
 #[test]
-fn the_worst_end_decides() {
+fn the_worst_result_gives_the_exit_code() {
     let mut tally = Tally::default();
     let mut add = |ended: Ended| {
         tally.add(&ended);
@@ -97,7 +97,7 @@ fn a_sweep_that_was_stopped_is_unknown() {
 }
 
 #[test]
-fn a_sweep_that_had_no_more_time_is_a_pass() {
+fn a_sweep_stopped_by_its_time_limit_passes() {
     let mut tally = Tally::new(1000, 5);
     tally.add(&judged(Status::Pass, 1));
     tally.stop(Stopped::Hours(0.5));
@@ -156,7 +156,7 @@ fn a_run_that_is_not_the_same_twice_is_an_error() {
 }
 
 #[test]
-fn a_pass_that_was_made_twice_is_counted_once() {
+fn a_repeated_pass_is_counted_once() {
     let mut tally = Tally::default();
     let twice = ended(vec![end(Ok(verdict(Status::Pass, 1))), end(Ok(verdict(Status::Pass, 1)))]);
     assert_eq!((twice.repeated, twice.report.as_ref()), (true, None));
@@ -166,7 +166,7 @@ fn a_pass_that_was_made_twice_is_counted_once() {
 }
 
 #[test]
-fn a_kept_end_is_read_as_it_was() {
+fn a_result_round_trips_through_json() {
     for ended in [judged(Status::Broken, 1), ended(vec![failed("stuck")])] {
         let line = serde_json::to_string(&ended).unwrap();
         assert_eq!(serde_json::from_str::<Ended>(&line).unwrap(), ended);
