@@ -1,4 +1,4 @@
-//! The fault budget (TigerBeetle's "fault atlas"): limits disk damage so that a quorum of replicas stays intact.
+//! The fault budget, or fault atlas: limits disk damage so that a quorum of replicas stays intact.
 //!
 //! The cluster's guarantees hold only while a quorum is intact. A fault that would damage more replicas is skipped,
 //! unless the plan is unrestricted. A replica counts as damaged until every fault that affected it is repaired (see
@@ -21,7 +21,7 @@ struct State {
     /// The damaged members, each with the number of its unrepaired faults.
     damaged: BTreeMap<Member, usize>,
     /// The members that were damaged at any time.
-    struck: BTreeSet<Member>,
+    ever_damaged: BTreeSet<Member>,
 }
 
 impl Atlas {
@@ -29,7 +29,8 @@ impl Atlas {
     pub fn new(members: u32, unrestricted: bool) -> Atlas {
         let most = if unrestricted { members } else { (members - 1) / 2 } as usize;
         let members = members as usize;
-        let state = State { members, most, damaged: BTreeMap::new(), struck: BTreeSet::new() };
+        let state =
+            State { members, most, damaged: BTreeMap::new(), ever_damaged: BTreeSet::new() };
         Atlas(Arc::new(Mutex::new(state)))
     }
 
@@ -56,7 +57,7 @@ impl Atlas {
         }
         for member in group {
             *state.damaged.entry(*member).or_default() += 1;
-            state.struck.insert(*member);
+            state.ever_damaged.insert(*member);
         }
         Ok(())
     }
@@ -73,7 +74,7 @@ impl Atlas {
 
     /// Returns whether a fault has ever damaged the replica of `member`, even if it was repaired since.
     pub fn was_damaged(&self, member: Member) -> bool {
-        self.state().struck.contains(&member)
+        self.state().ever_damaged.contains(&member)
     }
 
     /// Returns whether the replica of `member` is intact, that is, has no unrepaired damage.
@@ -107,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quorum_of_copies_stays_whole() {
+    fn a_quorum_of_replicas_stays_intact() {
         let atlas = Atlas::new(5, false);
         atlas.damage(&members(&[1, 2]), &[]).unwrap();
         atlas.damage(&members(&[2]), &members(&[1])).unwrap();
@@ -133,14 +134,14 @@ mod tests {
     }
 
     #[test]
-    fn a_member_without_a_copy_cannot_stand_in_for_another() {
+    fn a_member_without_data_counts_against_the_budget() {
         let atlas = Atlas::new(3, false);
         assert!(atlas.damage(&members(&[1]), &members(&[3])).is_err());
         atlas.damage(&members(&[1]), &members(&[1])).unwrap();
     }
 
     #[test]
-    fn a_cluster_of_one_has_no_copy_to_spare() {
+    fn a_single_member_cluster_has_no_budget() {
         let atlas = Atlas::new(1, false);
         assert!(atlas.open_to(&members(&[1])).is_empty());
         assert!(atlas.damage(&members(&[1]), &[]).is_err());

@@ -110,31 +110,31 @@ impl RunContext {
     pub async fn judge_handover(
         &self,
         leader: Member,
-        heir: Member,
+        transferee: Member,
         order: impl Future<Output = Result<(), Status>>,
     ) -> Result<(), Status> {
         // With real processes the observer only polls, so it lags and can miss terms.
-        let is_judged = cfg!(madsim) && self.observer.leader() == Some(leader);
+        let is_checked = cfg!(madsim) && self.observer.leader() == Some(leader);
         let before = self.observer.leader_changes();
         order.await?;
         // After two elections, the transferee may have won and lost leadership again.
         let elections = self.observer.leader_changes() - before;
-        if !is_judged || elections >= 2 {
+        if !is_checked || elections >= 2 {
             return Ok(());
         }
         self.looked(checks::HANDED_OVER);
-        if self.observer.leader() != Some(heir) {
+        if self.observer.leader() != Some(transferee) {
             self.broken(
                 checks::HANDED_OVER,
-                format!("MoveLeader succeeded on {leader}, but the transferee {heir} has not been elected"),
+                format!("MoveLeader succeeded on {leader}, but the transferee {transferee} has not been elected"),
             );
         }
         Ok(())
     }
 
     /// Adds a line to the trace. The text becomes part of the event hash.
-    pub fn note(&self, kind: Kind, words: std::fmt::Arguments<'_>) {
-        self.environment.trace.record(self.environment.now_ns(), None, kind, words);
+    pub fn note(&self, kind: Kind, text: std::fmt::Arguments<'_>) {
+        self.environment.trace.record(self.environment.now_ns(), None, kind, text);
     }
 
     /// Returns the current state of the members, for resolving a fault's target.

@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_met_is_counted_by_name() {
+    fn responses_are_counted_by_kind() {
         let put = |id| Record::called(id, id, 1, 1, Request::Put(PutRequest::default()));
         let error =
             |message: &str| ErrorAnswer { code: String::new(), message: message.to_owned() };

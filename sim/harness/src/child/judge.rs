@@ -63,7 +63,7 @@ pub(super) fn verdict(
     let mut findings = by_cause(history(judgement, records), observed(outcome));
     findings.extend(convergence(outcome));
     findings.extend(served(service));
-    findings.extend(doubts(judgement));
+    findings.extend(inconclusive(judgement));
     if let Some(doubt) = &outcome.doubt {
         for finding in findings.iter_mut().filter(|it| it.verdict == Status::Broken) {
             (finding.verdict, finding.reason) =
@@ -178,12 +178,12 @@ fn history(judgement: &Report, records: &[Record]) -> Vec<Finding> {
 }
 
 /// Returns the history checks that were inconclusive.
-fn doubts(judgement: &Report) -> Vec<Finding> {
-    let doubts = judgement.checks.iter().filter_map(|check| match &check.verdict {
+fn inconclusive(judgement: &Report) -> Vec<Finding> {
+    let inconclusive = judgement.checks.iter().filter_map(|check| match &check.verdict {
         Ruling::Unknown(doubt) => Some(doubt),
         Ruling::Legal | Ruling::Broken(_) => None,
     });
-    doubts
+    inconclusive
         .map(|doubt| Finding {
             records: doubt.evidence.clone(),
             ..finding(Status::Unknown, doubt.checker, doubt.reason.clone())
@@ -247,7 +247,7 @@ fn floor(
     let judgement = judged.judgement;
     let fired = faults.iter().map(|fault| fault.fired).sum();
     let unexamined = unexamined(plan, judgement).into_iter();
-    let unexamined = unexamined.chain(unheard(outcome).filter(|_| judged.tells_facts));
+    let unexamined = unexamined.chain(missing_cases(outcome).filter(|_| judged.tells_facts));
     let reached = [
         ("successful operations", outcome.operations.ok, plan.floor.ok_operations),
         ("faults fired", fired, plan.floor.faults_fired),
@@ -302,9 +302,10 @@ fn examinable(plan: &Plan, name: &str) -> bool {
 }
 
 /// Returns a finding for each observer check that should have a case in every run and had none.
-fn unheard(outcome: &Outcome) -> impl Iterator<Item = Finding> {
-    let unheard = ALWAYS_EXAMINED.into_iter().filter(|rule| !outcome.examined.contains_key(rule));
-    unheard.map(|rule| {
+fn missing_cases(outcome: &Outcome) -> impl Iterator<Item = Finding> {
+    let missing_cases =
+        ALWAYS_EXAMINED.into_iter().filter(|rule| !outcome.examined.contains_key(rule));
+    missing_cases.map(|rule| {
         let reason = format!(
             "the check {} had nothing to examine in this run",
             checks::id(&checks::long_name(rule))
@@ -324,8 +325,8 @@ fn examined(outcome: &Outcome, judged: &Judged<'_>) -> BTreeMap<String, u64> {
         outcome.examined.iter().map(|(rule, examined)| (checks::long_name(rule), *examined));
     let history = judged.judgement.checks.iter().map(|check| (check.name, check.examined));
     let service = judged.service.iter().map(|check| (check.name, check.examined));
-    let judges = history.chain(service).map(|(name, examined)| (name.to_owned(), examined));
-    judges.chain(observer).collect()
+    let offline = history.chain(service).map(|(name, examined)| (name.to_owned(), examined));
+    offline.chain(observer).collect()
 }
 
 #[cfg(test)]

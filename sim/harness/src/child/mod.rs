@@ -94,10 +94,10 @@ struct TestChild {
 }
 
 /// Runs the plan on standard input inside a re-executed test binary, then exits the process.
-pub fn child_of_test(words: Vec<OsString>, custom: &Custom) -> ! {
+pub fn child_of_test(arguments: Vec<OsString>, custom: &Custom) -> ! {
     // libtest may have printed a partial line, and the result must be on a line of its own.
     let _ = writeln!(std::io::stdout());
-    let args = TestChild::parse_from(words).args;
+    let args = TestChild::parse_from(arguments).args;
     let code = child(&args, custom).unwrap_or_else(|error| {
         let _ = writeln!(std::io::stderr(), "error: {error}");
         EXIT_HARNESS
@@ -114,15 +114,15 @@ pub fn child(args: &ChildArgs, custom: &Custom) -> Result<u8, HarnessError> {
     let keep = if args.report.is_some() { Keep::Everything } else { Keep::Nothing };
     let trace = Trace::watched(keep, args.look.clone());
     let watchdog = Watchdog::start(trace.clone(), args.seconds);
-    let answer = match live(&plan, args, custom, trace, &watchdog) {
+    let answer = match run_and_check(&plan, args, custom, trace, &watchdog) {
         Ok(answer) => answer,
         Err(error) => Answer::Harness { reason: error.to_string(), trace: Vec::new() },
     };
-    say(&answer).map_err(|cause| HarnessError::AnswerUnwritten { cause })?;
+    send_result(&answer).map_err(|cause| HarnessError::AnswerUnwritten { cause })?;
     Ok(0)
 }
 
-fn live(
+fn run_and_check(
     plan: &Plan,
     args: &ChildArgs,
     custom: &Custom,
@@ -154,13 +154,13 @@ fn live(
         ..Origin::default()
     };
     let history = History { origin, records: std::mem::take(&mut outcome.records) };
-    let broken = own_rules(plan, custom, &history.records, &outcome.facts);
+    let broken = custom_violations(plan, custom, &history.records, &outcome.facts);
     outcome.violations.extend(broken);
     let (verdict, placed) = check(plan, args, custom, &outcome, &history)?;
     outcome.timeline.placed = placed;
     let unwritten = args.report.as_ref().and_then(|report| {
-        let usual = || Commands { again: verdict.repro(), ..Commands::default() };
-        let commands = args.commands.clone().unwrap_or_else(usual);
+        let defaults = || Commands { again: verdict.repro(), ..Commands::default() };
+        let commands = args.commands.clone().unwrap_or_else(defaults);
         // The verdict is valid even if the report cannot be written.
         folder::write(report, plan, &history, &outcome, &verdict, &commands).err()
     });
@@ -203,10 +203,10 @@ fn check(
     let mut options = options(plan, args.steps.min(most));
     let judgement = if has_epochs {
         // A run that ended early has no list of epoch resets, so its history cannot be checked.
-        let is_whole =
+        let is_complete =
             !matches!(outcome.convergence, Convergence::NotReached | Convergence::CutShort);
         mettle_checker::epochs::check(
-            if is_whole { &history.records } else { &[] },
+            if is_complete { &history.records } else { &[] },
             &outcome.resets,
         )
     } else {
@@ -237,7 +237,12 @@ fn check(
 }
 
 /// Returns the violations of the invariants that a test supplied.
-fn own_rules(plan: &Plan, custom: &Custom, records: &[Record], facts: &[Told]) -> Vec<Violation> {
+fn custom_violations(
+    plan: &Plan,
+    custom: &Custom,
+    records: &[Record],
+    facts: &[Told],
+) -> Vec<Violation> {
     let evidence = Evidence { plan, records, facts };
     let check = |rule: &Arc<dyn Invariant>| {
         let Broken { at_ns, reason } = rule.check(&evidence)?;
@@ -268,21 +273,21 @@ fn options(plan: &Plan, steps: u64) -> mettle_checker::Options {
     let corrupt = plan.faults.iter().any(|it| it.fault == OperatorAct::AlarmCorrupt.into());
     let replaced = plan.replaces_members();
     let election_timeout_ms = plan.cluster.election_ms;
-    let usual = ClusterSettings::default();
+    let defaults = ClusterSettings::default();
     let cluster = ClusterSettings {
         every_grant: true,
         quota,
         corrupt,
         replaced,
         election_timeout_ms,
-        ..usual
+        ..defaults
     };
     // A lease expires by the leader's clock, so its timing cannot be checked under clock drift.
     let drifts = |fault: &Fault| matches!(fault, Fault::Clock(ClockFault::ClockDrift { .. }));
-    let usual = mettle_checker::Options::default();
+    let defaults = mettle_checker::Options::default();
     let has_drift = plan.faults.iter().any(|planned| drifts(&planned.fault));
-    let lease_tolerance_ns = if has_drift { u64::MAX } else { usual.lease_tolerance_ns };
-    mettle_checker::Options { steps, cluster, lease_tolerance_ns, ..usual }
+    let lease_tolerance_ns = if has_drift { u64::MAX } else { defaults.lease_tolerance_ns };
+    mettle_checker::Options { steps, cluster, lease_tolerance_ns, ..defaults }
 }
 
 #[cfg(madsim)]
@@ -320,7 +325,7 @@ fn simulate(
 }
 
 /// Writes the result to the parent as one line of JSON.
-fn say(answer: &Answer) -> std::io::Result<()> {
+fn send_result(answer: &Answer) -> std::io::Result<()> {
     let line = serde_json::to_string(answer)?;
     let mut out = std::io::stdout().lock();
     writeln!(out, "{line}")?;

@@ -36,7 +36,7 @@ pub(super) fn service_of(plan: &Plan, outcome: &Outcome, history: &History) -> A
     let settings = settings(plan);
     let is_short = plan.unrestricted && too_few_are_left(plan.members, stops);
     let end = |stop: &Stop| {
-        let mut obstacles = helpers_away(plan.members, stop, stops);
+        let mut obstacles = peer_downtimes(plan.members, stop, stops);
         obstacles.extend(exemptions.iter().map(|it| it.interval.clone()));
         stopped(stop, &obstacles, settings.recovery_ns, is_short)
     };
@@ -93,7 +93,7 @@ fn too_few_are_left(members: u32, stops: &[Stop]) -> bool {
 
 /// Returns the downtimes of other members that the supervisor gave up on, if the remaining peers are not a majority of
 /// all peers. A member that has lost its log needs the consent of such a majority to rejoin.
-fn helpers_away(members: u32, stop: &Stop, stops: &[Stop]) -> Vec<Range<u64>> {
+fn peer_downtimes(members: u32, stop: &Stop, stops: &[Stop]) -> Vec<Range<u64>> {
     let away = stops.iter().filter(|other| other.last && other.member != stop.member);
     let away: Vec<_> = away.map(|other| other.at_ns..other.back_ns.unwrap_or(u64::MAX)).collect();
     let others = members as usize - 1;
@@ -118,11 +118,11 @@ fn joins_late(newcomer: &Newcomer, end_ns: u64) -> Option<Stop> {
 /// state, which must happen soon after no fault affects its peers. A separate check reports unexplained exits.
 fn stopped(stop: &Stop, obstacles: &[Range<u64>], recovery_ns: u64, is_short: bool) -> Exemption {
     let start_ns = stop.at_ns + RESTART_NS;
-    let owed_ns = |from_ns: u64| from_ns.saturating_add(recovery_ns + REPAIR_NS);
+    let due_ns = |from_ns: u64| from_ns.saturating_add(recovery_ns + REPAIR_NS);
     let mut free_ns = start_ns;
     while let Some(later) = obstacles
         .iter()
-        .filter(|span| span.start < owed_ns(free_ns) && span.end > free_ns)
+        .filter(|span| span.start < due_ns(free_ns) && span.end > free_ns)
         .map(|span| span.end)
         .max()
     {
@@ -130,22 +130,22 @@ fn stopped(stop: &Stop, obstacles: &[Range<u64>], recovery_ns: u64, is_short: bo
     }
     let back_ns = stop.back_ns.unwrap_or(start_ns);
     let is_lost = stop.last || is_short && stop.back_ns.is_none();
-    let end_ns = if is_lost { u64::MAX } else { back_ns.clamp(start_ns, owed_ns(free_ns)) };
+    let end_ns = if is_lost { u64::MAX } else { back_ns.clamp(start_ns, due_ns(free_ns)) };
     let what = format!("exit of m{}", stop.member);
     Exemption::of_members(vec![stop.member.into()], stop.at_ns..end_ns, what, Impact::Outage)
 }
 
 fn settings(plan: &Plan) -> ServiceSettings {
-    let asked = &plan.service;
+    let required = &plan.service;
     ServiceSettings {
-        latency_ns: asked.latency_ns,
-        usual_ns: asked.usual_latency_ns,
+        latency_ns: required.latency_ns,
+        usual_ns: required.usual_latency_ns,
         mib_ns: mib_ns(plan),
-        recovery_ns: asked.recovery * plan.cluster.election_ms * MILLISECOND_NS,
+        recovery_ns: required.recovery * plan.cluster.election_ms * MILLISECOND_NS,
         silence_ns: notices_silence_ns(plan.cluster.election_ms),
-        pending_ns: asked.pending_ns,
-        changes_per_fault: asked.changes_per_fault,
-        change_every_ns: asked.change_every_ns,
+        pending_ns: required.pending_ns,
+        changes_per_fault: required.changes_per_fault,
+        change_every_ns: required.change_every_ns,
         // The proposal limit of a real process is unknown.
         has_waiting_room: cfg!(madsim) && plan.limits.waiting_proposals >= 1_000,
     }
@@ -165,12 +165,12 @@ mod tests {
 
     const SECOND_NS: u64 = 1_000 * MILLISECOND_NS;
 
-    fn strike(start_s: u64, end_s: u64) -> Range<u64> {
+    fn fault_interval(start_s: u64, end_s: u64) -> Range<u64> {
         start_s * SECOND_NS..end_s * SECOND_NS
     }
 
     /// Returns when the exemption of a member that exited at 10 s ends (ms).
-    fn excused_ms(back_s: u64, obstacles: &[Range<u64>]) -> u64 {
+    fn exempt_until_ms(back_s: u64, obstacles: &[Range<u64>]) -> u64 {
         let stop = Stop {
             member: 2,
             at_ns: 10 * SECOND_NS,
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_lost_its_log_waits_for_a_majority_of_the_others() {
+    fn a_member_without_its_log_waits_for_a_majority_of_peers() {
         let stop = |member, last| Stop {
             member,
             at_ns: 10 * SECOND_NS,
@@ -192,7 +192,7 @@ mod tests {
             last,
             explained: true,
         };
-        let away = |members, stops: &[Stop]| helpers_away(members, &stop(3, false), stops).len();
+        let away = |members, stops: &[Stop]| peer_downtimes(members, &stop(3, false), stops).len();
         assert_eq!(away(3, &[stop(2, true), stop(3, false)]), 1);
         assert_eq!(
             away(3, &[stop(2, false), stop(3, true)]),
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn who_joins_is_as_good_as_down_until_it_has_a_log() {
+    fn a_joining_member_counts_as_down_until_it_has_a_log() {
         let newcomer =
             |began_ns| Newcomer { member: Member::new(2), at_ns: 5 * SECOND_NS, began_ns };
         let back =
@@ -215,14 +215,14 @@ mod tests {
     }
 
     #[test]
-    fn a_member_is_excused_while_it_cannot_get_its_disk_back() {
-        assert_eq!(excused_ms(11, &[]), 11_250, "the restart delay is always exempt");
-        assert_eq!(excused_ms(14, &[]), 14_000);
-        assert_eq!(excused_ms(60, &[]), 19_250, "no fault delays the repair");
-        assert_eq!(excused_ms(60, &[strike(5, 30)]), 38_000);
-        assert_eq!(excused_ms(60, &[strike(5, 30), strike(33, 50)]), 58_000);
+    fn a_member_is_exempt_while_faults_delay_its_repair() {
+        assert_eq!(exempt_until_ms(11, &[]), 11_250, "the restart delay is always exempt");
+        assert_eq!(exempt_until_ms(14, &[]), 14_000);
+        assert_eq!(exempt_until_ms(60, &[]), 19_250, "no fault delays the repair");
+        assert_eq!(exempt_until_ms(60, &[fault_interval(5, 30)]), 38_000);
+        assert_eq!(exempt_until_ms(60, &[fault_interval(5, 30), fault_interval(33, 50)]), 58_000);
         assert_eq!(
-            excused_ms(60, &[strike(25, 50)]),
+            exempt_until_ms(60, &[fault_interval(25, 50)]),
             19_250,
             "the fault starts after the repair was due"
         );

@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use super::Answer;
-use super::say;
+use super::send_result;
 use crate::error::{EXIT_HARNESS, HarnessError};
 
 use crate::trace::Trace;
@@ -27,13 +27,13 @@ const EVENTS_MAX: u64 = 5_000_000;
 const CPU_SECONDS: f64 = 60.0;
 
 /// Multiplier of the idle limits while the history is checked. The checker emits no events and has its own budgets.
-const JUDGE: f64 = 10.0;
+const CHECKING_FACTOR: f64 = 10.0;
 
 /// Polling interval of the watchdog.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Maximum number of polls without an event (ten minutes). Catches a run that blocks without using CPU.
-const LOOKS: u64 = 6000;
+const IDLE_POLLS_MAX: u64 = 6000;
 
 /// The run's progress as of the last poll.
 #[derive(Debug, Default)]
@@ -42,27 +42,28 @@ struct Progress {
     /// CPU time of the process at the latest event (s).
     cpu_seconds: f64,
     /// Number of polls since the latest event.
-    looks: u64,
+    idle_polls: u64,
 }
 
 impl Progress {
     /// Records one poll. Returns an error if the run must be terminated.
-    fn look(&mut self, events: u64, cpu_seconds: f64, is_judged: bool) -> Option<HarnessError> {
+    fn poll(&mut self, events: u64, cpu_seconds: f64, is_checking: bool) -> Option<HarnessError> {
         if let Err(spent) = within_budget(events) {
             return Some(spent);
         }
         if events != self.events {
-            *self = Progress { events, cpu_seconds, looks: 0 };
+            *self = Progress { events, cpu_seconds, idle_polls: 0 };
             return None;
         }
-        self.looks += 1;
-        let patience = if is_judged { JUDGE } else { 1.0 };
-        if cpu_seconds - self.cpu_seconds > CPU_SECONDS * patience {
-            let limit = (CPU_SECONDS * patience) as u64;
+        self.idle_polls += 1;
+        let factor = if is_checking { CHECKING_FACTOR } else { 1.0 };
+        if cpu_seconds - self.cpu_seconds > CPU_SECONDS * factor {
+            let limit = (CPU_SECONDS * factor) as u64;
             return Some(HarnessError::Stuck { limit, unit: "CPU-seconds" });
         }
-        let is_asleep = self.looks as f64 > LOOKS as f64 * patience;
-        is_asleep.then_some(HarnessError::Stuck { limit: self.looks / 10, unit: "real seconds" })
+        let is_asleep = self.idle_polls as f64 > IDLE_POLLS_MAX as f64 * factor;
+        is_asleep
+            .then_some(HarnessError::Stuck { limit: self.idle_polls / 10, unit: "real seconds" })
     }
 }
 
@@ -75,7 +76,7 @@ fn within_budget(events: u64) -> Result<(), HarnessError> {
 #[derive(Debug)]
 pub(super) struct Watchdog {
     trace: Trace,
-    is_judged: Arc<AtomicBool>,
+    is_checking: Arc<AtomicBool>,
 }
 
 impl Watchdog {
@@ -85,23 +86,23 @@ impl Watchdog {
         reason = "it watches the real process, not the simulated world"
     )]
     pub(super) fn start(trace: Trace, seconds: Option<u64>) -> Watchdog {
-        let watchdog = Watchdog { trace: trace.clone(), is_judged: Arc::default() };
-        let is_judged = watchdog.is_judged.clone();
+        let watchdog = Watchdog { trace: trace.clone(), is_checking: Arc::default() };
+        let is_checking = watchdog.is_checking.clone();
         std::thread::spawn(move || {
             let (mut progress, begun) = (Progress::default(), std::time::Instant::now());
             let error = loop {
-                std::thread::sleep(LOOK);
+                std::thread::sleep(POLL_INTERVAL);
                 if let Some(seconds) = seconds.filter(|max| begun.elapsed().as_secs() >= *max) {
                     break HarnessError::OutOfTime { seconds };
                 }
-                let is_judged = is_judged.load(Ordering::Relaxed);
-                if let Some(error) = progress.look(trace.events(), cpu_seconds(), is_judged) {
+                let is_checking = is_checking.load(Ordering::Relaxed);
+                if let Some(error) = progress.poll(trace.events(), cpu_seconds(), is_checking) {
                     break error;
                 }
             };
             let trace = trace.recent().iter().map(ToString::to_string).collect();
             // The write fails if the parent has already exited.
-            let _ = say(&Answer::Harness { reason: error.to_string(), trace });
+            let _ = send_result(&Answer::Harness { reason: error.to_string(), trace });
             std::process::exit(i32::from(EXIT_HARNESS));
         });
         watchdog
@@ -110,7 +111,7 @@ impl Watchdog {
     /// Marks the end of the simulation and the start of checking. Checks the event budget once more, so that the result
     /// does not depend on when the watchdog last polled.
     pub(super) fn ended(&self) -> Result<(), HarnessError> {
-        self.is_judged.store(true, Ordering::Relaxed);
+        self.is_checking.store(true, Ordering::Relaxed);
         within_budget(self.trace.events())
     }
 }
@@ -137,7 +138,7 @@ mod tests {
         let mut progress = Progress::default();
         (1..=most).find_map(|second| {
             let seen = events * second;
-            Some((seen, progress.look(seen, second as f64, false)?.to_string()))
+            Some((seen, progress.poll(seen, second as f64, false)?.to_string()))
         })
     }
 
@@ -156,19 +157,19 @@ mod tests {
     }
 
     #[test]
-    fn a_run_without_events_is_ended_after_a_while_and_its_judge_later() {
-        let stuck = |is_judged: bool| {
+    fn an_idle_run_is_terminated_and_the_checker_gets_longer() {
+        let stuck = |is_checking: bool| {
             let mut progress = Progress::default();
-            (0..=5000).find(|second| progress.look(7, f64::from(*second), is_judged).is_some())
+            (0..=5000).find(|second| progress.poll(7, f64::from(*second), is_checking).is_some())
         };
         assert_eq!((stuck(false), stuck(true)), (Some(61), Some(601)));
         let mut progress = Progress::default();
-        let asleep = (0..=LOOKS + 1).find_map(|_| progress.look(7, 1.0, false)).unwrap();
+        let asleep = (0..=IDLE_POLLS_MAX + 1).find_map(|_| progress.poll(7, 1.0, false)).unwrap();
         assert_eq!(asleep.to_string(), "the run is stuck: no event in 600 real seconds");
     }
 
     #[test]
-    fn a_run_that_spent_its_budget_is_an_error_whoever_looked() {
+    fn exceeding_the_event_budget_is_an_error_regardless_of_polling() {
         assert!(within_budget(EVENTS_MAX).is_ok());
         assert!(within_budget(EVENTS_MAX + 1).is_err());
     }

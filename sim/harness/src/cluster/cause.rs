@@ -5,7 +5,7 @@ use crate::system::Cause;
 
 /// The effect of one fault on one member's disk.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Struck {
+pub(super) struct DiskImpact {
     /// The files that the fault targets.
     pub(super) files: FileClass,
     /// The fault's effect counters when the member last started.
@@ -13,10 +13,10 @@ pub(super) struct Struck {
     /// The fault's current effect counters.
     pub(super) now: DiskEffect,
     /// Whether sectors that the fault corrupted are still on the disk.
-    pub(super) stands: bool,
+    pub(super) is_on_disk: bool,
 }
 
-impl Struck {
+impl DiskImpact {
     /// Returns whether the fault can have caused the current process to exit for the reason `end`.
     ///
     /// - An I/O error explains only an exit of the process that received it.
@@ -27,20 +27,20 @@ impl Struck {
     ///
     /// The cluster forgets a fault once its damage is repaired.
     pub(super) fn explains(&self, end: Cause) -> bool {
-        let Struck { files, before, now, stands } = *self;
-        let strikes = |class: FileClass| files.covers(class) || class.covers(files);
+        let DiskImpact { files, before, now, is_on_disk } = *self;
+        let targets = |class: FileClass| files.covers(class) || class.covers(files);
         let read = |class: FileClass| match class {
             FileClass::Wal => now.damaged_reads > before.damaged_reads,
             _ => now.damaged_reads > 0,
         };
         match end {
-            Cause::Error(class) => strikes(class) && now.errors > before.errors,
+            Cause::Error(class) => targets(class) && now.errors > before.errors,
             Cause::Damaged(class) => {
-                strikes(class) && (stands || read(class) || now.syncs_ignored > 0)
+                targets(class) && (is_on_disk || read(class) || now.syncs_ignored > 0)
             }
             Cause::Lost(class) => {
-                let was_damaged = stands || now.damaged_reads > 0 || now.syncs_ignored > 0;
-                strikes(class) && (now.disks_replaced > 0 || was_damaged)
+                let was_damaged = is_on_disk || now.damaged_reads > 0 || now.syncs_ignored > 0;
+                targets(class) && (now.disks_replaced > 0 || was_damaged)
             }
             Cause::Hung => now.stalled > before.stalled || now.slowed > before.slowed,
             Cause::Own => false,
@@ -52,8 +52,8 @@ impl Struck {
 mod tests {
     use super::*;
 
-    fn struck(files: FileClass, now: DiskEffect) -> Struck {
-        Struck { files, before: DiskEffect::default(), now, stands: false }
+    fn impact(files: FileClass, now: DiskEffect) -> DiskImpact {
+        DiskImpact { files, before: DiskEffect::default(), now, is_on_disk: false }
     }
 
     const ENDS: [Cause; 8] = [
@@ -67,36 +67,36 @@ mod tests {
         Cause::Own,
     ];
 
-    fn explained(struck: &Struck) -> Vec<Cause> {
-        ENDS.into_iter().filter(|end| struck.explains(*end)).collect()
+    fn explained(impact: &DiskImpact) -> Vec<Cause> {
+        ENDS.into_iter().filter(|end| impact.explains(*end)).collect()
     }
 
     #[test]
-    fn a_fault_explains_the_ends_that_it_can_cause() {
+    fn a_fault_explains_the_exits_that_it_can_cause() {
         let replaced = DiskEffect { disks_replaced: 1, ..DiskEffect::default() };
         let lost = [Cause::Lost(FileClass::Wal), Cause::Lost(FileClass::State)];
-        assert_eq!(explained(&struck(FileClass::Any, replaced)), lost);
-        assert_eq!(explained(&struck(FileClass::Wal, replaced)), lost[..1]);
+        assert_eq!(explained(&impact(FileClass::Any, replaced)), lost);
+        assert_eq!(explained(&impact(FileClass::Wal, replaced)), lost[..1]);
         let errors = DiskEffect { errors: 3, ..DiskEffect::default() };
-        assert_eq!(explained(&struck(FileClass::State, errors)), [Cause::Error(FileClass::State)]);
+        assert_eq!(explained(&impact(FileClass::State, errors)), [Cause::Error(FileClass::State)]);
         let stalled = DiskEffect { stalled: 1, ..DiskEffect::default() };
-        assert_eq!(explained(&struck(FileClass::Any, stalled)), [Cause::Hung]);
-        assert!(explained(&struck(FileClass::Any, DiskEffect::default())).is_empty());
+        assert_eq!(explained(&impact(FileClass::Any, stalled)), [Cause::Hung]);
+        assert!(explained(&impact(FileClass::Any, DiskEffect::default())).is_empty());
     }
 
     #[test]
-    fn a_fault_explains_nothing_once_it_cannot_be_met() {
+    fn errors_of_an_earlier_boot_do_not_explain_an_exit() {
         let now = DiskEffect { errors: 3, damaged_reads: 2, ..DiskEffect::default() };
-        let later = Struck { before: now, ..struck(FileClass::Wal, now) };
+        let later = DiskImpact { before: now, ..impact(FileClass::Wal, now) };
         let lost = [Cause::Lost(FileClass::Wal)];
         assert_eq!(explained(&later), lost, "the errors and corrupt reads predate this boot");
         let wal = [Cause::Damaged(FileClass::Wal), Cause::Lost(FileClass::Wal)];
         assert_eq!(
-            explained(&Struck { stands: true, ..later }),
+            explained(&DiskImpact { is_on_disk: true, ..later }),
             wal,
             "the corruption is still on disk"
         );
-        let state = Struck { files: FileClass::State, ..later };
+        let state = DiskImpact { files: FileClass::State, ..later };
         assert!(
             state.explains(Cause::Damaged(FileClass::State)),
             "a corrupt page may have been copied"

@@ -73,11 +73,11 @@ struct MemberProcess {
     /// The member's disk faults, each with its target files and its effect counters at the last boot.
     disk_faults: BTreeMap<FaultId, (FileClass, DiskEffect)>,
     /// Passes the arguments of the next boot to the node's root task.
-    next: Arc<Mutex<Option<Life>>>,
+    next: Arc<Mutex<Option<BootArgs>>>,
     /// Requests a graceful stop of the running process. `None` once used.
     stop: Option<oneshot::Sender<()>>,
     /// The boot number of the process that received a stop request.
-    told_to_stop: Option<u64>,
+    stopping_boot: Option<u64>,
     /// The configuration for the next boot.
     seat: Seat,
     /// The fault that is removing this member from the cluster, which makes an exit expected.
@@ -85,7 +85,7 @@ struct MemberProcess {
 }
 
 /// The arguments of one boot.
-struct Life {
+struct BootArgs {
     seat: Seat,
     platform: Platform,
     stop: oneshot::Receiver<()>,
@@ -99,7 +99,7 @@ impl Cluster {
         environment: Environment,
         observer: &Observer,
     ) -> Cluster {
-        let (events, heard) = mpsc::unbounded_channel();
+        let (events, receiver) = mpsc::unbounded_channel();
         let cluster = Cluster(Arc::new(Inner {
             streams: environment.streams,
             environment,
@@ -132,12 +132,12 @@ impl Cluster {
                 cluster.boot(number);
             }
         }
-        tokio::spawn(supervisor::run(cluster.clone(), heard));
+        tokio::spawn(supervisor::run(cluster.clone(), receiver));
         cluster
     }
 
     fn make(&self, system: Arc<dyn System>, seat: Seat) -> MemberProcess {
-        let next: Arc<Mutex<Option<Life>>> = Arc::default();
+        let next: Arc<Mutex<Option<BootArgs>>> = Arc::default();
         let (slot, events, number) = (next.clone(), self.0.events.clone(), seat.member);
         let environment = self.0.environment.clone();
         let node = self.0.handle.create_node().name(format!("{number}")).init(move || {
@@ -146,7 +146,7 @@ impl Cluster {
                 (system.clone(), events.clone(), environment.clone());
             async move {
                 // madsim also calls this when it creates the node, before the first boot.
-                let Some(Life { seat, platform, stop }) = taken else { return };
+                let Some(BootArgs { seat, platform, stop }) = taken else { return };
                 let life = seat.life;
                 let stop = async move {
                     if stop.await.is_err() {
@@ -169,7 +169,7 @@ impl Cluster {
             disk_faults: BTreeMap::new(),
             next,
             stop: None,
-            told_to_stop: None,
+            stopping_boot: None,
             seat,
             retired_by: None,
         }
@@ -179,9 +179,9 @@ impl Cluster {
         self.0.members.lock().expect("no holder panics")
     }
 
-    fn note(&self, member: Member, words: std::fmt::Arguments<'_>) {
+    fn note(&self, member: Member, text: std::fmt::Arguments<'_>) {
         let environment = &self.0.environment;
-        environment.trace.record(environment.now_ns(), Some(member), Kind::Process, words);
+        environment.trace.record(environment.now_ns(), Some(member), Kind::Process, text);
     }
 
     /// Starts a member's process if it is down and no fault keeps it down.
@@ -199,10 +199,11 @@ impl Cluster {
         }
         self.0.observer.starts(number);
         let platform = self.0.environment.boot(number);
-        let (stop, told) = oneshot::channel();
+        let (stop, stop_requested) = oneshot::channel();
         member.stop = Some(stop);
         let seat = Seat { life: member.life, ..member.seat.clone() };
-        *member.next.lock().expect("no holder panics") = Some(Life { seat, platform, stop: told });
+        *member.next.lock().expect("no holder panics") =
+            Some(BootArgs { seat, platform, stop: stop_requested });
         self.note(number, format_args!("starts (life {})", member.life));
         self.0.handle.restart(member.node);
     }

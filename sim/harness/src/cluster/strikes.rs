@@ -40,10 +40,10 @@ impl Cluster {
         number: Member,
         policy: PowerLoss,
     ) -> Option<PowerLossEffect> {
-        let strike = |environment: &Environment| environment.power_loss(fault, number, policy);
+        let cut_power = |environment: &Environment| environment.power_loss(fault, number, policy);
         let effect = match self.down_already(number) {
-            Condition::Up => self.end(number, strike),
-            Condition::Down => Some(strike(&self.0.environment)),
+            Condition::Up => self.end(number, cut_power),
+            Condition::Down => Some(cut_power(&self.0.environment)),
             Condition::Gone => None,
         };
         if effect.is_some() {
@@ -112,14 +112,14 @@ impl Cluster {
     pub fn stop(&self, number: Member, fault: FaultId) -> bool {
         let mut members = self.members();
         let member = members.get_mut(&number).expect("a member of the plan");
-        let told = member.condition == Condition::Up
+        let is_requested = member.condition == Condition::Up
             && member.stop.take().is_some_and(|stop| stop.send(()).is_ok());
-        if told {
-            member.told_to_stop = Some(member.life);
+        if is_requested {
+            member.stopping_boot = Some(member.life);
             member.held_by.insert(fault);
             self.note(number, format_args!("is told to stop"));
         }
-        told
+        is_requested
     }
 
     /// Marks a running member as being removed from the cluster. Its exit is then expected, and it stays down until

@@ -5,7 +5,7 @@ use std::time::Duration;
 use mettle_reports::timeline::Stop;
 use tokio::sync::mpsc;
 
-use super::cause::Struck;
+use super::cause::DiskImpact;
 use super::{Cluster, Condition, STARTS_PER_MINUTE_MAX};
 use crate::disk::FileClass;
 use crate::member::Member;
@@ -75,10 +75,10 @@ impl Cluster {
             if member.life != life || member.condition != Condition::Up {
                 return;
             }
-            let was_told = ended_well && member.told_to_stop == Some(life);
+            let was_requested = ended_well && member.stopping_boot == Some(life);
             let was_removed = cause == Cause::Lost(FileClass::Wal)
                 && member.retired_by.is_some_and(|fault| member.held_by.contains(&fault));
-            if was_told || was_removed {
+            if was_requested || was_removed {
                 member.condition = Condition::Down;
                 drop(members);
                 self.note(number, format_args!("has stopped"));
@@ -114,8 +114,8 @@ impl Cluster {
         let faults = self.members()[&number].disk_faults.clone();
         let disk = &self.0.environment.disk;
         faults.into_iter().any(|(fault, (files, before))| {
-            let (now, stands) = (disk.effect_on(number, fault), disk.is_damaged(number, fault));
-            Struck { files, before, now, stands }.explains(end)
+            let (now, is_on_disk) = (disk.effect_on(number, fault), disk.is_damaged(number, fault));
+            DiskImpact { files, before, now, is_on_disk }.explains(end)
         })
     }
 }

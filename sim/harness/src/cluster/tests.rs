@@ -25,12 +25,12 @@ const FIRST: FaultId = FaultId(1);
 const SECOND: FaultId = FaultId(2);
 
 /// A single-member cluster and its simulated environment.
-struct Story {
+struct Fixture {
     cluster: Cluster,
     environment: Environment,
 }
 
-impl Story {
+impl Fixture {
     async fn wait(&self, duration: Duration) {
         TimeHandle::current().sleep(duration).await;
     }
@@ -70,15 +70,15 @@ impl Story {
 }
 
 /// Runs the body of the test `name` in a subprocess.
-fn story<F: Future<Output = ()>>(name: &str, tell: impl FnOnce(Story) -> F + Send + 'static) {
+fn story<F: Future<Output = ()>>(name: &str, body: impl FnOnce(Fixture) -> F + Send + 'static) {
     if std::env::var_os(ALONE).is_none() {
         let test = format!("cluster::tests::{name}");
         let myself = std::env::current_exe().unwrap();
         let child = Command::new(myself).args(["--exact", &test]).env(ALONE, "yes").output();
         let child = child.unwrap();
-        let said = String::from_utf8_lossy(&child.stdout).into_owned();
-        let passed = child.status.success() && said.contains("1 passed");
-        assert!(passed, "{said}{}", String::from_utf8_lossy(&child.stderr));
+        let output_text = String::from_utf8_lossy(&child.stdout).into_owned();
+        let passed = child.status.success() && output_text.contains("1 passed");
+        assert!(passed, "{output_text}{}", String::from_utf8_lossy(&child.stderr));
         return;
     }
     #[expect(clippy::disallowed_methods, reason = "a simulation needs a fresh thread")]
@@ -94,10 +94,10 @@ fn story<F: Future<Output = ()>>(name: &str, tell: impl FnOnce(Story) -> F + Sen
             let environment = Environment::new(streams, config, trace);
             let observer = Observer::new(environment.clone(), &plan, system.log_reader());
             let cluster = Cluster::start(&system, &plan, environment.clone(), &observer);
-            let story = Story { cluster, environment };
+            let story = Fixture { cluster, environment };
             story.wait(3000 * MS).await;
             assert!(story.runs() && story.acts().await, "the member must be healthy at the start");
-            tell(story).await;
+            body(story).await;
         });
         // Dropping the runtime would drop the remaining tasks outside their member's context.
         std::mem::forget(runtime);
@@ -162,8 +162,8 @@ fn a_fenced_member_does_nothing_more_and_starts_when_its_time_has_come() {
 }
 
 #[test]
-fn a_start_that_was_planned_for_an_earlier_life_does_nothing() {
-    story("a_start_that_was_planned_for_an_earlier_life_does_nothing", |story| async move {
+fn a_restart_scheduled_for_an_earlier_boot_does_nothing() {
+    story("a_restart_scheduled_for_an_earlier_boot_does_nothing", |story| async move {
         let cluster = &story.cluster;
         assert!(cluster.fence(M1, |environment| environment.kill(M1)).is_some());
         cluster.drop_tasks(M1, 1000 * MS);
@@ -180,7 +180,7 @@ fn a_start_that_was_planned_for_an_earlier_life_does_nothing() {
 fn a_member_that_ends_by_itself_starts_again_and_its_end_needs_a_fault_to_explain_it() {
     let name = "a_member_that_ends_by_itself_starts_again_and_its_end_needs_a_fault_to_explain_it";
     story(name, |story| async move {
-        let Story { cluster, environment } = &story;
+        let Fixture { cluster, environment } = &story;
         // This fault is not registered with the supervisor, so the exit is unexplained.
         story.break_syncs(FIRST);
         assert!(cluster.kill(M1, SECOND));
@@ -202,31 +202,28 @@ fn a_member_that_ends_by_itself_starts_again_and_its_end_needs_a_fault_to_explai
 }
 
 #[test]
-fn a_member_that_ends_too_often_is_given_up_until_the_faults_are_over() {
-    story(
-        "a_member_that_ends_too_often_is_given_up_until_the_faults_are_over",
-        |story| async move {
-            let Story { cluster, environment } = &story;
-            story.break_syncs(FIRST);
-            assert!(cluster.kill(M1, SECOND));
-            cluster.release(M1, SECOND);
-            let ends = story.ends(STARTS_PER_MINUTE_MAX + 1).await;
-            let last: Vec<bool> = ends.iter().map(|end| end.last).collect();
-            assert_eq!(last, [false, false, false, false, false, true]);
-            assert_eq!(cluster.gone(), [M1]);
-            environment.disk.heal(FIRST);
-            story.wait(5000 * MS).await;
-            assert!(!story.runs());
-            cluster.raise_all();
-            assert!(story.runs() && story.acts().await);
-        },
-    );
+fn a_member_that_exits_too_often_stays_down_until_the_faults_end() {
+    story("a_member_that_exits_too_often_stays_down_until_the_faults_end", |story| async move {
+        let Fixture { cluster, environment } = &story;
+        story.break_syncs(FIRST);
+        assert!(cluster.kill(M1, SECOND));
+        cluster.release(M1, SECOND);
+        let ends = story.ends(STARTS_PER_MINUTE_MAX + 1).await;
+        let last: Vec<bool> = ends.iter().map(|end| end.last).collect();
+        assert_eq!(last, [false, false, false, false, false, true]);
+        assert_eq!(cluster.gone(), [M1]);
+        environment.disk.heal(FIRST);
+        story.wait(5000 * MS).await;
+        assert!(!story.runs());
+        cluster.raise_all();
+        assert!(story.runs() && story.acts().await);
+    });
 }
 
 #[test]
 fn a_member_that_cannot_trust_its_disk_stays_down_for_good() {
     story("a_member_that_cannot_trust_its_disk_stays_down_for_good", |story| async move {
-        let Story { cluster, environment } = &story;
+        let Fixture { cluster, environment } = &story;
         assert!(cluster.kill(M1, SECOND));
         // Corrupt the WAL. There is no peer to repair it from.
         cluster.disk_fault(M1, FIRST, FileClass::Wal);

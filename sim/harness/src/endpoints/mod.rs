@@ -185,7 +185,7 @@ impl Shared {
     }
 
     /// Tries the endpoints round-robin until one responds. On failure, returns the last error.
-    async fn insist(
+    async fn call_with_retries(
         &self,
         client: &mut Client,
         request: impl Fn() -> Request,
@@ -209,7 +209,11 @@ impl Shared {
 
     async fn first_read(&self) -> Result<i64, HarnessError> {
         let read = self
-            .insist(&mut self.unrecorded(), || Request::Range(self.list()), || CONNECT_NS)
+            .call_with_retries(
+                &mut self.unrecorded(),
+                || Request::Range(self.list()),
+                || CONNECT_NS,
+            )
             .await;
         let (reason, remedy) = match read {
             Ok(Response::Range(range)) if range.count == 0 => {
@@ -276,8 +280,9 @@ impl Shared {
                 (Blob::from(format!("{}end", self.prefix)), Blob::from(self.now_ns().to_string()));
             Request::Put(PutRequest { key, value, ..PutRequest::default() })
         };
-        let read = self.insist(&mut client, || Request::Range(self.list()), until_ns).await;
-        let revision = match read.and(self.insist(&mut client, put, until_ns).await) {
+        let read =
+            self.call_with_retries(&mut client, || Request::Range(self.list()), until_ns).await;
+        let revision = match read.and(self.call_with_retries(&mut client, put, until_ns).await) {
             Ok(response) => response.header().unwrap_or_default().revision,
             Err(error) => {
                 return Convergence::Missed {
@@ -308,10 +313,14 @@ impl Shared {
         for id in leases {
             // If the revocation fails, the lease expires by itself.
             let _ = self
-                .insist(&mut client, || Request::LeaseRevoke(LeaseRequest { id }), until_ns)
+                .call_with_retries(
+                    &mut client,
+                    || Request::LeaseRevoke(LeaseRequest { id }),
+                    until_ns,
+                )
                 .await;
         }
-        self.insist(&mut client, delete, until_ns).await.map(drop).map_err(|error| {
+        self.call_with_retries(&mut client, delete, until_ns).await.map(drop).map_err(|error| {
             HarnessError::Endpoints {
                 reason: format!("the keys under {} could not be deleted: {error}", self.prefix),
                 remedy: format!("run `etcdctl del --prefix {}`", self.prefix),

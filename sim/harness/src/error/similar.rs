@@ -5,12 +5,12 @@ use std::path::Path;
 use mettle_scenarios::nearest;
 
 /// Maximum number of suggestions.
-const OFFERED: usize = 3;
+const SUGGESTIONS_MAX: usize = 3;
 
 /// Returns the remedy for a report, or a file in it, that cannot be read.
 pub(super) fn remedy(path: &Path) -> String {
-    match similar(path).filter(|folders| !folders.is_empty()) {
-        Some(folders) => format!("did you mean {}?", folders.join(" or ")),
+    match similar(path).filter(|directories| !directories.is_empty()) {
+        Some(directories) => format!("did you mean {}?", directories.join(" or ")),
         None => "name a directory under target/reports".to_owned(),
     }
 }
@@ -26,8 +26,12 @@ fn similar(path: &Path) -> Option<Vec<String>> {
         reports.filter_map(|entry| entry.file_name().into_string().ok()).collect();
     names.sort();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    let mut meant: Vec<&str> =
-        names.iter().copied().filter(|name| name.starts_with(wrong)).take(OFFERED).collect();
+    let mut meant: Vec<&str> = names
+        .iter()
+        .copied()
+        .filter(|name| name.starts_with(wrong))
+        .take(SUGGESTIONS_MAX)
+        .collect();
     if meant.is_empty() {
         meant.extend(nearest(wrong, &names));
     }
@@ -41,7 +45,7 @@ mod tests {
     use super::super::HarnessError;
 
     #[test]
-    fn a_missing_report_names_those_that_are_there() {
+    fn a_missing_report_suggests_similar_names() {
         let root = std::env::temp_dir().join(format!("mettle-similar-{}", std::process::id()));
         for name in ["faults-x-1-R2", "faults-x-1-C1", "smoke-y-7"] {
             std::fs::create_dir_all(root.join(name)).unwrap();

@@ -134,18 +134,21 @@ mod tests {
     use crate::host::Host;
 
     /// Returns, for each member, the members that it can receive from, including itself.
-    fn heard(members: u32) -> Vec<BTreeSet<Host>> {
+    fn reachable_from(members: u32) -> Vec<BTreeSet<Host>> {
         let cut = ring(members);
         let all = || Member::all(members).map(Host::Member);
         all().map(|to| all().filter(|from| !cut.contains(&(*from, to))).collect()).collect()
     }
 
     #[test]
-    fn in_a_ring_every_member_hears_a_majority_and_no_two_the_same() {
+    fn in_a_ring_every_member_sees_a_different_majority() {
         for members in [3, 5] {
-            let heard = heard(members);
-            assert!(heard.iter().all(|some| some.len() == members as usize / 2 + 1), "{heard:?}");
-            assert_eq!(heard.iter().collect::<BTreeSet<_>>().len(), members as usize);
+            let reachable_from = reachable_from(members);
+            assert!(
+                reachable_from.iter().all(|some| some.len() == members as usize / 2 + 1),
+                "{reachable_from:?}"
+            );
+            assert_eq!(reachable_from.iter().collect::<BTreeSet<_>>().len(), members as usize);
         }
     }
 }

@@ -181,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn damage_to_the_state_file_leaves_the_promises_of_the_log_as_they_are() {
+    fn state_file_corruption_does_not_count_as_wal_damage() {
         let rot = |files| damages_log(&DiskFault::BitRot { files, sectors: 1 });
         assert_eq!([FileClass::Wal, FileClass::Any].map(rot), [true; 2]);
         assert!(!rot(FileClass::State));

@@ -55,7 +55,7 @@ pub(super) fn between(from: Member, to: Member) -> Direction {
 }
 
 /// Returns the links from each target member to every other member, including other targets.
-pub(super) fn from_everybody(resolved: &ResolvedTarget, members: u32) -> Vec<Direction> {
+pub(super) fn to_all_peers(resolved: &ResolvedTarget, members: u32) -> Vec<Direction> {
     let group = resolved.group.iter();
     group
         .flat_map(|a| Member::all(members).filter(move |b| b != a).map(|b| between(*a, b)))
@@ -83,7 +83,7 @@ pub(super) fn aimed_at(
     }
     let mut directions = Vec::new();
     if whose != Between::Clients {
-        directions.extend(from_everybody(resolved, run.plan.members));
+        directions.extend(to_all_peers(resolved, run.plan.members));
     }
     if whose != Between::Peers {
         directions.extend(to_clients(run, resolved));

@@ -93,16 +93,16 @@ fn resolve(run: &RunContext, planned: &PlannedFault) -> Result<ResolvedTarget, S
     if planned.fault.damages() {
         view.running = run.atlas.open_to(&view.running);
     }
-    let nobody = || {
+    let no_target = || {
         if view.running.len() < candidates.len() {
             "no more copies may be damaged".to_owned()
         } else {
             format!("{}: nobody to strike", planned.target)
         }
     };
-    let mut resolved = view.resolve(planned.id, planned.target).ok_or_else(nobody)?;
+    let mut resolved = view.resolve(planned.id, planned.target).ok_or_else(no_target)?;
     if planned.fault == Fault::Image(ImageFault::Swap) {
-        resolved = view.with_partner(planned.id, resolved, &candidates).ok_or_else(nobody)?;
+        resolved = view.with_partner(planned.id, resolved, &candidates).ok_or_else(no_target)?;
     }
     if let Some(why) = witness::missing(run, planned) {
         return Err(why.to_owned());

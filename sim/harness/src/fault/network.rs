@@ -3,7 +3,7 @@
 use mettle_scenarios::fault::{NetworkFault, Reset};
 use mettle_scenarios::plan::PlannedFault;
 
-use super::links::{Disturbance, across, both, from_everybody, hold};
+use super::links::{Disturbance, across, both, hold, to_all_peers};
 use crate::effects::Effect;
 use crate::host::{ClientNumber, Host};
 use crate::net::{self, LinkFault, NetEffect};
@@ -29,7 +29,7 @@ pub(super) async fn run(
             hold(run, planned, resolved, cut(across(resolved)), held).await;
         }
         NetworkFault::Isolate => {
-            let directions = match from_everybody(resolved, run.plan.members) {
+            let directions = match to_all_peers(resolved, run.plan.members) {
                 away if sabotaged!("isolation cuts one direction") => away,
                 away => both(&away),
             };
@@ -57,7 +57,7 @@ fn reset(run: &RunContext, planned: &PlannedFault, resolved: &ResolvedTarget, ho
     let net = &run.environment.net;
     let mut hit = 0;
     let directions = if resolved.rest.is_empty() {
-        let mut all = from_everybody(resolved, run.plan.members);
+        let mut all = to_all_peers(resolved, run.plan.members);
         all.retain(|(a, b)| a < b);
         all
     } else {

@@ -119,17 +119,17 @@ impl Operator<'_> {
     ) -> Result<(), Status> {
         let leader = resolved.group[0];
         let mut stream = self.run.environment.streams.open("heir", planned.id.into(), 0);
-        let heirs: Vec<Member> =
+        let candidates: Vec<Member> =
             Member::all(self.run.plan.members).filter(|member| *member != leader).collect();
-        if heirs.is_empty() {
+        if candidates.is_empty() {
             return Err(Status::failed_precondition("there is no other member"));
         }
-        let heir = heirs[stream.below(heirs.len() as u64) as usize];
+        let transferee = candidates[stream.below(candidates.len() as u64) as usize];
         let deadline_ns = self.run.plan.traffic.deadline_ns;
-        let heir_id = self.client.listed_id(leader, heir, SECOND_NS).await?;
+        let transferee_id = self.client.listed_id(leader, transferee, SECOND_NS).await?;
         let before = self.client.status(leader, deadline_ns).await?;
-        let order = self.client.move_leader(leader, heir_id, deadline_ns);
-        self.run.judge_handover(leader, heir, order).await?;
+        let order = self.client.move_leader(leader, transferee_id, deadline_ns);
+        self.run.judge_handover(leader, transferee, order).await?;
         let after = self.client.status(leader, deadline_ns).await?;
         self.run.looked(HANDED_OVER);
         // `Status` reports the durable term, which can lag behind, so a changed leader also counts.

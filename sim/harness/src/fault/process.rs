@@ -98,17 +98,17 @@ fn raise(run: &RunContext, planned: &PlannedFault, dead: &[Member]) {
     }
 }
 
-/// Pauses the members for the fault's duration. `strike` pauses one member, and returns whether it was running.
+/// Pauses the members for the fault's duration. `freeze_one` pauses one member, and returns whether it was running.
 async fn freeze(
     run: &RunContext,
     planned: &PlannedFault,
     resolved: &ResolvedTarget,
-    strike: fn(&Cluster, Member, FaultId) -> bool,
+    freeze_one: fn(&Cluster, Member, FaultId) -> bool,
 ) {
     let group = &resolved.group;
     let id = FaultId(planned.id);
     let frozen: Vec<Member> =
-        group.iter().copied().filter(|member| strike(&run.cluster, *member, id)).collect();
+        group.iter().copied().filter(|member| freeze_one(&run.cluster, *member, id)).collect();
     if frozen.is_empty() {
         return;
     }

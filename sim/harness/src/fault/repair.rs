@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_stays_until_the_struck_files_are_replaced() {
+    fn damage_stays_until_the_affected_files_are_replaced() {
         let rot = DiskEffect { sectors_damaged: 1, ..DiskEffect::default() };
         assert_eq!(verdicts(DAMAGE, FileClass::State, rot), [false, false, true, true]);
         assert_eq!(verdicts(DAMAGE, FileClass::Wal, rot), [false, false, false, true]);

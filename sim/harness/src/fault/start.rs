@@ -8,7 +8,7 @@ use crate::observe::Happening;
 use crate::run_context::RunContext;
 
 /// Maximum time that a fault which targets the leader waits for an election (ns).
-const LEADER_PATIENCE_NS: u64 = 3_000_000_000;
+const LEADER_TIMEOUT_NS: u64 = 3_000_000_000;
 
 /// Waits until a fault is due. Returns it with its actual start time, or `None` if its trigger never fires.
 pub(crate) async fn begin(run: &RunContext, planned: PlannedFault) -> Option<PlannedFault> {
@@ -34,12 +34,12 @@ async fn waited(run: &RunContext, planned: &PlannedFault, start: &Start) -> Opti
     });
     match before {
         // Register the wait immediately, because the previous step may start at once.
-        Some(before) => heard(run, run.observer.wait_for(before), *until_ns).await?,
+        Some(before) => notified(run, run.observer.wait_for(before), *until_ns).await?,
         None => run.sleep_until(planned.at_ns).await,
     }
     if let Some(trigger) = after {
         let happens = run.observer.wait_for(Happening::Trigger(trigger.clone()));
-        heard(run, happens, *until_ns).await?;
+        notified(run, happens, *until_ns).await?;
     }
     if *delay_ns > 0 {
         run.sleep_until(run.environment.now_ns() + delay_ns).await;
@@ -48,10 +48,10 @@ async fn waited(run: &RunContext, planned: &PlannedFault, start: &Start) -> Opti
 }
 
 /// Waits for a notification. Returns `None` if `until_ns` is reached first.
-async fn heard(run: &RunContext, told: oneshot::Receiver<()>, until_ns: u64) -> Option<()> {
+async fn notified(run: &RunContext, signal: oneshot::Receiver<()>, until_ns: u64) -> Option<()> {
     tokio::select! {
         biased;
-        told = told => told.ok(),
+        signal = signal => signal.ok(),
         () = run.sleep_until(until_ns) => None,
     }
 }
@@ -68,7 +68,7 @@ async fn with_leader(run: &RunContext, planned: PlannedFault) -> PlannedFault {
         return planned;
     }
     let elected = Happening::Trigger(mettle_scenarios::fault::Trigger::LeaderElected);
-    let until_ns = run.environment.now_ns() + LEADER_PATIENCE_NS;
-    heard(run, run.observer.wait_for(elected), until_ns).await;
+    let until_ns = run.environment.now_ns() + LEADER_TIMEOUT_NS;
+    notified(run, run.observer.wait_for(elected), until_ns).await;
     PlannedFault { at_ns: run.environment.now_ns(), ..planned }
 }

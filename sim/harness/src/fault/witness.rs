@@ -14,13 +14,13 @@ use crate::member::Member;
 use crate::run_context::RunContext;
 
 /// Time that a restarted member needs to reconnect to its peers (ns).
-const MEETING_NS: u64 = 2_000_000_000;
+const RECONNECT_NS: u64 = 2_000_000_000;
 
 /// Returns the reason to skip a disk rollback now, if there is one. Returns `None` for all other faults.
 pub(super) fn missing(run: &RunContext, planned: &PlannedFault) -> Option<&'static str> {
     let Fault::Image(ImageFault::Rollback { age_ns }) = planned.fault else { return None };
     let now_ns = run.environment.now_ns();
-    missing_within(run, planned, now_ns..now_ns + age_ns + planned.duration_ns + MEETING_NS)
+    missing_within(run, planned, now_ns..now_ns + age_ns + planned.duration_ns + RECONNECT_NS)
 }
 
 /// Returns the reason to skip a power loss that would keep `member` down for `down_ns`, if there is one.
@@ -36,7 +36,11 @@ pub(super) fn missing_without_power(
     }
     let now_ns = run.environment.now_ns();
     // Look back as well: a peer that has only just reconnected is not a witness yet.
-    missing_within(run, planned, now_ns.saturating_sub(MEETING_NS)..now_ns + down_ns + MEETING_NS)
+    missing_within(
+        run,
+        planned,
+        now_ns.saturating_sub(RECONNECT_NS)..now_ns + down_ns + RECONNECT_NS,
+    )
 }
 
 fn missing_within(
@@ -44,12 +48,12 @@ fn missing_within(
     planned: &PlannedFault,
     time: Range<u64>,
 ) -> Option<&'static str> {
-    let is_missing = !run.plan.unrestricted && may_strike(&run.plan.faults, planned.id, time);
+    let is_missing = !run.plan.unrestricted && may_interfere(&run.plan.faults, planned.id, time);
     is_missing.then_some("another fault may strike those who remember what the member promised")
 }
 
 /// Returns whether a fault other than `this` may stop a witness, or cut the link to it, during `time`.
-fn may_strike(faults: &[PlannedFault], this: u32, time: Range<u64>) -> bool {
+fn may_interfere(faults: &[PlannedFault], this: u32, time: Range<u64>) -> bool {
     faults.iter().any(|other| {
         let latest_ns = other.start.as_ref().map_or(other.at_ns, |start| start.until_ns);
         // An ignored fsync loses nothing until the power fails.
@@ -81,9 +85,13 @@ mod tests {
             name: None,
             start: None,
         };
-        let strikes = |rollback, time| may_strike(std::slice::from_ref(&kill), rollback, time);
-        assert!(strikes(2, 0..51) && strikes(2, 60..90));
-        assert!(!strikes(2, 0..50) && !strikes(2, 61..90), "the intervals do not overlap the kill");
-        assert!(!strikes(1, 0..90), "a fault does not conflict with itself");
+        let interferes =
+            |rollback, time| may_interfere(std::slice::from_ref(&kill), rollback, time);
+        assert!(interferes(2, 0..51) && interferes(2, 60..90));
+        assert!(
+            !interferes(2, 0..50) && !interferes(2, 61..90),
+            "the intervals do not overlap the kill"
+        );
+        assert!(!interferes(1, 0..90), "a fault does not conflict with itself");
     }
 }

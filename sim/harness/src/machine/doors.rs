@@ -10,7 +10,7 @@ use crate::member::Member;
 
 /// The addresses of one member.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Doors {
+pub(super) struct MemberAddresses {
     /// The client listen address.
     pub(super) client: SocketAddr,
     /// The peer listen address.
@@ -20,14 +20,14 @@ pub(super) struct Doors {
 }
 
 /// Finds free ports for a member. Returns them with the proxy's listener, which stays bound.
-pub(super) fn find(member: Member) -> io::Result<(Doors, TcpListener)> {
+pub(super) fn find(member: Member) -> io::Result<(MemberAddresses, TcpListener)> {
     let [.., high, low] = std::process::id().to_be_bytes();
     // Avoid 127.0.0.x, which other programs use.
     let address = IpAddr::V4(Ipv4Addr::new(127, 1 + high % 250, low, member.number()));
     // Bind all three at the same time, so that the ports differ.
     let take = || TcpListener::bind(SocketAddr::new(address, 0));
     let (client, peer, proxy) = (take()?, take()?, take()?);
-    let doors = Doors {
+    let doors = MemberAddresses {
         client: client.local_addr()?,
         peer: peer.local_addr()?,
         proxy: proxy.local_addr()?,

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use mettle_server::platform::{BoxFuture, Clock, Entropy, Listener, Net, Platform, Stream, real};
 
-use super::doors::{self, Doors};
+use super::doors::{self, MemberAddresses};
 use super::links::Links;
 use super::relay::Relay;
 use crate::clock::Now;
@@ -31,7 +31,7 @@ pub struct Environment {
     /// The event trace.
     pub trace: Trace,
     pub(super) platform: Platform,
-    pub(super) doors: Arc<BTreeMap<Member, Doors>>,
+    pub(super) doors: Arc<BTreeMap<Member, MemberAddresses>>,
     now: Now,
 }
 

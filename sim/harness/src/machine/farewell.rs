@@ -12,7 +12,7 @@ use signal_hook::consts::SIGTERM;
 
 use super::members::Cluster;
 
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The shell's exit code for a process terminated by SIGTERM.
 const TERMINATED: i32 = 143;
@@ -27,11 +27,11 @@ pub(super) fn prepare(cluster: Cluster, data: PathBuf) -> io::Result<()> {
             "runs of real processes need Linux",
         ));
     }
-    let asked = Arc::new(AtomicBool::new(false));
-    signal_hook::flag::register(SIGTERM, asked.clone())?;
+    let is_terminated = Arc::new(AtomicBool::new(false));
+    signal_hook::flag::register(SIGTERM, is_terminated.clone())?;
     std::thread::spawn(move || {
-        while !asked.load(Ordering::Relaxed) {
-            std::thread::sleep(LOOK);
+        while !is_terminated.load(Ordering::Relaxed) {
+            std::thread::sleep(POLL_INTERVAL);
         }
         cluster.end_all();
         // Keep the data and logs if a member exited unexpectedly.

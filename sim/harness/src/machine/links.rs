@@ -96,14 +96,14 @@ impl Links {
         let between = |(one, other, _): &(Host, Host, oneshot::Sender<Reset>)| {
             (*one, *other) == (a, b) || (*one, *other) == (b, a)
         };
-        let struck: Vec<u64> = state
+        let matching: Vec<u64> = state
             .live
             .iter()
             .filter(|(_, ends)| between(ends))
             .map(|(number, _)| *number)
             .collect();
         let mut hit = 0;
-        for (_, _, reset) in struck.iter().filter_map(|number| state.live.remove(number)) {
+        for (_, _, reset) in matching.iter().filter_map(|number| state.live.remove(number)) {
             hit += u64::from(reset.send(how).is_ok());
         }
         state.effects.entry(id).or_default().connections_reset += hit;
@@ -122,12 +122,12 @@ impl Links {
 
     /// Registers an open connection. Returns its id, and a receiver that fires if it is reset.
     pub(super) fn opened(&self, from: Host, to: Host) -> (u64, oneshot::Receiver<Reset>) {
-        let (tell, told) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         let mut state = self.state();
         state.next += 1;
         let number = state.next;
-        state.live.insert(number, (from, to, tell));
-        (number, told)
+        state.live.insert(number, (from, to, sender));
+        (number, receiver)
     }
 
     /// Unregisters a closed connection.
@@ -151,13 +151,13 @@ impl Links {
     fn dialled(&self, from: Host, to: Host, counted: &mut bool) -> Dial {
         let mut state = self.state();
         let on = |injected: &&Injected| (injected.from, injected.to) == (from, to);
-        let mut answers =
+        let mut outcomes =
             state.faults.iter().filter(on).filter_map(|injected| match injected.fault {
                 LinkFault::RefuseConnect => Some((injected.id, Dial::Refused)),
                 LinkFault::HangConnect => Some((injected.id, Dial::Hung)),
                 _ => None,
             });
-        let Some((id, dial)) = answers.next_back() else { return Dial::Made };
+        let Some((id, dial)) = outcomes.next_back() else { return Dial::Made };
         if !std::mem::replace(counted, true) {
             let effect = state.effects.entry(id).or_default();
             effect.dials_refused += u64::from(dial == Dial::Refused);

@@ -23,7 +23,7 @@ use crate::stream::FaultId;
 use crate::trace::Kind;
 
 /// Interval at which the supervisor polls for exited processes.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Restart delay for a process that exited on its own (ns).
 const RESTART_NS: u64 = 1_000_000_000;
@@ -55,7 +55,7 @@ struct MemberProcess {
     /// The faults that have paused the process.
     frozen_by: BTreeSet<FaultId>,
     /// Whether the process was sent SIGTERM.
-    is_told: bool,
+    is_stopping: bool,
     /// Times of its unexpected exits since the last [`Cluster::raise`] (ns).
     ended: Vec<u64>,
 }
@@ -92,7 +92,7 @@ impl Cluster {
         }));
         farewell::prepare(cluster.clone(), cluster.0.server.data.clone())?;
         for (member, listener) in proxies {
-            proxy::stand(environment, &cluster, member, listener)?;
+            proxy::spawn_proxy(environment, &cluster, member, listener)?;
             cluster.members().insert(member, MemberProcess::default());
         }
         for member in Member::all(plan.members) {
@@ -110,9 +110,9 @@ impl Cluster {
         work(self.members().get_mut(&member).expect("a member of the plan"))
     }
 
-    fn note(&self, member: Member, words: std::fmt::Arguments<'_>) {
+    fn note(&self, member: Member, text: std::fmt::Arguments<'_>) {
         let environment = &self.0.environment;
-        environment.trace.record(environment.now_ns(), Some(member), Kind::Process, words);
+        environment.trace.record(environment.now_ns(), Some(member), Kind::Process, text);
     }
 
     /// Starts a member's process if it is down and no fault keeps it down.
@@ -125,7 +125,7 @@ impl Cluster {
             let doors = &environment.doors[&member];
             process.child = Some(server.start(member, doors, initial, settings, flags)?);
             process.frozen_by.clear();
-            process.is_told = false;
+            process.is_stopping = false;
             self.note(member, format_args!("starts"));
             Ok(())
         })
@@ -141,15 +141,15 @@ impl Cluster {
     /// Records processes that exit on their own, and restarts them.
     async fn supervise(self) {
         loop {
-            self.0.environment.sleep(LOOK).await;
+            self.0.environment.sleep(POLL_INTERVAL).await;
             let now_ns = self.0.environment.now_ns();
             let numbers: Vec<Member> = self.members().keys().copied().collect();
             for member in numbers {
-                if let Some((status, is_told)) = self.has_ended(member) {
+                if let Some((status, is_stopping)) = self.has_ended(member) {
                     self.note(member, format_args!("has ended: {status}"));
-                    if !is_told {
-                        let words = self.0.server.last_words(member);
-                        self.ended(member, format!("{status}; last log line: {words}"));
+                    if !is_stopping {
+                        let text = self.0.server.last_log_line(member);
+                        self.ended(member, format!("{status}; last log line: {text}"));
                     }
                 }
                 let is_due = self.with(member, |process| {
@@ -170,7 +170,7 @@ impl Cluster {
         self.with(member, |process| {
             let status = process.child.as_mut()?.try_wait().ok()??;
             process.child = None;
-            Some((status, process.is_told))
+            Some((status, process.is_stopping))
         })
     }
 
@@ -213,12 +213,12 @@ impl Cluster {
     /// running or is already stopping.
     pub fn stop(&self, member: Member, fault: FaultId) -> bool {
         self.with(member, |process| {
-            let Some(child) = process.child.as_ref().filter(|_| !process.is_told) else {
+            let Some(child) = process.child.as_ref().filter(|_| !process.is_stopping) else {
                 return false;
             };
-            process.is_told = signal(child, libc::SIGTERM);
+            process.is_stopping = signal(child, libc::SIGTERM);
             process.held_by.insert(fault);
-            process.is_told
+            process.is_stopping
         })
     }
 

@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 
 use mettle_scenarios::settings::ClusterSettings;
 
-use super::doors::Doors;
+use super::doors::MemberAddresses;
 use super::orphans::end_with_parent;
 use crate::member::Member;
 
@@ -27,14 +27,15 @@ impl Server {
     }
 
     /// Returns the last line of a member's log, or the panic message if the log ends with a Go stack trace.
-    pub(super) fn last_words(&self, member: Member) -> String {
+    pub(super) fn last_log_line(&self, member: Member) -> String {
         let log = std::fs::read(self.log(member)).unwrap_or_default();
         let log = String::from_utf8_lossy(&log);
         // A Go program prints the panic message first, and then its stack.
-        let mut said = log.lines().rev().filter(|line| !line.trim().is_empty());
-        let last = said.next().unwrap_or("(the log is empty)");
-        let panic =
-            said.find(|line| line.starts_with("panic: ")).filter(|_| last.starts_with('\t'));
+        let mut newest_first = log.lines().rev().filter(|line| !line.trim().is_empty());
+        let last = newest_first.next().unwrap_or("(the log is empty)");
+        let panic = newest_first
+            .find(|line| line.starts_with("panic: "))
+            .filter(|_| last.starts_with('\t'));
         panic.unwrap_or(last).to_owned()
     }
 
@@ -44,7 +45,7 @@ impl Server {
     pub(super) fn start(
         &self,
         member: Member,
-        doors: &Doors,
+        doors: &MemberAddresses,
         cluster: &str,
         settings: &ClusterSettings,
         flags: &[String],

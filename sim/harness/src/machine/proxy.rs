@@ -13,7 +13,7 @@ use crate::host::Host;
 use crate::member::Member;
 
 /// Spawns a task that relays a member's incoming peer connections until the run ends.
-pub(super) fn stand(
+pub(super) fn spawn_proxy(
     environment: &Environment,
     cluster: &Cluster,
     member: Member,
@@ -53,8 +53,8 @@ impl Proxy {
         }
         // Reading `/proc/net/tcp` takes milliseconds, and must not block the thread of the clients and relays.
         #[allow(clippy::disallowed_methods, reason = "real processes are not simulated")]
-        let asked = tokio::task::spawn_blocking(move || caller(&processes, source, doors.proxy));
-        let Ok(Some(from)) = asked.await else { return };
+        let lookup = tokio::task::spawn_blocking(move || caller(&processes, source, doors.proxy));
+        let Ok(Some(from)) = lookup.await else { return };
         let (from, to) = (Host::Member(from), Host::Member(self.member));
         if !net.dial(from, to).await || near.set_nodelay(true).is_err() {
             return;

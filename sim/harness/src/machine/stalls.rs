@@ -18,7 +18,7 @@ use crate::clock::Now;
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Delay of a sample above which the host counts as stalled (ns): half of etcd's default heartbeat interval.
-const USUAL_NS: u64 = 50_000_000;
+const THRESHOLD_NS: u64 = 50_000_000;
 
 /// Stalls that are less than this far apart are merged (ns).
 const GAP_NS: u64 = 500_000_000;
@@ -50,7 +50,7 @@ impl Stalls {
             while file.write_all(b"x").and_then(|()| file.sync_data()).is_ok() {
                 std::thread::sleep(PAUSE);
                 let to_ns = now.ns();
-                own.tried(from_ns, to_ns, queued.since_last_ns(&processes()));
+                own.record_sample(from_ns, to_ns, queued.since_last_ns(&processes()));
                 from_ns = to_ns;
             }
         });
@@ -58,8 +58,8 @@ impl Stalls {
     }
 
     /// Records one sample. `queued_ns` is the largest run-queue delay of any process during the sample.
-    fn tried(&self, from_ns: u64, to_ns: u64, queued_ns: u64) {
-        if to_ns - from_ns <= PAUSE.as_nanos() as u64 + USUAL_NS && queued_ns <= USUAL_NS {
+    fn record_sample(&self, from_ns: u64, to_ns: u64, queued_ns: u64) {
+        if to_ns - from_ns <= PAUSE.as_nanos() as u64 + THRESHOLD_NS && queued_ns <= THRESHOLD_NS {
             return;
         }
         let mut all = self.spans.lock().unwrap_or_else(PoisonError::into_inner);
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_trial_is_a_stall_and_neighbours_are_one() {
+    fn a_slow_sample_is_a_stall_and_close_stalls_merge() {
         let stalls = Stalls::default();
         let second = 1_000_000_000;
         for (from_ns, to_ns) in [
@@ -117,9 +117,9 @@ mod tests {
             (second + 200_000_000, second + 400_000_000),
             (3 * second, 4 * second),
         ] {
-            stalls.tried(from_ns, to_ns, 0);
+            stalls.record_sample(from_ns, to_ns, 0);
         }
-        stalls.tried(4 * second, 4 * second + 100_000_000, USUAL_NS + 1);
+        stalls.record_sample(4 * second, 4 * second + 100_000_000, THRESHOLD_NS + 1);
         stalls.has_started(700);
         stalls.has_started(500);
         let spans: Vec<_> =

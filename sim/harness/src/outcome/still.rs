@@ -60,8 +60,8 @@ impl fmt::Display for Still {
             lines.extend(listed(&name, &leader.followers));
         }
         lines.extend(listed("faults", &self.faults));
-        let room = HEIGHT.saturating_sub(lines.len()).max(CLIENTS_LEAST);
-        let shown = if self.clients.len() > room { room - 1 } else { room };
+        let free_lines = HEIGHT.saturating_sub(lines.len()).max(CLIENTS_LEAST);
+        let shown = if self.clients.len() > free_lines { free_lines - 1 } else { free_lines };
         lines.extend(self.clients.iter().take(shown).cloned());
         if let Some(more) = self.clients.len().checked_sub(shown).filter(|more| *more > 0) {
             lines.push(format!("and {more} more clients"));
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_still_has_aligned_columns_and_no_empty_rows() {
+    fn a_dump_has_aligned_columns_and_no_empty_rows() {
         let still = Still {
             at_ns: 1_698_213_004,
             events: 40_210,

@@ -27,7 +27,7 @@ const MOST_OPERATIONS: u64 = 10_000;
 const MOST_BYTES: u64 = 8 << 20;
 
 /// Lowers the request rate to half of the estimated capacity, and to the per-run caps on operations and bytes.
-pub(super) fn temper(
+pub(super) fn cap_load(
     traffic: &mut Traffic,
     duration_ns: u64,
     limits: &LimitSettings,
@@ -58,8 +58,8 @@ fn write_ns(
 ) -> u64 {
     let sync_ns = mean_ns(disk.sync);
     // A segment costs four fsyncs: for its contents, its header, its directory entry and its removal.
-    let room = limits.wal_segment_bytes.saturating_sub(PAGE).max(1);
-    let log_ns = 4 * sync_ns * bytes / room.max(bytes);
+    let payload_bytes = limits.wal_segment_bytes.saturating_sub(PAGE).max(1);
+    let log_ns = 4 * sync_ns * bytes / payload_bytes.max(bytes);
     let in_append = (limits.append_bytes / bytes).max(1);
     let loop_ns = EVENTS_PER_WRITE * disk.event_ns;
     let round_trip_ns = 2 * mean_ns(network.latency) + sync_ns;
@@ -100,18 +100,18 @@ mod tests {
         let values = Values { most: 16 << 10, ..Values::default() };
         let mut traffic =
             Traffic { clients, depth: 1, pace_ns: 50_000_000, values, ..Traffic::default() };
-        temper(&mut traffic, 60 * SECOND_NS, limits, &disk, &network);
+        cap_load(&mut traffic, 60 * SECOND_NS, limits, &disk, &network);
         traffic.pace_ns / 1_000_000
     }
 
     #[test]
     fn clients_are_slowed_where_limits_are_small_and_left_alone_elsewhere() {
-        let usual = LimitSettings::default();
-        assert_eq!(pace(&usual, 4), 50);
-        let small = LimitSettings { wal_segment_bytes: 16 << 10, ..usual.clone() };
+        let defaults = LimitSettings::default();
+        assert_eq!(pace(&defaults, 4), 50);
+        let small = LimitSettings { wal_segment_bytes: 16 << 10, ..defaults.clone() };
         assert_eq!(pace(&small, 4), 50);
         assert!((800..1200).contains(&pace(&small, 88)), "{}", pace(&small, 88));
-        let narrow = LimitSettings { inflight_appends: 1, append_bytes: 1024, ..usual };
+        let narrow = LimitSettings { inflight_appends: 1, append_bytes: 1024, ..defaults };
         assert_eq!(pace(&narrow, 10), 200, "10 ms for each append");
         assert_eq!(pace(&LimitSettings::default(), 100), 600, "10,000 operations in a minute");
     }

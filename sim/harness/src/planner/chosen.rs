@@ -3,7 +3,7 @@
 use mettle_scenarios::Scenario;
 use mettle_scenarios::fault::{Fault, FaultRule, ImageFault};
 
-use super::moments::MOMENTS;
+use super::moments::CRASH_PROBES;
 use crate::stream::Streams;
 
 /// Returns the scenario's explicit fault rules, followed by those that its swarm draws.
@@ -21,7 +21,7 @@ pub(super) fn dropped(scenario: &Scenario, members: u32, streams: Streams) -> Ve
 
 fn drawn(scenario: &Scenario, members: u32, streams: Streams) -> Vec<FaultRule> {
     let Some(swarm) = &scenario.swarm else { return Vec::new() };
-    swarm.faults(members, scenario.duration_ns, MOMENTS, &streams)
+    swarm.faults(members, scenario.duration_ns, CRASH_PROBES, &streams)
 }
 
 /// Splits the drawn rules into kept and dropped ones. Detecting a disk rollback needs undisturbed peers

@@ -39,7 +39,7 @@ pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
     let Numbers { members, cluster, limits, network, disk, mut traffic, open: _ } =
         numbers(scenario, streams);
     if scenario.swarm.is_some() {
-        capacity::temper(&mut traffic, scenario.duration_ns, &limits, &disk, &network);
+        capacity::cap_load(&mut traffic, scenario.duration_ns, &limits, &disk, &network);
     }
     let faults = faults(scenario, members, streams);
     if scenario.swarm.is_some() {
@@ -96,10 +96,10 @@ const DRAWN_MOST: usize = 6;
 /// Summarizes the values that `seed` draws for the scenario's ranges. Returns `None` if the scenario has no ranges.
 pub fn drawn(scenario: &Scenario, seed: u64) -> Option<String> {
     let Numbers { members, open, .. } = numbers(scenario, Streams::new(seed));
-    let is_told =
+    let is_shown =
         |key: &str| open.drawn.len() <= DRAWN_MOST || ["members", "clients"].contains(&key);
-    let told = open.drawn.iter().filter(|(key, _)| is_told(key));
-    let mut words: Vec<String> = told.map(|(key, number)| format!("{key} {number}")).collect();
+    let shown = open.drawn.iter().filter(|(key, _)| is_shown(key));
+    let mut words: Vec<String> = shown.map(|(key, number)| format!("{key} {number}")).collect();
     if words.len() < open.drawn.len() {
         words.push(format!("{} more in plan.json", open.drawn.len() - words.len()));
     }

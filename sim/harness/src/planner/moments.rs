@@ -4,7 +4,7 @@
 //! name any probe, but most probes are rarely reached, and a fault that waits for one of those is wasted.
 
 /// Probes inside multi-step operations that many runs reach.
-pub(super) const MOMENTS: &[&str] = &[
+pub(super) const CRASH_PROBES: &[&str] = &[
     "compaction takes another step",
     "consensus conflicting entries cut",
     "consensus follower needs a snapshot",
@@ -29,6 +29,6 @@ mod tests {
 
     #[test]
     fn members_have_a_probe_at_each_moment() {
-        assert!(MOMENTS.iter().all(|moment| mettle_server::probe::is_known(moment)));
+        assert!(CRASH_PROBES.iter().all(|moment| mettle_server::probe::is_known(moment)));
     }
 }

@@ -45,17 +45,17 @@ mod tests {
     }
 
     #[test]
-    fn somebody_plays_all_of_a_tape() {
+    fn the_plan_has_every_client_that_a_script_uses() {
         let Plan { traffic, tape, .. } = plan("");
         assert_eq!((traffic.clients, traffic.depth, traffic.watchers), (7, 3, 6));
         assert_eq!(tape.map(|tape| (tape.steps.len(), tape.watches.len())), Some((1, 1)));
     }
 
     #[test]
-    fn the_floor_of_a_tape_asks_for_its_faults_and_for_what_is_written() {
-        let usual = plan("").floor;
-        assert_eq!((usual.ok_operations, usual.faults_fired, usual.watch_events), (0, 1, 0));
-        assert_eq!(usual.not_examined, CHECKERS);
+    fn a_script_requires_only_its_faults_and_explicit_minimums() {
+        let default = plan("").floor;
+        assert_eq!((default.ok_operations, default.faults_fired, default.watch_events), (0, 1, 0));
+        assert_eq!(default.not_examined, CHECKERS);
         let own =
             plan("[floor]\nok_operations = 1\nwatch_events = 2\nnot_examined = ['header']").floor;
         assert_eq!((own.ok_operations, own.watch_events), (1, 2));

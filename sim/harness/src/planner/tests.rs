@@ -141,7 +141,7 @@ fn with(cluster: &str, traffic: &str) -> Scenario {
 }
 
 #[test]
-fn a_number_that_is_left_open_moves_no_other_draw() {
+fn a_ranged_setting_changes_no_other_draw() {
     let fixed = with("", "clients = 4\npace = '10ms..90ms'");
     let open = with("", "clients = '1..200'\npace = '10ms..90ms'");
     for seed in 1..50 {
@@ -167,7 +167,7 @@ fn a_line_says_what_a_swarm_drew() {
 
 /// A rollback needs undisturbed peers, so it would almost always be skipped in a run with other faults.
 #[test]
-fn a_disk_is_set_back_in_runs_of_its_own() {
+fn a_rollback_is_the_only_fault_of_its_run() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scenarios/swarm/damage.toml");
     let swarm = mettle_scenarios::load(path.as_ref(), NAMES).unwrap();
     let sets_back = |fault: &PlannedFault| fault.fault.word() == "rollback";
@@ -178,7 +178,7 @@ fn a_disk_is_set_back_in_runs_of_its_own() {
 }
 
 #[test]
-fn open_numbers_take_every_value_that_is_written() {
+fn ranged_settings_cover_their_ranges() {
     let open = with("members = [1, 3, 5]", "clients = '1..200'\nkeys = '1..10000'");
     let plans: Vec<Plan> = (1..200).map(|seed| plan(&open, seed, &[])).collect();
     for members in [1, 3, 5] {

@@ -39,12 +39,12 @@ pub(super) struct LastWatch {
 pub(super) struct Opening {
     pub(super) member: Member,
     /// The plan's main watcher first, then any additional ones.
-    pub(super) requests: Vec<Asked>,
+    pub(super) requests: Vec<PlannedWatcher>,
 }
 
 /// A watcher to create on a stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Asked {
+pub(super) struct PlannedWatcher {
     pub(super) request: WatchCreateRequest,
     /// Delay from the opening of the stream to the create request (ns).
     pub(super) after_ns: u64,
@@ -53,16 +53,16 @@ pub(super) struct Asked {
 
 impl Opening {
     /// Returns the watchers in creation order.
-    pub(super) fn order(&self) -> Vec<&Asked> {
-        let mut order: Vec<&Asked> = self.requests.iter().collect();
-        order.sort_by_key(|asked| asked.after_ns);
+    pub(super) fn order(&self) -> Vec<&PlannedWatcher> {
+        let mut order: Vec<&PlannedWatcher> = self.requests.iter().collect();
+        order.sort_by_key(|planned| planned.after_ns);
         order
     }
 }
 
-impl Asked {
-    fn at_once(request: WatchCreateRequest) -> Asked {
-        Asked { request, after_ns: 0, cancel_after_ns: None }
+impl PlannedWatcher {
+    fn at_once(request: WatchCreateRequest) -> PlannedWatcher {
+        PlannedWatcher { request, after_ns: 0, cancel_after_ns: None }
     }
 }
 
@@ -78,23 +78,25 @@ pub(super) fn begin(
         if broken || (plan.start == Start::Resume && !watched.is_empty()) {
             let elsewhere =
                 if plan.member == member { member.later(1, members) } else { plan.member };
-            let requests = watched.into_iter().map(|watched| Asked::at_once(watched.goes_on()));
+            let requests = watched
+                .into_iter()
+                .map(|watched| PlannedWatcher::at_once(watched.resume_request()));
             return Opening { member: elsewhere, requests: requests.collect() };
         }
     }
     let first = started(recorder, &plan.request, plan.start);
-    let beside = plan.beside.iter().map(|beside| Asked {
+    let beside = plan.beside.iter().map(|beside| PlannedWatcher {
         request: started(recorder, &beside.request, beside.start),
         after_ns: beside.after_ns,
         cancel_after_ns: beside.cancel_after_ns,
     });
-    let requests = std::iter::once(Asked::at_once(first)).chain(beside).collect();
+    let requests = std::iter::once(PlannedWatcher::at_once(first)).chain(beside).collect();
     Opening { member: plan.member, requests }
 }
 
 impl Watched {
     /// Returns the request that resumes this watcher after the last revision it received.
-    fn goes_on(self) -> WatchCreateRequest {
+    fn resume_request(self) -> WatchCreateRequest {
         let Watched { mut request, heard } = self;
         if heard.revision > 0 {
             request.start_revision = heard.revision + 1;
@@ -127,13 +129,13 @@ pub(super) fn compact_revision(
 ) -> Option<i64> {
     let compacted = recorder.compacted();
     let newest = recorder.revision();
-    let room = (recorder.compactable(plan) - compacted).max(0) as u64;
+    let headroom = (recorder.compactable(plan) - compacted).max(0) as u64;
     let kind = stream.below(20);
-    let forward = 1 + stream.below(room.max(1)) as i64;
+    let forward = 1 + stream.below(headroom.max(1)) as i64;
     match kind {
         0 if compacted > 0 => Some(compacted),
         1 => Some(newest + 1_000_000),
-        _ if room == 0 => None,
+        _ if headroom == 0 => None,
         _ => recorder.deleted_between(compacted, compacted + forward).or(Some(compacted + forward)),
     }
 }
@@ -158,10 +160,10 @@ mod tests {
     fn recorder(revision: i64, compacted: i64) -> Recorder {
         let recorder = Recorder::default();
         let header = Some(Header { revision, ..Header::default() });
-        let answer = Response::Put(PutResponse { header, prev_kv: None });
+        let response = Response::Put(PutResponse { header, prev_kv: None });
         let compact = Request::Compact(CompactRequest { revision: compacted, physical: false });
         let id = recorder.called(1, M1, 0, compact.clone());
-        recorder.ended(id, 1, &CallResult::Answered(answer));
+        recorder.ended(id, 1, &CallResult::Answered(response));
         recorder.called(1, M1, 2, compact);
         recorder
     }
@@ -217,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_break_a_watch_goes_on_elsewhere_with_what_comes_next() {
+    fn a_broken_watch_resumes_on_another_member() {
         let recorder = recorder(110, 10);
         let broken = Heard { revision: 42, over: WatchOver::Broken, ..Heard::default() };
         let before = WatchCreateRequest { start_revision: 7, ..WatchCreateRequest::default() };

@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_malformed_request_that_is_answered_breaks_a_rule() {
+    fn an_accepted_malformed_request_is_a_violation() {
         let recorder = Recorder::default();
         let malformed = operation(Request::Put(PutRequest::default()), Aim::Refusal);
         count(&recorder, 5, &malformed, &refused("InvalidArgument"));
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn large_values_and_transactions_are_counted_when_they_are_answered() {
+    fn large_values_and_transactions_are_counted_on_success() {
         let recorder = Recorder::default();
         let inside = TxnRequest {
             failure: vec![RequestOp::Put(put(0)); LARGE_TXN],

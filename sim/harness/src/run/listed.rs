@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_call_and_its_answer_are_a_line_each() {
+    fn a_request_and_its_response_are_a_line_each() {
         let put = Request::Put(PutRequest {
             key: "/a".into(),
             value: "v7".into(),

@@ -54,12 +54,12 @@ pub(super) async fn watch(run: RunContext) {
 
 /// Describes the violation if the leader has not received traffic from a quorum since `since_ns`.
 fn silence(run: &RunContext, member: Member, term: u64, since_ns: u64) -> Option<String> {
-    let heard = run.environment.net.heard_since(Host::Member(member), since_ns);
+    let peers = run.environment.net.heard_since(Host::Member(member), since_ns);
     let needed = run.plan.members as usize / 2;
-    (heard < needed).then(|| {
+    (peers < needed).then(|| {
         let long_ms = (run.environment.now_ns() - since_ns) / 1_000_000;
         format!(
-            "{member} is still the leader of term {term}, but received traffic from only {heard} peers in the last \
+            "{member} is still the leader of term {term}, but received traffic from only {peers} peers in the last \
              {long_ms} ms; a quorum needs {needed}"
         )
     })

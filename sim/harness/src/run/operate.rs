@@ -36,8 +36,12 @@ pub(super) async fn operate(run: RunContext, number: ClientNumber) {
     let mut first = run.environment.streams.open("traffic-member", number.get().into(), 0);
     let member = drawn(run.plan.members, &mut first);
     let shared = Shared { member, seen: Seen::default() };
-    let crew = Crew { run, number, shared: Arc::new(Mutex::new(shared)) };
-    if crew.run.plan.traffic.rate > 0 { crew.open(client).await } else { crew.closed(client).await }
+    let group = Lanes { run, number, shared: Arc::new(Mutex::new(shared)) };
+    if group.run.plan.traffic.rate > 0 {
+        group.open(client).await
+    } else {
+        group.closed(client).await
+    }
 }
 
 /// State shared by the lanes of a client.
@@ -49,7 +53,7 @@ struct Shared {
 
 /// The lanes of a client.
 #[derive(Clone)]
-struct Crew {
+struct Lanes {
     run: RunContext,
     number: ClientNumber,
     shared: Arc<Mutex<Shared>>,
@@ -57,12 +61,12 @@ struct Crew {
 
 /// A sequential process of a client.
 struct Lane {
-    crew: Crew,
+    group: Lanes,
     name: LaneNumber,
     client: Client,
     source: Source,
     /// Backoff to add to the next pause, after a failed call (ns).
-    retreat_ns: u64,
+    backoff_ns: u64,
 }
 
 /// The next operation of a lane.
@@ -73,7 +77,7 @@ struct Next {
     step: Option<Step>,
 }
 
-impl Crew {
+impl Lanes {
     fn shared(&self) -> MutexGuard<'_, Shared> {
         self.shared.lock().expect("no holder panics")
     }
@@ -93,16 +97,16 @@ impl Crew {
             }
             (None, None) => Source::Drawn(Box::new(Generator::new(streams, name, traffic))),
         };
-        Lane { crew: self.clone(), name, client, source, retreat_ns: 0 }
+        Lane { group: self.clone(), name, client, source, backoff_ns: 0 }
     }
 
     /// Runs a closed loop: every lane sends one request after another.
     async fn closed(&self, client: Client) {
         let others = (1..self.run.plan.traffic.depth as u16).map(|lane| (lane, client.beside()));
         let others: Vec<_> = others
-            .map(|(number, client)| tokio::spawn(self.lane(client, number).again_and_again()))
+            .map(|(number, client)| tokio::spawn(self.lane(client, number).run_closed_loop()))
             .collect();
-        self.lane(client, 0).again_and_again().await;
+        self.lane(client, 0).run_closed_loop().await;
         for lane in others {
             lane.await.expect("a lane is not cancelled");
         }
@@ -137,8 +141,8 @@ impl Crew {
             let next = orders.len() as u16;
             let number = match taker {
                 Taker::Lane(number) => Some(number),
-                Taker::Nobody => None,
-                Taker::WhoeverIsFree => {
+                Taker::Skipped => None,
+                Taker::FirstFree => {
                     let first = free.lock().expect("no holder panics").pop_first();
                     first.or((next < MOST_IN_FLIGHT).then_some(next))
                 }
@@ -149,9 +153,9 @@ impl Crew {
                 continue;
             };
             for number in next..=number {
-                let (order, heard) = mpsc::unbounded_channel();
+                let (order, schedule) = mpsc::unbounded_channel();
                 let lane = self.lane(client.beside(), number);
-                lanes.push(tokio::spawn(lane.on_order(heard, free.clone())));
+                lanes.push(tokio::spawn(lane.on_order(schedule, free.clone())));
                 orders.push(order);
             }
             orders[usize::from(number)].send(at_ns).expect("the lane's task is still running");
@@ -164,15 +168,15 @@ impl Crew {
 }
 
 impl Lane {
-    async fn again_and_again(mut self) {
+    async fn run_closed_loop(mut self) {
         while let Some(Next { operation, at_ns, step }) = self.next(None) {
-            let now_ns = self.crew.run.environment.now_ns();
+            let now_ns = self.group.run.environment.now_ns();
             if at_ns > now_ns {
                 self.client.pause(at_ns - now_ns).await;
             }
             let member = self.member_for(&operation);
-            self.crew.run.taping.called(step, member);
-            if self.crew.over() {
+            self.group.run.taping.called(step, member);
+            if self.group.over() {
                 return;
             }
             self.call(operation, member).await;
@@ -181,13 +185,13 @@ impl Lane {
 
     async fn on_order(
         mut self,
-        mut heard: mpsc::UnboundedReceiver<u64>,
+        mut schedule: mpsc::UnboundedReceiver<u64>,
         free: Arc<Mutex<BTreeSet<u16>>>,
     ) {
-        while let Some(at_ns) = heard.recv().await {
+        while let Some(at_ns) = schedule.recv().await {
             let Some(Next { operation, step, .. }) = self.next(Some(at_ns)) else { return };
             let member = self.member_for(&operation);
-            self.crew.run.taping.called(step, member);
+            self.group.run.taping.called(step, member);
             self.call(operation, member).await;
             free.lock().expect("no holder panics").insert(self.name.lane);
         }
@@ -195,14 +199,14 @@ impl Lane {
 
     /// Returns the lane's next operation. In an open loop, `ordered_ns` is its scheduled start.
     fn next(&mut self, ordered_ns: Option<u64>) -> Option<Next> {
-        let run = &self.crew.run;
-        let mut shared = self.crew.shared();
+        let run = &self.group.run;
+        let mut shared = self.group.shared();
         shared.seen.hear_compacted(run.recorder.compacted());
         let operation = self.source.next_operation(&shared.seen)?;
-        let retreat_ns = std::mem::take(&mut self.retreat_ns);
+        let backoff_ns = std::mem::take(&mut self.backoff_ns);
         let at_ns = ordered_ns.unwrap_or_else(|| match operation.when {
             When::After(pause_ns) => {
-                let at_ns = run.environment.now_ns() + pause_ns + retreat_ns;
+                let at_ns = run.environment.now_ns() + pause_ns + backoff_ns;
                 at_ns.next_multiple_of(run.plan.traffic.together_ns.max(1))
             }
             When::At(at_ns) => at_ns,
@@ -212,7 +216,7 @@ impl Lane {
     }
 
     fn member_for(&self, operation: &Operation) -> Member {
-        operation.member.unwrap_or_else(|| self.crew.shared().member)
+        operation.member.unwrap_or_else(|| self.group.shared().member)
     }
 
     /// Sends one request. If it fails because the member is unavailable, and not because of the request or the client's
@@ -220,13 +224,13 @@ impl Lane {
     async fn call(&mut self, operation: Operation, member: Member) {
         let Operation { request, patience, .. } = &operation;
         let called = self.client.call_for(member, request.clone(), *patience).await;
-        let run = &self.crew.run;
+        let run = &self.group.run;
         deeds::count(&run.recorder, run.environment.now_ns(), &operation, &called);
         let own_doing = patience.hurried || patience.abandoned_ns.is_some();
         match &called.ending {
             CallResult::Answered(response) => {
                 self.source.hear(&operation, response);
-                self.crew.shared().seen.hear(operation.name, response);
+                self.group.shared().seen.hear(operation.name, response);
             }
             CallResult::Refused(_) if own_doing => {}
             CallResult::Refused(error)
@@ -235,19 +239,19 @@ impl Lane {
             // A recorded workload already contains the backoff and the member that followed this failure.
             CallResult::NeverSent(_) | CallResult::Refused(_) if operation.member.is_some() => {}
             CallResult::NeverSent(_) | CallResult::Refused(_) => {
-                self.retreat_ns = self.move_on(member, operation.name.ordinal) * MILLISECOND_NS;
+                self.backoff_ns = self.move_on(member, operation.name.ordinal) * MILLISECOND_NS;
             }
         }
     }
 
     /// Switches from `member` to a random other member. Returns the backoff (ms).
     fn move_on(&self, member: Member, ordinal: u64) -> u64 {
-        let streams = self.crew.run.environment.streams;
+        let streams = self.group.run.environment.streams;
         let mut stream = streams.open("traffic-move", self.name.entity(), ordinal);
         let pause_ms = stream.between(10, 100);
-        let mut shared = self.crew.shared();
+        let mut shared = self.group.shared();
         if shared.member == member {
-            shared.member = another(member, self.crew.run.plan.members, &mut stream);
+            shared.member = another(member, self.group.run.plan.members, &mut stream);
         }
         pause_ms
     }

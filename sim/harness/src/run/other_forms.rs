@@ -2,7 +2,7 @@
 
 use mettle_scenarios::checks;
 
-use super::wrong_questions::is_verdict;
+use super::wrong_questions::rejects_request;
 use crate::client::{Client, Form, REFLECTION};
 use crate::member::Member;
 use crate::run_context::RunContext;
@@ -25,13 +25,13 @@ pub(super) async fn ask(run: &RunContext, client: &Client, member: Member, strea
 /// Checks that the response's revision is at least the highest one that any client had seen before the request.
 async fn read(run: &RunContext, client: &Client, member: Member, form: Form) {
     let least = run.recorder.revision();
-    let told = client.revision_in(form, member, run.plan.traffic.deadline_ns).await;
-    let wrong = match told {
-        Err(status) if !is_verdict(status.code()) => return,
+    let reported = client.revision_in(form, member, run.plan.traffic.deadline_ns).await;
+    let wrong = match reported {
+        Err(status) if !rejects_request(status.code()) => return,
         Err(status) => Some(format!("was rejected: {}", status.message())),
         Ok(None) => Some("got a response in a different encoding".to_owned()),
-        Ok(Some(told)) => (told < least).then(|| {
-            format!("returned revision {told}, but a client had already seen revision {least}")
+        Ok(Some(reported)) => (reported < least).then(|| {
+            format!("returned revision {reported}, but a client had already seen revision {least}")
         }),
     };
     run.looked(checks::READ_FORMS);
@@ -42,8 +42,8 @@ async fn read(run: &RunContext, client: &Client, member: Member, form: Form) {
 
 async fn list(run: &RunContext, client: &Client, member: Member, path: &str) {
     let listed = match client.services(path, member, run.plan.traffic.deadline_ns).await {
-        Err(status) if !is_verdict(status.code()) => return,
-        told => told.unwrap_or_default(),
+        Err(status) if !rejects_request(status.code()) => return,
+        reported => reported.unwrap_or_default(),
     };
     run.looked(checks::REFLECTION);
     let mut services = SERVICES.into_iter().map(|name| format!("etcdserverpb.{name}"));

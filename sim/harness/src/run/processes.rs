@@ -25,10 +25,10 @@ use crate::traffic::Taping;
 use crate::{converge, fault};
 
 /// Interval at which each member's `Status` is polled.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Timeout of a `Status` call (ns).
-const PATIENCE_NS: u64 = 500_000_000;
+const STATUS_TIMEOUT_NS: u64 = 500_000_000;
 
 /// Runs a plan on real server processes, and kills them at the end.
 ///
@@ -87,7 +87,7 @@ async fn stages(
         shared: Arc::default(),
     };
     for member in Member::all(run.plan.members) {
-        tokio::spawn(look(run.clone(), member, stalls.clone()));
+        tokio::spawn(poll_status(run.clone(), member, stalls.clone()));
     }
     let mut tasks = clients::start(&run, &|client| tokio::spawn(client));
     for planned in run.plan.faults.clone() {
@@ -108,17 +108,17 @@ async fn stages(
 }
 
 /// Polls a member's `Status` and passes each response to the observer.
-async fn look(run: RunContext, member: Member, stalls: Stalls) {
+async fn poll_status(run: RunContext, member: Member, stalls: Stalls) {
     let client = run.client(ClientNumber::ASKER);
     let mut starting = Some(stalls);
     loop {
-        if let Ok(status) = client.status(member, PATIENCE_NS).await {
+        if let Ok(status) = client.status(member, STATUS_TIMEOUT_NS).await {
             if let Some(stalls) = starting.take() {
                 stalls.has_started(run.environment.now_ns());
             }
             run.observer.hear(run.environment.now_ns(), member, &status);
         }
-        run.sleep(LOOK).await;
+        run.sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -28,10 +28,10 @@ const NO_VERSION: &str = "1.7.0";
 /// reboot the host and close the first one's connections.
 pub(super) async fn ask(run: RunContext) {
     let client = run.client(ClientNumber::ASKER);
-    join(ask_sound(&run, &client), wrong_questions::ask(&run, &client)).await;
+    join(send_valid(&run, &client), wrong_questions::ask(&run, &client)).await;
 }
 
-async fn ask_sound(run: &RunContext, client: &Client) {
+async fn send_valid(run: &RunContext, client: &Client) {
     if run.plan.traffic.calls.questions == 0 {
         return;
     }
@@ -44,32 +44,32 @@ async fn ask_sound(run: &RunContext, client: &Client) {
             return;
         }
         let member = drawn(run.plan.members, &mut stream);
-        let answer = match run.environment.streams.open("rare-question", 0, ordinal).below(16) {
-            0 => client.hash(member, run.plan.traffic.deadline_ns).await.map(Answer::State),
+        let response = match run.environment.streams.open("rare-question", 0, ordinal).below(16) {
+            0 => client.hash(member, run.plan.traffic.deadline_ns).await.map(QueryResponse::State),
             1 => {
                 let (action, within) = (DowngradeAction::Validate, run.plan.traffic.deadline_ns);
-                let told = client.downgrade(member, action, NO_VERSION, within).await;
-                if told.as_ref().is_err_and(|status| status.code() == Code::InvalidArgument) {
+                let reported = client.downgrade(member, action, NO_VERSION, within).await;
+                if reported.as_ref().is_err_and(|status| status.code() == Code::InvalidArgument) {
                     run.looked(checks::DOWNGRADE_TARGET);
                 }
-                told.map(|_| Answer::GoesBack)
+                reported.map(|_| QueryResponse::DowngradeAllowed)
             }
             2..=4 => {
                 Box::pin(other_forms::ask(run, client, member, &mut stream)).await;
                 continue;
             }
-            _ => question(run, client, member, &mut stream).await,
+            _ => send_query(run, client, member, &mut stream).await,
         };
         // Errors are expected from a member that is down, partitioned or without a leader.
-        let Ok(answer) = answer else { continue };
+        let Ok(response) = response else { continue };
         run.recorder.count(Count::QuestionsAnswered);
         #[cfg(madsim)]
-        is_term_durable(run, member, &answer);
+        is_term_durable(run, member, &response);
         let most = 1 + run.recorder.writes();
-        for rule in rules.judges(&answer) {
+        for rule in rules.checks_for(&response) {
             run.looked(rule);
         }
-        if let Some((rule, reason)) = rules.hear(member, &answer, most) {
+        if let Some((rule, reason)) = rules.hear(member, &response, most) {
             run.broken(rule, reason);
         }
     }
@@ -77,37 +77,38 @@ async fn ask_sound(run: &RunContext, client: &Client) {
 
 /// Checks that the term in a response header is durable on the member that sent it.
 #[cfg(madsim)]
-fn is_term_durable(run: &RunContext, member: Member, answer: &Answer) {
-    let header = match answer {
-        Answer::Members(answer) => answer.header,
-        Answer::Status(answer) => answer.header,
-        Answer::Hash { answer, .. } => answer.header,
-        Answer::State(answer) => answer.header,
-        Answer::Health(_) | Answer::GoesBack => None,
+fn is_term_durable(run: &RunContext, member: Member, response: &QueryResponse) {
+    let header = match response {
+        QueryResponse::Members(response) => response.header,
+        QueryResponse::Status(response) => response.header,
+        QueryResponse::Hash { response, .. } => response.header,
+        QueryResponse::State(response) => response.header,
+        QueryResponse::Health(_) | QueryResponse::DowngradeAllowed => None,
     };
-    let told = header.map_or(0, |header| header.raft_term);
-    let Some(durable) = run.observer.durable_term(member).filter(|_| told > 0) else { return };
+    let reported = header.map_or(0, |header| header.raft_term);
+    let Some(durable) = run.observer.durable_term(member).filter(|_| reported > 0) else { return };
     run.looked(checks::TERM_DURABLE);
-    if durable < told {
-        let reason =
-            format!("{member} reported term {told} to a client, but its durable term is {durable}");
+    if durable < reported {
+        let reason = format!(
+            "{member} reported term {reported} to a client, but its durable term is {durable}"
+        );
         run.broken(checks::TERM_DURABLE, reason);
     }
 }
 
 /// A member's response to a query.
 #[derive(Debug)]
-enum Answer {
+enum QueryResponse {
     Members(pb::MemberListResponse),
     Status(pb::StatusResponse),
     Hash {
-        asked: i64,
-        answer: pb::HashKvResponse,
+        requested: i64,
+        response: pb::HashKvResponse,
     },
     Health(Health),
     State(pb::HashResponse),
     /// The member validated a downgrade to [`NO_VERSION`].
-    GoesBack,
+    DowngradeAllowed,
 }
 
 /// The result of a health check that was made between two `Status` calls.
@@ -120,42 +121,42 @@ struct Health {
     took_ns: u64,
 }
 
-async fn question(
+async fn send_query(
     run: &RunContext,
     client: &Client,
     member: Member,
     stream: &mut Stream,
-) -> Result<Answer, Status> {
+) -> Result<QueryResponse, Status> {
     let deadline_ns = run.plan.traffic.deadline_ns;
     Ok(match stream.below(5) {
-        0 => Answer::Members(client.member_list(member, true, deadline_ns).await?),
-        1 => Answer::Members(client.member_list(member, false, deadline_ns).await?),
+        0 => QueryResponse::Members(client.member_list(member, true, deadline_ns).await?),
+        1 => QueryResponse::Members(client.member_list(member, false, deadline_ns).await?),
         2 => {
             let (known, life) = (run.observer.committed_by(member), run.cluster.life(member));
-            let answer = client.status(member, deadline_ns).await?;
-            let told = answer.raft_index;
+            let response = client.status(member, deadline_ns).await?;
+            let reported = response.raft_index;
             // A member that restarted meanwhile may have a lower commit index.
-            if told < known && life == run.cluster.life(member) {
+            if reported < known && life == run.cluster.life(member) {
                 let reason = format!(
-                    "Status on {member} reports commit index {told}, but it had already reached {known}"
+                    "Status on {member} reports commit index {reported}, but it had already reached {known}"
                 );
                 run.broken(checks::STATUS, reason);
             }
-            Answer::Status(answer)
+            QueryResponse::Status(response)
         }
         3 => {
             let (low, high) = (run.recorder.compacted().max(1), run.recorder.revision().max(1));
             let within = low + stream.below((high - low).max(0) as u64 + 1) as i64;
             let revision = if stream.below(3) == 0 { 0 } else { within };
-            let answer = client.hash_kv(member, revision, deadline_ns).await?;
-            Answer::Hash { asked: revision, answer }
+            let response = client.hash_kv(member, revision, deadline_ns).await?;
+            QueryResponse::Hash { requested: revision, response }
         }
         _ => {
             let begin_ns = run.environment.now_ns();
             let before = client.status(member, deadline_ns).await?;
             let health = client.health(member, deadline_ns).await?;
             let after = client.status(member, deadline_ns).await?;
-            Answer::Health(Health {
+            QueryResponse::Health(Health {
                 serves: health.status == i32::from(ServingStatus::Serving),
                 leaders: [before, after].map(|status| (status.raft_term, status.leader)),
                 took_ns: run.environment.now_ns() - begin_ns,

@@ -21,7 +21,7 @@ use crate::run_context::RunContext;
 const SECOND_NS: u64 = 1_000_000_000;
 
 /// Number of polls per retention period.
-const LOOKS: u64 = 8;
+const POLLS: u64 = 8;
 /// Retention periods allowed for the final compaction. Compaction runs once per period and keeps one period of history,
 /// and a newly started leader has to begin counting again.
 const ROUNDS: u64 = 4;
@@ -36,24 +36,24 @@ pub(super) fn kept_ns(plan: &Plan) -> Option<u64> {
 pub(super) async fn watch(run: RunContext, kept_ns: u64) {
     let client = run.client_beside(ClientNumber::COMPACTOR);
     // A member with a fast clock compacts early, so the check is off under clock drift.
-    let is_judged = !run.plan.faults.iter().any(|planned| drifts(&planned.fault));
-    let (mut stood, mut compacted) = (Stood::new(kept_ns), 0);
+    let is_checked = !run.plan.faults.iter().any(|planned| drifts(&planned.fault));
+    let (mut revisions, mut compacted) = (RevisionSamples::new(kept_ns), 0);
     for member in Member::all(run.plan.members).cycle() {
-        client.pause(kept_ns / LOOKS).await;
-        let asked_ns = client.now_ns();
-        // Listing alarms needs a quorum, so the header's revision is at least that at `asked_ns`.
-        let whole = client.alarm(member, AlarmAction::Get, AlarmType::Nospace, 0, SECOND_NS).await;
-        if let Some(header) = whole.ok().and_then(|answer| answer.header) {
-            stood.at(asked_ns, header.revision);
+        client.pause(kept_ns / POLLS).await;
+        let sent_ns = client.now_ns();
+        // Listing alarms needs a quorum, so the header's revision is at least that at `sent_ns`.
+        let alarms = client.alarm(member, AlarmAction::Get, AlarmType::Nospace, 0, SECOND_NS).await;
+        if let Some(header) = alarms.ok().and_then(|answer| answer.header) {
+            revisions.at(sent_ns, header.revision);
         }
         let hashed = client.hash_kv(member, 0, SECOND_NS).await;
-        let Some(kept) = stood.kept_from(client.now_ns()) else { continue };
+        let Some(kept) = revisions.kept_from(client.now_ns()) else { continue };
         run.recorder.forgets_before(kept);
-        if is_judged && hashed.is_ok() {
+        if is_checked && hashed.is_ok() {
             run.looked(checks::RETENTION_KEPT);
         }
         let now = hashed.map_or(0, |answer| answer.compact_revision);
-        if is_judged && now > compacted.max(kept) {
+        if is_checked && now > compacted.max(kept) {
             let reason = format!(
                 "{member} has compacted up to revision {now}, but revision {kept} was current less than {} s ago, \
                  and the retention is {} s",
@@ -83,7 +83,7 @@ pub(super) async fn forgets(run: RunContext, kept_ns: u64) {
         if compacted >= revision {
             return run.looked(checks::RETENTION_ENFORCED);
         }
-        client.pause(kept_ns / LOOKS).await;
+        client.pause(kept_ns / POLLS).await;
     }
     let reason = format!(
         "revisions {compacted} to {revision} are not compacted {} s after the last write, but the retention is {} s",
@@ -97,11 +97,11 @@ pub(super) async fn forgets(run: RunContext, kept_ns: u64) {
 /// Adds the automatic compactions to the history as calls with an unknown outcome: one for each compact revision that a
 /// watcher was cancelled with, and one for the final revision.
 pub(super) fn tell(run: &RunContext, kept_ns: u64, outcome: &mut Outcome) {
-    let told = outcome.records.iter().filter_map(compaction_told);
-    let mut told: Vec<i64> = told.chain([run.recorder.revision()]).collect();
-    told.sort_unstable();
-    told.dedup();
-    for revision in told {
+    let compactions = outcome.records.iter().filter_map(reported_compaction);
+    let mut compactions: Vec<i64> = compactions.chain([run.recorder.revision()]).collect();
+    compactions.sort_unstable();
+    compactions.dedup();
+    for revision in compactions {
         let (id, process) = (outcome.records.len() as u64, run.recorder.process());
         let request = Request::Compact(CompactRequest { revision, physical: false });
         outcome.records.push(Record::called(id, process, 1, kept_ns / 2, request));
@@ -111,7 +111,7 @@ pub(super) fn tell(run: &RunContext, kept_ns: u64, outcome: &mut Outcome) {
 }
 
 /// Returns the compact revision if the record is a watch cancellation caused by a compaction.
-fn compaction_told(record: &Record) -> Option<i64> {
+fn reported_compaction(record: &Record) -> Option<i64> {
     match &record.response {
         Some(Response::Watch(response)) if response.canceled => {
             Some(response.compact_revision).filter(|revision| *revision > 0)
@@ -122,28 +122,28 @@ fn compaction_told(record: &Record) -> Option<i64> {
 
 /// Recent samples of the store's revision.
 #[derive(Debug)]
-struct Stood {
+struct RevisionSamples {
     kept_ns: u64,
     /// The time of each request (ns) and the revision returned, an upper bound on the revision at that time.
-    answers: VecDeque<(u64, i64)>,
+    samples: VecDeque<(u64, i64)>,
 }
 
-impl Stood {
-    fn new(kept_ns: u64) -> Stood {
-        Stood { kept_ns, answers: VecDeque::new() }
+impl RevisionSamples {
+    fn new(kept_ns: u64) -> RevisionSamples {
+        RevisionSamples { kept_ns, samples: VecDeque::new() }
     }
 
-    fn at(&mut self, asked_ns: u64, revision: i64) {
-        self.answers.push_back((asked_ns, revision));
+    fn at(&mut self, sent_ns: u64, revision: i64) {
+        self.samples.push_back((sent_ns, revision));
     }
 
     /// Returns the oldest sampled revision within the last half of the retention period, which must not be compacted.
     fn kept_from(&mut self, now_ns: u64) -> Option<i64> {
         let since_ns = now_ns.saturating_sub(self.kept_ns / 2);
-        while self.answers.front().is_some_and(|(asked_ns, _)| *asked_ns < since_ns) {
-            self.answers.pop_front();
+        while self.samples.front().is_some_and(|(sent_ns, _)| *sent_ns < since_ns) {
+            self.samples.pop_front();
         }
-        self.answers.front().map(|(_, revision)| *revision)
+        self.samples.front().map(|(_, revision)| *revision)
     }
 }
 
@@ -152,14 +152,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn history_is_kept_from_the_first_answer_within_half_of_its_time() {
-        let mut stood = Stood::new(8 * SECOND_NS);
-        assert_eq!(stood.kept_from(0), None, "there are no samples yet");
+    fn the_oldest_sample_in_half_the_retention_must_be_kept() {
+        let mut revisions = RevisionSamples::new(8 * SECOND_NS);
+        assert_eq!(revisions.kept_from(0), None, "there are no samples yet");
         for second in 1..=10 {
-            stood.at(second * SECOND_NS, 100 * second as i64);
+            revisions.at(second * SECOND_NS, 100 * second as i64);
         }
-        assert_eq!(stood.kept_from(4 * SECOND_NS), Some(100));
-        assert_eq!(stood.kept_from(10 * SECOND_NS), Some(600));
-        assert_eq!(stood.kept_from(20 * SECOND_NS), None, "all samples are too old");
+        assert_eq!(revisions.kept_from(4 * SECOND_NS), Some(100));
+        assert_eq!(revisions.kept_from(10 * SECOND_NS), Some(600));
+        assert_eq!(revisions.kept_from(20 * SECOND_NS), None, "all samples are too old");
     }
 }

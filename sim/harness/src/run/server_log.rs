@@ -20,21 +20,21 @@ use crate::member::Member;
 use crate::trace::{Columns, Topic, Window};
 
 /// The host name shown for events outside any simulated host.
-const NOBODY: &str = "-";
+const NO_HOST: &str = "-";
 
 /// The log filter for reports.
-const KEPT: &str = "mettle_server=info";
+const REPORT_FILTER: &str = "mettle_server=info";
 /// Maximum size of the log in a report, in bytes.
-const KEPT_MAX: usize = 1 << 20;
+const REPORT_BYTES_MAX: usize = 1 << 20;
 
 /// Installs the log subscriber. It prints the lines that match `shown` and `window` to standard error, and also
 /// captures the log if `has_report` is set.
-pub(super) fn hear(shown: Option<&str>, has_report: bool, window: Window) -> Kept {
-    let kept = Kept::default();
+pub(super) fn hear(shown: Option<&str>, has_report: bool, window: Window) -> CapturedLog {
+    let kept = CapturedLog::default();
     let shown = shown.map(|filter| lines(io::stderr, filter, window));
     let reported = has_report.then(|| {
         let to = kept.clone();
-        lines(move || to.clone(), KEPT, Window::whole(vec![Topic::Log]))
+        lines(move || to.clone(), REPORT_FILTER, Window::whole(vec![Topic::Log]))
     });
     if shown.is_some() || reported.is_some() {
         // If a subscriber is already installed, keep it.
@@ -55,9 +55,9 @@ where
 
 /// The log captured for a report.
 #[derive(Clone, Default)]
-pub(super) struct Kept(Arc<Mutex<Vec<u8>>>);
+pub(super) struct CapturedLog(Arc<Mutex<Vec<u8>>>);
 
-impl Kept {
+impl CapturedLog {
     /// Takes the lines captured so far.
     pub(super) fn take(&self) -> String {
         let lines = std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner));
@@ -65,10 +65,10 @@ impl Kept {
     }
 }
 
-impl io::Write for Kept {
+impl io::Write for CapturedLog {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         let mut lines = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if lines.len() + line.len() <= KEPT_MAX {
+        if lines.len() + line.len() <= REPORT_BYTES_MAX {
             lines.extend_from_slice(line);
         }
         Ok(line.len())
@@ -93,15 +93,15 @@ where
         event: &Event<'_>,
     ) -> fmt::Result {
         let at_ns = TimeHandle::try_current().map_or(0, |time| time.elapsed().as_nanos() as u64);
-        let host = host(context).unwrap_or_else(|| NOBODY.to_owned());
+        let host = host(context).unwrap_or_else(|| NO_HOST.to_owned());
         let member = host.strip_prefix('m').and_then(|number| number.parse().ok());
         if !self.0.shows(at_ns, member.map(Member::new), Topic::Log) {
             return Ok(());
         }
         let about = event.metadata();
-        let room = about.target().trim_start_matches("mettle_server::");
+        let module = about.target().trim_start_matches("mettle_server::");
         let columns = Columns { at_ns, place: &host, topic: Topic::Log };
-        write!(to, "{columns}{:<5} {room} ", about.level())?;
+        write!(to, "{columns}{:<5} {module} ", about.level())?;
         context.field_format().format_fields(to.by_ref(), event)?;
         writeln!(to)
     }

@@ -35,9 +35,9 @@ pub(super) enum Taker {
     /// A specific lane.
     Lane(u16),
     /// None: the operation was skipped in the recording, because no lane was free.
-    Nobody,
+    Skipped,
     /// The first lane that is free.
-    WhoeverIsFree,
+    FirstFree,
 }
 
 impl Starts {
@@ -48,7 +48,7 @@ impl Starts {
         let called =
             steps.map(|step| Start { at_ns: step.at_ns, taker: Taker::Lane(step.name.lane) });
         let skipped = tape.skipped.iter().filter(|start| start.client == client);
-        let skipped = skipped.map(|start| Start { at_ns: start.at_ns, taker: Taker::Nobody });
+        let skipped = skipped.map(|start| Start { at_ns: start.at_ns, taker: Taker::Skipped });
         let mut starts: Vec<Start> = called.chain(skipped).collect();
         // Simultaneous starts took the free lanes in ascending order, and the rest were skipped.
         starts.sort_unstable();
@@ -63,7 +63,7 @@ impl Iterator for Starts {
         match self {
             Starts::Drawn { stream, gap_ns, last_ns } => {
                 *last_ns += stream.below(2 * *gap_ns + 1);
-                Some(Start { at_ns: *last_ns, taker: Taker::WhoeverIsFree })
+                Some(Start { at_ns: *last_ns, taker: Taker::FirstFree })
             }
             Starts::Taped(starts) => starts.next(),
         }
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn starts_of_a_tape_come_in_the_order_of_time() {
+    fn recorded_starts_are_in_time_order() {
         let step = |client, lane, at_ns: u64| -> Step {
             let name = format!("{client}l{lane}.1");
             let step = serde_json::json!({
@@ -91,6 +91,6 @@ mod tests {
         let starts = Starts::taped(&tape, ClientNumber::traffic(1));
         let starts: Vec<_> = starts.map(|start| (start.at_ns, start.taker)).collect();
         let lane = Taker::Lane;
-        assert_eq!(starts, [(5, lane(2)), (9, lane(0)), (9, lane(1)), (9, Taker::Nobody)]);
+        assert_eq!(starts, [(5, lane(2)), (9, lane(0)), (9, lane(1)), (9, Taker::Skipped)]);
     }
 }

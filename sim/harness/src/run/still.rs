@@ -61,25 +61,26 @@ fn of_member(run: &RunContext, standings: &Standings, member: Member) -> MemberS
     let off_ns = run.environment.clock.wall_error_ns(Host::Member(member));
     let row = |name, value| Row { name, value };
     // Leave the cells empty for a member that has not reported its status since it started.
-    let said = |name, value: String| row(name, if role.is_empty() { String::new() } else { value });
+    let reported =
+        |name, value: String| row(name, if role.is_empty() { String::new() } else { value });
     let unless_0 = |name, number: u64, unit: &str| {
         row(name, if number == 0 { String::new() } else { format!("{number}{unit}") })
     };
     let rows = vec![
         row("process", run.cluster.process(member)),
-        said("role", format!("{role} t{term}")),
-        said("leader", standings.called(leader)),
-        said("vote", standings.called(vote)),
-        said("log", format!("{first}..{last}")),
-        said("durable", durable.to_string()),
-        said("commit", commit.to_string()),
-        said("applied", applied.to_string()),
-        said("revision", revision.to_string()),
-        said(
+        reported("role", format!("{role} t{term}")),
+        reported("leader", standings.called(leader)),
+        reported("vote", standings.called(vote)),
+        reported("log", format!("{first}..{last}")),
+        reported("durable", durable.to_string()),
+        reported("commit", commit.to_string()),
+        reported("applied", applied.to_string()),
+        reported("revision", revision.to_string()),
+        reported(
             "compacted",
             if compact_revision > 0 { compact_revision.to_string() } else { String::new() },
         ),
-        said("watchers", watchers.to_string()),
+        reported("watchers", watchers.to_string()),
         unless_0("unsynced", disk.unsynced_bytes, " B"),
         unless_0("dirty dir", disk.unsynced_names as u64, " entries"),
         unless_0("damaged", disk.damaged_sectors as u64, " sectors"),
@@ -127,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_waits_longest_comes_first_and_a_process_that_ended_is_left_out() {
+    fn clients_are_sorted_by_wait_and_ended_processes_are_omitted() {
         let put = |key: &str| Request::Put(PutRequest { key: key.into(), ..PutRequest::default() });
         let done = Response::Put(PutResponse::default());
         let lost = ErrorAnswer { code: "Unavailable".to_owned(), message: String::new() };

@@ -10,7 +10,7 @@ use crate::outcome::Convergence;
 use crate::planner;
 use crate::trace::{Keep, Trace};
 
-const STORY: &str = "
+const SCENARIO: &str = "
 title = 'A member is killed'
 why = 'It shows every part of an outcome.'
 [cluster]
@@ -31,8 +31,8 @@ for = '1s'
 ";
 
 #[test]
-fn a_run_hands_back_what_happened() {
-    let scenario = mettle_scenarios::parse("x", "test/kill", STORY, NAMES).unwrap();
+fn a_run_returns_a_complete_outcome() {
+    let scenario = mettle_scenarios::parse("x", "test/kill", SCENARIO, NAMES).unwrap();
     let plan = planner::plan(&scenario, 1, &[]);
     let trace = Trace::new(Keep::Nothing);
     let outcome = run(
@@ -62,5 +62,5 @@ fn a_run_hands_back_what_happened() {
     assert!(!outcome.timeline.leaders.is_empty() && outcome.timeline.stops.is_empty());
     assert!(outcome.timeline.end_ns > plan.duration_ns, "the converge phase comes after traffic");
     assert_eq!(outcome.hash.members.len(), 3);
-    assert!(outcome.trace.is_empty(), "`Keep::Nothing` must keep no trace lines");
+    assert!(outcome.trace.is_empty(), "no trace lines were requested");
 }

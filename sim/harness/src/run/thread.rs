@@ -71,7 +71,7 @@ pub fn run(plan: &Plan, options: RunOptions) -> Outcome {
     let log = server_log::hear(options.log.as_deref(), options.tape, options.trace.window());
     let collected = Collected::default();
     let (trace, taping) = (options.trace, Taping::new(options.tape && plan.tape.is_none()));
-    hear_panics(collected.clone());
+    record_panics(collected.clone());
     #[allow(clippy::disallowed_methods, reason = "the one thread that all simulated tasks share")]
     let thread = {
         let (plan, collected, trace) = (Arc::new(plan.clone()), collected.clone(), trace.clone());
@@ -191,11 +191,11 @@ async fn with_traffic(run: &RunContext, node: &NodeHandle) -> Convergence {
 /// Runs the converge phase on the clients' node.
 async fn converged(run: &RunContext, node: &NodeHandle) -> Convergence {
     let client = run.client(ClientNumber::CONVERGER);
-    let asked = node.spawn({
+    let phase = node.spawn({
         let run = run.clone();
         async move { converge::run(&run, client).await }
     });
-    let convergence = asked.await.expect("the converge phase is not cancelled");
+    let convergence = phase.await.expect("the converge phase is not cancelled");
     if let Convergence::Converged { .. } = convergence
         && let Some(kept_ns) = retention::kept_ns(&run.plan)
     {
@@ -214,7 +214,7 @@ async fn housekeeping(run: RunContext) {
 }
 
 /// Installs a hook that records the first panic on the simulation thread, and the member in which it occurred.
-fn hear_panics(collected: Collected) {
+fn record_panics(collected: Collected) {
     let shown = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         // redb panics on some corrupt pages. The store converts that to an error, and the member exits.
@@ -223,14 +223,14 @@ fn hear_panics(collected: Collected) {
         }
         shown(panic);
         if std::thread::current().name() == Some(THREAD) {
-            let heard = heard(panic, collected.run.get());
+            let described = describe_panic(panic, collected.run.get());
             let mut first = collected.panic.lock().unwrap_or_else(PoisonError::into_inner);
-            first.get_or_insert(heard);
+            first.get_or_insert(described);
         }
     }));
 }
 
-fn heard(panic: &PanicHookInfo<'_>, run: Option<&RunContext>) -> Panic {
+fn describe_panic(panic: &PanicHookInfo<'_>, run: Option<&RunContext>) -> Panic {
     let location = panic.location().map(ToString::to_string).unwrap_or_default();
     let payload = panic.payload();
     let message = payload

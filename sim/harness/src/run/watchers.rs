@@ -59,7 +59,7 @@ async fn stay(
         }
         let Some(plan) = watches.next_watch(at_ns) else { return };
         let mut opening = begin(&run.recorder, run.plan.members, &plan, last.take());
-        opening.requests.retain(|asked| asked.after_ns == 0);
+        opening.requests.retain(|planned| planned.after_ns == 0);
         let stream =
             Stream { opening, acts: Vec::new(), until_ns, cancel: false, needs_leader: false };
         last = Some(stream.listen(&run, &mut client).await);
@@ -73,11 +73,11 @@ fn acts(plan: &WatchPlan, opening: &Opening, now_ns: u64) -> Vec<TimedAct> {
     let mut acts: Vec<TimedAct> =
         plan.progress_ns.iter().map(|after_ns| timed(*after_ns, Act::Progress)).collect();
     acts.extend(plan.stops_reading.map(|stop| timed(stop.after_ns, Act::StopReading(stop.for_ns))));
-    for (place, asked) in opening.order().into_iter().enumerate() {
-        if asked.after_ns > 0 {
-            acts.push(timed(asked.after_ns, Act::Watch(asked.request.clone())));
+    for (place, planned) in opening.order().into_iter().enumerate() {
+        if planned.after_ns > 0 {
+            acts.push(timed(planned.after_ns, Act::Watch(planned.request.clone())));
         }
-        acts.extend(asked.cancel_after_ns.map(|after_ns| timed(after_ns, Act::Cancel(place))));
+        acts.extend(planned.cancel_after_ns.map(|after_ns| timed(after_ns, Act::Cancel(place))));
     }
     acts.sort_by_key(|timed| timed.at_ns);
     acts
@@ -96,10 +96,10 @@ impl Stream {
     async fn listen(self, run: &RunContext, client: &mut Client) -> LastWatch {
         let Stream { opening, acts, until_ns, cancel, needs_leader } = self;
         let order = opening.order();
-        let at_once = order.iter().filter(|asked| asked.after_ns == 0);
+        let at_once = order.iter().filter(|planned| planned.after_ns == 0);
         let listen = Listen {
             member: opening.member,
-            requests: at_once.map(|asked| asked.request.clone()).collect(),
+            requests: at_once.map(|planned| planned.request.clone()).collect(),
             acts,
             until_ns,
             cancel,
@@ -111,7 +111,7 @@ impl Stream {
         let watched = order
             .iter()
             .zip(heard)
-            .map(|(asked, heard)| Watched { request: asked.request.clone(), heard })
+            .map(|(planned, heard)| Watched { request: planned.request.clone(), heard })
             .collect();
         LastWatch { watched, member: opening.member }
     }

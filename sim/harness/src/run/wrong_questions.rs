@@ -37,14 +37,19 @@ async fn one_after_another(run: &RunContext, client: &Client) {
             _ => {
                 let (wrong, code, text) = one_of(&WRONG, &mut stream);
                 if !(downgrades && wrong.fits_a_downgrade()) {
-                    let answer = client.ask_wrong(member, wrong, deadline_ns).await;
-                    judge(run, member, answer, (code, text));
+                    let response = client.ask_wrong(member, wrong, deadline_ns).await;
+                    check_error(run, member, response, (code, text));
                 }
                 continue;
             }
         };
         if client.can_ask(unfit) {
-            judge(run, member, client.ask_unfit(member, unfit, deadline_ns).await, unfit.refusal());
+            check_error(
+                run,
+                member,
+                client.ask_unfit(member, unfit, deadline_ns).await,
+                unfit.refusal(),
+            );
         }
     }
 }
@@ -55,43 +60,48 @@ async fn never_finish(run: &RunContext, client: &Client) {
     // Wait until the member is listening.
     client.pause(run.plan.duration_ns / 10).await;
     let left_ns = run.plan.duration_ns.saturating_sub(run.environment.now_ns());
-    let answer = client.ask_unfit(member, Unfit::Endless, left_ns).await;
-    judge(run, member, answer, Unfit::Endless.refusal());
+    let response = client.ask_unfit(member, Unfit::Endless, left_ns).await;
+    check_error(run, member, response, Unfit::Endless.refusal());
 }
 
 fn one_of<T: Copy>(all: &[T], stream: &mut Stream) -> T {
     all[stream.below(all.len() as u64) as usize]
 }
 
-fn judge(run: &RunContext, member: Member, answer: Result<(), Status>, (code, text): Refusal) {
-    let Some(is_right) = is_refused(&answer, code, text) else { return };
+fn check_error(
+    run: &RunContext,
+    member: Member,
+    response: Result<(), Status>,
+    (code, text): Refusal,
+) {
+    let Some(is_right) = is_refused(&response, code, text) else { return };
     run.looked(checks::ERROR_SPECIFIC);
     if !is_right {
-        let told = answer.map_or_else(
+        let actual = response.map_or_else(
             |status| format!("{:?}: {}", status.code(), status.message()),
             |()| "OK".to_owned(),
         );
         run.broken(
             checks::ERROR_SPECIFIC,
-            format!("{member} responded to an invalid request with {told:?}; expected \"{code:?}: {text}\""),
+            format!("{member} responded to an invalid request with {actual:?}; expected \"{code:?}: {text}\""),
         );
     }
 }
 
 /// Returns whether a status code rejects the request itself. Faults and overload cause only the other codes.
-pub(super) fn is_verdict(code: Code) -> bool {
+pub(super) fn rejects_request(code: Code) -> bool {
     [Code::InvalidArgument, Code::FailedPrecondition, Code::NotFound, Code::Unimplemented]
         .contains(&code)
 }
 
 /// Returns whether the response is the expected error, or `None` for an error that faults or overload can cause.
-fn is_refused(answer: &Result<(), Status>, code: Code, text: &str) -> Option<bool> {
-    let Err(status) = answer else { return Some(false) };
+fn is_refused(response: &Result<(), Status>, code: Code, text: &str) -> Option<bool> {
+    let Err(status) = response else { return Some(false) };
     let has_text = match text.strip_suffix('…') {
         Some(beginning) => status.message().starts_with(beginning),
         None => status.message() == text,
     };
-    (has_text || is_verdict(status.code())).then(|| has_text && status.code() == code)
+    (has_text || rejects_request(status.code())).then(|| has_text && status.code() == code)
 }
 
 #[cfg(test)]
@@ -100,19 +110,19 @@ mod tests {
 
     #[test]
     fn code_and_text_must_both_be_right() {
-        let judged = |answer| is_refused(&answer, Code::NotFound, "unknown service");
-        assert_eq!(judged(Err(Status::not_found("unknown service"))), Some(true));
-        assert_eq!(judged(Err(Status::unknown("unknown service"))), Some(false));
-        assert_eq!(judged(Err(Status::not_found("no such service"))), Some(false));
-        assert_eq!(judged(Ok(())), Some(false));
-        assert_eq!(judged(Err(Status::unavailable("etcdserver: no leader"))), None);
+        let check = |response| is_refused(&response, Code::NotFound, "unknown service");
+        assert_eq!(check(Err(Status::not_found("unknown service"))), Some(true));
+        assert_eq!(check(Err(Status::unknown("unknown service"))), Some(false));
+        assert_eq!(check(Err(Status::not_found("no such service"))), Some(false));
+        assert_eq!(check(Ok(())), Some(false));
+        assert_eq!(check(Err(Status::unavailable("etcdserver: no leader"))), None);
     }
 
     #[test]
     fn a_text_with_values_is_known_by_its_beginning() {
-        let judged = |answer| is_refused(&Err(answer), Code::Unimplemented, "unknown method …");
-        assert_eq!(judged(Status::unimplemented("unknown method RoleGet")), Some(true));
-        assert_eq!(judged(Status::internal("unknown method RoleGet")), Some(false));
-        assert_eq!(judged(Status::unimplemented("unknown service")), Some(false));
+        let check = |response| is_refused(&Err(response), Code::Unimplemented, "unknown method …");
+        assert_eq!(check(Status::unimplemented("unknown method RoleGet")), Some(true));
+        assert_eq!(check(Status::internal("unknown method RoleGet")), Some(false));
+        assert_eq!(check(Status::unimplemented("unknown service")), Some(false));
     }
 }

@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_moved_listens_there_and_leaves_the_others_where_they_are() {
+    fn moving_a_member_changes_only_its_own_peer_address() {
         let text = "title = 't'\nwhy = 'w'\n[cluster]\nmembers = 3\n";
         let scenario = mettle_scenarios::parse("x", "test/x", text, NAMES).unwrap();
         let (plan, member) = (Arc::new(planner::plan(&scenario, 1, &[])), Member::new(2));
@@ -314,11 +314,11 @@ mod tests {
     }
 
     #[test]
-    fn a_scenario_has_the_usual_spares_and_a_silent_plan_has_none() {
+    fn spare_segments_default_in_a_scenario_and_are_zero_if_a_plan_omits_them() {
         let text = "title = 't'\nwhy = 'w'\n[cluster]\n";
         let scenario = mettle_scenarios::parse("x", "test/x", text, NAMES).unwrap();
-        let usual = limits(&planner::plan(&scenario, 1, &[]).limits);
-        assert_eq!(usual.wal_spare_segments, Limits::default().wal_spare_segments);
+        let defaults = limits(&planner::plan(&scenario, 1, &[]).limits);
+        assert_eq!(defaults.wal_spare_segments, Limits::default().wal_spare_segments);
         assert_eq!(limits(&serde_json::from_str("{}").unwrap()).wal_spare_segments, 0);
     }
 

@@ -39,7 +39,7 @@ fn groups_have_their_sizes() {
 }
 
 #[test]
-fn the_dead_are_not_struck_and_the_rest_is_everyone_else() {
+fn stopped_members_are_not_targeted_but_belong_to_the_rest() {
     let view = view(&[1, 3], Some(2));
     assert_eq!(view.resolve(1, Target::Group(Group::Member(2))), None);
     assert_eq!(
@@ -53,7 +53,7 @@ fn the_dead_are_not_struck_and_the_rest_is_everyone_else() {
 }
 
 #[test]
-fn a_link_leaves_its_speakers_out_of_its_hearers() {
+fn the_senders_of_a_link_are_not_among_its_receivers() {
     let view = view(&[1, 2, 3], Some(1));
     let link = |from, to| Target::Link(Link { from, to });
     let resolved = view.resolve(1, link(Group::Leader, Group::All)).unwrap();

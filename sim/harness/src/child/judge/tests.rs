@@ -53,13 +53,13 @@ fn judged(outcome: &Outcome, judgement: &Report) -> Result<Verdict, HarnessError
     )
 }
 
-fn word(outcome: &Outcome, report: &Report) -> (Status, String) {
+fn status_and_check(outcome: &Outcome, report: &Report) -> (Status, String) {
     let verdict = judged(outcome, report).unwrap();
     (verdict.verdict, verdict.checker.unwrap_or_default())
 }
 
 #[test]
-fn a_good_run_passes_and_says_so_in_full() {
+fn a_good_run_passes_with_a_complete_verdict() {
     let (outcome, report) = good();
     let verdict = judged(&outcome, &report).unwrap();
     assert_eq!((verdict.verdict, &verdict.checker, &verdict.reason), (Status::Pass, &None, &None));
@@ -72,18 +72,18 @@ fn a_good_run_passes_and_says_so_in_full() {
 fn what_is_broken_comes_first_and_too_little_last() {
     let (mut outcome, mut report) = good();
     outcome.operations.ok = 3;
-    assert_eq!(word(&outcome, &report), (Status::Unknown, "floor".to_owned()));
+    assert_eq!(status_and_check(&outcome, &report), (Status::Unknown, "floor".to_owned()));
     report.checks.push(check(Ruling::Unknown(Doubt {
         checker: "kv.search",
         reason: "budget".to_owned(),
         evidence: vec![4],
     })));
-    assert_eq!(word(&outcome, &report), (Status::Unknown, "kv.search".to_owned()));
+    assert_eq!(status_and_check(&outcome, &report), (Status::Unknown, "kv.search".to_owned()));
     outcome.convergence = Convergence::Missed { reason: "no leader".to_owned() };
-    assert_eq!(word(&outcome, &report), (Status::NoConvergence, "converge".to_owned()));
+    assert_eq!(status_and_check(&outcome, &report), (Status::NoConvergence, "converge".to_owned()));
     let reason = "two leaders".to_owned();
     outcome.violations.push(Violation { rule: "one leader per term", reason, at_ns: 9 });
-    assert_eq!(word(&outcome, &report).1, "observe.one_leader_per_term");
+    assert_eq!(status_and_check(&outcome, &report).1, "observe.one_leader_per_term");
     report.checks.push(check(Ruling::Broken(Broken {
         checker: "kv.stale_read",
         reason: "old".to_owned(),
@@ -97,12 +97,12 @@ fn what_is_broken_comes_first_and_too_little_last() {
 
 /// A history violation is dated by the last response in its evidence.
 #[test]
-fn the_cause_comes_before_what_came_of_it_and_the_service_last() {
+fn violations_are_ordered_by_time_with_availability_last() {
     let (mut outcome, mut report) = good();
     let put = || Request::Put(PutRequest::default());
-    let answer = || Response::Put(PutResponse::default());
+    let response = || Response::Put(PutResponse::default());
     let records: Vec<Record> = (0..3)
-        .map(|id| Record::called(id, id, 1, 10 * id, put()).ok(10 * id + 5, answer()))
+        .map(|id| Record::called(id, id, 1, 10 * id, put()).ok(10 * id + 5, response()))
         .collect();
     let (checker, reason) = ("kv.stale_read", "old".to_owned());
     let evidence = vec![0, 1];
@@ -135,7 +135,7 @@ fn a_panic_in_a_member_is_broken_and_one_outside_is_an_error_of_the_harness() {
     let (message, location) = ("index".to_owned(), "wal.rs:1".to_owned());
     outcome.panic = Some(Panic { at_ns: 5, member: Some(Member::new(2)), message, location });
     outcome.convergence = Convergence::NotReached;
-    assert_eq!(word(&outcome, &report), (Status::Broken, "no_panic".to_owned()));
+    assert_eq!(status_and_check(&outcome, &report), (Status::Broken, "no_panic".to_owned()));
     outcome.panic.as_mut().unwrap().member = None;
     assert!(judged(&outcome, &report).is_err());
     outcome.panic = None;
@@ -146,25 +146,25 @@ fn a_panic_in_a_member_is_broken_and_one_outside_is_an_error_of_the_harness() {
 fn hashes_that_differ_are_a_broken_guarantee() {
     let (mut outcome, report) = good();
     outcome.convergence = Convergence::HashesDiffer { reason: "m1 1, m2 2".to_owned() };
-    assert_eq!(word(&outcome, &report), (Status::Broken, "hashes_agree".to_owned()));
+    assert_eq!(status_and_check(&outcome, &report), (Status::Broken, "hashes_agree".to_owned()));
 }
 
 #[test]
-fn a_fault_that_did_not_fire_leaves_the_verdict_open() {
+fn a_fault_that_did_not_fire_makes_the_verdict_unknown() {
     let (mut outcome, report) = good();
     outcome.faults[0].fired = 0;
-    assert_eq!(word(&outcome, &report), (Status::Unknown, "floor".to_owned()));
+    assert_eq!(status_and_check(&outcome, &report), (Status::Unknown, "floor".to_owned()));
 }
 
 #[test]
-fn an_observer_that_looked_at_nothing_leaves_the_verdict_open() {
+fn a_required_check_without_cases_makes_the_verdict_unknown() {
     let (mut outcome, report) = good();
     outcome.examined.remove(LAST_LOOK);
-    assert_eq!(word(&outcome, &report), (Status::Unknown, "examined".to_owned()));
+    assert_eq!(status_and_check(&outcome, &report), (Status::Unknown, "examined".to_owned()));
 }
 
 #[test]
-fn a_member_may_end_by_itself_only_when_a_fault_explains_it() {
+fn a_member_may_exit_only_when_a_fault_explains_it() {
     let (mut outcome, report) = good();
     let reason = "log: corrupt".to_owned();
     outcome.timeline.stops.push(Stop {
@@ -175,7 +175,7 @@ fn a_member_may_end_by_itself_only_when_a_fault_explains_it() {
         last: true,
         explained: true,
     });
-    assert_eq!(word(&outcome, &report).0, Status::Pass);
+    assert_eq!(status_and_check(&outcome, &report).0, Status::Pass);
     outcome.timeline.stops[0].explained = false;
-    assert_eq!(word(&outcome, &report), (Status::Broken, "members_stay_up".to_owned()));
+    assert_eq!(status_and_check(&outcome, &report), (Status::Broken, "members_stay_up".to_owned()));
 }

@@ -84,12 +84,12 @@ pub(super) async fn run(
 }
 
 /// Returns the settings of a put-only workload whose clients never abandon a call.
-fn traffic(usual: &Traffic, surplus: &Surplus) -> Traffic {
+fn traffic(base: &Traffic, surplus: &Surplus) -> Traffic {
     let bytes = u64::from(surplus.bytes);
     Traffic {
         weights: OpWeights { put: 1, ..OpWeights::default() },
         values: Values { least: bytes, most: bytes, ..Values::default() },
         calls: Calls::default(),
-        ..usual.clone()
+        ..base.clone()
     }
 }

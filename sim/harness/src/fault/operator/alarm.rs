@@ -46,7 +46,7 @@ impl Operator<'_> {
         let Ok(id) = self.id(at).await else { return false };
         let Some(alarm) = self.raise(kind, at, id).await else { return false };
         if alarm.is_certain() {
-            self.takes_no_write(at, alarm).await;
+            self.check_writes_rejected(at, alarm).await;
         }
         // This id is unique to the fault, so no member or other operator disarms the second alarm.
         let second = self.raise(kind, at, 1 + u64::from(planned.id)).await;
@@ -54,7 +54,7 @@ impl Operator<'_> {
         let is_disarmed = self.disarm(alarm).await;
         if let Some(second) = second {
             if is_disarmed && second.is_certain() {
-                self.stays_raised(at, second, id).await;
+                self.check_still_raised(at, second, id).await;
             }
             self.disarm(second).await;
         }
@@ -99,7 +99,7 @@ impl Operator<'_> {
     }
 
     /// Checks that `alarm` is still active after the alarm for the id `disarmed` was disarmed.
-    async fn stays_raised(&mut self, at: Member, alarm: Alarm, disarmed: u64) {
+    async fn check_still_raised(&mut self, at: Member, alarm: Alarm, disarmed: u64) {
         let is_listed = self.lists(at, alarm).await;
         if is_listed.is_some() {
             self.run.looked(checks::DISARM_ONE);
@@ -112,34 +112,34 @@ impl Operator<'_> {
             self.run.broken(checks::DISARM_ONE, reason);
         }
         #[cfg(madsim)]
-        self.is_told(at, alarm).await;
-        self.takes_no_write(at, alarm).await;
+        self.check_alarm_type(at, alarm).await;
+        self.check_writes_rejected(at, alarm).await;
     }
 
     /// Checks that an active alarm appears in the unfiltered alarm list and in `Status`, but not under another type.
     #[cfg(madsim)]
-    async fn is_told(&self, at: Member, Alarm { kind, id, .. }: Alarm) {
+    async fn check_alarm_type(&self, at: Member, Alarm { kind, id, .. }: Alarm) {
         let (run, life) = (self.run, self.run.cluster.life(at));
         let other =
             if kind == AlarmType::Nospace { AlarmType::Corrupt } else { AlarmType::Nospace };
-        for asked in [other, AlarmType::None] {
-            let answer = self.client.alarm(at, AlarmAction::Get, asked, 0, SECOND_NS).await;
-            let Ok(answer) = answer else { return };
-            let own = answer.alarms.iter().filter(|alarm| alarm.member_id == id);
+        for query in [other, AlarmType::None] {
+            let response = self.client.alarm(at, AlarmAction::Get, query, 0, SECOND_NS).await;
+            let Ok(response) = response else { return };
+            let own = response.alarms.iter().filter(|alarm| alarm.member_id == id);
             let kinds: Vec<AlarmType> =
                 own.map(mettle_api::etcdserverpb::AlarmMember::alarm).collect();
             run.looked(checks::ALARM_TYPE);
-            if !kinds.iter().eq((asked == AlarmType::None).then_some(&kind)) {
+            if !kinds.iter().eq((query == AlarmType::None).then_some(&kind)) {
                 let reason = format!(
-                    "{id:016x} has a {kind:?} alarm, but for the filter {asked:?} {at} lists {kinds:?}"
+                    "{id:016x} has a {kind:?} alarm, but for the filter {query:?} {at} lists {kinds:?}"
                 );
                 run.broken(checks::ALARM_TYPE, reason);
             }
         }
         let Ok(status) = self.client.status(at, SECOND_NS).await else { return };
-        let words = format!("memberID:{id} alarm:{}", kind.as_str_name());
+        let expected = format!("memberID:{id} alarm:{}", kind.as_str_name());
         // A member that restarted meanwhile may not have reapplied the alarm yet.
-        if life == run.cluster.life(at) && !status.errors.iter().any(|it| it.contains(&words)) {
+        if life == run.cluster.life(at) && !status.errors.iter().any(|it| it.contains(&expected)) {
             run.broken(
                 checks::ALARM_TYPE,
                 format!("{id:016x} has a {kind:?} alarm, but the Status errors of {at} omit it"),
@@ -149,13 +149,13 @@ impl Operator<'_> {
 
     /// Returns whether the member `at` lists the alarm, or `None` if the call fails.
     async fn lists(&self, at: Member, Alarm { kind, id, .. }: Alarm) -> Option<bool> {
-        let asked = self.client.alarm(at, AlarmAction::Get, kind, 0, SECOND_NS).await;
-        asked.ok().map(|answer| answer.alarms.iter().any(|alarm| alarm.member_id == id))
+        let query = self.client.alarm(at, AlarmAction::Get, kind, 0, SECOND_NS).await;
+        query.ok().map(|response| response.alarms.iter().any(|alarm| alarm.member_id == id))
     }
 
     /// Checks that no member accepts a write that `alarm` forbids. A successful write is a violation only if the alarm
     /// is still listed afterwards, because another fault may have disarmed it.
-    async fn takes_no_write(&mut self, at: Member, alarm: Alarm) {
+    async fn check_writes_rejected(&mut self, at: Member, alarm: Alarm) {
         let id = alarm.id;
         let (rule, why, refusal) = match alarm.kind {
             AlarmType::Corrupt => (checks::CORRUPT, "had a CORRUPT alarm", "corrupt cluster"),
@@ -203,7 +203,7 @@ mod tests {
     use crate::stream::Streams;
 
     #[test]
-    fn whoever_has_no_space_may_delete_and_nobody_may_while_a_state_is_damaged() {
+    fn deletes_are_forbidden_by_corrupt_but_not_by_nospace() {
         let deletes = |kind| {
             let mut shape = Streams::new(1).open("test", 0, 0);
             let drawn = (0..100).map(|_| forbidden(kind, "v".to_owned(), &mut shape));

@@ -30,20 +30,20 @@ impl Operator<'_> {
             }
         };
         let all = Blob::from(b"\0");
-        let asked =
+        let request =
             RangeRequest { key: all.clone(), range_end: all, revision, ..RangeRequest::default() };
-        let answer = self.client.call(from, Request::Range(asked), deadline_ns).await;
+        let answer = self.client.call(from, Request::Range(request), deadline_ns).await;
         if let Some(Response::Range(answer)) = answer.response() {
-            let told = answer.kvs.iter().map(|kv| {
+            let read_keys = answer.kvs.iter().map(|kv| {
                 let numbers = [kv.create_revision, kv.mod_revision, kv.version, kv.lease];
                 (kv.key.clone(), kv.value.clone(), numbers)
             });
             self.run.looked(checks::BACKUP_CONTENT);
-            if !told.eq(held.iter().cloned()) {
-                let (told, held) = (answer.kvs.len(), held.len());
+            if !read_keys.eq(held.iter().cloned()) {
+                let (read_keys, held) = (answer.kvs.len(), held.len());
                 let reason = format!(
                     "the snapshot from {from} ({held} keys) differs from a range read at its revision {revision} \
-                     ({told} keys)"
+                     ({read_keys} keys)"
                 );
                 self.run.broken(checks::BACKUP_CONTENT, reason);
             }

@@ -40,18 +40,18 @@ impl Operator<'_> {
             return false;
         }
         for member in group {
-            self.knows_downgrade(*member).await;
-            if !self.tells_earlier_storage(*member).await {
+            self.check_downgrade_enabled(*member).await;
+            if !self.await_downgraded_storage(*member).await {
                 return false;
             }
         }
         let mut is_done = false;
         for member in group {
-            is_done |= self.replace_program(*member, fault, true).await;
+            is_done |= self.replace_binary(*member, fault, true).await;
         }
         run.sleep_until(run.environment.now_ns() + planned.duration_ns).await;
         for member in group {
-            self.replace_program(*member, fault, false).await;
+            self.replace_binary(*member, fault, false).await;
         }
         self.switches(DowngradeAction::Cancel).await;
         is_done
@@ -64,8 +64,8 @@ impl Operator<'_> {
     /// Enables or cancels the downgrade, and retries until that is confirmed. Returns `false` if it never is.
     async fn switches(&self, action: DowngradeAction) -> bool {
         for at in Member::all(self.run.plan.members).cycle().take_while(|_| self.has_time()) {
-            let answer = self.client.downgrade(at, action, EARLIER, SECOND_NS).await;
-            match answer.map_err(|status| status.code()) {
+            let response = self.client.downgrade(at, action, EARLIER, SECOND_NS).await;
+            match response.map_err(|status| status.code()) {
                 // `FailedPrecondition` means that an earlier attempt succeeded.
                 Ok(_) | Err(Code::FailedPrecondition) => return true,
                 Err(Code::Unimplemented) => break,
@@ -76,7 +76,7 @@ impl Operator<'_> {
     }
 
     /// Checks that a member rejects a second downgrade while one is enabled.
-    async fn knows_downgrade(&self, at: Member) {
+    async fn check_downgrade_enabled(&self, at: Member) {
         match self.client.downgrade(at, DowngradeAction::Validate, EARLIER, SECOND_NS).await {
             Ok(_) => self.run.broken(
                 checks::DOWNGRADE_KNOWN,
@@ -90,11 +90,13 @@ impl Operator<'_> {
     }
 
     /// Waits until a member has a leader and reports the downgraded storage version.
-    async fn tells_earlier_storage(&self, member: Member) -> bool {
+    async fn await_downgraded_storage(&self, member: Member) -> bool {
         while self.has_time() {
             let status = self.client.status(member, SECOND_NS).await;
-            if status.is_ok_and(|told| told.storage_version == EARLIER && told.leader != 0) {
-                self.judge_log(member);
+            if status
+                .is_ok_and(|reported| reported.storage_version == EARLIER && reported.leader != 0)
+            {
+                self.check_wal_format(member);
                 return true;
             }
             self.client.pause(SECOND_NS / 10).await;
@@ -103,21 +105,21 @@ impl Operator<'_> {
     }
 
     /// Restarts a member with the previous or the current version, and waits until it has a leader again.
-    async fn replace_program(&self, member: Member, fault: FaultId, is_earlier: bool) -> bool {
+    async fn replace_binary(&self, member: Member, fault: FaultId, is_earlier: bool) -> bool {
         let (run, from_ns) = (self.run, self.run.environment.now_ns());
         if !self.has_time() || !run.cluster.take_down(member, fault) {
             return false;
         }
         run.ledger.restarted(member, from_ns, from_ns + DOWN.as_nanos() as u64);
-        self.judge_log(member);
+        self.check_wal_format(member);
         run.cluster.set_program(member, is_earlier);
         run.sleep(DOWN).await;
         run.cluster.release(member, fault);
-        self.tells_earlier_storage(member).await
+        self.await_downgraded_storage(member).await
     }
 
     /// Checks that a member that reported the downgraded version has no recycled WAL segment, cached or durable.
-    fn judge_log(&self, member: Member) {
+    fn check_wal_format(&self, member: Member) {
         let (disk, mut newer) = (&self.run.environment.disk, None);
         let mut look = |segments: &[Segment<'_>]| {
             let found = segments.iter().find(|(.., bytes)| wal::is_recycled(bytes));
@@ -127,10 +129,10 @@ impl Operator<'_> {
         disk.log(member, &mut look);
         self.run.looked(checks::DOWNGRADE_FORMAT);
         if let Some(number) = newer {
-            let told = format!("{member} reported storage version {EARLIER}");
+            let reported = format!("{member} reported storage version {EARLIER}");
             self.run.broken(
                 checks::DOWNGRADE_FORMAT,
-                format!("{told}, but its WAL segment {number} is recycled, which that version cannot read"),
+                format!("{reported}, but its WAL segment {number} is recycled, which that version cannot read"),
             );
         }
     }

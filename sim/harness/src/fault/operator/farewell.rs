@@ -8,14 +8,18 @@ use crate::member::Member;
 use crate::stream::FaultId;
 
 /// Number of election timeouts after which a leader stops contacting a removed member.
-const FORGOTTEN: u64 = 2;
+const FORGET_AFTER_ELECTIONS: u64 = 2;
 
 /// A member that serves clients must have contacted its peers within this time plus one election timeout (ns).
-const CALLED_NS: u64 = 2 * SECOND_NS;
+const CONTACT_NS: u64 = 2 * SECOND_NS;
 
 impl Operator<'_> {
     /// Randomly decides whether to kill a member before its removal. If so, returns when this step began.
-    pub(super) async fn lets_miss(&self, member: Member, id: FaultId) -> Option<u64> {
+    pub(super) async fn maybe_kill_before_removal(
+        &self,
+        member: Member,
+        id: FaultId,
+    ) -> Option<u64> {
         let (run, since_ns) = (self.run, self.run.environment.now_ns());
         let is_drawn = run.environment.streams.open("missed removal", id.0.into(), 0).below(3) != 0;
         if !is_drawn || run.plan_damages_disks() || !self.is_only_fault(id, since_ns) {
@@ -27,10 +31,10 @@ impl Operator<'_> {
     }
 
     /// Restarts the member that was removed while down, and checks that it exits unless another fault interferes.
-    pub(super) async fn comes_back(&self, member: Member, id: FaultId, since_ns: u64) {
+    pub(super) async fn check_removed_exits(&self, member: Member, id: FaultId, since_ns: u64) {
         let run = self.run;
         let election_ns = run.plan.cluster.election_ms * 1_000_000;
-        self.client.pause(FORGOTTEN * election_ns).await;
+        self.client.pause(FORGET_AFTER_ELECTIONS * election_ns).await;
         if !self.is_only_fault(id, since_ns) {
             return;
         }
@@ -38,15 +42,15 @@ impl Operator<'_> {
         run.cluster.retire(member, id);
         let mut serves_since_ns = None;
         while run.cluster.running().contains(&member) {
-            let asked_ns = run.environment.now_ns();
+            let sent_ns = run.environment.now_ns();
             let serves = self.client.status(member, SECOND_NS).await.is_ok();
             if !self.is_only_fault(id, since_ns) {
                 return;
             }
             if serves {
                 let first_ns = *serves_since_ns.get_or_insert(run.environment.now_ns());
-                if asked_ns > first_ns + CALLED_NS + election_ns {
-                    return self.still_serves(member, asked_ns - first_ns).await;
+                if sent_ns > first_ns + CONTACT_NS + election_ns {
+                    return self.still_serves(member, sent_ns - first_ns).await;
                 }
             }
             self.client.pause(SECOND_NS / 10).await;

@@ -42,11 +42,11 @@ impl Operator<'_> {
     ) {
         let others =
             Member::all(self.run.plan.members).filter(|other| ![at, whose].contains(other));
-        let asked = others.map(async |other| {
+        let calls = others.map(async |other| {
             let listed = self.client.member_list(other, true, SECOND_NS).await;
             (other, listed)
         });
-        for (other, listed) in join_all(asked).await {
+        for (other, listed) in join_all(calls).await {
             let Ok(listed) = listed else { continue };
             self.run.looked(checks::CHANGE_LISTED);
             if !changed.is_in(&listed.members) {

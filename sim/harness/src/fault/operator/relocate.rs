@@ -6,7 +6,7 @@
 use mettle_scenarios::plan::PlannedFault;
 
 use super::listed::Changed;
-use super::replace::PATIENCE_NS;
+use super::replace::CALL_TIMEOUT_NS;
 use super::{Operator, SECOND_NS};
 use crate::effects::Effect;
 use crate::host::{moved_peer_url, peer_url};
@@ -33,7 +33,7 @@ impl Operator<'_> {
         let (run, fault) = (self.run, FaultId(planned.id));
         let listed = self.member_at(self.helper(member, 0), &peer_url(member)).await;
         let Ok(Some(listed)) = listed else { return false };
-        if !self.tells_of_move(member, listed.id).await {
+        if !self.update_peer_url(member, listed.id).await {
             return false;
         }
         run.cluster.moves(member);
@@ -48,7 +48,7 @@ impl Operator<'_> {
     }
 
     /// Retries `MemberUpdate` until the new URL is listed. The first attempt must start before the workload ends.
-    async fn tells_of_move(&self, member: Member, id: u64) -> bool {
+    async fn update_peer_url(&self, member: Member, id: u64) -> bool {
         let (run, url) = (self.run, moved_peer_url(member));
         let mut until_ns = run.plan.duration_ns;
         for attempt in 0.. {
@@ -57,12 +57,12 @@ impl Operator<'_> {
             }
             self.start_given_up();
             let at = self.helper(member, attempt);
-            let answer = match self.member_at(at, &url).await {
+            let result = match self.member_at(at, &url).await {
                 Ok(Some(_)) => return true,
                 Ok(None) => {
                     // The update may take effect even if the call fails, so keep retrying past the workload.
                     until_ns = run.plan.duration_ns + run.plan.converge_ns;
-                    let updated = self.client.member_update(at, id, &url, PATIENCE_NS).await;
+                    let updated = self.client.member_update(at, id, &url, CALL_TIMEOUT_NS).await;
                     if updated.is_ok() {
                         self.is_listed_everywhere(at, member, Changed::Moved(id, &url)).await;
                     }
@@ -70,9 +70,9 @@ impl Operator<'_> {
                 }
                 Err(status) => Err(status),
             };
-            if let Err(status) = answer {
-                let words = format_args!("{member} does not move yet: {}", status.message());
-                run.note(Kind::Fault, words);
+            if let Err(status) = result {
+                let text = format_args!("{member} does not move yet: {}", status.message());
+                run.note(Kind::Fault, text);
             }
             self.client.pause(SECOND_NS / 10).await;
         }

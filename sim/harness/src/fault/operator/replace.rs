@@ -20,13 +20,13 @@ use crate::trace::Kind;
 const UNHEALTHY: &str = "etcdserver: unhealthy cluster";
 
 /// Timeout of a membership call (ns).
-pub(super) const PATIENCE_NS: u64 = 3 * SECOND_NS;
+pub(super) const CALL_TIMEOUT_NS: u64 = 3 * SECOND_NS;
 
 /// Start delay of a late replacement, in election timeouts.
 const LATE: u64 = 5;
 
 /// How long to wait for a removed member to exit by itself (ns).
-const FAREWELL_NS: u64 = 10 * SECOND_NS;
+const EXIT_TIMEOUT_NS: u64 = 10 * SECOND_NS;
 
 /// The state at which a membership change is complete.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -38,7 +38,7 @@ enum Goal {
 }
 
 /// The parameters and progress of one member replacement.
-pub(super) struct Place {
+pub(super) struct Replacement {
     pub(super) member: Member,
     url: String,
     /// The id of the member that leaves.
@@ -70,12 +70,12 @@ impl Operator<'_> {
         if !cluster.retire(member, id) {
             return false;
         }
-        let killed_ns = self.lets_miss(member, id).await;
+        let killed_ns = self.maybe_kill_before_removal(member, id).await;
         let is_removed = self.change(&mut place, Goal::Removed).await;
         if is_removed && let Some(since_ns) = killed_ns {
-            self.comes_back(member, id, since_ns).await;
+            self.check_removed_exits(member, id, since_ns).await;
         } else if is_removed {
-            let until_ns = self.run.environment.now_ns() + FAREWELL_NS;
+            let until_ns = self.run.environment.now_ns() + EXIT_TIMEOUT_NS;
             while cluster.running().contains(&member) && self.run.environment.now_ns() < until_ns {
                 self.client.pause(SECOND_NS / 10).await;
             }
@@ -88,12 +88,12 @@ impl Operator<'_> {
     }
 
     /// Looks up the member's id and draws the parameters of its replacement. Returns `None` if the lookup fails.
-    async fn place(&self, planned: &PlannedFault, member: Member) -> Option<Place> {
+    async fn place(&self, planned: &PlannedFault, member: Member) -> Option<Replacement> {
         let url = peer_url(member);
         let old = self.member_at(self.helper(member, 0), &url).await.ok()??.id;
         let one_in_two =
             |what| self.run.environment.streams.open(what, planned.id.into(), 0).below(2) == 0;
-        Some(Place {
+        Some(Replacement {
             member,
             url,
             old,
@@ -105,7 +105,7 @@ impl Operator<'_> {
     }
 
     /// Replaces a member that is down by a new one with an empty disk.
-    async fn succeed(&self, planned: &PlannedFault, place: &mut Place) -> bool {
+    async fn succeed(&self, planned: &PlannedFault, place: &mut Replacement) -> bool {
         let (run, id, member) = (self.run, FaultId(planned.id), place.member);
         run.observer.disk_damaged(member, Damage::Once);
         run.cluster.disk_fault(member, id, FileClass::Any);
@@ -127,7 +127,7 @@ impl Operator<'_> {
     ///
     /// If the workload ends before the first attempt, the old member restarts with an empty disk instead. A change that
     /// has begun is abandoned at the convergence deadline; the converge phase then checks whether the cluster serves.
-    async fn change(&self, place: &mut Place, goal: Goal) -> bool {
+    async fn change(&self, place: &mut Replacement, goal: Goal) -> bool {
         let (run, member, old) = (self.run, place.member, place.old);
         run.observer.has_vote(member, false);
         for attempt in 0.. {
@@ -154,17 +154,18 @@ impl Operator<'_> {
                 Err(status) => Err(status),
             };
             if let Err(status) = answer {
-                let words = format_args!("{member} is not replaced yet: {}", status.message());
-                run.note(Kind::Fault, words);
+                let text = format_args!("{member} is not replaced yet: {}", status.message());
+                run.note(Kind::Fault, text);
             }
             self.client.pause(SECOND_NS / 10).await;
         }
         unreachable!("the retry loop only exits by returning")
     }
 
-    async fn remove(&self, place: &Place, attempt: usize) -> Result<(), Status> {
+    async fn remove(&self, place: &Replacement, attempt: usize) -> Result<(), Status> {
         let asked = self.asked(place, attempt);
-        let [first, second] = asked.map(|at| self.client.member_remove(at, place.old, PATIENCE_NS));
+        let [first, second] =
+            asked.map(|at| self.client.member_remove(at, place.old, CALL_TIMEOUT_NS));
         let (at, removed) = self.answer(place, asked, first, second).await;
         if removed.is_ok() {
             self.is_listed_everywhere(at, place.member, Changed::Removed(place.old)).await;
@@ -172,19 +173,19 @@ impl Operator<'_> {
         removed
     }
 
-    async fn add(&self, place: &mut Place, attempt: usize) -> Result<(), Status> {
+    async fn add(&self, place: &mut Replacement, attempt: usize) -> Result<(), Status> {
         let (is_learner, asked) = (place.for_learner, self.asked(place, attempt));
         let [first, second] =
-            asked.map(|at| self.client.member_add(at, &place.url, is_learner, PATIENCE_NS));
+            asked.map(|at| self.client.member_add(at, &place.url, is_learner, CALL_TIMEOUT_NS));
         let (at, added) = self.answer(place, asked, first, second).await;
         // Retry as a learner only after "unhealthy cluster", which is not caused by the request itself.
-        let is_asked_again = added.as_ref().is_err_and(|status| status.message() == UNHEALTHY);
-        place.for_learner = is_learner && is_asked_again;
+        let is_retried = added.as_ref().is_err_and(|status| status.message() == UNHEALTHY);
+        place.for_learner = is_learner && is_retried;
         let added = added?;
         let id = added.member.as_ref().map_or(0, |added| added.id);
         self.is_listed_everywhere(at, place.member, Changed::Added(id)).await;
         self.is_listed(&added, &place.url, is_learner);
-        self.promotes_nobody_absent(at, &added).await;
+        self.check_promotion_rejected(at, &added).await;
         Ok(())
     }
 
@@ -202,7 +203,7 @@ impl Operator<'_> {
     }
 
     /// Checks that a learner cannot be promoted before its process has started, since it has no log entries.
-    async fn promotes_nobody_absent(&self, at: Member, added: &MemberAddResponse) {
+    async fn check_promotion_rejected(&self, at: Member, added: &MemberAddResponse) {
         let Some(learner) = added.member.as_ref().filter(|member| member.is_learner) else {
             return;
         };
@@ -223,7 +224,7 @@ impl Operator<'_> {
 
     /// Returns the member with the peer URL `url`, using a linearizable `MemberList` on `at`.
     pub(super) async fn member_at(&self, at: Member, url: &str) -> Result<Option<Listed>, Status> {
-        let listed = self.client.member_list(at, true, PATIENCE_NS).await?;
+        let listed = self.client.member_list(at, true, CALL_TIMEOUT_NS).await?;
         let mut members = listed.members.into_iter();
         Ok(members.find(|member| member.peer_urls.iter().any(|other| other == url)))
     }

@@ -33,7 +33,7 @@ const FIRST_SPARE: u32 = 50;
 const SPARES: u32 = 200;
 
 /// Timeout for restoring, starting, reading and stopping the spare member.
-const PATIENCE: Duration = Duration::from_mins(1);
+const RESTORE_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Maximum number of read attempts on the restored member, 100 ms apart.
 const ATTEMPTS: u32 = 100;
@@ -43,10 +43,10 @@ pub(super) async fn run(run: &RunContext, planned: &PlannedFault, saved: &[u8]) 
     // `Operator::save` has already reported an unreadable file.
     let Ok((revision, held)) = read(saved.to_vec()) else { return };
     let mut stream = run.environment.streams.open("rot in a backup", planned.id.into(), 0);
-    let (mut rotted, at) = (saved.to_vec(), stream.below(saved.len() as u64) as usize);
-    rotted[at] ^= 1 << stream.below(8);
+    let (mut corrupted, at) = (saved.to_vec(), stream.below(saved.len() as u64) as usize);
+    corrupted[at] ^= 1 << stream.below(8);
     run.looked(checks::BACKUP_CORRUPT);
-    if read(rotted).is_ok() {
+    if read(corrupted).is_ok() {
         run.broken(
             checks::BACKUP_CORRUPT,
             format!("a snapshot was accepted with a flipped bit in byte {at} of {}", saved.len()),
@@ -55,23 +55,23 @@ pub(super) async fn run(run: &RunContext, planned: &PlannedFault, saved: &[u8]) 
     let place = run.plan.faults.iter().take_while(|other| other.id != planned.id).count();
     let spare = Member::of(FIRST_SPARE + place as u32 % SPARES);
     let (config, before) = (alone(&run.plan, spare), run.environment.boot(spare));
-    let tried = timeout(&*before.clock, PATIENCE, async {
+    let tried = timeout(&*before.clock, RESTORE_TIMEOUT, async {
         restore(&config, &before, saved).await?;
         run.environment.power_loss(FaultId(planned.id), spare, PowerLoss::clean(Keep::Nothing));
         serve(&config, run.environment.boot(spare), revision).await
     });
-    let answer = tried
+    let response = tried
         .await
         .unwrap_or_else(|_| Err("restoring and reading it timed out after a minute".to_owned()));
     run.environment.kill(spare);
     run.environment.disk.discard(spare);
     run.looked(checks::BACKUP_RESTORED);
-    match answer {
-        Ok(answer) if keys(&answer).eq(held.iter().cloned()) => {}
-        Ok(answer) => {
-            let (held, told) = (held.len(), answer.kvs.len());
+    match response {
+        Ok(response) if keys(&response).eq(held.iter().cloned()) => {}
+        Ok(response) => {
+            let (held, restored) = (held.len(), response.kvs.len());
             let reason = format!(
-                "at revision {revision}, the restored member ({told} keys) differs from the backup ({held} keys)"
+                "at revision {revision}, the restored member ({restored} keys) differs from the backup ({held} keys)"
             );
             run.broken(checks::BACKUP_RESTORED, reason);
         }
@@ -96,16 +96,16 @@ fn alone(plan: &Plan, spare: Member) -> Config {
 
 /// Restores the file as `mettled snapshot restore` does.
 async fn restore(config: &Config, platform: &Platform, saved: &[u8]) -> Result<(), String> {
-    let say = |error: &dyn std::fmt::Display| format!("the restore failed: {error}");
-    let cluster_id = config.identity().map_err(|error| say(&error))?.cluster_id;
+    let describe = |error: &dyn std::fmt::Display| format!("the restore failed: {error}");
+    let cluster_id = config.identity().map_err(|error| describe(&error))?.cluster_id;
     let reader = Reader::open(saved.to_vec(), saved.len() as u64, Waived::default());
     let (sender, chunks) = mpsc::channel(saved.len());
     let read = reader
-        .map_err(|error| say(&error))?
+        .map_err(|error| describe(&error))?
         .chunks(cluster_id, |chunk| sender.try_send(chunk).is_ok());
-    read.map_err(|error| say(&error))?;
+    read.map_err(|error| describe(&error))?;
     drop(sender);
-    server::restore(config, platform, chunks).await.map_err(|error| say(&error))
+    server::restore(config, platform, chunks).await.map_err(|error| describe(&error))
 }
 
 /// Starts the member, reads all keys at `revision`, and stops the member.
@@ -115,20 +115,25 @@ async fn serve(
     revision: i64,
 ) -> Result<RangeResponse, String> {
     let (stop, stopped) = oneshot::channel::<()>();
-    let asked = async {
-        let answer = ask(&platform, config.listen_client[0], revision).await;
+    let reading = async {
+        let response = read_all(&platform, config.listen_client[0], revision).await;
         drop(stop);
-        answer
+        response
     };
     let member =
         Box::pin(server::run(config.clone(), platform.clone(), async { drop(stopped.await) }));
-    let (ended, answer) = futures_util::future::join(member, asked).await;
+    let (ended, response) = futures_util::future::join(member, reading).await;
     ended.map_err(|fatal| format!("the restored member exited: {fatal}"))?;
-    answer.map_err(|status| format!("a read on the restored member failed: {:?}", status.message()))
+    response
+        .map_err(|status| format!("a read on the restored member failed: {:?}", status.message()))
 }
 
 /// Reads all keys at `revision`. The latest revision could differ, because leases may have expired since the start.
-async fn ask(platform: &Platform, at: SocketAddr, revision: i64) -> Result<RangeResponse, Status> {
+async fn read_all(
+    platform: &Platform,
+    at: SocketAddr,
+    revision: i64,
+) -> Result<RangeResponse, Status> {
     let channel = Channel::new(platform.net.clone(), platform.clock.clone(), at, Settings::peer());
     let mut client = KvClient::new(channel).max_decoding_message_size(usize::MAX);
     let all = RangeRequest {
@@ -137,21 +142,21 @@ async fn ask(platform: &Platform, at: SocketAddr, revision: i64) -> Result<Range
         revision,
         ..RangeRequest::default()
     };
-    let mut answer = Err(Status::unavailable("no read was attempted"));
+    let mut response = Err(Status::unavailable("no read was attempted"));
     for _ in 0..ATTEMPTS {
         platform.clock.sleep(Duration::from_millis(100)).await;
         let mut request = tonic::Request::new(all.clone());
         request.set_timeout(Duration::from_secs(5));
-        answer = client.range(request).await;
-        if answer.is_ok() {
+        response = client.range(request).await;
+        if response.is_ok() {
             break;
         }
     }
-    answer.map(tonic::Response::into_inner)
+    response.map(tonic::Response::into_inner)
 }
 
-fn keys(answer: &RangeResponse) -> impl Iterator<Item = Held> {
-    answer.kvs.iter().map(|kv| {
+fn keys(response: &RangeResponse) -> impl Iterator<Item = Held> {
+    response.kvs.iter().map(|kv| {
         let numbers = [kv.create_revision, kv.mod_revision, kv.version, kv.lease];
         (Blob::from(&kv.key[..]), Blob::from(&kv.value[..]), numbers)
     })

@@ -5,19 +5,19 @@ use mettle_scenarios::checks;
 use tonic::Status;
 
 use super::Operator;
-use super::replace::Place;
+use super::replace::Replacement;
 use crate::member::Member;
 
 impl Operator<'_> {
     /// Returns the two members to send a change to. The second is used only if there are two operators.
-    pub(super) fn asked(&self, place: &Place, attempt: usize) -> [Member; 2] {
+    pub(super) fn asked(&self, place: &Replacement, attempt: usize) -> [Member; 2] {
         [attempt, attempt + 1].map(|attempt| self.helper(place.member, attempt))
     }
 
     /// Awaits the first call, or both with two operators. Returns a member and its result, preferring a success.
     pub(super) async fn answer<T>(
         &self,
-        place: &Place,
+        place: &Replacement,
         [at, other]: [Member; 2],
         first: impl Future<Output = Result<T, Status>>,
         second: impl Future<Output = Result<T, Status>>,

@@ -7,7 +7,7 @@ use crate::host::peer_url;
 use crate::member::Member;
 
 /// Retry interval for a manual promotion (ns). It is short because the leader soon promotes the learner automatically.
-const AGAIN_NS: u64 = SECOND_NS / 5;
+const RETRY_NS: u64 = SECOND_NS / 5;
 
 impl Operator<'_> {
     /// Waits until the member is listed as a voter, or the workload ends. Until then, neither the observer nor the
@@ -20,7 +20,7 @@ impl Operator<'_> {
             if run.environment.now_ns() >= run.plan.duration_ns {
                 return;
             }
-            let asked_ns = run.environment.now_ns();
+            let sent_ns = run.environment.now_ns();
             let listed = self.member_at(self.helper(member, attempt), &url).await;
             let listed = listed.ok().flatten();
             let is_learner = listed.as_ref().map(|listed| listed.is_learner);
@@ -35,7 +35,7 @@ impl Operator<'_> {
             let led = run.observer.in_office().get(&member).copied();
             // A killed leader never reports that it stepped down, so require a live process.
             if let (Some(true), Some((term, since_ns))) = (is_learner, led)
-                && since_ns < asked_ns
+                && since_ns < sent_ns
                 && run.environment.is_alive(member)
             {
                 run.broken(
@@ -66,7 +66,7 @@ impl Operator<'_> {
                 }
                 return;
             }
-            self.client.pause(AGAIN_NS).await;
+            self.client.pause(RETRY_NS).await;
         }
     }
 }

@@ -55,14 +55,14 @@ pub(super) async fn crash_loop(
 /// Requests a graceful stop, and restarts the members after the fault's duration. Kills any that are still running.
 pub(super) async fn stop(run: &RunContext, planned: &PlannedFault, resolved: &ResolvedTarget) {
     let id = FaultId(planned.id);
-    let told = resolved.group.iter().copied().filter(|member| run.cluster.stop(*member, id));
-    let told: Vec<Member> = told.collect();
-    if told.is_empty() {
+    let stopping = resolved.group.iter().copied().filter(|member| run.cluster.stop(*member, id));
+    let stopping: Vec<Member> = stopping.collect();
+    if stopping.is_empty() {
         return;
     }
     let span = run.fault_begins(planned, resolved);
     run.sleep_until(planned.at_ns + planned.duration_ns).await;
-    for member in told {
+    for member in stopping {
         let stopped = !run.cluster.kill(member, id);
         run.cluster.release(member, id);
         let since_ns = run.environment.now_ns();

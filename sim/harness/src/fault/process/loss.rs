@@ -11,7 +11,7 @@ use crate::sabotage::sabotaged;
 /// One kind of power loss.
 pub(super) struct Loss {
     /// Returns whether a member's disk currently has unsynced data that this kind can lose.
-    pub(super) is_ripe: fn(&DiskHandle, Member) -> bool,
+    pub(super) has_data_to_lose: fn(&DiskHandle, Member) -> bool,
     /// What happens to the unsynced data.
     pub(super) policy: PowerLoss,
     /// Returns the number of lost items that count as an effect of this kind.
@@ -22,7 +22,7 @@ impl Loss {
     /// Returns a power loss with the settings from the scenario.
     pub(super) fn any(unsynced: Unsynced) -> Loss {
         Loss {
-            is_ripe: DiskHandle::has_unsynced,
+            has_data_to_lose: DiskHandle::has_unsynced,
             policy: policy(unsynced),
             counts: |it| it.sectors_lost + it.sectors_torn + it.sectors_garbage + it.names_lost,
         }
@@ -31,7 +31,7 @@ impl Loss {
     /// Returns a power loss that drops entire unsynced sectors and tears none.
     pub(super) fn of_sectors(run: &RunContext, planned: &PlannedFault) -> Loss {
         let keep = drawn(run, planned, [Keep::None, Keep::Prefix, Keep::Subset]);
-        Loss { counts: |it| it.sectors_lost, ..Loss::any(Unsynced { keep, ..WHOLE }) }
+        Loss { counts: |it| it.sectors_lost, ..Loss::any(Unsynced { keep, ..NO_TEARING }) }
     }
 
     /// Returns a power loss that tears unsynced sectors of any file.
@@ -48,15 +48,15 @@ impl Loss {
     /// Returns a power loss that undoes unsynced directory changes.
     pub(super) fn of_names() -> Loss {
         Loss {
-            is_ripe: DiskHandle::has_unsynced_names,
+            has_data_to_lose: DiskHandle::has_unsynced_names,
             counts: |it| it.names_lost,
-            ..Loss::any(WHOLE)
+            ..Loss::any(NO_TEARING)
         }
     }
 }
 
 /// Settings that drop all unsynced data and tear no sector.
-const WHOLE: Unsynced =
+const NO_TEARING: Unsynced =
     Unsynced { keep: Keep::None, torn_permille: 0, sector_bytes: 512, torn_files: TornFiles::Wal };
 
 fn drawn<T: Copy, const N: usize>(run: &RunContext, planned: &PlannedFault, among: [T; N]) -> T {

@@ -18,9 +18,9 @@ use crate::stream::FaultId;
 use crate::target::ResolvedTarget;
 
 /// Maximum time that a power loss waits for the disk to have unsynced data (ns).
-const PATIENCE_NS: u64 = 200_000_000;
+const WAIT_MAX_NS: u64 = 200_000_000;
 /// Polling interval during that wait, well below the duration of an fsync (ns).
-const LOOK_NS: u64 = 200_000;
+const POLL_NS: u64 = 200_000;
 
 pub(super) async fn power_loss(
     run: &RunContext,
@@ -28,10 +28,10 @@ pub(super) async fn power_loss(
     resolved: &ResolvedTarget,
     loss: Loss,
 ) {
-    let patience_ends_ns = run.environment.now_ns() + PATIENCE_NS;
-    let has_unsynced = |member: &Member| (loss.is_ripe)(&run.environment.disk, *member);
-    while !resolved.group.iter().any(has_unsynced) && run.environment.now_ns() < patience_ends_ns {
-        clock::until(&TimeHandle::current(), run.environment.now_ns() + LOOK_NS).await;
+    let deadline_ns = run.environment.now_ns() + WAIT_MAX_NS;
+    let has_unsynced = |member: &Member| (loss.has_data_to_lose)(&run.environment.disk, *member);
+    while !resolved.group.iter().any(has_unsynced) && run.environment.now_ns() < deadline_ns {
+        clock::until(&TimeHandle::current(), run.environment.now_ns() + POLL_NS).await;
     }
     let missing =
         |member: &Member| missing_without_power(run, planned, *member, planned.duration_ns);

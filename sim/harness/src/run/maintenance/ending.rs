@@ -17,13 +17,13 @@ const WAITS: &str = "waits";
 /// A waiting member repeats its log message at least this often (ns).
 const REMINDER_NS: u64 = 15 * SECOND_NS;
 /// Time allowed for separated members to reconnect.
-const MEETING: Duration = Duration::from_secs(4);
+const RECONNECT_TIME: Duration = Duration::from_secs(4);
 
 impl Site {
     pub(super) async fn conclude(&mut self) -> Convergence {
         let began_ns = self.now_ns();
         self.run.observer.keep_facts();
-        self.run.sleep(MEETING).await;
+        self.run.sleep(RECONNECT_TIME).await;
         let members = self.in_service();
         let mut serving = self.probe(&members).await;
         while serving.len() < members.len()
@@ -37,7 +37,7 @@ impl Site {
         let silent: Vec<_> =
             members.into_iter().filter(|member| !serving.contains_key(member)).collect();
         self.check_explained(&silent);
-        if let Some(member) = self.owed(&silent) {
+        if let Some(member) = self.required_to_serve(&silent) {
             let reason = format!(
                 "{member} does not serve writes, although no operator action cost the cluster its quorum"
             );
@@ -49,7 +49,7 @@ impl Site {
             return Convergence::Missed { reason };
         }
         if serving.is_empty() {
-            self.find_way_out().await;
+            self.check_recoverable().await;
         }
         Convergence::Converged {
             after_ns: self.now_ns() - began_ns,
@@ -67,7 +67,7 @@ impl Site {
     }
 
     /// Returns a member of `silent` that should be serving without operator help, if there is one.
-    fn owed(&self, silent: &[Member]) -> Option<Member> {
+    fn required_to_serve(&self, silent: &[Member]) -> Option<Member> {
         // A joining member waits for enough of its peers, so a voter that never starts can block it.
         let is_absent = |(member, listed): (&Member, &super::site::Listed)| {
             !listed.is_learner && !self.machines[member].is_enabled
@@ -80,10 +80,10 @@ impl Site {
         let since_ns = self.now_ns().saturating_sub(REMINDER_NS);
         let (facts, exits) = (self.run.observer.take_facts(), self.run.cluster.exits());
         for &member in silent {
-            let waits = facts.iter().any(|told| {
-                told.member == member
-                    && told.at_ns >= since_ns
-                    && matches!(told.fact, Fact::Other { what: WAITS, .. })
+            let waits = facts.iter().any(|event| {
+                event.member == member
+                    && event.at_ns >= since_ns
+                    && matches!(event.fact, Fact::Other { what: WAITS, .. })
             });
             let refuses =
                 exits.iter().any(|exit| exit.member == u32::from(member) && exit.at_ns >= since_ns);
@@ -123,7 +123,7 @@ impl Site {
 
     /// Follows the documented disaster recovery: stops all members and tries `--force-new-cluster` on each, starting
     /// with the one that holds the most writes. If every attempt fails, salvages that member's directory.
-    async fn find_way_out(&mut self) {
+    async fn check_recoverable(&mut self) {
         let mut members = self.in_service();
         members.retain(|member| !self.held_by(*member).is_empty());
         members.sort_by_cached_key(|member| std::cmp::Reverse(self.held_by(*member).len()));
@@ -141,7 +141,7 @@ impl Site {
         let Some(&member) = members.first() else { return };
         self.kill(&self.in_service());
         if self.salvage(member).await {
-            self.run.sleep(MEETING).await;
+            self.run.sleep(RECONNECT_TIME).await;
         }
         if self.probe(&[member]).await.is_empty() {
             self.run.broken(

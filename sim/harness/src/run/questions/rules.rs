@@ -16,7 +16,7 @@ use mettle_api::etcdserverpb as pb;
 use mettle_scenarios::fault::OperatorAct;
 use mettle_scenarios::{Plan, checks};
 
-use super::{Answer, Health, NO_VERSION};
+use super::{Health, NO_VERSION, QueryResponse};
 use crate::host::{client_url, moved_peer_url, peer_url};
 use crate::member::Member;
 
@@ -69,29 +69,29 @@ impl Rules {
     }
 
     /// Returns the checks for which this response counts as a case.
-    pub(super) fn judges(&self, answer: &Answer) -> Vec<&'static str> {
-        match answer {
-            Answer::Members(_) => vec![checks::STABLE_IDS, checks::MEMBER_LIST],
-            Answer::Status(_) => vec![checks::STABLE_IDS, checks::STATUS],
-            Answer::Hash { .. } => vec![checks::STABLE_IDS, checks::HASH_KV],
-            Answer::State(_) => vec![checks::STABLE_IDS, checks::HASH],
-            Answer::Health(health) if self.is_leaderless(health) => {
+    pub(super) fn checks_for(&self, response: &QueryResponse) -> Vec<&'static str> {
+        match response {
+            QueryResponse::Members(_) => vec![checks::STABLE_IDS, checks::MEMBER_LIST],
+            QueryResponse::Status(_) => vec![checks::STABLE_IDS, checks::STATUS],
+            QueryResponse::Hash { .. } => vec![checks::STABLE_IDS, checks::HASH_KV],
+            QueryResponse::State(_) => vec![checks::STABLE_IDS, checks::HASH],
+            QueryResponse::Health(health) if self.is_leaderless(health) => {
                 vec![checks::HEALTH_NEEDS_LEADER]
             }
-            Answer::Health(_) => Vec::new(),
-            Answer::GoesBack => vec![checks::DOWNGRADE_TARGET],
+            QueryResponse::Health(_) => Vec::new(),
+            QueryResponse::DowngradeAllowed => vec![checks::DOWNGRADE_TARGET],
         }
     }
 
     /// Checks and records a response from `member`. `most` is the highest revision that clients can have written.
-    pub(super) fn hear(&mut self, member: Member, answer: &Answer, most: i64) -> Broken {
-        let header = match answer {
-            Answer::Members(answer) => answer.header.as_ref(),
-            Answer::Status(answer) => answer.header.as_ref(),
-            Answer::Hash { answer, .. } => answer.header.as_ref(),
-            Answer::State(answer) => answer.header.as_ref(),
-            Answer::Health(health) => return self.health(member, health),
-            Answer::GoesBack => {
+    pub(super) fn hear(&mut self, member: Member, response: &QueryResponse, most: i64) -> Broken {
+        let header = match response {
+            QueryResponse::Members(response) => response.header.as_ref(),
+            QueryResponse::Status(response) => response.header.as_ref(),
+            QueryResponse::Hash { response, .. } => response.header.as_ref(),
+            QueryResponse::State(response) => response.header.as_ref(),
+            QueryResponse::Health(health) => return self.health(member, health),
+            QueryResponse::DowngradeAllowed => {
                 let reason = format!(
                     "{member} validated a downgrade to {NO_VERSION}, a version that does not exist"
                 );
@@ -107,17 +107,17 @@ impl Rules {
             );
             return Some((checks::STABLE_IDS, reason));
         }
-        self.id(member, own).or_else(|| match answer {
-            Answer::Members(answer) => self.members(member, answer),
-            Answer::Status(answer) => self.status(member, answer, most),
-            Answer::Hash { asked, answer } => self.hash(member, *asked, answer),
-            Answer::State(_) => (revision > most).then(|| {
+        self.id(member, own).or_else(|| match response {
+            QueryResponse::Members(response) => self.members(member, response),
+            QueryResponse::Status(response) => self.status(member, response, most),
+            QueryResponse::Hash { requested, response } => self.hash(member, *requested, response),
+            QueryResponse::State(_) => (revision > most).then(|| {
                 let reason = format!(
                     "Hash on {member} reports revision {revision}, but clients can have written only up to {most}"
                 );
                 (checks::HASH, reason)
             }),
-            Answer::Health(_) | Answer::GoesBack => None,
+            QueryResponse::Health(_) | QueryResponse::DowngradeAllowed => None,
         })
     }
 
@@ -138,7 +138,7 @@ impl Rules {
         })
     }
 
-    fn members(&mut self, member: Member, answer: &pb::MemberListResponse) -> Broken {
+    fn members(&mut self, member: Member, response: &pb::MemberListResponse) -> Broken {
         let named = |listed: &pb::Member| {
             let [url] = &listed.peer_urls[..] else { return None };
             let whose = *self.peers.get(url)?;
@@ -148,7 +148,7 @@ impl Rules {
             // A replacement member may still be a learner.
             (name && (self.replaced || !listed.is_learner)).then_some(whose)
         };
-        let mut found: Vec<Option<Member>> = answer.members.iter().map(named).collect();
+        let mut found: Vec<Option<Member>> = response.members.iter().map(named).collect();
         found.sort_unstable();
         if self.replaced {
             let missing = Member::all(self.members).find(|member| !found.contains(&Some(*member)));
@@ -156,7 +156,7 @@ impl Rules {
             found.sort_unstable();
         }
         if !found.into_iter().eq(Member::all(self.members).map(Some)) {
-            let listed = &answer.members;
+            let listed = &response.members;
             return Some((
                 checks::MEMBER_LIST,
                 format!(
@@ -164,27 +164,27 @@ impl Rules {
                 ),
             ));
         }
-        let listed = answer.members.iter().filter_map(|listed| Some((listed.id, named(listed)?)));
+        let listed = response.members.iter().filter_map(|listed| Some((listed.id, named(listed)?)));
         let listed: Vec<(u64, Member)> = listed.collect();
         listed.into_iter().find_map(|(id, whose)| self.id(whose, id))
     }
 
-    fn status(&mut self, member: Member, answer: &pb::StatusResponse, most: i64) -> Broken {
-        let revision = answer.header.as_ref().map_or(0, |header| header.revision);
+    fn status(&mut self, member: Member, response: &pb::StatusResponse, most: i64) -> Broken {
+        let revision = response.header.as_ref().map_or(0, |header| header.revision);
         if revision > most {
             let reason = format!(
                 "Status on {member} reports revision {revision}, but clients can have written only up to {most}"
             );
             return Some((checks::STATUS, reason));
         }
-        let (applied, committed) = (answer.raft_applied_index, answer.raft_index);
+        let (applied, committed) = (response.raft_applied_index, response.raft_index);
         if applied > committed {
             let reason = format!(
                 "Status on {member} reports applied index {applied} above commit index {committed}"
             );
             return Some((checks::STATUS, reason));
         }
-        let (size, in_use) = (answer.db_size, answer.db_size_in_use);
+        let (size, in_use) = (response.db_size, response.db_size_in_use);
         if in_use > size || size == 0 {
             let reason = format!(
                 "Status on {member} reports an impossible db size: {size} bytes, {in_use} in use"
@@ -192,37 +192,38 @@ impl Rules {
             return Some((checks::STATUS, reason));
         }
         let (version, whose) =
-            self.version.get_or_insert_with(|| (answer.version.clone(), member)).clone();
-        if version.is_empty() || version != answer.version {
+            self.version.get_or_insert_with(|| (response.version.clone(), member)).clone();
+        if version.is_empty() || version != response.version {
             let reason = format!(
                 "Status on {member} reports version {:?}, but {whose} reported {version:?}",
-                answer.version
+                response.version
             );
             return Some((checks::STATUS, reason));
         }
-        let (term, leader) = (answer.raft_term, answer.leader);
-        let header_term = answer.header.as_ref().map_or(0, |header| header.raft_term);
+        let (term, leader) = (response.raft_term, response.leader);
+        let header_term = response.header.as_ref().map_or(0, |header| header.raft_term);
         if term != header_term {
             let reason = format!(
                 "Status on {member} reports term {term}, but term {header_term} in its header"
             );
             return Some((checks::STATUS, reason));
         }
-        let said = (leader != 0).then(|| *self.leaders.entry(term).or_insert((leader, member)));
-        if let Some((first, whose)) = said.filter(|(first, _)| *first != leader) {
+        let reported = (leader != 0).then(|| *self.leaders.entry(term).or_insert((leader, member)));
+        if let Some((first, whose)) = reported.filter(|(first, _)| *first != leader) {
             let reason = format!(
                 "{member} reports {leader:016x} as the leader of term {term}, but {whose} reported {first:016x}"
             );
             return Some((checks::STATUS, reason));
         }
-        let whole = self.ids.len() == self.members as usize && !self.replaced;
-        let unknown = answer.leader != 0 && whole && !self.ids.contains_key(&answer.leader);
+        let all_ids_known = self.ids.len() == self.members as usize && !self.replaced;
+        let unknown =
+            response.leader != 0 && all_ids_known && !self.ids.contains_key(&response.leader);
         unknown.then(|| {
             (
                 checks::STATUS,
                 format!(
                     "{member} reports the leader {:016x}, which is not a member",
-                    answer.leader
+                    response.leader
                 ),
             )
         })
@@ -245,29 +246,29 @@ impl Rules {
         })
     }
 
-    fn hash(&mut self, member: Member, asked: i64, answer: &pb::HashKvResponse) -> Broken {
-        let version = (answer.hash_revision, answer.compact_revision);
-        if asked != 0 && version.0 != asked {
+    fn hash(&mut self, member: Member, requested: i64, response: &pb::HashKvResponse) -> Broken {
+        let version = (response.hash_revision, response.compact_revision);
+        if requested != 0 && version.0 != requested {
             let reason = format!(
-                "HashKV on {member} hashed revision {} instead of the requested {asked}",
+                "HashKV on {member} hashed revision {} instead of the requested {requested}",
                 version.0
             );
             return Some((checks::HASH_KV, reason));
         }
-        if answer.compact_revision > answer.hash_revision {
+        if response.compact_revision > response.hash_revision {
             let reason = format!(
                 "HashKV on {member} hashed revision {}, below its compact revision {}",
                 version.0, version.1
             );
             return Some((checks::HASH_KV, reason));
         }
-        let (first, whose) = *self.hashes.entry(version).or_insert((answer.hash, member));
-        (first != answer.hash).then(|| {
+        let (first, whose) = *self.hashes.entry(version).or_insert((response.hash, member));
+        (first != response.hash).then(|| {
             let (revision, compacted) = version;
             let reason = format!(
                 "HashKV differs at revision {revision} (compact revision {compacted}): {whose} returned {first:08x}, \
                  and {member} returned {:08x}",
-                answer.hash
+                response.hash
             );
             (checks::HASH_KV, reason)
         })

@@ -29,12 +29,12 @@ fn listed(number: u64, name: &str) -> pb::Member {
     }
 }
 
-fn list(members: Vec<pb::Member>) -> Answer {
-    Answer::Members(pb::MemberListResponse { header: Some(header(11, 5)), members })
+fn list(members: Vec<pb::Member>) -> QueryResponse {
+    QueryResponse::Members(pb::MemberListResponse { header: Some(header(11, 5)), members })
 }
 
-fn status(revision: i64, applied: u64, leader: u64) -> Answer {
-    Answer::Status(pb::StatusResponse {
+fn status(revision: i64, applied: u64, leader: u64) -> QueryResponse {
+    QueryResponse::Status(pb::StatusResponse {
         header: Some(header(11, revision)),
         raft_applied_index: applied,
         raft_index: 20,
@@ -46,14 +46,14 @@ fn status(revision: i64, applied: u64, leader: u64) -> Answer {
     })
 }
 
-fn hash(member_id: u64, hash_revision: i64, hash: u32) -> Answer {
+fn hash(member_id: u64, hash_revision: i64, hash: u32) -> QueryResponse {
     let header = Some(header(member_id, 9));
-    let answer = pb::HashKvResponse { header, hash, compact_revision: 3, hash_revision };
-    Answer::Hash { asked: 0, answer }
+    let response = pb::HashKvResponse { header, hash, compact_revision: 3, hash_revision };
+    QueryResponse::Hash { requested: 0, response }
 }
 
-fn rule(rules: &mut Rules, member: Member, answer: &Answer) -> Option<&'static str> {
-    rules.hear(member, answer, 50).map(|(rule, _)| rule)
+fn rule(rules: &mut Rules, member: Member, response: &QueryResponse) -> Option<&'static str> {
+    rules.hear(member, response, 50).map(|(rule, _)| rule)
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn members_are_listed_as_they_are() {
 }
 
 #[test]
-fn a_status_is_one_that_can_be() {
+fn status_fields_must_be_consistent() {
     let unknown = rule(&mut rules(), M1, &status(50, 20, 99));
     assert_eq!(unknown, None, "the member ids are not known yet");
     let mut rules = rules();
@@ -93,27 +93,31 @@ fn a_status_is_one_that_can_be() {
 }
 
 #[test]
-fn all_members_have_one_version_and_none_goes_back() {
+fn versions_must_agree_and_invalid_downgrades_fail() {
     let of = |version: &str| {
-        let Answer::Status(status) = status(9, 9, 0) else { unreachable!("it is a status") };
-        Answer::Status(pb::StatusResponse { version: version.to_owned(), ..status })
+        let QueryResponse::Status(status) = status(9, 9, 0) else { unreachable!("it is a status") };
+        QueryResponse::Status(pb::StatusResponse { version: version.to_owned(), ..status })
     };
     let mut rules = rules();
     assert_eq!(rule(&mut rules, M1, &of("3.7.0")), None);
     assert_eq!(rule(&mut rules, M1, &of("3.6.0")), Some(checks::STATUS));
     assert_eq!(rule(&mut self::rules(), M1, &of("")), Some(checks::STATUS));
-    assert_eq!(rule(&mut rules, M1, &Answer::GoesBack), Some(checks::DOWNGRADE_TARGET));
-    let hash =
-        |revision| Answer::State(pb::HashResponse { header: Some(header(11, revision)), hash: 1 });
+    assert_eq!(
+        rule(&mut rules, M1, &QueryResponse::DowngradeAllowed),
+        Some(checks::DOWNGRADE_TARGET)
+    );
+    let hash = |revision| {
+        QueryResponse::State(pb::HashResponse { header: Some(header(11, revision)), hash: 1 })
+    };
     assert_eq!(rule(&mut rules, M1, &hash(50)), None);
     assert_eq!(rule(&mut rules, M1, &hash(51)), Some(checks::HASH));
 }
 
 #[test]
-fn who_knows_no_leader_does_not_serve() {
+fn a_member_without_a_leader_is_unhealthy() {
     let health = |serves, before, after, took_ns| {
         let health = Health { serves, leaders: [before, after], took_ns };
-        rule(&mut rules(), M1, &Answer::Health(health))
+        rule(&mut rules(), M1, &QueryResponse::Health(health))
     };
     assert_eq!(health(true, (4, 0), (4, 0), 1_000), Some(checks::HEALTH_NEEDS_LEADER));
     assert_eq!(health(false, (4, 0), (4, 0), 1_000), None);
