@@ -28,7 +28,7 @@ use crate::seen::seen;
 
 /// The checker results for a run, and the context needed to rank them.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Judged<'a> {
+pub(super) struct CheckResults<'a> {
     /// The history checker's report.
     pub(super) judgement: &'a Report,
     /// The results of the availability checks.
@@ -49,9 +49,9 @@ pub(super) struct Judged<'a> {
 pub(super) fn verdict(
     plan: &Plan,
     outcome: &Outcome,
-    judged: &Judged<'_>,
+    judged: &CheckResults<'_>,
 ) -> Result<Verdict, HarnessError> {
-    let Judged { judgement, service, exempt_permille, records, scope, system, .. } = judged;
+    let CheckResults { judgement, service, exempt_permille, records, scope, system, .. } = judged;
     if let Some(panic) = outcome.panic.as_ref().filter(|panic| panic.member.is_none()) {
         let (location, message) = (panic.location.clone(), panic.message.clone());
         return Err(HarnessError::Panic { location, message });
@@ -241,7 +241,7 @@ fn convergence(outcome: &Outcome) -> Option<Finding> {
 fn floor(
     plan: &Plan,
     outcome: &Outcome,
-    judged: &Judged<'_>,
+    judged: &CheckResults<'_>,
     faults: &[FaultCount],
 ) -> Vec<Finding> {
     let judgement = judged.judgement;
@@ -320,7 +320,7 @@ fn consequences(outcome: &Outcome) -> impl Iterator<Item = (String, u64)> {
 }
 
 /// Returns the number of cases that each check examined.
-fn examined(outcome: &Outcome, judged: &Judged<'_>) -> BTreeMap<String, u64> {
+fn examined(outcome: &Outcome, judged: &CheckResults<'_>) -> BTreeMap<String, u64> {
     let observer =
         outcome.examined.iter().map(|(rule, examined)| (checks::long_name(rule), *examined));
     let history = judged.judgement.checks.iter().map(|check| (check.name, check.examined));

@@ -222,7 +222,7 @@ fn check(
         }
         mettle_checker::check(history, &options)
     };
-    let judged = judge::Judged {
+    let judged = judge::CheckResults {
         judgement: &judgement,
         service: &service,
         exempt_permille,

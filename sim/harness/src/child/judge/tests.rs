@@ -41,7 +41,7 @@ fn judged(outcome: &Outcome, judgement: &Report) -> Result<Verdict, HarnessError
     verdict(
         &plan(),
         outcome,
-        &Judged {
+        &CheckResults {
             judgement,
             service: &[],
             records: &[],
@@ -112,7 +112,7 @@ fn violations_are_ordered_by_time_with_availability_last() {
     let mut names = |at_ns: u64| {
         let reason = "two leaders".to_owned();
         outcome.violations = vec![Violation { rule: "one leader per term", reason, at_ns }];
-        let judged = Judged {
+        let judged = CheckResults {
             judgement: &report,
             service: &service,
             records: &records,
