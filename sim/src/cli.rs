@@ -274,7 +274,9 @@ mod tests {
     #[test]
     fn an_unsimulated_build_and_a_wrong_directory_are_rejected_with_a_remedy() {
         assert!(simulated(false).unwrap_err().to_string().contains("unset RUSTFLAGS"));
-        assert!(at_root(Path::new("/")).unwrap_err().to_string().contains("is not its root"));
+        assert!(
+            at_root(Path::new("/")).unwrap_err().to_string().contains("must be run from its root")
+        );
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
         at_root(root).unwrap();
         let below = at_root(&root.join("checker/src")).unwrap_err().to_string();

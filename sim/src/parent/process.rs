@@ -235,9 +235,9 @@ fn forward(mut stderr: ChildStderr, stderr_mode: StderrMode) -> Vec<u8> {
     for line in BufReader::new(stderr).split(b'\n').map_while(Result::ok) {
         let line = String::from_utf8_lossy(&line);
         if stderr_mode == StderrMode::Stdout {
-            Console::new(false).text(&line)
+            Console::new(false).text(&line);
         } else {
-            warn(&line)
+            warn(&line);
         }
     }
     kept

@@ -65,7 +65,7 @@ fn three_processes_pass_a_scenario() {
     let findings = &read(&folder.join("report/verdict.json"))["findings"];
     assert!(status.success() || was_slow(findings), "{status}\n{said}");
     assert_eq!(faults(&verdict), FAULTS);
-    assert!(said.contains("clock_step ×1: the clock is the machine's own"), "{said}");
+    assert!(said.contains("clock_step ×1: real processes use the host's clock"), "{said}");
     assert!(folder.join("report/index.html").is_file());
     let left: Vec<_> = std::fs::read_dir(&folder).unwrap().flatten().collect();
     let kept = if status.success() { 1 } else { 2 };

@@ -51,7 +51,7 @@ fn main() -> ExitCode {
 enum Detector {
     /// A sweep of this scenario, whose failure must contain this text.
     Sweep(SweepSpec, &'static str),
-    /// The unit tests with this name prefix.
+    /// The unit tests whose names contain this text.
     Test(&'static str),
     /// `cargo sim same`.
     Same,
@@ -65,16 +65,18 @@ fn detector_of(name: &str) -> Detector {
     match name {
         "refusals are recorded as unknown" => Sweep(QUIET, "service.answered"),
         "times are blurred by a millisecond" => Sweep(QUIET, "assumptions"),
-        "answers lose their header" => Sweep(QUIET, "header looked at nothing"),
+        "answers lose their header" => Sweep(QUIET, "the check header had nothing to examine"),
         "watchers are not told what was compacted" => Sweep(QUIET, "watch.canceled"),
         "the quiet time is not recorded" | "watchers leave when the traffic ends" => {
-            Sweep(QUIET, "watch.live looked at nothing")
+            Sweep(QUIET, "the check watch.live had nothing to examine")
         }
         "no transaction in a transaction" => Sweep(QUIET, "missing: op txn in txn"),
         "clients have the usual mix" => Sweep(QUIET, "malformed_refused"),
         "the service is not judged" => Sweep(QUIET, "missing: service.answered"),
-        "no fact is heard" => Sweep(CUT, "one leader per term"),
-        "no last look at the disks" => Sweep(POWER, "last look at the disks"),
+        "no fact is heard" => Sweep(CUT, "the check raft.one_leader had nothing to examine"),
+        "no last look at the disks" => {
+            Sweep(POWER, "the check wal.committed_survive had nothing to examine")
+        }
         "isolation cuts one direction" => Sweep(CUT, "missing: fault isolate bytes_held_down"),
         "a power loss keeps nothing" => Sweep(POWER, "missing: fault power_loss sectors_kept"),
         "no sector is torn" => Sweep(POWER, "missing: fault power_loss sectors_torn"),
@@ -93,7 +95,7 @@ fn detector_of(name: &str) -> Detector {
             Test("converge::hashes::tests::hashes_differ_only_when_both_are_equally_compacted")
         }
         "broken guarantees are left out" => {
-            Test("child::judge::tests::what_is_broken_comes_first_and_too_little_last")
+            Test("::tests::what_is_broken_comes_first_and_too_little_last")
         }
         "both surroundings are alike" => Leak("leak: environment"),
         leak if leak.starts_with("leak: ") => Same,

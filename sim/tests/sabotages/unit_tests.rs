@@ -5,7 +5,7 @@ use mettle_testing::Failed;
 
 use crate::simulated::{cargo, describe, output};
 
-/// Runs the tests with this name prefix, and checks that at least one fails while the sabotage is enabled.
+/// Runs the tests whose names contain `tests`, and checks that at least one fails while the sabotage is enabled.
 pub(crate) fn notice(tests: &str, sabotage: &str) -> Result<(), Failed> {
     let mut run = cargo("test", "sim-test");
     // The same selection as in `cargo ci all unit-sim`, so that both share one build.

@@ -62,7 +62,7 @@ pub(super) fn another_run_is_refused() -> Result<(), Failed> {
     for command in commands {
         holds(
             &workspace.run(&format!("{command} --force"), 4)?.err,
-            "the report is of their::Store",
+            "the report is for their::Store",
         )?;
     }
     workspace.remove()

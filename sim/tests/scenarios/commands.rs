@@ -90,7 +90,11 @@ const RUN_AND_REPLAY: &[Line] = &[
         expected: &[File("saved/r2.json", "\"version\": 2"), Stdout("cargo sim run saved/r2.json")],
     },
     Line { words: "run saved/r2.json --quiet", code: 0, expected: &[Stdout("PASS")] },
-    Line { words: "save passed large.json", code: 4, expected: &[Stderr("may have 50000")] },
+    Line {
+        words: "save passed large.json",
+        code: 4,
+        expected: &[Stderr("the limit for a saved plan is 50000")],
+    },
     Line {
         words: "replay passed",
         code: 0,

@@ -282,7 +282,7 @@ mod tests {
         let lines = left_out(&[plan.clone(), plan.clone()]);
         let [line] = &lines[..] else { panic!("{lines:?}") };
         assert_eq!(plan.floor.faults_fired - 3, attainable(plan.clone()).floor.faults_fired);
-        assert_eq!(line, "power_loss ×6: the machine keeps its power, and what was not synced");
+        assert_eq!(line, "power_loss ×6: the host cannot be made to lose power or unsynced data");
     }
 
     #[test]

@@ -123,7 +123,9 @@ mod tests {
                 "| C1 | The vote is not persisted | >44\\* | >44\\* | 1 | 100 |  | - | - |"
             )
         );
-        assert!(page.contains("| R1 | The applied index is durable ahead of its data | - |"));
+        assert!(page.contains(
+            "| R1 | The applied index becomes durable before the data that it covers | - |"
+        ));
         assert_eq!(super::page(&page, |_| Measured::default()), page, "regenerating is idempotent");
     }
 }

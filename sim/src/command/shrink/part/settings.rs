@@ -42,7 +42,7 @@ const SETTINGS: [fn(&mut Plan, &Plan); 19] = [
     |plan, defaults| plan.traffic.compact_ahead = defaults.traffic.compact_ahead,
     |plan, defaults| plan.traffic.calls.hurried_permille = defaults.traffic.calls.hurried_permille,
     |plan, defaults| {
-        plan.traffic.calls.abandoned_permille = defaults.traffic.calls.abandoned_permille
+        plan.traffic.calls.abandoned_permille = defaults.traffic.calls.abandoned_permille;
     },
     |plan, defaults| plan.traffic.calls.readers_permille = defaults.traffic.calls.readers_permille,
     // With a recorded workload, resetting the following settings would change when its operations start.

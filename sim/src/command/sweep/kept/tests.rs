@@ -58,13 +58,13 @@ fn the_file_of_another_sweep_is_refused() {
     let path = file("other");
     drop(CheckpointWriter::open(&path, &head(5)).unwrap());
     let refused = CheckpointWriter::open(&path, &head(6)).unwrap_err().to_string();
-    assert!(refused.contains("keeps another sweep"), "{refused}");
+    assert!(refused.contains("is the checkpoint of a different sweep"), "{refused}");
     let planted = Header { plants: vec!["R2".parse().unwrap()], ..head(5) };
     assert!(CheckpointWriter::open(&path, &planted).is_err(), "planted bugs make it another sweep");
     std::fs::write(&path, "{}\n").unwrap();
     let refused = CheckpointWriter::open(&path, &head(5)).unwrap_err().to_string();
     std::fs::remove_file(&path).unwrap();
-    assert!(refused.contains(":1: not a line of a sweep"), "{refused}");
+    assert!(refused.contains(":1: invalid line in the checkpoint file"), "{refused}");
 }
 
 #[test]

@@ -148,7 +148,7 @@ fn a_run_that_is_not_the_same_twice_is_an_error() {
         let mut other = verdict(word, 0);
         other.trace_hash = "1".repeat(32);
         let ended = ended(vec![end(Ok(verdict(word, 0))), end(Ok(other))]);
-        assert!(ended.failure_line().unwrap().contains("not the same run twice"));
+        assert!(ended.failure_line().unwrap().contains("the run is not deterministic"));
         let mut tally = Tally::default();
         tally.add(&ended);
         assert_eq!(tally.exit_code(), EXIT_HARNESS);
