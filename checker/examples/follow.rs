@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 
 use mettle_checker::follow::{FollowOptions, Follower};
 use mettle_checker::history::{
-    Blob, DeleteRangeRequest, ErrorAnswer, Event, EventType, Header, History, LeaseGrantRequest,
+    Blob, DeleteRangeRequest, Event, EventType, Header, History, LeaseGrantRequest,
     LeaseGrantResponse, LeaseKeepAliveResponse, LeaseRequest, OnStream, Origin, PutRequest,
-    RangeRequest, Record, Request, Response, WatchCreateRequest, WatchResponse,
+    RangeRequest, Record, Request, Response, RpcError, WatchCreateRequest, WatchResponse,
 };
 use mettle_checker::model::Store;
 use mettle_checker::{Options, Report, check};
@@ -201,7 +201,7 @@ impl Recording {
         }
         if lost {
             let (code, message) = ("DeadlineExceeded".to_owned(), String::new());
-            self.pending.insert((at + 150, id), record.unknown(ErrorAnswer { code, message }));
+            self.pending.insert((at + 150, id), record.unknown(RpcError { code, message }));
         }
     }
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::display;
 use crate::history::{History, Record, Request, Response};
-use crate::words;
 
 /// A record that makes a history malformed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -28,7 +28,7 @@ pub fn assumptions(history: &History) -> Result<(), Contradiction> {
     let contradiction = |place: usize, cause: String, remedy| Contradiction {
         place,
         id: records[place].id,
-        what: words::describe(&records[place]),
+        what: display::describe(&records[place]),
         cause,
         remedy,
     };
@@ -52,7 +52,7 @@ pub fn assumptions(history: &History) -> Result<(), Contradiction> {
     if let Err(cause) = crate::initial_store::given(history) {
         let place = 0;
         let (id, what) = match records.first() {
-            Some(record) => (record.id, words::describe(record)),
+            Some(record) => (record.id, display::describe(record)),
             None => (0, "nothing was recorded".to_owned()),
         };
         let remedy = "start the history with a range over all keys before any other call, or omit \
@@ -69,11 +69,12 @@ pub fn assumptions(history: &History) -> Result<(), Contradiction> {
             let cause = format!(
                 "process {} made this call at {}, while its {} (id {}) {}",
                 record.process,
-                words::time(record.call_ns),
-                words::request(&before.request),
+                display::time(record.call_ns),
+                display::request(&before.request),
                 before.id,
                 match before.return_ns {
-                    Some(at) => format!("was still in flight (it returned at {})", words::time(at)),
+                    Some(at) =>
+                        format!("was still in flight (it returned at {})", display::time(at)),
                     None => "had an unknown outcome".to_owned(),
                 }
             );

@@ -7,7 +7,7 @@
 //! search. They get the remaining memory ([`Budget`]).
 
 use crate::cluster_settings::ClusterSettings;
-use crate::history::weight::weight;
+use crate::history::memory::weight;
 use crate::history::{History, Outcome, PlainOp, Record, Request, Response};
 use crate::verdict::{ASSUMPTIONS, Verdict};
 

@@ -4,7 +4,7 @@ use crate::budget::Budget;
 use crate::history::History;
 use crate::lease::{Ends, Leases};
 use crate::linearizability::ops::Ops;
-use crate::linearizability::{JudgedRange, Ordered, order};
+use crate::linearizability::{CheckedRange, Ordered, order};
 use crate::model::Store;
 use crate::streams::Streams;
 use crate::verdict::Verdict;
@@ -15,7 +15,7 @@ pub(crate) struct Case<'a> {
     pub(crate) history: &'a History,
     pub(crate) streams: &'a Streams<'a>,
     /// The range of revisions to check.
-    pub(crate) range: &'a JudgedRange,
+    pub(crate) range: &'a CheckedRange,
     /// The leases, if the records mention any.
     pub(crate) leases: Option<&'a Leases<'a>>,
     pub(crate) budget: Budget,

@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 
 use crate::assumptions::assumptions;
+use crate::display::row::took;
+use crate::display::short;
 use crate::history::{
     Blob, History, LeaseRequest, PutRequest, Record, Request, Response, Role, role,
 };
 use crate::initial_store::initial_store;
 use crate::model::Store;
-use crate::words::row::took;
-use crate::words::short;
 
 /// Maximum history length, in records, for which changes are computed for the HTML report.
 pub const MOST_RECORDS: usize = 250_000;

@@ -1,13 +1,13 @@
 //! Detects histories that are linearizable only if a lease expired early.
 
 use crate::case::Case;
+use crate::display;
 use crate::history::{EXPIRY_PROCESS, Record, Request};
 use crate::lease::{Expiry, LEASE, at};
 use crate::linearizability::ops::Ops;
 use crate::model::Store;
 use crate::streams::{Streams, Watcher};
 use crate::verdict::Verdict;
-use crate::words;
 
 /// The verdict that a lease expired early, and the number of search steps used.
 pub(crate) struct Early {
@@ -52,9 +52,9 @@ pub(crate) fn expired_early(case: &Case<'_>, store: Store, tolerance_ns: u64) ->
     let reason = format!(
         "lease {id} expired early: {}, {}, observed revision {revision}, which deleted the lease's \
          keys without a revoke request, {} too early: {life}",
-        words::describe(seen),
+        display::describe(seen),
         at(seen),
-        words::duration(left),
+        display::duration(left),
     );
     let evidence = std::iter::once(seen).chain(told).map(|record| record.id).collect();
     let mut verdict = Verdict::broken(LEASE, reason, evidence);

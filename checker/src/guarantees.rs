@@ -2,7 +2,7 @@
 
 use crate::header::HEADER;
 use crate::lease::LEASE;
-use crate::refusal::REFUSAL;
+use crate::rejection::REFUSAL;
 use crate::serializable::SERIALIZABLE;
 use crate::session::SESSION;
 use crate::verdict::{ASSUMPTIONS, Guarantee, LINEARIZABILITY};

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::history::{KeyValue, PlainAnswer, RangeResponse, Record, Response};
-use crate::identities::Identities;
+use crate::display;
+use crate::history::{KeyValue, PlainResponse, RangeResponse, Record, Response};
+use crate::member_ids::Identities;
 use crate::verdict::{Check, Verdict};
-use crate::words;
 
 /// The checker's name.
 pub(crate) const HEADER: &str = "header";
@@ -70,8 +70,8 @@ fn shown(response: &Response, revision: i64) -> Option<&KeyValue> {
         _ if revision == 0 => None,
         Response::Range(range) => newer(range, revision),
         Response::Txn(txn) => txn.answers().find_map(|answer| match answer {
-            PlainAnswer::Range(range) => newer(range, revision),
-            PlainAnswer::Put(_) | PlainAnswer::DeleteRange(_) => None,
+            PlainResponse::Range(range) => newer(range, revision),
+            PlainResponse::Put(_) | PlainResponse::DeleteRange(_) => None,
         }),
         _ => None,
     }
@@ -88,7 +88,7 @@ pub(crate) fn ahead(record: &Record) -> Option<Verdict> {
     let newer = shown(response, revision)?;
     let reason = format!(
         "{} returned header revision {revision}, but key {:?} has mod_revision {}",
-        words::describe(record),
+        display::describe(record),
         newer.key,
         newer.mod_revision
     );
@@ -98,13 +98,13 @@ pub(crate) fn ahead(record: &Record) -> Option<Verdict> {
 fn differs(field: &str, first: HeaderValue<'_>, second: HeaderValue<'_>) -> Verdict {
     let reason = format!(
         "{} on member {} returned {field} {:x}, but {} on member {} returned {:x} ({})",
-        words::describe(second.record),
+        display::describe(second.record),
         second.record.member,
         second.value,
-        words::describe(first.record),
+        display::describe(first.record),
         first.record.member,
         first.value,
-        words::relative(first.record, second.record)
+        display::relative(first.record, second.record)
     );
     Verdict::broken(HEADER, reason, vec![second.record.id, first.record.id])
 }
@@ -128,11 +128,11 @@ fn term_goes_back(answers: &[(&Record, u64)]) -> Option<Verdict> {
             let reason = format!(
                 "{} on member {} returned term {}, although it began {} after {} on the same \
                  member returned term {}",
-                words::describe(later.0),
+                display::describe(later.0),
                 later.0.member,
                 later.1,
-                words::duration(later.0.call_ns - earlier.0.return_ns.unwrap_or(later.0.call_ns)),
-                words::describe(earlier.0),
+                display::duration(later.0.call_ns - earlier.0.return_ns.unwrap_or(later.0.call_ns)),
+                display::describe(earlier.0),
                 earlier.1
             );
             return Some(Verdict::broken(HEADER, reason, vec![later.0.id, earlier.0.id]));

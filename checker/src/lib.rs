@@ -24,6 +24,7 @@ mod case;
 pub mod changes;
 mod check;
 mod cluster_settings;
+pub mod display;
 mod early_expiry;
 pub mod epochs;
 mod fallback_search;
@@ -31,24 +32,31 @@ pub mod follow;
 mod guarantees;
 mod header;
 pub mod history;
-mod identities;
 mod initial_store;
 mod lease;
 mod linearizability;
+mod member_ids;
 mod minimize;
 pub mod model;
-mod refusal;
+mod rejection;
 mod serializable;
 pub mod service;
 mod session;
 pub mod streams;
 mod verdict;
 mod watch;
-pub mod words;
 
 pub use assumptions::{Contradiction, assumptions};
 pub use budget::{Options, needed_bytes};
 pub use check::{check, sufficient};
 pub use cluster_settings::ClusterSettings;
 pub use guarantees::{CHECKERS, GUARANTEES};
-pub use verdict::{Check, Doubt, Figures, Guarantee, LINEARIZABILITY, Report, Verdict, Violation};
+pub use verdict::{
+    Check, Figures, Guarantee, Inconclusive, LINEARIZABILITY, Report, Verdict, Violation,
+};
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::Inconclusive as Doubt;
+#[doc(hidden)]
+pub use self::display as words;

@@ -8,14 +8,14 @@
 use std::fmt::Write as _;
 
 use crate::case::Case;
+use crate::display;
 use crate::history::{History, Outcome, Record, Request, is_local, makes_revision};
 use crate::initial_store::initial_store;
 use crate::lease::Ends;
-use crate::linearizability::JudgedRange;
+use crate::linearizability::CheckedRange;
 use crate::model::Store;
 use crate::streams::Streams;
 use crate::verdict::{LINEARIZABILITY, Verdict, Violation};
-use crate::words;
 use mettle_search::shrink::fewest;
 
 /// Total work limit, in records copied plus steps taken. Amounts to a fraction of a second.
@@ -97,7 +97,7 @@ impl Minimizer<'_> {
         }
         self.left -= cost;
         let store = self.start.clone();
-        let stretch = JudgedRange::whole(store.revision());
+        let stretch = CheckedRange::whole(store.revision());
         let budget = 2_000 + STEPS_PER_RECORD * few.records.len() as u64;
         let budget = budget.min(self.left).into();
         let streams = Streams::default();
@@ -153,7 +153,7 @@ impl Minimizer<'_> {
             _ => write!(
                 reason,
                 "; no placement of the {} of unknown outcome explains it, {whatever}",
-                words::count(lost, "write")
+                display::count(lost, "write")
             ),
         };
         if !done {

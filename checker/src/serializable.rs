@@ -2,12 +2,12 @@
 
 use std::fmt::Write as _;
 
+use crate::display;
 use crate::history::Record;
 use crate::linearizability::local_answer;
 use crate::linearizability::ops::Ops;
 use crate::model::{Mismatch, Scope, Store};
 use crate::verdict::{Verdict, Violation};
-use crate::words;
 
 /// The checker's name.
 pub(crate) const SERIALIZABLE: &str = "serializable";
@@ -26,7 +26,7 @@ pub(crate) fn serializable(ops: &Ops<'_>, store: &Store, up_to: i64) -> Verdict 
             let reason = format!(
                 "{} on member {} returned revision {revision}, which no write produced: the latest \
                  revision in the history is {}",
-                words::describe(record),
+                display::describe(record),
                 record.member,
                 store.revision()
             );
@@ -40,23 +40,23 @@ pub(crate) fn serializable(ops: &Ops<'_>, store: &Store, up_to: i64) -> Verdict 
             let reason = format!(
                 "{} on member {} returned revision {revision} {} before {}, which produced that \
                  revision, was called",
-                words::describe(record),
+                display::describe(record),
                 record.member,
-                words::duration(writer.call_ns - record.return_ns.unwrap_or(writer.call_ns)),
-                words::describe(writer)
+                display::duration(writer.call_ns - record.return_ns.unwrap_or(writer.call_ns)),
+                display::describe(writer)
             );
             return broken(reason, vec![writer.id]);
         }
         if let Err(mismatch) = local_answer(ops, *place, store.at(*revision)) {
             let mut reason = format!(
                 "{} on member {} returned revision {revision} {}",
-                words::describe(record),
+                display::describe(record),
                 record.member,
-                words::mismatch(&mismatch)
+                display::mismatch(&mismatch)
             );
             let mut evidence = Vec::new();
             if let Some((written, writer)) = last_writer(ops, store, &mismatch, *revision) {
-                let _ = write!(reason, ": {}", words::last_written(written, writer, record));
+                let _ = write!(reason, ": {}", display::last_written(written, writer, record));
                 evidence.push(writer.id);
             }
             return broken(reason, evidence);

@@ -12,9 +12,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::display;
 use crate::history::{Outcome, Record, Request, Response, is_local};
 use crate::verdict::{Check, Verdict, Violation};
-use crate::words;
 
 /// The checker's name.
 pub(crate) const SESSION: &str = "session";
@@ -76,9 +76,9 @@ fn goes_back(answers: &[(&Record, i64)]) -> Option<Violation> {
         let reason = format!(
             "{} began {} after {by} responded to {} on the same connection ({}) with revision {}, \
              but returned the older revision {}: {old} must not go back in time on one connection",
-            words::describe(later.0),
-            words::duration(gap),
-            words::describe(earlier.0),
+            display::describe(later.0),
+            display::duration(gap),
+            display::describe(earlier.0),
             later.0.connection,
             earlier.1,
             later.1

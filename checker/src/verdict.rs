@@ -30,7 +30,7 @@ pub enum Verdict {
     /// A guarantee is broken.
     Broken(Violation),
     /// The check could not decide.
-    Unknown(Doubt),
+    Unknown(Inconclusive),
 }
 
 /// A broken guarantee.
@@ -49,7 +49,7 @@ pub struct Violation {
 
 /// The reason why a check was inconclusive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Doubt {
+pub struct Inconclusive {
     /// The check that could not decide.
     pub checker: &'static str,
     /// A human-readable description of how far the check got and which limit it reached.
@@ -66,7 +66,7 @@ impl Verdict {
 
     /// Creates an `Unknown` verdict.
     pub fn unknown(checker: &'static str, reason: String, evidence: Vec<u64>) -> Self {
-        Verdict::Unknown(Doubt { checker, reason, evidence })
+        Verdict::Unknown(Inconclusive { checker, reason, evidence })
     }
 
     /// Returns `legal`, `broken` or `unknown`.

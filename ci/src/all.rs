@@ -6,7 +6,7 @@ use std::path::Path;
 use anstream::eprintln;
 use clap::ValueEnum;
 
-use crate::{cargo, determinism, fresh, install, python, tidy, tools, upgrade};
+use crate::{cargo, determinism, fresh_seeds, install, python, tidy, tools, upgrade};
 
 /// A part of `cargo ci all`. The parts run in the order declared here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -83,7 +83,7 @@ impl Part {
             Part::Search => group(search),
             Part::Example => cargo::example(root),
             Part::Install => install::check(root),
-            Part::Swarm => fresh::sweep(root, fresh::FEW),
+            Part::Swarm => fresh_seeds::sweep(root, fresh_seeds::FEW),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Tests the README's install commands, from git and from the packaged crates, and smoke-tests the binaries.
 #![allow(clippy::print_stderr, reason = "command-line output")]
 
-mod trial;
+mod smoke_test;
 
 use std::ffi::OsString;
 use std::fmt::Write as _;
@@ -39,7 +39,7 @@ fn both(root: &Path, scratch: &Path) -> Result<(), String> {
     let (git, packaged) = (scratch.join("git"), scratch.join("packaged"));
     let url = format!("file://{}", root.display());
     install(root, &git, |package| ["--locked", "--git", &url, package].map(Into::into).into())?;
-    trial::run(&git)?;
+    smoke_test::run(&git)?;
     let crates = unpack(root, &packaged)?;
     install(root, &packaged, |package| {
         let patch = packaged.join("patch.toml");
@@ -50,7 +50,7 @@ fn both(root: &Path, scratch: &Path) -> Result<(), String> {
             patch.into(),
         ]
     })?;
-    trial::run(&packaged)
+    smoke_test::run(&packaged)
 }
 
 /// Returns the directory name of an unpacked crate.

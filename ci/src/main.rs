@@ -5,7 +5,7 @@ mod cargo;
 mod clients;
 mod compare;
 mod determinism;
-mod fresh;
+mod fresh_seeds;
 mod fuzz;
 mod install;
 mod nightly;
@@ -89,7 +89,7 @@ fn main() -> ExitCode {
         Action::Test => Part::Test.run(&root),
         Action::Soak { item, seeds } => {
             cargo::soak(&root, item.as_deref(), seeds.as_deref())
-                && (item.is_some() || fresh::sweep(&root, fresh::MANY))
+                && (item.is_some() || fresh_seeds::sweep(&root, fresh_seeds::MANY))
         }
         Action::Nightly(args) => nightly::run(&root, &args),
         Action::Compare(args) => compare::run(&root, &args),
@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn every_command_of_the_guides_can_be_typed() {
-        let guides = ["README.md", "docs/testing.md", "ci/nightly/README.md"]
+        let guides = ["README.md", "docs/testing.md", "docs/nightly.md"]
             .map(|guide| std::fs::read_to_string(workspace_root().join(guide)).unwrap());
         let all: Vec<&str> = guides.iter().flat_map(|it| it.lines()).flat_map(commands).collect();
         assert!(all.len() >= 15 && all.contains(&"all"), "{all:?}");

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use mettle_checker::history::{
-    ErrorAnswer, Header, History, KeyValue, Origin, PutRequest, PutResponse, RangeRequest,
-    RangeResponse, Record, Request, Response,
+    Header, History, KeyValue, Origin, PutRequest, PutResponse, RangeRequest, RangeResponse,
+    Record, Request, Response, RpcError,
 };
 use mettle_scenarios::Plan;
 use mettle_scenarios::settings::{
@@ -34,7 +34,7 @@ pub(crate) fn history() -> History {
         lease: 0,
     };
     let timed_out =
-        ErrorAnswer { code: "DeadlineExceeded".to_owned(), message: "too late".to_owned() };
+        RpcError { code: "DeadlineExceeded".to_owned(), message: "too late".to_owned() };
     let records = vec![
         Record::called(1, 1, 1, 10 * MILLISECOND, put("</script>"))
             .ok(12 * MILLISECOND, Response::Put(PutResponse { header: header(2), prev_kv: None })),

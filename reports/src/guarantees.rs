@@ -12,7 +12,7 @@ const OBSERVED: &str = "observe.";
 
 /// One check's results in a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Examined<'a> {
+pub struct CheckResult<'a> {
     /// The check's long name, as in `Finding::checker`.
     pub name: &'a str,
     /// The check's short id, such as `raft.one_leader`.
@@ -26,10 +26,10 @@ pub struct Examined<'a> {
 }
 
 /// Returns the checks that examined at least one case: those with findings first, then by descending case count.
-pub fn examined(verdict: &Verdict) -> Vec<Examined<'_>> {
+pub fn examined(verdict: &Verdict) -> Vec<CheckResult<'_>> {
     let exercised = verdict.examined.iter().filter(|(_, examined)| **examined > 0);
-    let mut all: Vec<Examined<'_>> = exercised
-        .map(|(name, examined)| Examined {
+    let mut all: Vec<CheckResult<'_>> = exercised
+        .map(|(name, examined)| CheckResult {
             name,
             id: checks::id(name),
             question: question(name),
@@ -50,6 +50,10 @@ fn question(name: &str) -> String {
     let own = || name.strip_prefix(OBSERVED).unwrap_or(name).replace('_', " ");
     crate::checks::meaning(name).map_or_else(own, str::to_owned)
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::CheckResult as Examined;
 
 #[cfg(test)]
 mod tests {

@@ -1,6 +1,6 @@
 //! The summary of a run: its verdict, plus machine-dependent data such as timings and the report path.
 
-mod course;
+mod lead_up;
 #[cfg(test)]
 mod tests;
 
@@ -12,8 +12,8 @@ use serde::Serialize;
 use crate::commands::Commands;
 use crate::verdict::{FaultCount, Finding, Operations, Status, Verdict};
 
-pub use course::course;
-pub(crate) use course::operation;
+pub use lead_up::course;
+pub(crate) use lead_up::operation;
 
 /// A run's verdict, resource usage and report location.
 #[derive(Clone, Debug, PartialEq)]

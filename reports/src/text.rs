@@ -11,12 +11,12 @@ use std::fmt::Write as _;
 use anstyle::{AnsiColor, Style};
 use mettle_checker::history::History;
 use mettle_checker::service::ANSWERED;
-use mettle_checker::{CHECKERS, words};
+use mettle_checker::{CHECKERS, display};
 use mettle_scenarios::checks::id;
 
 use crate::guarantees::{self, is_observed};
 use crate::summary::{RunSummary, operation};
-use crate::verdict::{FaultCount, Finding, Moment, Status, Verdict};
+use crate::verdict::{FaultCount, Finding, Status, TimelineEvent, Verdict};
 
 /// The maximum number of lines printed of a finding's message.
 const REASON_LINES: usize = 6;
@@ -95,7 +95,7 @@ pub fn page(summary: &RunSummary, history: Option<&History>, screen: &Screen) ->
     page.evidence(first, &verdict.course, history);
     let seen = seen_by_clients(&verdict.findings);
     if let Some(seen) = seen {
-        let line = words::fitted(&format!("clients saw {}", brief(seen, 1)), screen.width - 2);
+        let line = display::fitted(&format!("clients saw {}", brief(seen, 1)), screen.width - 2);
         page.line(&format!("  {line}"));
         page.evidence(seen, &[], history);
     }
@@ -124,7 +124,7 @@ pub fn page(summary: &RunSummary, history: Option<&History>, screen: &Screen) ->
 pub fn one_line(summary: &RunSummary, screen: &Screen) -> String {
     let mut page = Page { text: String::new(), screen };
     page.head(&summary.verdict);
-    let report = summary.report.as_deref().map(words::printable);
+    let report = summary.report.as_deref().map(display::printable);
     let mut parts = vec![page.text.trim_end()];
     if let Some(first) = summary.verdict.findings.first() {
         parts.push(id(&first.checker));
@@ -170,7 +170,7 @@ impl Page<'_> {
     /// Writes a line of styled parts. All output goes through here, so that control characters are always escaped.
     fn styled(&mut self, parts: &[(Style, &str)]) {
         for (style, text) in parts {
-            let _ = write!(self.text, "{style}{}{style:#}", words::printable(text));
+            let _ = write!(self.text, "{style}{}{style:#}", display::printable(text));
         }
         self.text.truncate(self.text.trim_end_matches(' ').len());
         self.text.push('\n');
@@ -183,7 +183,7 @@ impl Page<'_> {
     /// Writes a label and its value, wrapping the value as needed.
     fn row(&mut self, name: &str, value: &str) {
         let mut name = name;
-        for line in words::folded(value, self.screen.width - VALUE) {
+        for line in display::folded(value, self.screen.width - VALUE) {
             self.unwrapped(name, &line);
             name = "";
         }
@@ -214,11 +214,11 @@ impl Page<'_> {
 
     fn finding(&mut self, finding: &Finding) {
         let style = self.screen.palette.verdict(finding.verdict);
-        let at = finding.at_ns.map_or_else(String::new, |at| format!(" at {}", words::time(at)));
+        let at = finding.at_ns.map_or_else(String::new, |at| format!(" at {}", display::time(at)));
         self.line("");
         self.styled(&[(PLAIN, "  "), (style, id(&finding.checker)), (PLAIN, &at)]);
         let width = self.screen.width - 2;
-        let reason = finding.reason.lines().flat_map(|line| words::folded(line, width));
+        let reason = finding.reason.lines().flat_map(|line| display::folded(line, width));
         let reason: Vec<String> = reason.collect();
         for line in reason.iter().take(REASON_LINES) {
             self.line(&format!("  {line}"));
@@ -230,9 +230,14 @@ impl Page<'_> {
     }
 
     /// Writes the events that led to the finding, then its remaining evidence operations, one per line.
-    fn evidence(&mut self, finding: &Finding, moments: &[Moment], history: Option<&History>) {
+    fn evidence(
+        &mut self,
+        finding: &Finding,
+        moments: &[TimelineEvent],
+        history: Option<&History>,
+    ) {
         for moment in moments {
-            self.moment(&words::time(moment.at_ns), &moment.words);
+            self.moment(&display::time(moment.at_ns), &moment.words);
         }
         let is_in_timeline = |id: &&u64| moments.iter().any(|moment| moment.record == Some(**id));
         let record = |id: u64| history?.records.iter().find(|record| record.id == id);
@@ -240,7 +245,7 @@ impl Page<'_> {
         left.sort_by_key(|id| record(**id).map(|record| record.call_ns));
         for id in left.iter().copied().take(EVIDENCE_MAX) {
             match record(*id) {
-                Some(record) => self.moment(&words::time(record.call_ns), &operation(record)),
+                Some(record) => self.moment(&display::time(record.call_ns), &operation(record)),
                 None => self.moment("", &format!("#{id}")),
             }
         }
@@ -254,7 +259,7 @@ impl Page<'_> {
 
     fn moment(&mut self, at: &str, what: &str) {
         let quiet = self.screen.palette.quiet;
-        let what = words::fitted(what, self.screen.width - MOMENT);
+        let what = display::fitted(what, self.screen.width - MOMENT);
         self.styled(&[(PLAIN, "  "), (quiet, &format!("{at:>12}")), (PLAIN, &format!("  {what}"))]);
     }
 
@@ -276,7 +281,7 @@ impl Page<'_> {
         groups.sort_by_key(|(first, _)| is_observed(&first.checker));
         for (first, count) in groups.iter().take(most) {
             let line = brief(first, *count);
-            self.unwrapped(name, &words::fitted(&line, self.screen.width - VALUE));
+            self.unwrapped(name, &display::fitted(&line, self.screen.width - VALUE));
             name = "";
         }
         match groups.len().saturating_sub(most) {

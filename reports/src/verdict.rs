@@ -75,7 +75,7 @@ pub struct Verdict {
     pub findings: Vec<Finding>,
     /// The events that led to the primary finding, in time order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub course: Vec<Moment>,
+    pub course: Vec<TimelineEvent>,
     /// Length of the run in simulated seconds.
     pub sim_seconds: f64,
     /// Client operations by outcome.
@@ -119,7 +119,7 @@ pub struct Verdict {
 
 /// One event in the timeline that leads to a finding.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Moment {
+pub struct TimelineEvent {
     /// Time of the event (ns).
     pub at_ns: u64,
     /// A one-line description of the event.
@@ -190,3 +190,7 @@ impl Verdict {
         text
     }
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::TimelineEvent as Moment;

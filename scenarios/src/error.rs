@@ -25,7 +25,7 @@ pub enum LoadError {
     },
     /// The file's content is invalid.
     #[error("{0}")]
-    Wrong(Box<Complaint>),
+    Wrong(Box<Diagnostic>),
     /// A plan's JSON is invalid.
     #[error("{file}:{line}:{column}: {reason}\n  remedy: {remedy}")]
     Plan {
@@ -44,7 +44,7 @@ pub enum LoadError {
 
 /// An error or warning about a specific location in a scenario file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Complaint {
+pub struct Diagnostic {
     /// The path, as the user gave it.
     pub file: String,
     /// The line of the problem, from 1.
@@ -67,9 +67,9 @@ pub struct Complaint {
     pub remedy: String,
 }
 
-impl Complaint {
+impl Diagnostic {
     /// Creates a diagnostic for the byte range `span` of `source`.
-    pub(crate) fn at(file: &str, source: &str, span: Range<usize>, problem: String) -> Complaint {
+    pub(crate) fn at(file: &str, source: &str, span: Range<usize>, problem: String) -> Diagnostic {
         let start = floor_char(source, span.start);
         let begin = source[..start].rfind('\n').map_or(0, |at| at + 1);
         let end = source[start..].find('\n').map_or(source.len(), |at| start + at);
@@ -79,7 +79,7 @@ impl Complaint {
         } else {
             problem
         };
-        Complaint {
+        Diagnostic {
             file: file.to_owned(),
             line: source[..start].matches('\n').count() + 1,
             column: source[begin..start].chars().count() + 1,
@@ -95,7 +95,7 @@ impl Complaint {
 
     /// Adds the valid values, and the one closest to `wrong`. A long list is reduced to the values that share a word
     /// with `wrong`.
-    pub(crate) fn allowed(mut self, wrong: &str, words: &[&str]) -> Complaint {
+    pub(crate) fn allowed(mut self, wrong: &str, words: &[&str]) -> Diagnostic {
         let parts =
             |word: &str| word.split([' ', '-', '_', ',']).map(str::to_owned).collect::<Vec<_>>();
         let wanted = parts(wrong);
@@ -110,7 +110,7 @@ impl Complaint {
     }
 
     /// Adds the suggested fix.
-    pub(crate) fn remedy(mut self, remedy: impl Into<String>) -> Complaint {
+    pub(crate) fn remedy(mut self, remedy: impl Into<String>) -> Diagnostic {
         self.remedy = remedy.into();
         self
     }
@@ -126,13 +126,13 @@ impl Complaint {
     }
 }
 
-impl From<Complaint> for LoadError {
-    fn from(complaint: Complaint) -> LoadError {
+impl From<Diagnostic> for LoadError {
+    fn from(complaint: Diagnostic) -> LoadError {
         LoadError::Wrong(Box::new(complaint))
     }
 }
 
-impl fmt::Display for Complaint {
+impl fmt::Display for Diagnostic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{}:{}:{}: {}", self.file, self.line, self.column, self.problem)?;
         let number = self.line.to_string();
@@ -220,7 +220,7 @@ mod tests {
     #[test]
     fn columns_are_counted_in_characters() {
         let source = "a = 1\nü = \"ö\"\n";
-        let complaint = Complaint::at("f", source, 11..15, "wrong".to_owned());
+        let complaint = Diagnostic::at("f", source, 11..15, "wrong".to_owned());
         assert_eq!((complaint.line, complaint.column, complaint.width), (2, 5, 3));
     }
 }

@@ -23,10 +23,14 @@ mod reader;
 mod retired;
 mod template;
 
-pub use error::{Complaint, LoadError, nearest};
+pub use error::{Diagnostic, LoadError, nearest};
 pub use plan::Plan;
 pub use scenario::{FIXED_SEEDS, Scenario, load, load_judged, name_of, parse, schema};
 pub use template::template;
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::Diagnostic as Complaint;
 
 #[cfg(test)]
 mod tests;

@@ -19,7 +19,7 @@ use serde_json::Value;
 
 use crate::LoadError;
 use crate::directed::DirectedTest;
-use crate::error::{Complaint, excerpt};
+use crate::error::{Diagnostic, excerpt};
 use crate::fault::{ClockFault, Fault, Group, ProcessFault, Start, Target, Trigger};
 use crate::planted::Plant;
 use crate::retired;
@@ -235,7 +235,7 @@ impl Plan {
         // The search fails if the file escapes the name differently. The error then points at the start of the file.
         let place = text.match_indices(&written).find(after_key);
         let span = place.map_or(0..0, |(at, written)| at..at + written.len());
-        Err(Complaint::at(file, text, span, format!("unknown probe `{probe}`"))
+        Err(Diagnostic::at(file, text, span, format!("unknown probe `{probe}`"))
             .allowed(probe, probes)
             .remedy("use one of the allowed values, or run the plan with the build that wrote it")
             .into())

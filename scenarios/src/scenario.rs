@@ -1,9 +1,9 @@
 //! Loads a scenario file. Invalid settings are errors, and settings that can have no effect are warnings.
 
-mod in_vain;
-mod possible;
+mod contradictions;
+mod ineffective_faults;
 mod schema;
-mod taped;
+mod scripted_workload;
 
 use std::cell::RefCell;
 use std::path::Path;
@@ -11,7 +11,7 @@ use std::path::Path;
 use toml::de::DeTable;
 
 use crate::directed::Selection;
-use crate::error::{Complaint, LoadError};
+use crate::error::{Diagnostic, LoadError};
 use crate::fault::{FaultRule, ScenarioContext};
 use crate::number::Number;
 use crate::reader::{Keys, Section, Source};
@@ -72,7 +72,7 @@ pub struct Scenario {
     /// The minimum activity that a run must reach to pass.
     pub floor: FloorRule,
     /// Warnings about retired keys, and about settings that cannot have the intended effect.
-    pub warnings: Vec<Complaint>,
+    pub warnings: Vec<Diagnostic>,
 }
 
 /// Loads a scenario file. `probes` are the probes that the server defines.
@@ -113,7 +113,7 @@ fn read_file(
     let text = String::from_utf8(bytes).map_err(|error| {
         let at = error.utf8_error().valid_up_to();
         let text = String::from_utf8_lossy(error.as_bytes());
-        Complaint::at(&file, &text, at..at + 1, "invalid UTF-8".to_owned())
+        Diagnostic::at(&file, &text, at..at + 1, "invalid UTF-8".to_owned())
             .remedy("save the file as UTF-8")
     })?;
     read(&file, &text, probes, &name_of(path), guarantees)
@@ -143,7 +143,7 @@ fn read(
     let warnings = &RefCell::default();
     let source = Source { file, text, probes, warnings };
     let table = DeTable::parse(text).map_err(|error| {
-        Complaint::at(file, text, error.span().unwrap_or(0..0), error.message().trim().to_owned())
+        Diagnostic::at(file, text, error.span().unwrap_or(0..0), error.message().trim().to_owned())
             .remedy("correct the TOML syntax")
     })?;
     let root = Section::new(source, "the scenario", 0..0, table.get_ref());
@@ -182,11 +182,11 @@ fn read(
         directed_tests: Selection::read(&root)?,
         warnings: Vec::new(),
     };
-    scenario.tape = taped::read(&root, &scenario, drawn)?;
-    root.advise(possible::check(&root, &scenario))?;
-    root.advise(in_vain::check(&root, &scenario))?;
+    scenario.tape = scripted_workload::read(&root, &scenario, drawn)?;
+    root.advise(contradictions::check(&root, &scenario))?;
+    root.advise(ineffective_faults::check(&root, &scenario))?;
     if let Some(guarantees) = guarantees {
-        possible::guarantees(&root, guarantees)?;
+        contradictions::guarantees(&root, guarantees)?;
     }
     scenario.warnings = warnings.take();
     Ok(scenario)

@@ -3,12 +3,12 @@
 //!
 //! The omissions matter: a fault that is present in every run hides the bugs that appear only without it.
 
-mod drawn;
+mod fault_rules;
+mod leader_churn;
 mod maintenance;
 mod mix;
-mod unrest;
 
-use drawn::{deposes_leader, repeated, rule, with_restart, with_second_kill};
+use fault_rules::{deposes_leader, repeated, rule, with_restart, with_second_kill};
 
 use crate::error::LoadError;
 use crate::fault::{self, FaultRule, Kind};

@@ -84,7 +84,7 @@ pub struct Step {
     pub abandoned_ns: Option<u64>,
     /// The purpose of the request.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub aim: Aim,
+    pub aim: StepPurpose,
     /// The request type, as named in a history, such as `put` or `txn`.
     pub op: String,
     /// The request body, in the JSON format of a history.
@@ -94,7 +94,7 @@ pub struct Step {
 /// The purpose of an operation, which determines how its response is handled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Aim {
+pub enum StepPurpose {
     /// A normal request.
     #[default]
     Answer,
@@ -203,6 +203,10 @@ impl FromStr for StepName {
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::StepPurpose as Aim;
 
 #[cfg(test)]
 mod tests {

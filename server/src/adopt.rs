@@ -11,7 +11,7 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 
-use crate::etcd_file::{Reader, Waived};
+use crate::etcd_file::{Reader, SkippedChecks};
 use crate::flags::Flags;
 use crate::node::storage::snapshot::{STATE_FILE, STATE_FILE_NEW, remove_if_there};
 use crate::node::{Fatal, membership::members_file};
@@ -43,7 +43,7 @@ pub fn adopt(flags: &Flags) -> Result<String, String> {
     }
     let bytes = database.metadata().map_err(unreadable)?.len();
     let source = Disk(database.try_clone().map_err(unreadable)?);
-    let waived = Waived { hash: true, auth: false };
+    let waived = SkippedChecks { hash: true, auth: false };
     let reader = Reader::open(source, bytes, waived).map_err(|error| refused(error.to_string()))?;
     let last = origin::read(flags, &reader).map_err(refused)?;
     let (last_index, applied) = (last.last_index, reader.consistent_index());

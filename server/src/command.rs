@@ -7,35 +7,35 @@ use serde::{Deserialize, Serialize};
 
 use crate::planted;
 
-mod about_member;
-mod answer;
+mod codec;
 mod downgrade;
 mod draft;
 #[cfg(test)]
 mod golden;
-mod image;
 mod lease;
 mod lineage;
-mod member;
+mod member_state;
+mod membership;
 mod proposable;
 mod rejected;
 mod request;
+mod response;
 
-pub use about_member::{Alarm, Attributes, Corruption, Rejoin, Statement};
-pub use answer::{
-    Applied, DeleteRangeResponse, KeyValue, PutResponse, RangeResponse, ResponseOp, TxnResponse,
-};
+pub use codec::{CommandDecodeError, VERSION};
 pub use downgrade::Downgrade;
 pub use draft::Draft;
-pub use image::{ImageError, VERSION};
-pub use lease::{Granted, LeaseExpire, LeaseGrant, LeaseMark, LeaseNote, LeaseRevoke};
-pub use lineage::{Lineage, Tenure};
-pub use member::{MemberChange, MemberChangeKind, MemberRecord};
+pub use lease::{Granted, LeaseExpire, LeaseGrant, LeaseNote, LeaseRevoke, LeaseVersion};
+pub use lineage::{LeaderTerm, Lineage};
+pub use member_state::{Alarm, Attributes, CorruptAlarm, DigestReport, Rejoin};
+pub use membership::{MemberChange, MemberChangeKind, MemberRecord};
 pub use proposable::Proposable;
 pub use rejected::Rejected;
 pub use request::{
     CompactRequest, Compare, CompareResult, CompareTarget, DeleteRangeRequest, KeyRange,
     PutRequest, RangeRequest, RequestOp, SortOrder, SortTarget, TxnRequest,
+};
+pub use response::{
+    Applied, DeleteRangeResponse, KeyValue, PutResponse, RangeResponse, ResponseOp, TxnResponse,
 };
 
 /// The decoded payload of a Raft log entry.
@@ -92,7 +92,7 @@ pub enum Body {
     /// Readmits a member that has lost its log, under a new incarnation.
     Rejoin(Rejoin),
     /// Publishes a member's state digest.
-    Audit(Statement),
+    Audit(DigestReport),
     /// Grants a lease.
     LeaseGrant(LeaseGrant),
     /// Revokes a lease and deletes its attached keys.
@@ -106,7 +106,7 @@ pub enum Body {
     /// Adds, removes, promotes or updates a member.
     Member(MemberChange),
     /// Raises or clears a member's CORRUPT alarm.
-    Corruption(Corruption),
+    Corruption(CorruptAlarm),
 }
 
 impl Body {
@@ -136,3 +136,13 @@ impl Body {
         }
     }
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::CommandDecodeError as ImageError;
+#[doc(hidden)]
+pub use self::CorruptAlarm as Corruption;
+#[doc(hidden)]
+pub use self::DigestReport as Statement;
+#[doc(hidden)]
+pub use self::LeaseVersion as LeaseMark;

@@ -14,18 +14,22 @@ mod v3;
 
 use crate::flags::Flags;
 use crate::flags::discovery::Discovery;
-use crate::node::membership::members_file::Kept;
+use crate::node::membership::members_file::MembersFile;
 use crate::platform::{Platform, real};
 use crate::process::runtime;
-use crate::process::stop::Stop;
-use crate::server::Listening;
+use crate::process::signals::Stop;
+use crate::server::ReadyNotifier;
 use registry::Entry;
 
 /// Runs discovery, if configured, and returns the flags with the initial members set. Returns `None` on shutdown.
 ///
 /// # Errors
 /// Returns a message for the operator that includes the remedy.
-pub fn settle(flags: &Flags, stop: &Stop, listening: &Listening) -> Result<Option<Flags>, String> {
+pub fn settle(
+    flags: &Flags,
+    stop: &Stop,
+    listening: &ReadyNotifier,
+) -> Result<Option<Flags>, String> {
     let Some(discovery) = flags.discovery().map_err(|error| error.to_string())? else {
         return Ok(Some(flags.clone()));
     };
@@ -37,7 +41,7 @@ pub fn settle(flags: &Flags, stop: &Stop, listening: &Listening) -> Result<Optio
     let runtime = runtime::start().map_err(|error| format!("cannot start the runtime: {error}"))?;
     let settled = async {
         // Test for the member list, not the WAL: an initial member creates its WAL while still waiting for its peers.
-        if Kept::read(&*platform.disk).await.is_some() {
+        if MembersFile::read(&*platform.disk).await.is_some() {
             tracing::info!("this member is already bootstrapped; ignoring the discovery flags");
             return Ok(flags);
         }

@@ -7,24 +7,24 @@ use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Parser, ValueEnum};
 
 mod addresses;
+mod advertised_urls;
 mod bounds;
-mod checks;
 mod command_line;
 mod config_file;
 mod configuration;
+mod corruption_checks;
 #[cfg(not(madsim))]
 pub(crate) mod discovery;
-mod go_time;
-mod left_out;
-mod own_urls;
+mod go_duration;
+mod ignored;
 mod secrets;
 #[cfg(not(madsim))]
 mod security;
 
 #[cfg(not(madsim))]
 pub(crate) use command_line::takes_value;
-pub use command_line::{StartError, Started, read};
-use go_time::time;
+pub use command_line::{ParsedFlags, StartError, read};
+use go_duration::time;
 
 /// The default of `--snapshot-count`, as in etcd 3.6.
 const SNAPSHOT_COUNT: u64 = 10_000;
@@ -165,7 +165,7 @@ pub struct Flags {
     #[arg(long, env = "ETCD_LISTEN_METRICS_URLS", value_delimiter = ',', value_name = "URLS")]
     listen_metrics_urls: Vec<String>,
     #[command(flatten)]
-    checks: checks::CheckFlags,
+    checks: corruption_checks::CheckFlags,
     #[cfg(not(madsim))]
     #[command(flatten)]
     security: security::SecurityFlags,
@@ -232,6 +232,10 @@ pub struct FlagError {
     value: String,
     why: String,
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::ParsedFlags as Started;
 
 #[cfg(test)]
 mod tests {

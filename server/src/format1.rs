@@ -26,9 +26,9 @@ use crate::consensus::types::{AppendBatch, AppendToken, Stored};
 use crate::flags::Flags;
 use crate::identity::Identity;
 use crate::limits::StoreLimits;
-use crate::mvcc::{AppliedMark, Build, Import, StoreError};
+use crate::mvcc::{AppliedMark, Import, SnapshotBuilder, StoreError};
 use crate::node::membership::initial_members::founders;
-use crate::node::membership::members_file::Kept;
+use crate::node::membership::members_file::MembersFile;
 use crate::node::storage::snapshot::STATE_FILE;
 use crate::platform::{Disk, real};
 use crate::wal::{self, Options, Wal, WalError};
@@ -170,7 +170,8 @@ fn write_state(
     let file = disk.state_file(name).map_err(|error| format!("cannot create {name}: {error}"))?;
     let mut import = Import::begin(file, identity, limits).map_err(failed)?;
     let last_proposal = entry::proposal_id(old.standing.applied.index);
-    let mut build = Build::resume(identity.cluster_id, old.standing, &old.cluster, last_proposal);
+    let mut build =
+        SnapshotBuilder::resume(identity.cluster_id, old.standing, &old.cluster, last_proposal);
     let mut after = None;
     loop {
         let records = old.records_after(after).map_err(old_state_error)?;
@@ -212,8 +213,8 @@ async fn write_log(
 
 /// Builds the member list from the flags, because format 1 stores no peer URLs. Returns `None` unless the flags'
 /// member ids hash to the stored cluster id; the first start with the right flags then writes the list.
-fn members(config: &Config, identity: Identity) -> Option<Kept> {
+fn members(config: &Config, identity: Identity) -> Option<MembersFile> {
     let founders = founders(config);
     let ids = founders.iter().map(|member| member.id).collect();
-    (cluster_id(ids) == identity.cluster_id).then(|| Kept::of_founders(identity, founders))
+    (cluster_id(ids) == identity.cluster_id).then(|| MembersFile::of_founders(identity, founders))
 }

@@ -16,7 +16,7 @@ pub struct Identity {
 /// The incarnation is chosen at random at the first start and stored in the WAL. A replaced disk gets a new one, so
 /// peers never mistake it for the disk that holds the member's earlier votes and acknowledged entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Life {
+pub struct BootId {
     /// A random number chosen at the first start; never 0.
     pub incarnation: u64,
     /// The low 32 bits count the starts on this disk, from 1. The high 32 bits count how often the member has rejoined
@@ -24,11 +24,11 @@ pub struct Life {
     pub boot: u64,
 }
 
-impl Life {
+impl BootId {
     /// Returns the first boot on a new disk, for a member that the cluster last knew as `self`.
     #[must_use]
-    pub fn anew(self, incarnation: u64) -> Life {
-        Life { incarnation, boot: (self.disks_lost() + 1) << 32 | 1 }
+    pub fn anew(self, incarnation: u64) -> BootId {
+        BootId { incarnation, boot: (self.disks_lost() + 1) << 32 | 1 }
     }
 
     /// Returns how often the member has rejoined with a new disk.
@@ -42,7 +42,7 @@ impl Life {
     }
 }
 
-impl std::fmt::Display for Life {
+impl std::fmt::Display for BootId {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "incarnation {:x}, start {}", self.incarnation, self.starts())
     }
@@ -53,3 +53,7 @@ impl std::fmt::Display for Identity {
         write!(f, "member {:x} of cluster {:x}", self.member_id, self.cluster_id)
     }
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::BootId as Life;

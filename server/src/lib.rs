@@ -22,6 +22,7 @@ pub mod etcd_file;
 pub mod flags;
 #[cfg(not(madsim))]
 pub mod format1;
+pub mod histogram;
 pub mod identity;
 pub mod limits;
 pub mod mvcc;
@@ -34,9 +35,12 @@ pub mod process;
 pub mod server;
 #[cfg(not(madsim))]
 pub mod snapshot_command;
-pub mod times;
 pub mod transport;
 pub mod wal;
 #[cfg(not(madsim))]
 pub mod wal_dir;
 pub mod watch;
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::histogram as times;

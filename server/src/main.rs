@@ -24,13 +24,13 @@ mod real {
     use std::time::Duration;
 
     use mettle_server::adopt;
-    use mettle_server::flags::{self, Flags, StartError, Started};
+    use mettle_server::flags::{self, Flags, ParsedFlags, StartError};
     use mettle_server::node::Fatal;
     use mettle_server::platform::real::{self, Syncs};
     use mettle_server::process::panics::end_on_panic;
-    use mettle_server::process::stop::Stop;
+    use mettle_server::process::signals::Stop;
     use mettle_server::process::{descriptors, file_size, log, memory, runtime};
-    use mettle_server::server::Listening;
+    use mettle_server::server::ReadyNotifier;
     use mettle_server::{discovery, format1, server, snapshot_command, wal_dir};
 
     /// With mimalloc a put uses a fifth less CPU than with glibc's allocator.
@@ -64,7 +64,7 @@ mod real {
         if args.next_if(|arg| arg == "export").is_some() {
             return print_result(snapshot_command::export(args.collect(), environment()));
         }
-        let Started { flags, warnings } = match flags::read(args, environment()) {
+        let ParsedFlags { flags, warnings } = match flags::read(args, environment()) {
             Ok(started) => started,
             Err(why) => return refuse(why),
         };
@@ -91,7 +91,7 @@ mod real {
         let _log_lock = wal_dir::place(&data_dir, flags.wal_dir.as_deref())?;
         format1::convert(flags)?.inspect(|converted| tracing::warn!("{converted}"));
         let stop = Stop::listen().map_err(|error| format!("listen for signals: {error}"))?;
-        let listening = Listening {
+        let listening = ReadyNotifier {
             tell: Arc::new(notify_systemd),
             patience: flags.wait_cluster_ready_timeout,
         };

@@ -7,4 +7,8 @@ mod log_line;
 pub mod memory;
 pub mod panics;
 pub mod runtime;
-pub mod stop;
+pub mod signals;
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::signals as stop;

@@ -6,16 +6,16 @@
 
 mod data_dir;
 mod decision;
+mod identity_lookup;
 mod listeners;
-mod opened;
+mod offline;
 mod repair;
 mod restore;
-mod rival;
-mod roster;
+mod rival_cluster;
 mod running;
 mod salvage;
 mod startup;
-mod stopped;
+mod storage;
 
 use std::future::Future;
 use std::sync::Arc;
@@ -34,20 +34,20 @@ use crate::node::event_loop::election_ticks;
 use crate::node::membership::initial_members::others;
 use crate::node::metrics::Metrics;
 use crate::node::storage::ballast::Ballast;
-use crate::node::storage::ballast_disk::Ballasted;
+use crate::node::storage::ballast_disk::BallastDisk;
 use crate::node::wait_reasons::Reminder;
-use crate::node::{Entrance, Fatal, Tasks, membership::known_peers_file};
-use crate::peer::{Allowance, PeerService, Register};
+use crate::node::{BudgetedInbox, Fatal, Tasks, membership::known_peers_file};
+use crate::peer::{ByteBudget, PeerRegistry, PeerService};
 use crate::planted;
 use crate::platform::{Platform, timeout};
 use data_dir::{DataDir, End};
 use listeners::{Listeners, PeerPort, serve_peers};
-use opened::Opened;
+pub use offline::{Stopped, open_stopped};
 pub use restore::{Origin, restore, restore_as};
 use running::{Components, Running};
 pub use salvage::{Salvaged, salvage};
 use startup::Startup;
-pub use stopped::{Stopped, open_stopped};
+use storage::Opened;
 
 /// Time limit for a graceful shutdown, even if the disk hangs.
 const STOP_TIMEOUT: Duration = Duration::from_secs(9);
@@ -67,7 +67,7 @@ pub async fn run(
 
 /// A readiness notification, such as for systemd.
 #[derive(Clone)]
-pub struct Listening {
+pub struct ReadyNotifier {
     /// Called at least once when the member is ready.
     pub tell: Arc<dyn Fn() + Send + Sync>,
     /// Time after which `tell` is called even if the member is not ready. A supervisor may start the initial members in
@@ -83,7 +83,7 @@ pub async fn run_and_tell(
     config: Config,
     platform: Platform,
     stop: impl Future<Output = ()>,
-    listening: Option<Listening>,
+    listening: Option<ReadyNotifier>,
 ) -> Result<(), Fatal> {
     let (members, disk) = (config.initial_cluster.len(), platform.disk.clone());
     let clock = platform.clock.clone();
@@ -118,10 +118,10 @@ async fn run_until(
     config: Config,
     platform: Platform,
     stop: impl Future<Output = ()>,
-    listening: Option<Listening>,
+    listening: Option<ReadyNotifier>,
 ) -> Result<(), End> {
     let (tasks, mut lost) = Tasks::new();
-    if let Some(Listening { tell, patience }) = listening.clone() {
+    if let Some(ReadyNotifier { tell, patience }) = listening.clone() {
         let clock = platform.clock.clone();
         let late = async move {
             clock.sleep(patience).await;
@@ -180,7 +180,7 @@ async fn begin(
     let listeners = Listeners::bind(&config, &platform, &tasks).await?;
     let ballast = Ballast::open(&*platform.disk, config.limits.ballast_bytes as u64);
     let ballast = Arc::new(ballast.map_err(Fatal::io("open the ballast file"))?);
-    platform.disk = Arc::new(Ballasted::new(platform.disk, ballast.clone()));
+    platform.disk = Arc::new(BallastDisk::new(platform.disk, ballast.clone()));
     let port = Arc::new(PeerPort::new(platform.clock.clone()));
     serve_peers(listeners.peer, port.clone(), &platform, &tasks);
     let metrics = Arc::new(Metrics::default());
@@ -201,14 +201,14 @@ async fn begin(
     let others = others(&*platform.net, &members, identity.member_id);
     let (sender, inbox) = mpsc::channel(config.limits.inbox_events);
     let register = load_register(&opened, &platform, identity, &members, &tasks).await;
-    let allowance = Allowance::new(config.limits.unapplied_bytes);
+    let allowance = ByteBudget::new(config.limits.unapplied_bytes);
     let service = PeerService::new(
         identity,
         register.clone(),
         platform.clock.clone(),
         allowance.clone(),
         config.election_timeout,
-        Entrance::new(sender.clone(), config.limits.inbox_bytes),
+        BudgetedInbox::new(sender.clone(), config.limits.inbox_bytes),
     );
     let traffic = service.traffic().clone();
     port.open(service);
@@ -245,7 +245,7 @@ async fn load_register(
     identity: Identity,
     members: &[MemberRecord],
     tasks: &Tasks,
-) -> Arc<Register> {
+) -> Arc<PeerRegistry> {
     let met = known_peers_file::read(&*platform.disk, identity).await;
     let register =
         Arc::new(opened.register(identity.member_id, met, members, platform.entropy.next_u64()));
@@ -284,3 +284,7 @@ fn in_flight(wanted: usize, outbox: usize) -> usize {
     }
     wanted.min(outbox.div_ceil(2))
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::ReadyNotifier as Listening;

@@ -12,8 +12,8 @@ use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
 
 use crate::bolt::{ReadError, Source};
-use crate::etcd_file::{Reader, Summary, Waived};
-use crate::flags::{self, StartError, Started};
+use crate::etcd_file::{Reader, SkippedChecks, Summary};
+use crate::flags::{self, ParsedFlags, StartError};
 use crate::node::storage::snapshot::{STATE_FILE, STATE_FILE_NEW};
 use crate::node::{Fatal, storage::ballast};
 use crate::platform::{Platform, real};
@@ -77,13 +77,13 @@ pub fn run(
     let arguments = Arguments::parse(args)?;
     let Arguments { positional, flags, salvage, bump_revision, .. } = &arguments;
     let [command, path] = &positional[..] else { return Err(USAGE.to_owned()) };
-    let waived = Waived { hash: arguments.skip_hash_check, auth: arguments.drop_auth };
+    let waived = SkippedChecks { hash: arguments.skip_hash_check, auth: arguments.drop_auth };
     let has_restore_flags = waived.hash || waived.auth || *bump_revision > 0;
     match command.as_str() {
         "save" if !has_restore_flags => save::save(path, &read(flags, environment)?, *salvage),
         "status" if flags.is_empty() && !salvage => {
             let Summary { revision, compact_revision, changes, leases } =
-                open(path, Waived { auth: true, ..waived })?.summary();
+                open(path, SkippedChecks { auth: true, ..waived })?.summary();
             Ok(format!(
                 "revision {revision}, compacted at {compact_revision}, {changes} changes, {leases} leases"
             ))
@@ -174,7 +174,7 @@ fn read(
     environment: impl Iterator<Item = (String, String)>,
 ) -> Result<flags::Flags, String> {
     match flags::read(flags.iter().cloned(), environment) {
-        Ok(Started { flags, .. }) => Ok(flags),
+        Ok(ParsedFlags { flags, .. }) => Ok(flags),
         Err(StartError::Usage(error)) => Err(error.to_string()),
         Err(StartError::Flag(error)) => Err(error.to_string()),
     }
@@ -185,7 +185,7 @@ fn runtime() -> Result<Runtime, String> {
     runtime.map_err(|error| format!("cannot start the runtime: {error}"))
 }
 
-fn open(path: &str, waived: Waived) -> Result<Reader<Disk>, String> {
+fn open(path: &str, waived: SkippedChecks) -> Result<Reader<Disk>, String> {
     let say = |error: &dyn std::fmt::Display| format!("{path} {error}");
     let opened = File::open(path).and_then(|file| Ok((file.metadata()?.len(), file)));
     let (bytes, file) = opened.map_err(|error| say(&format!("cannot be opened: {error}")))?;

@@ -6,7 +6,7 @@ use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
-use mettle_checker::words::printable;
+use mettle_checker::display::printable;
 use serde::Serialize;
 
 use crate::error::HarnessError;

@@ -8,17 +8,17 @@ pub mod cli;
 mod command;
 mod console;
 mod parent;
-mod share;
+mod shard;
 mod simulation;
 
 pub use mettle_checker::history;
 pub use mettle_harness::system::System;
+use mettle_harness::{child, response_coverage};
 pub use mettle_harness::{
-    atlas, client, clock, consequences, converge, custom, disk, effects, error, fault, host,
-    invariant, machine, member, net, observe, outcome, planner, recorder, run, run_context,
+    client, clock, converge, custom, disk, effects, error, fault, fault_budget, fault_counters,
+    host, invariant, machine, member, net, observe, outcome, planner, recorder, run, run_context,
     sabotage, stream, system, target, trace, traffic, workload,
 };
-use mettle_harness::{child, seen};
 #[cfg(madsim)]
 pub use mettle_harness::{cluster, environment};
 pub use simulation::{Failure, Simulation, Smallest, scenario};
@@ -27,3 +27,9 @@ pub use simulation::{Failure, Simulation, Smallest, scenario};
 fn register_build() {
     mettle_build::this_build!().set_current();
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::fault_budget as atlas;
+#[doc(hidden)]
+pub use self::fault_counters as consequences;

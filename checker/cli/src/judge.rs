@@ -1,6 +1,6 @@
 //! Checks a history of any format.
 
-use mettle_checker::words::row::Row;
+use mettle_checker::display::row::Row;
 use mettle_checker::{Figures, Options, Report};
 use mettle_search::append::Append;
 use mettle_search::register::Register;

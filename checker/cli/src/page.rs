@@ -6,8 +6,8 @@ use crate::page_budget::{held, held_by_history, held_by_log, rows_within};
 use crate::rows::each;
 use mettle_checker::build::Build;
 use mettle_checker::changes::{Changes, changes};
+use mettle_checker::display::row::{Row, each_of};
 use mettle_checker::history::History;
-use mettle_checker::words::row::{Row, each_of};
 use mettle_checker::{Report, Verdict};
 use mettle_page::scene::{Scene, Stage};
 use mettle_page::{Fault, Finding, Meanwhile, Page};
@@ -132,7 +132,7 @@ fn part(from: u64, to: u64, counted: bool) -> String {
     if counted {
         format!("events {from} to {to}")
     } else {
-        format!("{} to {}", mettle_checker::words::time(from), mettle_checker::words::time(to))
+        format!("{} to {}", mettle_checker::display::time(from), mettle_checker::display::time(to))
     }
 }
 

@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use crate::import::Input;
 use mettle_checker::budget::CHANGE;
 use mettle_checker::changes::{MOST_KEYS, MOST_RECORDS};
-use mettle_checker::history::weight::weight;
+use mettle_checker::display::row::Row;
+use mettle_checker::history::memory::weight;
 use mettle_checker::history::{History, PlainOp, Record, Request};
-use mettle_checker::words::row::Row;
 use mettle_page::scene::{ALL_ROWS, NEAR_ROWS};
 
 /// Bytes for an empty page's HTML, CSS and scripts, including temporary copies.

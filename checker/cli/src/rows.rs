@@ -1,8 +1,8 @@
 //! Converts a history of any format to display rows.
 
 use crate::import::{Input, Logged, Recording};
+use mettle_checker::display::row::{Row, each_of, of_record, took};
 use mettle_checker::history::{History, Op, Outcome};
-use mettle_checker::words::row::{Row, each_of, of_record, took};
 use mettle_search::append::AppendOp;
 use mettle_search::register::RegisterOp;
 

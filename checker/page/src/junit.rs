@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use mettle_checker::words::xml;
+use mettle_checker::display::xml;
 
 /// A group of test cases.
 #[derive(Clone, Debug, Default)]

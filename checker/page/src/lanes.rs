@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use mettle_checker::display::row::Row;
+use mettle_checker::display::who;
 use mettle_checker::history::{Op, Outcome};
-use mettle_checker::words::row::Row;
-use mettle_checker::words::who;
 
 /// One horizontal lane of the timeline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

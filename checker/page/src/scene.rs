@@ -9,9 +9,9 @@ use serde::Serialize;
 
 use crate::lanes::{self, Lane};
 use mettle_checker::changes::{Changed, Changes};
+use mettle_checker::display::long_keys;
+use mettle_checker::display::row::Row;
 use mettle_checker::history::{History, Op, OpKind, Outcome};
-use mettle_checker::words::long_keys;
-use mettle_checker::words::row::Row;
 
 /// Maximum number of rows for which the entire history is drawn.
 pub const ALL_ROWS: usize = 250_000;

@@ -2,9 +2,9 @@
 
 use std::fmt::Write as _;
 
+use mettle_checker::display;
+use mettle_checker::display::row::Row;
 use mettle_checker::history::Op;
-use mettle_checker::words;
-use mettle_checker::words::row::Row;
 
 /// Maximum number of rows shown.
 const MOST: usize = 16;
@@ -44,9 +44,9 @@ fn cells(row: &Row, all: &[Row], counted: bool) -> [String; 6] {
     let at = match (counted, row.returned) {
         (true, _) => format!("event {}", row.call),
         (false, Some(returned)) if returned > row.call => {
-            format!("{} +{}", words::time(row.call), words::duration(returned - row.call))
+            format!("{} +{}", display::time(row.call), display::duration(returned - row.call))
         }
-        (false, _) => words::time(row.call),
+        (false, _) => display::time(row.call),
     };
     let member = if row.member > 0 { format!(" m{}", row.member) } else { String::new() };
     [
@@ -54,11 +54,11 @@ fn cells(row: &Row, all: &[Row], counted: bool) -> [String; 6] {
         at,
         match row.op {
             Op::Quiesced => "recorder".to_owned(),
-            _ => format!("{}{member}", words::who(row.process)),
+            _ => format!("{}{member}", display::who(row.process)),
         },
         bar(row, all),
-        words::abridged(&row.ask, ASK),
-        words::abridged(&row.answer(), SAY),
+        display::abridged(&row.ask, ASK),
+        display::abridged(&row.answer(), SAY),
     ]
 }
 

@@ -66,15 +66,15 @@ impl Text {
 
 /// The value returned by a read.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Seen {
+pub struct ReadValue {
     whole: Arc<str>,
     text: Text,
 }
 
-impl Seen {
+impl ReadValue {
     /// Stores `text` together with its hash.
     pub fn of(text: &str) -> Self {
-        Seen { whole: Arc::from(text), text: Text::of(text) }
+        ReadValue { whole: Arc::from(text), text: Text::of(text) }
     }
 }
 
@@ -82,7 +82,7 @@ impl Seen {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AppendOp {
     /// A read and its value.
-    Get(Seen),
+    Get(ReadValue),
     /// A put.
     Put(Text),
     /// An append.
@@ -91,12 +91,12 @@ pub enum AppendOp {
 
 /// A mismatch between the value of a read and the contents of the string. Holds both lengths.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Others {
+pub struct AppendMismatch {
     seen: u64,
     there: u64,
 }
 
-impl Display for Others {
+impl Display for AppendMismatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -109,17 +109,17 @@ impl Display for Others {
 impl Model for Append {
     type Op = AppendOp;
     type State = Text;
-    type Mismatch = Others;
+    type Mismatch = AppendMismatch;
 
     fn initial(&self) -> Text {
         Text::of("")
     }
 
-    fn step(&self, state: &Text, op: &AppendOp) -> Result<Text, Others> {
+    fn step(&self, state: &Text, op: &AppendOp) -> Result<Text, AppendMismatch> {
         match op {
             AppendOp::Get(seen) if seen.text == *state => Ok(*state),
-            AppendOp::Get(Seen { text, .. }) => {
-                Err(Others { seen: text.length, there: state.length })
+            AppendOp::Get(ReadValue { text, .. }) => {
+                Err(AppendMismatch { seen: text.length, there: state.length })
             }
             AppendOp::Put(text) => Ok(*text),
             AppendOp::Append(text) => Ok(state.then(*text)),
@@ -198,7 +198,7 @@ impl PrefixLookahead {
             AppendOp::Get(seen) if call.returned.is_some() => Some((place, seen)),
             _ => None,
         });
-        let mut seen: Vec<(usize, &Seen)> = seen.collect();
+        let mut seen: Vec<(usize, &ReadValue)> = seen.collect();
         seen.sort_by_key(|(place, seen)| (std::cmp::Reverse(seen.text.length), *place));
         let mut bytes = 0;
         let mut ends: BTreeMap<(u64, u64), usize> = BTreeMap::new();
@@ -290,3 +290,9 @@ impl Lookahead<Text> for PrefixLookahead {
         (!open).then_some(next)
     }
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::AppendMismatch as Others;
+#[doc(hidden)]
+pub use self::ReadValue as Seen;

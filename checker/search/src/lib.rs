@@ -43,12 +43,12 @@ mod engine;
 mod list;
 mod model;
 pub mod register;
+mod register_lookahead;
 mod register_op;
 pub mod shrink;
-mod sources;
 #[cfg(test)]
 mod tests;
-mod zones;
+mod unique_values;
 
 pub use engine::search;
 pub use model::{Call, Limits, Lookahead, Model, Outcome, SearchResult, Stuck};

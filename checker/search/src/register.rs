@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::fmt::{self, Display};
 
 use super::engine::by_search;
+use super::register_lookahead::Sources;
 pub use super::register_op::RegisterOp;
-use super::sources::Sources;
-use super::zones;
+use super::unique_values;
 use crate::model::{Call, Limits, Lookahead, Model, Outcome, Stuck};
 
 /// The register model. The register starts empty unless `initial` is set.
@@ -105,9 +105,9 @@ impl Model for Register {
     }
 
     fn directly(&self, calls: &[Call<RegisterOp>]) -> Option<Outcome> {
-        Some(match zones::order(self.initial, calls) {
+        Some(match unique_values::order(self.initial, calls) {
             Some(Ok(order)) => Outcome::Linearizable(order),
-            Some(Err(zones::Conflict(ops))) => Outcome::Illegal(self.explain(calls, ops)),
+            Some(Err(unique_values::Conflict(ops))) => Outcome::Illegal(self.explain(calls, ops)),
             None => {
                 let missing = Sources::new(calls).missing(self.initial)?;
                 Outcome::Illegal(self.explain(calls, BTreeSet::from([missing])))

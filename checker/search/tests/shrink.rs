@@ -1,6 +1,6 @@
 //! Tests that a shrunk history is not linearizable, and becomes so if any one operation is forgotten.
 
-use mettle_search::append::{Append, AppendOp, Seen, Text};
+use mettle_search::append::{Append, AppendOp, ReadValue, Text};
 use mettle_search::register::{Register, RegisterOp};
 use mettle_search::shrink::{Core, shrink};
 use mettle_search::{Call, Limits, Model, Outcome, search};
@@ -150,8 +150,8 @@ fn shrinks_string_histories() {
                 so_far = "y".to_owned();
                 AppendOp::Put(Text::of("y"))
             }
-            _ if rng.below(6) == 0 => AppendOp::Get(Seen::of("z")),
-            _ => AppendOp::Get(Seen::of(&so_far)),
+            _ if rng.below(6) == 0 => AppendOp::Get(ReadValue::of("z")),
+            _ => AppendOp::Get(ReadValue::of(&so_far)),
         });
         found += usize::from(smallest(&[Append], &calls).is_some());
     }

@@ -7,12 +7,12 @@ use std::fmt::Write as _;
 use key_space::KeySpace;
 
 use crate::budget::Budget;
-use crate::history::weight::weight;
+use crate::display;
+use crate::display::row::{Row, of_record};
+use crate::history::memory::weight;
 use crate::history::{Outcome, Record, Request, is_local};
 use crate::model::Store;
 use crate::verdict::{LINEARIZABILITY, Verdict};
-use crate::words;
-use crate::words::row::{Row, of_record};
 use mettle_search::shrink::shrink;
 use mettle_search::{Call, Limits, search};
 
@@ -58,14 +58,14 @@ pub(crate) fn fallback_search(
             let rows: Vec<Row> =
                 core.ops.iter().map(|place| of_record(&calls[*place].op, None)).collect();
             let shown: Vec<&Row> = rows.iter().collect();
-            let mut reason = words::together(&shown, false);
+            let mut reason = display::together(&shown, false);
             let known = |(place, _): &&(usize, String)| core.ops.contains(place);
             if let Some((place, why)) = core.stuck.rejected.iter().find(known) {
                 let record = &calls[*place].op;
                 let _ = write!(
                     reason,
                     "; after the longest valid prefix, {} comes next, but {why}",
-                    words::describe(record)
+                    display::describe(record)
                 );
             }
             let evidence = rows.iter().map(|row| row.id).collect();

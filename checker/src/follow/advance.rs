@@ -4,7 +4,7 @@ use super::window::{Checked, Status, Window};
 use super::{Follower, Held};
 use crate::history::{History, Record, Request, Response, Role};
 use crate::initial_store;
-use crate::linearizability::JudgedRange;
+use crate::linearizability::CheckedRange;
 use crate::model::Store;
 use crate::verdict::Verdict;
 
@@ -38,7 +38,7 @@ impl Follower {
         let (unplaced, quiet) = (self.unplaced.clone(), self.quiet.clone());
         let (base, ambiguities) = (self.base(), self.ambiguities.clone());
         let judged =
-            JudgedRange { base, until: Some(until), seen_ns, unplaced, quiet, ambiguities };
+            CheckedRange { base, until: Some(until), seen_ns, unplaced, quiet, ambiguities };
         let store = self.store.take().expect("the previous window left a store");
         let floor = store.floor();
         let judged = self.window(&history, &roles, judged, guess, store);
@@ -77,7 +77,7 @@ impl Follower {
         &self,
         history: &History,
         roles: &[Role],
-        judged: JudgedRange,
+        judged: CheckedRange,
         guess: bool,
         mut store: Store,
     ) -> Status {

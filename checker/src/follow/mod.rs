@@ -22,31 +22,31 @@
 //! Without watermarks, every record is kept until the end. The same applies if the history does not
 //! specify the initial store, because inferring it requires all responses.
 
+mod admit;
 mod advance;
-mod decided;
-mod end;
-mod enter;
-mod entry;
-mod ledger;
+mod final_verdict;
+mod finish;
+mod incremental_checks;
+mod interval_set;
+mod lease_ledger;
 mod options;
 mod push;
-mod runs;
 mod window;
 
 use std::collections::BTreeMap;
 
-use entry::{Flaw, Headers, HighestSeen, Processes, Sessions, WatchStreams};
-use ledger::Ledger;
+use incremental_checks::{Flaw, Headers, HighestSeen, Processes, Sessions, WatchStreams};
+use interval_set::Runs;
+use lease_ledger::Ledger;
 pub use options::FollowOptions;
-use runs::Runs;
 
 use crate::budget::FIXED;
 use crate::history::{Origin, Record, Role};
 use crate::linearizability::Bounds;
-use crate::linearizability::followed::ambiguity::AmbiguousRevision;
+use crate::linearizability::follow_support::ambiguity::AmbiguousRevision;
 use crate::model::Store;
 use crate::verdict::{Figures, LINEARIZABILITY, Verdict};
-use crate::{Contradiction, refusal, words};
+use crate::{Contradiction, display, rejection};
 
 /// The progress of a [`Follower`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -87,7 +87,7 @@ pub struct Follower {
     asked: WatchStreams,
     headers: Headers,
     sessions: Sessions,
-    refusals: refusal::Found,
+    refusals: rejection::Found,
     clock: HighestSeen,
     /// Tracks the highest header revision in watch responses.
     named: HighestSeen,
@@ -138,7 +138,7 @@ impl Follower {
             asked: WatchStreams::default(),
             headers: Headers::default(),
             sessions: Sessions::default(),
-            refusals: refusal::Found::default(),
+            refusals: rejection::Found::default(),
             clock: HighestSeen::default(),
             named: HighestSeen::default(),
             told: 1,
@@ -224,7 +224,7 @@ impl Follower {
     }
 
     fn flaw(&self, record: &Record, (cause, remedy): Flaw) -> Contradiction {
-        let what = words::describe(record);
+        let what = display::describe(record);
         Contradiction { place: self.records as usize, id: record.id, what, cause, remedy }
     }
 

@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::ledger::Ended;
+use super::lease_ledger::Ended;
 use crate::budget::{Budget, Options, needed_bytes};
 use crate::case::Case;
 use crate::check::above;
 use crate::early_expiry::expired_early;
 use crate::history::{History, Record, Request, Response, Role};
 use crate::lease::{LEASE, Leases, renewed_at_revocation};
-use crate::linearizability::followed::ambiguity::{AmbiguousRevision, Settled, Writer};
-use crate::linearizability::{Bounds, JudgedRange, Ordered};
+use crate::linearizability::follow_support::ambiguity::{AmbiguousRevision, Settled, Writer};
+use crate::linearizability::{Bounds, CheckedRange, Ordered};
 use crate::model::Store;
 use crate::streams::{Streams, Watcher, is_progress, moment, streams_of};
 use crate::verdict::{Check, LINEARIZABILITY, Verdict};
@@ -20,7 +20,7 @@ pub(super) struct Window<'a> {
     pub(super) history: &'a History,
     /// The role of each record.
     pub(super) roles: &'a [Role],
-    pub(super) judged: JudgedRange,
+    pub(super) judged: CheckedRange,
     /// The revision at which to resume checking each watcher, by the id of its create request.
     pub(super) starts: &'a BTreeMap<u64, i64>,
     /// Whether to accept a guess when several indeterminate writes could explain a revision.

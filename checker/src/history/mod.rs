@@ -35,21 +35,21 @@ mod blob;
 mod compare;
 mod kv;
 mod lease;
+pub mod memory;
 mod op;
 mod origin;
 mod outcome;
 mod parse;
-mod quiet;
-mod quoted;
+mod quiesced;
+mod quoted_numbers;
 mod read;
 mod record;
 mod role;
 #[cfg(test)]
 mod tests;
-mod valid;
-mod visit;
+mod txn_iter;
+mod validate;
 mod watch;
-pub mod weight;
 mod write;
 
 pub use blob::Blob;
@@ -65,16 +65,16 @@ pub use lease::{
     LeaseTimeToLiveResponse,
 };
 pub use op::{Op, OpKind};
-pub(crate) use origin::Recorded;
+pub(crate) use origin::RecordedFields;
 pub use origin::{Field, Origin};
 pub(crate) use outcome::code_of;
 pub use outcome::{NOT_TAKEN, REFUSALS, outcome_of};
-pub use quiet::QuiescedRequest;
+pub use quiesced::QuiescedRequest;
 pub use read::{Limits, Line, Lines, ReadError, Reader, read_file, read_stream};
-pub use record::{ErrorAnswer, History, OnStream, Outcome, Record, Request, Response};
+pub use record::{History, OnStream, Outcome, Record, Request, Response, RpcError};
 pub use role::EXPIRY_PROCESS;
 pub(crate) use role::{Role, is_local, is_revocation, makes_revision, role};
-pub use visit::{PlainAnswer, PlainOp, TxnPart};
+pub use txn_iter::{PlainOp, PlainResponse, TxnPart};
 pub use watch::{
     EVERY_WATCHER, Event, EventType, IsCreate, StreamRef, WatchCancelRequest, WatchCreateRequest,
     WatchFilter, WatchResponse,
@@ -85,3 +85,11 @@ pub use write::Writer;
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::PlainResponse as PlainAnswer;
+#[doc(hidden)]
+pub use self::RpcError as ErrorAnswer;
+#[doc(hidden)]
+pub use self::memory as weight;

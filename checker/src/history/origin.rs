@@ -48,7 +48,7 @@ pub enum Field {
 
 /// Which optional response fields the history contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Recorded {
+pub(crate) struct RecordedFields {
     pub(crate) version: bool,
     pub(crate) create_revision: bool,
     pub(crate) lease: bool,
@@ -56,10 +56,10 @@ pub(crate) struct Recorded {
     event_version: bool,
 }
 
-impl Recorded {
+impl RecordedFields {
     pub(crate) fn of(origin: &Origin) -> Self {
         let has = |field| !origin.lacks.contains(&field);
-        Recorded {
+        RecordedFields {
             version: has(Field::Version),
             create_revision: has(Field::CreateRevision),
             lease: has(Field::Lease),

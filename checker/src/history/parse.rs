@@ -5,9 +5,9 @@ use std::borrow::Cow;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::quoted::from_str;
-use super::valid::{Problem, problem, valid};
-use super::{ErrorAnswer, Op, Outcome, Record, Request, Response};
+use super::quoted_numbers::from_str;
+use super::validate::{Problem, problem, valid};
+use super::{Op, Outcome, Record, Request, Response, RpcError};
 
 /// Formats a serde error without its line number, which is always 1 because lines are parsed separately.
 pub(super) fn describe(error: &serde_json::Error) -> String {
@@ -101,7 +101,7 @@ fn request(op: Op, raw: Option<&RawValue>) -> Result<Request, Problem> {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ErrorWire {
-    error: ErrorAnswer,
+    error: RpcError,
 }
 
 fn response(op: Op, raw: &RawValue) -> Result<Response, Problem> {

@@ -8,8 +8,8 @@ use std::path::Path;
 use serde::Deserialize;
 
 use super::binary;
+use super::memory::{most_objects, too_many_objects, weight_read};
 use super::parse::{Wire, describe, parse};
-use super::weight::{most_objects, too_many_objects, weight_read};
 use super::{History, Origin, Record};
 
 /// Size limits that a history reader enforces.

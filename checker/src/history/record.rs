@@ -152,7 +152,7 @@ pub enum Response {
     /// A response that arrived on a watch stream.
     Watch(WatchResponse),
     /// An error, which any request may return.
-    Error(ErrorAnswer),
+    Error(RpcError),
 }
 
 impl Response {
@@ -178,7 +178,7 @@ impl Response {
 /// An error returned by the server or by the transport.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct ErrorAnswer {
+pub struct RpcError {
     /// The name of the gRPC status code, such as `OutOfRange`.
     pub code: String,
     /// The error text.
@@ -236,7 +236,7 @@ impl Record {
 
     /// Marks the operation as definitely failed; see [`outcome_of`](super::outcome_of).
     #[must_use]
-    pub fn failed(mut self, return_ns: u64, error: ErrorAnswer) -> Self {
+    pub fn failed(mut self, return_ns: u64, error: RpcError) -> Self {
         self.return_ns = Some(return_ns);
         self.outcome = Outcome::Fail;
         self.response = Some(Response::Error(error));
@@ -245,7 +245,7 @@ impl Record {
 
     /// Marks the operation as indeterminate: it may take effect at any time, or never.
     #[must_use]
-    pub fn unknown(mut self, error: ErrorAnswer) -> Self {
+    pub fn unknown(mut self, error: RpcError) -> Self {
         self.return_ns = None;
         self.outcome = Outcome::Unknown;
         self.response = Some(Response::Error(error));
@@ -278,7 +278,7 @@ impl Record {
     }
 
     /// Creates the record of a watch stream closing, with its error if there was one.
-    pub fn watch_end(on: OnStream, error: Option<ErrorAnswer>) -> Self {
+    pub fn watch_end(on: OnStream, error: Option<RpcError>) -> Self {
         let OnStream { id, process, member, at_ns, stream } = on;
         let request = Request::WatchEnd(StreamRef { stream });
         let mut record = Record::sent(id, process, member, at_ns, request);

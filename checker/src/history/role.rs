@@ -1,6 +1,8 @@
 //! Classifies records for the linearizability check by the revision that each one wrote or read.
 
-use super::{Header, Op, Outcome, PlainAnswer, Record, Request, RequestOp, Response, TxnResponse};
+use super::{
+    Header, Op, Outcome, PlainResponse, Record, Request, RequestOp, Response, TxnResponse,
+};
 
 /// The pseudo process id of lease expiries, which are writes that no client requested.
 pub const EXPIRY_PROCESS: u64 = u64::MAX;
@@ -56,9 +58,9 @@ pub(crate) fn is_revocation(record: &Record) -> bool {
 
 fn writes(response: &TxnResponse) -> bool {
     response.answers().any(|answer| match answer {
-        PlainAnswer::Range(_) => false,
-        PlainAnswer::Put(_) => true,
-        PlainAnswer::DeleteRange(delete) => delete.deleted > 0,
+        PlainResponse::Range(_) => false,
+        PlainResponse::Put(_) => true,
+        PlainResponse::DeleteRange(delete) => delete.deleted > 0,
     })
 }
 

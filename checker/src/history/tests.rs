@@ -48,7 +48,7 @@ pub(super) fn sample() -> History {
         is_create: Some(IsCreate(false)),
     };
     let watch = WatchResponse { events: vec![event], ..Default::default() };
-    let error = ErrorAnswer { code: "Unavailable".to_owned(), message: "gone".to_owned() };
+    let error = RpcError { code: "Unavailable".to_owned(), message: "gone".to_owned() };
     let range = Request::Range(RangeRequest { key: Blob::from("/a"), ..Default::default() });
     let found = RangeResponse { header, kvs: vec![kv()], more: true, count: 2 };
     let create = WatchCreateRequest { stream: 4, prev_kv: true, ..Default::default() };
@@ -193,7 +193,7 @@ fn watermarks_are_written_and_read() {
     let put = |id: u64, call_ns: u64| {
         let request = Request::Put(PutRequest::default());
         Record::called(id, id, 1, call_ns, request)
-            .unknown(ErrorAnswer { code: "Unavailable".to_owned(), message: String::new() })
+            .unknown(RpcError { code: "Unavailable".to_owned(), message: String::new() })
     };
     let records: Vec<Record> = (0..10_000).map(|id| put(id, 1_000_000 - id / 2)).collect();
     let long = History { records, ..History::default() };

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use serde::{Serialize, Serializer};
 
-use super::{ErrorAnswer, History, Op, Origin, Outcome, Record, Request, Response};
+use super::{History, Op, Origin, Outcome, Record, Request, Response, RpcError};
 
 /// The number of records between two `called_before_ns` lines.
 const WATERMARK_INTERVAL: usize = 4_096;
@@ -131,7 +131,7 @@ impl Serialize for Request {
 
 #[derive(Serialize)]
 struct ErrorWire<'a> {
-    error: &'a ErrorAnswer,
+    error: &'a RpcError,
 }
 
 impl Serialize for Response {

@@ -24,7 +24,7 @@ use crate::history::{
 };
 use crate::linearizability::observations::{self, Observation};
 use crate::linearizability::ops::Ops;
-use crate::linearizability::{JudgedRange, MismatchedField};
+use crate::linearizability::{CheckedRange, MismatchedField};
 use crate::model::Store;
 use crate::streams::{Streams, Watcher, streams};
 
@@ -72,7 +72,7 @@ pub(crate) fn past<'a>(records: impl Iterator<Item = &'a Record> + Clone) -> Opt
 /// Infers the initial store. Returns `None` if nothing indicates writes before the history began.
 pub(super) fn infer(history: &History) -> Option<(Store, InferredStore)> {
     let base = past(history.records.iter())?;
-    let Ok(ops) = Ops::new(history, &[], &JudgedRange::whole(base)) else {
+    let Ok(ops) = Ops::new(history, &[], &CheckedRange::whole(base)) else {
         return Some((Store::starting_at(base, &[]), InferredStore::default()));
     };
     let mut keys: BTreeMap<&Blob, KeyEvidence<'_>> = BTreeMap::new();

@@ -1,14 +1,14 @@
 //! Checks each lease's lifecycle: its grants, puts, renewals and end must be consistent.
 
-use super::before::Over;
+use super::collect::{Leases, revision};
 use super::describe::{asked, at, not_yet, too_early};
-use super::gather::{Leases, revision};
-use super::life::{Lease, promised};
+use super::lifecycle::{Lease, promised};
+use super::prior_state::LeaseEnd;
 use super::renewal_header::not_after_revocation;
 use super::violation::{Checked, wrong};
+use crate::display;
 use crate::history::{Outcome, Record};
 use crate::verdict::Verdict;
-use crate::words;
 
 /// Runs the lease checks and returns the first definite violation, if any.
 pub(crate) fn leases<'a>(
@@ -20,7 +20,7 @@ pub(crate) fn leases<'a>(
     let found = leases.all.iter().try_for_each(|(id, lease)| check.lease(*id, lease));
     let mut ripe = records.clone().filter(|record| leases.has_settled(record));
     let found = found.and_then(|()| ripe.try_for_each(|record| check.record(record)));
-    match found.and_then(|()| super::live::live(records, leases, tolerance_ns)) {
+    match found.and_then(|()| super::liveness::live(records, leases, tolerance_ns)) {
         Ok(()) => Verdict::Legal,
         Err(violation) => Verdict::Broken(violation),
     }
@@ -62,10 +62,10 @@ impl Check<'_, '_> {
         {
             let what = format!(
                 "{} {}, although {} had already ended lease {id} ({}); it was granted only once, by {}",
-                words::describe(second),
+                display::describe(second),
                 at(second),
-                words::describe(first),
-                words::relative(first, second),
+                display::describe(first),
+                display::relative(first, second),
                 asked(grant)
             );
             return wrong(what, &[second, first, grant]);
@@ -111,7 +111,7 @@ impl Check<'_, '_> {
     }
 
     /// Checks that an ended lease was not used afterwards unless it was granted again, and did not expire early.
-    fn used_over(&self, id: i64, lease: &Lease<'_>, over: Over) -> Checked {
+    fn used_over(&self, id: i64, lease: &Lease<'_>, over: LeaseEnd) -> Checked {
         let again = lease.grants.first().map_or(u64::MAX, |grant| grant.call_ns);
         let before = |record: &&Record| record.return_ns.is_some_and(|at| at < again);
         let puts = lease.puts.iter().map(|(_, put)| *put);
@@ -141,10 +141,10 @@ impl Check<'_, '_> {
                 let what = format!(
                     "{} was acknowledged at revision {made}, but {} had already ended lease {id} \
                      at revision {} ({})",
-                    words::describe(put),
-                    words::describe(end),
+                    display::describe(put),
+                    display::describe(end),
                     revision(end),
-                    words::relative(end, put)
+                    display::relative(end, put)
                 );
                 return wrong(what, &[put, end]);
             }
@@ -160,10 +160,10 @@ impl Check<'_, '_> {
             if let (Some(_), Some(end)) = (lease.grant_for(record), before.next()) {
                 let what = format!(
                     "{} {} with a TTL of {ttl} s, but {} had already ended the lease ({})",
-                    words::describe(record),
+                    display::describe(record),
                     at(record),
-                    words::describe(end),
-                    words::relative(end, record)
+                    display::describe(end),
+                    display::relative(end, record)
                 );
                 return wrong(what, &[record, end]);
             }
@@ -203,21 +203,21 @@ impl Check<'_, '_> {
         let what = format!(
             "{} {}, although {} also succeeded ({}) and lease {id} cannot have ended in \
              between: {life}",
-            words::describe(again),
+            display::describe(again),
             at(again),
-            words::describe(first),
-            words::relative(first, again)
+            display::describe(first),
+            display::relative(first, again)
         );
         wrong(what, &[again, first])
     }
 }
 
 /// Reports a lease that was used after it ended.
-fn not_over(id: i64, record: &Record, over: Over) -> Checked {
+fn not_over(id: i64, record: &Record, over: LeaseEnd) -> Checked {
     let how = if over.by.is_some() { "had expired" } else { "had been revoked" };
     let what = format!(
         "{} {} successfully, but lease {id} {how} by revision {}",
-        words::describe(record),
+        display::describe(record),
         at(record),
         over.revision
     );

@@ -2,19 +2,19 @@
 
 use std::fmt::Write as _;
 
-use super::gather::revision;
-use super::life::{Expiry, Lease, granted};
+use super::collect::revision;
+use super::lifecycle::{Expiry, Lease, granted};
+use crate::display;
 use crate::history::{Outcome, Record};
-use crate::words;
 
 /// Formats a request with its call time: `renewal of lease 7 by c1 at 0.100000 s`.
 pub(super) fn asked(record: &Record) -> String {
-    format!("{} at {}", words::describe(record), words::time(record.call_ns))
+    format!("{} at {}", display::describe(record), display::time(record.call_ns))
 }
 
 /// Formats a record's return time: `completed at 0.120000 s`.
 pub(crate) fn at(record: &Record) -> String {
-    format!("completed at {}", words::time(record.return_ns.unwrap_or(record.call_ns)))
+    format!("completed at {}", display::time(record.return_ns.unwrap_or(record.call_ns)))
 }
 
 impl<'a> Lease<'a> {
@@ -27,7 +27,7 @@ impl<'a> Lease<'a> {
             None => "the history does not contain the lease's grant".to_owned(),
         };
         if let Some(end) = self.revoked() {
-            let _ = write!(text, " and revoked by {} ({})", words::who(end.process), at(end));
+            let _ = write!(text, " and revoked by {} ({})", display::who(end.process), at(end));
             told.push(end);
             return (text, told);
         }
@@ -36,7 +36,7 @@ impl<'a> Lease<'a> {
         };
         let renewal = self.renewals.iter().find(|(renewal, _)| renewal.id == since.id);
         if let Some((renewal, ttl)) = renewal {
-            let (who, when) = (words::who(renewal.process), words::time(renewal.call_ns));
+            let (who, when) = (display::who(renewal.process), display::time(renewal.call_ns));
             let _ = write!(text, " and last renewed by {who} for {ttl} s at {when};");
             told.push(renewal);
         } else {
@@ -44,16 +44,16 @@ impl<'a> Lease<'a> {
         }
         text += " counting from that call";
         if tolerance_ns > 0 {
-            let _ = write!(text, ", minus {} of clock tolerance", words::duration(tolerance_ns));
+            let _ = write!(text, ", minus {} of clock tolerance", display::duration(tolerance_ns));
         }
-        let _ = write!(text, ", its earliest legal expiry is {}", words::time(end));
+        let _ = write!(text, ", its earliest legal expiry is {}", display::time(end));
         (text, told)
     }
 }
 
 /// Formats a grant: `the lease was granted to c1 for 5 s at 0.100000 s`.
 fn granting(grant: &Record) -> String {
-    let (who, when) = (words::who(grant.process), words::time(grant.call_ns));
+    let (who, when) = (display::who(grant.process), display::time(grant.call_ns));
     match (granted(grant), grant.outcome) {
         (0, _) => format!("the lease was granted to {who} at {when} (TTL not recorded)"),
         (ttl, Outcome::Ok) => format!("the lease was granted to {who} for {ttl} s at {when}"),
@@ -76,10 +76,10 @@ pub(super) fn not_yet(early: &Record, grant: &Record) -> String {
     };
     format!(
         "{} {}{from}, but the lease did not exist yet: {} happened later{to} ({})",
-        words::describe(early),
+        display::describe(early),
         at(early),
-        words::describe(grant),
-        words::relative(grant, early)
+        display::describe(grant),
+        display::relative(grant, early)
     )
 }
 
@@ -92,8 +92,8 @@ pub(super) fn too_early(put: &Record, made: i64, grant: &Record) -> String {
     };
     format!(
         "{} was acknowledged at revision {made}, but the lease did not exist yet: {}{granted} ({})",
-        words::describe(put),
-        words::describe(grant),
-        words::relative(grant, put)
+        display::describe(put),
+        display::describe(grant),
+        display::relative(grant, put)
     )
 }

@@ -25,25 +25,25 @@
 //! granted more than once. Each grant of such an id starts a new **incarnation**. A response has **settled** once
 //! every operation called before it returned has been read; only settled responses are used as evidence.
 
-mod answers;
-mod before;
 mod check;
+mod collect;
 mod describe;
-mod ends;
-mod gather;
-mod life;
-mod live;
+mod expiries;
+mod lifecycle;
+mod liveness;
+mod prior_state;
 mod renewal_header;
+mod responses;
 mod violation;
 
-pub(crate) use answers::{NOT_FOUND, named};
-pub(crate) use before::{Before, Over};
 pub(crate) use check::leases;
+pub(crate) use collect::{Leases, revision};
 pub(crate) use describe::at;
-pub(crate) use ends::Ends;
-pub(crate) use gather::{Leases, revision};
-pub(crate) use life::{Expiry, Lease, granted};
+pub(crate) use expiries::Ends;
+pub(crate) use lifecycle::{Expiry, Lease, granted};
+pub(crate) use prior_state::{Before, LeaseEnd};
 pub(crate) use renewal_header::renewed_at_revocation;
+pub(crate) use responses::{NOT_FOUND, named};
 
 /// The checker's name.
 pub(crate) const LEASE: &str = "lease";

@@ -7,14 +7,14 @@
 //! # Source
 //! etcd `v3rpc/lease.go`, `leaseKeepAlive`: the header is filled in before the renewal.
 
+use super::collect::{Leases, revision};
 use super::describe::at;
-use super::gather::{Leases, revision};
-use super::life::Lease;
+use super::lifecycle::Lease;
 use super::violation::{Checked, wrong};
+use crate::display;
 use crate::history::{Blob, Outcome, PlainOp, Record};
 use crate::model::{Span, Store};
 use crate::verdict::Verdict;
-use crate::words;
 
 /// Checks that no successful renewal returns a higher revision than the lease's revocation.
 pub(super) fn not_after_revocation(lease: &Lease<'_>) -> Checked {
@@ -70,10 +70,10 @@ fn may_write(record: &Record, key: &Blob) -> bool {
 fn too_new(renewal: &Record, end: &Record) -> Checked {
     let what = format!(
         "{} {} with revision {}, but {} had already ended the lease at revision {}",
-        words::describe(renewal),
+        display::describe(renewal),
         at(renewal),
         revision(renewal),
-        words::describe(end),
+        display::describe(end),
         revision(end)
     );
     wrong(what, &[renewal, end])

@@ -35,7 +35,7 @@
 //! later hole.
 //!
 //! `replay` runs a backtracking search over the holes only. At each hole it opens a `choice_point`
-//! with the candidates that `answer_evidence` and `watch_evidence` allow. If there is no evidence,
+//! with the candidates that `response_evidence` and `watch_evidence` allow. If there is no evidence,
 //! `candidates` ranks all writes that were called in time. `feasibility` checks that enough holes
 //! remain for the writes that are known to have taken effect. After a contradiction, `conflict_set`
 //! finds the choice points that caused it, and the search backjumps to the latest of them. If it
@@ -54,27 +54,27 @@
 //!
 //! `follow` checks a history one window of revisions at a time, while the history is being written. It
 //! needs to know which other writes could have filled each hole, and which writes remain available for
-//! later windows. The code that only `follow` needs is in `followed`.
+//! later windows. The code that only `follow` needs is in `follow_support`.
 
-mod answer_evidence;
 mod by_revision;
-pub(crate) mod followed;
+mod checked_range;
+pub(crate) mod follow_support;
 mod indeterminate;
-mod judged_range;
 mod key_fit;
 mod key_timeline;
+mod messages;
 mod neighbours;
 pub(crate) mod observations;
 mod omissions;
 pub(crate) mod ops;
 mod order;
 pub(crate) mod real_time;
-mod reasons;
 mod replay;
+mod response_evidence;
 mod unplaced;
 mod watch_evidence;
 
-pub(crate) use judged_range::{Bounds, JudgedRange};
+pub(crate) use checked_range::{Bounds, CheckedRange};
 pub(crate) use order::{MismatchedField, Ordered, order};
 pub(crate) use replay::Placement;
 pub(crate) use watch_evidence::{kind_of, local_answer, place_of, wrong_creation};

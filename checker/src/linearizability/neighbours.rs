@@ -4,8 +4,8 @@
 use std::fmt::Write as _;
 
 use super::ops::Ops;
+use crate::display;
 use crate::history::Record;
-use crate::words;
 
 /// Returns the operation that is last in revision order among those that returned before `record` was called.
 pub(crate) fn before<'a>(ops: &Ops<'a>, record: &Record) -> Option<(i64, &'a Record)> {
@@ -50,21 +50,21 @@ pub(crate) fn with_neighbours(
 ) -> (String, Vec<u64>) {
     let mut evidence = vec![record.id];
     if let Some((slot, other)) = before(ops, record).filter(|_| sides.before) {
-        let gap = words::duration(record.call_ns - other.return_ns.unwrap_or(record.call_ns));
+        let gap = display::duration(record.call_ns - other.return_ns.unwrap_or(record.call_ns));
         let _ = write!(
             reason,
             "; {} had returned revision {}, {gap} before it was called",
-            words::describe(other),
+            display::describe(other),
             slot / 2
         );
         evidence.push(other.id);
     }
     if let Some((slot, other)) = after(ops, record).filter(|_| sides.after) {
-        let gap = words::duration(other.call_ns - record.return_ns.unwrap_or(other.call_ns));
+        let gap = display::duration(other.call_ns - record.return_ns.unwrap_or(other.call_ns));
         let _ = write!(
             reason,
             "; {} was called {gap} after it returned, and returned revision {}",
-            words::describe(other),
+            display::describe(other),
             slot / 2
         );
         evidence.push(other.id);

@@ -2,7 +2,7 @@
 
 use super::ops::Ops;
 use crate::history::{
-    Blob, DeleteRangeRequest, DeleteRangeResponse, EventType, KeyValue, PlainAnswer, PlainOp,
+    Blob, DeleteRangeRequest, DeleteRangeResponse, EventType, KeyValue, PlainOp, PlainResponse,
     RangeRequest, RangeResponse, Record, Request, Response, ResponseOp, TxnRequest, TxnResponse,
 };
 
@@ -158,9 +158,9 @@ pub(crate) fn shown_at(record: &Record, revision: i64) -> Option<&KeyValue> {
 
 fn inside(txn: &TxnResponse, revision: i64) -> Option<&KeyValue> {
     txn.answers().find_map(|answer| match answer {
-        PlainAnswer::Range(range) => range.kvs.iter().find(|kv| kv.mod_revision == revision),
-        PlainAnswer::Put(put) => put.prev_kv.as_ref().filter(|kv| kv.mod_revision == revision),
-        PlainAnswer::DeleteRange(delete) => {
+        PlainResponse::Range(range) => range.kvs.iter().find(|kv| kv.mod_revision == revision),
+        PlainResponse::Put(put) => put.prev_kv.as_ref().filter(|kv| kv.mod_revision == revision),
+        PlainResponse::DeleteRange(delete) => {
             delete.prev_kvs.iter().find(|kv| kv.mod_revision == revision)
         }
     })

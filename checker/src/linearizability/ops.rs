@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 
 use crate::anomaly::{LOST_WRITE, PHANTOM_WRITE, WRONG_RESPONSE};
+use crate::display;
 use crate::history::{
-    Blob, History, Record, Recorded, Request, Response, Role, is_revocation, role,
+    Blob, History, Record, RecordedFields, Request, Response, Role, is_revocation, role,
 };
 use crate::model::Store;
 use crate::verdict::{LINEARIZABILITY, Verdict, Violation};
-use crate::words;
 
 use super::by_revision::ByRevision;
-use super::followed::ambiguity::AmbiguousRevision;
-use super::judged_range::JudgedRange;
+use super::checked_range::CheckedRange;
+use super::follow_support::ambiguity::AmbiguousRevision;
 
 /// The operations of a history, grouped by role. Each is identified by its *place*, its index in `records`.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub(crate) struct Ops<'a> {
     /// For each lease that may be revoked or expire: the keys attached to it in the initial store.
     pub(crate) attached: Option<&'a BTreeMap<i64, Vec<Blob>>>,
     /// Which response fields the history records.
-    pub(crate) recorded: Recorded,
+    pub(crate) recorded: RecordedFields,
     /// The revision of the store before the first operation.
     pub(crate) base: i64,
     /// At index i: the acknowledged write that produced revision `base + 1 + i`, if any.
@@ -72,7 +72,7 @@ impl<'a> Ops<'a> {
     pub(crate) fn new(
         history: &'a History,
         ends: &'a [Record],
-        judged_range: &JudgedRange,
+        judged_range: &CheckedRange,
     ) -> Result<Self, Verdict> {
         let records = &history.records[..];
         let mut ops = Ops {
@@ -80,7 +80,7 @@ impl<'a> Ops<'a> {
             ends,
             lives: BTreeMap::new(),
             attached: None,
-            recorded: Recorded::of(&history.origin),
+            recorded: RecordedFields::of(&history.origin),
             base: judged_range.base,
             mutators: Vec::new(),
             observers: ByRevision::default(),
@@ -179,7 +179,7 @@ impl<'a> Ops<'a> {
             let reason = format!(
                 "{} {as_what} revision {revision}, but {store} at revision {base} and the first \
                  write produces revision {}",
-                words::describe(record),
+                display::describe(record),
                 base + 1
             );
             return Err(broken(WRONG_RESPONSE, reason, vec![record.id], revision));
@@ -221,9 +221,9 @@ impl<'a> Ops<'a> {
         let (a, b) = (self.record(a), self.record(b));
         let reason = format!(
             "two writes claim revision {revision}: {} and {}, {}",
-            words::describe(a),
-            words::describe(b),
-            words::relative(b, a)
+            display::describe(a),
+            display::describe(b),
+            display::relative(b, a)
         );
         broken(LOST_WRITE, reason, vec![a.id, b.id], revision)
     }
@@ -254,7 +254,7 @@ impl<'a> Ops<'a> {
         if let Some((revision, place)) = witness.copied().or_else(compacted) {
             let record = self.record(place);
             let shows = if self.compactions.contains(&place) { "shows" } else { "returned" };
-            by = format!(" ({} {shows} revision {revision})", words::describe(record));
+            by = format!(" ({} {shows} revision {revision})", display::describe(record));
             evidence.push(record.id);
         }
         let reason = format!(
@@ -269,7 +269,7 @@ impl<'a> Ops<'a> {
 fn no_revision(record: &Record) -> Verdict {
     let reason = format!(
         "{} returned no header, so its position in the order of writes is unknown",
-        words::describe(record)
+        display::describe(record)
     );
     Verdict::unknown(LINEARIZABILITY, reason, vec![record.id])
 }

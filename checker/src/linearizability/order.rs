@@ -1,13 +1,13 @@
 //! Searches for a linearization: first one that also fits the watch events and serializable reads,
 //! then, if that fails, one that fits the linearizable responses alone.
 
-use super::answer_evidence::{EvidenceSource, ResponseEvidence};
+use super::checked_range::{Bounds, CheckedRange};
 use super::indeterminate::IndeterminateWrites;
-use super::judged_range::{Bounds, JudgedRange};
+use super::messages::{self, Explanation};
 use super::observations::{self, Observation};
 use super::ops::Ops;
-use super::reasons::{self, Explanation};
 use super::replay::{Cause, Ending, Failure, Input, Placement, Replay};
+use super::response_evidence::{EvidenceSource, ResponseEvidence};
 use super::watch_evidence::WatchEvidence;
 use super::{omissions, real_time, unplaced};
 use crate::budget::Budget;
@@ -90,7 +90,7 @@ pub(crate) fn order(
     ops: &Ops<'_>,
     streams: &Streams<'_>,
     store: Store,
-    judged_range: &JudgedRange,
+    judged_range: &CheckedRange,
     budget: impl Into<Budget>,
 ) -> Ordered {
     let budget = budget.into();
@@ -129,11 +129,11 @@ fn replayed(
         return match Replay::new(answers, store, budget).run() {
             Ending::Placed(placement) => Ordered::placed(placement, 0),
             Ending::Refuted(failure, steps, store) => {
-                let verdict = reasons::refuted(ops, indeterminate, &failure);
+                let verdict = messages::refuted(ops, indeterminate, &failure);
                 Ordered::end(verdict, steps, store).about(&failure)
             }
             Ending::Exhausted(failure, steps, store) => {
-                Ordered::end(reasons::open(ops, &failure, steps), steps, store)
+                Ordered::end(messages::open(ops, &failure, steps), steps, store)
             }
         };
     }
@@ -210,17 +210,17 @@ fn combine_results(
 ) -> Ordered {
     match (with, without) {
         (_, Ending::Refuted(failure, steps, store)) => {
-            let verdict = reasons::refuted(ops, indeterminate, &failure);
+            let verdict = messages::refuted(ops, indeterminate, &failure);
             Ordered::end(verdict, steps, store).about(&failure)
         }
         (FullReplayFailure::Exhausted(failure, spent), Ending::Placed(placement)) => {
             let mut ordered = Ordered::placed(placement, spent);
-            ordered.inconclusive = Some(reasons::inconclusive(ops, &failure, spent));
+            ordered.inconclusive = Some(messages::inconclusive(ops, &failure, spent));
             ordered
         }
         (with, Ending::Placed(placement)) => {
             let (reason, spent) = if let FullReplayFailure::Refuted(failure, spent) = with {
-                (reasons::contradicted_evidence(ops, &failure), spent)
+                (messages::contradicted_evidence(ops, &failure), spent)
             } else {
                 let reason = "a watch event or a serializable read reports a revision that the store \
                               cannot have reached";
@@ -233,10 +233,10 @@ fn combine_results(
         (FullReplayFailure::Refuted(failure, spent), Ending::Exhausted(_, steps, store)) => {
             // No order fits all evidence, and the search over the responses alone gave up. It is a violation
             // either way: the responses contradict each other, or the watch events contradict them.
-            Ordered::end(reasons::refuted(ops, indeterminate, &failure), spent + steps, store)
+            Ordered::end(messages::refuted(ops, indeterminate, &failure), spent + steps, store)
         }
         (_, Ending::Exhausted(failure, steps, store)) => {
-            Ordered::end(reasons::open(ops, &failure, steps), steps, store)
+            Ordered::end(messages::open(ops, &failure, steps), steps, store)
         }
     }
 }

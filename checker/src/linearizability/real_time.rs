@@ -2,9 +2,9 @@
 
 use super::ops::{Ops, broken};
 use crate::anomaly::{REORDERED_WRITES, STALE_READ};
+use crate::display;
 use crate::history::Record;
 use crate::verdict::Verdict;
-use crate::words;
 
 /// A record index and the operation's slot (its position in revision order).
 #[derive(Clone, Copy)]
@@ -55,20 +55,20 @@ pub(crate) struct Slotted<'a> {
 pub(crate) fn violation(earlier: Slotted<'_>, later: Slotted<'_>) -> Verdict {
     let (a, b) = (earlier.record, later.record);
     let (earlier, later) = (earlier.slot, later.slot);
-    let gap = words::duration(b.call_ns - a.return_ns.unwrap_or(b.call_ns));
+    let gap = display::duration(b.call_ns - a.return_ns.unwrap_or(b.call_ns));
     let (was, is) = (earlier / 2, later / 2);
     let reason = if later % 2 == 1 {
         format!(
             "{} began {gap} after {} {}, but returned revision {is}",
-            words::describe(b),
-            words::describe(a),
+            display::describe(b),
+            display::describe(a),
             answered(earlier, was),
         )
     } else {
         format!(
             "{} began {gap} after {} {}, but produced {} revision {is}",
-            words::describe(b),
-            words::describe(a),
+            display::describe(b),
+            display::describe(a),
             answered(earlier, was),
             if was == is { "the same" } else { "the earlier" },
         )

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use super::by_revision::ByRevision;
 use super::ops::Ops;
-use crate::history::{Event, EventType, KeyValue, Record, Recorded, Request, Response};
+use crate::display;
+use crate::history::{Event, EventType, KeyValue, Record, RecordedFields, Request, Response};
 use crate::model::{Change, Mismatch, Scope, Store, View, differ};
 use crate::streams::{Streams, Watcher};
-use crate::words;
 
 /// One event that a watcher received.
 #[derive(Clone, Copy, Debug)]
@@ -93,7 +93,7 @@ impl<'a, 'b> WatchEvidence<'a, 'b> {
     /// unclaimed (`hole`), its write is only a candidate, and a missing event also rules it out.
     pub(crate) fn agree(
         &self,
-        recorded: Recorded,
+        recorded: RecordedFields,
         store: &Store,
         revision: i64,
         hole: bool,
@@ -134,7 +134,7 @@ impl<'a, 'b> WatchEvidence<'a, 'b> {
             }) {
                 let mismatch = Mismatch {
                     field: "events".to_owned(),
-                    expected: format!("the event for {}", words::short(change.key)).into(),
+                    expected: format!("the event for {}", display::short(change.key)).into(),
                     got: "".into(),
                     scope: Scope::Key(change.key.clone()),
                 };
@@ -158,7 +158,7 @@ pub(crate) fn place_of(changes: &[Change<'_>], from: usize, event: &Event) -> Op
 fn one_watcher<'a>(
     changes: &[Change<'_>],
     received: &[(i64, ReceivedEvent<'a>)],
-    recorded: Recorded,
+    recorded: RecordedFields,
     ordered: bool,
 ) -> Result<(), EventMismatch<'a>> {
     let mut last = None;
@@ -178,7 +178,7 @@ fn one_watcher<'a>(
             return Err(denied(wrong(
                 event,
                 "events",
-                format!("that revision changed the key before {}", words::short(key)),
+                format!("that revision changed the key before {}", display::short(key)),
             )));
         }
         same_event(&changes[at], event, recorded).map_err(denied)?;
@@ -191,7 +191,7 @@ fn wrong(event: &Event, field: &str, expected: String) -> Mismatch {
     Mismatch {
         field: field.to_owned(),
         expected: expected.into(),
-        got: words::event(event).into(),
+        got: display::event(event).into(),
         scope: Scope::Key(event.kv.key.clone()),
     }
 }
@@ -201,12 +201,16 @@ pub(crate) fn kind_of(change: &Change<'_>) -> EventType {
 }
 
 /// Checks that `event` matches the model's `change`.
-fn same_event(change: &Change<'_>, event: &Event, recorded: Recorded) -> Result<(), Mismatch> {
+fn same_event(
+    change: &Change<'_>,
+    event: &Event,
+    recorded: RecordedFields,
+) -> Result<(), Mismatch> {
     let mut must = change.kv();
     recorded.fade_event_kv(&mut must);
     if event.kind == EventType::Put && must != event.kv {
         return Err(wrong(event, "event", {
-            let shown = [change.key, &change.now.value].map(words::short);
+            let shown = [change.key, &change.now.value].map(display::short);
             format!("that revision wrote {}={} @{}", shown[0], shown[1], must.mod_revision)
         }));
     }

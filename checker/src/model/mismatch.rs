@@ -11,16 +11,16 @@ pub struct Mismatch {
     /// The path of the field, such as `kvs[2].version`.
     pub field: String,
     /// The model's value.
-    pub expected: Told,
+    pub expected: FieldValue,
     /// The recorded value.
-    pub got: Told,
+    pub got: FieldValue,
     /// The keys whose state determines whether the response matches.
     pub scope: Scope,
 }
 
 /// A field value. It is formatted lazily, because a search discards most mismatches without reporting them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Told {
+pub enum FieldValue {
     /// A description.
     Text(Cow<'static, str>),
     /// A number.
@@ -31,13 +31,13 @@ pub enum Told {
     Key(Box<KeyValue>),
 }
 
-impl Display for Told {
+impl Display for FieldValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Told::Text(text) => f.write_str(text),
-            Told::Number(number) => write!(f, "{number}"),
-            Told::Bytes(bytes) => write!(f, "{bytes}"),
-            Told::Key(kv) => {
+            FieldValue::Text(text) => f.write_str(text),
+            FieldValue::Number(number) => write!(f, "{number}"),
+            FieldValue::Bytes(bytes) => write!(f, "{bytes}"),
+            FieldValue::Key(kv) => {
                 let quoted = if kv.value.is_empty() { "\"\"" } else { "" };
                 write!(f, "{}={quoted}{} (mod_revision {})", kv.key, kv.value, kv.mod_revision)
             }
@@ -45,45 +45,45 @@ impl Display for Told {
     }
 }
 
-impl From<&'static str> for Told {
-    fn from(text: &'static str) -> Told {
-        Told::Text(text.into())
+impl From<&'static str> for FieldValue {
+    fn from(text: &'static str) -> FieldValue {
+        FieldValue::Text(text.into())
     }
 }
 
-impl From<String> for Told {
-    fn from(text: String) -> Told {
-        Told::Text(text.into())
+impl From<String> for FieldValue {
+    fn from(text: String) -> FieldValue {
+        FieldValue::Text(text.into())
     }
 }
 
-impl From<i64> for Told {
-    fn from(number: i64) -> Told {
-        Told::Number(number)
+impl From<i64> for FieldValue {
+    fn from(number: i64) -> FieldValue {
+        FieldValue::Number(number)
     }
 }
 
-impl From<usize> for Told {
-    fn from(number: usize) -> Told {
-        Told::Number(number as i64)
+impl From<usize> for FieldValue {
+    fn from(number: usize) -> FieldValue {
+        FieldValue::Number(number as i64)
     }
 }
 
-impl From<bool> for Told {
-    fn from(is_so: bool) -> Told {
-        Told::from(if is_so { "true" } else { "false" })
+impl From<bool> for FieldValue {
+    fn from(is_so: bool) -> FieldValue {
+        FieldValue::from(if is_so { "true" } else { "false" })
     }
 }
 
-impl From<&Blob> for Told {
-    fn from(bytes: &Blob) -> Told {
-        Told::Bytes(bytes.clone())
+impl From<&Blob> for FieldValue {
+    fn from(bytes: &Blob) -> FieldValue {
+        FieldValue::Bytes(bytes.clone())
     }
 }
 
-impl From<&KeyValue> for Told {
-    fn from(kv: &KeyValue) -> Told {
-        Told::Key(Box::new(kv.clone()))
+impl From<&KeyValue> for FieldValue {
+    fn from(kv: &KeyValue) -> FieldValue {
+        FieldValue::Key(Box::new(kv.clone()))
     }
 }
 
@@ -102,10 +102,10 @@ impl Mismatch {
     /// Returns whether the response lacks an expected key or has an older version of it.
     pub(crate) fn misses_a_write(&self) -> bool {
         match (&self.expected, &self.got) {
-            (Told::Number(must), Told::Number(is)) => {
+            (FieldValue::Number(must), FieldValue::Number(is)) => {
                 self.field.ends_with("mod_revision") && is < must
             }
-            (Told::Key(_), Told::Text(_)) => true,
+            (FieldValue::Key(_), FieldValue::Text(_)) => true,
             _ => false,
         }
     }
@@ -146,7 +146,7 @@ impl Place<'_> {
         self.outer.map_or_else(|| own.clone(), |outer| outer.path(&own))
     }
 
-    pub(super) fn same<T: PartialEq + Into<Told>>(
+    pub(super) fn same<T: PartialEq + Into<FieldValue>>(
         &self,
         field: &str,
         expected: T,
@@ -162,8 +162,8 @@ impl Place<'_> {
     pub(super) fn wrong(
         &self,
         field: &str,
-        expected: impl Into<Told>,
-        got: impl Into<Told>,
+        expected: impl Into<FieldValue>,
+        got: impl Into<FieldValue>,
         scope: Scope,
     ) -> Mismatch {
         Mismatch { field: self.path(field), expected: expected.into(), got: got.into(), scope }

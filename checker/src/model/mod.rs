@@ -27,8 +27,12 @@ mod validate;
 pub use compare::differ;
 pub use execute::Refusal;
 pub(crate) use index::KeyIndex;
-pub use mismatch::{Mismatch, Scope, Told};
+pub use mismatch::{FieldValue, Mismatch, Scope};
 pub use read::{View, holds};
 pub use span::Span;
 pub use store::{Change, Store, Version};
 pub use validate::{Invalid, Validity, validate};
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::FieldValue as Told;

@@ -4,7 +4,7 @@ use super::windows::Window;
 use super::{
     ELECTIONS, Exemption, Impact, LEADER, LeaderChange, Run, ServiceCheck, ServiceFinding,
 };
-use crate::words;
+use crate::display;
 
 /// Checks that the leader does not change in a steady window, unless a fault affects the previous leader (a member in
 /// a crash loop may lead briefly). A leader that has long been healthy, together with a quorum, must keep its
@@ -32,7 +32,7 @@ pub(super) fn uncaused(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
             "m{} became leader of term {} at {}, {}: {cause}",
             change.member,
             change.term,
-            words::time(change.at_ns),
+            display::time(change.at_ns),
             window.told(change.at_ns)
         );
         let finding = ServiceFinding { reason, evidence: Vec::new(), at_ns: change.at_ns };
@@ -114,13 +114,13 @@ pub(super) fn bounded(run: &Run<'_>) -> ServiceCheck {
             reason: format!(
                 "from {}, when the {} began, there were {} leader changes within {}; only {} allowed \
                  for {} lasting {}",
-                words::time(from_ns),
+                display::time(from_ns),
                 group.first,
                 elected.len(),
-                words::duration(to_ns.min(run.end_ns) - from_ns),
+                display::duration(to_ns.min(run.end_ns) - from_ns),
                 if most == 1 { "one is".to_owned() } else { format!("{most} are") },
-                words::count(group.count as usize, "fault"),
-                words::duration(held_ns)
+                display::count(group.count as usize, "fault"),
+                display::duration(held_ns)
             ),
             evidence: Vec::new(),
             at_ns: change.at_ns,

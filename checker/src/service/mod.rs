@@ -5,21 +5,21 @@
 //! links between them ([`windows`]). A window becomes **steady** once the recovery timeout has passed. From then on,
 //! its healthy members must serve as if there had been no fault. Every exemption needs an injected cause; overload
 //! counts as a fault that affects all members. A client-side fault affects no member, and exempts only the calls and
-//! streams that it targets ([`clients`]).
+//! streams that it targets ([`client_faults`]).
 //!
 //! The checks are a pure function of records, [exemptions](Exemption), leader changes and settings, independent of the server.
 
-mod answered;
-mod broken_links;
-mod clients;
-mod crowd;
+mod backpressure;
+mod client_faults;
+mod connection_resets;
 mod elections;
 mod exemption;
 mod fault_span;
-mod local;
+mod latency;
+mod partitioned_reads;
 mod pending;
 mod recovery;
-mod stale;
+mod staleness;
 mod streams;
 mod terms;
 #[cfg(test)]
@@ -190,15 +190,15 @@ pub fn check(given: &Run<'_>) -> Availability {
     let leaders = without_obsolete(given.leaders);
     let run = &Run { leaders: &leaders, ..*given };
     let windows = windows::windows(run);
-    let mut checks = answered::checks(run, &windows);
+    let mut checks = latency::checks(run, &windows);
     checks.push(streams::check(run, &windows));
     checks.push(elections::uncaused(run, &windows));
     checks.push(elections::bounded(given));
     checks.push(recovery::check(run, &windows));
     checks.push(pending::check(run, &windows));
-    checks.push(stale::check(run, &windows));
+    checks.push(staleness::check(run, &windows));
     checks.push(terms::check(run, &windows));
-    checks.push(local::check(run, &windows));
+    checks.push(partitioned_reads::check(run, &windows));
     Availability { checks, exempt_permille: windows::exempt_permille(run, &windows) }
 }
 

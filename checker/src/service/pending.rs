@@ -2,9 +2,9 @@
 
 use super::recovery::writes;
 use super::windows::Window;
-use super::{LeaderChange, PENDING, Run, ServiceCheck, ServiceFinding, broken_links};
+use super::{LeaderChange, PENDING, Run, ServiceCheck, ServiceFinding, connection_resets};
+use crate::display;
 use crate::history::Record;
-use crate::words;
 
 /// Checks every write in flight when a leader was elected, provided that its member, the leader and a quorum had long
 /// been healthy and stayed so. Faults on other members are no exemption. Right after a partition heals, data may
@@ -27,8 +27,8 @@ pub(super) fn check(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
         let what = format!("m{member} became leader of term {term}");
         Trigger { at_ns, spell, what }.look(run, &mut check);
     }
-    broken_links::check(run, windows, &mut check);
-    super::crowd::check(run, &mut check);
+    connection_resets::check(run, windows, &mut check);
+    super::backpressure::check(run, &mut check);
     check
 }
 
@@ -95,13 +95,13 @@ impl Trigger<'_> {
         let reason = format!(
             "{} on m{}, called at {}, was still pending until {}, {} after {}; the \
              limit is {}",
-            words::describe(record),
+            display::describe(record),
             record.member,
-            words::time(record.call_ns),
-            words::time(ended_ns),
-            words::duration(ended_ns - self.at_ns),
+            display::time(record.call_ns),
+            display::time(ended_ns),
+            display::duration(ended_ns - self.at_ns),
             self.what,
-            words::duration(run.settings.pending_ns)
+            display::duration(run.settings.pending_ns)
         );
         ServiceFinding { reason, evidence: vec![record.id], at_ns: ended_ns }
     }

@@ -1,10 +1,10 @@
 //! Checks that writes succeed again soon after a quorum is restored.
 
-use super::answered::is_refusal;
+use super::latency::is_refusal;
 use super::windows::Window;
 use super::{RECOVERY, Run, ServiceCheck, ServiceFinding};
+use crate::display;
 use crate::history::{Outcome, Record, Request};
-use crate::words;
 
 /// Checks that a write succeeds within the recovery timeout of each long enough window, if clients attempt any.
 pub(super) fn check(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
@@ -55,11 +55,11 @@ fn finding(run: &Run<'_>, window: &Window, record: &Record) -> ServiceFinding {
     let reason = format!(
         "no write on a healthy member succeeded by {}, {}; one attempt was {} on m{}, \
          called at {}",
-        words::time(by_ns),
+        display::time(by_ns),
         window.told(by_ns),
-        words::describe(record),
+        display::describe(record),
         record.member,
-        words::time(record.call_ns)
+        display::time(record.call_ns)
     );
     ServiceFinding { reason, evidence: vec![record.id], at_ns: by_ns }
 }

@@ -2,8 +2,8 @@
 
 use super::windows::Window;
 use super::{Run, STREAM, ServiceCheck, ServiceFinding};
+use crate::display;
 use crate::history::{Request, Response};
-use crate::words;
 
 /// Checks every stream closure. A closure without a recorded error was initiated by the client.
 pub(super) fn check(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
@@ -29,9 +29,9 @@ pub(super) fn check(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
                 reason: format!(
                     "the watch stream of {} on m{} closed at {} with \"{}\" ({}), {}: no injected \
                      fault explains this",
-                    words::who(record.process),
+                    display::who(record.process),
                     record.member,
-                    words::time(record.call_ns),
+                    display::time(record.call_ns),
                     error.message,
                     error.code,
                     window.told(record.call_ns)

@@ -1,10 +1,10 @@
 //! Checks that, once the cluster has recovered, responses carry the leader's term or a later one.
 
-use super::answered::steady;
+use super::latency::steady;
 use super::windows::Window;
 use super::{Run, ServiceCheck, ServiceFinding, TERM};
+use crate::display;
 use crate::history::Response;
-use crate::words;
 
 /// Compares the term in each response header with the last election before the call.
 pub(super) fn check(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
@@ -20,12 +20,12 @@ pub(super) fn check(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
         check.look((said < leader.term).then(|| ServiceFinding {
             reason: format!(
                 "{} on m{}, called at {}, returned term {said}, but m{} has been leader of term {} since {}",
-                words::describe(record),
+                display::describe(record),
                 record.member,
-                words::time(record.call_ns),
+                display::time(record.call_ns),
                 leader.member,
                 leader.term,
-                words::time(leader.at_ns)
+                display::time(leader.at_ns)
             ),
             evidence: vec![record.id],
             at_ns: record.call_ns,

@@ -6,8 +6,8 @@ use expect_test::{Expect, expect};
 
 use super::*;
 use crate::history::{
-    ErrorAnswer, Header, KeyValue, OnStream, PutRequest, PutResponse, RangeRequest, RangeResponse,
-    Request, Response,
+    Header, KeyValue, OnStream, PutRequest, PutResponse, RangeRequest, RangeResponse, Request,
+    Response, RpcError,
 };
 
 const MS: u64 = 1_000_000;
@@ -61,7 +61,7 @@ impl RunBuilder {
     fn lost(&mut self, member: u64, from_ms: u64, to_ms: u64) {
         let (id, record) = self.put(member, from_ms);
         let (code, message) = ("Unavailable".to_owned(), "server stopped".to_owned());
-        self.ended(id, record.unknown(ErrorAnswer { code, message }), to_ms);
+        self.ended(id, record.unknown(RpcError { code, message }), to_ms);
     }
 
     /// Adds a put that is rejected after 1 ms.
@@ -83,7 +83,7 @@ impl RunBuilder {
     fn refused_after(&mut self, member: u64, at_ms: u64, took_ms: u64, message: &str) {
         let (id, record) = self.put(member, at_ms);
         let (code, message) = ("InvalidArgument".to_owned(), message.to_owned());
-        let refused = record.failed((at_ms + took_ms) * MS, ErrorAnswer { code, message });
+        let refused = record.failed((at_ms + took_ms) * MS, RpcError { code, message });
         self.ended(id, refused, at_ms + took_ms);
     }
 
@@ -100,7 +100,7 @@ impl RunBuilder {
     fn stream_over(&mut self, member: u64, at_ms: u64, error: Option<&str>) {
         let id = self.records.len() as u64;
         let on = OnStream { id, process: 9, member, at_ns: at_ms * MS, stream: id };
-        let error = error.map(|message| ErrorAnswer {
+        let error = error.map(|message| RpcError {
             code: "Unavailable".to_owned(),
             message: message.to_owned(),
         });
@@ -632,7 +632,7 @@ fn partitioned_member_serves_serializable_reads() {
         let range = RangeRequest { key: "a".into(), serializable: true, ..Default::default() };
         let record = Record::called(id, id, member, 30_500 * MS, Request::Range(range));
         let (code, message) = ("Unavailable".to_owned(), "etcdserver: no leader".to_owned());
-        let refused = record.failed(30_501 * MS, ErrorAnswer { code, message });
+        let refused = record.failed(30_501 * MS, RpcError { code, message });
         run.ended(id, refused, 30_501);
     };
     let mut run = healthy_run();

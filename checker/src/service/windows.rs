@@ -1,7 +1,7 @@
 //! Splits a run into windows: intervals in which the same quorum is healthy, meaning unaffected by any fault.
 
 use super::{Exemption, LeaderChange, Run};
-use crate::words;
+use crate::display;
 
 /// A bit set of members; member 1 is bit 0.
 type Members = u32;
@@ -58,7 +58,7 @@ impl Window {
 
     /// Describes a time in the window: `2.1 s after the kill of m2 began, with m1 and m3 healthy`.
     pub(super) fn told(&self, at_ns: u64) -> String {
-        let after = words::duration(at_ns.saturating_sub(self.from_ns));
+        let after = display::duration(at_ns.saturating_sub(self.from_ns));
         if self.whole {
             return format!("{after} after {}, with all members healthy", self.since);
         }

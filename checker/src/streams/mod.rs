@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use crate::display;
 use crate::history::{
     EVERY_WATCHER, Event, EventType, Op, Record, Request, Response, WatchCreateRequest,
     WatchFilter, WatchResponse,
 };
 use crate::model::Span;
 use crate::verdict::Violation;
-use crate::words;
 
 /// The name of the check on watcher creation.
 pub const CREATED: &str = "watch.created";
@@ -233,7 +233,7 @@ impl<'a> Streams<'a> {
         let Some(&watcher) = stream.live.get(&response.watch_id) else {
             let id = response.watch_id;
             if let Some(end) = stream.canceled.get(&id).copied() {
-                let gap = words::since(arrival.record, end);
+                let gap = display::since(arrival.record, end);
                 let what = format!("received a response for watcher {id} {gap} its cancellation");
                 return self.wrong(CANCELED, what, &[arrival.record, end]);
             }
@@ -269,7 +269,7 @@ impl<'a> Streams<'a> {
             let (asked, got) = (request.watch_id, response.watch_id);
             let what = format!(
                 "{} was assigned watch id {got}, but requested id {asked}",
-                words::describe(create)
+                display::describe(create)
             );
             return self.wrong(CREATED, what, &[arrival.record, create]);
         }
@@ -278,9 +278,9 @@ impl<'a> Streams<'a> {
             let (before, first) = (other.create, other.created.record);
             let what = format!(
                 "{} was assigned watch id {}, which is still in use by {}",
-                words::describe(create),
+                display::describe(create),
                 response.watch_id,
-                words::describe(before)
+                display::describe(before)
             );
             let at = [arrival.record, create, first, before];
             return self.wrong(CREATED, what, &at);
@@ -313,9 +313,9 @@ impl<'a> Streams<'a> {
         let arrived = records[0];
         let reason = format!(
             "{} of {}: at {} {what}",
-            words::request(&arrived.request).replace("response on ", ""),
-            words::who(arrived.process),
-            words::time(arrived.return_ns.unwrap_or(arrived.call_ns))
+            display::request(&arrived.request).replace("response on ", ""),
+            display::who(arrived.process),
+            display::time(arrived.return_ns.unwrap_or(arrived.call_ns))
         );
         self.wrong.push(Violation {
             checker,

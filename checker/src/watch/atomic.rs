@@ -1,12 +1,12 @@
 //! **Atomic**: all events of one revision arrive in one response, or in the fragments of one response.
 
-use super::promise::{ReceivedEvent, WatchGuarantee};
-use super::walk::{Found, WatcherCheck, shown, since};
+use super::context::{Found, WatcherCheck, shown, since};
+use super::guarantee::{ReceivedEvent, WatchGuarantee};
+use crate::display;
 use crate::history::Record;
 use crate::linearizability::kind_of;
 use crate::model::Change;
 use crate::verdict::Guarantee;
-use crate::words;
 
 const ATOMIC: &str = "watch.atomic";
 
@@ -58,6 +58,6 @@ pub(super) fn nowhere_else(
 pub(super) fn apart(change: &Change<'_>, revision: i64) -> String {
     format!(
         "the change of {} at revision {revision} was not delivered with the other events of that revision",
-        words::short(change.key)
+        display::short(change.key)
     )
 }

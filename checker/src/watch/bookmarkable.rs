@@ -1,8 +1,8 @@
 //! **Bookmarkable**: a progress notification for revision R guarantees that all events up to R were delivered before
 //! it, so no later event has revision R or lower. R is never below the watcher's start revision.
 
-use super::promise::{MissingChange, ReceivedEvent, WatchGuarantee};
-use super::walk::{Found, WatcherCheck, shown, since};
+use super::context::{Found, WatcherCheck, shown, since};
+use super::guarantee::{MissingChange, ReceivedEvent, WatchGuarantee};
 use crate::history::{EVERY_WATCHER, Record};
 use crate::streams::Arrival;
 use crate::verdict::Guarantee;

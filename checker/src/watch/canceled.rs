@@ -1,9 +1,9 @@
 //! **Canceled**: a watcher is canceled only on request, by a compaction, or by an auth error. The `streams` module
 //! checks that no response follows the cancellation.
 
+use super::context::{Found, WatcherCheck};
 use super::created::is_auth;
-use super::promise::WatchGuarantee;
-use super::walk::{Found, WatcherCheck};
+use super::guarantee::WatchGuarantee;
 use crate::streams::{Arrival, CANCELED};
 use crate::verdict::Guarantee;
 

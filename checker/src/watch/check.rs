@@ -1,10 +1,10 @@
 //! Runs every watch check on every watcher of a history.
 
 use super::compactions::compactions;
+use super::context::{Watched, WatcherCheck};
 use super::created;
-use super::live::{self, Deadlines};
-use super::reach::RevisionTimes;
-use super::walk::{Watched, WatcherCheck};
+use super::liveness::{self, Deadlines};
+use super::revision_times::RevisionTimes;
 use crate::cluster_settings::ClusterSettings;
 use crate::linearizability::Placement;
 use crate::linearizability::ops::Ops;
@@ -38,7 +38,8 @@ pub(crate) fn watches(
         let mut done = walk.alone().and_then(|()| walk.along());
         if let Some(owed) = due.of(watcher) {
             watched.due += 1;
-            done = done.and_then(|position| live::live(&walk, position, &owed).map(|()| position));
+            done =
+                done.and_then(|position| liveness::live(&walk, position, &owed).map(|()| position));
         }
         watched.wrong.extend(done.err().map(|found| *found));
     }

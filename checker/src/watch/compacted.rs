@@ -1,11 +1,11 @@
 //! **Compacted**: a watcher is canceled with the compaction revision if and only if it needs a compacted revision.
 
-use super::promise::WatchGuarantee;
-use super::walk::{Found, Position, WatcherCheck};
+use super::context::{Found, Position, WatcherCheck};
+use super::guarantee::WatchGuarantee;
+use crate::display;
 use crate::history::{Outcome, Record};
 use crate::streams::Arrival;
 use crate::verdict::Guarantee;
-use crate::words;
 
 const COMPACTED: &str = "watch.compacted";
 
@@ -40,7 +40,7 @@ pub(super) fn not_compacted(walk: &WatcherCheck<'_, '_>) -> Found {
          {} was compacted by {}; its member had applied that compaction, because it created the \
          watcher at the later revision {}",
         watcher.start,
-        words::describe(compaction.record),
+        display::describe(compaction.record),
         watcher.created.response.header.revision
     );
     let mut found = walk.wrong(COMPACTED, watcher.start, what, arrival.record);

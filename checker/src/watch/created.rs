@@ -5,12 +5,12 @@
 //! # Source
 //! etcd `mvcc/watcher.go` and `v3rpc/watch.go`, for the rejection reasons and their messages.
 
-use super::promise::WatchGuarantee;
+use super::guarantee::WatchGuarantee;
 use crate::cluster_settings::ClusterSettings;
+use crate::display;
 use crate::history::{Blob, WatchCreateRequest};
 use crate::streams::{Arrival, CREATED, Refused, Watcher};
 use crate::verdict::{Guarantee, Violation};
-use crate::words;
 
 const DUPLICATE_ID: &str = "mvcc: duplicate watch ID provided on the WatchStream";
 const EMPTY_RANGE: &str = "mvcc: watcher range is empty";
@@ -68,7 +68,7 @@ pub(super) fn refused(refused: &Refused<'_>, settings: &ClusterSettings) -> Opti
         }
         _ => format!("with \"{reason}\", a reason that etcd never gives"),
     };
-    Some(violation(create.id, *answer, format!("{} was rejected {why}", words::describe(create))))
+    Some(violation(create.id, *answer, format!("{} was rejected {why}", display::describe(create))))
 }
 
 /// Reports a watcher that was created although its key range is empty.
@@ -78,7 +78,7 @@ pub(super) fn accepted(watcher: &Watcher<'_>) -> Option<Violation> {
     }
     let reason = format!(
         "{} was created, but its range is empty: it should have been rejected with \"{EMPTY_RANGE}\"",
-        words::describe(watcher.create)
+        display::describe(watcher.create)
     );
     Some(violation(watcher.create.id, watcher.created, reason))
 }

@@ -1,8 +1,8 @@
 //! **Event**: each event matches the write that produced its revision.
 
+use super::context::{Found, WatcherCheck, difference, shown};
+use super::guarantee::{EventWithChange, WatchGuarantee};
 use super::ordered;
-use super::promise::{EventWithChange, WatchGuarantee};
-use super::walk::{Found, WatcherCheck, difference, shown};
 use crate::history::{Event, Record};
 use crate::linearizability::place_of;
 use crate::model::Change;

@@ -1,7 +1,7 @@
 //! **Fragment**: a response is fragmented only if the watcher allowed it, and its fragments arrive consecutively.
 
-use super::promise::{Group, WatchGuarantee};
-use super::walk::{Found, WatcherCheck};
+use super::context::{Found, WatcherCheck};
+use super::guarantee::{Group, WatchGuarantee};
 use crate::verdict::Guarantee;
 
 const FRAGMENT: &str = "watch.fragment";

@@ -1,12 +1,12 @@
 //! **Header**: a watch response's header revision is at least that of its events, and no higher than the store can
 //! have reached.
 
-use super::promise::{ReceivedEvent, WatchGuarantee};
-use super::walk::{Found, WatcherCheck, shown};
+use super::context::{Found, WatcherCheck, shown};
+use super::guarantee::{ReceivedEvent, WatchGuarantee};
+use crate::display;
 use crate::history::Record;
 use crate::streams::Arrival;
 use crate::verdict::Guarantee;
-use crate::words;
 
 pub(crate) const HEADER: &str = "watch.header";
 
@@ -48,9 +48,9 @@ pub(super) fn reached(walk: &WatcherCheck<'_, '_>, arrival: Arrival<'_>) -> Foun
         let what = format!(
             "received header revision {revision} {} before {} was called, although that write \
              produced revision {} and must have come first",
-            words::duration(writer.call_ns - at),
-            words::describe(writer),
-            words::revision(writer).unwrap_or(revision)
+            display::duration(writer.call_ns - at),
+            display::describe(writer),
+            display::revision(writer).unwrap_or(revision)
         );
         let evidence = vec![arrival.record.id, walk.watcher.create.id, writer.id];
         return walk.broken(HEADER, revision, what, evidence, arrival.record);

@@ -1,8 +1,8 @@
 //! **Creation**: an event's `is_create` flag, if recorded, is set exactly when the write created the key. Histories
 //! without the flag carry `create_revision` instead, which `watch.event` checks.
 
-use super::promise::{EventWithChange, WatchGuarantee};
-use super::walk::{Found, WatcherCheck, shown};
+use super::context::{Found, WatcherCheck, shown};
+use super::guarantee::{EventWithChange, WatchGuarantee};
 use crate::linearizability::wrong_creation;
 use crate::verdict::Guarantee;
 

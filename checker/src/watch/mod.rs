@@ -1,43 +1,43 @@
 //! Checks etcd's watch guarantees against the store replayed from the history's writes.
 //!
 //! Each guarantee has a file with its name, description and check functions; [`WATCH_GUARANTEES`] lists them all.
-//! Two passes run over each watcher's responses: `alone` compares the responses with each other, and `along`
+//! Two passes run over each watcher's responses: `self_consistency` compares the responses with each other, and `against_store`
 //! compares them with the replayed store. Only the first violation of each watcher is reported.
 
-mod alone;
-mod along;
-mod asked;
+mod against_store;
 mod atomic;
 mod bookmarkable;
 mod canceled;
 mod check;
 mod compacted;
 mod compactions;
+mod context;
+mod coverage;
 mod created;
 mod event;
-mod examined;
 mod fragment;
+mod guarantee;
 mod header;
+mod hooks;
 mod is_create;
-mod live;
+mod liveness;
 mod ordered;
 mod prev_kv;
-mod promise;
 mod range;
-mod reach;
 mod reliable;
 mod resumable;
+mod revision_times;
+mod self_consistency;
 mod unique;
-mod walk;
 
 pub(crate) use check::watches;
+pub(crate) use context::Watched;
+pub(crate) use coverage::examined;
 pub(crate) use event::EVENT;
-pub(crate) use examined::examined;
 pub(crate) use header::HEADER;
-pub(crate) use live::LIVE;
-pub(crate) use walk::Watched;
+pub(crate) use liveness::LIVE;
 
-use promise::WatchGuarantee;
+use guarantee::WatchGuarantee;
 
 /// All watch guarantees, in report order. Checks registered for the same hook also run in this order.
 pub(crate) const WATCH_GUARANTEES: [WatchGuarantee; 16] = [
@@ -56,5 +56,5 @@ pub(crate) const WATCH_GUARANTEES: [WatchGuarantee; 16] = [
     header::GUARANTEE,
     fragment::GUARANTEE,
     canceled::GUARANTEE,
-    live::GUARANTEE,
+    liveness::GUARANTEE,
 ];

@@ -1,13 +1,13 @@
 //! **Ordered**: events arrive in revision order and, within a revision, in the order in which they were applied.
 
-use super::promise::{ReceivedEvent, WatchGuarantee};
+use super::context::{Found, WatcherCheck, shown, since};
+use super::guarantee::{ReceivedEvent, WatchGuarantee};
 use super::unique::was_received;
-use super::walk::{Found, WatcherCheck, shown, since};
+use crate::display;
 use crate::history::{Event, Record};
 use crate::linearizability::kind_of;
 use crate::model::Change;
 use crate::verdict::Guarantee;
-use crate::words;
 
 const ORDERED: &str = "watch.ordered";
 
@@ -55,7 +55,7 @@ pub(super) fn none_skipped(
                 "received {} at revision {revision} before the change of {}, which the \
                  transaction applied first",
                 shown(event),
-                words::short(change.key)
+                display::short(change.key)
             );
             return walk.wrong(ORDERED, revision, what, record);
         }

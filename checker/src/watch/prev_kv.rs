@@ -1,7 +1,7 @@
 //! **Previous value**: an event carries the correct `prev_kv` if and only if it was requested and the key existed.
 
-use super::promise::{EventWithChange, WatchGuarantee};
-use super::walk::{Found, WatcherCheck, difference, shown};
+use super::context::{Found, WatcherCheck, difference, shown};
+use super::guarantee::{EventWithChange, WatchGuarantee};
 use crate::verdict::Guarantee;
 
 const PREV_KV: &str = "watch.prev_kv";

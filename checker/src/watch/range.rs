@@ -1,7 +1,7 @@
 //! **Range**: a watcher receives only events that match its key range and filters.
 
-use super::promise::WatchGuarantee;
-use super::walk::{Found, WatcherCheck, shown};
+use super::context::{Found, WatcherCheck, shown};
+use super::guarantee::WatchGuarantee;
 use crate::history::{Event, Record};
 use crate::verdict::Guarantee;
 

@@ -1,8 +1,8 @@
 //! **Reliable**: no event is skipped between two delivered events.
 
 use super::atomic::apart;
-use super::promise::{MissingChange, WatchGuarantee};
-use super::walk::{Found, WatcherCheck};
+use super::context::{Found, WatcherCheck};
+use super::guarantee::{MissingChange, WatchGuarantee};
 use crate::history::Record;
 use crate::model::Change;
 use crate::verdict::Guarantee;

@@ -1,7 +1,7 @@
 //! **Resumable**: a watcher's first event is the first watched change at or after its start revision.
 
-use super::promise::{MissingChange, WatchGuarantee};
-use super::walk::{Found, WatcherCheck, shown};
+use super::context::{Found, WatcherCheck, shown};
+use super::guarantee::{MissingChange, WatchGuarantee};
 use crate::history::{Event, Record};
 use crate::verdict::Guarantee;
 

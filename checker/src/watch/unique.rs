@@ -1,11 +1,11 @@
 //! **Unique**: no event is delivered twice.
 
-use super::promise::{ReceivedEvent, WatchGuarantee};
-use super::walk::{Found, WatcherCheck, shown};
+use super::context::{Found, WatcherCheck, shown};
+use super::guarantee::{ReceivedEvent, WatchGuarantee};
+use crate::display;
 use crate::history::Event;
 use crate::linearizability::kind_of;
 use crate::verdict::Guarantee;
-use crate::words;
 
 const UNIQUE: &str = "watch.unique";
 
@@ -34,7 +34,7 @@ fn unique(walk: &WatcherCheck<'_, '_>, heard: &ReceivedEvent<'_, '_>) -> Found {
     let what = format!(
         "received {} at revision {revision} a second time, {} the first",
         shown(event),
-        words::since(record, first)
+        display::since(record, first)
     );
     walk.wrong_with(UNIQUE, revision, what, &[record, first])
 }

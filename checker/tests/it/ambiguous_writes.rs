@@ -8,10 +8,10 @@ use crate::soak::{count, tally};
 use crate::world::Dice;
 use mettle_checker::follow::{FollowOptions, Follower};
 use mettle_checker::history::{
-    Blob, Compare, CompareResult, DeleteRangeRequest, ErrorAnswer, Event, EventType, Header,
-    History, LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveResponse, LeaseRequest,
+    Blob, Compare, CompareResult, DeleteRangeRequest, Event, EventType, Header, History,
+    LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveResponse, LeaseRequest,
     LeaseRevokeResponse, OnStream, Operand, Origin, PutRequest, RangeRequest, Record, Request,
-    RequestOp, Response, TxnRequest, WatchCreateRequest, WatchResponse,
+    RequestOp, Response, RpcError, TxnRequest, WatchCreateRequest, WatchResponse,
 };
 use mettle_checker::model::{Span, Store};
 use mettle_checker::{Options, Verdict, check};
@@ -338,7 +338,7 @@ impl Generator {
         );
         let id = self.id();
         let record = Record::called(id, 10_000 + id, 1, self.now, request.clone());
-        let lost = || ErrorAnswer { code: "DeadlineExceeded".to_owned(), message: String::new() };
+        let lost = || RpcError { code: "DeadlineExceeded".to_owned(), message: String::new() };
         if writes && self.dice.chance(self.lost) {
             self.records.push(record.unknown(lost()));
             let how = self.dice.below(10);
@@ -360,7 +360,7 @@ impl Generator {
             Ok(reply) => record.ok(returns, reply),
             Err(message) => {
                 let code = "NotFound".to_owned();
-                record.failed(returns, ErrorAnswer { code, message })
+                record.failed(returns, RpcError { code, message })
             }
         };
     }

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use crate::world::brute::{Server, brute, refused};
-use crate::world::damage::damage;
 use crate::world::leases::TICK_NS;
+use crate::world::mutate::damage;
 use crate::world::{Dice, Shape, legal};
 use mettle_checker::history::*;
 use mettle_checker::model::{Refusal, Store, differ, holds};
@@ -88,7 +88,7 @@ fn ends(records: &[Record]) -> Vec<Record> {
     let ends = grants.map(|(record, id, ttl)| {
         let at = record.call_ns + ttl.max(0) as u64 * 1_000_000_000 - tolerance_ns;
         let request = Request::LeaseRevoke(LeaseRequest { id });
-        let nothing = ErrorAnswer { code: String::new(), message: String::new() };
+        let nothing = RpcError { code: String::new(), message: String::new() };
         Record::called(1_000_000 + record.id, 0, 0, at, request).unknown(nothing)
     });
     ends.collect()

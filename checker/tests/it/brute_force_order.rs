@@ -2,7 +2,7 @@
 //! order that real time allows.
 
 use crate::world::brute::{Server, brute, refused};
-use crate::world::damage::damage;
+use crate::world::mutate::damage;
 use crate::world::{Dice, Shape, legal, without_headers};
 use mettle_checker::history::*;
 use mettle_checker::model::{Refusal, Store, differ};

@@ -2,8 +2,8 @@
 //! revision needs it.
 
 use mettle_checker::history::{
-    DeleteRangeRequest, ErrorAnswer, Event, EventType, Header, History, OnStream, Origin,
-    PutRequest, PutResponse, Record, Request, Response, WatchCreateRequest, WatchResponse,
+    DeleteRangeRequest, Event, EventType, Header, History, OnStream, Origin, PutRequest,
+    PutResponse, Record, Request, Response, RpcError, WatchCreateRequest, WatchResponse,
 };
 use mettle_checker::model::Store;
 use mettle_checker::{Options, Verdict, check};
@@ -37,7 +37,7 @@ fn history(of_a: usize, of_b: usize) -> History {
     deliver(&mut records, 1, Vec::new());
     for end in ["c", "a"] {
         for number in 0..EACH {
-            let lost = ErrorAnswer { code: "DeadlineExceeded".to_owned(), message: String::new() };
+            let lost = RpcError { code: "DeadlineExceeded".to_owned(), message: String::new() };
             records.push(call(&records, delete("a", &format!("{end}{number}"))).unknown(lost));
         }
     }

@@ -1,14 +1,14 @@
 //! Follow mode must reach the same verdict as the full check, however the history is split into windows.
 
 use crate::soak::{count, tally};
-use crate::world::damage::damage;
+use crate::world::mutate::damage;
 use crate::world::{Dice, Shape, legal, legal_from_start};
 use mettle_checker::follow::{FollowOptions, Follower, Progress};
 use mettle_checker::history::{
-    Blob, DeleteRangeRequest, ErrorAnswer, Event, EventType, Header, History, LeaseGrantRequest,
+    Blob, DeleteRangeRequest, Event, EventType, Header, History, LeaseGrantRequest,
     LeaseGrantResponse, LeaseRequest, LeaseRevokeResponse, LeaseStatus, Limits, OnStream, Origin,
-    Outcome, PutRequest, PutResponse, Record, Request, Response, WatchCreateRequest, WatchResponse,
-    read_stream,
+    Outcome, PutRequest, PutResponse, Record, Request, Response, RpcError, WatchCreateRequest,
+    WatchResponse, read_stream,
 };
 use mettle_checker::model::Store;
 use mettle_checker::{Contradiction, Options, Report, Verdict, assumptions, check};
@@ -332,7 +332,7 @@ impl Builder {
 
     fn lost(mut self, request: Request) -> Self {
         self.now += 1;
-        let lost = ErrorAnswer { code: "DeadlineExceeded".to_owned(), message: String::new() };
+        let lost = RpcError { code: "DeadlineExceeded".to_owned(), message: String::new() };
         let record = self.called(request).unknown(lost);
         self.history.records.push(record);
         self

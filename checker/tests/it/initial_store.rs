@@ -1,6 +1,6 @@
 //! Tests histories that start from a non-empty store.
 
-use crate::world::damage::damage;
+use crate::world::mutate::damage;
 use crate::world::{Dice, Shape, legal, legal_from_start};
 use mettle_checker::history::{History, Response};
 use mettle_checker::{Options, Verdict, assumptions, check};

@@ -1,7 +1,7 @@
 //! Tests hundreds of consecutive timed-out puts that no watcher observed, as happens under overload.
 
 use mettle_checker::history::{
-    ErrorAnswer, Header, History, Origin, PutRequest, RangeRequest, Record, Request, Response,
+    Header, History, Origin, PutRequest, RangeRequest, Record, Request, Response, RpcError,
 };
 use mettle_checker::model::Store;
 use mettle_checker::{Options, Verdict, check};
@@ -36,7 +36,7 @@ fn history(past: i64, shown: i64) -> History {
         if number < MADE {
             store.execute(&request).expect("a plain put succeeds");
         }
-        let lost = ErrorAnswer { code: "DeadlineExceeded".to_owned(), message: String::new() };
+        let lost = RpcError { code: "DeadlineExceeded".to_owned(), message: String::new() };
         records.push(call(&records, request).unknown(lost));
     }
     for (revision, shown) in [(0, 0), (past, shown)] {

@@ -1,7 +1,7 @@
 //! The evidence for a linearizability violation must be minimal: its responses contradict each other, and the history
 //! is linearizable without any one of them.
 
-use crate::world::damage::damage;
+use crate::world::mutate::damage;
 use crate::world::{Dice, Shape, legal};
 use mettle_checker::history::*;
 use mettle_checker::{Options, Verdict, Violation, check};

@@ -1,8 +1,8 @@
 //! Tests unwatched lease expiries among timed-out puts, where only a range read shows which keys are gone.
 
 use mettle_checker::history::{
-    ErrorAnswer, Field, Header, History, LeaseGrantRequest, LeaseGrantResponse, LeaseRequest,
-    Origin, PutRequest, PutResponse, RangeRequest, Record, Request, Response, SortOrder,
+    Field, Header, History, LeaseGrantRequest, LeaseGrantResponse, LeaseRequest, Origin,
+    PutRequest, PutResponse, RangeRequest, Record, Request, Response, RpcError, SortOrder,
 };
 use mettle_checker::model::Store;
 use mettle_checker::{Options, Verdict, check};
@@ -51,7 +51,7 @@ impl Recording {
     }
 
     fn lose(&mut self, request: Request) {
-        let lost = ErrorAnswer { code: "DeadlineExceeded".to_owned(), message: String::new() };
+        let lost = RpcError { code: "DeadlineExceeded".to_owned(), message: String::new() };
         self.records.push(self.call(request).unknown(lost));
     }
 

@@ -1,8 +1,8 @@
 //! When one watcher misses an event, the checker must report only that, and not the events that were delivered.
 
 use mettle_checker::history::{
-    ErrorAnswer, Event, EventType, Header, History, OnStream, Origin, PutRequest, PutResponse,
-    Record, Request, Response, WatchCreateRequest, WatchResponse,
+    Event, EventType, Header, History, OnStream, Origin, PutRequest, PutResponse, Record, Request,
+    Response, RpcError, WatchCreateRequest, WatchResponse,
 };
 use mettle_checker::model::Store;
 use mettle_checker::{Options, Verdict, check};
@@ -33,7 +33,7 @@ fn history(made: [&str; 2]) -> History {
         deliver(&mut records, stream, 1, Vec::new());
     }
     for (id, value) in (5..).zip(["a", "b", "c"]) {
-        let lost = ErrorAnswer { code: "DeadlineExceeded".to_owned(), message: String::new() };
+        let lost = RpcError { code: "DeadlineExceeded".to_owned(), message: String::new() };
         records.push(Record::called(id, id, 1, 10 * id, put(value)).unknown(lost));
     }
     let answer = Response::Put(PutResponse { header: Some(header(4)), prev_kv: None });

@@ -2,9 +2,9 @@
 
 use mettle_checker::follow::{FollowOptions, Follower};
 use mettle_checker::history::{
-    DeleteRangeRequest, DeleteRangeResponse, ErrorAnswer, Header, History, LeaseGrantRequest,
+    DeleteRangeRequest, DeleteRangeResponse, Header, History, LeaseGrantRequest,
     LeaseGrantResponse, LeaseKeepAliveResponse, LeaseRequest, LeaseRevokeResponse, Origin,
-    PutRequest, PutResponse, Record, Request, Response,
+    PutRequest, PutResponse, Record, Request, Response, RpcError,
 };
 use mettle_checker::{Options, Verdict, check};
 
@@ -89,7 +89,7 @@ fn a_renewal_may_share_the_revision_of_a_revocation_without_keys() {
     let header = Some(header(3));
     let deleted = DeleteRangeResponse { header, deleted: 1, ..DeleteRangeResponse::default() };
     let deleted = delete(30).ok(35, Response::DeleteRange(deleted));
-    let lost = delete(30).unknown(ErrorAnswer { code: String::new(), message: String::new() });
+    let lost = delete(30).unknown(RpcError { code: String::new(), message: String::new() });
     for deletion in [deleted, lost] {
         assert!(!is_broken(vec![deletion, renew(58, 3), revoke(40, 3)]));
     }

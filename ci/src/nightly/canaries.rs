@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 use super::clock::Clock;
 use super::record::Canary;
-use super::{screen, steps};
+use super::{steps, terminal};
 
 /// The minimum number of canaries in a nightly run.
 const MIN_CANARIES: usize = 10;
@@ -47,7 +47,7 @@ pub(super) fn run(root: &Path, seed: &str, clock: &Clock) -> Vec<Canary> {
         if canaries.len() >= MIN_CANARIES && clock.share() > TIME_FRACTION {
             break;
         }
-        screen::progress(&format!("planted bugs: {} done, now {bug}", canaries.len()));
+        terminal::progress(&format!("planted bugs: {} done, now {bug}", canaries.len()));
         canaries.push(run_canary(root, bug));
     }
     canaries

@@ -1,6 +1,6 @@
 //! Groups a sweep's failures by check and message, merging buckets that differ only in their faults.
 
-use mettle_checker::words::count;
+use mettle_checker::display::count;
 use mettle_scenarios::checks;
 use serde::{Deserialize, Serialize};
 

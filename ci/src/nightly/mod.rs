@@ -18,9 +18,9 @@ mod junit;
 mod page;
 mod plans;
 mod record;
-mod screen;
 mod steps;
 mod sweep;
+mod terminal;
 
 use std::path::Path;
 
@@ -75,7 +75,7 @@ pub(crate) fn run(root: &Path, args: &NightlyArgs) -> bool {
     match made {
         Ok(nightly) => nightly.is_green(),
         Err(error) => {
-            screen::warn(&format!("nightly: {error}"));
+            terminal::warn(&format!("nightly: {error}"));
             false
         }
     }
@@ -108,7 +108,7 @@ fn make(root: &Path, args: &NightlyArgs) -> Result<NightlyRun, String> {
     nightly.error = parts(root, is_first && args.hours >= SLOW_TIER_HOURS, &mut nightly).err();
     nightly.is_unfinished = false;
     let written = files::write(&directory, &mut nightly);
-    screen::summary(&nightly);
+    terminal::summary(&nightly);
     written.map(|()| nightly)
 }
 
@@ -119,7 +119,7 @@ fn parts(root: &Path, runs_slow_tier: bool, nightly: &mut NightlyRun) -> Result<
         nightly.slow_tier = steps::slow_tier(root);
     }
     let clock = Clock::start(nightly.hours);
-    screen::say(&nightly.title());
+    terminal::say(&nightly.title());
     nightly.plans = plans::run(root);
     nightly.processes = steps::processes(root, with_processes);
     nightly.canaries = canaries::run(root, &nightly.seed_base, &clock);

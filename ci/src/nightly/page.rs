@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::Path;
 
-use mettle_checker::words::xml as escaped;
+use mettle_checker::display::xml as escaped;
 
 use super::groups::Group;
 use super::record::{NightlyRun, Outcome, Part};

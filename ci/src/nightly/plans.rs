@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::record::{Outcome, Part};
-use super::{OUTPUT_DIR, screen, steps};
+use super::{OUTPUT_DIR, steps, terminal};
 
 /// The `cargo sim` arguments that run each planted bug's saved plan with the bug enabled and disabled.
 const PLANTED: [&str; 2] = ["planted", "--kept"];
@@ -26,7 +26,7 @@ struct Row {
 /// Runs all saved plans. Returns one result per regression plan, and one for all planted bugs together.
 pub(super) fn run(root: &Path) -> Vec<Part> {
     let mut parts = regressions(root);
-    screen::progress("saved plans of planted bugs");
+    terminal::progress("saved plans of planted bugs");
     parts.push(planted(steps::sim_output(root, &PLANTED)));
     parts
 }
@@ -39,7 +39,7 @@ fn regressions(root: &Path) -> Vec<Part> {
     names.sort();
     let count = names.len();
     let one = |(done, name): (usize, String)| {
-        screen::progress(&format!("regression plans: {done} of {count}"));
+        terminal::progress(&format!("regression plans: {done} of {count}"));
         plan(root, &name)
     };
     names.into_iter().enumerate().map(one).collect()

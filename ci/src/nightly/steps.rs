@@ -7,7 +7,7 @@ use clap::ValueEnum as _;
 use serde::de::DeserializeOwned;
 
 use super::record::{Outcome, Part};
-use super::screen;
+use super::terminal;
 use crate::all;
 use crate::cargo::cargo;
 use crate::tune::tune;
@@ -30,7 +30,7 @@ impl Sweeper {
             match tune(root) {
                 Ok(program) => return Ok(Sweeper::Program(program)),
                 Err(error) => {
-                    screen::warn(&format!(
+                    terminal::warn(&format!(
                         "nightly: using a slower simulator because `cargo ci tune` failed: {error}"
                     ));
                 }
@@ -75,10 +75,10 @@ fn builds(command: &mut Command) -> bool {
 /// Builds `cargo sim`, the simulator for the sweep, and the tests with real processes. The returned flag says whether
 /// those tests compiled.
 pub(super) fn build(root: &Path, hours: f64) -> Result<(Sweeper, bool), String> {
-    screen::say("nightly: building the simulator; the clock starts after all builds");
+    terminal::say("nightly: building the simulator; the clock starts after all builds");
     Sweeper::of_cargo(root, "sim")?;
     let sweeper = Sweeper::build(root, hours)?;
-    screen::say("nightly: building the tests with real processes (takes minutes the first time)");
+    terminal::say("nightly: building the tests with real processes (takes minutes the first time)");
     Ok((sweeper, builds(cargo(root).args(PROCESSES).args(["--no-run", "--quiet"]))))
 }
 
@@ -127,7 +127,7 @@ pub(super) fn processes(root: &Path, are_built: bool) -> Part {
         "the tests do not compile; run the command to see why".clone_into(&mut part.note);
         return part;
     }
-    screen::progress("real processes");
+    terminal::progress("real processes");
     match cargo(root).args(PROCESSES).output() {
         Ok(output) => {
             let success = output.status.success();

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use mettle_checker::changes::changes;
+use mettle_checker::display::row::of_history;
 use mettle_checker::history::History;
-use mettle_checker::words::row::of_history;
 use mettle_page::scene::{Scene, Stage};
 use mettle_page::{Fault, Finding, Meanwhile, Page};
 use mettle_scenarios::checks::id;
@@ -14,10 +14,10 @@ use serde::Serialize;
 
 use super::messages::{Messages, near};
 use crate::commands::Commands;
-use crate::guarantees::{Examined, examined};
-use crate::summary::course;
+use crate::guarantees::{CheckResult, examined};
+use crate::summary::lead_up;
 use crate::timeline::{FaultSpan, Timeline};
-use crate::verdict::{self, Moment, Verdict};
+use crate::verdict::{self, TimelineEvent, Verdict};
 
 /// The page's data other than the history and the faults. The timeline is flattened into it, so a new timeline field
 /// needs no change here.
@@ -27,10 +27,10 @@ struct Run<'a> {
     timeline: &'a Timeline,
     probes: &'a BTreeMap<String, u64>,
     /// The events that led to each check's first finding, by check name.
-    courses: BTreeMap<&'a str, Vec<Moment>>,
+    courses: BTreeMap<&'a str, Vec<TimelineEvent>>,
     traffic_end_ns: u64,
     messages: Messages<'a>,
-    guarantees: Vec<Examined<'a>>,
+    guarantees: Vec<CheckResult<'a>>,
     commands: &'a Commands,
 }
 
@@ -105,9 +105,9 @@ fn fault(span: &FaultSpan) -> Fault<'_> {
         family: DirectedTest::with_id(span.id)
             .map_or(row.map(|(family, _)| family.name), |_| Some("directed")),
         meanwhile: match row.map(|(_, kind)| kind.meanwhile) {
-            None | Some(table::Meanwhile::Running) => Meanwhile::Running,
-            Some(table::Meanwhile::Frozen) => Meanwhile::Frozen,
-            Some(table::Meanwhile::Down) => Meanwhile::Down,
+            None | Some(table::ProcessState::Running) => Meanwhile::Running,
+            Some(table::ProcessState::Frozen) => Meanwhile::Frozen,
+            Some(table::ProcessState::Down) => Meanwhile::Down,
         },
         target: &span.target,
         start: span.start_ns,
@@ -145,7 +145,7 @@ fn courses<'a>(
     verdict: &'a Verdict,
     timeline: &Timeline,
     history: &History,
-) -> BTreeMap<&'a str, Vec<Moment>> {
+) -> BTreeMap<&'a str, Vec<TimelineEvent>> {
     let with_course = |finding: &'a verdict::Finding| {
         (&*finding.checker, course(finding, timeline, &history.records))
     };

@@ -17,7 +17,7 @@ use crate::verdict::Verdict;
 
 /// A kind of result that a later command can add to an existing page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lesson {
+pub enum PageAddition {
     /// The result of `why`: when the failure became inevitable, and which faults caused it.
     Why,
     /// The result of `shrink`: the smallest run with the same failure.
@@ -36,10 +36,14 @@ pub fn page(
 }
 
 /// Returns `page` with the result of `why` or `shrink` embedded, or `None` if it is not a report page.
-pub fn learns(page: &str, lesson: Lesson, learnt: &impl Serialize) -> Option<String> {
+pub fn learns(page: &str, lesson: PageAddition, learnt: &impl Serialize) -> Option<String> {
     let place = match lesson {
-        Lesson::Why => "why",
-        Lesson::Shrunk => "shrunk",
+        PageAddition::Why => "why",
+        PageAddition::Shrunk => "shrunk",
     };
     mettle_page::filled(page, place, learnt)
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::PageAddition as Lesson;

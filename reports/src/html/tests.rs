@@ -1,11 +1,11 @@
 //! Tests that the HTML report is self-contained, embeds its data intact, and assigns clients to lanes correctly.
 
-use mettle_checker::history::{ErrorAnswer, PutRequest, Record, Request};
-use mettle_checker::words::row::{of_history, of_record};
+use mettle_checker::display::row::{of_history, of_record};
+use mettle_checker::history::{PutRequest, Record, Request, RpcError};
 use mettle_page::lanes::assign;
 use mettle_scenarios::fault::FAMILIES;
 
-use super::{Lesson, learns, page};
+use super::{PageAddition, learns, page};
 use crate::commands::Commands;
 use crate::fixture::{broken, history, plan};
 use crate::timeline::{FaultSpan, Leadership, Timeline};
@@ -92,13 +92,13 @@ fn the_data_survives_hostile_values() {
 fn later_results_are_embedded_in_the_page() {
     let page = full_page();
     assert!(page.contains("id=\"why\">null</script>"));
-    let once = learns(&page, Lesson::Why, &"</script> one").unwrap();
-    let twice = learns(&once, Lesson::Why, &"two").unwrap();
-    let both = learns(&twice, Lesson::Shrunk, &3).unwrap();
+    let once = learns(&page, PageAddition::Why, &"</script> one").unwrap();
+    let twice = learns(&once, PageAddition::Why, &"two").unwrap();
+    let both = learns(&twice, PageAddition::Shrunk, &3).unwrap();
     assert!(once.contains("id=\"why\">\"\\u003c/script> one\"</script>"));
     assert!(both.contains("id=\"why\">\"two\"</script>"));
     assert_eq!(both.replace("\"two\"", "null").replace(">3<", ">null<"), page);
-    assert_eq!(learns("no page", Lesson::Why, &1), None);
+    assert_eq!(learns("no page", PageAddition::Why, &1), None);
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn a_client_keeps_its_lane_when_an_unknown_outcome_ends_its_process() {
 #[test]
 fn processes_at_the_same_time_never_share_a_lane() {
     let put = Request::Put(PutRequest::default());
-    let lost = || ErrorAnswer { code: "Unavailable".to_owned(), message: String::new() };
+    let lost = || RpcError { code: "Unavailable".to_owned(), message: String::new() };
     let records: Vec<Record> = (0..60)
         .map(|number| {
             let call_ns = number / 3 * 10;

@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Hinders;
+use super::FaultImpact;
 use super::kind::{Family, Kind, Lasts};
 use super::{Fault, Group};
 use crate::settings::{Random, Value};
@@ -44,7 +44,7 @@ static SLOW_WATCHER: Kind = Kind {
     effect: "data was left unread",
     lasts: Lasts::Range(Draw::between(2 * SECOND, 10 * SECOND)),
     read: |_| Ok(ClientFault::SlowWatcher.into()),
-    hinders: Hinders::Streams,
+    hinders: FaultImpact::Streams,
     ..Kind::DEFAULTS
 };
 
@@ -58,7 +58,7 @@ static ABANDON: Kind = Kind {
         let period_ns = keys.draw_above_zero("period", Draw::between(SECOND / 20, SECOND / 2))?;
         Ok(ClientFault::Abandon { period_ns }.into())
     },
-    hinders: Hinders::Calls,
+    hinders: FaultImpact::Calls,
     ..Kind::DEFAULTS
 };
 
@@ -68,7 +68,7 @@ static RECONNECT_ELSEWHERE: Kind = Kind {
     effect: "a watch client disconnected",
     lasts: Lasts::Instant,
     read: |_| Ok(ClientFault::ReconnectElsewhere.into()),
-    hinders: Hinders::Streams,
+    hinders: FaultImpact::Streams,
     ..Kind::DEFAULTS
 };
 
@@ -82,7 +82,7 @@ static OVERLOAD: Kind = Kind {
         let rate = keys.count("rate", 1..=10_000, 500)?;
         Ok(ClientFault::Overload { rate, bytes: keys.count("bytes", 1..=1 << 20, 4096)? }.into())
     },
-    hinders: Hinders::EverybodySlowed,
+    hinders: FaultImpact::EverybodySlowed,
     ..Kind::DEFAULTS
 };
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Hinders;
+use super::FaultImpact;
 use super::kind::{Family, Kind, Lasts};
 use super::{Fault, Group};
 use crate::error::LoadError;
@@ -104,7 +104,7 @@ const DEFAULTS: Kind = Kind {
     effect: "the clock was off by more than a heartbeat while the member ran",
     lasts: Lasts::Range(Draw::between(2 * SECOND, 15 * SECOND)),
     // No timer depends on the wall clock.
-    hinders: Hinders::Nothing,
+    hinders: FaultImpact::Nothing,
     only_simulated: Some("real processes use the host's clock"),
     ..Kind::DEFAULTS
 };
@@ -134,7 +134,7 @@ static CLOCK_DRIFT: Kind = Kind {
         let ppm = ppm(keys, 200_000)?;
         Ok(ClockFault::ClockDrift { ppm, way: Way::read(keys)? }.into())
     },
-    hinders: Hinders::GroupSlowed,
+    hinders: FaultImpact::GroupSlowed,
     ..DEFAULTS
 };
 
@@ -176,7 +176,7 @@ static CLOCK_OF_CLIENT: Kind = Kind {
         let ppm = ppm(keys, 500_000)?;
         Ok(ClockFault::ClockOfClient { ppm, way: Way::read(keys)? }.into())
     },
-    hinders: Hinders::AllCalls,
+    hinders: FaultImpact::AllCalls,
     ..DEFAULTS
 };
 

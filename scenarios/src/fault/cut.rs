@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Hinders;
+use super::FaultImpact;
 use super::kind::{Family, Kind, Lasts, Targets};
 use super::{Fault, Group};
 use crate::settings::{Random, Value};
@@ -39,7 +39,7 @@ const DEFAULTS: Kind = Kind {
     effect: "traffic was blocked",
     targets: Targets { needs_members: 3, ..Targets::RUNNING },
     lasts: Lasts::Range(Draw::between(2 * SECOND, 10 * SECOND)),
-    hinders: Hinders::Everybody,
+    hinders: FaultImpact::Everybody,
     ..Kind::DEFAULTS
 };
 
@@ -49,7 +49,7 @@ static ISOLATE_CLIENT: Kind = Kind {
     effect: "client traffic was blocked",
     targets: Targets::RUNNING,
     read: |_| Ok(CutFault::IsolateClient.into()),
-    hinders: Hinders::Clients,
+    hinders: FaultImpact::Clients,
     ..DEFAULTS
 };
 
@@ -79,7 +79,7 @@ static FLAP: Kind = Kind {
         let default = Draw::between(100 * MILLISECOND, SECOND);
         Ok(CutFault::Flap { cut_ns, open_ns: keys.draw_above_zero("open", default)? }.into())
     },
-    hinders: Hinders::AcrossSlowed,
+    hinders: FaultImpact::AcrossSlowed,
     ..DEFAULTS
 };
 

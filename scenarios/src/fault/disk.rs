@@ -1,6 +1,6 @@
 //! Disk faults: I/O errors, lost writes, corruption and slow operations.
 
-mod rows;
+mod kinds;
 
 use serde::{Deserialize, Serialize};
 
@@ -140,18 +140,18 @@ impl FailedSync {
 pub(super) static FAMILY: Family = Family {
     name: "disk",
     kinds: &[
-        &rows::READ_ERROR,
-        &rows::WRITE_ERROR,
-        &rows::SYNC_ERROR,
-        &rows::DISK_FULL,
-        &rows::BIT_ROT,
-        &rows::BAD_SECTOR,
-        &rows::MISDIRECTED_WRITE,
-        &rows::STALE_SECTOR,
-        &rows::LYING_SYNC,
-        &rows::SLOW_DISK,
-        &rows::SLOW_SYNC,
-        &rows::STALLED_DISK,
+        &kinds::READ_ERROR,
+        &kinds::WRITE_ERROR,
+        &kinds::SYNC_ERROR,
+        &kinds::DISK_FULL,
+        &kinds::BIT_ROT,
+        &kinds::BAD_SECTOR,
+        &kinds::MISDIRECTED_WRITE,
+        &kinds::STALE_SECTOR,
+        &kinds::LYING_SYNC,
+        &kinds::SLOW_DISK,
+        &kinds::SLOW_SYNC,
+        &kinds::STALLED_DISK,
     ],
     parse: |json| serde_json::from_value(json).map(Fault::Disk),
 };
@@ -159,18 +159,18 @@ pub(super) static FAMILY: Family = Family {
 impl<T: Value> DiskFault<T> {
     pub(super) fn kind(&self) -> &'static Kind {
         match self {
-            DiskFault::ReadError { .. } => &rows::READ_ERROR,
-            DiskFault::WriteError { .. } => &rows::WRITE_ERROR,
-            DiskFault::SyncError { .. } => &rows::SYNC_ERROR,
-            DiskFault::DiskFull { .. } => &rows::DISK_FULL,
-            DiskFault::BitRot { .. } => &rows::BIT_ROT,
-            DiskFault::BadSector { .. } => &rows::BAD_SECTOR,
-            DiskFault::MisdirectedWrite { .. } => &rows::MISDIRECTED_WRITE,
-            DiskFault::StaleSector { .. } => &rows::STALE_SECTOR,
-            DiskFault::LyingSync { .. } => &rows::LYING_SYNC,
-            DiskFault::SlowDisk { .. } => &rows::SLOW_DISK,
-            DiskFault::SlowSync { .. } => &rows::SLOW_SYNC,
-            DiskFault::StalledDisk => &rows::STALLED_DISK,
+            DiskFault::ReadError { .. } => &kinds::READ_ERROR,
+            DiskFault::WriteError { .. } => &kinds::WRITE_ERROR,
+            DiskFault::SyncError { .. } => &kinds::SYNC_ERROR,
+            DiskFault::DiskFull { .. } => &kinds::DISK_FULL,
+            DiskFault::BitRot { .. } => &kinds::BIT_ROT,
+            DiskFault::BadSector { .. } => &kinds::BAD_SECTOR,
+            DiskFault::MisdirectedWrite { .. } => &kinds::MISDIRECTED_WRITE,
+            DiskFault::StaleSector { .. } => &kinds::STALE_SECTOR,
+            DiskFault::LyingSync { .. } => &kinds::LYING_SYNC,
+            DiskFault::SlowDisk { .. } => &kinds::SLOW_DISK,
+            DiskFault::SlowSync { .. } => &kinds::SLOW_SYNC,
+            DiskFault::StalledDisk => &kinds::STALLED_DISK,
         }
     }
 }

@@ -5,7 +5,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::disk::FileClass;
-use super::kind::{Family, Kind, Lasts, Meanwhile, Targets};
+use super::kind::{Family, Kind, Lasts, ProcessState, Targets};
 use super::{Fault, Group};
 use crate::settings::{Random, Value};
 use crate::time::{Draw, SECOND};
@@ -41,7 +41,7 @@ const DEFAULTS: Kind = Kind {
     effect: "the member restarted on the modified disk",
     targets: Targets { strikes_stopped: true, ..Targets::RUNNING },
     damages: true,
-    meanwhile: Meanwhile::Down,
+    meanwhile: ProcessState::Down,
     lasts: Lasts::Range(Draw::between(SECOND / 2, 5 * SECOND)),
     only_simulated: Some("real processes use the host's disk"),
     ..Kind::DEFAULTS

@@ -1,6 +1,6 @@
 //! The static description of a fault kind: its name, valid targets, parameters, default duration and impact.
 
-use super::{Fault, Group, Hinders};
+use super::{Fault, FaultImpact, Group};
 use crate::error::LoadError;
 use crate::reader::{Form, KeySpec, Keys};
 use crate::time::Draw;
@@ -32,9 +32,9 @@ pub struct Kind {
     /// Whether the fault corrupts or loses synced data. Such a fault counts against the fault budget.
     pub damages: bool,
     /// The state of the target's process while the fault is active.
-    pub meanwhile: Meanwhile,
+    pub meanwhile: ProcessState,
     /// The fault's impact on availability.
-    pub hinders: Hinders,
+    pub hinders: FaultImpact,
     /// The reason why the fault cannot be injected into real processes, or `None` if it can.
     pub only_simulated: Option<&'static str>,
     /// The default for `for`, the fault's duration.
@@ -67,8 +67,8 @@ impl Kind {
         targets: Targets::RUNNING,
         usual_target: Group::Any,
         damages: false,
-        meanwhile: Meanwhile::Running,
-        hinders: Hinders::Group,
+        meanwhile: ProcessState::Running,
+        hinders: FaultImpact::Group,
         only_simulated: None,
         lasts: Lasts::Instant,
         read: |_| unreachable!("every fault kind sets `read`"),
@@ -120,7 +120,7 @@ impl Targets {
 
 /// The state of a member's process while a fault affects it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Meanwhile {
+pub enum ProcessState {
     /// The process keeps running.
     Running,
     /// The process is paused, and keeps its memory.

@@ -5,7 +5,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Fault;
-use super::Hinders;
+use super::FaultImpact;
 use super::kind::{Family, Kind, Lasts, Targets};
 use crate::error::LoadError;
 use crate::number::{Number, Spread};
@@ -124,7 +124,7 @@ pub(super) static FAMILY: Family = Family {
 const DEFAULTS: Kind = Kind {
     targets: Targets { takes_links: true, ..Targets::RUNNING },
     lasts: Lasts::Range(Draw::between(2 * SECOND, 10 * SECOND)),
-    hinders: Hinders::LinksSlowed,
+    hinders: FaultImpact::LinksSlowed,
     ..Kind::DEFAULTS
 };
 
@@ -138,7 +138,7 @@ static CLOG: Kind = Kind {
     about: "Holds all data until the fault ends, then delivers it at once.",
     effect: "traffic was blocked",
     read: |keys| Ok(LinkFault::Clog { between: Between::read(keys)? }.into()),
-    hinders: Hinders::Links,
+    hinders: FaultImpact::Links,
     ..DEFAULTS
 };
 

@@ -5,8 +5,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::kind::{Family, Kind, Lasts, Meanwhile, Targets};
-use super::{Fault, Hinders};
+use super::kind::{Family, Kind, Lasts, ProcessState, Targets};
+use super::{Fault, FaultImpact};
 use crate::settings::Value;
 use crate::time::{Draw, SECOND};
 
@@ -110,7 +110,7 @@ const INSTANT: Kind = Kind {
 /// Defaults for actions that keep the members down for the fault's duration.
 const DOWNTIME: Kind = Kind {
     effect: "the members restarted",
-    meanwhile: Meanwhile::Down,
+    meanwhile: ProcessState::Down,
     lasts: Lasts::Range(Draw::between(SECOND / 10, 3 * SECOND)),
     ..INSTANT
 };
@@ -120,7 +120,7 @@ static FOUND: Kind = Kind {
     about: "Bootstraps the cluster on only the first `founders` machines, regardless of `at`. The other machines are \
             free for `add_member`.",
     effect: "the initial members started",
-    hinders: Hinders::Nothing,
+    hinders: FaultImpact::Nothing,
     read: |keys| Ok(Maintenance::Found { founders: keys.count("founders", 1..=5, 1)? }.into()),
     ..INSTANT
 };
@@ -130,7 +130,7 @@ static ADD_MEMBER: Kind = Kind {
     about: "Adds a member on a free machine, and starts it with the flags that kubeadm would write. With `absent`, the \
             member is never started.",
     effect: "the cluster listed the member",
-    hinders: Hinders::Nothing,
+    hinders: FaultImpact::Nothing,
     read: |keys| {
         let (learner, absent) = (keys.flag("learner", false)?, keys.flag("absent", false)?);
         Ok(Maintenance::AddMember { learner, absent }.into())

@@ -13,8 +13,9 @@ mod client;
 mod clock;
 mod cut;
 mod disk;
-mod hinders;
 mod image;
+mod impact;
+mod json;
 mod kind;
 mod link;
 mod maintenance;
@@ -26,19 +27,18 @@ mod rule;
 mod schema;
 mod start;
 mod target;
-mod written;
 
 pub use client::ClientFault;
 pub use clock::{ClockFault, Way};
 pub use cut::CutFault;
 pub use disk::{DiskFault, FailedSync, FileClass};
-pub use hinders::Hinders;
 pub use image::ImageFault;
-pub use kind::{Family, Kind, Meanwhile, Targets};
+pub use impact::FaultImpact;
+pub use kind::{Family, Kind, ProcessState, Targets};
 pub use link::{Between, LinkFault};
 pub use maintenance::{ClusterFlags, Maintenance};
 pub use network::{NetworkFault, Reset};
-pub use operator::OperatorAct;
+pub use operator::OperatorAction;
 pub use page::page;
 pub use process::{Crash, ProcessFault};
 pub use rule::FaultRule;
@@ -73,7 +73,7 @@ pub enum Fault<T: Value = u64> {
     /// A misbehaving client.
     Client(ClientFault<T>),
     /// A routine operator action, such as a leadership transfer or a defragmentation.
-    Operator(OperatorAct),
+    Operator(OperatorAction),
     /// An operator action on machines, flags or data directories.
     Maintenance(Maintenance),
 }
@@ -178,3 +178,11 @@ pub fn named(word: &str) -> Option<(&'static Family, &'static Kind)> {
 pub fn words() -> Vec<&'static str> {
     all().map(|(_, kind)| kind.word).collect()
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::FaultImpact as Hinders;
+#[doc(hidden)]
+pub use self::OperatorAction as OperatorAct;
+#[doc(hidden)]
+pub use self::ProcessState as Meanwhile;

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Fault;
-use super::Hinders;
+use super::FaultImpact;
 use super::kind::{Family, Kind, Lasts, Targets};
 use crate::number::Number;
 use crate::settings::{Keyed, Latency, Random, Value};
@@ -78,7 +78,7 @@ static PARTITION: Kind = Kind {
     targets: PARTITIONED,
     lasts: DEFAULT_DURATION,
     read: |_| Ok(NetworkFault::Partition.into()),
-    hinders: Hinders::Across,
+    hinders: FaultImpact::Across,
     ..Kind::DEFAULTS
 };
 
@@ -89,7 +89,7 @@ static PARTITION_ONE_WAY: Kind = Kind {
     targets: PARTITIONED,
     lasts: DEFAULT_DURATION,
     read: |_| Ok(NetworkFault::PartitionOneWay.into()),
-    hinders: Hinders::Across,
+    hinders: FaultImpact::Across,
     ..Kind::DEFAULTS
 };
 
@@ -100,7 +100,7 @@ static ISOLATE: Kind = Kind {
     targets: Targets { needs_peers: true, ..Targets::RUNNING },
     lasts: DEFAULT_DURATION,
     read: |_| Ok(NetworkFault::Isolate.into()),
-    hinders: Hinders::Links,
+    hinders: FaultImpact::Links,
     ..Kind::DEFAULTS
 };
 
@@ -120,7 +120,7 @@ static SLOW_LINK: Kind = Kind {
         };
         Ok(NetworkFault::SlowLink { latency: Latency::read(keys, &default)? }.into())
     },
-    hinders: Hinders::AcrossSlowed,
+    hinders: FaultImpact::AcrossSlowed,
     ..Kind::DEFAULTS
 };
 
@@ -136,7 +136,7 @@ static RESET: Kind = Kind {
             [("both", Reset::Both), ("half_open", Reset::HalfOpen), ("silent", Reset::Silent)];
         Ok(NetworkFault::Reset { how: keys.word("how", &words, Reset::Both)? }.into())
     },
-    hinders: Hinders::Connections,
+    hinders: FaultImpact::Connections,
     ..Kind::DEFAULTS
 };
 

@@ -3,8 +3,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Hinders;
-use super::kind::{Family, Kind, Lasts, Meanwhile, Targets};
+use super::FaultImpact;
+use super::kind::{Family, Kind, Lasts, ProcessState, Targets};
 use super::{Fault, Group};
 use crate::settings::Value;
 use crate::time::{Draw, MILLISECOND, SECOND};
@@ -12,7 +12,7 @@ use crate::time::{Draw, MILLISECOND, SECOND};
 /// A routine operator action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
-pub enum OperatorAct {
+pub enum OperatorAction {
     /// Transfers leadership to another member, like `etcdctl move-leader`.
     MoveLeader,
     /// Compacts all history that the checker's watchers no longer need, like `etcdctl compact --physical`.
@@ -62,8 +62,8 @@ static MOVE_LEADER: Kind = Kind {
     targets: Targets { needs_peers: true, ..Targets::RUNNING },
     usual_target: Group::Leader,
     lasts: Lasts::Instant,
-    read: |_| Ok(OperatorAct::MoveLeader.into()),
-    hinders: Hinders::GroupSlowed,
+    read: |_| Ok(OperatorAction::MoveLeader.into()),
+    hinders: FaultImpact::GroupSlowed,
     ..Kind::DEFAULTS
 };
 
@@ -72,8 +72,8 @@ static COMPACT: Kind = Kind {
     about: "Compacts all history that the checker no longer needs, like `etcdctl compact --physical`.",
     effect: "the member confirmed the compaction",
     lasts: Lasts::Instant,
-    read: |_| Ok(OperatorAct::Compact.into()),
-    hinders: Hinders::Nothing,
+    read: |_| Ok(OperatorAction::Compact.into()),
+    hinders: FaultImpact::Nothing,
     ..Kind::DEFAULTS
 };
 
@@ -82,8 +82,8 @@ static DEFRAGMENT: Kind = Kind {
     about: "Rewrites the members' state files to reclaim unused space, like `etcdctl defrag`.",
     effect: "a member confirmed the defragmentation",
     lasts: Lasts::Instant,
-    read: |_| Ok(OperatorAct::Defragment.into()),
-    hinders: Hinders::EachInTurn,
+    read: |_| Ok(OperatorAction::Defragment.into()),
+    hinders: FaultImpact::EachInTurn,
     ..Kind::DEFAULTS
 };
 
@@ -91,21 +91,21 @@ static DEFRAGMENT: Kind = Kind {
 const ALARM: Kind = Kind {
     effect: "the alarm was raised",
     lasts: Lasts::Range(Draw::between(200 * MILLISECOND, 3 * SECOND)),
-    hinders: Hinders::Everybody,
+    hinders: FaultImpact::Everybody,
     ..Kind::DEFAULTS
 };
 
 static ALARM_NOSPACE: Kind = Kind {
     word: "alarm_nospace",
     about: "Raises the NOSPACE alarm, and disarms it when the fault ends. Until then, no write may grow the store.",
-    read: |_| Ok(OperatorAct::AlarmNospace.into()),
+    read: |_| Ok(OperatorAction::AlarmNospace.into()),
     ..ALARM
 };
 
 static ALARM_CORRUPT: Kind = Kind {
     word: "alarm_corrupt",
     about: "Raises the CORRUPT alarm, and disarms it when the fault ends. Until then, all writes must be rejected.",
-    read: |_| Ok(OperatorAct::AlarmCorrupt.into()),
+    read: |_| Ok(OperatorAction::AlarmCorrupt.into()),
     ..ALARM
 };
 
@@ -114,8 +114,8 @@ static SNAPSHOT_SAVE: Kind = Kind {
     about: "Saves a snapshot from a member, and compares it with what clients read from that member.",
     effect: "a complete snapshot was received",
     lasts: Lasts::Instant,
-    read: |_| Ok(OperatorAct::SnapshotSave.into()),
-    hinders: Hinders::GroupSlowed,
+    read: |_| Ok(OperatorAction::SnapshotSave.into()),
+    hinders: FaultImpact::GroupSlowed,
     ..Kind::DEFAULTS
 };
 
@@ -125,8 +125,8 @@ static SNAPSHOT_RESTORE: Kind = Kind {
             copy with a flipped bit must fail.",
     effect: "the spare machine responded",
     lasts: Lasts::Instant,
-    read: |_| Ok(OperatorAct::SnapshotRestore.into()),
-    hinders: Hinders::GroupSlowed,
+    read: |_| Ok(OperatorAction::SnapshotRestore.into()),
+    hinders: FaultImpact::GroupSlowed,
     only_simulated: Some("real processes use the host's disk"),
     ..Kind::DEFAULTS
 };
@@ -136,7 +136,7 @@ const REPLACEMENT: Kind = Kind {
     effect: "the new member started",
     targets: Targets { needs_peers: true, ..Targets::RUNNING },
     damages: true,
-    meanwhile: Meanwhile::Down,
+    meanwhile: ProcessState::Down,
     lasts: Lasts::Range(Draw::between(SECOND / 2, 5 * SECOND)),
     only_simulated: Some("real processes use the host's disk"),
     ..Kind::DEFAULTS
@@ -145,14 +145,14 @@ const REPLACEMENT: Kind = Kind {
 static REPLACE_MEMBER: Kind = Kind {
     word: "replace_member",
     about: "Destroys a machine and its disk, removes its member, and adds a replacement.",
-    read: |_| Ok(OperatorAct::ReplaceMember.into()),
+    read: |_| Ok(OperatorAction::ReplaceMember.into()),
     ..REPLACEMENT
 };
 
 static RETIRE_MEMBER: Kind = Kind {
     word: "retire_member",
     about: "Removes a running member, waits for it to exit, and adds a replacement with an empty disk.",
-    read: |_| Ok(OperatorAct::RetireMember.into()),
+    read: |_| Ok(OperatorAction::RetireMember.into()),
     ..REPLACEMENT
 };
 
@@ -161,9 +161,9 @@ static MOVE_MEMBER: Kind = Kind {
     about: "Updates a member's peer URL to a new port, and restarts the member there. A member moves at most once.",
     effect: "the member served requests again",
     targets: Targets { needs_peers: true, ..Targets::RUNNING },
-    meanwhile: Meanwhile::Down,
+    meanwhile: ProcessState::Down,
     lasts: Lasts::Range(Draw::between(SECOND / 2, 5 * SECOND)),
-    read: |_| Ok(OperatorAct::MoveMember.into()),
+    read: |_| Ok(OperatorAction::MoveMember.into()),
     only_simulated: Some("each real member is behind a proxy on a fixed port"),
     ..Kind::DEFAULTS
 };
@@ -174,38 +174,38 @@ static DOWNGRADE: Kind = Kind {
             When the fault ends, they are upgraded one by one and the downgrade is cancelled.",
     effect: "a member started with the older format",
     lasts: Lasts::Range(Draw::between(SECOND, 5 * SECOND)),
-    read: |_| Ok(OperatorAct::Downgrade.into()),
+    read: |_| Ok(OperatorAction::Downgrade.into()),
     // Each restart gets its own exemption from the availability checks.
-    hinders: Hinders::Nothing,
+    hinders: FaultImpact::Nothing,
     only_simulated: Some("a run with real processes has only one binary"),
     ..Kind::DEFAULTS
 };
 
-impl OperatorAct {
+impl OperatorAction {
     /// Returns whether the action replaces a member with a new one.
     pub fn changes_members(self) -> bool {
-        matches!(self, OperatorAct::ReplaceMember | OperatorAct::RetireMember)
+        matches!(self, OperatorAction::ReplaceMember | OperatorAction::RetireMember)
     }
 
     pub(super) fn kind(self) -> &'static Kind {
         match self {
-            OperatorAct::MoveLeader => &MOVE_LEADER,
-            OperatorAct::Compact => &COMPACT,
-            OperatorAct::Defragment => &DEFRAGMENT,
-            OperatorAct::AlarmNospace => &ALARM_NOSPACE,
-            OperatorAct::AlarmCorrupt => &ALARM_CORRUPT,
-            OperatorAct::SnapshotSave => &SNAPSHOT_SAVE,
-            OperatorAct::SnapshotRestore => &SNAPSHOT_RESTORE,
-            OperatorAct::ReplaceMember => &REPLACE_MEMBER,
-            OperatorAct::RetireMember => &RETIRE_MEMBER,
-            OperatorAct::MoveMember => &MOVE_MEMBER,
-            OperatorAct::Downgrade => &DOWNGRADE,
+            OperatorAction::MoveLeader => &MOVE_LEADER,
+            OperatorAction::Compact => &COMPACT,
+            OperatorAction::Defragment => &DEFRAGMENT,
+            OperatorAction::AlarmNospace => &ALARM_NOSPACE,
+            OperatorAction::AlarmCorrupt => &ALARM_CORRUPT,
+            OperatorAction::SnapshotSave => &SNAPSHOT_SAVE,
+            OperatorAction::SnapshotRestore => &SNAPSHOT_RESTORE,
+            OperatorAction::ReplaceMember => &REPLACE_MEMBER,
+            OperatorAction::RetireMember => &RETIRE_MEMBER,
+            OperatorAction::MoveMember => &MOVE_MEMBER,
+            OperatorAction::Downgrade => &DOWNGRADE,
         }
     }
 }
 
-impl<T: Value> From<OperatorAct> for Fault<T> {
-    fn from(act: OperatorAct) -> Fault<T> {
+impl<T: Value> From<OperatorAction> for Fault<T> {
+    fn from(act: OperatorAction) -> Fault<T> {
         Fault::Operator(act)
     }
 }

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Hinders;
-use super::kind::{Family, Kind, Lasts, Meanwhile, Targets};
+use super::FaultImpact;
+use super::kind::{Family, Kind, Lasts, ProcessState, Targets};
 use super::{Fault, Group};
 use crate::number::Spread;
 use crate::settings::{Keyed, Random, Unsynced, Value};
@@ -107,7 +107,7 @@ static KILL: Kind = Kind {
     word: "kill",
     about: "Kills the processes and restarts them when the fault ends. The page cache survives; connections reset.",
     effect: "the member served requests again",
-    meanwhile: Meanwhile::Down,
+    meanwhile: ProcessState::Down,
     lasts: Lasts::Range(Draw::between(SECOND / 2, 5 * SECOND)),
     read: |_| Ok(ProcessFault::Kill.into()),
     ..Kind::DEFAULTS
@@ -117,7 +117,7 @@ static KILL: Kind = Kind {
 const POWER: Kind = Kind {
     effect: "unsynced data was lost or torn",
     targets: Targets { strikes_stopped: true, ..Targets::RUNNING },
-    meanwhile: Meanwhile::Down,
+    meanwhile: ProcessState::Down,
     lasts: Lasts::Range(Draw::between(SECOND / 2, 5 * SECOND)),
     only_simulated: Some("the host cannot be made to lose power or unsynced data"),
     ..Kind::DEFAULTS
@@ -166,7 +166,7 @@ static CRASH_LOOP: Kind = Kind {
     word: "crash_loop",
     about: "Kills the processes repeatedly, at most `up` after each start, and restarts them after `down`.",
     effect: "a restarted process was killed again",
-    meanwhile: Meanwhile::Down,
+    meanwhile: ProcessState::Down,
     lasts: Lasts::Range(Draw::between(SECOND, 5 * SECOND)),
     read: |keys| {
         let up_ns = keys.draw_above_zero("up", Draw::between(MILLISECOND, 300 * MILLISECOND))?;
@@ -180,7 +180,7 @@ static STOP: Kind = Kind {
     word: "stop",
     about: "Stops the processes gracefully, and restarts them when the fault ends.",
     effect: "the member stopped and later served requests again",
-    meanwhile: Meanwhile::Down,
+    meanwhile: ProcessState::Down,
     lasts: Lasts::Range(Draw::between(2 * SECOND, 6 * SECOND)),
     read: |_| Ok(ProcessFault::Stop.into()),
     ..Kind::DEFAULTS
@@ -197,7 +197,7 @@ static SLOW_CPU: Kind = Kind {
         let period_ns = keys.draw_above_zero("period", default)?;
         Ok(ProcessFault::SlowCpu { share_permille, period_ns }.into())
     },
-    hinders: Hinders::GroupSlowed,
+    hinders: FaultImpact::GroupSlowed,
     ..Kind::DEFAULTS
 };
 
@@ -205,7 +205,7 @@ static PAUSE: Kind = Kind {
     word: "pause",
     about: "Pauses the processes, like SIGSTOP.",
     effect: "a timer expired on another member or on a client",
-    meanwhile: Meanwhile::Frozen,
+    meanwhile: ProcessState::Frozen,
     lasts: Lasts::Range(Draw::between(SECOND / 2, 4 * SECOND)),
     read: |_| Ok(ProcessFault::Pause.into()),
     ..Kind::DEFAULTS
@@ -223,7 +223,7 @@ static CRASH_AT: Kind = Kind {
     word: "crash_at",
     about: "Crashes the first target member that reaches `probe`, once, and restarts it after `down`.",
     effect: "the probe was reached",
-    meanwhile: Meanwhile::Down,
+    meanwhile: ProcessState::Down,
     lasts: Lasts::UntilNext,
     read: |keys| {
         let words = [("kill", Crash::Kill), ("power_loss", Crash::PowerLoss)];

@@ -1,10 +1,10 @@
 //! Reads typed values from a TOML table. Errors carry the location and the valid values.
 
-mod form;
 mod json;
+mod key_spec;
 mod keys;
 mod numbers;
-mod words;
+mod strings;
 
 use std::cell::RefCell;
 use std::ops::Range;
@@ -12,10 +12,10 @@ use std::ops::Range;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use crate::error::{Complaint, LoadError};
+use crate::error::{Diagnostic, LoadError};
 use crate::retired;
 
-pub(crate) use form::{Form, KeySpec, defined, definitions, table};
+pub(crate) use key_spec::{Form, KeySpec, defined, definitions, table};
 pub(crate) use keys::Keys;
 
 /// The file being parsed, and the context that its tables share.
@@ -26,12 +26,12 @@ pub(crate) struct Source<'s> {
     /// The names of the probes that the server defines.
     pub(crate) probes: &'s [&'s str],
     /// The problems found so far that do not prevent a run.
-    pub(crate) warnings: &'s RefCell<Vec<Complaint>>,
+    pub(crate) warnings: &'s RefCell<Vec<Diagnostic>>,
 }
 
 impl Source<'_> {
-    pub(crate) fn complain(&self, span: Range<usize>, problem: impl Into<String>) -> Complaint {
-        Complaint::at(self.file, self.text, span, problem.into())
+    pub(crate) fn complain(&self, span: Range<usize>, problem: impl Into<String>) -> Diagnostic {
+        Diagnostic::at(self.file, self.text, span, problem.into())
     }
 }
 
@@ -77,7 +77,7 @@ impl<'s> Section<'s> {
     }
 
     /// Records a warning, unless it is a duplicate.
-    pub(crate) fn warn(&self, complaint: Complaint) {
+    pub(crate) fn warn(&self, complaint: Diagnostic) {
         let mut warnings = self.source.warnings.borrow_mut();
         if !warnings.contains(&complaint) {
             warnings.push(complaint);
@@ -93,7 +93,7 @@ impl<'s> Section<'s> {
     }
 
     /// Creates a diagnostic that points at the value of `key`, or at the table if the key is absent.
-    pub(crate) fn complain(&self, key: &str, problem: impl Into<String>) -> Complaint {
+    pub(crate) fn complain(&self, key: &str, problem: impl Into<String>) -> Diagnostic {
         let span = self.find(key).map_or(self.span.clone(), Spanned::span);
         self.source.complain(span, problem)
     }

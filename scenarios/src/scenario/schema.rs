@@ -48,7 +48,7 @@ pub fn schema() -> String {
         "uniqueItems": true,
         "description": "The three seeds with which CI runs this scenario.",
     });
-    let named = definitions().into_iter().chain(super::taped::definitions());
+    let named = definitions().into_iter().chain(super::scripted_workload::definitions());
     let mut all: Map<String, Json> =
         named.map(|(name, schema)| (name.to_owned(), schema)).collect();
     all.extend(fault::definitions());

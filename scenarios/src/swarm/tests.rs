@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::drawn::{DEPOSING, REPEATED_OVERLOAD_BYTES};
-use super::unrest::RESET_INTERVAL;
+use super::fault_rules::{DEPOSING, REPEATED_OVERLOAD_BYTES};
+use super::leader_churn::RESET_INTERVAL;
 use super::*;
 use crate::fault::{Between, ClientFault, Fault, Group, Target};
 use crate::settings::{OpWeights, Traffic};

@@ -1,15 +1,15 @@
 //! Tests for parsing scenario files.
 
-mod earlier;
-mod hostile;
-mod impossible;
-mod in_vain;
+mod compatibility;
+mod diagnostics;
+mod ineffective_faults;
+mod invalid_input;
 mod keys;
 mod pages;
 mod plans;
-mod refusals;
+mod rejected_settings;
 mod saved;
-mod taped;
+mod scripted_workload;
 
 use crate::fault::{
     Crash, DiskFault, FailedSync, Fault, FileClass, Group, Link, ProcessFault, Target,
@@ -137,8 +137,8 @@ fn plants_are_written_as_they_are_read() {
 
 #[test]
 fn the_documented_examples_load() {
-    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/README.md")).unwrap();
+    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/scenarios.md")).unwrap();
     let examples = page.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next());
-    let read = examples.map(|example| parse("README.md", "readme", example, &PROBES).unwrap());
+    let read = examples.map(|example| parse("scenarios.md", "guide", example, &PROBES).unwrap());
     assert_eq!(read.map(|scenario| scenario.faults.len()).collect::<Vec<_>>(), [0, 1, 1]);
 }

@@ -17,7 +17,7 @@ use crate::settings::{
     ClusterSettings, DiskSettings, Floor, Keep, Keyed, Latency, LimitSettings, NetworkSettings,
     OpWeights, Random, ServiceSettings, TornFiles, Traffic, Unsynced,
 };
-use crate::tape::{Aim, Step, StepName, Tape, Watch};
+use crate::tape::{Step, StepName, StepPurpose, Tape, Watch};
 use crate::time::{LONGEST_NS, SECOND};
 
 /// A version 1 plan with three `crash_at` faults.
@@ -159,7 +159,7 @@ fn tape(ordinals: Vec<u64>) -> Tape {
         deadline_ns: 5,
         hurried: ordinal > 1 << 40,
         abandoned_ns: None,
-        aim: Aim::default(),
+        aim: StepPurpose::default(),
         op: "put".to_owned(),
         request: serde_json::json!({ "key": "a\nb}", "value": { "base64": "/w==" } }),
     };

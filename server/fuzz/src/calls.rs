@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use crate::given::pieces;
+use crate::support::pieces;
 use crate::member::{Member, is_fault};
 
 /// All methods except those that change the membership or raise alarms, which the `changes` target covers.

@@ -12,7 +12,7 @@ use mettle_server::api::Refusal;
 use prost::Message as _;
 use tonic::Code;
 
-use crate::given::pieces;
+use crate::support::pieces;
 use crate::member::{Member, is, is_fault};
 
 /// The methods that change members or alarms, and some that must handle such changes.

@@ -5,7 +5,7 @@
 mod calls;
 mod changes;
 mod gateway;
-mod given;
+mod support;
 mod member;
 mod peers;
 mod seeds;

@@ -21,7 +21,7 @@ use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 
-use crate::given::directory;
+use crate::support::directory;
 
 /// Timeout after which a call is considered hung. Calls normally take milliseconds.
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(20);
@@ -81,7 +81,7 @@ impl Member {
         platform.net = Arc::new(Inbound(platform.net));
         // Ignore send errors: the receiver is dropped after the first notification.
         let tell = Arc::new(move || tell.send(()).unwrap_or(()));
-        let listening = server::Listening { tell, patience: CALL_TIMEOUT };
+        let listening = server::ReadyNotifier { tell, patience: CALL_TIMEOUT };
         let running: JoinHandle<()> = runtime.spawn(async move {
             let ended =
                 server::run_and_tell(config, platform, std::future::pending(), Some(listening))

@@ -7,9 +7,9 @@ use bytes::Bytes;
 use http_body_util::Full;
 use mettle_api::peer::peer_server::{Peer, PeerServer, SERVICE_NAME};
 use mettle_api::peer::{Frame, Head, LeaseRequest};
-use mettle_server::identity::{Identity, Life};
+use mettle_server::identity::{Identity, BootId};
 use mettle_server::peer::{
-    Acquaintances, Allowance, Closed, Inbox, PEER_FORMAT_VERSION, PeerService, Received, Register,
+    KnownPeers, ByteBudget, Closed, Inbox, PEER_FORMAT_VERSION, PeerService, Received, PeerRegistry,
 };
 use mettle_server::platform::Platform;
 use mettle_server::platform::real::platform;
@@ -17,7 +17,7 @@ use prost::Message as _;
 use tokio::runtime::Runtime;
 use tower_service::Service as _;
 
-use crate::given::{directory, pieces};
+use crate::support::{directory, pieces};
 
 /// The methods of the peer service.
 pub(crate) const PEER_METHODS: [&str; 8] =
@@ -73,12 +73,12 @@ pub fn peer(bytes: &[u8]) {
 
 async fn ask(platform: &Platform, method: &str, body: Vec<u8>) {
     // Pre-register member 2. No task writes known peers to disk here, so `Introduce` would otherwise block.
-    let met = Acquaintances::new([(2, Life { incarnation: 1, boot: 1 })].into());
+    let met = KnownPeers::new([(2, BootId { incarnation: 1, boot: 1 })].into());
     let service = PeerService::new(
         OWN,
-        Arc::new(Register::new(met)),
+        Arc::new(PeerRegistry::new(met)),
         platform.clock.clone(),
-        Allowance::new(1 << 20),
+        ByteBudget::new(1 << 20),
         Duration::from_secs(1),
         DiscardingInbox,
     );

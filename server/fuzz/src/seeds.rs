@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crate::calls::METHODS;
 use crate::changes::CHANGES;
 use crate::gateway::PATHS;
-use crate::given::MemoryFile;
+use crate::support::MemoryFile;
 use crate::peers::PEER_METHODS;
 use mettle_api::etcdserverpb::{
     AlarmRequest, Compare, DeleteRangeRequest, DowngradeRequest, LeaseGrantRequest,

@@ -5,15 +5,15 @@ use std::sync::LazyLock;
 
 use mettle_server::bolt::ReadError;
 use mettle_server::command::Command;
-use mettle_server::etcd_file::{Reader, Waived, last_request};
+use mettle_server::etcd_file::{Reader, SkippedChecks, last_request};
 use mettle_server::identity::Identity;
 use mettle_server::limits::StoreLimits;
-use mettle_server::mvcc::{Build, Import, Revision, Store};
+use mettle_server::mvcc::{SnapshotBuilder, Import, Revision, Store};
 use mettle_server::platform::real::platform;
 use mettle_server::wal::{Options, Scan, Wal, damage_in};
 use tokio::runtime::Runtime;
 
-use crate::given::{MemoryFile, directory, expect_caught_panics, pieces};
+use crate::support::{MemoryFile, directory, expect_caught_panics, pieces};
 
 const OWNER: Identity = Identity { cluster_id: 1, member_id: 1 };
 
@@ -148,9 +148,9 @@ pub fn etcd_file(bytes: &[u8]) {
         }
     }
     let length = file.len() as u64;
-    let Ok(reader) = Reader::open(file, length, Waived { hash: true, auth: true }) else { return };
+    let Ok(reader) = Reader::open(file, length, SkippedChecks { hash: true, auth: true }) else { return };
     let leases = reader.leases().iter().map(|(id, lease)| (*id, lease.clone()));
-    let mut build = Build::begin(OWNER.cluster_id, reader.standing(), leases);
+    let mut build = SnapshotBuilder::begin(OWNER.cluster_id, reader.standing(), leases);
     let mut import = begin_import();
     let done = reader.changes(&mut |revision, kv| {
         let mut chunks = build.add(revision, &kv);

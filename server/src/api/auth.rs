@@ -10,7 +10,7 @@ use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::auth_server;
 use tonic::{Request, Response, Status};
 
-use super::answer::header;
+use super::response::header;
 use super::{ProtocolError, Refusal};
 use crate::node::Handle;
 

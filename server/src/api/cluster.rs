@@ -8,7 +8,7 @@ use mettle_api::etcdserverpb::cluster_server;
 use tonic::{Request, Response, Status};
 
 use super::Refusal;
-use super::answer::header;
+use super::response::header;
 use crate::command::{MemberChangeKind, MemberRecord};
 use crate::config::{Config, peer_addr};
 use crate::node::Handle;

@@ -7,10 +7,10 @@
 //! Paths: the `google.api.http` options of etcd's `rpc.proto`. JSON format: etcd 3.4.23, observed with curl: proto
 //! field names, 64-bit numbers as strings, bytes in base64, zero fields omitted, unknown fields ignored.
 
-mod answers;
 mod converter;
-mod names;
+mod field_names;
 mod requests;
+mod responses;
 mod scanner;
 
 use std::sync::{Arc, OnceLock};
@@ -32,8 +32,8 @@ use super::RequireLeader;
 use super::http::text;
 use crate::platform::Disk;
 use crate::transport::Deadline;
-use answers::answer;
 use requests::Requests;
+use responses::answer;
 
 /// Each path below `/v3`, with the gRPC service and method that it maps to.
 const PATHS: [(&str, &str, &str); 29] = [
@@ -144,7 +144,7 @@ impl Call {
         };
         Call {
             for_requests: find(descriptors()),
-            for_responses: find(FOR_RESPONSES.get_or_init(names::for_responses)),
+            for_responses: find(FOR_RESPONSES.get_or_init(field_names::for_responses)),
         }
     }
 
@@ -161,7 +161,7 @@ pub(super) fn path(method: &MethodDescriptor) -> String {
 /// Returns the descriptors of all services, with the JSON field names that requests may use.
 pub(super) fn descriptors() -> &'static DescriptorPool {
     static FOR_REQUESTS: OnceLock<DescriptorPool> = OnceLock::new();
-    FOR_REQUESTS.get_or_init(names::for_requests)
+    FOR_REQUESTS.get_or_init(field_names::for_requests)
 }
 
 /// Builds a plain-text HTTP error for a request that reaches no gRPC service.

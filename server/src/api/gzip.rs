@@ -20,7 +20,7 @@ use tower_service::Service;
 
 use super::ProtocolError;
 use crate::limits::INFLATED_BYTES_MAX;
-use crate::peer::Allowance;
+use crate::peer::ByteBudget;
 use crate::platform::BoxFuture;
 use crate::transport::is_grpc;
 use messages::{Direction, recoded};
@@ -39,7 +39,7 @@ pub struct Gzip<S> {
 impl<S> Gzip<S> {
     /// Wraps `inner`, limiting each decompressed message to `request_bytes`. The caller limits the compressed size.
     pub(super) fn new(inner: S, request_bytes: usize) -> Self {
-        let budget = Allowance::new(INFLATED_BYTES_MAX.max(request_bytes.saturating_add(1)));
+        let budget = ByteBudget::new(INFLATED_BYTES_MAX.max(request_bytes.saturating_add(1)));
         Gzip { inner, inbound: Direction::In { bytes_max: request_bytes, budget } }
     }
 }

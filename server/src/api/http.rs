@@ -12,9 +12,9 @@ use axum::routing::any;
 use http::header::CONTENT_TYPE;
 use http::{Method, StatusCode, Uri};
 
-use super::answer::read;
-use super::calls::Calls;
+use super::call_metrics::Calls;
 use super::metrics;
+use super::response::read;
 use super::versions::{SERVER, Versions};
 use crate::command::{KeyRange, RangeRequest};
 use crate::node::Handle;
@@ -48,7 +48,7 @@ pub(super) fn routes(node: &Handle, calls: &Arc<Calls>) -> Router {
     router
 }
 
-/// Routes `GET` requests to `answer` and rejects all other methods.
+/// Routes `GET` requests to `response` and rejects all other methods.
 fn with<F>(
     node: &Handle,
     answer: impl Fn(Handle, Uri) -> F + Clone + Send + Sync + 'static,

@@ -9,10 +9,10 @@ use prost::Message;
 use prost::encoding::encoded_len_varint;
 use tonic::{Request, Response, Status};
 
-use super::answer::header;
 use super::convert::IntoProto;
 use super::range_stream::{self, Pieces};
-use super::room::STREAM_CHUNK_TIMEOUT;
+use super::response::header;
+use super::response_budget::STREAM_CHUNK_TIMEOUT;
 use super::{Refusal, validate};
 use crate::command::{
     CompactRequest, DeleteRangeRequest, Proposable, PutRequest, RangeRequest, TxnRequest,

@@ -1,6 +1,6 @@
 //! The Lease service: grant, revoke, keep-alive, time-to-live and list.
 
-mod piles;
+mod keep_alive;
 
 use std::future::pending;
 use std::pin::Pin;
@@ -9,13 +9,13 @@ use std::task::Poll;
 use bytes::Bytes;
 use futures_util::future::FutureExt as _;
 use futures_util::stream::{self, StreamExt as _};
+use keep_alive::KeepAliveBatcher;
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::lease_server;
-use piles::KeepAliveBatcher;
 use tokio_stream::Stream;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::answer::{header, read};
+use super::response::{header, read};
 use super::{Refusal, require_leader};
 use crate::command::{LeaseGrant, LeaseRevoke, Rejected};
 use crate::node::Handle;

@@ -10,9 +10,9 @@ use mettle_api::etcdserverpb::maintenance_server;
 use tonic::{Request, Response, Status};
 
 use super::Refusal;
-use super::answer::{header, header_in, read, read_on};
+use super::response::{header, header_in, read, read_on};
 use super::versions::{self, Versions};
-use crate::command::{Alarm, Corruption};
+use crate::command::{Alarm, CorruptAlarm};
 use crate::etcd_file::Writer;
 use crate::node::Handle;
 use crate::planted;
@@ -130,7 +130,7 @@ impl maintenance_server::Maintenance for Maintenance {
                     pb::AlarmType::None => return Err(Refusal::Unimplemented.into()),
                     pb::AlarmType::Nospace => self.node.propose(Alarm { member, is_raised }).await,
                     pb::AlarmType::Corrupt => {
-                        self.node.propose(Corruption { member, is_raised }).await
+                        self.node.propose(CorruptAlarm { member, is_raised }).await
                     }
                 };
                 let changed = changed.map_err(Refusal::from)?.map_err(Refusal::from)?;

@@ -1,15 +1,15 @@
 //! Metrics in the Prometheus text format, under the names that etcd's dashboards and alerts use.
 
-mod damage;
 mod page;
 #[cfg(all(target_os = "linux", not(madsim)))]
 mod process;
+mod repairs;
 
-use super::calls::Calls;
+use super::call_metrics::Calls;
 use super::versions::{self, Versions};
 use crate::node::Handle;
 use crate::node::metrics::Metrics;
-use crate::peer::Counts;
+use crate::peer::PeerCounters;
 
 pub(super) use page::Page;
 
@@ -21,7 +21,7 @@ pub(super) fn render(node: &Handle, calls: &Calls) -> String {
     write_watchers(&mut page, node);
     write_counters(&mut page, node);
     write_peers(&mut page, node);
-    damage::write_metrics(&mut page, node.metrics());
+    repairs::write_metrics(&mut page, node.metrics());
     calls.write_metrics(&mut page);
     #[cfg(all(target_os = "linux", not(madsim)))]
     process::write_metrics(&mut page);
@@ -206,29 +206,30 @@ fn write_peers(page: &mut Page, node: &Handle) {
         u8::from(node.traffic().connected_since(peer).is_some())
     });
     let peers = node.traffic().all();
-    let mut write_metrics = |name: &str, about: &str, label: &str, value: fn(&Counts) -> u64| {
-        page.family(name, about, "counter");
-        for (peer, counts) in &peers {
-            page.sample(name, &format!("{label}=\"{peer:x}\""), value(counts));
-        }
-    };
+    let mut write_metrics =
+        |name: &str, about: &str, label: &str, value: fn(&PeerCounters) -> u64| {
+            page.family(name, about, "counter");
+            for (peer, counts) in &peers {
+                page.sample(name, &format!("{label}=\"{peer:x}\""), value(counts));
+            }
+        };
     write_metrics(
         "etcd_network_peer_sent_bytes_total",
         "Bytes sent to a peer.",
         "To",
-        Counts::sent_bytes,
+        PeerCounters::sent_bytes,
     );
     write_metrics(
         "etcd_network_peer_received_bytes_total",
         "Bytes received from a peer.",
         "From",
-        Counts::received_bytes,
+        PeerCounters::received_bytes,
     );
     write_metrics(
         "etcd_network_peer_sent_failures_total",
         "Messages to a peer that were dropped before sending.",
         "To",
-        Counts::send_failures,
+        PeerCounters::send_failures,
     );
     let name = "etcd_network_peer_round_trip_time_seconds";
     page.family(name, "Heartbeat round-trip time to a peer, in seconds.", "histogram");

@@ -4,7 +4,7 @@
 //! etcd's request checks are applied (`validate`), the [node](crate::node::Handle) proposes it or confirms a read
 //! index, and the response is returned with a header of `{cluster_id, member_id, revision, raft_term}`. A failure is a
 //! [`Refusal`], which `status` maps to a gRPC code and etcd's exact error text. Protocol-level errors, such as
-//! malformed or oversized messages, are defined in `unfit`.
+//! malformed or oversized messages, are defined in `protocol_error`.
 //!
 //! - **Range** and read-only Txn wait for a read index and then read the local store; serializable ones read it
 //!   immediately. All writes are proposed.
@@ -14,9 +14,8 @@
 //! - **Reflection** describes the services and messages to clients that have no proto files.
 //! - **Auth** reports that authentication is disabled. Its other methods return `Unimplemented`.
 
-mod answer;
 mod auth;
-mod calls;
+mod call_metrics;
 mod cluster;
 mod convert;
 mod encoded;
@@ -25,19 +24,20 @@ mod gzip;
 mod health;
 mod http;
 mod kv;
+mod kv_fast_path;
+mod large_range;
 mod lease;
-mod long_answer;
 mod maintenance;
 mod metrics;
-mod only;
-mod pages;
+mod metrics_listener;
+mod protocol_error;
+mod protocol_filter;
 mod range_stream;
 mod reflection;
 mod require_leader;
-mod room;
-mod short_way;
+mod response;
+mod response_budget;
 mod status;
-mod unfit;
 mod validate;
 mod versions;
 mod watch;
@@ -63,14 +63,14 @@ use crate::limits::{JSON_VALUES_MAX, JSON_VALUES_PER_OP};
 use crate::node::Handle;
 use crate::transport::{self, Deadline, DeadlineLayer, Limit, LimitLayer, is_grpc};
 
-pub use calls::{Calls, Counted};
+pub use call_metrics::{Calls, Counted};
 pub use gzip::Gzip;
-pub use only::{Only, Protocol};
-pub use pages::Pages;
+pub use kv_fast_path::KvFastPath;
+pub use metrics_listener::MetricsService;
+use protocol_error::ProtocolError;
+pub use protocol_filter::{Protocol, ProtocolFilter};
 pub use require_leader::RequireLeader;
-pub use short_way::ShortWay;
 pub use status::Refusal;
-use unfit::ProtocolError;
 
 /// Bytes by which a gRPC message may exceed [`Config::max_request_bytes`].
 ///
@@ -118,14 +118,14 @@ pub fn refusal_probes() -> impl Iterator<Item = &'static str> {
 
 /// Returns the path of every client method. Each is also a coverage probe, hit on the method's first call.
 pub fn method_probes() -> impl Iterator<Item = &'static str> {
-    calls::paths().chain([reflection::PATH, reflection::ALPHA_PATH])
+    call_metrics::paths().chain([reflection::PATH, reflection::ALPHA_PATH])
 }
 
 /// Builds all client services of a member, wrapped with metrics, deadlines and message size limits.
 pub fn routes(
     node: &Handle,
     calls: &Arc<Calls>,
-) -> Counted<Deadline<RequireLeader<Limit<Gzip<ShortWay>>>>> {
+) -> Counted<Deadline<RequireLeader<Limit<Gzip<KvFastPath>>>>> {
     // `LimitLayer` rejects oversized messages before tonic does, because tonic's error text differs from etcd's.
     let limit = node.config().max_request_bytes.saturating_add(OVERHEAD_BYTES);
     let kv = |can_stream| {
@@ -162,7 +162,7 @@ pub fn routes(
         .merge(http::routes(node, calls))
         .fallback(unserved)
         .layer(from_fn(options));
-    let routes = ShortWay::new(kv(true), Routes::from(routes).prepare());
+    let routes = KvFastPath::new(kv(true), Routes::from(routes).prepare());
     let routes = Gzip::new(routes, limit);
     let routes = LimitLayer::new(limit, calls.received_bytes().clone()).layer(routes);
     let routes = RequireLeader::new(routes, node.clone());
@@ -205,3 +205,11 @@ fn no_page() -> Response<Body> {
 fn service(path: &str) -> &str {
     path.trim_start_matches('/').split('/').next().unwrap_or_default()
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::KvFastPath as ShortWay;
+#[doc(hidden)]
+pub use self::MetricsService as Pages;
+#[doc(hidden)]
+pub use self::ProtocolFilter as Only;

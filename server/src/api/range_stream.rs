@@ -14,11 +14,11 @@ use mettle_api::etcdserverpb as pb;
 use tonic::Status;
 
 use super::Refusal;
-use super::answer::{header, read};
 use super::convert::IntoProto as _;
-use super::room::ResponsePermit;
+use super::response::{header, read};
+use super::response_budget::ResponsePermit;
 use crate::command::{RangeRequest, SortOrder, SortTarget};
-use crate::mvcc::Rest;
+use crate::mvcc::PageCursor;
 use crate::node::Handle;
 
 /// The stream of response chunks.
@@ -58,7 +58,7 @@ pub(super) fn pieces(node: Handle, mut request: RangeRequest) -> Pieces {
 /// The state of a stream that has more chunks to send.
 struct RangeCursor {
     node: Handle,
-    rest: Rest,
+    rest: PageCursor,
     /// The revision for the header, once known.
     revision: Option<i64>,
     /// The number of keys in the whole range, once known.

@@ -4,8 +4,8 @@
 //! reading therefore gets backpressure on its requests, which limits the responses they can queue, and a flood of
 //! events cannot starve requests.
 
-mod pieces;
-mod ring;
+mod body;
+mod event_cache;
 #[cfg(test)]
 #[cfg(not(madsim))]
 mod tests;
@@ -15,6 +15,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 
+use body::{ChunkedBody, PendingResponse, WriteState};
 use bytes::Bytes;
 use futures_util::stream::{Empty, empty};
 use futures_util::task::AtomicWaker;
@@ -22,14 +23,13 @@ use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::watch_create_request::FilterType;
 use mettle_api::etcdserverpb::watch_request::RequestUnion;
 use mettle_api::etcdserverpb::watch_server::{self, WatchServer};
-use pieces::{ChunkedBody, PendingResponse, WriteState};
 use tokio_stream::Stream;
 use tonic::body::Body;
 use tonic::server::NamedService;
 use tonic::{Request, Response, Status, Streaming};
 use tower_service::Service;
 
-use super::answer::header;
+use super::response::header;
 use super::{Refusal, require_leader};
 use crate::command::KeyRange;
 use crate::node::Handle;

@@ -8,7 +8,7 @@ use crate::command::{
     ProposalId, Rejected,
 };
 use crate::consensus::types::{Entry, Membership, Term};
-use crate::mvcc::{AppliedMark, Applies, Changes, Cluster, HashKv, Store, StoreError, Writer};
+use crate::mvcc::{AppliedMark, ApplyResult, Changes, Cluster, HashKv, Store, StoreError, Writer};
 use crate::probe::Fact;
 use crate::{planted, probe};
 
@@ -177,7 +177,7 @@ fn alarm_rejection(cluster: &Cluster, body: &Body) -> Option<Rejected> {
     (body.grows() && !cluster.alarms.is_empty()).then_some(Rejected::NoSpace)
 }
 
-fn apply_body(writer: &mut Writer<'_>, body: &Body, term: Term) -> Applies<Applied> {
+fn apply_body(writer: &mut Writer<'_>, body: &Body, term: Term) -> ApplyResult<Applied> {
     if let Some(alarm) = alarm_rejection(writer.cluster(), body) {
         probe!("command applied after an alarm");
         return Ok(Err(alarm));
@@ -217,7 +217,7 @@ fn apply_body(writer: &mut Writer<'_>, body: &Body, term: Term) -> Applies<Appli
     })
 }
 
-fn apply_to_leases(writer: &mut Writer<'_>, body: &Body, term: Term) -> Applies<Applied> {
+fn apply_to_leases(writer: &mut Writer<'_>, body: &Body, term: Term) -> ApplyResult<Applied> {
     Ok(match body {
         Body::LeaseGrant(LeaseGrant { id, ttl }) => {
             let granted = Granted { id: *id, revision: writer.revision() };

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use super::Attributes;
-use crate::identity::Life;
+use crate::identity::BootId;
 
 /// The reserved member id under which the setting is published.
 const CLUSTER: u64 = 0;
@@ -35,7 +35,7 @@ impl Downgrade {
 
     /// Encodes the setting as member attributes, for proposing.
     pub fn attributes(self) -> Attributes {
-        let life = Life { incarnation: 0, boot: self.0 };
+        let life = BootId { incarnation: 0, boot: self.0 };
         Attributes { member: CLUSTER, life, ..Attributes::default() }
     }
 }

@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 
-use super::image::{PREFIX, VERSION, checksum_of_start};
+use super::codec::{PREFIX, VERSION, checksum_of_start};
 use super::{Body, Header, ProposalId};
 use crate::encoding;
 

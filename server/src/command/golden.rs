@@ -6,11 +6,11 @@ use bytes::Bytes;
 
 use super::{
     Alarm, Attributes, Body, Command, CompactRequest, Compare, CompareResult, CompareTarget,
-    Corruption, DeleteRangeRequest, Header, KeyRange, LeaseExpire, LeaseGrant, LeaseMark,
-    LeaseNote, LeaseRevoke, MemberChange, MemberChangeKind, MemberRecord, ProposalId, PutRequest,
-    RangeRequest, Rejoin, RequestOp, SortOrder, SortTarget, Statement, TxnRequest,
+    CorruptAlarm, DeleteRangeRequest, DigestReport, Header, KeyRange, LeaseExpire, LeaseGrant,
+    LeaseNote, LeaseRevoke, LeaseVersion, MemberChange, MemberChangeKind, MemberRecord, ProposalId,
+    PutRequest, RangeRequest, Rejoin, RequestOp, SortOrder, SortTarget, TxnRequest,
 };
-use crate::identity::Life;
+use crate::identity::BootId;
 
 /// Asserts that `value` encodes to `bytes` and that `bytes` decode to `value`.
 #[track_caller]
@@ -85,7 +85,7 @@ fn commands_about_keys_keep_their_bytes() {
 
 #[test]
 fn commands_about_leases_keep_their_bytes() {
-    let seen = LeaseMark { granted: 7, noted: 8 };
+    let seen = LeaseVersion { granted: 7, noted: 8 };
     pinned(Body::LeaseGrant(LeaseGrant { id: 1, ttl: 2 }), &[7, 2, 4]);
     pinned(Body::LeaseRevoke(LeaseRevoke { id: 1 }), &[8, 2]);
     pinned(Body::LeaseExpire(LeaseExpire { id: 1, seen, term: 9 }), &[9, 2, 7, 8, 9]);
@@ -95,14 +95,14 @@ fn commands_about_leases_keep_their_bytes() {
 
 #[test]
 fn commands_about_members_keep_their_bytes() {
-    let (member, life) = (9, Life { incarnation: 7, boot: 8 });
+    let (member, life) = (9, BootId { incarnation: 7, boot: 8 });
     let (name, urls) = ("m".to_owned(), vec!["u".to_owned()]);
     let said = Attributes { member, name: name.clone(), client_urls: urls.clone(), life };
     pinned(Body::Publish(said), &[4, 9, 1, b'm', 1, 1, b'u', 7, 8]);
     pinned(Body::Rejoin(Rejoin { member, life }), &[5, 9, 7, 8]);
-    pinned(Body::Audit(Statement { member, index: 1, digest: 2 }), &[6, 9, 1, 2]);
+    pinned(Body::Audit(DigestReport { member, index: 1, digest: 2 }), &[6, 9, 1, 2]);
     pinned(Body::Alarm(Alarm { member, is_raised: true }), &[11, 9, 1]);
-    pinned(Body::Corruption(Corruption { member, is_raised: true }), &[13, 9, 1]);
+    pinned(Body::Corruption(CorruptAlarm { member, is_raised: true }), &[13, 9, 1]);
     let kind = MemberChangeKind::Remove(member);
     let change = MemberChange { kind, founders: vec![], is_strict: true, learners_max: 2 };
     pinned(Body::Member(change), &[12, 1, 9, 0, 1, 2]);

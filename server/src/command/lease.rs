@@ -29,7 +29,7 @@ pub struct LeaseRevoke {
 
 /// The version of a lease: its grant and its last checkpoint. A command that carries a stale version is ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LeaseMark {
+pub struct LeaseVersion {
     /// The log index of the grant.
     pub granted: u64,
     /// The log index of the last checkpoint; 0 for none.
@@ -43,7 +43,7 @@ pub struct LeaseExpire {
     /// The lease id.
     pub id: i64,
     /// The lease version that the leader observed.
-    pub seen: LeaseMark,
+    pub seen: LeaseVersion,
     /// The leader's term.
     pub term: u64,
 }
@@ -52,7 +52,7 @@ pub struct LeaseExpire {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseNote {
     /// For each lease: id, observed version, and remaining TTL in seconds (0 if the lease was renewed).
-    pub remaining: Vec<(i64, LeaseMark, i64)>,
+    pub remaining: Vec<(i64, LeaseVersion, i64)>,
     /// The leader's term. The checkpoint is ignored if its log entry has a different term.
     pub term: u64,
 }

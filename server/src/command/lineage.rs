@@ -13,14 +13,14 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{Attributes, Body, Command, Header, ProposalId};
-use crate::identity::Life;
+use crate::identity::BootId;
 
 /// Maximum number of terms in a lineage. The first term and the most recent ones are kept.
 const TENURES_MAX: usize = 24;
 
 /// One leader's term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Tenure {
+pub struct LeaderTerm {
     /// The term.
     pub term: u64,
     /// The log index of the term's marker entry.
@@ -37,7 +37,7 @@ pub struct Lineage {
     /// A digest of the restored snapshot, [`Lineage::EMPTY`], or 0 if an earlier release created the log.
     pub origin: u64,
     /// Leader terms in ascending order. Leaders that ran an earlier release wrote no marker and are absent.
-    pub tenures: Vec<Tenure>,
+    pub tenures: Vec<LeaderTerm>,
     /// Terms up to this one may have been dropped from `tenures`.
     pub forgotten: u64,
 }
@@ -69,7 +69,7 @@ impl Lineage {
     }
 
     /// Appends a leader term and returns its encoded marker command.
-    pub fn begin(&mut self, tenure: Tenure) -> Bytes {
+    pub fn begin(&mut self, tenure: LeaderTerm) -> Bytes {
         if self.tenures.len() == TENURES_MAX {
             self.forgotten = self.tenures.remove(1).term;
         }
@@ -78,14 +78,14 @@ impl Lineage {
         for byte in postcard::to_stdvec(self).expect("a lineage always serializes") {
             write!(name, "{byte:02x}").expect("writing to a String cannot fail");
         }
-        let life = Life { incarnation: 1, boot: tenure.term };
+        let life = BootId { incarnation: 1, boot: tenure.term };
         let attributes = Attributes { member: Lineage::SLOT, name, client_urls: Vec::new(), life };
         let id = ProposalId { member: Lineage::SLOT, boot: tenure.term, sequence: 1 };
         Command { header: Header::of(id), body: Body::Publish(attributes) }.encode()
     }
 
     /// Returns whether the marker of `tenure` is definitely not in this log.
-    pub fn lacks(&self, tenure: &Tenure) -> bool {
+    pub fn lacks(&self, tenure: &LeaderTerm) -> bool {
         tenure.term > self.forgotten && !self.tenures.contains(tenure)
     }
 
@@ -115,12 +115,12 @@ mod tests {
 
     #[test]
     fn a_marker_carries_the_first_term_and_the_latest_ones() {
-        let tenure = |term| Tenure { term, index: 10 * term, nonce: !term, is_forced: false };
+        let tenure = |term| LeaderTerm { term, index: 10 * term, nonce: !term, is_forced: false };
         let mut lineage = Lineage::default();
         let markers: Vec<_> = (1..=40).map(|term| lineage.begin(tenure(term))).collect();
         assert_eq!(Lineage::in_command(&markers[39]).as_ref(), Some(&lineage));
         assert_eq!((lineage.tenures.len(), lineage.tenures[0]), (TENURES_MAX, tenure(1)));
         assert!(!lineage.lacks(&tenure(2)) && !lineage.lacks(&tenure(40)));
-        assert!(lineage.lacks(&Tenure { nonce: 0, ..tenure(40) }));
+        assert!(lineage.lacks(&LeaderTerm { nonce: 0, ..tenure(40) }));
     }
 }

@@ -1,7 +1,7 @@
 //! Maps each request type that can be proposed to its command body and its response type.
 
 use super::{
-    Alarm, Applied, Attributes, Body, CompactRequest, Corruption, DeleteRangeRequest,
+    Alarm, Applied, Attributes, Body, CompactRequest, CorruptAlarm, DeleteRangeRequest,
     DeleteRangeResponse, Granted, LeaseExpire, LeaseGrant, LeaseNote, LeaseRevoke, MemberChange,
     PutRequest, PutResponse, Rejoin, RequestOp, TxnRequest, TxnResponse,
 };
@@ -70,7 +70,7 @@ proposable! {
     LeaseNote => LeaseNote(bool), grows: |_| false;
     Rejoin => Rejoin(u64), grows: |_| false;
     Alarm => Alarm(bool), grows: |_| false;
-    Corruption => Corruption(bool), grows: |_| false;
+    CorruptAlarm => CorruptAlarm(bool), grows: |_| false;
     MemberChange => Member(()), grows: |_| false;
 }
 

@@ -5,18 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use super::log::Log;
+use super::message_trace::trace_sent;
 use super::progress::Progress;
 use super::random::Random;
 use super::read_index::Reads;
 use super::ready::Outbox;
 use super::stall::Stall;
-use super::talk::trace_sent;
 use super::transfer::Transfer;
 use super::types::{
     Config, Index, Membership, Message, MessageBody, NodeId, Role, Status, Stored, Term,
 };
 use crate::planted;
-use crate::probe::{Talk, talk};
+use crate::probe::{RaftEvent, raft_events};
 
 /// Responses received in an election so far: whether each member granted its vote.
 pub(super) type Votes = BTreeMap<NodeId, bool>;
@@ -116,7 +116,7 @@ pub struct Core {
 impl Core {
     /// Creates a core from the state recovered from storage. Applying resumes after `stored.applied`.
     ///
-    /// `stored` must come from [`Stored::settle`]; otherwise this function may panic.
+    /// `recovery` must come from [`Stored::settle`]; otherwise this function may panic.
     pub fn new(config: Config, stored: Stored) -> Self {
         assert!(config.id != 0, "member ID must not be 0");
         assert!(
@@ -156,7 +156,7 @@ impl Core {
 
     /// Advances the logical clock by one tick, which drives elections, heartbeats and stall detection.
     pub fn tick(&mut self) {
-        talk(|| Talk::Tick(self.own()));
+        talk(|| RaftEvent::Tick(self.own()));
         self.election_elapsed_ticks += 1;
         self.age_forwarded_reads();
         self.check_disk_stall();

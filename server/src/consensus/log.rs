@@ -16,7 +16,8 @@
 use std::collections::VecDeque;
 
 use super::types::{
-    AppendToken, Broken, Entry, Index, Membership, NodeId, Payload, SnapshotMark, Stored, Term,
+    AppendToken, Entry, Index, Membership, NodeId, Payload, SafetyViolation, SnapshotMark, Stored,
+    Term,
 };
 use crate::{planted, probe};
 
@@ -156,7 +157,7 @@ impl Log {
 
     /// Appends entries from the leader, truncating the log at the first conflict (Raft paper §5.3). The caller has
     /// checked that the preceding entry matches.
-    pub(super) fn splice(&mut self, entries: Vec<Entry>) -> Result<(), Broken> {
+    pub(super) fn splice(&mut self, entries: Vec<Entry>) -> Result<(), SafetyViolation> {
         let last = entries.last().map_or(Index::MAX, |entry| entry.index);
         // Bug: a delayed append truncates the entries that follow it.
         if planted!("late_append_truncates") && (self.commit..self.last_index()).contains(&last) {
@@ -167,7 +168,7 @@ impl Log {
                 Some(ours) if ours == entry.term => {}
                 Some(ours) if entry.index <= self.commit => {
                     let (index, theirs) = (entry.index, entry.term);
-                    return Err(Broken::CommittedConflict { index, ours, theirs });
+                    return Err(SafetyViolation::CommittedConflict { index, ours, theirs });
                 }
                 Some(_) => {
                     probe!("consensus conflicting entries cut");

@@ -67,8 +67,8 @@
 pub mod types;
 
 mod message;
-mod stored;
-mod talk;
+mod message_trace;
+mod recovery;
 
 mod core;
 mod step;
@@ -90,7 +90,7 @@ mod read_index;
 mod ready;
 
 mod invariants;
-mod standing;
+mod status_report;
 
 pub use self::core::{Core, ProposeError};
 pub use self::membership::MembershipChange;

@@ -18,7 +18,7 @@ use bytes::Bytes;
 
 use super::core::{Core, RoleState};
 use super::types::{Index, MessageBody, NodeId, ReadState};
-use crate::probe::{Talk, talk};
+use crate::probe::{RaftEvent, raft_events};
 use crate::{planted, probe};
 
 /// The requesting member and the context that identifies its read.
@@ -117,7 +117,7 @@ impl Core {
 
     /// Handles a read index request from this member or from a follower.
     pub(super) fn on_read_index(&mut self, from: NodeId, context: Bytes) {
-        talk(|| Talk::Asked(self.own(), (from, &context[..])));
+        talk(|| RaftEvent::Asked(self.own(), (from, &context[..])));
         let commit = self.log.commit();
         // This member may have stepped down within the same term since the follower sent its request. The follower
         // retries when it learns of a new leader, or after an election timeout.
@@ -186,7 +186,7 @@ impl Core {
     }
 
     fn respond_to_read(&mut self, to: NodeId, context: Bytes, index: Index) {
-        talk(|| Talk::Confirms(self.own(), (to, &context[..]), index));
+        talk(|| RaftEvent::Confirms(self.own(), (to, &context[..]), index));
         if to == self.config.id {
             self.outbox.reads.push(ReadState { context, index });
         } else {

@@ -11,8 +11,8 @@ use bytes::Bytes;
 
 use super::core::{Core, RoleState};
 use super::types::{
-    AppendBatch, AppendToken, Broken, HardState, Index, Message, MessageBody, NodeId, ReadState,
-    Ready, Role, SnapshotMark, Term,
+    AppendBatch, AppendToken, HardState, Index, Message, MessageBody, NodeId, ReadState, Ready,
+    Role, SafetyViolation, SnapshotMark, Term,
 };
 use crate::probe::{Fact, fact};
 use crate::{planted, probe};
@@ -47,7 +47,7 @@ pub(super) struct Outbox {
     pub(super) snapshots_to: Vec<NodeId>,
     /// An installed snapshot that has not yet been included in a batch for storage.
     pub(super) snapshot: Option<SnapshotMark>,
-    pub(super) broken: Option<Broken>,
+    pub(super) broken: Option<SafetyViolation>,
     next_token: AppendToken,
     /// The hard state most recently submitted to storage.
     prev_hard_state: HardState,

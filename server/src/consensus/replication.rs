@@ -4,9 +4,9 @@ use bytes::Bytes;
 
 use super::core::{Core, ProposeError, RoleState};
 use super::log::EntryId;
+use super::message_trace::trace_sent;
 use super::progress::ProgressState;
-use super::talk::trace_sent;
-use super::types::{Broken, Entry, Index, Message, MessageBody, NodeId, Payload};
+use super::types::{Entry, Index, Message, MessageBody, NodeId, Payload, SafetyViolation};
 use crate::probe::{Fact, fact};
 use crate::{planted, probe};
 
@@ -106,7 +106,7 @@ impl Core {
         let last = self.log.last_index();
         if commit > last {
             probe!("consensus follower has lost entries");
-            self.outbox.broken = Some(Broken::LostEntries { known: commit, last });
+            self.outbox.broken = Some(SafetyViolation::LostEntries { known: commit, last });
             return;
         }
         self.commit_to(commit);

@@ -4,9 +4,9 @@ use bytes::Bytes;
 
 use super::core::{Core, RoleState};
 use super::log::EntryId;
-use super::talk::note;
-use super::types::{Broken, Index, Message, MessageBody, NodeId};
-use crate::probe::{Fact, Talk, fact, talk};
+use super::message_trace::note;
+use super::types::{Index, Message, MessageBody, NodeId, SafetyViolation};
+use crate::probe::{Fact, RaftEvent, fact, raft_events};
 use crate::{planted, probe};
 
 impl Core {
@@ -14,11 +14,11 @@ impl Core {
     pub fn step(&mut self, message: Message) {
         let is_heard = message.to == self.config.id && self.outbox.broken.is_none();
         if is_heard {
-            talk(|| Talk::Hears(self.own(), note(message.from, &message)));
+            talk(|| RaftEvent::Hears(self.own(), note(message.from, &message)));
         }
         self.on_message(message);
         if is_heard && self.outbox.broken.is_none() {
-            talk(|| Talk::Acted(self.term));
+            talk(|| RaftEvent::Acted(self.term));
         }
         self.check_after_event();
     }
@@ -152,7 +152,8 @@ impl Core {
     /// Accepts `leader` as the leader of this term. Returns false, a safety violation, if this member leads the term.
     fn follow(&mut self, leader: NodeId) -> bool {
         if matches!(self.role_state, RoleState::Leader(_)) {
-            self.outbox.broken = Some(Broken::TwoLeaders { term: self.term, other: leader });
+            self.outbox.broken =
+                Some(SafetyViolation::TwoLeaders { term: self.term, other: leader });
             return false;
         }
         if self.leader != leader || !matches!(self.role_state, RoleState::Follower) {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 pub use super::message::{Message, MessageBody};
-pub use super::stored::{Broken, Stored};
+pub use super::recovery::{SafetyViolation, Stored};
 
 /// A member's Raft ID. Never 0.
 pub type NodeId = u64;
@@ -145,7 +145,7 @@ pub struct Ready {
     /// Followers that need a snapshot because the entries they lack have been compacted.
     pub snapshots_to: Vec<NodeId>,
     /// A safety violation. If set, the log can no longer be trusted and the event loop must stop the member.
-    pub broken: Option<Broken>,
+    pub broken: Option<SafetyViolation>,
 }
 
 /// A linearizable read whose read index has been confirmed.
@@ -201,3 +201,7 @@ pub struct Config {
     /// Seed for the randomized election timeouts, taken from the platform's entropy source.
     pub seed: u64,
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::SafetyViolation as Broken;

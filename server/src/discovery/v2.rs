@@ -16,7 +16,7 @@ use serde::Deserialize;
 
 use super::registry::{Entry, Failure, Registry};
 use crate::flags::discovery::Endpoint;
-use crate::platform::real::Outward;
+use crate::platform::real::ExternalNet;
 use crate::platform::{Clock, timeout};
 
 /// The total timeout for connecting, sending a request and reading its response.
@@ -29,7 +29,7 @@ const KEY_EXISTS: u32 = 105;
 
 /// A client for one cluster's directory at a v2 discovery service.
 pub(super) struct Service<'a> {
-    outward: Outward,
+    outward: ExternalNet,
     origin: Uri,
     /// The URL path of this cluster's directory.
     path: String,
@@ -58,7 +58,7 @@ impl<'a> Service<'a> {
     /// Creates the client without connecting.
     pub(super) fn new(at: Endpoint, path: String, clock: &'a dyn Clock) -> Result<Self, String> {
         let Endpoint { host, port, origin, trust } = at;
-        let outward = Outward::new(&host, port, trust.as_ref(), "http/1.1")
+        let outward = ExternalNet::new(&host, port, trust.as_ref(), "http/1.1")
             .map_err(|error| format!("cannot set up TLS for {origin}: {error}"))?;
         Ok(Service { outward, origin, path, clock })
     }

@@ -18,7 +18,7 @@ use tonic::{Code, Request, Status};
 use super::registry::{Entry, Failure, Registry};
 use crate::flags::discovery::{Endpoint, V3Settings};
 use crate::platform::Clock;
-use crate::platform::real::Outward;
+use crate::platform::real::ExternalNet;
 use crate::transport::{Channel, Settings};
 
 /// A client for one cluster's keys at a v3 discovery service.
@@ -46,11 +46,11 @@ impl Service {
     pub(super) fn new(settings: V3Settings, clock: &Arc<dyn Clock>) -> Result<Service, String> {
         let V3Settings { endpoints, token, dial_timeout, request_timeout, login } = settings;
         let connect = |Endpoint { host, port, origin, trust }| {
-            let net = Outward::new(&host, port, trust.as_ref(), "h2")
+            let net = ExternalNet::new(&host, port, trust.as_ref(), "h2")
                 .map_err(|error| format!("cannot set up TLS for {origin}: {error}"))?;
             let settings =
                 Settings { connect_timeout: dial_timeout, ..Settings::new(None, request_timeout) };
-            // A placeholder: `Outward` ignores the address and always connects to the service.
+            // A placeholder: `ExternalNet` ignores the address and always connects to the service.
             let addr = (Ipv4Addr::UNSPECIFIED, port).into();
             Ok((Channel::new(Arc::new(net), clock.clone(), addr, settings), origin))
         };

@@ -14,7 +14,7 @@ mod write;
 
 pub use history::{History, LastState, Member};
 pub use log::{Pending, last_request};
-pub use read::{FileError, Reader, Summary, Waived};
+pub use read::{FileError, Reader, SkippedChecks, Summary};
 pub use write::Writer;
 
 use crate::mvcc::Revision;
@@ -52,3 +52,7 @@ fn revision_key(revision: Revision, is_deletion: bool) -> Vec<u8> {
     key.extend(is_deletion.then_some(b't'));
     key
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::SkippedChecks as Waived;

@@ -11,7 +11,7 @@ use super::history::{Member, stored_member};
 use super::{AUTH, KEY, LEASE, LeaseRecord, MEMBERS, META};
 use crate::bolt::{File, ReadError, Source};
 use crate::command::KeyValue;
-use crate::mvcc::{AppliedMark, Build, Lease, Revision, Standing};
+use crate::mvcc::{AppliedMark, Lease, Revision, SnapshotBuilder, StorePosition};
 
 /// The size of a bbolt file is a multiple of this, so a remainder of 32 bytes indicates a trailing SHA-256.
 const SECTOR_BYTES: u64 = 512;
@@ -43,7 +43,7 @@ pub struct Summary {
 
 /// The safety checks that the operator has overridden.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Waived {
+pub struct SkippedChecks {
     /// Whether to skip verifying the trailing SHA-256 (`--skip-hash-check`).
     pub hash: bool,
     /// Whether to accept a file with authentication enabled, and drop its users and roles (`--drop-auth`).
@@ -75,7 +75,7 @@ pub enum FileError {
 
 impl<S: Source> Reader<S> {
     /// Opens a file of `bytes` bytes, and scans it once to validate it and build the summary.
-    pub fn open(source: S, bytes: u64, waived: Waived) -> Result<Reader<S>, FileError> {
+    pub fn open(source: S, bytes: u64, waived: SkippedChecks) -> Result<Reader<S>, FileError> {
         if !waived.hash {
             check_hash(&source, bytes)?;
         }
@@ -152,9 +152,9 @@ impl<S: Source> Reader<S> {
     }
 
     /// Returns the applied index and revisions at which a store restored from this file starts.
-    pub fn standing(&self) -> Standing {
+    pub fn standing(&self) -> StorePosition {
         let Summary { revision, compact_revision, .. } = self.summary;
-        Standing { applied: RESTORED_MARK, revision, compact_revision }
+        StorePosition { applied: RESTORED_MARK, revision, compact_revision }
     }
 
     /// Returns the file's leases. Each counts as granted at the restored cluster's first index.
@@ -169,7 +169,7 @@ impl<S: Source> Reader<S> {
         mut take: impl FnMut(Bytes) -> bool,
     ) -> Result<(), ReadError> {
         let leases = self.leases.iter().map(|(id, lease)| (*id, *lease));
-        let mut build = Build::begin(cluster_id, self.standing(), leases);
+        let mut build = SnapshotBuilder::begin(cluster_id, self.standing(), leases);
         let gone = || ReadError::Refused("the import stopped accepting data".to_owned());
         let mut give = |chunk| take(chunk).then_some(()).ok_or_else(gone);
         self.changes(&mut |revision, kv| build.add(revision, &kv).try_for_each(&mut give))?;

@@ -11,7 +11,7 @@ use sha2::{Digest as _, Sha256};
 use super::{EMPTY, KEY, LEASE, LeaseRecord, META, revision_key};
 use crate::bolt::{Bucket, Measure, Tree, head};
 use crate::command::KeyValue;
-use crate::mvcc::{Lease, Revision, Standing, Store, StoreError, Walk, Whole};
+use crate::mvcc::{BackupView, Lease, Revision, ScanCursor, Store, StoreError, StorePosition};
 use crate::planted;
 
 /// The first page after the meta pages, the freelist and the root bucket.
@@ -25,7 +25,7 @@ const PIECE_BYTES: usize = 256 << 10;
 pub struct Writer {
     /// Keeps the store open while the view `whole` is in use.
     _store: Arc<Store>,
-    whole: Whole,
+    whole: BackupView,
     cursor: Cursor,
     omitted: BTreeMap<Bytes, Revision>,
     /// The tree of the `key` bucket; `None` once it is fully written.
@@ -39,7 +39,7 @@ pub struct Writer {
 /// The position of one pass over the store's changes.
 #[derive(Default)]
 struct Cursor {
-    walk: Walk,
+    walk: ScanCursor,
     /// The revision of the last change that was returned.
     newest: i64,
 }
@@ -155,8 +155,8 @@ impl Writer {
     }
 }
 
-fn meta(standing: Standing) -> Vec<(Vec<u8>, Vec<u8>)> {
-    let Standing { applied, compact_revision, .. } = standing;
+fn meta(standing: StorePosition) -> Vec<(Vec<u8>, Vec<u8>)> {
+    let StorePosition { applied, compact_revision, .. } = standing;
     let mut meta = vec![(&b"consistent_index"[..], applied.index.to_be_bytes().to_vec())];
     if compact_revision > 0 {
         let compacted = revision_key(Revision { main: compact_revision, sub: 0 }, false);
@@ -177,7 +177,7 @@ impl Cursor {
     /// Returns the next batch of changes; empty at the end.
     fn next_changes(
         &mut self,
-        whole: &Whole,
+        whole: &BackupView,
         omitted: &BTreeMap<Bytes, Revision>,
     ) -> Result<Vec<(Revision, KeyValue)>, StoreError> {
         loop {
@@ -185,7 +185,7 @@ impl Cursor {
             if changes.is_empty() {
                 // A reader derives the store's revision from the last item. If salvage has dropped that change, an
                 // item without a key keeps the revision, as after etcdutl's --bump-revision.
-                let Standing { revision, compact_revision, .. } = whole.standing();
+                let StorePosition { revision, compact_revision, .. } = whole.standing();
                 if revision > self.newest.max(compact_revision).max(1) {
                     self.newest = revision;
                     changes.push((Revision { main: revision, sub: 0 }, KeyValue::default()));

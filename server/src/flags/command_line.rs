@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Arg, Command, CommandFactory, FromArgMatches};
 
-use super::left_out::{DEPRECATED, IGNORED_FLAGS, IgnoredFlag};
+use super::ignored::{DEPRECATED, IGNORED_FLAGS, IgnoredFlag};
 use super::{FlagError, Flags, bounds, config_file, secrets};
 
 /// The prefix that many flags had before etcd 3.6.
@@ -23,7 +23,7 @@ const NO_FLAGS: [&str; 2] = ["ETCD_UNSUPPORTED_ARCH", "ETCD_VERIFY"];
 
 /// The result of parsing a member's flags.
 #[derive(Debug)]
-pub struct Started {
+pub struct ParsedFlags {
     /// The supported flags.
     pub flags: Flags,
     /// One warning for each setting that was accepted but has no effect.
@@ -45,7 +45,7 @@ pub enum StartError {
 pub fn read(
     args: impl IntoIterator<Item = String>,
     environment: impl IntoIterator<Item = (String, String)>,
-) -> Result<Started, StartError> {
+) -> Result<ParsedFlags, StartError> {
     let args: Vec<String> = args.into_iter().collect();
     let is_alone = args.iter().filter(|arg| arg.starts_with('-')).count() <= 1;
     let started = parse_args(Flags::command(), args, environment)?;
@@ -59,7 +59,7 @@ pub fn read(
 const CONFIG_BYTES_MAX: u64 = 1 << 20;
 
 /// Parses the configuration file. Unless `is_alone`, adds a warning that the other flags are ignored.
-fn parse_config_file(path: &Path, is_alone: bool) -> Result<Started, StartError> {
+fn parse_config_file(path: &Path, is_alone: bool) -> Result<ParsedFlags, StartError> {
     let path = path.display().to_string();
     let refused = |why| FlagError { flag: "config-file", value: path.clone(), why };
     let mut text = String::new();
@@ -95,7 +95,7 @@ fn parse_args(
     command: Command,
     args: impl IntoIterator<Item = String>,
     environment: impl IntoIterator<Item = (String, String)>,
-) -> Result<Started, StartError> {
+) -> Result<ParsedFlags, StartError> {
     let (mut given, mut warnings) = (vec!["mettled".to_owned()], Vec::new());
     let mut own = BTreeMap::new();
     let (mut on_command_line, mut empty) = (Vec::new(), Vec::new());
@@ -158,7 +158,7 @@ fn parse_args(
         command.mut_args(|arg| if is_empty(&arg) { arg.env(None::<&'static str>) } else { arg });
     let flags = Flags::from_arg_matches(&command.try_get_matches_from(given)?)?;
     warnings.extend(flags.checks.warnings());
-    Ok(Started { flags, warnings })
+    Ok(ParsedFlags { flags, warnings })
 }
 
 /// Returns whether `arg` is a flag that takes the next argument as its value.
@@ -228,7 +228,7 @@ fn ignored_warning(flag: &IgnoredFlag, value: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    fn started(args: &[&str], environment: &[(&str, &str)]) -> Result<Started, StartError> {
+    fn started(args: &[&str], environment: &[(&str, &str)]) -> Result<ParsedFlags, StartError> {
         let owned = |text: &&str| (*text).to_owned();
         let environment = environment.iter().map(|(name, value)| (owned(name), owned(value)));
         read(args.iter().map(owned), environment)
@@ -237,7 +237,7 @@ mod tests {
     #[test]
     fn flags_are_written_as_go_allows() {
         let args = ["-name=a", "--name", "b", "--data-dir", "/d", "-data-dir=/e"];
-        let Started { flags, warnings } = started(&args, &[]).unwrap();
+        let ParsedFlags { flags, warnings } = started(&args, &[]).unwrap();
         assert_eq!((flags.name.as_str(), flags.data_dir().to_str().unwrap()), ("b", "/e"));
         assert!(warnings.is_empty());
         let urls =
@@ -250,7 +250,7 @@ mod tests {
     fn ignored_flags_are_accepted_with_one_warning() {
         let args =
             ["--strict-reconfig-check", "--pre-vote=false", "--max-wals", "3", "--logger=zap"];
-        let Started { warnings, .. } = started(&args, &[]).unwrap();
+        let ParsedFlags { warnings, .. } = started(&args, &[]).unwrap();
         let said = [
             "--pre-vote false: pre-vote is always enabled",
             "--max-wals 3: WAL segments are kept as long as followers need them",
@@ -274,7 +274,7 @@ mod tests {
     #[test]
     fn what_etcd_ignores_is_ignored() {
         let args = ["--peer-election-timeout=5", "-test.coverprofile=c.out", "--name=a"];
-        let Started { flags, warnings } = started(&args, &[]).unwrap();
+        let ParsedFlags { flags, warnings } = started(&args, &[]).unwrap();
         assert_eq!((flags.name.as_str(), warnings.len()), ("a", 2));
     }
 
@@ -303,7 +303,8 @@ mod tests {
     fn both_kinds_of_tokens_are_taken() {
         assert!(started(&["--auth-token", "simple"], &[]).unwrap().warnings.is_empty());
         let jwt = "jwt,pub-key=a.pub,priv-key=a.key,sign-method=RS256,ttl=1s";
-        let Started { flags, warnings } = started(&["--auth-token", jwt, "--name=a"], &[]).unwrap();
+        let ParsedFlags { flags, warnings } =
+            started(&["--auth-token", jwt, "--name=a"], &[]).unwrap();
         assert_eq!(flags.name, "a");
         assert_eq!(warnings, [format!("--auth-token {jwt}: authentication is not implemented")]);
     }
@@ -322,7 +323,7 @@ mod tests {
             "--disable-log-sampling",
             "--name=a",
         ];
-        let Started { flags, warnings } = started(&args, &[]).unwrap();
+        let ParsedFlags { flags, warnings } = started(&args, &[]).unwrap();
         assert_eq!(flags.name, "a");
         let about = warnings.iter().map(|warning| warning.split_once(": ").unwrap().0);
         assert_eq!(
@@ -350,7 +351,7 @@ mod tests {
         let file = format!("--config-file={}", path.display());
         let started = started(&[&file, "--data-dir=/d"], &[("ETCD_SNAPSHOT_COUNT", "5")]);
         std::fs::remove_file(&path).unwrap();
-        let Started { flags, warnings } = started.unwrap();
+        let ParsedFlags { flags, warnings } = started.unwrap();
         assert_eq!(
             (flags.name.as_str(), flags.max_learners, flags.snapshot_count),
             ("f", 3, 10_000)
@@ -370,7 +371,7 @@ mod tests {
     fn flags_override_the_environment_and_empty_variables_are_ignored() {
         let environment =
             [("ETCD_NAME", "e"), ("ETCD_DATA_DIR", ""), ("ETCD_PORT", "1"), ("PATH", "/bin")];
-        let Started { flags, warnings } = started(&[], &environment).unwrap();
+        let ParsedFlags { flags, warnings } = started(&[], &environment).unwrap();
         assert_eq!(flags.name, "e");
         assert_eq!(flags.data_dir().to_str(), Some("e.etcd"));
         assert_eq!(warnings, ["ignoring unknown environment variable ETCD_PORT"]);

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::addresses::{address, addresses, in_url};
-use super::go_time::time;
+use super::go_duration::time;
 use super::{ClusterState, CompactionMode, FlagError, Flags, SNAPSHOT_COUNT};
 use crate::config::{Config, InitialMember, Retention, is_socket, peer_addr, place, resolve};
 use crate::limits::{Limits, StoreLimits};

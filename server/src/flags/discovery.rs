@@ -14,7 +14,7 @@ use std::time::Duration;
 use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Args};
 
-use super::go_time::time;
+use super::go_duration::time;
 use super::security::{both_or_none, needed};
 use super::{ClusterState, FlagError, Flags, secrets};
 use crate::platform::real::Trust;

@@ -8,7 +8,7 @@ use clap::{ArgAction, Args};
 use super::addresses::{address, addresses, in_url};
 use super::{FlagError, Flags};
 use crate::config::{host, is_secure, peer_addr};
-use crate::platform::real::{Credentials, Dialect, Files, Guests, Security, Version};
+use crate::platform::real::{ClientAuth, Credentials, Files, Security, TlsPolicy, Version};
 
 /// The error for an `https` metrics URL without a certificate.
 ///
@@ -125,7 +125,7 @@ impl SecurityFlags {
     ///
     /// # Source
     /// etcd `embed/config.go`: cipher suites cannot be set if only TLS 1.3 is enabled.
-    fn dialect(&self) -> Result<Dialect, FlagError> {
+    fn dialect(&self) -> Result<TlsPolicy, FlagError> {
         let oldest = version("tls-min-version", &self.tls_min_version, Version::Tls12)?;
         let newest = version("tls-max-version", &self.tls_max_version, Version::Tls13)?;
         let wrong = |flag, value: &str, why: &str| {
@@ -148,7 +148,7 @@ impl SecurityFlags {
         }
         let all = [Version::Tls12, Version::Tls13].into_iter();
         let left_out = all.filter(|version| !(oldest..=newest).contains(version)).collect();
-        Ok(Dialect { ciphers, left_out })
+        Ok(TlsPolicy { ciphers, left_out })
     }
 }
 
@@ -176,9 +176,9 @@ struct Side<'a> {
     files: [&'a Option<PathBuf>; 2],
     names: [&'static str; 2],
     abroad: Option<Files>,
-    guests: Guests,
+    guests: ClientAuth,
     trusted_ca: &'static str,
-    dialect: Dialect,
+    dialect: TlsPolicy,
     must_verify: bool,
     is_auto_tls: bool,
 }
@@ -206,7 +206,7 @@ impl Side<'_> {
             (None, _) => return missing(self.names[0], ""),
             (_, None) => return missing(self.names[1], ""),
         };
-        let Guests { trusted_ca, revoked, hosts, common_names, .. } = &self.guests;
+        let ClientAuth { trusted_ca, revoked, hosts, common_names, .. } = &self.guests;
         let asks = revoked.is_some() || !hosts.is_empty() || !common_names.is_empty();
         if (self.must_verify || asks) && trusted_ca.is_none() {
             return missing(self.trusted_ca, ", to verify certificates");
@@ -229,7 +229,7 @@ impl Flags {
             files: [&flags.cert_file, &flags.key_file],
             names: ["cert-file", "key-file"],
             abroad: None,
-            guests: Guests {
+            guests: ClientAuth {
                 trusted_ca: flags.trusted_ca_file.clone(),
                 revoked: flags.client_crl_file.clone(),
                 hosts: given(&flags.client_cert_allowed_hostname),
@@ -246,7 +246,7 @@ impl Flags {
             files: [&flags.peer_cert_file, &flags.peer_key_file],
             names: ["peer-cert-file", "peer-key-file"],
             abroad: flags.abroad()?,
-            guests: Guests {
+            guests: ClientAuth {
                 trusted_ca: flags.peer_trusted_ca_file.clone(),
                 revoked: flags.peer_crl_file.clone(),
                 hosts: given(&flags.peer_cert_allowed_hostname),

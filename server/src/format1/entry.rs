@@ -4,17 +4,17 @@ use bytes::Bytes;
 use serde::Deserialize;
 
 use crate::command::{
-    Attributes, Body, Command, CompactRequest, DeleteRangeRequest, Header, ProposalId, PutRequest,
-    Statement, TxnRequest,
+    Attributes, Body, Command, CompactRequest, DeleteRangeRequest, DigestReport, Header,
+    ProposalId, PutRequest, TxnRequest,
 };
 use crate::consensus::types::{Entry, Index, Payload, Term};
-use crate::identity::Life;
+use crate::identity::BootId;
 
 /// The incarnation of every converted member, in its log and in its published attributes.
 ///
 /// Members must agree on it without communicating, so it is a constant. With a published incarnation, peers detect a
 /// member that loses its disk before its first start in the new format.
-pub(super) const INCARNATION: Life = Life { incarnation: 1, boot: 1 };
+pub(super) const INCARNATION: BootId = BootId { incarnation: 1, boot: 1 };
 
 /// Returns the proposal id for the converted entry at `index`. It uses member id 0, which no real member has.
 ///
@@ -60,7 +60,7 @@ impl OldEntry {
         let OldEntry { term, index, payload } = self;
         let body = match payload {
             // An empty entry has no proposal id and would leave a gap in the deduplication window, so use a no-op.
-            OldPayload::Empty => Body::Audit(Statement::filler(0)),
+            OldPayload::Empty => Body::Audit(DigestReport::filler(0)),
             OldPayload::Command(bytes) => {
                 let (_member, _sequence, body) =
                     postcard::from_bytes::<(u64, u64, OldBody)>(&bytes)

@@ -18,7 +18,7 @@ use crate::command::KeyValue;
 use crate::consensus::types::Membership;
 use crate::identity::Identity;
 use crate::mvcc::record::{self, Record};
-use crate::mvcc::{AppliedMark, Cluster, Revision, Standing, StoreError, guarded};
+use crate::mvcc::{AppliedMark, Cluster, Revision, StoreError, StorePosition, guarded};
 
 const FORMAT: u32 = 1;
 const RECORDS: TableDefinition<'static, (i64, u32), &'static [u8]> =
@@ -47,7 +47,7 @@ struct State {
 pub(super) struct OldState {
     /// `None` if the member had no state yet.
     db: Option<Database>,
-    pub(super) standing: Standing,
+    pub(super) standing: StorePosition,
     /// The index of the last snapshot from the leader, or 0.
     pub(super) installed: u64,
     /// The members' published attributes, converted to the current format.
@@ -66,7 +66,7 @@ impl OldState {
         guarded(|| {
             let Some(db) = open_database(path)? else {
                 let applied = AppliedMark::default();
-                let standing = Standing { applied, revision: 1, compact_revision: -1 };
+                let standing = StorePosition { applied, revision: 1, compact_revision: -1 };
                 let cluster = Cluster::default();
                 return Ok(OldState { db: None, standing, installed: 0, cluster });
             };
@@ -84,7 +84,7 @@ impl OldState {
             let published = published.into_iter().map(|(id, old)| (id, old.convert())).collect();
             Ok(OldState {
                 db: Some(db),
-                standing: Standing { applied, revision, compact_revision },
+                standing: StorePosition { applied, revision, compact_revision },
                 installed,
                 cluster: Cluster { published, ..Cluster::default() },
             })

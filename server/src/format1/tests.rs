@@ -14,7 +14,7 @@ use crate::identity::Identity;
 use crate::limits::StoreLimits;
 use crate::mvcc::Store;
 use crate::mvcc::tests::{entry, put};
-use crate::node::membership::members_file::Kept;
+use crate::node::membership::members_file::MembersFile;
 use crate::node::storage::snapshot::STATE_FILE;
 use crate::platform::real;
 use crate::wal::{self, Options, Recovered, Wal};
@@ -61,7 +61,7 @@ impl Member {
     }
 
     /// Opens the converted files as the server does at startup.
-    fn open(&self) -> (Store, Recovered, Option<Kept>) {
+    fn open(&self) -> (Store, Recovered, Option<MembersFile>) {
         let disk = real::platform(&self.dir).unwrap().disk;
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let identity = runtime.block_on(wal::owner(&*disk)).unwrap().unwrap();
@@ -69,7 +69,7 @@ impl Member {
         let (_, recovered) = runtime.block_on(opened).unwrap();
         let file = disk.state_file(STATE_FILE).unwrap();
         let store = Store::open(file, identity, StoreLimits::default()).unwrap();
-        (store, recovered, runtime.block_on(Kept::read(&*disk)))
+        (store, recovered, runtime.block_on(MembersFile::read(&*disk)))
     }
 
     /// Returns the contents of all files except the lock file, by relative path.

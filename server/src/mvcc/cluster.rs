@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::Members;
 use crate::command::{Attributes, Downgrade, Lineage, Rejoin};
 use crate::consensus::types::Membership;
-use crate::identity::Life;
+use crate::identity::BootId;
 
 /// Cluster metadata. It is stored atomically with the keys, but changing it does not create a revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,7 +31,7 @@ impl Cluster {
     }
 
     /// Returns the latest published incarnation of each member.
-    pub fn lives(&self) -> impl Iterator<Item = (u64, Life)> {
+    pub fn lives(&self) -> impl Iterator<Item = (u64, BootId)> {
         self.published.range(1..Lineage::SLOT).map(|(&member, said)| (member, said.life))
     }
 
@@ -57,7 +57,7 @@ impl Cluster {
     }
 
     /// Returns the member's published incarnation, or the default if it has none.
-    fn life(&self, member: u64) -> Life {
+    fn life(&self, member: u64) -> BootId {
         self.published.get(&member).map(|said| said.life).unwrap_or_default()
     }
 }
@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     fn said(incarnation: u64, boot: u64) -> Attributes {
-        let life = Life { incarnation, boot };
+        let life = BootId { incarnation, boot };
         Attributes { member: 3, name: "m3".to_owned(), life, ..Attributes::default() }
     }
 
@@ -92,7 +92,7 @@ mod tests {
         let first = 1 << 32 | 1;
         for (life, known) in [((8, 5), (7, 4)), ((8, first), (8, first)), ((9, first), (8, first))]
         {
-            let life = Life { incarnation: life.0, boot: life.1 };
+            let life = BootId { incarnation: life.0, boot: life.1 };
             cluster.rejoin(Rejoin { member: 3, life });
             assert_eq!(cluster.published[&3], said(known.0, known.1), "after {life}");
         }

@@ -4,8 +4,8 @@
 //! its records are removed from the file. Both phases run in steps, so that no write waits for more than one step.
 
 use super::Writer;
-use super::forgotten::PrunedChecksums;
 use super::memory::Memory;
+use super::pruned_checksums::PrunedChecksums;
 use super::range::View;
 use super::record::Revision;
 use crate::command::Rejected;

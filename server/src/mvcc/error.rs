@@ -102,7 +102,7 @@ pub enum StoreError {
 
 /// The result of a store request. The outer error stops the member; the inner one is a deterministic rejection that is
 /// returned to the client.
-pub type Applies<T> = Result<Result<T, Rejected>, StoreError>;
+pub type ApplyResult<T> = Result<Result<T, Rejected>, StoreError>;
 
 impl StoreError {
     /// Returns whether the data on disk is corrupt or unusable, so that a plain restart cannot help.

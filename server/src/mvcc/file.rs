@@ -6,17 +6,17 @@ use std::sync::Arc;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::checkpoints::Checkpoints;
-use super::contents::{Contents, Reader};
+use super::digest_history::Checkpoints;
 use super::index::Index;
+use super::index_loader::{LoadedRecords, Reader};
 use super::leases::{Lease, Leases};
 use super::memory::{Memory, State};
 use super::proposals::Proposals;
 use super::record::{self, Revision};
+use super::record_cache::RecordCache;
 use super::records::Records;
 use super::storage::{Batch, ReadView, Storage};
-use super::unstored::DirtyMetadata;
-use super::values::RecordCache;
+use super::write_back::DirtyMetadata;
 use super::{Cluster, StoreError};
 use crate::identity::Identity;
 use crate::{planted, probe};
@@ -75,7 +75,7 @@ fn need_meta<T: DeserializeOwned>(view: &dyn ReadView, name: &str) -> Result<T, 
 pub(crate) fn begin_reading(
     storage: &dyn Storage,
     identity: Identity,
-) -> Result<(Reader, Contents), StoreError> {
+) -> Result<(Reader, LoadedRecords), StoreError> {
     let view = storage.view()?;
     let meta = &*view;
     if get_meta::<()>(meta, IMPORTING)?.is_some() {
@@ -96,7 +96,7 @@ pub(crate) fn begin_reading(
         }
         leases.put(id, open_lease(id, &sealed)?);
     }
-    Ok((Reader::new(view, state), Contents::new(leases)))
+    Ok((Reader::new(view, state), LoadedRecords::new(leases)))
 }
 
 /// Builds the in-memory state from the loaded records, and verifies it against the stored digest.
@@ -104,7 +104,7 @@ pub(crate) fn load(
     storage: &dyn Storage,
     identity: Identity,
     values: RecordCache,
-    contents: Contents,
+    contents: LoadedRecords,
 ) -> Result<Memory, StoreError> {
     let view = storage.view()?;
     let meta = &*view;

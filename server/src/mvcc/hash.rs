@@ -1,13 +1,13 @@
 //! Hashes over all readable records, for comparing members.
 
-use super::complete::Walk;
-use super::forgotten::Checksum;
 use super::memory::State;
+use super::pruned_checksums::Checksum;
 use super::range::View;
-use super::readable::ReadState;
+use super::read_state::ReadState;
 use super::record::Record;
+use super::scan_check::ScanCursor;
 use super::storage::guarded;
-use super::{AppliedMark, Applies, Store, StoreError};
+use super::{AppliedMark, ApplyResult, Store, StoreError};
 use crate::command::Rejected;
 use crate::planted;
 
@@ -45,7 +45,7 @@ impl Store {
     /// compact revision, which includes them while their checksums are [retained](super::forgotten).
     ///
     /// The result differs from the hash that etcd computes for the same data.
-    pub fn hash_kv(&self, revision: i64) -> Applies<HashKv> {
+    pub fn hash_kv(&self, revision: i64) -> ApplyResult<HashKv> {
         if revision > 0
             && revision == self.compact_revision()
             && let Some(hashed) = self.hash_before_compaction(revision)?
@@ -110,12 +110,12 @@ impl Store {
 }
 
 impl View<'_> {
-    /// Hashes the records up to `revision`, merging in the sorted `forgotten` checksums by revision.
+    /// Hashes the records up to `revision`, merging in the sorted `pruned_checksums` checksums by revision.
     fn hash(&self, revision: i64, forgotten: &[Checksum]) -> Result<u32, StoreError> {
         if planted!("hash_always_zero") {
             return Ok(0);
         }
-        let (mut hash, mut walk) = (0, Walk::default());
+        let (mut hash, mut walk) = (0, ScanCursor::default());
         let mut add = |crc: u32| hash = crc32c::crc32c_append(hash, &crc.to_le_bytes());
         let mut forgotten = forgotten.iter().peekable();
         // Scan newer records too: only the digest of all records can be verified against the index.

@@ -2,12 +2,12 @@
 
 use std::ops::Bound;
 
-use super::complete::GapCheck;
 use super::event::{Changes, Event, EventKind};
 use super::index::IndexEntry;
 use super::range::View;
 use super::record::{Record, Revision};
-use super::{Applies, Store, StoreError};
+use super::scan_check::GapCheck;
+use super::{ApplyResult, Store, StoreError};
 use crate::command::{KeyValue, Rejected};
 use crate::limits::SCAN_BYTES_MAX;
 
@@ -21,7 +21,7 @@ pub struct History {
 }
 
 /// The watchers served by a history scan. They filter its events and limit its size.
-pub trait Readers {
+pub trait HistorySink {
     /// Offers a change with `bytes` of key and value. Returns whether any watcher accepts it.
     fn take(&mut self, revision: i64, key: &[u8], bytes: usize) -> bool;
 
@@ -36,11 +36,11 @@ impl Store {
     /// revision. Resume from [`History::next`].
     pub fn events(
         &self,
-        readers: &mut dyn Readers,
+        readers: &mut dyn HistorySink,
         from: i64,
         upto: i64,
         scan_max: usize,
-    ) -> Applies<History> {
+    ) -> ApplyResult<History> {
         self.history(from, upto, |view, upto| view.events(readers, from, upto, scan_max))
     }
 
@@ -48,11 +48,11 @@ impl Store {
     pub fn events_of_key(
         &self,
         key: &[u8],
-        readers: &mut dyn Readers,
+        readers: &mut dyn HistorySink,
         from: i64,
         upto: i64,
         scan_max: usize,
-    ) -> Applies<History> {
+    ) -> ApplyResult<History> {
         self.history(from, upto, |view, upto| {
             view.events_of_key(key, readers, from, upto, scan_max)
         })
@@ -64,7 +64,7 @@ impl Store {
         from: i64,
         upto: i64,
         read: impl FnOnce(&View<'_>, i64) -> Result<History, StoreError>,
-    ) -> Applies<History> {
+    ) -> ApplyResult<History> {
         self.read(|view| {
             if from < view.state.compact_revision {
                 return Ok(Err(Rejected::Compacted));
@@ -78,7 +78,7 @@ impl View<'_> {
     fn events_of_key(
         &self,
         key: &[u8],
-        readers: &mut dyn Readers,
+        readers: &mut dyn HistorySink,
         from: i64,
         upto: i64,
         scan_max: usize,
@@ -102,7 +102,7 @@ impl View<'_> {
 
     fn events(
         &self,
-        readers: &mut dyn Readers,
+        readers: &mut dyn HistorySink,
         from: i64,
         upto: i64,
         scan_max: usize,

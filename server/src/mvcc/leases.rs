@@ -8,7 +8,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::mix::mixed;
-use crate::command::LeaseMark;
+use crate::command::LeaseVersion;
 
 /// The replicated state of a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,8 +25,8 @@ pub struct Lease {
 
 impl Lease {
     /// Returns the lease's version: the log indexes of its grant and its last checkpoint.
-    pub fn mark(&self) -> LeaseMark {
-        LeaseMark { granted: self.granted, noted: self.noted }
+    pub fn mark(&self) -> LeaseVersion {
+        LeaseVersion { granted: self.granted, noted: self.noted }
     }
 
     /// Returns this lease's hash. The table's digest is the sum of these, so it can be updated incrementally.
@@ -38,7 +38,7 @@ impl Lease {
 
 /// All leases and their attached keys.
 ///
-/// Invariants: `keys` and `of_key` are inverse maps, and refer to no revoked lease. `digest` is the sum of the hashes
+/// Invariants: `keys` and `of_key` are inverse maps, and refer to no revoked lease. `sim_report` is the sum of the hashes
 /// of the leases in `granted`.
 #[derive(Debug, Default)]
 pub(crate) struct Leases {

@@ -6,17 +6,17 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::Cluster;
-use super::checkpoints::Checkpoints;
 use super::compact::Pruning;
-use super::forgotten::PrunedChecksums;
+use super::digest_history::Checkpoints;
 use super::index::Index;
 use super::leases::Leases;
 use super::proposals::Proposals;
+use super::pruned_checksums::PrunedChecksums;
 use super::range::View;
 use super::record::Revision;
+use super::record_cache::RecordCache;
 use super::records::Records;
-use super::unstored::DirtyMetadata;
-use super::values::RecordCache;
+use super::write_back::DirtyMetadata;
 
 /// The index and term of the last applied log entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -17,9 +17,9 @@
 //!
 //! The in-memory *index* lists the revisions of every key. It is rebuilt at startup from the record *outlines* (all
 //! fields but the value). The index alone selects and counts records. The selected ones are then read from the cache
-//! ([`values`]) or from the file.
+//! ([`record_cache`]) or from the file.
 //!
-//! While reads are active, the writer publishes an immutable [`readable::ReadState`] after each batch: a consistent
+//! While reads are active, the writer publishes an immutable [`read_state::ReadState`] after each batch: a consistent
 //! view of index, state and records. Readers that hold one neither block the writer nor wait for it.
 //!
 //! *Compaction* at revision C makes history below C unreadable immediately. Each key keeps its newest revision at or
@@ -27,67 +27,91 @@
 //! pruned from the index in bounded steps, and then their records are removed in bounded steps ([`compact`]). At
 //! startup, the store compares the file with the compact revision to resume unfinished work.
 
-mod at_hand;
-mod checkpoints;
+mod backup_view;
 mod cluster;
 mod compact;
-mod complete;
-mod contents;
-mod digest;
+mod digest_history;
 mod error;
 mod event;
 mod file;
-mod forgotten;
 mod hash;
 mod history;
 mod index;
+mod index_loader;
+mod inline;
 mod keys;
 mod leases;
 mod members;
 mod memory;
 mod mix;
 mod opened;
-mod pieces;
-mod portion;
+mod outline_batch;
+mod pagination;
 mod proposals;
+mod pruned_checksums;
 mod range;
-mod readable;
+mod read_state;
 pub(crate) mod record;
+mod record_cache;
 mod records;
 pub(crate) mod salvage;
+mod scan_check;
 mod scrub;
+mod sim_report;
 mod snapshot;
 mod storage;
 mod store;
 #[cfg(test)]
 pub(crate) mod tests;
 mod txn;
-mod unstored;
-mod values;
-mod whole;
 mod write;
+mod write_back;
 
-pub(crate) use checkpoints::DIGEST_EVERY;
+pub use backup_view::{BackupView, StorePosition};
 pub use cluster::Cluster;
-pub use complete::Walk;
-pub use contents::{Contents, Reader};
-pub use error::{Applies, StoreError};
+pub(crate) use digest_history::DIGEST_EVERY;
+pub use error::{ApplyResult, StoreError};
 pub use event::{Changes, Event, EventKind};
 pub use hash::{HashKv, StateHash};
-pub use history::{History, Readers};
+pub use history::{History, HistorySink};
+pub use index_loader::{LoadedRecords, Reader};
 pub use leases::Lease;
 pub use members::Members;
 pub use memory::AppliedMark;
 pub use opened::Opened;
-pub use pieces::{Moment, Piece, Rest};
-pub use portion::Portion;
+pub use outline_batch::OutlineBatch;
+pub use pagination::{PageCursor, PinnedView, RangePage};
 pub use proposals::WINDOW;
 pub use record::Revision;
-pub use snapshot::{Build, Export, Import};
+pub use scan_check::ScanCursor;
+pub use snapshot::{Export, Import, SnapshotBuilder};
 #[cfg(not(madsim))]
 pub(crate) use storage::guarded;
 pub use storage::{is_damage, panics_are_caught};
 pub use store::Store;
-pub(crate) use store::{Damage, Shrinking};
-pub use whole::{Standing, Whole};
+pub(crate) use store::{Damage, DefragState};
 pub(crate) use write::Writer;
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::ApplyResult as Applies;
+#[doc(hidden)]
+pub use self::BackupView as Whole;
+#[doc(hidden)]
+pub use self::HistorySink as Readers;
+#[doc(hidden)]
+pub use self::LoadedRecords as Contents;
+#[doc(hidden)]
+pub use self::OutlineBatch as Portion;
+#[doc(hidden)]
+pub use self::PageCursor as Rest;
+#[doc(hidden)]
+pub use self::PinnedView as Moment;
+#[doc(hidden)]
+pub use self::RangePage as Piece;
+#[doc(hidden)]
+pub use self::ScanCursor as Walk;
+#[doc(hidden)]
+pub use self::SnapshotBuilder as Build;
+#[doc(hidden)]
+pub use self::StorePosition as Standing;

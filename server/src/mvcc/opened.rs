@@ -1,10 +1,10 @@
 //! Opens a store in two phases, so that the caller can schedule the reading of records in between.
 
-use super::contents::{Contents, Reader};
 use super::file::{begin, begin_reading, load};
-use super::portion::Portion;
+use super::index_loader::{LoadedRecords, Reader};
+use super::outline_batch::OutlineBatch;
+use super::record_cache::RecordCache;
 use super::storage::{Storage, guarded, open};
-use super::values::RecordCache;
 use super::{Store, StoreError};
 use crate::identity::Identity;
 use crate::limits::StoreLimits;
@@ -23,7 +23,7 @@ impl Opened {
         file: Box<dyn StateFile>,
         identity: Identity,
         limits: StoreLimits,
-    ) -> Result<(Opened, Reader, Contents), StoreError> {
+    ) -> Result<(Opened, Reader, LoadedRecords), StoreError> {
         guarded(|| {
             let (storage, is_new) = open(file, limits)?;
             if is_new {
@@ -38,7 +38,7 @@ impl Opened {
         storage: Box<dyn Storage>,
         identity: Identity,
         limits: StoreLimits,
-    ) -> Result<(Opened, Reader, Contents), StoreError> {
+    ) -> Result<(Opened, Reader, LoadedRecords), StoreError> {
         let (reader, contents) = begin_reading(&*storage, identity)?;
         Ok((Opened { storage, identity, limits }, reader, contents))
     }
@@ -47,9 +47,9 @@ impl Opened {
     pub(super) fn read(
         self,
         mut reader: Reader,
-        mut contents: Contents,
+        mut contents: LoadedRecords,
     ) -> Result<Store, StoreError> {
-        let mut portion = Portion::default();
+        let mut portion = OutlineBatch::default();
         while reader.read(&mut portion)? {
             contents.add(&portion);
         }
@@ -61,7 +61,7 @@ impl Opened {
     ///
     /// # Errors
     /// [`StoreError::Corrupt`] if the records do not match the stored digest.
-    pub fn finish(self, contents: Contents) -> Result<Store, StoreError> {
+    pub fn finish(self, contents: LoadedRecords) -> Result<Store, StoreError> {
         let Opened { storage, identity, limits } = self;
         guarded(|| {
             let values = RecordCache::new(limits.values_bytes);

@@ -7,9 +7,9 @@ use bytes::Bytes;
 use super::index::{Index, IndexEntry};
 use super::memory::State;
 use super::record::{Record, Revision};
+use super::record_cache::RecordCache;
 use super::records::Records;
-use super::values::RecordCache;
-use super::{Applies, StoreError};
+use super::{ApplyResult, StoreError};
 use crate::command::{
     Compare, CompareResult, CompareTarget, KeyValue, RangeRequest, RangeResponse, Rejected,
     SortOrder, SortTarget,
@@ -49,7 +49,7 @@ impl View<'_> {
     /// # Source
     /// etcd `txn/range.go`: the mod and create revision filters apply first, then the sort, then the limit. `count` is
     /// the number of keys in the range, regardless of filters and limit.
-    pub(crate) fn range(&self, request: &RangeRequest) -> Applies<RangeResponse> {
+    pub(crate) fn range(&self, request: &RangeRequest) -> ApplyResult<RangeResponse> {
         let revision = self.read_revision(request);
         if revision > self.revision {
             return Ok(Err(Rejected::FutureRevision));

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use super::file::{FORMAT_VERSION, FileHeader, HEAD, WITHOUT_DIGEST};
 use super::record::{self, Outline, Record, Revision, crc_of};
 use super::storage::{self, Batch, DamagedFile, Found, Storage, guarded};
-use super::{Opened, Store, StoreError, Walk};
+use super::{Opened, ScanCursor, Store, StoreError};
 use crate::identity::Identity;
 use crate::limits::StoreLimits;
 use crate::platform::StateFile;
@@ -106,7 +106,7 @@ fn open_intact(
     limits: StoreLimits,
 ) -> Result<Store, StoreError> {
     let store = Store::open(overlay(file)?, identity, limits)?;
-    let (whole, mut walk) = (store.whole()?, Walk::default());
+    let (whole, mut walk) = (store.whole()?, ScanCursor::default());
     while !whole.changes(&mut walk, STEP_BYTES)?.is_empty() {}
     drop(whole);
     Ok(store)

@@ -3,7 +3,7 @@
 use std::ops::Bound;
 
 use super::record::{Record, Revision};
-use super::{Store, StoreError, Walk};
+use super::{ScanCursor, Store, StoreError};
 
 impl Store {
     /// Verifies the outlines of the records in `(last, upto]`, which only startup reads otherwise. Without `upto`,
@@ -38,7 +38,7 @@ impl Store {
             if let Some(parts) = self.storage().parts() {
                 parts.forget_cached(from, bytes_max as u64)?;
             }
-            let (mut walk, mut bytes, mut read) = (Walk::after(last), 0, None);
+            let (mut walk, mut bytes, mut read) = (ScanCursor::after(last), 0, None);
             let scanned = view.records.scan(walk.rest(), &mut |revision, sealed| {
                 walk.meet(revision)?;
                 Record::look(revision, sealed)?;

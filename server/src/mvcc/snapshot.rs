@@ -21,9 +21,9 @@ use crate::limits::StoreLimits;
 mod build;
 mod export;
 mod import;
-mod outlined;
+mod imported_outlines;
 
-pub use build::Build;
+pub use build::SnapshotBuilder;
 pub use export::Export;
 pub use import::Import;
 

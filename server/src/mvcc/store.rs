@@ -1,8 +1,8 @@
 //! The [`Store`] type: opening, read access and the single-writer entry point.
 
-mod mending;
-mod shrinking;
-mod storing;
+mod defragment;
+mod flush;
+mod repair;
 #[cfg(test)]
 mod tests;
 
@@ -15,16 +15,16 @@ use bytes::Bytes;
 use super::error::Failure;
 use super::memory::{AppliedMark, Memory};
 use super::range::View;
-use super::readable::{Published, ReadState};
+use super::read_state::{Published, ReadState};
 use super::storage::{Storage, guarded};
-use super::{Applies, Cluster, Lease, Opened, StoreError, Writer};
+use super::{ApplyResult, Cluster, Lease, Opened, StoreError, Writer};
 use crate::command::{ProposalId, RangeRequest, RangeResponse, TxnRequest, TxnResponse};
 use crate::identity::Identity;
 use crate::limits::StoreLimits;
 use crate::platform::StateFile;
 use crate::probe;
-pub(crate) use mending::Damage;
-pub(crate) use shrinking::Shrinking;
+pub(crate) use defragment::DefragState;
+pub(crate) use repair::Damage;
 
 /// One member's multi-version store. It has one writer at a time, and readers see only complete batches.
 pub struct Store {
@@ -205,12 +205,12 @@ impl Store {
     }
 
     /// Reads a range from the locally applied state.
-    pub fn range(&self, request: &RangeRequest) -> Applies<RangeResponse> {
+    pub fn range(&self, request: &RangeRequest) -> ApplyResult<RangeResponse> {
         self.read(|view| view.range(request))
     }
 
     /// Runs a [read-only](TxnRequest::is_read_only) transaction on the locally applied state.
-    pub fn read_txn(&self, request: &TxnRequest) -> Applies<TxnResponse> {
+    pub fn read_txn(&self, request: &TxnRequest) -> ApplyResult<TxnResponse> {
         self.read(|view| view.read_txn(request))
     }
 

@@ -1,25 +1,25 @@
 //! Store tests and their shared helpers: golden scripts, a reference model, crashes and corruption.
 
-mod beside;
 pub(crate) mod checkpoints;
+mod concurrent_reads;
 mod crash;
+mod deferred_work;
+mod defragment;
 pub(crate) mod disk;
-mod mending;
 pub(crate) mod model;
 mod property;
 mod records;
+mod repair;
 mod script;
-mod shrinking;
+pub(crate) mod script_syntax;
 mod snapshot;
 mod stale;
-mod steps;
 mod versions;
-pub(crate) mod words;
 
 use bytes::Bytes;
 use proptest::prelude::ProptestConfig;
 
-use super::{Applies, History, Readers, Store, StoreError};
+use super::{ApplyResult, History, HistorySink, Store, StoreError};
 use crate::apply::{self, Answer};
 use crate::command::{
     Applied, Body, Command, Header, KeyRange, MemberChange, MemberChangeKind, MemberRecord,
@@ -115,7 +115,7 @@ pub(crate) fn exported(store: &Store) -> Result<(SnapshotMark, Vec<Bytes>), Stor
 /// A watcher with an unlimited buffer, which accepts every change whose key matches the predicate.
 pub(crate) struct Greedy<F>(pub(crate) F);
 
-impl<F: Fn(&[u8]) -> bool> Readers for Greedy<F> {
+impl<F: Fn(&[u8]) -> bool> HistorySink for Greedy<F> {
     fn take(&mut self, _: i64, key: &[u8], _: usize) -> bool {
         (self.0)(key)
     }
@@ -131,7 +131,7 @@ pub(crate) fn events_in(
     range: &KeyRange,
     from: i64,
     scan_max: usize,
-) -> Applies<History> {
+) -> ApplyResult<History> {
     let readers = &mut Greedy(|key: &[u8]| range.contains(key));
     if range.is_single() {
         return store.events_of_key(&range.key, readers, from, i64::MAX - 1, scan_max);

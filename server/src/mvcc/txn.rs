@@ -6,7 +6,7 @@
 
 use super::range::View;
 use super::write::check_lease;
-use super::{Applies, StoreError, Writer};
+use super::{ApplyResult, StoreError, Writer};
 use crate::command::{
     RangeRequest, RangeResponse, Rejected, RequestOp, ResponseOp, TxnRequest, TxnResponse,
 };
@@ -93,7 +93,7 @@ impl View<'_> {
     }
 
     /// Runs a read-only transaction.
-    pub(crate) fn read_txn(&self, request: &TxnRequest) -> Applies<TxnResponse> {
+    pub(crate) fn read_txn(&self, request: &TxnRequest) -> ApplyResult<TxnResponse> {
         assert!(request.is_read_only(), "only read-only transactions may bypass the log");
         let decision = self.decide(request)?;
         if let Err(rejected) = self.check(request, &decision, &|_| false) {
@@ -134,7 +134,7 @@ impl View<'_> {
 
 impl Writer<'_> {
     /// Runs a transaction. Nested transactions report revision 0, as in etcd.
-    pub(crate) fn txn(&mut self, request: &TxnRequest) -> Applies<TxnResponse> {
+    pub(crate) fn txn(&mut self, request: &TxnRequest) -> ApplyResult<TxnResponse> {
         let decision = self.view().decide(request)?;
         let rejected = self.view().check(request, &decision, &|id| self.has_lease(id)).err();
         // Planted bug: only the proposing member rejects a read of a compacted revision.

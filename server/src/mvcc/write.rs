@@ -12,8 +12,8 @@ use super::range::View;
 use super::record::{Record, Revision};
 use super::{Cluster, Lease, Store, StoreError};
 use crate::command::{
-    Alarm, Attributes, Corruption, DeleteRangeRequest, DeleteRangeResponse, KeyValue, LeaseMark,
-    MemberChange, ProposalId, PutRequest, PutResponse, Rejected, Rejoin,
+    Alarm, Attributes, CorruptAlarm, DeleteRangeRequest, DeleteRangeResponse, KeyValue,
+    LeaseVersion, MemberChange, ProposalId, PutRequest, PutResponse, Rejected, Rejoin,
 };
 use crate::consensus::types::Membership;
 use crate::mvcc::AppliedMark;
@@ -100,7 +100,7 @@ impl Writer<'_> {
     }
 
     /// Raises or clears a CORRUPT alarm, and returns whether that changed anything.
-    pub(crate) fn corruption(&mut self, Corruption { member, is_raised }: Corruption) -> bool {
+    pub(crate) fn corruption(&mut self, CorruptAlarm { member, is_raised }: CorruptAlarm) -> bool {
         self.raise(|cluster| &mut cluster.corrupt, member, is_raised)
     }
 
@@ -135,7 +135,7 @@ impl Writer<'_> {
     }
 
     /// Checkpoints a lease's remaining TTL, unless its version differs from `seen`.
-    pub(crate) fn note_lease(&mut self, id: i64, seen: LeaseMark, remaining: i64) {
+    pub(crate) fn note_lease(&mut self, id: i64, seen: LeaseVersion, remaining: i64) {
         if let Some(lease) = self.lease_at_version(id, seen) {
             let noted = self.memory.state.applied.index + 1;
             self.change_lease(id, Some(Lease { remaining, noted, ..lease }));
@@ -143,7 +143,7 @@ impl Writer<'_> {
     }
 
     /// Returns the lease `id`, if its version equals `seen`.
-    pub(crate) fn lease_at_version(&self, id: i64, seen: LeaseMark) -> Option<Lease> {
+    pub(crate) fn lease_at_version(&self, id: i64, seen: LeaseVersion) -> Option<Lease> {
         self.memory.leases.get(id).filter(|lease| lease.mark() == seen)
     }
 

@@ -7,7 +7,7 @@ use crate::command::{Applied, Downgrade, Draft, ProposalId, Rejected};
 use crate::consensus::TransferError;
 use crate::consensus::types::{AppendToken, Index, Message, NodeId};
 use crate::mvcc::Store;
-use crate::peer::{Closed, Inbox, Received, Share};
+use crate::peer::{BytePermit, Closed, Inbox, Received};
 
 /// Why a request to the node failed. A proposal's outcome is unknown, except after `NoLeader` and `TooManyRequests`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -53,7 +53,7 @@ pub struct Proposal {
 }
 
 /// A received snapshot that is durable in a temporary file, but not installed yet.
-pub struct Written {
+pub struct ReceivedSnapshot {
     /// The Raft message that carried the snapshot.
     pub message: Message,
     /// The store opened on the temporary file.
@@ -65,9 +65,9 @@ pub struct Written {
 /// An input to the event loop, other than its tick.
 pub enum Event {
     /// A message, request or snapshot from a peer. An append with entries holds a permit from the inbox's byte budget.
-    Peer(Received, Option<Share>),
+    Peer(Received, Option<BytePermit>),
     /// A client's proposal, with its permit from the inbox's byte budget.
-    Propose(Proposal, Share),
+    Propose(Proposal, BytePermit),
     /// A linearizable read needs a read index.
     Read {
         /// Notified once the read index is applied.
@@ -92,7 +92,7 @@ pub enum Event {
     /// The store is durable up to this index.
     Flushed(Index),
     /// A peer's snapshot is durable in the temporary state file.
-    SnapshotWritten(Box<Written>),
+    SnapshotWritten(Box<ReceivedSnapshot>),
     /// A peer's snapshot is installed.
     SnapshotInstalled {
         /// The Raft message that carried the snapshot.
@@ -146,3 +146,7 @@ impl Inbox for mpsc::Sender<Event> {
         self.send(Event::Peer(received, None)).await.map_err(|_| Closed)
     }
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::ReceivedSnapshot as Written;

@@ -17,7 +17,7 @@ use super::event::Event;
 use super::flow::Flow;
 use super::handle::Shared;
 use super::integrity::Integrity;
-use super::integrity::repair_stats::Means;
+use super::integrity::repair_stats::RepairMethod;
 use super::membership::Membership;
 use super::proposals::Proposals;
 use super::reads::Reads;
@@ -26,7 +26,7 @@ use super::storage::{Storage, applier, wal_writer};
 use crate::command::{Lineage, ProposalId};
 use crate::consensus::Core;
 use crate::consensus::types::Role;
-use crate::peer::{Allowance, Peers};
+use crate::peer::{ByteBudget, Peers};
 use crate::{planted, probe};
 
 /// The task that owns and drives the Raft core. Each part owns its state, and borrows `node` to act. The part for
@@ -45,7 +45,7 @@ impl EventLoop {
         core: Core,
         shared: Arc<Shared>,
         peers: Peers,
-        allowance: Allowance,
+        allowance: ByteBudget,
         writer: mpsc::UnboundedSender<wal_writer::Job>,
         applier: mpsc::UnboundedSender<applier::Job>,
     ) -> EventLoop {
@@ -190,12 +190,12 @@ impl EventLoop {
             }
             Event::Defragment { reply } => self.storage.on_defragment(&mut self.node, reply),
             Event::Defragmented => self.storage.free_file(&mut self.node),
-            Event::StateDamaged => self.node.on_damaged(Means::StateFromMemory),
+            Event::StateDamaged => self.node.on_damaged(RepairMethod::StateFromMemory),
             Event::LogDamaged => {
                 self.storage.truncation.damaged();
-                self.node.on_damaged(Means::LogCut);
+                self.node.on_damaged(RepairMethod::LogCut);
             }
-            Event::LogMended => self.node.report_repaired(Means::LogCut),
+            Event::LogMended => self.node.report_repaired(RepairMethod::LogCut),
             Event::LogDowngraded { downgrade, is_done } => {
                 self.storage.on_log_downgraded(&mut self.node, downgrade, is_done);
             }

@@ -1,7 +1,7 @@
 //! Fatal errors that stop a member, and which of them can be repaired from its peers.
 
-use crate::consensus::types::Broken;
-use crate::identity::Life;
+use crate::consensus::types::SafetyViolation;
+use crate::identity::BootId;
 use crate::mvcc::StoreError;
 use crate::platform::Unreadable;
 use crate::wal::{self, WalError};
@@ -57,7 +57,7 @@ pub enum Fatal {
         /// The peer that knows this member.
         peer: u64,
         /// The incarnation and boot count that the peer has on record.
-        life: Life,
+        life: BootId,
     },
     /// The store records a later boot of this member than the WAL does.
     #[error(
@@ -66,9 +66,9 @@ pub enum Fatal {
     )]
     LogOfAnotherLife {
         /// The incarnation and boot count that the member last published.
-        state: Life,
+        state: BootId,
         /// The incarnation and boot count in the WAL.
-        log: Life,
+        log: BootId,
     },
     /// A peer rejects this member because its disk is not the one that the peer has on record.
     #[error("member {by:x} rejects this member: {why}")]
@@ -171,7 +171,7 @@ pub enum Fatal {
     NotStopped(std::time::Duration),
     /// A Raft invariant was violated, by a faulty disk or by a bug.
     #[error("consensus: {0}")]
-    Broken(#[from] Broken),
+    Broken(#[from] SafetyViolation),
 }
 
 impl Fatal {
@@ -230,7 +230,7 @@ impl Fatal {
             | Fatal::LogOfAnotherLife { .. }
             | Fatal::DiskLost { .. }
             | Fatal::Disowned { .. }
-            | Fatal::Broken(Broken::LostEntries { .. }) => Some(Loss::Log),
+            | Fatal::Broken(SafetyViolation::LostEntries { .. }) => Some(Loss::Log),
             Fatal::Store(
                 StoreError::Corrupt(_) | StoreError::Record { .. } | StoreError::UnfinishedImport,
             )

@@ -19,7 +19,7 @@ use crate::consensus::TransferError;
 use crate::consensus::types::{Index, NodeId, Term};
 use crate::identity::Identity;
 use crate::mvcc::Store;
-use crate::peer::{Allowance, Traffic};
+use crate::peer::{ByteBudget, Traffic};
 use crate::platform::{Platform, timeout};
 use crate::probe;
 use crate::watch::Hub;
@@ -116,7 +116,7 @@ impl Handle {
     }
 
     /// Returns the byte budget for range responses that clients have not read yet.
-    pub fn answers(&self) -> &Allowance {
+    pub fn answers(&self) -> &ByteBudget {
         &self.0.answers
     }
 

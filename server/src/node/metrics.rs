@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::NodeError;
 use super::integrity::repair_stats::Repairs;
 use crate::command::{Applied, ResponseOp, TxnResponse};
+use crate::histogram::Histogram;
 use crate::mvcc::{Event, EventKind};
-use crate::times::Times;
 
 /// Threshold above which applying a batch counts as slow.
 ///
@@ -17,9 +17,9 @@ const SLOW: Duration = Duration::from_millis(100);
 
 /// A monotonic counter.
 #[derive(Debug, Default)]
-pub struct Count(AtomicU64);
+pub struct Counter(AtomicU64);
 
-impl Count {
+impl Counter {
     /// Increments the counter by `times`.
     pub fn add(&self, times: u64) {
         self.0.fetch_add(times, Ordering::Relaxed);
@@ -35,49 +35,49 @@ impl Count {
 #[derive(Debug, Default)]
 pub struct Metrics {
     /// Leader changes seen.
-    pub leader_changes: Count,
+    pub leader_changes: Counter,
     /// Heartbeats that this member, as leader, sent more than one interval late.
-    pub late_heartbeats: Count,
+    pub late_heartbeats: Counter,
     /// Proposals that failed without a result, such as by timeout.
-    pub proposals_failed: Count,
+    pub proposals_failed: Counter,
     /// Batches of committed entries that were slow to apply.
-    pub slow_applies: Count,
+    pub slow_applies: Counter,
     /// `ReadIndex` requests that timed out.
-    pub slow_reads: Count,
+    pub slow_reads: Counter,
     /// `ReadIndex` requests that failed other than by timeout.
-    pub failed_reads: Count,
+    pub failed_reads: Counter,
     /// Keys put.
-    pub puts: Count,
+    pub puts: Counter,
     /// Keys deleted.
-    pub deletes: Count,
+    pub deletes: Counter,
     /// Range reads.
-    pub ranges: Count,
+    pub ranges: Counter,
     /// Transactions with more than one operation.
-    pub txns: Count,
+    pub txns: Counter,
     /// Leases granted.
-    pub leases_granted: Count,
+    pub leases_granted: Counter,
     /// Lease renewals served by this member as leader.
-    pub leases_renewed: Count,
+    pub leases_renewed: Counter,
     /// Leases revoked or expired.
-    pub leases_revoked: Count,
+    pub leases_revoked: Counter,
     /// Successful `/health` checks.
-    pub healthy: Count,
+    pub healthy: Counter,
     /// Failed `/health` checks.
-    pub unhealthy: Count,
+    pub unhealthy: Counter,
     /// Incoming snapshots rejected as incomplete, corrupt or of an unknown format.
-    pub snapshots_refused: Count,
+    pub snapshots_refused: Counter,
     /// Published state digests that differed from this member's at the same index.
-    pub digests_differed: Count,
+    pub digests_differed: Counter,
     /// Repairs of the WAL and the store, by method.
     pub repairs: Repairs,
     /// WAL fsync latency.
-    pub log_syncs: Times,
+    pub log_syncs: Histogram,
     /// Store flush latency.
-    pub state_syncs: Times,
+    pub state_syncs: Histogram,
     /// Defragmentation duration.
-    pub defragmentations: Times,
+    pub defragmentations: Histogram,
     /// Time to send a snapshot to a client or a peer.
-    pub snapshots: Times,
+    pub snapshots: Histogram,
 }
 
 impl Metrics {
@@ -129,6 +129,10 @@ fn parts(done: &TxnResponse) -> (u64, u64) {
     })
 }
 
+// Earlier names.
+#[doc(hidden)]
+pub use self::Counter as Count;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -143,6 +147,6 @@ mod tests {
             metrics.read_failed(error);
         }
         let counts = [&metrics.slow_applies, &metrics.slow_reads, &metrics.failed_reads];
-        assert_eq!(counts.map(Count::get), [1, 2, 1]);
+        assert_eq!(counts.map(Counter::get), [1, 2, 1]);
     }
 }

@@ -52,9 +52,9 @@ pub mod watch_sync;
 
 pub use event::NodeError;
 pub use fatal::{Fatal, Loss};
-pub(crate) use flow::inbox_budget::Entrance;
+pub(crate) use flow::inbox_budget::BudgetedInbox;
 pub use handle::{Handle, Member, NodeStatus};
-pub(crate) use integrity::corruption_reports::Findings;
+pub(crate) use integrity::corruption_reports::CorruptionReports;
 pub(crate) use tasks::Tasks;
 
 // Earlier names.

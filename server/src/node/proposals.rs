@@ -23,7 +23,7 @@ use crate::{planted, probe};
 
 /// A term and its leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Office {
+pub struct Leadership {
     /// The term.
     pub term: Term,
     /// The leader's id; 0 if there is none.
@@ -37,7 +37,7 @@ pub struct Proposals {
     waiting: BTreeMap<u64, Waiting>,
     bytes: usize,
     /// The term and leader to which proposals were last submitted.
-    office: Office,
+    office: Leadership,
     /// Number of proposals waiting to be submitted.
     idle: usize,
     /// Whether there was no leader at the last call to `take`.
@@ -62,7 +62,7 @@ impl Proposals {
             next: first,
             waiting: BTreeMap::new(),
             bytes: 0,
-            office: Office::default(),
+            office: Leadership::default(),
             idle: 0,
             is_leaderless: true,
             waiting_max,
@@ -97,7 +97,7 @@ impl Proposals {
     }
 
     /// Returns the proposals to submit, oldest first. A new term or leader in `office` resubmits all pending ones.
-    pub fn take(&mut self, office: Office) -> Vec<(ProposalId, Bytes)> {
+    pub fn take(&mut self, office: Leadership) -> Vec<(ProposalId, Bytes)> {
         self.is_leaderless = office.leader == 0;
         if self.is_leaderless {
             self.waiting.values_mut().for_each(|waiting| waiting.waited |= !waiting.is_submitted);
@@ -229,6 +229,10 @@ impl Proposals {
         );
     }
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::Leadership as Office;
 
 #[cfg(test)]
 mod tests;

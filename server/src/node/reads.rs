@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::event::{NodeError, ReadWaiter};
 use crate::consensus::types::{Index, NodeId};
-use crate::probe::{Talk, talk};
+use crate::probe::{RaftEvent, raft_events};
 use crate::{planted, probe};
 
 /// The pending linearizable reads: waiting for the next round, in the current round, or waiting for the applier.
@@ -85,9 +85,9 @@ impl Reads {
         }
         let context = self.fresh_context();
         if self.round.is_none() {
-            talk(|| Talk::BeginsReads);
+            talk(|| RaftEvent::BeginsReads);
         }
-        talk(|| Talk::Seeks(&context[..]));
+        talk(|| RaftEvent::Seeks(&context[..]));
         let first = self.retry_ticks;
         let round = self.round.get_or_insert_with(|| Round {
             contexts: vec![],
@@ -113,7 +113,7 @@ impl Reads {
                 probe!("read index answered for an earlier attempt");
             }
             self.confirmed.push((index, round.waiters));
-            talk(|| Talk::Finds(&context[..]));
+            talk(|| RaftEvent::Finds(&context[..]));
         }
     }
 

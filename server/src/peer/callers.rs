@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tonic::Status;
 
-use super::head::speaker;
+use super::checksum::open;
+use super::header::speaker;
 use super::history::History;
-use super::seal::open;
 use crate::consensus::types::NodeId;
 use crate::identity::Identity;
 

@@ -4,11 +4,11 @@ use bytes::Bytes;
 use mettle_api::peer::Frame;
 use prost::Message as _;
 
-use super::head::{Speaker, accept, head};
-use super::register::Beginning;
-use super::seal::{open, seal};
+use super::checksum::{open, seal};
+use super::header::{PeerHello, accept, head};
+use super::registry::BootState;
 use crate::consensus::types::{Entry, Membership, Message, MessageBody, Payload, SnapshotMark};
-use crate::identity::{Identity, Life};
+use crate::identity::{BootId, Identity};
 
 /// Asserts that `body` encodes to `bytes` and that `bytes` decodes to `body`.
 #[track_caller]
@@ -20,8 +20,8 @@ fn pinned(body: MessageBody, bytes: &[u8]) {
 #[test]
 fn the_first_frame_keeps_its_bytes() {
     let identity = Identity { cluster_id: 1, member_id: 2 };
-    let beginning = Beginning { life: Life { incarnation: 9, boot: 4 }, term: 5, last_index: 6 };
-    let speaker = Speaker { identity, beginning };
+    let beginning = BootState { life: BootId { incarnation: 9, boot: 4 }, term: 5, last_index: 6 };
+    let speaker = PeerHello { identity, beginning };
     let bytes: &[u8] = &[
         10, 22, 8, 6, 16, 1, 24, 2, 32, 3, 40, 9, 48, 4, 56, 5, 64, 6, 72, 0xe8, 0x9e, 0x81, 0xda,
         0x04,

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::{Lineage, Tenure};
+use crate::command::{LeaderTerm, Lineage};
 use crate::consensus::types::{Index, Term};
 
 /// A log position, ordered as Raft compares candidates' logs: by term, then by index.
@@ -26,7 +26,7 @@ pub struct History {
 }
 
 impl History {
-    pub(crate) fn committed_tenures(&self) -> impl Iterator<Item = &Tenure> {
+    pub(crate) fn committed_tenures(&self) -> impl Iterator<Item = &LeaderTerm> {
         self.lineage.tenures.iter().filter(|tenure| tenure.index <= self.committed.index)
     }
 
@@ -65,8 +65,9 @@ impl History {
         }
         let theirs = &other.lineage;
         let latest_term = theirs.tenures.last().map_or(0, |tenure| tenure.term);
-        let is_foreign =
-            |tenure: &Tenure| tenure.index <= self.committed.index && self.lineage.lacks(tenure);
+        let is_foreign = |tenure: &LeaderTerm| {
+            tenure.index <= self.committed.index && self.lineage.lacks(tenure)
+        };
         // Raft itself rejects a log that ends in an earlier term.
         latest_term >= self.committed.term
             && (theirs.tenures.iter().any(is_foreign)
@@ -94,7 +95,7 @@ pub(crate) mod tests {
 
     /// Builds a history from term markers given as (term, index, nonce), committed up to `commit`.
     pub(crate) fn history(markers: &[(Term, Index, u64)], commit: Index) -> History {
-        let tenure = |&(term, index, nonce)| Tenure { term, index, nonce, is_forced: false };
+        let tenure = |&(term, index, nonce)| LeaderTerm { term, index, nonce, is_forced: false };
         let lineage = Lineage {
             origin: Lineage::EMPTY,
             tenures: markers.iter().map(tenure).collect(),

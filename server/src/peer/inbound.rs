@@ -16,20 +16,20 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt as _};
 use tonic::{Request, Response, Status, Streaming};
 
-use super::allowance::Allowance;
+use super::byte_budget::ByteBudget;
 use super::callers::{Callers, Greeting, url_in};
-use super::coming::SnapshotReceiver;
-use super::head::{Speaker, accept};
-use super::received::{Closed, Inbox, Received};
-use super::refusal::refuse;
-use super::register::{Register, Stranger};
+use super::checksum::open;
+use super::header::{PeerHello, accept};
+use super::inbox::{Closed, Inbox, Received};
+use super::registry::{PeerRegistry, RejectReason};
+use super::rejection::refuse;
 use super::report::{self, Condition};
-use super::seal::open;
+use super::snapshot_receiver::SnapshotReceiver;
 use super::traffic::Traffic;
-use super::{lease, members, records, standing};
+use super::{lease, members, records, status};
 use crate::command::Command;
 use crate::consensus::types::{Message, MessageBody, Payload};
-use crate::identity::{Identity, Life};
+use crate::identity::{BootId, Identity};
 use crate::platform::{Clock, Elapsed, Timer, timeout};
 use crate::{planted, probe};
 
@@ -62,16 +62,16 @@ impl Frames<'_> {
 #[derive(Clone, Copy)]
 struct RemotePeer {
     member: u64,
-    life: Life,
+    life: BootId,
 }
 
 /// The gRPC service on the peer URL.
 #[derive(Clone)]
 pub struct PeerService<I> {
     identity: Identity,
-    register: Arc<Register>,
+    register: Arc<PeerRegistry>,
     clock: Arc<dyn Clock>,
-    allowance: Allowance,
+    allowance: ByteBudget,
     /// Timeout for a stream's header. A longer wait may mean that the framing is corrupt.
     header_timeout: Duration,
     traffic: Traffic,
@@ -81,13 +81,13 @@ pub struct PeerService<I> {
 }
 
 impl<I: Inbox> PeerService<I> {
-    /// Creates a service that delivers messages to `inbox` from peers that `register` accepts. `allowance` limits the
+    /// Creates a service that delivers messages to `inbox` from peers that `registry` accepts. `byte_budget` limits the
     /// bytes of forwarded proposals, and `header_timeout` is the timeout for a stream's header.
     pub fn new(
         identity: Identity,
-        register: Arc<Register>,
+        register: Arc<PeerRegistry>,
         clock: Arc<dyn Clock>,
-        allowance: Allowance,
+        allowance: ByteBudget,
         header_timeout: Duration,
         inbox: I,
     ) -> PeerService<I> {
@@ -132,14 +132,14 @@ impl<I: Inbox> PeerService<I> {
         Ok((remote, first))
     }
 
-    fn meet(&self, speaker: Speaker, greeting: Option<&Greeting>) -> Result<RemotePeer, Status> {
+    fn meet(&self, speaker: PeerHello, greeting: Option<&Greeting>) -> Result<RemotePeer, Status> {
         let (member, life) = (speaker.identity.member_id, speaker.beginning.life);
         let met = self.register.greet(member, speaker.beginning, greeting);
         met.map_err(|stranger| self.refuse(speaker, &stranger))?;
         Ok(RemotePeer { member, life })
     }
 
-    fn refuse(&self, speaker: Speaker, why: &Stranger) -> Status {
+    fn refuse(&self, speaker: PeerHello, why: &RejectReason) -> Status {
         refuse(self.identity, speaker, why, &self.register.own().report().history)
     }
 
@@ -155,7 +155,9 @@ impl<I: Inbox> PeerService<I> {
         };
         let own = &self.register.own().report().history;
         if own.is_forked_from(history) {
-            return Err(Status::failed_precondition(Stranger::Forked(message.from).to_string()));
+            return Err(Status::failed_precondition(
+                RejectReason::Forked(message.from).to_string(),
+            ));
         }
         // Responses pass, so that a leader can replace the peer's uncommitted entries.
         let asserts_log = matches!(
@@ -183,7 +185,7 @@ impl<I: Inbox> PeerService<I> {
     }
 
     /// Returns the incarnation known for the requester. A request with a different one is a request to rejoin.
-    async fn life_of(&self, head: Option<Head>) -> Result<Life, Status> {
+    async fn life_of(&self, head: Option<Head>) -> Result<BootId, Status> {
         let speaker = self.requester(head)?;
         let (member, wanted) = (speaker.identity.member_id, speaker.beginning.life);
         let life = self.register.life_of(member);
@@ -195,7 +197,7 @@ impl<I: Inbox> PeerService<I> {
     }
 
     /// Returns the sender of a request. Rejects a request addressed to another member or sent by a removed member.
-    fn requester(&self, head: Option<Head>) -> Result<Speaker, Status> {
+    fn requester(&self, head: Option<Head>) -> Result<PeerHello, Status> {
         let head = head.ok_or_else(|| Status::invalid_argument("a question has a head"))?;
         let speaker = accept(head, self.identity)?;
         let admitted = self.register.admits(speaker.identity.member_id);
@@ -328,7 +330,7 @@ impl<I: Inbox> Peer for PeerService<I> {
         request: Request<StandingRequest>,
     ) -> Result<Response<StandingResponse>, Status> {
         let known = self.life_of(request.into_inner().head).await?;
-        Ok(Response::new(standing::response(self.register.is_empty(), known)))
+        Ok(Response::new(status::response(self.register.is_empty(), known)))
     }
 
     async fn introduce(
@@ -359,7 +361,7 @@ impl<I: Inbox> Peer for PeerService<I> {
     ) -> Result<Response<LeaseResponse>, Status> {
         let (request, mut replies) = (request.into_inner(), Vec::new());
         self.requester(request.head)?;
-        for lease::LeaseQuestion { id, renews } in lease::questions(&request)? {
+        for lease::LeaseQuery { id, renews } in lease::questions(&request)? {
             let (reply, time) = oneshot::channel();
             self.give(Received::AsksLessor { id, renews, reply }).await?;
             replies.push(time);

@@ -3,10 +3,10 @@
 use mettle_api::peer::{IntroduceRequest, peer_client::PeerClient};
 use tonic::{Code, Request, Status};
 
-use super::head::{Speaker, header};
+use super::header::{PeerHello, header};
 use super::outbound::channel;
-use super::register::Beginning;
-use super::standing::{self, REQUEST_TIMEOUT};
+use super::registry::BootState;
+use super::status::{self, REQUEST_TIMEOUT};
 use super::{Inner, Peers};
 use crate::consensus::types::NodeId;
 
@@ -27,8 +27,8 @@ impl Peers {
             return Err(status);
         }
         // Any server could return `Unimplemented`. Confirm with a status request, which only the peer can serve.
-        let asker = Speaker { beginning: Beginning::default(), ..*own };
-        let standing = standing::ask(platform, asker, to, addr).await?;
+        let asker = PeerHello { beginning: BootState::default(), ..*own };
+        let standing = status::ask(platform, asker, to, addr).await?;
         if standing.takes_introductions || standing.is_removed { Err(status) } else { Ok(()) }
     }
 }

@@ -14,8 +14,8 @@ use tokio::sync::oneshot;
 use tonic::{Request, Status};
 
 use super::Peers;
-use super::head::header;
-use super::seal::{crc_of_lease, damaged, open, seal};
+use super::checksum::{crc_of_lease, damaged, open, seal};
+use super::header::header;
 use crate::consensus::types::NodeId;
 use crate::planted;
 use crate::platform::{Clock, timeout};
@@ -30,7 +30,7 @@ const BATCH_LINGER: Duration = Duration::from_millis(50);
 
 /// A renewal or TTL lookup of one lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LeaseQuestion {
+pub struct LeaseQuery {
     /// The lease id.
     pub id: i64,
     /// Whether to renew the lease to its full TTL.
@@ -57,7 +57,7 @@ impl Peers {
     pub async fn ask_lessor(
         &self,
         to: NodeId,
-        questions: &[LeaseQuestion],
+        questions: &[LeaseQuery],
     ) -> Result<Vec<Option<Found>>, Status> {
         let mut answers = ask(questions, |request| self.call_lessor(to, request)).await?;
         if planted!("follower_reports_full_ttl") {
@@ -81,12 +81,12 @@ impl Peers {
 
 /// Sends all queries in one request, falling back to one request per query if the leader runs an older version.
 async fn ask<F: Future<Output = Result<LeaseResponse, Status>>>(
-    questions: &[LeaseQuestion],
+    questions: &[LeaseQuery],
     call: impl Fn(LeaseRequest) -> F,
 ) -> Result<Vec<Option<Found>>, Status> {
     // The bug sends each query without a checksum.
     if planted!("lease_request_without_checksum") {
-        let each = questions.iter().map(|&LeaseQuestion { id, renews }| {
+        let each = questions.iter().map(|&LeaseQuery { id, renews }| {
             call(LeaseRequest { id, renews, ..LeaseRequest::default() })
         });
         return join_all(each).await.into_iter().map(|answer| single(&answer?)).collect();
@@ -98,7 +98,7 @@ async fn ask<F: Future<Output = Result<LeaseResponse, Status>>>(
     }
     // A bit flip may have hidden the batch from a current leader, so each single query is checksummed too.
     let each = questions.iter().map(|&question| {
-        let LeaseQuestion { id, renews } = question;
+        let LeaseQuery { id, renews } = question;
         call(LeaseRequest { head: None, id, renews, questions: seal(&vec![question]).into() })
     });
     join_all(each).await.into_iter().map(|answer| single(&answer?)).collect()
@@ -117,9 +117,9 @@ fn single(answer: &LeaseResponse) -> Result<Option<Found>, Status> {
 }
 
 /// Decodes the queries of a request.
-pub(super) fn questions(request: &LeaseRequest) -> Result<Vec<LeaseQuestion>, Status> {
+pub(super) fn questions(request: &LeaseRequest) -> Result<Vec<LeaseQuery>, Status> {
     if request.questions.is_empty() {
-        return Ok(vec![LeaseQuestion { id: request.id, renews: request.renews }]);
+        return Ok(vec![LeaseQuery { id: request.id, renews: request.renews }]);
     }
     let is_short = request.questions.len() <= LEASE_QUESTIONS_MAX * QUERY_BYTES;
     let all: Option<Vec<_>> = is_short.then(|| open(&request.questions)).transpose()?;

@@ -6,13 +6,13 @@ use std::sync::{Arc, Mutex, RwLock};
 
 use bytes::Bytes;
 
-use super::head::Speaker;
+use super::address::PeerAddress;
+use super::checksum::seal;
+use super::header::PeerHello;
 use super::outbound::{self, Outbound, Sender, To};
 use super::outbox::{self, Outbox};
-use super::seal::seal;
-use super::traffic::Counts;
-use super::whereabouts::PeerAddress;
-use super::{Inbox, Own, WaySettings};
+use super::traffic::PeerCounters;
+use super::{AdvertisedState, ConnectionSettings, Inbox};
 use crate::consensus::types::NodeId;
 use crate::platform::{BoxFuture, Platform};
 use crate::transport::Channel;
@@ -28,7 +28,7 @@ pub(super) struct Link {
     pub(super) appends: Outbox,
     pub(super) proposals: Outbox,
     pub(super) rest: Outbox,
-    pub(super) counts: Arc<Counts>,
+    pub(super) counts: Arc<PeerCounters>,
 }
 
 impl Link {
@@ -51,14 +51,15 @@ pub(super) struct Links {
 impl Links {
     /// Creates an empty set of links, whose tasks will be started with `spawn`.
     pub(super) fn new(
-        own: Speaker,
-        shown: Arc<Own>,
+        own: PeerHello,
+        shown: Arc<AdvertisedState>,
         platform: Platform,
-        settings: WaySettings,
+        settings: ConnectionSettings,
         inbox: impl Inbox,
         spawn: Spawn,
     ) -> Links {
-        let WaySettings { outbox_messages, outbox_bytes, silence_max, traffic, own_url } = settings;
+        let ConnectionSettings { outbox_messages, outbox_bytes, silence_max, traffic, own_url } =
+            settings;
         let own_url = Bytes::from(seal(&own_url));
         let begin = move |id: NodeId, addr: SocketAddr| {
             let counts = traffic.with(id);

@@ -7,9 +7,9 @@ use mettle_api::peer::{MembersRequest, MembersResponse, peer_client::PeerClient}
 use serde::{Deserialize, Serialize};
 use tonic::{Request, Status};
 
-use super::head::{PEER_FORMAT_VERSION, check_version};
+use super::checksum::{damaged, open, seal};
+use super::header::{PEER_FORMAT_VERSION, check_version};
 use super::outbound::channel;
-use super::seal::{damaged, open, seal};
 use crate::command::MemberRecord;
 use crate::platform::Platform;
 

@@ -9,13 +9,13 @@
 //! Every stream opens with a header that names the format version, cluster, sender and receiver. A member rejects a
 //! stream addressed to another member (etcd had this bug: a member re-created at the same address accepted such a
 //! message). The header also carries the sender's incarnation, boot count and log position at boot, so a peer whose
-//! disk was replaced is rejected ([`Register`]). The rejected member exits, but only if the rejection provably comes
-//! from the peer it dialled. The first frame also advertises the sender's peer URL (`whereabouts`).
+//! disk was replaced is rejected ([`PeerRegistry`]). The rejected member exits, but only if the rejection provably comes
+//! from the peer it dialled. The first frame also advertises the sender's peer URL (`address`).
 //!
 //! A stream also carries the sender's [`History`]. Members whose histories have forked reject each other.
 //!
-//! A new member first has its peers record it on disk (`introduce`, `acquaintances`). A member that has lost its log
-//! asks to rejoin (`standing`), and one that has lost its state machine fetches a peer's (`state`); `server/repair`
+//! A new member first has its peers record it on disk (`introduce`, `known_peers`). A member that has lost its log
+//! asks to rejoin (`status`), and one that has lost its state machine fetches a peer's (`state_transfer`); `server/repair`
 //! drives both. A member with corrupt records fetches only those records (`records`).
 //!
 //! Headers, messages and snapshot chunks carry checksums, because a bit flip that TCP's checksum misses would otherwise
@@ -27,56 +27,56 @@
 //!
 //! Inbound traffic goes to an [`Inbox`] as [`Received`] values, so this module does not know the event loop.
 
-mod acquaintances;
-mod allowance;
+mod address;
+mod advertised;
+mod backoff;
+mod byte_budget;
 mod callers;
-mod coming;
+mod checksum;
 #[cfg(test)]
 mod golden;
-mod head;
+mod header;
 pub(crate) mod history;
 mod inbound;
+mod inbox;
 mod introduce;
+mod known_peers;
 mod lease;
 mod links;
+mod listener;
 mod members;
 mod outbound;
 mod outbox;
-mod own;
-mod port;
-mod received;
 mod records;
-mod refusal;
-mod register;
+mod registry;
+mod rejection;
 mod report;
-mod retries;
-mod seal;
-mod sending;
-mod standing;
-mod state;
+mod snapshot_receiver;
+mod snapshot_sender;
+mod state_transfer;
+mod status;
 mod traffic;
-mod whereabouts;
 
-pub use acquaintances::{Acquaintances, FirstLives};
-pub use allowance::{Allowance, Share};
+pub use address::reach;
+pub use advertised::{AdvertisedState, LocalPeer};
+pub use byte_budget::{ByteBudget, BytePermit};
 pub use callers::{Caller, Callers};
-pub use head::{PEER_FORMAT_VERSION, Speaker};
+pub use header::{PEER_FORMAT_VERSION, PeerHello};
 pub use history::{History, Position};
 pub use inbound::PeerService;
-pub use lease::{LEASE_QUESTIONS_MAX, LeaseQuestion, LeaseTime};
+pub use inbox::{Closed, Inbox, Received, Snapshot};
+pub use known_peers::{FirstIncarnations, KnownPeers};
+pub use lease::{LEASE_QUESTIONS_MAX, LeaseQuery, LeaseTime};
 pub use links::Spawn;
+pub use listener::{PeerListener, RecordSource};
 pub use members::{Roster, ask as ask_members};
-pub use own::{Local, Own};
-pub use port::{Lender, Port};
-pub use received::{Closed, Inbox, Received, Snapshot};
-pub use records::{Lent, RECORDS_MAX, RecordName, ask as ask_records};
-pub use refusal::Disowned;
-pub use register::{Beginning, Register, Stranger};
+pub use records::{RECORDS_MAX, RecordCopies, RecordName, ask as ask_records};
+pub use registry::{BootState, PeerRegistry, RejectReason};
+pub use rejection::Rejection;
 pub use report::{Condition, Report, ask as ask_report};
-pub use standing::{Standing, ask as ask_standing};
-pub use state::ask as ask_state;
-pub use traffic::{Counts, Traffic};
-pub use whereabouts::reach;
+pub use state_transfer::ask as ask_state;
+pub use status::{PeerStatus, ask as ask_standing};
+pub use traffic::{PeerCounters, Traffic};
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -89,8 +89,8 @@ use tokio::sync::mpsc;
 use crate::config::is_secure;
 use crate::consensus::types::{Message, MessageBody, NodeId, SnapshotMark, Term};
 use crate::platform::Platform;
+use backoff::Retries;
 use links::Links;
-use retries::Retries;
 
 /// Returns the time within which a running member dials each of its peers, absent network faults.
 pub fn dial_period(election_timeout: Duration) -> Duration {
@@ -99,7 +99,7 @@ pub fn dial_period(election_timeout: Duration) -> Duration {
 
 /// Settings for outbound peer connections.
 #[derive(Clone, Debug)]
-pub struct WaySettings {
+pub struct ConnectionSettings {
     /// Maximum number of queued messages per connection.
     pub outbox_messages: usize,
     /// Maximum queued bytes per connection. A single message may exceed it.
@@ -117,7 +117,7 @@ pub struct WaySettings {
 pub struct Peers(Arc<Inner>);
 
 struct Inner {
-    own: Speaker,
+    own: PeerHello,
     platform: Platform,
     links: Links,
     retries: Retries,
@@ -126,23 +126,23 @@ struct Inner {
 impl Peers {
     /// Starts three streams to each peer using `spawn`. Proposals that may be lost are reported to `inbox`.
     pub fn start(
-        own: Speaker,
+        own: PeerHello,
         platform: &Platform,
         peers: &BTreeMap<NodeId, SocketAddr>,
-        settings: WaySettings,
+        settings: ConnectionSettings,
         inbox: &impl Inbox,
         spawn: Spawn,
     ) -> Peers {
-        let local = Local { speaker: own, shown: Arc::default() };
+        let local = LocalPeer { speaker: own, shown: Arc::default() };
         Peers::greeting(local, platform, peers, settings, inbox, spawn)
     }
 
     /// Like [`Peers::start`], but the streams also send this member's log history to the peers.
     pub fn greeting(
-        Local { speaker: own, shown }: Local,
+        LocalPeer { speaker: own, shown }: LocalPeer,
         platform: &Platform,
         peers: &BTreeMap<NodeId, SocketAddr>,
-        settings: WaySettings,
+        settings: ConnectionSettings,
         inbox: &impl Inbox,
         spawn: Spawn,
     ) -> Peers {
@@ -192,7 +192,7 @@ impl Peers {
             MessageBody::Propose { .. } => &link.proposals,
             _ => &link.rest,
         };
-        let sealed = seal::seal(&message);
+        let sealed = checksum::seal(&message);
         let bytes = sealed.len();
         let sent = outbox.add(sealed.into());
         if !sent {
@@ -218,7 +218,46 @@ impl Peers {
         let place = || self.address(to);
         let from = self.0.own.identity.member_id;
         let message = Message { from, to, term, body: MessageBody::Snapshot { mark } };
-        sending::snapshot(&self.0.platform, self.0.own, place, self.0.retries, message, chunks)
-            .await
+        snapshot_sender::snapshot(
+            &self.0.platform,
+            self.0.own,
+            place,
+            self.0.retries,
+            message,
+            chunks,
+        )
+        .await
     }
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::AdvertisedState as Own;
+#[doc(hidden)]
+pub use self::BootState as Beginning;
+#[doc(hidden)]
+pub use self::ByteBudget as Allowance;
+#[doc(hidden)]
+pub use self::BytePermit as Share;
+#[doc(hidden)]
+pub use self::ConnectionSettings as WaySettings;
+#[doc(hidden)]
+pub use self::FirstIncarnations as FirstLives;
+#[doc(hidden)]
+pub use self::KnownPeers as Acquaintances;
+#[doc(hidden)]
+pub use self::LeaseQuery as LeaseQuestion;
+#[doc(hidden)]
+pub use self::PeerCounters as Counts;
+#[doc(hidden)]
+pub use self::PeerHello as Speaker;
+#[doc(hidden)]
+pub use self::PeerRegistry as Register;
+#[doc(hidden)]
+pub use self::PeerStatus as Standing;
+#[doc(hidden)]
+pub use self::RecordCopies as Lent;
+#[doc(hidden)]
+pub use self::RejectReason as Stranger;
+#[doc(hidden)]
+pub use self::Rejection as Disowned;

@@ -12,14 +12,14 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use super::head::{Speaker, head};
+use super::address::PeerAddress;
+use super::advertised::AdvertisedState;
+use super::backoff::{CONNECT_TIMEOUT, Retries};
+use super::header::{PeerHello, head};
+use super::inbox::{Inbox, Received};
 use super::outbox::OutboxReceiver;
-use super::own::Own;
-use super::received::{Inbox, Received};
-use super::refusal::{history_in, refused};
-use super::retries::{CONNECT_TIMEOUT, Retries};
-use super::traffic::Counts;
-use super::whereabouts::PeerAddress;
+use super::rejection::{history_in, refused};
+use super::traffic::PeerCounters;
 use crate::consensus::types::NodeId;
 use crate::identity::Identity;
 use crate::platform::{Elapsed, Platform, Timer};
@@ -81,22 +81,22 @@ pub(super) struct Outbound<I> {
     retries: Retries,
     /// The last failure logged for each address; cleared once a stream stays up.
     reported: BTreeMap<SocketAddr, String>,
-    counts: Arc<Counts>,
+    counts: Arc<PeerCounters>,
 }
 
 /// What this member sends about itself at the start of a stream.
 pub(super) struct Sender {
-    pub(super) speaker: Speaker,
+    pub(super) speaker: PeerHello,
     /// Its peer URL, encoded and checksummed.
     pub(super) url: Bytes,
-    pub(super) shown: Arc<Own>,
+    pub(super) shown: Arc<AdvertisedState>,
 }
 
 /// The destination of a stream.
 pub(super) struct To {
     pub(super) id: NodeId,
     pub(super) place: Arc<PeerAddress>,
-    pub(super) counts: Arc<Counts>,
+    pub(super) counts: Arc<PeerCounters>,
 }
 
 impl<I: Inbox> Outbound<I> {

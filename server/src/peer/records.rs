@@ -8,9 +8,9 @@ use mettle_api::peer::{RecordsRequest, RecordsResponse, peer_client::PeerClient}
 use tonic::{Request, Status};
 
 use super::Peers;
-use super::head::{Speaker, header};
+use super::checksum::{open, seal};
+use super::header::{PeerHello, header};
 use super::outbound::channel;
-use super::seal::{open, seal};
 use crate::consensus::types::NodeId;
 use crate::platform::{Elapsed, Platform, timeout};
 
@@ -23,7 +23,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// A record's id: its main revision and sub-revision.
 pub type RecordName = (i64, u32);
 /// Records in their stored encoding, each with its id.
-pub type Lent = Vec<(RecordName, Bytes)>;
+pub type RecordCopies = Vec<(RecordName, Bytes)>;
 
 impl Peers {
     /// Calls [`ask`] at the current address of peer `to`.
@@ -35,7 +35,7 @@ impl Peers {
         to: NodeId,
         names: Vec<RecordName>,
         bytes: usize,
-    ) -> Result<Lent, Status> {
+    ) -> Result<RecordCopies, Status> {
         let addr = self.address(to).ok_or_else(|| Status::not_found("no such member"))?;
         ask(&self.0.platform, self.0.own, to, addr, names, bytes).await
     }
@@ -47,12 +47,12 @@ impl Peers {
 /// Fails if the peer does not respond or does not implement the RPC.
 pub async fn ask(
     platform: &Platform,
-    own: Speaker,
+    own: PeerHello,
     to: NodeId,
     addr: SocketAddr,
     names: Vec<RecordName>,
     bytes: usize,
-) -> Result<Lent, Status> {
+) -> Result<RecordCopies, Status> {
     let mut client = PeerClient::new(channel(platform, addr))
         .max_decoding_message_size(bytes + (names.len() + 1) * NAME_BYTES);
     let head = Some(header(own, to));
@@ -72,7 +72,7 @@ pub(super) fn wanted(revisions: &[u8]) -> Result<Vec<RecordName>, Status> {
 }
 
 /// Encodes records as a response.
-pub(super) fn answer(lent: Lent) -> RecordsResponse {
+pub(super) fn answer(lent: RecordCopies) -> RecordsResponse {
     RecordsResponse { records: seal(&lent).into() }
 }
 

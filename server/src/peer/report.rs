@@ -6,15 +6,15 @@ use mettle_api::peer::{ReportResponse, StandingRequest, reporter_client::Reporte
 use serde::{Deserialize, Serialize};
 use tonic::{Code, Request, Status};
 
-use super::head::{Speaker, header};
+use super::checksum::{open, seal};
+use super::header::{PeerHello, header};
 use super::history::History;
 use super::outbound::channel;
-use super::refusal::is_removed;
-use super::seal::{open, seal};
-use super::standing::{self, REQUEST_TIMEOUT, Standing};
+use super::rejection::is_removed;
+use super::status::{self, PeerStatus, REQUEST_TIMEOUT};
 use crate::command::MemberRecord;
 use crate::consensus::types::{NodeId, Term};
-use crate::identity::{Identity, Life};
+use crate::identity::{BootId, Identity};
 use crate::platform::Platform;
 
 /// A member's operating state. Append new variants at the end: the order is part of the wire format.
@@ -47,7 +47,7 @@ pub struct Report {
 }
 
 /// Encodes a report. `known` is the incarnation that this member knows for the requester.
-pub(super) fn response(known: Life, report: &Report) -> ReportResponse {
+pub(super) fn response(known: BootId, report: &Report) -> ReportResponse {
     ReportResponse { report: seal(&(known, report)).into() }
 }
 
@@ -58,22 +58,22 @@ pub(super) fn response(known: Life, report: &Report) -> ReportResponse {
 /// Fails if the peer does not respond or a different member is at `addr`.
 pub async fn ask(
     platform: &Platform,
-    own: Speaker,
+    own: PeerHello,
     to: NodeId,
     addr: SocketAddr,
-) -> Result<(Standing, Option<Report>), Status> {
+) -> Result<(PeerStatus, Option<Report>), Status> {
     let mut request = Request::new(StandingRequest { head: Some(header(own, to)) });
     request.set_timeout(REQUEST_TIMEOUT);
     let response = match ReporterClient::new(channel(platform, addr)).report(request).await {
         Err(status) if status.code() == Code::Unimplemented => {
-            return Ok((standing::ask(platform, own, to, addr).await?, None));
+            return Ok((status::ask(platform, own, to, addr).await?, None));
         }
         Err(status) if is_removed(&status, Identity { member_id: to, ..own.identity }, own) => {
-            return Ok((Standing { is_removed: true, ..Standing::default() }, None));
+            return Ok((PeerStatus { is_removed: true, ..PeerStatus::default() }, None));
         }
         response => response?.into_inner(),
     };
-    let (life, report): (Life, Report) = open(&response.report)?;
+    let (life, report): (BootId, Report) = open(&response.report)?;
     let is_empty = report.history.last.index == 0;
-    Ok((Standing { is_removed: false, is_empty, life, takes_introductions: true }, Some(report)))
+    Ok((PeerStatus { is_removed: false, is_empty, life, takes_introductions: true }, Some(report)))
 }

@@ -6,20 +6,20 @@ use std::sync::{Arc, Mutex, RwLock, Weak};
 use std::time::{Duration, Instant};
 
 use crate::consensus::types::NodeId;
-use crate::times::Times;
+use crate::histogram::Histogram;
 
 /// The counters of all peers that this process has communicated with. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct Traffic(Arc<RwLock<BTreeMap<NodeId, Arc<Counts>>>>);
+pub struct Traffic(Arc<RwLock<BTreeMap<NodeId, Arc<PeerCounters>>>>);
 
 impl Traffic {
     /// Returns the counters of `peer`, creating them if needed.
-    pub(super) fn with(&self, peer: NodeId) -> Arc<Counts> {
+    pub(super) fn with(&self, peer: NodeId) -> Arc<PeerCounters> {
         self.0.write().expect("lock poisoned").entry(peer).or_default().clone()
     }
 
     /// Returns every peer with its counters.
-    pub fn all(&self) -> Vec<(NodeId, Arc<Counts>)> {
+    pub fn all(&self) -> Vec<(NodeId, Arc<PeerCounters>)> {
         let peers = self.0.read().expect("lock poisoned");
         peers.iter().map(|(&peer, counts)| (peer, counts.clone())).collect()
     }
@@ -42,7 +42,7 @@ impl Traffic {
 
 /// The traffic counters of one peer.
 #[derive(Debug, Default)]
-pub struct Counts {
+pub struct PeerCounters {
     sent_bytes: AtomicU64,
     send_failures: AtomicU64,
     received_bytes: AtomicU64,
@@ -55,10 +55,10 @@ pub struct Counts {
     /// The URL that the peer advertised at the start of its latest stream.
     own_url: Mutex<Option<String>>,
     /// Heartbeat round-trip times.
-    pub round_trips: Times,
+    pub round_trips: Histogram,
 }
 
-impl Counts {
+impl PeerCounters {
     /// Records a sent message.
     pub(super) fn sends(&self, bytes: usize) {
         self.sent_bytes.fetch_add(bytes as u64, Ordering::Relaxed);

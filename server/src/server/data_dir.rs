@@ -5,7 +5,7 @@
 use std::io::ErrorKind;
 use std::sync::Arc;
 
-use crate::node::membership::members_file::{self, Kept};
+use crate::node::membership::members_file::{self, MembersFile};
 use crate::node::storage::snapshot::{STATE_FILE, remove_if_there};
 use crate::node::{Fatal, Loss, membership::known_peers_file};
 use crate::platform::{Disk, Open};
@@ -214,7 +214,7 @@ pub(super) async fn write_markers(end: End, declared: usize, disk: &Arc<dyn Disk
         (_, None) => return fatal,
         (_, Some(Loss::State)) => &[Marker::StateLost],
         (_, Some(Loss::Log)) => {
-            if !Kept::read(&**disk).await.unwrap_or_default().others_decide(declared) {
+            if !MembersFile::read(&**disk).await.unwrap_or_default().others_decide(declared) {
                 return Fatal::BeyondHelp(Box::new(fatal));
             }
             if is_starting || fatal.is_unreadable() {

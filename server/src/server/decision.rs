@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 
 use crate::command::MemberRecord;
 use crate::consensus::types::{NodeId, Term};
-use crate::identity::Life;
+use crate::identity::BootId;
 use crate::node::membership::bootstrap::{Verdict, judge};
 use crate::node::wait_reasons::Wait;
-use crate::peer::{Condition, History, Position, Report, Standing};
+use crate::peer::{Condition, History, PeerStatus, Position, Report};
 
 /// The condition of the data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,7 +48,7 @@ pub(super) struct Local {
 }
 
 /// A peer's response to the startup query. Peers on earlier releases send no `Report`.
-pub(super) type Response = (Standing, Option<Report>);
+pub(super) type Response = (PeerStatus, Option<Report>);
 
 /// The peers' inputs to the startup decision.
 #[derive(Clone, Debug, Default)]
@@ -69,7 +69,7 @@ pub(super) enum Decision {
     /// Adopt the identity under which another cluster lists this member.
     Join,
     /// The data directory is empty, but this peer knows an earlier incarnation of the member.
-    DiskLost(NodeId, Life),
+    DiskLost(NodeId, BootId),
     /// Rejoin the cluster with a new incarnation, and fetch a snapshot.
     Repair(Wait),
     /// Start with the old copy, but vote only for a candidate that has the newest log among all voters.

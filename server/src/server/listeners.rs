@@ -9,22 +9,22 @@ use mettle_api::peer::reporter_server::ReporterServer;
 use tonic::service::Routes;
 
 use super::ok;
-use crate::api::{self, Pages, Protocol};
+use crate::api::{self, MetricsService, Protocol};
 use crate::config::Config;
-use crate::node::{Entrance, Fatal, Tasks};
-use crate::peer::Port;
+use crate::node::{BudgetedInbox, Fatal, Tasks};
+use crate::peer::PeerListener;
 use crate::platform::{Listener, Platform};
 use crate::transport::{Settings, SlowClients, serve};
 
 /// A client listener, and its protocol if it serves only one of gRPC and HTTP.
 pub(super) type ClientListener = (Box<dyn Listener>, Option<Protocol>);
 
-pub(super) type PeerPort = Port<Entrance>;
+pub(super) type PeerPort = PeerListener<BudgetedInbox>;
 
 pub(super) struct Listeners {
     pub(super) client: Vec<ClientListener>,
     /// The handlers of the metrics addresses, which are already being served.
-    pub(super) metrics: Vec<Pages>,
+    pub(super) metrics: Vec<MetricsService>,
     pub(super) peer: Vec<Box<dyn Listener>>,
 }
 
@@ -42,7 +42,7 @@ impl Listeners {
         let peer = bind_all(platform, &config.listen_peer, "peer").await?;
         let mut metrics = Vec::new();
         for listener in bind_all(platform, &config.listen_metrics, "metrics").await? {
-            let (pages, clock) = (Pages::default(), platform.clock.clone());
+            let (pages, clock) = (MetricsService::default(), platform.clock.clone());
             let served = serve(listener, pages.clone(), clock, client_settings(config));
             tasks.spawn_lasting("metrics listener", ok(served));
             metrics.push(pages);

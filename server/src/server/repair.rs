@@ -17,31 +17,33 @@
 //!
 //! [`Rejoin`]: crate::command::Rejoin
 
-mod own_state;
+mod local_store;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use own_state::Progress;
+use local_store::Progress;
 use tokio::sync::mpsc;
 
 use super::data_dir::{DataDir, Marker};
 use super::decision::{PeerResponses, is_running};
 use super::listeners::PeerPort;
-use super::opened::{begin_log, history, open_log};
+use super::storage::{begin_log, history, open_log};
 use crate::command::MemberRecord;
 use crate::config::Config;
 use crate::consensus::types::{HardState, NodeId};
-use crate::identity::{Identity, Life};
+use crate::identity::{BootId, Identity};
 use crate::mvcc::{AppliedMark, Store};
 use crate::node::integrity::markers_in;
-use crate::node::integrity::repair_stats::Means;
+use crate::node::integrity::repair_stats::RepairMethod;
 use crate::node::membership::initial_members::others;
 use crate::node::wait_reasons::{Reminder, Wait};
 use crate::node::{Fatal, storage::snapshot};
-use crate::peer::{self, Beginning, Condition, FirstLives, History, Position, Report, Speaker};
+use crate::peer::{
+    self, BootState, Condition, FirstIncarnations, History, PeerHello, Position, Report,
+};
 use crate::platform::{Platform, blocking};
 use crate::probe::{Fact, fact};
 use crate::{planted, probe};
@@ -66,13 +68,13 @@ pub(super) struct Repair<'a> {
 /// The progress of a request to rejoin with a new incarnation, after the WAL was lost.
 pub(super) struct Rejoining {
     incarnation: Option<u64>,
-    life: Life,
+    life: BootId,
     requests: usize,
 }
 
 impl Rejoining {
     pub(super) fn new() -> Rejoining {
-        Rejoining { incarnation: None, life: Life::default(), requests: 0 }
+        Rejoining { incarnation: None, life: BootId::default(), requests: 0 }
     }
 
     /// Returns whether a rejoin request may already have been sent.
@@ -81,7 +83,7 @@ impl Rejoining {
     }
 
     /// Returns the next peer to send the rejoin request to, and the incarnation to request.
-    pub(super) fn request(&mut self, heard: &PeerResponses) -> Option<(NodeId, Life)> {
+    pub(super) fn request(&mut self, heard: &PeerResponses) -> Option<(NodeId, BootId)> {
         let running: Vec<_> = heard.responses.iter().filter(|(_, it)| is_running(it)).collect();
         self.requests += 1;
         Some((*running.get(self.requests % running.len().max(1))?.0, self.life))
@@ -118,12 +120,12 @@ impl<'a> Repair<'a> {
         dir: &DataDir,
         differs: bool,
         is_alone: bool,
-    ) -> Result<Means, Fatal> {
+    ) -> Result<RepairMethod, Fatal> {
         let (_, log) = open_log(self.config, self.platform, self.identity).await?;
         let start = log.snapshot.index;
         if log.is_fresh() && dir.has_state() {
             // The WAL's disk may not be mounted. Keep the store, which may be the only remaining data.
-            return Ok(Means::StateKept);
+            return Ok(RepairMethod::StateKept);
         }
         if start == 0 {
             if differs {
@@ -132,7 +134,7 @@ impl<'a> Repair<'a> {
             dir.remove_state().await?;
             probe!("state made anew from the log");
             tracing::warn!("the state file was damaged: rebuilding it from the WAL");
-            return Ok(Means::StateFromLog);
+            return Ok(RepairMethod::StateFromLog);
         }
         self.open_own(dir).await?;
         let lineage =
@@ -143,10 +145,10 @@ impl<'a> Repair<'a> {
             .unwrap_or_default();
         let report =
             Report { condition: Condition::Waiting, history: own.clone(), ..Report::default() };
-        self.port.show(self.identity, report, FirstLives::new());
+        self.port.show(self.identity, report, FirstIncarnations::new());
         let means = if self.others.is_empty() || is_alone {
             let is_intact = !differs && self.is_own_state_usable(dir, start).await?;
-            if is_intact { Ok(Means::StateKept) } else { Err(Fatal::StateLost { start }) }
+            if is_intact { Ok(RepairMethod::StateKept) } else { Err(Fatal::StateLost { start }) }
         } else {
             self.state_from_peers(dir, differs, start, &own).await
         };
@@ -160,30 +162,30 @@ impl<'a> Repair<'a> {
         differs: bool,
         start: u64,
         own: &History,
-    ) -> Result<Means, Fatal> {
+    ) -> Result<RepairMethod, Fatal> {
         let (mut reminder, mut progress) = (Reminder::default(), Progress::default());
         for request in 0.. {
             if !differs && self.repairs_records(start, &mut progress).await? {
                 probe!("damaged records mended at a start");
-                return Ok(Means::RecordsFromPeer);
+                return Ok(RepairMethod::RecordsFromPeer);
             }
             reminder.say(self.platform.clock.now(), &Wait::State);
             let is_due = request == REQUESTS_BEFORE_OWN
                 || request % (10 * REQUESTS_BEFORE_OWN) == 2 * REQUESTS_BEFORE_OWN;
             if is_due && !differs && self.is_own_state_usable(dir, start).await? {
-                return Ok(Means::StateKept);
+                return Ok(RepairMethod::StateKept);
             }
             let (to, addr) = self.other(request).await;
             let is_acceptable = |store: &Store| {
                 store.applied().index >= start && !own.is_forked_from(&history_of(store))
             };
-            if self.fetch(Life::default(), to, addr, is_acceptable).await?.is_some() {
+            if self.fetch(BootId::default(), to, addr, is_acceptable).await?.is_some() {
                 self.close_own().await;
                 if differs {
                     dir.set_aside(false).await?;
                 }
                 self.put_in_place().await?;
-                return Ok(Means::StateFromPeer);
+                return Ok(RepairMethod::StateFromPeer);
             }
             self.platform.clock.sleep(RETRY_DELAY).await;
         }
@@ -199,7 +201,7 @@ impl<'a> Repair<'a> {
         let incarnation =
             *rejoining.incarnation.get_or_insert_with(|| self.platform.entropy.next_u64().max(1));
         if rejoining.life.incarnation == 0 {
-            rejoining.life = Life::default().anew(incarnation);
+            rejoining.life = BootId::default().anew(incarnation);
         }
         for (to, response) in heard.responses.iter().filter(|(_, it)| is_running(it)) {
             let (known, life) = (response.0.life, rejoining.life);
@@ -249,9 +251,9 @@ impl<'a> Repair<'a> {
         dir.clear(&Marker::FINDINGS).await
     }
 
-    fn speaker(&self, life: Life) -> Speaker {
-        let beginning = Beginning { life, ..Beginning::default() };
-        Speaker { identity: self.identity, beginning }
+    fn speaker(&self, life: BootId) -> PeerHello {
+        let beginning = BootState { life, ..BootState::default() };
+        PeerHello { identity: self.identity, beginning }
     }
 
     /// Returns the peer for request number `attempt`, in round-robin order. After the first round, each round also
@@ -288,7 +290,7 @@ impl<'a> Repair<'a> {
     /// Fetches a peer's snapshot into the temporary state file. Returns its history if `is_acceptable` accepts it.
     async fn fetch(
         &self,
-        life: Life,
+        life: BootId,
         to: NodeId,
         addr: SocketAddr,
         is_acceptable: impl FnOnce(&Store) -> bool,

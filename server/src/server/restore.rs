@@ -3,16 +3,16 @@
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
-use super::opened::{begin_log, open_log};
+use super::storage::{begin_log, open_log};
 use crate::apply::apply_batch;
 use crate::command::{Body, Command, Header, MemberRecord, ProposalId};
 use crate::config::Config;
 use crate::consensus::types::{AppendBatch, AppendToken, Entry, HardState, Payload};
-use crate::identity::{Identity, Life};
+use crate::identity::{BootId, Identity};
 use crate::mvcc::{AppliedMark, Store, StoreError};
 use crate::node::Fatal;
 use crate::node::membership::initial_members::founders;
-use crate::node::membership::members_file::Kept;
+use crate::node::membership::members_file::MembersFile;
 use crate::node::storage::snapshot::{self, STATE_FILE, STATE_FILE_NEW};
 use crate::platform::{Open, Platform, blocking};
 use crate::wal;
@@ -72,7 +72,7 @@ pub async fn restore_as(
         return Ok(false);
     };
     snapshot::put_in_place(disk).await?;
-    let life = Life { incarnation: platform.entropy.next_u64().max(1), boot: 1 };
+    let life = BootId { incarnation: platform.entropy.next_u64().max(1), boot: 1 };
     let initial = HardState { term, vote: 0, commit: index };
     begin_log(config, platform, identity, life, initial).await?;
     if last_term > term {
@@ -84,7 +84,7 @@ pub async fn restore_as(
         wal.sync().await?;
     }
     // These become the initial members, regardless of the flags at the first start.
-    let kept = Kept::of_founders(identity, founders);
+    let kept = MembersFile::of_founders(identity, founders);
     kept.write(&**disk).await.map_err(Fatal::io("write the members file"))?;
     disk.sync_dir("").await.map_err(Fatal::io("sync the data directory"))?;
     Ok(true)

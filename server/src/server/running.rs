@@ -8,9 +8,9 @@ use tokio::sync::{Notify, mpsc, watch};
 
 use super::data_dir::{DataDir, Marker};
 use super::listeners::{ClientListener, client_settings};
-use super::opened::Storage;
-use super::{Listening, ok, rival};
-use crate::api::{Only, Pages, is_endless};
+use super::storage::Storage;
+use super::{ReadyNotifier, ok, rival_cluster};
+use crate::api::{MetricsService, ProtocolFilter, is_endless};
 use crate::command::MemberRecord;
 use crate::config::Config;
 use crate::consensus::types::NodeId;
@@ -18,16 +18,18 @@ use crate::identity::Identity;
 use crate::limits::{DRAIN_TIMEOUT, LEASES_ASKED_MAX};
 use crate::node::event::Event;
 use crate::node::event_loop::EventLoop;
-use crate::node::flow::range_pacing::Pace;
+use crate::node::flow::range_pacing::RangePacer;
 use crate::node::handle::Shared;
 use crate::node::metrics::Metrics;
 use crate::node::storage::ballast::Ballast;
 use crate::node::{
-    Fatal, Findings, Handle, NodeStatus, Tasks, integrity::scrub, lease::lessor,
+    CorruptionReports, Fatal, Handle, NodeStatus, Tasks, integrity::scrub, lease::lessor,
     membership::bootstrap, storage::applier, storage::auto_compaction, storage::wal_writer,
     watch_sync,
 };
-use crate::peer::{Allowance, Callers, Local, Peers, Register, Speaker, Traffic, WaySettings};
+use crate::peer::{
+    ByteBudget, Callers, ConnectionSettings, LocalPeer, PeerHello, PeerRegistry, Peers, Traffic,
+};
 use crate::platform::{BoxFuture, Platform, timeout};
 use crate::transport::{Drain, Settings, serve_with_drain};
 use crate::watch::Hub;
@@ -38,8 +40,8 @@ pub(super) struct Components {
     pub(super) platform: Platform,
     pub(super) ballast: Arc<Ballast>,
     pub(super) identity: Identity,
-    pub(super) register: Arc<Register>,
-    pub(super) allowance: Allowance,
+    pub(super) register: Arc<PeerRegistry>,
+    pub(super) allowance: ByteBudget,
     pub(super) traffic: Traffic,
     pub(super) metrics: Arc<Metrics>,
     pub(super) tasks: Tasks,
@@ -76,7 +78,8 @@ impl Running {
         let peer_tasks = tasks.clone();
         let spawn =
             move |work: BoxFuture<'static, ()>| peer_tasks.spawn("peer connection", ok(work));
-        let own = Local { speaker: Speaker { identity, beginning }, shown: register.own().clone() };
+        let own =
+            LocalPeer { speaker: PeerHello { identity, beginning }, shown: register.own().clone() };
         let listed = members.iter().find(|it| it.id == identity.member_id);
         let settings = connection_settings(&config, &traffic, listed);
         let peers = Peers::greeting(own, &platform, &others, settings, &inbox, Arc::new(spawn));
@@ -95,7 +98,7 @@ impl Running {
         let (lessor, asked) = mpsc::channel(LEASES_ASKED_MAX);
         let (relay, relayed) = mpsc::channel(LEASES_ASKED_MAX);
         let (cores, now) = (platform.clock.cores(), platform.clock.now());
-        let pace = Pace::new(config.limits.pages_percent, cores, store.revision(), now);
+        let pace = RangePacer::new(config.limits.pages_percent, cores, store.revision(), now);
         let shared = Arc::new(Shared {
             identity,
             beginning,
@@ -103,15 +106,15 @@ impl Running {
             members,
             hub: Arc::new(Mutex::new(Hub::with_limits(store.revision(), config.limits.watch))),
             hub_work: Notify::new(),
-            reads: Allowance::new(config.limits.reads_bytes),
-            answers: Allowance::new(config.limits.answers_bytes),
+            reads: ByteBudget::new(config.limits.reads_bytes),
+            answers: ByteBudget::new(config.limits.answers_bytes),
             pace: Mutex::new(pace),
             store: RwLock::new(Arc::new(store)),
-            findings: Findings::default(),
+            findings: CorruptionReports::default(),
             status: RwLock::new(NodeStatus::default()),
             serves: watch::Sender::new(false),
             inbox,
-            proposed: Allowance::new(config.limits.inbox_bytes),
+            proposed: ByteBudget::new(config.limits.inbox_bytes),
             lessor,
             relay,
             metrics: metrics.clone(),
@@ -132,8 +135,10 @@ impl Running {
 
     /// Spawns the task that stops a single-member cluster if another cluster lists this member.
     pub(super) fn watch_callers(&self, callers: Callers) {
-        self.tasks
-            .spawn_lasting("rival cluster detector", rival::watch(self.handle.clone(), callers));
+        self.tasks.spawn_lasting(
+            "rival cluster detector",
+            rival_cluster::watch(self.handle.clone(), callers),
+        );
     }
 
     /// Registers this member with `peers`, if it is new.
@@ -144,13 +149,17 @@ impl Running {
         }
     }
 
-    pub(super) fn serve_clients(&self, listeners: Vec<ClientListener>, metrics: Vec<Pages>) {
+    pub(super) fn serve_clients(
+        &self,
+        listeners: Vec<ClientListener>,
+        metrics: Vec<MetricsService>,
+    ) {
         let clock = &self.handle.platform().clock;
         let settings =
             Settings { drain_timeout: DRAIN_TIMEOUT, ..client_settings(self.handle.config()) };
         let calls = Arc::new(crate::api::Calls::new(self.handle.config().slow_call));
         for (listener, protocol) in listeners {
-            let routes = Only::new(protocol, crate::api::routes(&self.handle, &calls));
+            let routes = ProtocolFilter::new(protocol, crate::api::routes(&self.handle, &calls));
             let drain = self.drain.clone();
             let served = serve_with_drain(listener, routes, clock.clone(), settings.clone(), drain);
             self.tasks.spawn("client listener", ok(served));
@@ -164,7 +173,7 @@ impl Running {
         self.tasks.spawn("attribute publisher", publish(self.handle.clone()));
     }
 
-    pub(super) fn notify_when_ready(&self, Listening { tell, patience }: Listening) {
+    pub(super) fn notify_when_ready(&self, ReadyNotifier { tell, patience }: ReadyNotifier) {
         let mut serves = self.handle.serves();
         let clock = self.handle.platform().clock.clone();
         self.tasks.spawn("readiness notifier", async move {
@@ -195,8 +204,8 @@ fn connection_settings(
     config: &Config,
     traffic: &Traffic,
     listed: Option<&MemberRecord>,
-) -> WaySettings {
-    WaySettings {
+) -> ConnectionSettings {
+    ConnectionSettings {
         outbox_messages: config.limits.outbox_messages,
         outbox_bytes: config.limits.outbox_bytes,
         // Detect a dead connection within an election timeout, since a longer silence triggers an election.

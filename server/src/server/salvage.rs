@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::stopped::is_write;
+use super::offline::is_write;
 use crate::apply::apply_batch;
 use crate::command::{Body, Command, CompareTarget, PutRequest, RequestOp, TxnRequest};
 use crate::config::{self, Config};
@@ -20,7 +20,7 @@ use crate::limits::StoreLimits;
 use crate::mvcc::salvage::{self as state, Losses};
 use crate::mvcc::{Revision, Store, StoreError};
 use crate::node::Fatal;
-use crate::node::membership::members_file::Kept;
+use crate::node::membership::members_file::MembersFile;
 use crate::node::storage::snapshot::STATE_FILE;
 use crate::platform::{Open, Platform, StateFile, blocking};
 use crate::wal::salvage::{Log, owner};
@@ -57,7 +57,7 @@ pub async fn salvage(config: &Config, platform: &Platform) -> Result<Salvaged, F
     };
     let probed = file.clone();
     let head = blocking(disk, move || state::owner(&probed.ok()?, limits)).await;
-    let kept = Kept::read(&**disk).await;
+    let kept = MembersFile::read(&**disk).await;
     let identity = match head.or(kept.as_ref().and_then(|kept| kept.identity)) {
         Some(identity) => identity,
         None => owner(&**disk).await.ok_or_else(|| {

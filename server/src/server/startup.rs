@@ -7,21 +7,21 @@ use futures_util::future::join_all;
 
 use super::data_dir::{DataDir, Marker};
 use super::decision::{Decision, Local, PeerResponses, Stored, decide};
+use super::identity_lookup::{self, Known};
 use super::listeners::PeerPort;
-use super::opened::Opened;
 use super::repair::{Rejoining, Repair};
-use super::rival::{Rival, RivalSearch};
-use super::roster::{self, Known};
+use super::rival_cluster::{Rival, RivalSearch};
+use super::storage::Opened;
 use crate::command::MemberRecord;
 use crate::config::Config;
 use crate::consensus::types::NodeId;
-use crate::identity::{Identity, Life};
-use crate::node::integrity::repair_stats::{Means, Repairs};
+use crate::identity::{BootId, Identity};
+use crate::node::integrity::repair_stats::{RepairMethod, Repairs};
 use crate::node::membership::initial_members::others;
-use crate::node::membership::members_file::Kept;
+use crate::node::membership::members_file::MembersFile;
 use crate::node::wait_reasons::Reminder;
 use crate::node::{Fatal, Loss, membership::known_peers_file};
-use crate::peer::{self, Beginning, Condition, Report, Speaker};
+use crate::peer::{self, BootState, Condition, PeerHello, Report};
 use crate::platform::{Platform, blocking};
 use crate::probe::{Fact, fact};
 use crate::{planted, probe};
@@ -163,7 +163,7 @@ impl<'a> Startup<'a> {
 
     /// Returns the members as far as they are known without the WAL and the store.
     async fn members(&self, known: &mut Known) -> Result<Vec<MemberRecord>, Fatal> {
-        let kept = Kept::read(&*self.platform.disk).await.unwrap_or_default().members;
+        let kept = MembersFile::read(&*self.platform.disk).await.unwrap_or_default().members;
         if !kept.is_empty() {
             return Ok(kept);
         }
@@ -197,7 +197,7 @@ impl<'a> Startup<'a> {
                         let old = found.opened.as_ref().map(Opened::history);
                         self.close(found.opened.take()).await;
                         repair.replace_log(&mut self.dir, new, &rejoining, old).await?;
-                        self.repairs.found(Means::LogFromPeer, began);
+                        self.repairs.found(RepairMethod::LogFromPeer, began);
                         return Ok(None);
                     }
                 }
@@ -256,14 +256,14 @@ impl<'a> Startup<'a> {
         &self,
         found: &mut Found,
         heard: &mut PeerResponses,
-        wanted: Option<(NodeId, Life)>,
+        wanted: Option<(NodeId, BootId)>,
     ) {
         let (identity, local) = (found.known.identity, &mut found.local);
         let peers = others(&*self.platform.net, &local.members, local.id);
         let ask = async |(&to, &addr)| {
             let life =
                 wanted.filter(|(asked, _)| *asked == to).map(|(_, life)| life).unwrap_or_default();
-            let own = Speaker { identity, beginning: Beginning { life, ..Beginning::default() } };
+            let own = PeerHello { identity, beginning: BootState { life, ..BootState::default() } };
             Some((to, peer::ask_report(self.platform, own, to, addr).await.ok()?))
         };
         let responses: BTreeMap<_, _> =
@@ -276,7 +276,7 @@ impl<'a> Startup<'a> {
             let is_founder = local.stored == Stored::Empty && !found.known.joins;
             let callers = if is_founder { Vec::new() } else { self.port.callers().take() };
             if let Some(members) =
-                roster::current(self.platform, identity, &peers, &responses, callers).await
+                identity_lookup::current(self.platform, identity, &peers, &responses, callers).await
                 && members != local.members
             {
                 probe!("lost member learns who the others are by now");
@@ -369,7 +369,7 @@ impl<'a> Startup<'a> {
         Ok(Some((known, opened)))
     }
 
-    /// Sets any data aside, clears the data directory, and initializes it for this member's identity in `rival`.
+    /// Sets any data aside, clears the data directory, and initializes it for this member's identity in `rival_cluster`.
     async fn join(&mut self, local: &Local, rival: Rival) -> Result<(), Fatal> {
         tracing::warn!(identity = %rival.identity, "joining another cluster that lists this member's peer URL");
         self.joined = Some(rival.has_leader);
@@ -392,7 +392,7 @@ impl<'a> Startup<'a> {
         }
         let emptied = async {
             let disk = &self.platform.disk;
-            let identity = Kept::read(&**disk).await.and_then(|kept| kept.identity);
+            let identity = MembersFile::read(&**disk).await.and_then(|kept| kept.identity);
             let has_state = match identity.filter(|_| self.dir.has_state()) {
                 Some(identity) => {
                     Repair::new(self.config, self.platform, self.port, identity)

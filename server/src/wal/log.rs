@@ -11,13 +11,13 @@ mod sweep;
 use std::io;
 use std::sync::Arc;
 
-pub use self::sweep::{Sweep, Swept};
+pub use self::sweep::{Sweep, SweepResult};
 use super::error::{WalError, io_error};
 use super::layout::{BATCH_HEADER_LEN, BatchHeader, Stamp, encode_batch, next_page};
 use super::record::RecordRef;
 use super::segment::{Segment, segment_path};
 use crate::consensus::types::{AppendBatch, HardState, Index, SnapshotMark};
-use crate::identity::{Identity, Life};
+use crate::identity::{BootId, Identity};
 use crate::platform::{Disk, File};
 use crate::{planted, probe};
 
@@ -91,7 +91,7 @@ pub struct Wal {
     /// Writes since the last sync that may need read-back verification.
     writes: Vec<read_back::Write>,
     hard_state: HardState,
-    life: Life,
+    life: BootId,
     start: SnapshotMark,
     /// Index up to which this process has durably compacted the log.
     cut: Index,
@@ -103,10 +103,10 @@ pub struct Wal {
 
 impl Wal {
     /// Durably records this process's incarnation and boot count. Call it before voting or acknowledging entries.
-    pub async fn begin_life(&mut self, life: Life) -> Result<(), WalError> {
+    pub async fn begin_life(&mut self, life: BootId) -> Result<(), WalError> {
         self.check_not_poisoned()?;
         assert!(life.incarnation != 0, "incarnation must not be 0: {life}");
-        let Life { incarnation, boot } = self.life;
+        let BootId { incarnation, boot } = self.life;
         let is_later = life.incarnation == incarnation && life.boot > boot;
         assert!(
             incarnation == 0 || is_later,

@@ -63,10 +63,14 @@ mod segment;
 mod tests;
 
 pub use error::{Damage, WalError};
-pub use log::{Options, Sweep, Swept, Wal};
+pub use log::{Options, Sweep, SweepResult, Wal};
 pub use recover::Recovered;
 pub use scan::{Scan, damage_in};
 pub use segment::{is_recycled, own_paths, owner, segment_paths};
 
 /// Name of the WAL directory inside a member's data directory.
 pub const DIR: &str = "wal";
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::SweepResult as Swept;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::error::Damage;
 use crate::consensus::types::{Entry, HardState, Index, SnapshotMark};
 use crate::encoding;
-use crate::identity::Life;
+use crate::identity::BootId;
 
 /// Highest index accepted from disk. No real log reaches it, and it leaves headroom against overflow.
 const INDEX_MAX: Index = Index::MAX / 2;
@@ -18,7 +18,7 @@ pub(super) struct Record {
     pub(super) hard_state: Option<HardState>,
     pub(super) restart: Option<SnapshotMark>,
     pub(super) start: Option<SnapshotMark>,
-    life: Option<Life>,
+    life: Option<BootId>,
     pub(super) entries: Vec<Entry>,
 }
 
@@ -32,7 +32,7 @@ pub(super) struct RecordRef<'a> {
     /// The new start of the log after compaction. The state machine's durable state covers the entries up to it.
     pub(super) start: Option<&'a SnapshotMark>,
     /// Incarnation and boot count of the process that uses the WAL from this record on.
-    pub(super) life: Option<Life>,
+    pub(super) life: Option<BootId>,
     /// Entries to append. Existing entries at or after the first one's index are truncated.
     pub(super) entries: &'a [Entry],
 }
@@ -49,7 +49,7 @@ pub(super) struct Content {
     pub(super) hard_state: HardState,
     pub(super) start: SnapshotMark,
     /// Incarnation and boot count of the last process that used the WAL, or zeros if there was none.
-    pub(super) life: Life,
+    pub(super) life: BootId,
     entries: BTreeMap<Index, Entry>,
     /// Highest entry index replayed since the last call to [`Content::begin_segment`].
     highest: Index,

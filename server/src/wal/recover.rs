@@ -13,7 +13,7 @@ use super::record::Content;
 use super::scan::digest;
 use super::segment::{Segment, segment_path};
 use crate::consensus::types::{Entry, HardState, Index, SnapshotMark};
-use crate::identity::{Identity, Life};
+use crate::identity::{BootId, Identity};
 use crate::platform::{Disk, File, Open};
 use crate::{planted, probe};
 
@@ -27,7 +27,7 @@ pub struct Recovered {
     /// The consecutive entries after `snapshot`, excluding overwritten ones.
     pub entries: Vec<Entry>,
     /// Incarnation and boot count of the last process that used the WAL, or zeros if there was none.
-    pub life: Life,
+    pub life: BootId,
     /// Size of the torn tail that recovery truncated, in bytes.
     pub torn_bytes: u64,
 }

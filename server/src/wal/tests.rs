@@ -1,9 +1,9 @@
 //! Shared helpers for the WAL tests, which build small logs on an in-memory disk.
 
-mod asserted;
-mod damaged;
-mod failing;
-mod memory;
+mod assertions;
+mod corruption;
+mod io_errors;
+mod memory_disk;
 mod model;
 mod read_back;
 #[cfg(not(madsim))]
@@ -21,17 +21,17 @@ use bytes::Bytes;
 use expect_test::expect;
 use futures_util::FutureExt;
 
-use self::memory::MemoryDisk;
+use self::memory_disk::MemoryDisk;
 use super::layout::{SEGMENT_HEADER_LEN, Stamp, decode_batch, next_page};
 use super::*;
 use crate::consensus::types::{
     AppendBatch, AppendToken, Entry, HardState, Membership, Payload, SnapshotMark,
 };
-use crate::identity::{Identity, Life};
+use crate::identity::{BootId, Identity};
 use crate::platform::{Disk as _, Open};
 
 const IDENTITY: Identity = Identity { cluster_id: 0xc1, member_id: 0x3e };
-const LIFE: Life = Life { incarnation: 0xf00d, boot: 1 };
+const LIFE: BootId = BootId { incarnation: 0xf00d, boot: 1 };
 const FIRST: &str = "wal/0000000000000001.wal";
 const SECOND: &str = "wal/0000000000000002.wal";
 

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::message::{NO_WATCHER, WatchBody, WatchRejected, WatchRequest, WatchResponse};
 use super::recent::RecentChanges;
-use super::shared::{SharedEvent, Sharing};
+use super::shared::{EventIds, SharedEvent};
 use super::stream::{Stream, StreamId};
 use super::synced::{Synced, WatcherKey};
 use super::watcher::Watcher;
@@ -34,7 +34,7 @@ pub struct Hub {
     pub(super) unsynced: BTreeSet<WatcherKey>,
     /// The cache of recent revisions.
     pub(super) recent: RecentChanges,
-    pub(super) sharing: Sharing,
+    pub(super) sharing: EventIds,
     /// The last revision with an event whose [`prev_kv` was not loaded](Event::lacks_previous).
     pub(super) lacking: i64,
     /// Number of watchers that requested `prev_kv`.
@@ -66,7 +66,7 @@ impl Hub {
             synced: Synced::default(),
             unsynced: BTreeSet::new(),
             recent: RecentChanges::default(),
-            sharing: Sharing::default(),
+            sharing: EventIds::default(),
             lacking: 0,
             want_previous: 0,
             watchers_created: 0,

@@ -24,7 +24,7 @@
 //! All events of one revision are sent in one response, unless the watcher allows fragments. One response may carry
 //! several revisions. Watchers of the same event share one copy ([`SharedEvent`]), which is charged to each outbox.
 
-mod behind;
+mod catch_up;
 mod hub;
 mod invariants;
 mod message;
@@ -36,8 +36,16 @@ mod synced;
 mod tests;
 mod watcher;
 
-pub use behind::{Found, Missing};
+pub use catch_up::{LoadedHistory, PendingReads};
 pub use hub::Hub;
 pub use message::{NO_WATCHER, WatchBody, WatchRejected, WatchRequest, WatchResponse};
-pub use shared::{SharedEvent, Sharing};
+pub use shared::{EventIds, SharedEvent};
 pub use stream::StreamId;
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::EventIds as Sharing;
+#[doc(hidden)]
+pub use self::LoadedHistory as Found;
+#[doc(hidden)]
+pub use self::PendingReads as Missing;

@@ -41,13 +41,13 @@ mod tests {
     use super::*;
     use crate::command::KeyValue;
     use crate::mvcc::{Event, EventKind};
-    use crate::watch::Sharing;
+    use crate::watch::EventIds;
 
     fn changes(revision: i64, value_bytes: usize) -> SharedChanges {
         let value = Bytes::from(vec![0; value_bytes]);
         let kv = KeyValue { value, mod_revision: revision, ..KeyValue::default() };
         let event = Event { kind: EventKind::Put, kv, prev_kv: None };
-        (revision, vec![Sharing::default().share(event, 1)])
+        (revision, vec![EventIds::default().share(event, 1)])
     }
 
     #[test]

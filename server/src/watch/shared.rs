@@ -26,11 +26,11 @@ struct Change {
 
 /// Assigns ids to events that go to several watchers, so that their encoding can be cached.
 #[derive(Debug, Default)]
-pub struct Sharing {
+pub struct EventIds {
     numbered: u64,
 }
 
-impl Sharing {
+impl EventIds {
     /// Wraps an event that will be sent to at most `watchers` watchers.
     pub fn share(&mut self, event: Event, watchers: usize) -> SharedEvent {
         let Event { kind, kv, prev_kv } = event;

@@ -1,8 +1,8 @@
 //! Tests of the watch hub: scripted scenarios, invariant checks and property tests.
 
-mod figures;
 mod invariants;
-mod previous;
+mod metrics;
+mod prev_kv;
 mod property;
 mod script;
 mod shared;

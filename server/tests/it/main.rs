@@ -9,24 +9,24 @@
 extern crate mettle_testing;
 
 mod boot;
+mod corruption;
 mod etcdctl;
 mod gateway;
 mod gzip;
 mod health;
 mod help;
-mod introductions;
+mod mock_peer;
 mod panics;
+mod peer_registration;
 mod planted;
 mod ports;
 mod ranges;
 mod reflection;
 mod renewals;
-mod rot;
 mod rpcs;
 mod stop;
-mod strangers;
 mod tasks;
-mod trio;
+mod three_members;
 mod versions;
 
 fn main() -> std::process::ExitCode {

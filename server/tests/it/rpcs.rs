@@ -18,7 +18,7 @@ use tower_service::Service as _;
 use super::boot::temp_dir;
 use super::gateway::serve;
 
-const HEAD: &str = "| service | answers | not yet |\n|---|---|---|\n";
+const HEAD: &str = "| Service | Implemented | Not implemented |\n|---|---|---|\n";
 /// An empty, uncompressed gRPC message.
 const EMPTY: [u8; 5] = [0; 5];
 
@@ -52,7 +52,7 @@ async fn table(to: SocketAddr) -> String {
 
 fn page_has_the_table(to: SocketAddr) {
     let table = tokio::runtime::Handle::current().block_on(table(to));
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("COMPATIBILITY.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/compatibility.md");
     let page = std::fs::read_to_string(&path).unwrap();
     if page.contains(&format!("\n\n{table}\n")) {
         return;

@@ -22,7 +22,7 @@ use crate::target::ResolvedTarget;
 
 /// The record of a run's faults and exemptions. Clones share the same state.
 #[derive(Clone, Debug, Default)]
-pub struct Ledger(Arc<Mutex<State>>);
+pub struct FaultLedger(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
@@ -96,7 +96,7 @@ pub enum Effect {
     },
 }
 
-impl Ledger {
+impl FaultLedger {
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -281,7 +281,7 @@ impl Ledger {
         self.state().exemptions.iter().map(|(_, exemption)| exemption.clone()).collect()
     }
 
-    /// Returns [`Ledger::exemptions`] converted to the older `FaultSpan` type.
+    /// Returns [`FaultLedger::exemptions`] converted to the older `FaultSpan` type.
     pub fn strikes(&self) -> Vec<service::FaultSpan> {
         self.exemptions().iter().map(Into::into).collect()
     }
@@ -322,6 +322,10 @@ impl Ledger {
     }
 }
 
+// Earlier names.
+#[doc(hidden)]
+pub use self::FaultLedger as Ledger;
+
 #[cfg(test)]
 mod tests {
     use mettle_checker::history::{PutRequest, PutResponse, Request, Response};
@@ -348,7 +352,7 @@ mod tests {
 
     #[test]
     fn every_fault_of_the_plan_is_counted_and_has_at_most_one_effect() {
-        let ledger = Ledger::default();
+        let ledger = FaultLedger::default();
         let plan = [planned(1, ProcessFault::Kill), planned(2, ProcessFault::Pause)];
         let (group, rest) = (vec![Member::new(2)], vec![Member::new(1)]);
         let resolved = ResolvedTarget { group, rest, link: false };
@@ -370,7 +374,7 @@ mod tests {
 
     #[test]
     fn an_effect_may_turn_out_when_the_run_is_over() {
-        let (ledger, recorder) = (Ledger::default(), Recorder::default());
+        let (ledger, recorder) = (FaultLedger::default(), Recorder::default());
         let member = Member::new(1);
         let plan = [planned(1, ProcessFault::Kill), planned(2, ProcessFault::Pause)];
         ledger.effect(1, Effect::Served { member, since_ns: 20 });

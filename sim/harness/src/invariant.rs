@@ -23,12 +23,12 @@ pub struct Evidence<'a> {
     /// The clients' requests and responses, in call order.
     pub records: &'a [Record],
     /// The internal events that members reported, in time order.
-    pub facts: &'a [Told],
+    pub facts: &'a [ReportedFact],
 }
 
 /// An internal event that a member reported through the simulator hook.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Told {
+pub struct ReportedFact {
     /// Time of the event (ns).
     pub at_ns: u64,
     /// The reporting member.
@@ -45,3 +45,7 @@ pub struct Broken {
     /// A human-readable description.
     pub reason: String,
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::ReportedFact as Told;

@@ -1,6 +1,6 @@
 //! The outcome of a run as plain data, ready to be checked and reported.
 
-mod still;
+mod state_dump;
 
 use std::collections::BTreeMap;
 
@@ -12,11 +12,11 @@ use mettle_scenarios::tape::Tape;
 use serde::Serialize;
 
 use crate::error::HarnessError;
-use crate::invariant::Told;
+use crate::invariant::ReportedFact;
 use crate::member::Member;
 use crate::trace::Line;
 
-pub use still::{MemberStill, Row, Still};
+pub use state_dump::{MemberDump, Row, StateDump};
 
 /// Everything that one run produced.
 #[derive(Debug, Default)]
@@ -24,7 +24,7 @@ pub struct Outcome {
     /// The client history, in the order in which it was recorded.
     pub records: Vec<history::Record>,
     /// The internal events that members reported. Collected only on request, such as for custom invariants.
-    pub facts: Vec<Told>,
+    pub facts: Vec<ReportedFact>,
     /// Additional details of each call, keyed by the id of its record.
     pub calls: BTreeMap<u64, Call>,
     /// The simulator's event trace.
@@ -52,7 +52,7 @@ pub struct Outcome {
     /// The candidates that started each term. `None` for real processes.
     pub candidacies: Option<Vec<Candidacy>>,
     /// The members that restarted after a fault replaced their files.
-    pub newcomers: Vec<Newcomer>,
+    pub newcomers: Vec<RejoiningMember>,
     /// Operations by outcome.
     pub operations: Operations,
     /// The operator actions after which a new epoch may begin.
@@ -66,7 +66,7 @@ pub struct Outcome {
     /// Whether the cluster recovered after the last fault was healed.
     pub convergence: Convergence,
     /// The state dump of a run that was stopped for inspection. Such a run has no verdict.
-    pub still: Option<Still>,
+    pub still: Option<StateDump>,
     /// A failure of the harness itself, after which the run says nothing about the cluster.
     pub harness: Option<HarnessError>,
     /// The reason why the history may be incomplete, if any. Violations are then reported as inconclusive.
@@ -84,7 +84,7 @@ pub struct EventHash {
 
 /// A member that restarted after a fault replaced its files.
 #[derive(Clone, Copy, Debug)]
-pub struct Newcomer {
+pub struct RejoiningMember {
     /// The member.
     pub member: Member,
     /// The earliest time at which it could start (ns).
@@ -153,3 +153,11 @@ pub enum Convergence {
         reason: String,
     },
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::MemberDump as MemberStill;
+#[doc(hidden)]
+pub use self::RejoiningMember as Newcomer;
+#[doc(hidden)]
+pub use self::StateDump as Still;

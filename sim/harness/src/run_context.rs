@@ -12,26 +12,26 @@ use mettle_scenarios::fault::{Fault, NetworkFault, Reset, Trigger};
 use mettle_scenarios::plan::{Plan, PlannedFault};
 use tonic::Status;
 
-use crate::atlas::Atlas;
-use crate::client::{self, Client, Place};
+use crate::client::{self, Client, ClientEnv};
 #[cfg(madsim)]
 use crate::cluster::Cluster;
 use crate::custom::Custom;
-use crate::effects::{Ledger, Span};
+use crate::effects::{FaultLedger, Span};
 #[cfg(madsim)]
 use crate::environment::Environment;
+use crate::fault_budget::FaultBudget;
 use crate::host::ClientNumber;
 #[cfg(not(madsim))]
 use crate::machine::{Cluster, Environment, Observer};
 use crate::member::Member;
-use crate::observe::Happening;
 #[cfg(madsim)]
 use crate::observe::Observer;
+use crate::observe::RunEvent;
 use crate::recorder::{Breach, Recorder};
 use crate::stream::FaultId;
 use crate::target::{ClusterView, ResolvedTarget};
 use crate::trace::Kind;
-use crate::traffic::Taping;
+use crate::traffic::WorkloadRecorder;
 
 /// The components of a run. Clones share the same state.
 #[derive(Clone)]
@@ -47,11 +47,11 @@ pub struct RunContext {
     /// Records the client history.
     pub recorder: Recorder,
     /// Records the faults' activations, effects and exemptions.
-    pub ledger: Ledger,
+    pub ledger: FaultLedger,
     /// The fault budget.
-    pub atlas: Atlas,
+    pub atlas: FaultBudget,
     /// Records the workload for the report's plan.
-    pub taping: Taping,
+    pub taping: WorkloadRecorder,
     /// The system under test, and any custom workload and invariants.
     pub custom: Custom,
     /// Clients whose hosts several faults use concurrently.
@@ -153,9 +153,9 @@ impl RunContext {
         let (id, name) = (planned.id, planned.fault.word());
         self.note(Kind::Fault, format_args!("{id} {name} begins: {resolved}"));
         let span = self.ledger.fired(planned, resolved, self.environment.now_ns());
-        self.observer.happened(&Happening::Began(id));
+        self.observer.happened(&RunEvent::Began(id));
         if let Some(name) = &planned.name {
-            self.observer.happened(&Happening::Trigger(Trigger::Fault(name.clone())));
+            self.observer.happened(&RunEvent::Trigger(Trigger::Fault(name.clone())));
         }
         span
     }
@@ -177,7 +177,7 @@ impl RunContext {
             let silence_ns = client::notices_silence_ns(self.plan.cluster.election_ms);
             self.ledger.noticed(span, now_ns + silence_ns);
         }
-        self.observer.happened(&Happening::Ended(id));
+        self.observer.happened(&RunEvent::Ended(id));
     }
 
     /// Returns a client on a host that it shares with other clients of the same number. Unlike [`RunContext::client`],
@@ -191,7 +191,7 @@ impl RunContext {
     pub fn client(&self, number: ClientNumber) -> Client {
         let platform = self.environment.client_platform(number);
         let environment = self.environment.clone();
-        let place = Place {
+        let place = ClientEnv {
             net: platform.net,
             clock: platform.clock,
             now_ns: Arc::new(move || environment.now_ns()),

@@ -6,7 +6,7 @@ use clap::Args;
 use mettle_scenarios::planted::Plant;
 
 use super::Seeds;
-use crate::share::{SampleRate, Shard};
+use crate::shard::{SampleRate, Shard};
 
 /// Arguments of `sweep`
 #[derive(Args, Debug)]

@@ -8,7 +8,7 @@ use mettle_scenarios::planted::Bug;
 use mettle_scenarios::{Plan, checks};
 use serde::Serialize;
 
-use super::hunt::{caught, hunt, plan_with};
+use super::bug_search::{caught, hunt, plan_with};
 use crate::args::SearchArgs;
 use crate::console::{self, Console};
 use crate::error::{EXIT_HARNESS, HarnessError};

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::io::IsTerminal as _;
 
-use mettle_checker::words::folded;
+use mettle_checker::display::folded;
 use mettle_scenarios::fault::{FAMILIES, Kind, page};
 use mettle_scenarios::invocation::adapt;
 

@@ -2,11 +2,11 @@
 
 use std::io::{IsTerminal as _, stdout};
 
-use mettle_checker::words::fitted;
+use mettle_checker::display::fitted;
 use mettle_scenarios::planted::Bug;
 use mettle_server::probe::NAMES;
 
-use super::chosen::load;
+use super::load::load;
 use super::shipped::catalog;
 use crate::args::ListArgs;
 use crate::console::{self, Console};

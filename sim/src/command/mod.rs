@@ -12,7 +12,7 @@
 //! | `why` | finds when a failure became inevitable, and which faults caused it |
 //! | `planted` | checks that every planted bug is caught |
 //! | `track_record` | measures how many runs it takes to catch each planted bug |
-//! | `kept_plans`, `renew` | check that each saved plan still catches its bug, and replace stale plans |
+//! | `saved_plans`, `renew` | check that each saved plan still catches its bug, and replace stale plans |
 //! | `save` | writes a saved plan |
 //! | `ablate` | finds which single kind of fault catches a planted bug |
 //! | `list` | lists the scenarios |
@@ -22,31 +22,31 @@
 //! | `schema` | prints the JSON Schema of scenario files |
 
 mod ablate;
-mod chosen;
+mod bug_search;
+mod determinism;
 mod faults;
-mod hunt;
-mod kept_plans;
 mod list;
-mod moment;
+mod load;
 mod new;
+mod output;
 mod plan;
 mod planted;
 mod real;
 mod recorded;
 mod renew;
 mod replay;
-mod report_folder;
+mod report_dir;
 mod repro;
 mod run;
 mod same;
 mod save;
+mod saved_plans;
 mod schema;
 mod shipped;
-mod shown;
 mod shrink;
+mod stop_point;
 mod sweep;
 mod track_record;
-mod twice;
 mod why;
 
 pub(crate) use ablate::ablate;

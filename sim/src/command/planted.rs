@@ -8,8 +8,8 @@ use mettle_scenarios::planted::Bug;
 use mettle_scenarios::{Scenario, checks};
 use serde::Serialize;
 
-use super::hunt::{Catch, CleanRuns, SearchResult, hunt};
-use super::kept_plans::kept_plans;
+use super::bug_search::{Catch, CleanRuns, SearchResult, hunt};
+use super::saved_plans::kept_plans;
 use super::track_record::track_record;
 use crate::args::PlantedArgs;
 use crate::console::{self, Console};

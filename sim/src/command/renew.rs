@@ -8,8 +8,8 @@ use mettle_scenarios::plan::SAVED_BYTES_MAX;
 use mettle_scenarios::planted::Bug;
 use mettle_server::probe::NAMES;
 
-use super::chosen::one_scenario;
-use super::hunt::{Reseeded, first_catch, reseeded};
+use super::bug_search::{Reseeded, first_catch, reseeded};
+use super::load::one_scenario;
 use super::shrink;
 use crate::args::SearchArgs;
 use crate::console;

@@ -5,15 +5,15 @@
 use mettle_reports::verdict::Verdict;
 use mettle_server::probe::NAMES;
 
-use super::shown::show;
+use super::output::show;
 use super::shrink::{asked, read};
-use super::{moment, recorded, repro};
+use super::{recorded, repro, stop_point};
 use crate::args::{LookArgs, ReplayArgs, StopArgs};
 use crate::console::{Console, warn};
 use crate::error::HarnessError;
 use crate::member::Member;
 use crate::parent::{self, RunEnd, RunJob, StderrMode};
-use crate::trace::{Look, Stop, Topic, Window};
+use crate::trace::{InspectOptions, Stop, Topic, Window};
 
 /// Default log filter for event listings.
 const LOG: &str = "mettle_server=info";
@@ -30,11 +30,11 @@ pub(crate) fn replay(args: &ReplayArgs) -> Result<u8, HarnessError> {
     let repro = repro::replay(folder);
     let stop = stop(args, &recorded)?;
     let of = args.look.member.filter(|_| stop.is_some()).map(Member::new);
-    let look = Look { list: window(&args.look, stop.is_some()), stop, of, cut_ns: None };
+    let look = InspectOptions { list: window(&args.look, stop.is_some()), stop, of, cut_ns: None };
     let mut job = RunJob::new(plan);
     job.log = args.log.filter();
     job.stderr_mode = if job.log.is_some() { StderrMode::Stderr } else { StderrMode::Capture };
-    let is_looked_at = look != Look::default();
+    let is_looked_at = look != InspectOptions::default();
     if is_looked_at {
         // A run that stops early has no hash to compare, and a listing is printed before the hash is known.
         recorded::reproduce(folder, &job.plan, args.force)?;
@@ -96,7 +96,7 @@ fn stop(args: &ReplayArgs, recorded: &Verdict) -> Result<Option<Stop>, HarnessEr
         mettle_scenarios::checks::id(&found.checker),
         found.reason.lines().next().unwrap_or_default()
     ));
-    moment::before(&args.report_dir.join("trace.ndjson"), at_ns).map(Some)
+    stop_point::before(&args.report_dir.join("trace.ndjson"), at_ns).map(Some)
 }
 
 #[cfg(test)]

@@ -8,9 +8,9 @@ use mettle_scenarios::Plan;
 use mettle_scenarios::file::is_plan;
 use mettle_scenarios::planted::Plant;
 
-use super::chosen::{load_plan, one_scenario};
-use super::report_folder::{absolute, is_free, report_folder, saved_plan_report_dir};
-use super::shown::show;
+use super::load::{load_plan, one_scenario};
+use super::output::show;
+use super::report_dir::{absolute, is_free, report_folder, saved_plan_report_dir};
 use super::{repro, shrink};
 use crate::args::RunArgs;
 use crate::console::{self, Console};

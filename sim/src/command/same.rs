@@ -2,9 +2,9 @@
 //!
 //! Each seed of each scenario runs in two processes with different environments, which must produce identical events.
 
-use super::chosen::scenarios;
+use super::determinism;
+use super::load::scenarios;
 use super::sweep::count;
-use super::twice;
 use crate::args::SameArgs;
 use crate::console::Console;
 use crate::error::{EXIT_HARNESS, HarnessError};
@@ -20,7 +20,7 @@ pub(crate) fn same(args: &SameArgs) -> Result<u8, HarnessError> {
         for seed in seeds.clone() {
             let plan = planner::plan(scenario, seed, &[]);
             let repro = super::repro::scenario(path, &plan);
-            let twice = twice::run(&plan).map_err(|cause| cause.of_run(&repro))?;
+            let twice = determinism::run(&plan).map_err(|cause| cause.of_run(&repro))?;
             let run = format!("sim=on {} seed={seed} (twice)", scenario.name);
             if twice.same() {
                 same += 1;

@@ -9,7 +9,7 @@ mod process;
 mod program;
 
 pub(crate) use interrupt::Interrupt;
-pub(crate) use mettle_harness::child::{Answer, Judged, Strike};
+pub(crate) use mettle_harness::child::{ChildResult, FaultActivation, Judged};
 pub(crate) use pool::{all, cores, each, first, in_order};
 pub(crate) use process::{Cost, RunEnd, RunJob, StderrMode, listed, run, run_judged};
 pub(crate) use program::{Program, current_binary, test_child_args};

@@ -15,7 +15,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use super::program::current_binary;
-use super::{Answer, Interrupt, Judged, Program};
+use super::{ChildResult, Interrupt, Judged, Program};
 use crate::console::{Console, warn};
 use crate::error::HarnessError;
 use crate::machine::end_with_parent;
@@ -245,10 +245,12 @@ fn forward(mut stderr: ChildStderr, stderr_mode: StderrMode) -> Vec<u8> {
 
 fn parse_result(output: &[u8], exit: Exit, captured: &str) -> Result<Judged, HarnessError> {
     let line = output.split(|byte| *byte == b'\n').rfind(|line| !line.is_empty());
-    match line.map(serde_json::from_slice::<Answer>) {
-        Some(Ok(Answer::Judged(judged))) if exit == Exit::Code(0) => Ok(*judged),
-        Some(Ok(Answer::Stopped { page })) => Err(HarnessError::Stopped { page }),
-        Some(Ok(Answer::Harness { reason, trace })) => Err(HarnessError::InChild { reason, trace }),
+    match line.map(serde_json::from_slice::<ChildResult>) {
+        Some(Ok(ChildResult::Judged(judged))) if exit == Exit::Code(0) => Ok(*judged),
+        Some(Ok(ChildResult::Stopped { page })) => Err(HarnessError::Stopped { page }),
+        Some(Ok(ChildResult::Harness { reason, trace })) => {
+            Err(HarnessError::InChild { reason, trace })
+        }
         _ => Err(HarnessError::Unanswered {
             exit: exit.to_string(),
             has_aborted: exit == Exit::Signal(libc::SIGABRT),

@@ -31,6 +31,6 @@ pub struct Smallest {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&mettle_checker::words::printable(self.page.trim_end()))
+        f.write_str(&mettle_checker::display::printable(self.page.trim_end()))
     }
 }

@@ -13,7 +13,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use mettle_checker::words::printable;
+use mettle_checker::display::printable;
 
 use crate::child;
 use crate::custom::Custom;

@@ -16,7 +16,7 @@
 
 #[path = "../simulated/mod.rs"]
 mod simulated;
-mod story;
+mod sweeps;
 mod unit_tests;
 
 use std::process::{Command, ExitCode};
@@ -25,7 +25,7 @@ use mettle_sim::sabotage::{NAMES, VARIABLE};
 use mettle_testing::{Failed, Test};
 
 use simulated::{describe, output, simulator};
-use story::{CUT, POWER, QUIET, SweepSpec};
+use sweeps::{CUT, POWER, QUIET, SweepSpec};
 
 fn main() -> ExitCode {
     if cfg!(madsim) {

@@ -1,6 +1,6 @@
 //! Runs every `cargo sim` command and flag that the manual mentions, with minimal arguments.
 //!
-//! `named` fails if the manual mentions a command or flag that is missing here.
+//! `manual` fails if the manual mentions a command or flag that is missing here.
 
 use super::session::Expect::{File, Json, Stderr, Stdout, That};
 use super::session::{Line, Session, value_at};

@@ -11,15 +11,15 @@
 mod builds;
 mod commands;
 mod guide;
-mod kept;
-mod named;
+mod manual;
+mod recorded_workload;
 mod sample;
+mod saved_plans;
 mod session;
 mod shrunk;
 #[path = "../simulated/mod.rs"]
 mod simulated;
 mod simulator;
-mod tape;
 mod why;
 mod workspace;
 
@@ -52,22 +52,24 @@ fn fast() -> Vec<Test> {
             builds::a_killed_run_leaves_its_seed_and_no_child,
         ),
         Test::new("commands::control characters stay text", builds::control_characters_stay_text),
-        Test::new("commands::every documented command and flag is tested", named::all_are_run),
+        Test::new("commands::every documented command and flag is tested", manual::all_are_run),
         Test::new("commands::the scenario guide works", guide::first_scenario),
         Test::new("commands::a slow request is refused", simulator::refuses_a_slow_request),
         Test::new("commands::a fork keeps earlier events", why::fork_keeps_earlier_events),
-        Test::new("tape::a step can be removed", || tape::without_one_step("smoke/basic-3", 1)),
+        Test::new("tape::a step can be removed", || {
+            recorded_workload::without_one_step("smoke/basic-3", 1)
+        }),
     ];
     for session in &commands::SESSIONS {
         tests.push(Test::new(format!("commands::{}", session.name), move || session.run()));
     }
     for path in files("regressions", "json") {
         let name = format!("plan::{}", name_of(&path));
-        tests.push(Test::new(name, move || kept::passes(&path)));
+        tests.push(Test::new(name, move || saved_plans::passes(&path)));
     }
     for (scenario, seed) in [("smoke/basic-3", 1), ("traffic/drawn", 2), ("swarm/everything", 3)] {
         let name = format!("tape::{scenario} replays from its recorded workload");
-        tests.push(Test::new(name, move || tape::replays(scenario, seed)));
+        tests.push(Test::new(name, move || recorded_workload::replays(scenario, seed)));
     }
     tests
 }
@@ -80,7 +82,7 @@ fn scenarios() -> Vec<Test> {
 /// Returns the tests that planted bugs are caught by their saved plans, scenarios and reference scenarios.
 fn planted() -> Vec<Test> {
     let mut tests = vec![
-        Test::new("planted::saved plans catch their bugs", kept::of_planted_bugs),
+        Test::new("planted::saved plans catch their bugs", saved_plans::of_planted_bugs),
         // Bugs that only the swarm catches take hours, so they are left to `cargo sim planted`.
         Test::new("planted::scenarios catch their bugs", || {
             let own = Bug::all().filter(|bug| bug.has_own_scenario());
@@ -89,7 +91,7 @@ fn planted() -> Vec<Test> {
     ];
     for path in files("planted/reference", "toml") {
         let name = format!("planted::{}", name_of(&path));
-        tests.push(Test::new(name, move || kept::reference(&path)));
+        tests.push(Test::new(name, move || saved_plans::reference(&path)));
     }
     tests
 }
@@ -99,7 +101,7 @@ fn searches() -> Vec<Test> {
     let mut tests = vec![
         Test::new("search::the example of README works", guide::first_failure),
         Test::new("search::a shrunk run is minimal", shrunk::is_needed),
-        Test::new("search::stale plans are renewed", kept::are_renewed),
+        Test::new("search::stale plans are renewed", saved_plans::are_renewed),
     ];
     for session in &commands::SEARCHES {
         tests.push(Test::new(format!("search::{}", session.name), move || session.run()));

@@ -59,10 +59,10 @@ impl Streams {
     }
 
     /// Returns the time-keyed random source for this key.
-    pub fn dice(&self, purpose: &str, entity: u64, ordinal: u64) -> Dice {
+    pub fn dice(&self, purpose: &str, entity: u64, ordinal: u64) -> TimeKeyedRng {
         let seed = self.open(purpose, entity, ordinal).next_u64();
         let streams = Streams { seed, fork: self.fork };
-        Dice { streams, place: (0, false), stream: streams.open("moment", 0, 0) }
+        TimeKeyedRng { streams, place: (0, false), stream: streams.open("moment", 0, 0) }
     }
 
     /// Returns the seed.
@@ -123,7 +123,7 @@ impl RngCore for Stream {
     }
 }
 
-/// Length of one time slot of [`Dice`] (ns).
+/// Length of one time slot of [`TimeKeyedRng`] (ns).
 const MOMENT_NS: u64 = 1_000_000;
 
 /// A random source with a separate stream for each 1 ms slot of simulated time.
@@ -131,14 +131,14 @@ const MOMENT_NS: u64 = 1_000_000;
 /// Draws in one slot do not affect other slots. Removing a packet or a write therefore leaves the latencies in all
 /// later slots unchanged.
 #[derive(Clone, Debug)]
-pub struct Dice {
+pub struct TimeKeyedRng {
     streams: Streams,
     /// The current time slot, and whether it is after the fork point.
     place: (u64, bool),
     stream: Stream,
 }
 
-impl Dice {
+impl TimeKeyedRng {
     /// Returns the stream for the time slot of `now_ns`. Calls within the same slot continue the same stream.
     pub fn at(&mut self, now_ns: u64) -> &mut Stream {
         let place = (now_ns / MOMENT_NS, self.streams.has_forked(now_ns));
@@ -194,6 +194,10 @@ impl Latency {
         body + ((u128::from(self.tail_ns) * u128::from(share * share)) >> 48) as u64
     }
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::TimeKeyedRng as Dice;
 
 #[cfg(test)]
 mod tests {

@@ -17,7 +17,7 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag;
 
 use super::args::Args;
-use super::judged::{Checked, Exit};
+use super::checked::{Checked, Exit};
 use super::progress::Progress;
 use super::{print_error, print_result};
 

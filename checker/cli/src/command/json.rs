@@ -5,7 +5,7 @@ use mettle_checker::Report;
 use mettle_checker::build::Build;
 use serde::Serialize;
 
-use super::judged::Checked;
+use super::checked::Checked;
 
 #[derive(Serialize)]
 struct Line<'a> {

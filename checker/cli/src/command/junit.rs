@@ -7,7 +7,7 @@ use mettle_checker::Verdict;
 use mettle_checker::build::Build;
 use mettle_page::junit::{self, Case, Problem, Status, Suite};
 
-use super::judged::Checked;
+use super::checked::Checked;
 
 /// Collects test cases for the report.
 #[derive(Default)]

@@ -1,16 +1,16 @@
 //! The `mettle-check` command line.
 //!
-//! It parses [`args`], checks each history ([`judged`]), prints each result ([`page`] or [`json`]) and optionally
+//! It parses [`args`], checks each history ([`checked`]), prints each result ([`terminal`] or [`json`]) and optionally
 //! writes a summary ([`junit`]). The other modes check a growing file ([`follow`]) or convert a history ([`export`]).
 
 mod args;
+mod checked;
 mod export;
 mod follow;
 mod json;
-mod judged;
 mod junit;
-mod page;
 mod progress;
+mod terminal;
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -21,11 +21,11 @@ use anstyle::Style;
 use clap::{CommandFactory as _, FromArgMatches as _};
 use mettle_check::import;
 use mettle_checker::build::Build;
-use mettle_checker::words::printable;
+use mettle_checker::display::printable;
 
 use args::Args;
+use checked::{Checked, Exit};
 use export::ExportFormat;
-use judged::{Checked, Exit};
 use junit::Junit;
 use progress::Progress;
 
@@ -142,7 +142,7 @@ fn print_result(args: &Args, judged: &Checked) {
     }
     let is_coloured = AutoStream::choice(&io::stdout()) != ColorChoice::Never;
     let parts =
-        if args.json { vec![(Style::new(), json::line(judged))] } else { page::page(judged) };
+        if args.json { vec![(Style::new(), json::line(judged))] } else { terminal::page(judged) };
     let mut out = io::stdout().lock();
     for (style, text) in parts {
         let style = if is_coloured { style } else { Style::new() };

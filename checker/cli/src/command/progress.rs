@@ -20,7 +20,7 @@ impl<'a> Progress<'a> {
     pub(crate) fn show(&self, doing: &str) {
         if self.shown {
             let Progress { file, number, of, .. } = self;
-            let file = mettle_checker::words::printable(file);
+            let file = mettle_checker::display::printable(file);
             let _ = write!(std::io::stderr(), "\r\x1b[K[{number}/{of}] {file}: {doing} …");
         }
     }

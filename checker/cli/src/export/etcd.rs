@@ -12,12 +12,12 @@ use crate::import::etcd::wire::{
     Compact, Condition, Delete, Found, InnerRange, Input, Lease, Line, Nothing, Operation, Output,
     Put, Range, RangeOutput, Stored, Txn, TxnOutput, Value, Watch,
 };
+use mettle_checker::display;
 use mettle_checker::history::{
     Compare, CompareResult, DeleteRangeRequest, History, KeyValue, Operand, Outcome, PutRequest,
     RangeRequest, RangeResponse, Record, Request, RequestOp, Response, ResponseOp, SortOrder,
     SortTarget, TxnResponse,
 };
-use mettle_checker::words;
 
 /// Number of client directories across which processes are distributed.
 const CLIENTS: u64 = 10;
@@ -54,7 +54,7 @@ pub fn etcd(history: &History, directory: &Path) -> Result<LeftOut, ExportError>
             Ok(line) => lines.push(line),
             Err(cause) if !may_write(record) => left.count(cause),
             Err(cause) => {
-                let what = words::request(&record.request);
+                let what = display::request(&record.request);
                 return Err(ExportError::Words { id: record.id, what, cause });
             }
         }
@@ -86,7 +86,7 @@ fn none_expires(history: &History) -> Result<(), ExportError> {
             && record.outcome != Outcome::Fail
             && record.call_ns.saturating_add(over) <= last
         {
-            let what = words::request(&record.request);
+            let what = display::request(&record.request);
             let cause = "leases that may expire before the history ends";
             return Err(ExportError::Words { id: record.id, what, cause });
         }

@@ -15,8 +15,8 @@ mod strings;
 mod values;
 mod versioned;
 
+use mettle_checker::display::row::Row;
 use mettle_checker::history::Outcome;
-use mettle_checker::words::row::Row;
 use mettle_checker::{Figures, Options, Report, Verdict};
 use mettle_search::Call;
 use mettle_search::append::{Append, AppendOp};

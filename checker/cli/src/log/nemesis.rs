@@ -1,7 +1,7 @@
 //! The faults of a log, for its page. Jepsen does not fix the names of a nemesis' operations, so their intervals
 //! follow its conventions: `start-partition` lasts until `stop-partition`, `kill` until `start`, `pause` until `resume`.
 
-use mettle_checker::words::abridged;
+use mettle_checker::display::abridged;
 
 use super::event::Event;
 use crate::edn::Edn;

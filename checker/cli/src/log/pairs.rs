@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use mettle_checker::display::abridged;
+use mettle_checker::display::row::Row;
 use mettle_checker::history::{Op, Outcome};
-use mettle_checker::words::abridged;
-use mettle_checker::words::row::Row;
 use mettle_search::Call;
 
 use super::Logged;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use mettle_checker::anomaly::{GARBAGE_READ, STALE_READ};
 use mettle_checker::budget::{megabytes, too_much};
-use mettle_checker::words::{self, row::Row};
+use mettle_checker::display::{self, row::Row};
 use mettle_checker::{Check, Figures, LINEARIZABILITY, Options, Report, Verdict, sufficient};
 use mettle_search::shrink::shrink;
 use mettle_search::{Call, Limits, Model, Outcome, SearchResult, Stuck, search};
@@ -140,7 +140,7 @@ pub(crate) fn searched<M: Explained>(model: M) -> impl CheckKey<M::Op> {
 pub(super) fn broken(found: &Contradiction, rows: Rows<'_>, anywhere: bool) -> Verdict {
     let mut all: Vec<Row> = found.ops.iter().map(|op| rows(*op)).collect();
     all.sort_by_key(|row| row.call);
-    let by = |row: &Row| format!("{} by {}", row.ask, words::who(row.process));
+    let by = |row: &Row| format!("{} by {}", row.ask, display::who(row.process));
     let is_before = |one: &Row, other: &Row| one.returned.is_some_and(|at| at < other.call);
     let sentence = match (found.anomaly, &all[..]) {
         (GARBAGE_READ, [read]) => format!(
@@ -158,7 +158,7 @@ pub(super) fn broken(found: &Contradiction, rows: Rows<'_>, anywhere: bool) -> V
                 by(first)
             )
         }
-        _ => words::together(&all.iter().collect::<Vec<_>>(), anywhere),
+        _ => display::together(&all.iter().collect::<Vec<_>>(), anywhere),
     };
     let evidence = all[all.len().saturating_sub(EVIDENCE)..].iter().map(|row| row.id).collect();
     Verdict::broken(LINEARIZABILITY, format!("{}: {sentence}", found.anomaly), evidence)
@@ -190,7 +190,12 @@ fn undecided(
     );
     let next: Vec<Row> = stuck.rejected.iter().take(3).map(|(place, _)| rows(*place)).collect();
     reason.extend(next.iter().map(|row| {
-        format!("; {} by {} on line {} did not fit next", row.ask, words::who(row.process), row.id)
+        format!(
+            "; {} by {} on line {} did not fit next",
+            row.ask,
+            display::who(row.process),
+            row.id
+        )
     }));
     Verdict::unknown(LINEARIZABILITY, reason, next.iter().map(|row| row.id).collect())
 }

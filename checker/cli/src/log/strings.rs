@@ -3,7 +3,7 @@
 use mettle_checker::anomaly::{NOT_LINEARIZABLE, STALE_READ};
 use mettle_checker::history::Outcome;
 use mettle_search::Call;
-use mettle_search::append::{Append, AppendOp, Seen, Text};
+use mettle_search::append::{Append, AppendOp, ReadValue, Text};
 
 use super::Keyed;
 use super::pairs::{Pair, Refusal};
@@ -40,7 +40,7 @@ pub(super) fn convert(pairs: &[Pair<'_>]) -> Result<Keyed<AppendOp>, Refusal> {
             }
         };
         let op = match pair.name() {
-            "get" => AppendOp::Get(Seen::of(text)),
+            "get" => AppendOp::Get(ReadValue::of(text)),
             "put" => AppendOp::Put(Text::of(text)),
             _ => AppendOp::Append(Text::of(text)),
         };

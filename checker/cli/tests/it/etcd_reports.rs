@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use serde_json::{Value, json};
 
-use crate::program::{directory, expect, expect_of, run};
+use crate::run_binary::{directory, expect, expect_of, run};
 
 /// Returns a lease grant, a put with that lease, a keys-only read and a defragmentation.
 fn operations() -> Vec<Value> {

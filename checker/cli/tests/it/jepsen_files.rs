@@ -1,6 +1,6 @@
 //! Tests `mettle-check` on the files and directory layouts that Jepsen and Maelstrom write.
 
-use crate::program::{directory, edn, expect, expect_of, run, sequential};
+use crate::run_binary::{directory, edn, expect, expect_of, run, sequential};
 
 /// A stale read in the format of `history.txt`.
 const STALE: &str = "4\t:invoke\t:write\t\"a\"\n4\t:ok\t:write\t\"a\"\n:nemesis\t:info\t:kill\tnil\n\

@@ -12,14 +12,14 @@ mod etcd_reports;
 mod export_round_trip;
 mod follow_command;
 mod foreign_formats;
+mod format_table;
 mod jepsen_files;
 mod models;
 mod page;
 mod porcupine_strings;
-mod program;
-mod readme;
-mod recording_lines;
+mod record_order;
 mod registers_by_key;
+mod run_binary;
 mod sabotage;
 mod string_histories;
 #[path = "../../../tests/it/world/mod.rs"]

@@ -7,7 +7,7 @@ use mettle_check::log::{Model, Settings};
 use mettle_checker::Options;
 use mettle_checker::history::Limits;
 
-use crate::program::{edn, expect_of, sequential};
+use crate::run_binary::{edn, expect_of, sequential};
 use crate::world::Dice;
 
 #[test]

@@ -2,7 +2,7 @@
 
 use mettle_check::import::Logged;
 use mettle_search::Call;
-use mettle_search::append::{AppendOp, Seen, Text};
+use mettle_search::append::{AppendOp, ReadValue, Text};
 
 use crate::world::Dice;
 
@@ -41,11 +41,11 @@ pub(crate) fn strings(
             AppendOp::Put(Text::of(&value))
         } else if damage && line > damaged && key == 7 && text.len() > 40 {
             damage = false;
-            AppendOp::Get(Seen::of(
+            AppendOp::Get(ReadValue::of(
                 text[..text.len() / 2].rsplit_once('x').expect("the prefix contains an append").0,
             ))
         } else {
-            AppendOp::Get(Seen::of(text))
+            AppendOp::Get(ReadValue::of(text))
         };
         let call = Call { op, call, returned: Some(returned) };
         all.push((key.to_string(), Logged { line, process: 0, call, text: None }));

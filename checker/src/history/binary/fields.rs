@@ -1,14 +1,14 @@
 //! The binary field order of every message. **Only append fields; never remove or reorder them,** because existing
 //! files depend on this order.
 
-use super::pack::{DecodeError, Item, Pack, Packer, Unpacker};
+use super::codec::{DecodeError, Item, Pack, Packer, Unpacker};
 use crate::history::{
     Blob, CompactRequest, CompactResponse, Compare, CompareResult, DeleteRangeRequest,
-    DeleteRangeResponse, ErrorAnswer, Event, EventType, Header, IsCreate, KeyValue,
-    LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveResponse, LeaseLeasesRequest,
-    LeaseLeasesResponse, LeaseRequest, LeaseRevokeResponse, LeaseStatus, LeaseTimeToLiveRequest,
+    DeleteRangeResponse, Event, EventType, Header, IsCreate, KeyValue, LeaseGrantRequest,
+    LeaseGrantResponse, LeaseKeepAliveResponse, LeaseLeasesRequest, LeaseLeasesResponse,
+    LeaseRequest, LeaseRevokeResponse, LeaseStatus, LeaseTimeToLiveRequest,
     LeaseTimeToLiveResponse, Operand, PutRequest, PutResponse, QuiescedRequest, RangeRequest,
-    RangeResponse, RequestOp, ResponseOp, SortOrder, SortTarget, StreamRef, TxnRequest,
+    RangeResponse, RequestOp, ResponseOp, RpcError, SortOrder, SortTarget, StreamRef, TxnRequest,
     TxnResponse, WatchCancelRequest, WatchCreateRequest, WatchFilter, WatchResponse,
 };
 
@@ -248,14 +248,14 @@ impl Item for Compare {
 }
 
 /// Encodes the status code, then the message.
-impl Item for ErrorAnswer {
+impl Item for RpcError {
     fn pack_item(&self, out: &mut Packer) {
-        let ErrorAnswer { code, message } = self;
+        let RpcError { code, message } = self;
         code.pack(out);
         message.pack(out);
     }
 
     fn unpack_item(from: &mut Unpacker<'_>) -> Result<Self, DecodeError> {
-        Ok(ErrorAnswer { code: String::unpack(from)?, message: String::unpack(from)? })
+        Ok(RpcError { code: String::unpack(from)?, message: String::unpack(from)? })
     }
 }

@@ -29,8 +29,8 @@
 //! 4. the call time as a delta from the previous record and, unless the outcome is unknown, the duration;
 //! 5. the request and the response.
 
+mod codec;
 mod fields;
-mod pack;
 mod read;
 mod record;
 #[cfg(test)]

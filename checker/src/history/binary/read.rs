@@ -2,12 +2,12 @@
 
 use std::io::{BufRead, Read};
 
-use super::pack::{DecodeError, Unpacker};
+use super::codec::{DecodeError, Unpacker};
 use super::record::{self, DeltaBase};
 use super::{END, MAGIC, ORIGIN, RECORDS};
+use crate::history::memory::weight_read;
 use crate::history::read::MEMORY_REMEDY;
-use crate::history::valid::valid;
-use crate::history::weight::weight_read;
+use crate::history::validate::valid;
 use crate::history::{Blob, Limits, Origin, ReadError, Record};
 
 /// Yields the records of a file one by one; the first error ends the sequence.

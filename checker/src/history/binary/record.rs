@@ -1,7 +1,7 @@
 //! Encodes and decodes one record. Ids and call times are stored as deltas from the previous record.
 
-use super::pack::{DecodeError, Item, Pack, Packer, Unpacker};
-use crate::history::{ErrorAnswer, Op, Outcome, Record, Request, Response};
+use super::codec::{DecodeError, Item, Pack, Packer, Unpacker};
+use crate::history::{Op, Outcome, Record, Request, Response, RpcError};
 
 /// The previous record's id and call time: the base for delta encoding.
 #[derive(Default)]
@@ -103,7 +103,7 @@ pub(super) fn unpack(
     let response = match ends / 3 % 3 {
         NO_RESPONSE => None,
         RESPONSE => Some(response(op, from)?),
-        _ => Some(Response::Error(ErrorAnswer::unpack_item(from)?)),
+        _ => Some(Response::Error(RpcError::unpack_item(from)?)),
     };
     Ok(Record { id, process, member, connection, call_ns, return_ns, outcome, request, response })
 }

@@ -2,10 +2,10 @@
 
 use std::io::{self, Write};
 
-use super::pack::Packer;
+use super::codec::Packer;
 use super::record::{self, DeltaBase};
 use super::{END, MAGIC, ORIGIN, RECORDS};
-use crate::history::valid::valid;
+use crate::history::validate::valid;
 use crate::history::{History, Origin, Record};
 
 /// The size in bytes at which a block is flushed.

@@ -6,7 +6,7 @@ mod spans;
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::followed::reservations::Reservations;
+use super::follow_support::reservations::Reservations;
 use super::ops::Ops;
 use crate::history::{Blob, Op, Record, Request, RequestOp, Response};
 use crate::model::{KeyIndex, Span};

@@ -4,7 +4,7 @@
 //! every write that was called early enough is a candidate, unless
 //!
 //! * the timelines of its keys rule it out (`fits`), or
-//! * a later revision needs it (`later_needs`): responses reveal how often a key was put between two
+//! * a later revision needs it (`pruning`): responses reveal how often a key was put between two
 //!   revisions, and which value was written at another unclaimed revision.
 
 use std::cmp::Reverse;

@@ -118,13 +118,13 @@ mod tests {
     use crate::history::{
         Header, History, Origin, PutRequest, PutResponse, Record, Request, Response,
     };
-    use crate::linearizability::JudgedRange;
-    use crate::linearizability::answer_evidence::{EvidenceSource, ResponseEvidence};
-    use crate::linearizability::followed::ambiguity::Writer;
+    use crate::linearizability::CheckedRange;
+    use crate::linearizability::follow_support::ambiguity::Writer;
     use crate::linearizability::indeterminate::IndeterminateWrites;
     use crate::linearizability::key_timeline::Need;
     use crate::linearizability::ops::Ops;
     use crate::linearizability::replay::demand::Job;
+    use crate::linearizability::response_evidence::{EvidenceSource, ResponseEvidence};
     use crate::model::Store;
 
     fn put(id: u64, key: &str, revision: Option<i64>) -> Record {
@@ -145,7 +145,7 @@ mod tests {
             put(5, "e", Some(5)),
         ];
         let history = History { origin: Origin::default(), records };
-        let ops = Ops::new(&history, &[], &JudgedRange::whole(1)).expect("the history is valid");
+        let ops = Ops::new(&history, &[], &CheckedRange::whole(1)).expect("the history is valid");
         let indeterminate = IndeterminateWrites::new(&ops);
         let answer_evidence =
             ResponseEvidence::new(&ops, &indeterminate, EvidenceSource::Linearizable);

@@ -22,7 +22,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::{Replay, VISITS_PER_STEP};
-use crate::linearizability::followed::writers::Effect;
+use crate::linearizability::follow_support::writers::Effect;
 
 /// The result of matching writes to unclaimed revisions.
 #[derive(Debug, Default)]

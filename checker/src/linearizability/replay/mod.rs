@@ -1,7 +1,6 @@
 //! Replays the writes in revision order, and searches for an indeterminate write to fill each hole (a
 //! revision that no acknowledged write produced).
 
-mod answers;
 mod call_bounds;
 mod candidates;
 mod choice_point;
@@ -12,18 +11,19 @@ mod feasibility;
 mod fits;
 mod interchangeable;
 mod invariants;
-mod later_needs;
 mod matching;
 mod outcome;
+mod pruning;
+mod responses;
 mod search;
 
 use std::cell::Cell;
 
-use super::answer_evidence::ResponseEvidence;
-use super::followed::PossibleWriters;
-use super::followed::ambiguity::Writer;
+use super::follow_support::PossibleWriters;
+use super::follow_support::ambiguity::Writer;
 use super::indeterminate::IndeterminateWrites;
 use super::ops::Ops;
+use super::response_evidence::ResponseEvidence;
 use super::watch_evidence::WatchEvidence;
 use crate::budget::Budget;
 use crate::model::Store;

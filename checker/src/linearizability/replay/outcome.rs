@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::linearizability::followed::PossibleWriters;
-use crate::linearizability::followed::ambiguity::{AmbiguousRevision, Settled};
+use crate::linearizability::follow_support::PossibleWriters;
+use crate::linearizability::follow_support::ambiguity::{AmbiguousRevision, Settled};
 use crate::model::{Mismatch, Span, Store};
 
 /// The linearization that a replay found.

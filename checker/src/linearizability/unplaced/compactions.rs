@@ -3,13 +3,13 @@
 use super::oldest_read_done;
 use super::slots::SlotBounds;
 use crate::anomaly::WRONG_COMPACTION;
+use crate::display;
 use crate::history::{Record, Response};
-use crate::linearizability::judged_range::Bounds;
+use crate::linearizability::checked_range::Bounds;
 use crate::linearizability::neighbours::{Sides, with_neighbours};
 use crate::linearizability::ops::{Ops, broken};
 use crate::model::Store;
 use crate::verdict::Verdict;
-use crate::words;
 
 /// A compaction that succeeded or may have succeeded.
 pub(super) struct Compaction<'a> {
@@ -31,7 +31,7 @@ pub(super) fn compaction(
         let reason = format!(
             "{} succeeded, but the store cannot have reached that revision by then (its last \
              revision is {})",
-            words::describe(record),
+            display::describe(record),
             store.revision()
         );
         let (reason, evidence) =
@@ -47,7 +47,7 @@ pub(super) fn compaction(
     if at < bounds.low || at > bounds.high || header.revision < revision {
         let reason = format!(
             "{} returned revision {}, but the store was not at that revision at any time during the call",
-            words::describe(record),
+            display::describe(record),
             header.revision
         );
         let sides = Sides { before: at < bounds.low, after: at > bounds.high };
@@ -91,7 +91,7 @@ pub(super) fn in_order(ops: &Ops<'_>, all: &mut [Compaction<'_>]) -> Result<(), 
             let reason = format!(
                 "{} succeeded, but it cannot be ordered: it must come after all compactions at lower \
                  revisions and before all at higher ones, and no time during its call satisfies both",
-                words::describe(compaction.record)
+                display::describe(compaction.record)
             );
             let (reason, evidence) = with_neighbours(
                 ops,
@@ -111,9 +111,9 @@ fn out_of_order(below: &Compaction<'_>, above: &Compaction<'_>) -> Verdict {
     let (below, above) = if swapped { (above, below) } else { (below, above) };
     let reason = format!(
         "{} succeeded although {} had already succeeded ({}): it should have been rejected",
-        words::describe(below.record),
-        words::describe(above.record),
-        words::relative(above.record, below.record)
+        display::describe(below.record),
+        display::describe(above.record),
+        display::relative(above.record, below.record)
     );
     broken(WRONG_COMPACTION, reason, vec![below.record.id, above.record.id], below.revision)
 }
@@ -144,9 +144,9 @@ pub(super) fn past_reads(ops: &Ops<'_>, all: &[Compaction<'_>]) -> Result<(), Ve
             let cause = if returned { before } else { compaction };
             let reason = format!(
                 "{} read revision {past} after {} had succeeded ({}): it should have been rejected",
-                words::describe(record),
-                words::describe(cause.record),
-                words::relative(cause.record, record)
+                display::describe(record),
+                display::describe(cause.record),
+                display::relative(cause.record, record)
             );
             return Err(broken(WRONG_COMPACTION, reason, vec![record.id, cause.record.id], past));
         }

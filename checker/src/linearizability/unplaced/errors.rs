@@ -6,14 +6,14 @@ use super::compactions::Compaction;
 use super::past_revisions;
 use super::slots::SlotBounds;
 use crate::anomaly::WRONG_ERROR;
-use crate::history::{Blob, ErrorAnswer, Record, Request, Response, is_local};
+use crate::display;
+use crate::history::{Blob, Record, Request, Response, RpcError, is_local};
+use crate::linearizability::checked_range::Bounds;
 use crate::linearizability::indeterminate::{IndeterminateWrites, reads};
-use crate::linearizability::judged_range::Bounds;
 use crate::linearizability::neighbours::{Sides, with_neighbours};
 use crate::linearizability::ops::{Ops, broken};
 use crate::model::{Refusal, Store};
 use crate::verdict::{LINEARIZABILITY, Verdict};
-use crate::words;
 
 const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 
@@ -34,7 +34,7 @@ pub(super) fn error(
     steps: &mut u64,
 ) -> Result<(), Verdict> {
     let ErrorContext { slots, compactions: all, store, indeterminate, .. } = context;
-    let Some(Response::Error(ErrorAnswer { message, .. })) = &record.response else {
+    let Some(Response::Error(RpcError { message, .. })) = &record.response else {
         return Ok(()); // the request was never sent
     };
     let mut bounds = slots.bounds(record);
@@ -72,7 +72,7 @@ pub(super) fn error(
                     "cannot decide whether {} was correctly rejected with \"{message}\": it may have run \
                      at any revision from {} to {last}, and the check ran out of steps at revision \
                      {revision}; raise the limit with --steps",
-                    words::describe(record),
+                    display::describe(record),
                     bounds.low / 2
                 );
                 return Err(Verdict::unknown(LINEARIZABILITY, reason, vec![record.id]));
@@ -101,8 +101,8 @@ fn unexplained(
     let reason = format!(
         "{}, called at {}, was rejected with \"{message}\", but that error did not apply at any time \
          during the call",
-        words::describe(record),
-        words::time(record.call_ns)
+        display::describe(record),
+        display::time(record.call_ns)
     );
     let (mut reason, mut evidence) = with_neighbours(
         ops,
@@ -117,7 +117,7 @@ fn unexplained(
             kept.and_then(|kept| Some((kept.mod_revision, ops.mutator(kept.mod_revision)?)));
         if let Some((written, writer)) = writer {
             let writer = ops.record(writer);
-            let _ = write!(reason, ", {}", words::last_written(written, writer, record));
+            let _ = write!(reason, ", {}", display::last_written(written, writer, record));
             evidence.push(writer.id);
         }
     }
@@ -128,7 +128,7 @@ fn unexplained(
                 let _ = write!(
                     reason,
                     ": by then the highest compaction was {}",
-                    words::describe(one.record)
+                    display::describe(one.record)
                 );
                 evidence.push(one.record.id);
             }

@@ -6,8 +6,8 @@ mod compactions;
 mod errors;
 mod slots;
 
+use super::checked_range::{Bounds, CheckedRange};
 use super::indeterminate::IndeterminateWrites;
-use super::judged_range::{Bounds, JudgedRange};
 use super::ops::Ops;
 use crate::history::{CompactRequest, Outcome, PlainOp, Record, Request, Response};
 use crate::model::Store;
@@ -23,7 +23,7 @@ pub(crate) fn check(
     ops: &Ops<'_>,
     indeterminate: &IndeterminateWrites<'_>,
     store: &Store,
-    judged_range: &JudgedRange,
+    judged_range: &CheckedRange,
     budget: u64,
 ) -> Result<Vec<(u32, Bounds)>, Verdict> {
     let mut found = Vec::new();

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::history::Record;
-use crate::linearizability::judged_range::Bounds;
+use crate::linearizability::checked_range::Bounds;
 use crate::linearizability::ops::Ops;
 
 /// Maps an operation's call and return times to the range of slots that it may occupy.

@@ -3,16 +3,16 @@
 #![allow(dead_code, reason = "each test binary uses only part of this module")]
 
 pub(crate) mod brute;
-pub(crate) mod damage;
 pub(crate) mod leases;
+pub(crate) mod mutate;
 mod watchers;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use mettle_checker::history::{
-    Blob, CompactRequest, CompactResponse, Compare, CompareResult, DeleteRangeRequest, ErrorAnswer,
-    Header, History, Operand, Origin, PutRequest, REFUSALS, RangeRequest, RangeResponse, Record,
-    Request, RequestOp, Response, SortOrder, SortTarget, TxnRequest,
+    Blob, CompactRequest, CompactResponse, Compare, CompareResult, DeleteRangeRequest, Header,
+    History, Operand, Origin, PutRequest, REFUSALS, RangeRequest, RangeResponse, Record, Request,
+    RequestOp, Response, RpcError, SortOrder, SortTarget, TxnRequest,
 };
 use mettle_checker::model::{Refusal, Span, Store};
 
@@ -377,10 +377,8 @@ impl World {
         let record = match (planned.returns, answer) {
             (Some(returns), Some(Ok(response))) => record.ok(returns, response),
             (Some(returns), Some(Err(text))) => record.failed(returns, error(text)),
-            _ => record.unknown(ErrorAnswer {
-                code: "DeadlineExceeded".to_owned(),
-                message: String::new(),
-            }),
+            _ => record
+                .unknown(RpcError { code: "DeadlineExceeded".to_owned(), message: String::new() }),
         };
         self.records.push(record);
     }
@@ -510,8 +508,8 @@ fn written(ops: &[RequestOp]) -> Option<(BTreeSet<Blob>, Vec<Span>)> {
     Some((puts, deletes))
 }
 
-pub(crate) fn error(text: &str) -> ErrorAnswer {
+pub(crate) fn error(text: &str) -> RpcError {
     let known = REFUSALS.iter().find(|(_, known)| *known == text);
     let code = known.map_or("Unknown", |(code, _)| *code);
-    ErrorAnswer { code: code.to_owned(), message: text.to_owned() }
+    RpcError { code: code.to_owned(), message: text.to_owned() }
 }

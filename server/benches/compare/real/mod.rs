@@ -1,12 +1,12 @@
 //! Runs the comparison: measures one table row at a time on a `mettled` cluster and one cluster per etcd binary.
 
-mod bars;
 mod lease;
 mod load;
 mod restore;
+mod rounds;
 mod snapshot;
 mod table;
-mod turns;
+mod targets;
 mod watch;
 
 use std::path::{Path, PathBuf};
@@ -125,7 +125,7 @@ async fn compare(arguments: &Arguments, members: usize, works: &[Work], tables: 
                 tools.extend(arguments.peer.iter().map(|peer| restore::sibling_etcdctl(peer)));
                 Box::pin(restore::measure(&mut clusters, &tools)).await
             } else {
-                turns::measure(&clusters, load, duration).await.into_iter().map(Some).collect()
+                rounds::measure(&clusters, load, duration).await.into_iter().map(Some).collect()
             };
             for (table, &etcd) in tables.iter_mut().zip(&figures[1..]) {
                 let (Some(mettled), Some(etcd)) = (figures[0], etcd) else { continue };

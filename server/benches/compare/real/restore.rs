@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use mettle_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use rustix::process::Signal;
 
+use super::rounds::{Figures, ROUNDS};
 use super::snapshot;
-use super::turns::{Figures, ROUNDS};
 use crate::members::cluster::Cluster;
 use crate::members::data;
 use crate::members::latencies::Latencies;

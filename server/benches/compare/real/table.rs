@@ -3,9 +3,9 @@
 use std::fmt::{self, Display, Formatter, Write as _};
 use std::time::Duration;
 
-use super::bars;
 use super::load::Load;
-use super::turns::{Figures, ROUNDS};
+use super::rounds::{Figures, ROUNDS};
+use super::targets;
 
 const HEAD: &str = "| members | workload | clients | CPU (µs) | CPU ratio | requests/s | throughput ratio | median (ms) | p99 (ms) | fsyncs |
 |--:|---|--:|--:|--:|--:|--:|--:|--:|--:|";
@@ -81,7 +81,7 @@ Absolute figures depend on the machine, so compare the ratios.
         for row in rows {
             let _ = writeln!(page, "{row}");
         }
-        let _ = write!(page, "\n{}", bars::lines(rows));
+        let _ = write!(page, "\n{}", targets::lines(rows));
     }
     page
 }

@@ -2,8 +2,8 @@
 //!
 //! The timed puts have their own client thread, so that decoding a large list response cannot delay them.
 
-mod absence;
 mod connections;
+mod follower_outage;
 mod keys;
 mod large;
 mod leases;
@@ -69,7 +69,7 @@ impl Part {
             Part::Large => large::LIMITS,
             Part::Watchers => watchers::LIMITS,
             Part::Values => values::LIMITS,
-            Part::Absence => absence::LIMITS,
+            Part::Absence => follower_outage::LIMITS,
             Part::Leases => leases::LIMITS,
             Part::Connections => connections::LIMITS,
         }
@@ -84,7 +84,7 @@ impl Part {
             Part::Large => rows.attempt(rest, large::measure(setup, arguments.large_keys, rows)),
             Part::Watchers => rows.attempt(rest, watchers::measure(setup, rows)),
             Part::Values => rows.attempt(rest, values::measure(setup, rows)),
-            Part::Absence => rows.attempt(rest, absence::measure(setup, rows)),
+            Part::Absence => rows.attempt(rest, follower_outage::measure(setup, rows)),
             Part::Leases => rows.attempt(rest, leases::measure(setup, rows)),
             Part::Connections => rows.attempt(rest, connections::measure(setup, rows)),
         };

@@ -3,13 +3,13 @@
 //! The hook is unset unless a simulator installs one with [`set`]. Without a hook, a probe costs a load and a branch,
 //! and a planted bug is always disabled (it is only compiled with `cfg(planted)`).
 
-mod standing;
-mod talk;
+mod raft_events;
+mod status;
 
 use std::sync::OnceLock;
 
-pub use standing::{Follower, Said, Standing, is_watched, said, stands};
-pub use talk::{Note, Own, Talk, Word, talk};
+pub use raft_events::{MessageKind, MessageSummary, RaftEvent, RaftState, talk};
+pub use status::{Follower, MemberStatus, TracedMessage, is_watched, said, stands};
 
 /// The simulator's callbacks. "The member" below is the member on whose task the callback runs.
 pub trait Hook: Send + Sync {
@@ -31,11 +31,11 @@ pub trait Hook: Send + Sync {
         self.is_watching()
     }
     /// Records a Raft message that the member sent or received, for display in a trace.
-    fn said(&self, _said: &Said<'_>) {}
+    fn said(&self, _said: &TracedMessage<'_>) {}
     /// Records a Raft event of the member, for the protocol checks.
-    fn talk(&self, _talk: &Talk<'_>) {}
+    fn talk(&self, _talk: &RaftEvent<'_>) {}
     /// Records the member's current status.
-    fn stands(&self, _standing: Standing) {}
+    fn stands(&self, _standing: MemberStatus) {}
     /// Records the name and checksum of each part of the state that the next [`Fact::Digested`] covers.
     fn state_parts(&self, _parts: &[(&'static str, u32)]) {}
 }
@@ -216,3 +216,17 @@ pub const fn is_one_of(names: &[&str], name: &str) -> bool {
     }
     index < names.len()
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::MemberStatus as Standing;
+#[doc(hidden)]
+pub use self::MessageKind as Word;
+#[doc(hidden)]
+pub use self::MessageSummary as Note;
+#[doc(hidden)]
+pub use self::RaftEvent as Talk;
+#[doc(hidden)]
+pub use self::RaftState as Own;
+#[doc(hidden)]
+pub use self::TracedMessage as Said;

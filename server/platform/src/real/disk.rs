@@ -51,7 +51,7 @@ impl Syncs {
     fn write(self, file: &fs::File, offset: u64, bytes: &[u8]) -> io::Result<()> {
         #[cfg(target_os = "linux")]
         if self == Syncs::Real {
-            return super::direct::write(file, offset, bytes);
+            return super::direct_io::write(file, offset, bytes);
         }
         file.write_all_at(bytes, offset)
     }

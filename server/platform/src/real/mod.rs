@@ -6,7 +6,7 @@
 
 mod clock;
 #[cfg(target_os = "linux")]
-mod direct;
+mod direct_io;
 mod directory;
 mod disk;
 mod entropy;
@@ -24,7 +24,7 @@ use std::sync::Arc;
 use super::Platform;
 pub use directory::create_dir_durably;
 pub use disk::Syncs;
-pub use tls::{Credentials, Dialect, Files, Guests, Outward, Security, Trust, Version};
+pub use tls::{ClientAuth, Credentials, ExternalNet, Files, Security, TlsPolicy, Trust, Version};
 
 /// Returns the system clock.
 pub fn clock() -> Arc<dyn crate::Clock> {
@@ -54,3 +54,11 @@ pub fn secure_platform(data_dir: &Path, security: Security, syncs: Syncs) -> io:
         entropy: Arc::new(entropy::RealEntropy),
     })
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::ClientAuth as Guests;
+#[doc(hidden)]
+pub use self::ExternalNet as Outward;
+#[doc(hidden)]
+pub use self::TlsPolicy as Dialect;

@@ -2,15 +2,15 @@
 //!
 //! Certificate files are reloaded when they change, which allows rotation without a restart.
 
-mod anybody;
-mod dialect;
-mod entrance;
+mod accept_any;
+mod client_auth;
+mod crl;
+mod endpoint;
+mod external;
 mod files;
-mod guests;
-mod lazy;
-mod origin;
-mod outward;
-mod revoked;
+mod lazy_handshake;
+mod policy;
+mod san_check;
 #[cfg(test)]
 mod tests;
 
@@ -26,15 +26,15 @@ use rustls::server::NoServerSessionStorage;
 use rustls::{ClientConfig, ServerConfig};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use anybody::AcceptAnyCert;
+use accept_any::AcceptAnyCert;
+use client_auth::ClientVerifier;
 use files::{Reloading, roots, system_roots};
-use guests::ClientVerifier;
 
-pub use dialect::{Dialect, Version};
-pub(super) use entrance::TlsEndpoint;
-pub use guests::Guests;
-pub(super) use lazy::Lazy;
-pub use outward::{Outward, Trust};
+pub use client_auth::ClientAuth;
+pub(super) use endpoint::TlsEndpoint;
+pub use external::{ExternalNet, Trust};
+pub(super) use lazy_handshake::Lazy;
+pub use policy::{TlsPolicy, Version};
 
 /// The TLS configuration for one kind of endpoint (client or peer).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,9 +46,9 @@ pub struct Credentials {
     /// The client certificate for outgoing connections, if it differs from `certificate`.
     pub abroad: Option<Files>,
     /// The requirements for client certificates. Its CA also verifies the servers that this member connects to.
-    pub guests: Guests,
+    pub guests: ClientAuth,
     /// The allowed TLS versions and cipher suites.
-    pub dialect: Dialect,
+    pub dialect: TlsPolicy,
 }
 
 /// The paths of a PEM certificate chain and its private key.

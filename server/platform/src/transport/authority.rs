@@ -14,7 +14,7 @@ use std::task::{Context, Poll, ready};
 use bytes::{Buf as _, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 
-use super::slow::Opening;
+use super::read_timeout::Opening;
 use crate::Stream;
 
 mod block;

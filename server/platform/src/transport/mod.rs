@@ -10,7 +10,7 @@
 //! - [`Channel`] is the transport for generated clients. It connects lazily, reconnects after a failure, and holds one
 //!   connection at a time.
 //! - [`DeadlineLayer`] enforces `grpc-timeout` on a whole RPC, including the response body.
-//! - [`Patience`] disconnects a client that stops reading a large response.
+//! - [`SendTimeout`] disconnects a client that stops reading a large response.
 //! - [`SlowClients`] sets timeouts for opening a connection and for sending a request.
 //! - [`LimitLayer`] rejects oversized messages with the same status as grpc-go.
 //!
@@ -28,30 +28,34 @@ mod deadline;
 mod dial;
 mod drain;
 mod error;
-mod gather;
 mod limit;
+mod read_timeout;
 mod rt;
+mod send_timeout;
 mod serve;
 mod settings;
-mod slow;
-mod taken;
+mod single_task;
 
 pub use channel::{Channel, Dial};
 pub use deadline::{Deadline, DeadlineLayer, grpc_timeout, is_grpc};
 pub use drain::Drain;
 pub use error::{NeverSent, never_sent};
 pub use limit::{Limit, LimitLayer};
+pub use read_timeout::SlowClients;
 pub use rt::{Executor, Timer};
+pub use send_timeout::SendTimeout;
 pub use serve::{serve, serve_with_drain};
 pub use settings::Settings;
-pub use slow::SlowClients;
-pub use taken::Patience;
 
 /// Size of a gRPC message prefix: a one-byte compression flag and a four-byte length.
 pub const PREFIX_BYTES: usize = 5;
 
 /// The names of the probes that this module reports when it rejects a request.
-pub const REFUSAL_PROBES: [&str; 3] = [deadline::REFUSED, limit::REFUSED, slow::REFUSED];
+pub const REFUSAL_PROBES: [&str; 3] = [deadline::REFUSED, limit::REFUSED, read_timeout::REFUSED];
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::SendTimeout as Patience;
 
 #[cfg(test)]
 mod tests;

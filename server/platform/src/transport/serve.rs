@@ -22,9 +22,9 @@ use super::authority::AnyAuthority;
 use super::coalesce::{Coalescer, RequestBody};
 use super::cork::Corked;
 use super::drain::{Drain, InFlight};
-use super::gather::{CallQueue, Calls};
-use super::slow::{SlowClients, with_read_timeout};
-use super::taken::ReadProgress;
+use super::read_timeout::{SlowClients, with_read_timeout};
+use super::send_timeout::ReadProgress;
+use super::single_task::{CallQueue, Calls};
 use super::{Settings, Timer, error};
 use crate::{BoxFuture, Clock, Listener, Stream};
 

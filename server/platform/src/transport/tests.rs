@@ -1,11 +1,11 @@
 //! Transport tests, using in-memory streams and a manually advanced clock.
 
-mod cut_messages;
 mod drains;
+mod misbehaving_clients;
 mod redials;
 mod slow_clients;
 mod small_frames;
-mod strange_clients;
+mod truncated_messages;
 
 use std::collections::BTreeMap;
 use std::future::Future;

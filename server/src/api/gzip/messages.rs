@@ -17,7 +17,7 @@ use tonic::body::Body;
 
 use crate::api::{ProtocolError, Refusal};
 use crate::limits::GZIP_BYTES_MAX;
-use crate::peer::{Allowance, Share};
+use crate::peer::{ByteBudget, BytePermit};
 use crate::transport::PREFIX_BYTES;
 
 /// Values of the compression flag, the first byte of a gRPC message.
@@ -31,7 +31,7 @@ const STEP_BYTES: usize = 64 << 10;
 #[derive(Clone)]
 pub(super) enum Direction {
     /// A request. Each message may decompress to `bytes_max` bytes, and all calls share the memory budget `budget`.
-    In { bytes_max: usize, budget: Allowance },
+    In { bytes_max: usize, budget: ByteBudget },
     /// A response.
     Out,
 }
@@ -51,7 +51,7 @@ struct Messages {
     /// Remaining bytes of a message that is being passed through unchanged.
     passing: usize,
     /// The memory permit of the last decompressed message, which the service may hold until the body ends.
-    share: Option<Share>,
+    share: Option<BytePermit>,
 }
 
 impl Messages {
@@ -126,8 +126,8 @@ async fn compress(plain: &[u8]) -> Bytes {
 async fn decompress(
     compressed: &[u8],
     bytes_max: usize,
-    budget: &Allowance,
-    share: &mut Share,
+    budget: &ByteBudget,
+    share: &mut BytePermit,
 ) -> Result<Bytes, Status> {
     let mut decoder = MultiGzDecoder::new(compressed).take((bytes_max as u64).saturating_add(1));
     let mut message = vec![0; PREFIX_BYTES];
@@ -165,7 +165,7 @@ mod tests {
     }
 
     fn inbound(bytes_max: usize) -> Direction {
-        Direction::In { bytes_max, budget: Allowance::new(1000) }
+        Direction::In { bytes_max, budget: ByteBudget::new(1000) }
     }
 
     /// Runs `bytes` through [`recoded`], split into frames of `cut` bytes.

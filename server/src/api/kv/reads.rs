@@ -9,15 +9,15 @@ use http::Extensions;
 use tonic::Status;
 
 use super::Kv;
-use crate::api::answer::{header, read, trusted};
 use crate::api::convert::IntoProto as _;
 use crate::api::encoded::Encoded;
-use crate::api::long_answer::{self, StreamedRange};
-use crate::api::room::ResponsePermit;
+use crate::api::large_range::{self, StreamedRange};
+use crate::api::response::{header, read, trusted};
+use crate::api::response_budget::ResponsePermit;
 use crate::api::{Refusal, range_stream};
 use crate::command::{RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse};
 use crate::node::Handle;
-use crate::peer::Share;
+use crate::peer::BytePermit;
 
 /// A response larger than this many chunks is streamed as it is read, and reserves memory for only this many.
 const LONG_PIECES: u64 = 4;
@@ -31,7 +31,7 @@ impl Kv {
     ///
     /// # Errors
     /// Returns [`Refusal::TooManyRequests`] if the reads in flight have exhausted the budget.
-    pub(super) fn admit_read(&self, request_bytes: usize) -> Result<Share, Refusal> {
+    pub(super) fn admit_read(&self, request_bytes: usize) -> Result<BytePermit, Refusal> {
         let reads = &self.node.shared().reads;
         reads.take(CALL_BYTES + request_bytes).ok_or(Refusal::TooManyRequests)
     }
@@ -127,8 +127,8 @@ impl Kv {
         let (done, room) = match looked.await? {
             Ok(answer) => answer,
             // Allow estimates up to the store's size: a single range can scan that much and return far less.
-            Err(bytes) if bytes > node.store().size_in_use().max(long_answer::BYTES_MAX as u64) => {
-                return Err(long_answer::too_long(bytes as usize));
+            Err(bytes) if bytes > node.store().size_in_use().max(large_range::BYTES_MAX as u64) => {
+                return Err(large_range::too_long(bytes as usize));
             }
             Err(bytes) => {
                 let room = ResponsePermit::wait(node, bytes).await?;

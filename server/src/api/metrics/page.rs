@@ -2,7 +2,7 @@
 
 use std::fmt::{Display, Write as _};
 
-use crate::times::Times;
+use crate::histogram::Histogram;
 
 /// A metrics page under construction.
 #[derive(Default)]
@@ -28,7 +28,7 @@ impl Page {
     }
 
     /// Writes the bucket, sum and count samples of a histogram.
-    pub(in crate::api) fn times(&mut self, name: &str, labels: &str, times: &Times) {
+    pub(in crate::api) fn times(&mut self, name: &str, labels: &str, times: &Histogram) {
         let (sum, count) = times.sum_and_count();
         let comma = if labels.is_empty() { "" } else { "," };
         let buckets =

@@ -10,11 +10,11 @@ use prost::Message as _;
 use tonic::Status;
 use tonic::body::Body;
 
-use super::pieces::{ChunkedBody, PROVEN_BYTES, PendingResponse, TURNS, WriteState};
-use super::ring::{Part, Ring};
+use super::body::{ChunkedBody, PROVEN_BYTES, PendingResponse, TURNS, WriteState};
+use super::event_cache::{Part, Ring};
 use crate::command::KeyValue;
 use crate::mvcc::{Event, EventKind};
-use crate::watch::{SharedEvent, Sharing};
+use crate::watch::{EventIds, SharedEvent};
 
 fn event(kind: EventKind, revision: i64, value_bytes: usize) -> Event {
     let kv = |mod_revision: i64| KeyValue {
@@ -41,7 +41,7 @@ fn body(answers: Vec<PendingResponse>, writing: &Arc<WriteState>) -> Body {
 
 #[tokio::test]
 async fn chunks_are_small_and_match_prost_encoding() {
-    let (mut sharing, mut events) = (Sharing::default(), Vec::new());
+    let (mut sharing, mut events) = (EventIds::default(), Vec::new());
     for (revision, value_bytes) in (2..).zip([0, 1, 127, 4000, 9000].repeat(20)) {
         for (kind, watchers) in [(EventKind::Put, 1), (EventKind::Put, 2), (EventKind::Delete, 2)] {
             let shared = sharing.share(event(kind, revision, value_bytes), watchers);
@@ -75,7 +75,7 @@ async fn chunks_are_small_and_match_prost_encoding() {
 
 #[test]
 fn a_recent_small_event_for_several_watchers_is_encoded_once() {
-    let (ring, mut sharing) = (Ring::new(), Sharing::default());
+    let (ring, mut sharing) = (Ring::new(), EventIds::default());
     let shared = |event: &SharedEvent| match ring.part(event) {
         Part::Shared(bytes) => Some(bytes),
         Part::Own(_) => None,
@@ -115,7 +115,7 @@ async fn a_stream_waits_for_its_turn_only_under_load() {
 async fn a_proven_stream_does_not_wait_for_new_ones() {
     let writing = WriteState::new();
     let _taken = writing.turns.acquire_many(TURNS as u32).await.unwrap();
-    let long = Sharing::default().share(event(EventKind::Put, 2, PROVEN_BYTES), 1);
+    let long = EventIds::default().share(event(EventKind::Put, 2, PROVEN_BYTES), 1);
     let mut proven = body(vec![answer(&[long], 0), answer(&[], 1 << 20)], &writing);
     let mut pieces = 0;
     for _ in 0..10 {

@@ -5,9 +5,9 @@ use std::fmt::Write as _;
 
 use bytes::Bytes;
 
-use super::draw;
 use super::member::Member;
-use super::watchman::SafetyChecker;
+use super::render;
+use super::safety_checker::SafetyChecker;
 use crate::consensus::{
     Config, Core, Entry, Index, Membership, Message, MessageBody, NodeId, Role, SnapshotMark,
 };
@@ -126,15 +126,15 @@ impl Cluster {
                 0 => "unknown".to_owned(),
                 leader => format!("n{leader}"),
             };
-            let role = draw::role(status.role);
+            let role = render::role(status.role);
             lines.push(format!("n{id} is {role} in term {}, leader {leader}", status.term));
         }
         if let Some(batch) = ready.append {
-            lines.push(format!("n{id} writes {}", draw::batch(&batch)));
+            lines.push(format!("n{id} writes {}", render::batch(&batch)));
             member.writing.push_back(batch);
         }
         if !ready.committed.is_empty() {
-            lines.push(format!("n{id} applies {}", draw::entries(&ready.committed)));
+            lines.push(format!("n{id} applies {}", render::entries(&ready.committed)));
             self.watchman.applied(id, &ready.committed);
             member.apply(&ready.committed);
         }
@@ -169,7 +169,7 @@ impl Cluster {
     fn send(&mut self, packet: Packet) {
         let (from, to) = (packet.message.from, packet.message.to);
         let arrives = !self.cut.contains(&(from, to)) && self.members[&to].is_up;
-        self.log_event(draw::packet(&packet, arrives));
+        self.log_event(render::packet(&packet, arrives));
         if arrives {
             self.wire.push(packet);
         } else {
@@ -272,7 +272,7 @@ impl Cluster {
     /// Returns the entries that member `id` has applied, as text, without no-op entries.
     pub(super) fn commands(&self, id: NodeId) -> Vec<String> {
         let state = &self.members[&id].state;
-        state.iter().map(draw::entry).filter(|text| !text.ends_with(" -")).collect()
+        state.iter().map(render::entry).filter(|text| !text.ends_with(" -")).collect()
     }
 
     /// Returns the term of each entry in the in-memory log of member `id`.

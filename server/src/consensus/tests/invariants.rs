@@ -1,6 +1,6 @@
 //! Tests that the core's invariant checks detect invalid states.
 
-use super::bench::Fixture;
+use super::fixture::Fixture;
 use crate::consensus::core::{Core, RoleState};
 use crate::consensus::progress::{Progress, ProgressState};
 use crate::consensus::types::{AppendToken, Payload};

@@ -1,8 +1,7 @@
 //! Tests of the Raft core: golden scripts, rules from the Raft paper, randomized simulation and model checking.
 
-mod bench;
 mod cluster;
-mod draw;
+mod fixture;
 mod invariants;
 mod member;
 #[cfg(not(madsim))]
@@ -11,8 +10,9 @@ mod paper;
 #[cfg(planted)]
 mod planted;
 mod quorum;
+mod render;
+mod safety_checker;
+mod scripts;
 mod simulation;
 mod slow_disks;
 mod snapshots;
-mod stories;
-mod watchman;

@@ -12,7 +12,7 @@ use stateright::{Checker, Model, Property};
 
 use super::cluster::{Cluster, Packet, Setup};
 use super::member::Member;
-use super::watchman::SafetyChecker;
+use super::safety_checker::SafetyChecker;
 use crate::consensus::{Message, MessageBody, NodeId, Role, Term};
 
 /// Limits on the explored state space.

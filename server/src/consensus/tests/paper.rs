@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::bench::{Fixture, accepted, append, follower_with, heartbeat, vote};
 use super::cluster::{Cluster, ELECTION_TIMEOUT_TICKS, Setup, entries_of, message};
+use super::fixture::{Fixture, accepted, append, follower_with, heartbeat, vote};
 use crate::consensus::log::EntryId;
 use crate::consensus::{MessageBody, Role};
 

@@ -5,7 +5,7 @@ use std::sync::Once;
 
 use proptest::test_runner::{Config, RngAlgorithm, TestError, TestRng, TestRunner};
 
-use super::{paper, simulation, stories};
+use super::{paper, scripts, simulation};
 use crate::probe::{self, Fact, Hook};
 
 thread_local! {
@@ -70,10 +70,10 @@ fn assert_detected(bug: &'static str, words: &[&str]) {
 /// Asserts that a golden script's output changes with `bug` enabled, and matches without it.
 fn assert_script_changes(bug: &'static str, story: &str) {
     let mut is_same = true;
-    with(bug, || is_same = stories::matches_recorded_output(story));
+    with(bug, || is_same = scripts::matches_recorded_output(story));
     assert!(!is_same, "output of script {story} is unchanged with planted bug {bug}");
     assert!(
-        stories::matches_recorded_output(story),
+        scripts::matches_recorded_output(story),
         "output of script {story} differs even without planted bug {bug}"
     );
 }

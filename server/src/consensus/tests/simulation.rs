@@ -9,7 +9,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::cluster::{Cluster, Setup};
-use super::watchman::SafetyChecker;
+use super::safety_checker::SafetyChecker;
 use crate::consensus::{MembershipChange, NodeId, Role};
 
 /// One step of a simulation. Member and message numbers are taken modulo the number of members or messages.

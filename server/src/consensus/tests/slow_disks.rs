@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::bench::{Fixture, accepted};
 use super::cluster::{Cluster, ELECTION_TIMEOUT_TICKS, Setup};
+use super::fixture::{Fixture, accepted};
 use crate::consensus::{MessageBody, NodeId, Role};
 
 /// A cluster with a configurable fsync latency per member. Each fsync covers the batches pending when it starts.

@@ -1,8 +1,10 @@
 //! Tests of snapshot edge cases that the golden scripts do not cover, and of `Stored::settle`.
 
-use super::bench::{Fixture, accepted, heartbeat};
 use super::cluster::entries_of;
-use crate::consensus::{Broken, HardState, INFLIGHT_BYTES_MAX, MessageBody, SnapshotMark, Stored};
+use super::fixture::{Fixture, accepted, heartbeat};
+use crate::consensus::{
+    HardState, INFLIGHT_BYTES_MAX, MessageBody, SafetyViolation, SnapshotMark, Stored,
+};
 
 /// Returns the leader of three members, with its log compacted up to index 4 and a snapshot pending for follower 2.
 fn leader_with_a_laggard() -> Fixture {
@@ -97,7 +99,7 @@ fn a_follower_that_needs_a_snapshot_is_sent_only_one() {
 fn a_member_that_lost_what_it_acknowledged_stops() {
     let mut bench = Fixture::new(3, &[1, 1], 1);
     bench.receive(2, 1, heartbeat(3));
-    assert_eq!(bench.broken, Some(Broken::LostEntries { known: 3, last: 2 }));
+    assert_eq!(bench.broken, Some(SafetyViolation::LostEntries { known: 3, last: 2 }));
 }
 
 fn stored(start: u64, terms: &[u64], commit: u64) -> Stored {
@@ -134,10 +136,10 @@ fn a_term_learned_from_the_state_alone_comes_without_a_vote() {
 #[test]
 fn a_log_that_lost_committed_entries_is_refused() {
     let known_beyond_the_end = stored(2, &[1], 5).settle(3, 1).unwrap_err();
-    assert_eq!(known_beyond_the_end, Broken::LostEntries { known: 5, last: 3 });
+    assert_eq!(known_beyond_the_end, SafetyViolation::LostEntries { known: 5, last: 3 });
     let state_before_the_log = stored(2, &[1], 2).settle(1, 1).unwrap_err();
-    assert_eq!(state_before_the_log, Broken::LostEntries { known: 2, last: 1 });
+    assert_eq!(state_before_the_log, SafetyViolation::LostEntries { known: 2, last: 1 });
     let mut gap = stored(2, &[1, 1], 2);
     gap.entries.remove(0);
-    assert_eq!(gap.settle(2, 1).unwrap_err(), Broken::Gap { expected: 3, found: 4 });
+    assert_eq!(gap.settle(2, 1).unwrap_err(), SafetyViolation::Gap { expected: 3, found: 4 });
 }

@@ -33,7 +33,7 @@ at least twice `--bound-segment-bytes`.
 const UNBOUNDED: &str = "
 ## Quantities without a limit
 
-- The number of watchers and leases (see [their cost](SCALE.md)).
+- The number of watchers and leases (see [their cost](scale.md)).
 - The size of a write's response. A transaction that both writes and reads, or a delete with `prev_kv`, is applied
   however large its response is, because all members must apply it identically.
 - The total size of partly received requests. Each stream buffers up to `--max-request-bytes`, and
@@ -203,5 +203,5 @@ fn the_page_has_every_bound() {
             .expect("writing to a String cannot fail");
     }
     page += UNBOUNDED;
-    expect_test::expect_file!["../../../BOUNDS.md"].assert_eq(&page);
+    expect_test::expect_file!["../../../../docs/reference/limits.md"].assert_eq(&page);
 }

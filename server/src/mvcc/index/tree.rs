@@ -12,7 +12,7 @@ mod walk;
 use std::sync::Arc;
 
 use super::changes::KeyChanges;
-use super::keyed::NodeItems;
+use super::node_items::NodeItems;
 
 /// An ordered map from keys to their changes.
 #[derive(Clone, Debug)]

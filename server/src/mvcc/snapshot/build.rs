@@ -8,23 +8,24 @@ use crate::command::{KeyValue, ProposalId};
 use crate::mvcc::memory::State;
 use crate::mvcc::proposals::Proposals;
 use crate::mvcc::record::{Record, Revision};
-use crate::mvcc::{Cluster, Lease, Standing};
+use crate::mvcc::{Cluster, Lease, StorePosition};
 
 /// The chunk size in bytes.
 const CHUNK_BYTES: usize = 256 << 10;
 
 /// A snapshot builder.
-pub struct Build(ChunkWriter);
+pub struct SnapshotBuilder(ChunkWriter);
 
-impl Build {
+impl SnapshotBuilder {
     /// Starts a snapshot for a new cluster, with the given position and leases but no members or applied proposals.
     pub fn begin(
         cluster_id: u64,
-        standing: Standing,
+        standing: StorePosition,
         leases: impl IntoIterator<Item = (i64, Lease)>,
-    ) -> Build {
+    ) -> SnapshotBuilder {
         let no_proposal = ProposalId::default();
-        let mut build = Build::resume(cluster_id, standing, &Cluster::default(), no_proposal);
+        let mut build =
+            SnapshotBuilder::resume(cluster_id, standing, &Cluster::default(), no_proposal);
         for lease in leases {
             build.0.frame(Section::Lease, &lease);
         }
@@ -35,18 +36,18 @@ impl Build {
     /// sequence 1 up to `last_proposal` count as applied.
     pub fn resume(
         cluster_id: u64,
-        standing: Standing,
+        standing: StorePosition,
         cluster: &Cluster,
         last_proposal: ProposalId,
-    ) -> Build {
-        let Standing { applied, revision, compact_revision } = standing;
+    ) -> SnapshotBuilder {
+        let StorePosition { applied, revision, compact_revision } = standing;
         let mut writer = ChunkWriter::new(CHUNK_BYTES);
         writer.head(&SnapshotHeader { format: SNAPSHOT_VERSION, cluster_id });
         let installed = applied.index;
         writer.frame(Section::State, &State { applied, revision, compact_revision, installed });
         writer.frame(Section::Cluster, cluster);
         writer.frame(Section::Proposals, &Proposals::up_to(last_proposal));
-        Build(writer)
+        SnapshotBuilder(writer)
     }
 
     /// Adds the next change in revision order; a deletion has version 0. Returns the chunks that are now complete.

@@ -5,11 +5,11 @@ use serde::Serialize;
 
 use super::{Chunk, Frame, SECTION_VERSION, SNAPSHOT_VERSION, Section, SnapshotHeader};
 use crate::consensus::types::SnapshotMark;
-use crate::mvcc::complete::Walk;
 use crate::mvcc::index::Index;
 use crate::mvcc::memory::Memory;
 use crate::mvcc::record::{self, Record};
 use crate::mvcc::records::Records;
+use crate::mvcc::scan_check::ScanCursor;
 use crate::mvcc::storage::guarded;
 use crate::mvcc::{Store, StoreError};
 use crate::probe;
@@ -23,7 +23,7 @@ pub struct Export {
     index: Index,
     /// Whether the file may still contain compacted records.
     is_removing: bool,
-    walk: Walk,
+    walk: ScanCursor,
     /// The store revision of the snapshot.
     newest: i64,
     writer: ChunkWriter,
@@ -54,7 +54,7 @@ impl Store {
             records: records.clone(),
             index: index.clone(),
             is_removing: memory.is_removing(),
-            walk: Walk::default(),
+            walk: ScanCursor::default(),
             newest: state.revision,
             writer,
             is_done: false,

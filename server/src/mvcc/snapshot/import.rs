@@ -3,17 +3,17 @@
 use bytes::Bytes;
 use serde::Deserialize;
 
-use super::outlined::ImportedOutlines;
+use super::imported_outlines::ImportedOutlines;
 use super::{Chunk, Frame, SNAPSHOT_VERSION, Section, SnapshotHeader};
 use crate::identity::Identity;
 use crate::limits::StoreLimits;
-use crate::mvcc::complete::Walk;
 use crate::mvcc::file::{
     CLUSTER, FileHeader, HEAD, IMPORTING, PROPOSALS, STATE, WITHOUT_DIGEST, seal_lease,
     write_durably,
 };
 use crate::mvcc::memory::State;
 use crate::mvcc::proposals::Proposals;
+use crate::mvcc::scan_check::ScanCursor;
 use crate::mvcc::storage::{Batch, Storage, guarded, open};
 use crate::mvcc::{Cluster, Lease, Opened, Store, StoreError, record};
 use crate::platform::StateFile;
@@ -32,7 +32,7 @@ pub struct Import {
     limits: StoreLimits,
     sections: Sections,
     frames: FrameReader,
-    walk: Walk,
+    walk: ScanCursor,
     records: u64,
     /// Outlines collected for building the index. `None` for redb, whose records are verified by reading them back.
     outlined: Option<ImportedOutlines>,
@@ -64,7 +64,7 @@ impl Import {
                 limits,
                 sections: Sections::default(),
                 frames: FrameReader::default(),
-                walk: Walk::default(),
+                walk: ScanCursor::default(),
                 records: 0,
                 outlined,
                 unsynced: 0,

@@ -7,11 +7,11 @@
 //!
 //! A backend must implement seven operations: `write`, `view`, `size`, and four reads on a view. [`Parts`] is optional.
 
+mod checksummed_file;
 mod guard;
 mod parts;
 mod redb;
 mod segments;
-mod summed;
 
 use std::fmt;
 use std::ops::Bound;

@@ -6,8 +6,8 @@ use super::disk::Disk;
 use super::{IDENTITY, apply_one, backends, entry_that_adds, exported, put};
 use crate::apply::apply_batch;
 use crate::command::{
-    Alarm, Attributes, Body, Corruption, LeaseGrant, LeaseMark, LeaseNote, LeaseRevoke, PutRequest,
-    Statement,
+    Alarm, Attributes, Body, CorruptAlarm, DigestReport, LeaseGrant, LeaseNote, LeaseRevoke,
+    LeaseVersion, PutRequest,
 };
 use crate::identity::Identity;
 use crate::limits::StoreLimits;
@@ -21,14 +21,14 @@ fn grant(id: i64, ttl: i64) -> Body {
 
 /// Returns a TTL checkpoint for lease 7, which log entry 1 granted.
 fn note(remaining: i64) -> Body {
-    let seen = LeaseMark { granted: 1, noted: 0 };
+    let seen = LeaseVersion { granted: 1, noted: 0 };
     Body::LeaseNote(LeaseNote { remaining: vec![(7, seen, remaining)], term: 1 })
 }
 
 /// Applies no-op commands up to log entry `index`, and returns the digest there.
 fn digest_at(store: &Store, index: u64) -> u64 {
     while store.applied().index < index {
-        apply_one(store, Body::Audit(Statement::after(1, 0, 0))).unwrap();
+        apply_one(store, Body::Audit(DigestReport::after(1, 0, 0))).unwrap();
     }
     store.digest_after(index).unwrap()
 }
@@ -62,7 +62,7 @@ fn states_that_differ_in_anything_have_other_digests() {
         vec![grant(7, 10), grant(8, 11)],
         vec![grant(7, 11), grant(8, 10)],
         vec![ALARM],
-        vec![Body::Corruption(Corruption { member: 9, is_raised: true })],
+        vec![Body::Corruption(CorruptAlarm { member: 9, is_raised: true })],
         vec![Body::Publish(Attributes { member: 9, ..Attributes::default() })],
     ];
     let mut digests = BTreeSet::new();
@@ -98,9 +98,9 @@ fn a_restart_and_a_snapshot_keep_the_digest_in_both_backends() {
     assert_eq!(digests, [digests[0]; 6]);
 }
 
-/// Different releases compare digests of the same version. If this value changes, increase `Statement::KIND`.
+/// Different releases compare digests of the same version. If this value changes, increase `DigestReport::KIND`.
 #[test]
 fn the_digest_of_this_version_is_stable() {
-    let said = Statement::after(1, 64, digest_after(vec![grant(7, 10), ALARM]));
+    let said = DigestReport::after(1, 64, digest_after(vec![grant(7, 10), ALARM]));
     assert_eq!((said.index, said.digest), (65, 0x475b_f1f9_e41c_1f2f));
 }

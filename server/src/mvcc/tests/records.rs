@@ -6,7 +6,7 @@ use super::disk::Disk;
 use super::{IDENTITY, all, apply_one, events_in, exported, put};
 use crate::command::{Body, PutRequest};
 use crate::limits::StoreLimits;
-use crate::mvcc::{Store, Walk};
+use crate::mvcc::{ScanCursor, Store};
 
 /// Opens a store whose write buffer holds up to `unstored_bytes`.
 fn store(disk: &Disk, unstored_bytes: usize) -> Store {
@@ -55,7 +55,7 @@ fn reads_do_not_depend_on_the_write_buffer() {
         // Flushing the write buffer must not affect views that are already open.
         store.flush().unwrap();
         apply_one(store, Body::Put(put("key-1", "new"))).unwrap();
-        let (mut changes, mut walk) = (Vec::new(), Walk::default());
+        let (mut changes, mut walk) = (Vec::new(), ScanCursor::default());
         loop {
             let more = whole.changes(&mut walk, 3000).unwrap();
             if more.is_empty() {

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use goldenscript::{Command, Context, Runner};
 
 use super::disk::Disk;
-use super::words::{self, Said, has, named, number};
+use super::script_syntax::{self, ScriptResult, has, named, number};
 use super::{IDENTITY, entry, events_in};
 use crate::apply;
 use crate::command::*;
@@ -39,37 +39,41 @@ impl ScriptRunner {
     fn apply(&mut self, body: Body) -> String {
         self.log.push(entry(self.log.len() as u64 + 1, body));
         let mut outcome = apply::apply_batch(self.store(), &self.log).unwrap();
-        words::tell_applied(outcome.answers.remove(0).1)
+        script_syntax::tell_applied(outcome.answers.remove(0).1)
     }
 
-    fn txn(&self, words: &[String]) -> Said<TxnRequest> {
+    fn txn(&self, words: &[String]) -> ScriptResult<TxnRequest> {
         let list = |name: &str, between: char| {
             let text = named(words, name).unwrap_or_default();
             text.split(between).map(str::trim).filter(|part| !part.is_empty()).collect::<Vec<_>>()
         };
-        let ops = |name| list(name, ';').into_iter().map(|op| self.op(op)).collect::<Said<_>>();
+        let ops =
+            |name| list(name, ';').into_iter().map(|op| self.op(op)).collect::<ScriptResult<_>>();
         Ok(TxnRequest {
-            compare: list("if", ',').into_iter().map(words::to_compare).collect::<Said<_>>()?,
+            compare: list("if", ',')
+                .into_iter()
+                .map(script_syntax::to_compare)
+                .collect::<ScriptResult<_>>()?,
             success: ops("then")?,
             failure: ops("else")?,
         })
     }
 
-    fn op(&self, text: &str) -> Said<RequestOp> {
+    fn op(&self, text: &str) -> ScriptResult<RequestOp> {
         let words: Vec<String> = text.split_whitespace().map(str::to_owned).collect();
         Ok(match words[0].as_str() {
-            "get" => RequestOp::Range(words::to_read(&words)?),
-            "put" => RequestOp::Put(words::to_put(&words)?),
-            "delete" => RequestOp::DeleteRange(words::to_delete(&words)?),
+            "get" => RequestOp::Range(script_syntax::to_read(&words)?),
+            "put" => RequestOp::Put(script_syntax::to_put(&words)?),
+            "delete" => RequestOp::DeleteRange(script_syntax::to_delete(&words)?),
             "run" => RequestOp::Txn(self.named.get(&words[1]).ok_or("no such txn")?.clone()),
             other => return Err(format!("no such operation: {other}").into()),
         })
     }
 
-    fn run(&mut self, words: &[String]) -> Said<String> {
+    fn run(&mut self, words: &[String]) -> ScriptResult<String> {
         Ok(match words[0].as_str() {
-            "put" => self.apply(Body::Put(words::to_put(words)?)),
-            "delete" => self.apply(Body::DeleteRange(words::to_delete(words)?)),
+            "put" => self.apply(Body::Put(script_syntax::to_put(words)?)),
+            "delete" => self.apply(Body::DeleteRange(script_syntax::to_delete(words)?)),
             "txn" => {
                 let request = self.txn(words)?;
                 self.apply(Body::Txn(request))
@@ -87,14 +91,14 @@ impl ScriptRunner {
                 }
                 told
             }
-            "get" => match self.store().range(&words::to_read(words)?)? {
-                Ok(response) => words::tell_range(&response),
+            "get" => match self.store().range(&script_syntax::to_read(words)?)? {
+                Ok(response) => script_syntax::tell_range(&response),
                 Err(rejected) => format!("refused: {rejected}"),
             },
             "events" => {
-                let range = words::to_range(&words[1]);
+                let range = script_syntax::to_range(&words[1]);
                 match events_in(self.store(), &range, number(words, "from")?, 100)? {
-                    Ok(history) => words::tell_changes(&history.changes),
+                    Ok(history) => script_syntax::tell_changes(&history.changes),
                     Err(rejected) => format!("refused: {rejected}"),
                 }
             }
@@ -116,7 +120,7 @@ impl ScriptRunner {
         })
     }
 
-    fn open(&mut self) -> Said<String> {
+    fn open(&mut self) -> ScriptResult<String> {
         self.store = Some(Store::open(self.disk.file(), IDENTITY, StoreLimits::default())?);
         Ok(self.state())
     }
@@ -136,12 +140,12 @@ impl ScriptRunner {
 impl Runner for ScriptRunner {
     type Command = Command;
 
-    fn run(&mut self, command: &Command, _: &Context) -> Said<String> {
-        ScriptRunner::run(self, &words::words(command)).map(words::in_lines)
+    fn run(&mut self, command: &Command, _: &Context) -> ScriptResult<String> {
+        ScriptRunner::run(self, &script_syntax::words(command)).map(script_syntax::in_lines)
     }
 }
 
 #[test]
 fn every_story_is_told_the_same_way() {
-    words::tell_all("src/mvcc/testscripts", ScriptRunner::new);
+    script_syntax::tell_all("src/mvcc/testscripts", ScriptRunner::new);
 }

@@ -6,7 +6,7 @@ use super::disk::Disk;
 use super::{IDENTITY, UNCACHED, apply_one, backends, entry_that_adds, exported, put};
 use crate::apply;
 use crate::command::{Attributes, Body, CompactRequest, PutRequest};
-use crate::identity::{Identity, Life};
+use crate::identity::{BootId, Identity};
 use crate::limits::StoreLimits;
 use crate::mvcc::{Store, StoreError};
 
@@ -36,7 +36,7 @@ fn filled() -> Store {
         member: 2,
         name: "m2".to_owned(),
         client_urls: urls,
-        life: Life { incarnation: 5, boot: 3 },
+        life: BootId { incarnation: 5, boot: 3 },
     };
     apply_one(&store, Body::Publish(said)).unwrap();
     assert!(!store.memory().unwrap().awaiting_removal.is_empty());

@@ -4,7 +4,7 @@ use super::disk::Disk;
 use super::{Greedy, IDENTITY, UNCACHED, apply_one, exported, put};
 use crate::command::Body;
 use crate::limits::StoreLimits;
-use crate::mvcc::{History, Store, StoreError, Walk};
+use crate::mvcc::{History, ScanCursor, Store, StoreError};
 
 /// Writes and flushes enough for the file to reuse its pages.
 fn fill(store: &Store, value: &str) {
@@ -19,7 +19,7 @@ fn fill(store: &Store, value: &str) {
 }
 
 fn backup(store: &Store) -> Result<usize, StoreError> {
-    let (whole, mut walk, mut records) = (store.whole()?, Walk::default(), 0);
+    let (whole, mut walk, mut records) = (store.whole()?, ScanCursor::default(), 0);
     loop {
         let changes = whole.changes(&mut walk, 1 << 10)?.len();
         if changes == 0 {

@@ -4,7 +4,7 @@ use super::EventLoop;
 use super::status::trace_message;
 use crate::command::Rejoin;
 use crate::consensus::types::{Message, MessageBody};
-use crate::node::lease::lessor::{Ask, Word};
+use crate::node::lease::lessor::{LessorMessage, LessorRequest};
 use crate::node::storage::applier;
 use crate::peer::{Received, Roster};
 use crate::probe;
@@ -47,7 +47,11 @@ impl EventLoop {
             }
             Received::AsksLessor { id, renews, reply } => {
                 // If the channel is full the request is dropped, and the peer retries.
-                let _ = self.node.shared.lessor.try_send(Word::Asked(Ask { id, renews, reply }));
+                let _ = self.node.shared.lessor.try_send(LessorMessage::Asked(LessorRequest {
+                    id,
+                    renews,
+                    reply,
+                }));
             }
             Received::AsksMembers { reply } => {
                 if let Some(members) = self.node.shared.known_members() {

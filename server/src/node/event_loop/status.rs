@@ -4,7 +4,7 @@ use super::EventLoop;
 use crate::consensus::types::{Message, Status};
 use crate::node::handle::NodeStatus;
 use crate::planted;
-use crate::probe::{self, Said, Standing};
+use crate::probe::{self, MemberStatus, TracedMessage};
 
 impl EventLoop {
     /// Publishes whether the member is healthy: there is a leader, storage works, and entries are being applied.
@@ -60,9 +60,9 @@ impl EventLoop {
     }
 
     /// Returns the status that is reported to the simulator.
-    fn standing(&self) -> Standing {
+    fn standing(&self) -> MemberStatus {
         let store = self.node.shared.store();
-        Standing {
+        MemberStatus {
             applied: self.node.applied,
             revision: store.revision(),
             compact_revision: store.compact_revision(),
@@ -80,5 +80,5 @@ impl EventLoop {
 pub(super) fn trace_message(message: &Message, is_sent: bool) {
     let Message { from, to, term, body } = message;
     let peer = if is_sent { *to } else { *from };
-    probe::said(&Said { peer, is_sent, term: *term, words: body });
+    probe::said(&TracedMessage { peer, is_sent, term: *term, words: body });
 }

@@ -10,7 +10,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use crate::command::ProposalId;
 use crate::consensus::types::{Index, Term};
-use crate::peer::{Allowance, Share};
+use crate::peer::{ByteBudget, BytePermit};
 use crate::{planted, probe};
 
 /// The log counts as lagging while a proposal has stayed unapplied for this many ticks.
@@ -20,7 +20,7 @@ const WINDOW_MIN: usize = 64 << 10;
 
 /// The leader's unapplied proposals, and the byte budget that limits them.
 pub(crate) struct Intake {
-    allowance: Allowance,
+    allowance: ByteBudget,
     /// The term in which this member is the leader, or 0.
     term: Term,
     taken: VecDeque<Taken>,
@@ -31,7 +31,7 @@ pub(crate) struct Intake {
     /// Whether proposals are throttled: the log has lagged, and demand is still high.
     is_limited: bool,
     /// The part of the budget that is withheld while proposals are throttled.
-    withheld: Share,
+    withheld: BytePermit,
 }
 
 struct Taken {
@@ -39,11 +39,11 @@ struct Taken {
     id: Option<ProposalId>,
     /// The tick at which the proposal was appended.
     tick: u64,
-    share: Share,
+    share: BytePermit,
 }
 
 impl Intake {
-    pub(crate) fn new(allowance: Allowance) -> Intake {
+    pub(crate) fn new(allowance: ByteBudget) -> Intake {
         let withheld = allowance.nothing();
         Intake {
             allowance,
@@ -113,7 +113,7 @@ impl Intake {
     }
 
     /// Acquires a permit for a local proposal of size `bytes`. Returns `None` if the budget is exhausted.
-    pub(crate) fn share(&self, bytes: usize) -> Option<Share> {
+    pub(crate) fn share(&self, bytes: usize) -> Option<BytePermit> {
         let share = self.allowance.take(bytes);
         if share.is_none() {
             probe!("proposal held back, the log has taken enough");
@@ -131,7 +131,7 @@ impl Intake {
     }
 
     /// Records a proposal appended at `index`.
-    pub(crate) fn took(&mut self, index: Index, id: Option<ProposalId>, share: Share) {
+    pub(crate) fn took(&mut self, index: Index, id: Option<ProposalId>, share: BytePermit) {
         self.names.extend(id);
         self.taken.push_back(Taken { index, id, tick: self.ticks, share });
     }
@@ -159,7 +159,7 @@ mod tests {
 
     #[test]
     fn a_log_has_a_proposal_once_until_it_is_applied() {
-        let mut intake = Intake::new(Allowance::new(10));
+        let mut intake = Intake::new(ByteBudget::new(10));
         intake.leads_in(3);
         for (index, sequence) in [(5, 1), (6, 2)] {
             let share = intake.share(5).expect("the budget suffices");
@@ -176,7 +176,7 @@ mod tests {
     #[test]
     fn a_lagging_log_accepts_only_what_it_can_drain() {
         const MIB: usize = 1 << 20;
-        let mut intake = Intake::new(Allowance::new(64 * MIB));
+        let mut intake = Intake::new(ByteBudget::new(64 * MIB));
         intake.leads_in(3);
         let (mut last, mut done, mut most) = (0, 0, 0);
         for tick in 0..100 {
@@ -200,7 +200,7 @@ mod tests {
 
     #[test]
     fn a_stalled_log_is_throttled_until_leadership_changes() {
-        let allowance = Allowance::new(10 * WINDOW_MIN);
+        let allowance = ByteBudget::new(10 * WINDOW_MIN);
         let mut intake = Intake::new(allowance.clone());
         intake.leads_in(3);
         intake.took(1, id(1), intake.share(WINDOW_MIN).expect("the budget suffices"));
@@ -215,7 +215,7 @@ mod tests {
 
     #[test]
     fn a_term_change_forgets_tracked_proposals() {
-        let mut intake = Intake::new(Allowance::new(10));
+        let mut intake = Intake::new(ByteBudget::new(10));
         for term in [3, 0, 4] {
             intake.leads_in(term);
             assert!(!intake.has(id(1)), "in term {term}");

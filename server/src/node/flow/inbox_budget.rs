@@ -9,29 +9,29 @@ use tokio::sync::mpsc;
 
 use crate::consensus::types::{Entry, Message, MessageBody};
 use crate::node::event::{Event, NodeError, Proposal};
-use crate::peer::{Allowance, Closed, Inbox, Received};
+use crate::peer::{ByteBudget, Closed, Inbox, Received};
 
 /// Wraps a client's proposal in an event, or rejects it if the inbox's budget for proposals is exhausted.
-pub(crate) fn proposed(allowance: &Allowance, proposal: Proposal) -> Result<Event, NodeError> {
+pub(crate) fn proposed(allowance: &ByteBudget, proposal: Proposal) -> Result<Event, NodeError> {
     let share = allowance.take(proposal.draft.size()).ok_or(NodeError::TooManyRequests)?;
     Ok(Event::Propose(proposal, share))
 }
 
 /// Delivers peer messages to the event loop's inbox, dropping appends that exceed the byte budget.
 #[derive(Clone)]
-pub(crate) struct Entrance {
+pub(crate) struct BudgetedInbox {
     inbox: mpsc::Sender<Event>,
-    entries: Allowance,
+    entries: ByteBudget,
 }
 
-impl Entrance {
+impl BudgetedInbox {
     /// Wraps `inbox` with a budget of `bytes_max` for queued entries.
-    pub(crate) fn new(inbox: mpsc::Sender<Event>, bytes_max: usize) -> Entrance {
-        Entrance { inbox, entries: Allowance::new(bytes_max) }
+    pub(crate) fn new(inbox: mpsc::Sender<Event>, bytes_max: usize) -> BudgetedInbox {
+        BudgetedInbox { inbox, entries: ByteBudget::new(bytes_max) }
     }
 }
 
-impl Inbox for Entrance {
+impl Inbox for BudgetedInbox {
     async fn give(&self, received: Received) -> Result<(), Closed> {
         let share = match &received {
             Received::Message(Message { body: MessageBody::Append { entries, .. }, .. })
@@ -78,7 +78,7 @@ mod tests {
 
     #[test]
     fn a_proposal_is_refused_until_the_loop_has_taken_those_before() {
-        let allowance = Allowance::new(1000);
+        let allowance = ByteBudget::new(1000);
         let waits = proposed(&allowance, proposal(600)).unwrap();
         assert_eq!(proposed(&allowance, proposal(600)).err(), Some(NodeError::TooManyRequests));
         drop(waits);
@@ -88,7 +88,7 @@ mod tests {
     #[test]
     fn appends_are_dropped_until_earlier_ones_are_handled() {
         let (sender, mut inbox) = mpsc::channel(8);
-        let entrance = Entrance::new(sender, 1000);
+        let entrance = BudgetedInbox::new(sender, 1000);
         let give = |sizes: &[usize]| {
             assert_eq!(entrance.give(append(sizes)).now_or_never(), Some(Ok(())));
         };

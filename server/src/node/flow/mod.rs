@@ -11,7 +11,7 @@ use self::admission::Intake;
 use self::backlog::Backlog;
 use self::deferred::DeferredProposals;
 use crate::consensus::types::Index;
-use crate::peer::Allowance;
+use crate::peer::ByteBudget;
 
 /// The event loop's state for flow control.
 pub(crate) struct Flow {
@@ -25,7 +25,7 @@ pub(crate) struct Flow {
 }
 
 impl Flow {
-    pub(super) fn new(allowance: Allowance, unapplied_bytes: usize) -> Flow {
+    pub(super) fn new(allowance: ByteBudget, unapplied_bytes: usize) -> Flow {
         Flow {
             admission: Intake::new(allowance),
             backlog: Backlog::new(unapplied_bytes),

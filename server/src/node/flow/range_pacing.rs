@@ -14,7 +14,7 @@ const READING_MAX: Duration = Duration::from_millis(10);
 const WAIT_MAX: Duration = Duration::from_millis(250);
 
 /// A rate limiter for the pages of range reads.
-pub(crate) struct Pace {
+pub(crate) struct RangePacer {
     /// The allowed CPU share, in percent of one core; `None` if unlimited.
     share: Option<u32>,
     /// The latest revision seen.
@@ -25,11 +25,11 @@ pub(crate) struct Pace {
     free_at: Instant,
 }
 
-impl Pace {
+impl RangePacer {
     /// Creates a limiter that allows `percent` percent of `cores` cores. `revision` is the store's current revision.
-    pub(crate) fn new(percent: usize, cores: usize, revision: i64, now: Instant) -> Pace {
+    pub(crate) fn new(percent: usize, cores: usize, revision: i64, now: Instant) -> RangePacer {
         let share = (percent < 100).then_some((percent * cores) as u32);
-        Pace { share, revision, until: now, free_at: now }
+        RangePacer { share, revision, until: now, free_at: now }
     }
 
     /// Returns the delay for a page whose read time was `took`. `revision` is the store's current revision.
@@ -52,7 +52,7 @@ mod tests {
     #[expect(clippy::disallowed_methods, reason = "the test only needs an arbitrary start time")]
     fn waits(percent: usize, pages: &[(u32, i64)]) -> Vec<u128> {
         let (begin, ms) = (Instant::now(), Duration::from_millis(1));
-        let mut pace = Pace::new(percent, 2, 1, begin);
+        let mut pace = RangePacer::new(percent, 2, 1, begin);
         let wait = |&(at, revision)| pace.wait(ms, revision, begin + ms * at).as_millis();
         pages.iter().map(wait).collect()
     }

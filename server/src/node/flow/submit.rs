@@ -7,8 +7,8 @@ use crate::command::{Command, ProposalId};
 use crate::consensus::types::{Message, MessageBody, Role, Status};
 use crate::node::context::Context;
 use crate::node::membership::Membership;
-use crate::node::proposals::Office;
-use crate::peer::Share;
+use crate::node::proposals::Leadership;
+use crate::peer::BytePermit;
 
 impl Flow {
     /// Appends or forwards every proposal that is not already in flight.
@@ -18,7 +18,7 @@ impl Flow {
         if self.is_blocked {
             return;
         }
-        for (id, command) in node.proposals.take(Office { term, leader }) {
+        for (id, command) in node.proposals.take(Leadership { term, leader }) {
             if role == Role::Leader && membership.must_wait(node, &command) {
                 node.proposals.refused(id);
                 continue;
@@ -26,7 +26,7 @@ impl Flow {
             let is_taken = if role == Role::Leader {
                 self.append_local(node, membership, id, command)
             } else {
-                node.forward(Office { term, leader }, command)
+                node.forward(Leadership { term, leader }, command)
             };
             if !is_taken {
                 self.is_blocked = true;
@@ -57,7 +57,7 @@ impl Flow {
         node: &mut Context,
         membership: &mut Membership,
         message: Message,
-        share: Share,
+        share: BytePermit,
     ) {
         let MessageBody::Propose { command } = &message.body else { return };
         if node.core.hands_over() || node.leads() && membership.must_wait(node, command) {
@@ -88,8 +88,8 @@ impl Flow {
 }
 
 impl Context {
-    fn forward(&self, office: Office, command: Bytes) -> bool {
-        let Office { term, leader } = office;
+    fn forward(&self, office: Leadership, command: Bytes) -> bool {
+        let Leadership { term, leader } = office;
         let from = self.shared.identity.member_id;
         self.peers.takes_proposal(leader, command.len())
             && self.peers.send(Message {

@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use super::Handle;
 use crate::consensus::types::NodeId;
 use crate::node::event::NodeError;
-use crate::node::lease::lessor::{Ask, Word};
+use crate::node::lease::lessor::{LessorMessage, LessorRequest};
 use crate::peer::LeaseTime;
 use crate::platform::timeout;
 
@@ -24,7 +24,11 @@ impl Handle {
                 let leader = self.status().leader;
                 let time = if leader == self.0.identity.member_id {
                     let (reply, time) = oneshot::channel();
-                    let _ = self.0.lessor.send(Word::Asked(Ask { id, renews, reply })).await;
+                    let _ = self
+                        .0
+                        .lessor
+                        .send(LessorMessage::Asked(LessorRequest { id, renews, reply }))
+                        .await;
                     time.await.ok()
                 } else if leader == 0 {
                     None
@@ -44,7 +48,7 @@ impl Handle {
     async fn ask_lessor(&self, leader: NodeId, id: i64, renews: bool) -> Option<Option<LeaseTime>> {
         let mut asked = pin!(async {
             let (reply, time) = oneshot::channel();
-            let _ = self.0.relay.send(Ask { id, renews, reply }).await;
+            let _ = self.0.relay.send(LessorRequest { id, renews, reply }).await;
             time.await
         });
         while self.status().leader == leader {

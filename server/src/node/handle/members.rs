@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Handle;
 use crate::command::{Attributes, MemberChangeKind, MemberRecord, Rejected, Rejoin};
-use crate::identity::Life;
+use crate::identity::BootId;
 use crate::node::event::NodeError;
 
 /// Delay before publishing the member's attributes is retried.
@@ -64,7 +64,7 @@ impl Handle {
 
     /// Proposes a rejoin if the cluster knows this member under another incarnation, as after resuming from an old copy
     /// of its data. Returns `false` if the caller must retry.
-    async fn rejoin(&self, life: Life) -> bool {
+    async fn rejoin(&self, life: BootId) -> bool {
         let member = self.identity().member_id;
         let known = self.store().cluster().published.get(&member).map(|known| known.life);
         known.is_none_or(|known| {

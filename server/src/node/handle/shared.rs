@@ -10,44 +10,44 @@ use crate::config::Config;
 use crate::consensus::types::NodeId;
 use crate::identity::Identity;
 use crate::mvcc::Store;
-use crate::node::Findings;
+use crate::node::CorruptionReports;
 use crate::node::event::Event;
-use crate::node::flow::range_pacing::Pace;
-use crate::node::lease::lessor::{Ask, Word};
+use crate::node::flow::range_pacing::RangePacer;
+use crate::node::lease::lessor::{LessorMessage, LessorRequest};
 use crate::node::metrics::Metrics;
 use crate::node::storage::ballast::Ballast;
-use crate::peer::{Allowance, Beginning, Peers, Register, Traffic};
+use crate::peer::{BootState, ByteBudget, PeerRegistry, Peers, Traffic};
 use crate::platform::Platform;
 use crate::watch::Hub;
 
 /// State shared by the handle, the event loop and the applier.
 pub(crate) struct Shared {
     pub(crate) identity: Identity,
-    pub(crate) beginning: Beginning,
-    pub(crate) register: Arc<Register>,
+    pub(crate) beginning: BootState,
+    pub(crate) register: Arc<PeerRegistry>,
     pub(crate) config: Config,
     pub(crate) platform: Platform,
     pub(crate) ballast: Arc<Ballast>,
     pub(crate) inbox: mpsc::Sender<Event>,
     /// Byte budget for client proposals queued in the inbox.
-    pub(crate) proposed: Allowance,
-    pub(crate) lessor: mpsc::Sender<Word>,
+    pub(crate) proposed: ByteBudget,
+    pub(crate) lessor: mpsc::Sender<LessorMessage>,
     /// Lease requests to forward to the leader.
-    pub(crate) relay: mpsc::Sender<Ask>,
+    pub(crate) relay: mpsc::Sender<LessorRequest>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) traffic: Traffic,
     pub(crate) peers: Peers,
     pub(crate) store: RwLock<Arc<Store>>,
     /// Corrupt records that readers have reported to the scrubber.
-    pub(crate) findings: Findings,
+    pub(crate) findings: CorruptionReports,
     pub(crate) hub: Arc<Mutex<Hub>>,
     pub(crate) hub_work: Notify,
     /// Byte budget for read requests in flight.
-    pub(crate) reads: Allowance,
+    pub(crate) reads: ByteBudget,
     /// Byte budget for responses that clients have not read yet.
-    pub(crate) answers: Allowance,
+    pub(crate) answers: ByteBudget,
     /// Rate limiter for paginated range reads.
-    pub(crate) pace: Mutex<Pace>,
+    pub(crate) pace: Mutex<RangePacer>,
     pub(crate) status: RwLock<NodeStatus>,
     /// Whether the member is healthy: there is a leader, and committed entries are being applied.
     pub(crate) serves: watch::Sender<bool>,

@@ -12,7 +12,7 @@
 
 use std::time::Duration;
 
-use crate::command::Statement;
+use crate::command::DigestReport;
 use crate::consensus::types::Index;
 use crate::limits::CorruptionChecks;
 use crate::mvcc::DIGEST_EVERY;
@@ -109,7 +109,7 @@ impl Checks {
     }
 
     /// Handles this process's own statement, applied in a batch up to `applied`. Returns whether the check is complete.
-    pub(crate) fn on_own_statement(&mut self, said: Statement, applied: Index) -> bool {
+    pub(crate) fn on_own_statement(&mut self, said: DigestReport, applied: Index) -> bool {
         let is_done = self.stage == Stage::Published && !said.is_filler();
         if is_done {
             self.enter(Stage::Idle);
@@ -159,7 +159,7 @@ mod tests {
             (Checks::new(asked, TICK, 10), CheckInput { leads: false, ..LEADER });
         assert_eq!(checks.tick(CheckInput { can_compare: false, ..follower }), None);
         assert_eq!(checks.tick(follower), Some(Step::Fill(1)));
-        assert!(!checks.on_own_statement(Statement::filler(1), 70));
+        assert!(!checks.on_own_statement(DigestReport::filler(1), 70));
         assert_eq!(
             checks.tick(follower),
             Some(Step::Fill(58)),
@@ -168,8 +168,8 @@ mod tests {
         assert_eq!(busy(&mut checks, follower, 25), [10, 20], "lost fillers are retried");
         let filled = CheckInput { applied: 128, newest: Some((128, 9)), ..follower };
         assert_eq!(checks.tick(filled), Some(Step::Publish(128, 9)));
-        assert!(!checks.on_own_statement(Statement::filler(1), 129));
-        assert!(checks.on_own_statement(Statement::after(1, 128, 9), 130));
+        assert!(!checks.on_own_statement(DigestReport::filler(1), 129));
+        assert!(checks.on_own_statement(DigestReport::after(1, 128, 9), 130));
         assert_eq!(busy(&mut checks, filled, 100), [0; 0]);
     }
 

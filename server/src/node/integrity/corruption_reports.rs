@@ -19,19 +19,19 @@ const FINDINGS_MAX: usize = 64;
 pub(crate) type Finding = (Revision, oneshot::Sender<()>);
 
 /// The queue of corrupt records from the readers to the scrubber.
-pub(crate) struct Findings {
+pub(crate) struct CorruptionReports {
     told: mpsc::Sender<Finding>,
     heard: Mutex<Option<mpsc::Receiver<Finding>>>,
 }
 
-impl Default for Findings {
-    fn default() -> Findings {
+impl Default for CorruptionReports {
+    fn default() -> CorruptionReports {
         let (told, heard) = mpsc::channel(FINDINGS_MAX);
-        Findings { told, heard: Mutex::new(Some(heard)) }
+        CorruptionReports { told, heard: Mutex::new(Some(heard)) }
     }
 }
 
-impl Findings {
+impl CorruptionReports {
     /// Takes the scrubber's end of the queue. Dropping it wakes all waiting readers.
     pub(crate) fn listen(&self) -> mpsc::Receiver<Finding> {
         self.heard.lock().expect("lock poisoned").take().expect("a member has one scrubber")
@@ -70,7 +70,7 @@ mod tests {
 
     #[test]
     fn a_reader_waits_for_the_repair_or_for_the_end_of_the_scrubber() {
-        let (findings, revision) = (Findings::default(), Revision { main: 7, sub: 0 });
+        let (findings, revision) = (CorruptionReports::default(), Revision { main: 7, sub: 0 });
         let mut heard = findings.listen();
         let mut first = pin!(findings.await_repair(revision));
         let mut second = pin!(findings.await_repair(revision));

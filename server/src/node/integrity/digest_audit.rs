@@ -1,6 +1,6 @@
 //! Detects diverged state machines by comparing state digests through the Raft log.
 //!
-//! The leader periodically proposes a `Statement`: its state digest at a log index. A member with a different digest at
+//! The leader periodically proposes a `DigestReport`: its state digest at a log index. A member with a different digest at
 //! that index proposes its own, and then so does every member that has one. A member that differs from a quorum is
 //! corrupt, and replaces its store with a peer's without operator action.
 //!
@@ -11,7 +11,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::command::Statement;
+use crate::command::DigestReport;
 use crate::consensus::types::{Index, NodeId};
 
 /// Maximum number of log indexes whose published digests are kept, in addition to the one being processed.
@@ -36,7 +36,7 @@ pub(crate) enum Finding {
     /// No action is needed.
     Nothing,
     /// The digests differ: this member must publish its own.
-    Disagree(Statement),
+    Disagree(DigestReport),
     /// A quorum agrees on a digest that differs from this member's.
     Wrong {
         /// The log index of the digests.
@@ -51,16 +51,16 @@ impl Audit {
     }
 
     /// Returns the statement that the leader should publish for `newest`, its latest digest, unless it already did.
-    pub(crate) fn begin(&mut self, newest: Option<(Index, u64)>) -> Option<Statement> {
+    pub(crate) fn begin(&mut self, newest: Option<(Index, u64)>) -> Option<DigestReport> {
         let (index, digest) = newest.filter(|(index, _)| *index > self.said)?;
         self.said = index;
-        Some(Statement::after(self.own, index, digest))
+        Some(DigestReport::after(self.own, index, digest))
     }
 
     /// Records an applied statement. `digest` is this member's own digest at the same index, if known.
     pub(crate) fn record(
         &mut self,
-        said: Statement,
+        said: DigestReport,
         digest: Option<u64>,
         voters: &[NodeId],
     ) -> Finding {
@@ -83,7 +83,7 @@ impl Audit {
         if agreed(heard, voters).is_some_and(|agreed| agreed != own) {
             Finding::Wrong { index }
         } else if differ && !heard.contains_key(&self.own) {
-            Finding::Disagree(Statement::after(self.own, index, own))
+            Finding::Disagree(DigestReport::after(self.own, index, own))
         } else {
             Finding::Nothing
         }
@@ -149,7 +149,7 @@ mod tests {
         let mut members: Vec<(Audit, u64)> =
             (1..).zip(digests).map(|(id, digest)| (Audit::new(id), *digest)).collect();
         let (leader, digest) = &mut members[0];
-        let mut log: Vec<Statement> = leader.begin(Some((64, *digest))).into_iter().collect();
+        let mut log: Vec<DigestReport> = leader.begin(Some((64, *digest))).into_iter().collect();
         assert_eq!(leader.begin(Some((64, *digest))), None, "a digest is published only once");
         let mut wrong = Vec::new();
         for at in 0.. {
@@ -191,7 +191,7 @@ mod tests {
         let is_undecided = |digests: &[u64], voters: &[NodeId]| {
             let mut audit = Audit::new(1);
             for (member, digest) in (1..).zip(digests) {
-                audit.record(Statement::after(member, 64, *digest), None, voters);
+                audit.record(DigestReport::after(member, 64, *digest), None, voters);
             }
             audit.is_undecided(64, voters)
         };
@@ -204,7 +204,7 @@ mod tests {
     fn having_heard(own: Option<u64>, statements: &[(NodeId, Index, u64)]) -> Audit {
         let mut audit = Audit::new(1);
         for &(member, index, digest) in statements {
-            audit.record(Statement::after(member, index, digest), own, THREE);
+            audit.record(DigestReport::after(member, index, digest), own, THREE);
         }
         audit
     }
@@ -244,7 +244,7 @@ mod tests {
     #[test]
     fn a_member_without_a_digest_publishes_nothing() {
         let mut audit = Audit::new(1);
-        let said = |member| Statement::after(member, 64, member);
+        let said = |member| DigestReport::after(member, 64, member);
         assert_eq!(audit.record(said(2), None, THREE), Finding::Nothing);
         assert_eq!(audit.record(said(3), None, THREE), Finding::Nothing);
         assert_eq!(audit.begin(None), None);
@@ -261,12 +261,12 @@ mod tests {
         let (store, mut audit) = (with_lease(10), Audit::new(1));
         let other = !store.digest_after(64).unwrap();
         let mut record =
-            |said: Statement| audit.record(said, store.digest_after(said.entry()), THREE);
+            |said: DigestReport| audit.record(said, store.digest_after(said.entry()), THREE);
         for member in [2, 3] {
-            assert_eq!(record(Statement { member, index: 64, digest: other }), Finding::Nothing);
+            assert_eq!(record(DigestReport { member, index: 64, digest: other }), Finding::Nothing);
         }
         // The old release's statements are still ignored when a current member publishes the same digest.
-        assert!(matches!(record(Statement::after(2, 64, other)), Finding::Disagree(_)));
+        assert!(matches!(record(DigestReport::after(2, 64, other)), Finding::Disagree(_)));
     }
 
     /// The previous release has digests at the same indexes, and looks them up by the raw `index` field.
@@ -289,7 +289,7 @@ mod tests {
     fn statements_without_a_digest_to_compare_do_not_pile_up() {
         let mut audit = Audit::new(1);
         for round in 1..100 {
-            audit.record(Statement { member: 2, index: 64 * round, digest: 7 }, None, THREE);
+            audit.record(DigestReport { member: 2, index: 64 * round, digest: 7 }, None, THREE);
         }
         assert_eq!(audit.heard.len(), ENTRIES_MAX + 1);
     }

@@ -1,7 +1,7 @@
 //! Runs the state digest comparison: publishes this member's digest through the log, and checks its peers' digests.
 
 use super::Integrity;
-use crate::command::{Body, Corruption, Statement};
+use crate::command::{Body, CorruptAlarm, DigestReport};
 use crate::consensus::types::{Index, Role};
 use crate::node::Fatal;
 use crate::node::context::Context;
@@ -34,16 +34,16 @@ impl Integrity {
             None => {}
             Some(Step::Fill(count)) => {
                 (0..count)
-                    .for_each(|_| node.propose_untracked(&Body::Audit(Statement::filler(own))));
+                    .for_each(|_| node.propose_untracked(&Body::Audit(DigestReport::filler(own))));
             }
             Some(Step::Publish(index, digest)) => {
-                node.propose_untracked(&Body::Audit(Statement::after(own, index, digest)));
+                node.propose_untracked(&Body::Audit(DigestReport::after(own, index, digest)));
             }
         }
     }
 
     /// Handles an applied digest statement. `is_own` is true if this process proposed it.
-    pub(crate) fn on_statement(&mut self, node: &mut Context, said: Statement, is_own: bool) {
+    pub(crate) fn on_statement(&mut self, node: &mut Context, said: DigestReport, is_own: bool) {
         if is_own && self.checks.on_own_statement(said, node.applied) {
             let index = said.entry();
             tracing::info!(index, "corruption check: published this member's state digest");
@@ -86,7 +86,7 @@ impl Context {
                 "state digests differ and no quorum agrees: raising the CORRUPT alarm. \
                  Restore a snapshot, or restart one member with --force-new-cluster"
             );
-            self.propose_untracked(&Body::Corruption(Corruption { member: 0, is_raised: true }));
+            self.propose_untracked(&Body::Corruption(CorruptAlarm { member: 0, is_raised: true }));
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Appends a lineage marker for each term that this member leads, and updates the [`History`] that it reports to peers.
 
 use super::Integrity;
-use crate::command::{Lineage, Tenure};
+use crate::command::{LeaderTerm, Lineage};
 use crate::consensus::types::{Entry, Index, Message, MessageBody, Payload, Role};
 use crate::mvcc::Store;
 use crate::node::context::Context;
@@ -62,7 +62,8 @@ impl Integrity {
         let Markers { committed, pending } = &mut self.markers;
         pending.extend(markers);
         pending.retain(|marker| {
-            let is_in_log = |tenure: &Tenure| node.core.term_at(tenure.index) == Some(tenure.term);
+            let is_in_log =
+                |tenure: &LeaderTerm| node.core.term_at(tenure.index) == Some(tenure.term);
             index_of(marker) > index_of(committed) && marker.tenures.last().is_some_and(is_in_log)
         });
         pending.sort_by_key(index_of);
@@ -90,7 +91,10 @@ impl Integrity {
         }
         let (index, nonce) = (node.core.last_index() + 1, node.shared.platform.entropy.next_u64());
         let mut lineage = self.markers.last().clone();
-        if node.core.propose(lineage.begin(Tenure { term, index, nonce, is_forced: false })).is_ok()
+        if node
+            .core
+            .propose(lineage.begin(LeaderTerm { term, index, nonce, is_forced: false }))
+            .is_ok()
         {
             self.markers.pending.push(lineage);
         }

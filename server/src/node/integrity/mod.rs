@@ -17,7 +17,7 @@ use self::digests::AUDIT_TICKS;
 use self::lineage::Markers;
 pub(crate) use self::lineage::markers_in;
 use self::peer_rejections::Quorum;
-use self::repair_stats::Means;
+use self::repair_stats::RepairMethod;
 use super::context::Context;
 use crate::consensus::types::Index;
 
@@ -30,7 +30,7 @@ pub(crate) struct Integrity {
     markers: Markers,
     quorum: Quorum,
     /// The repair in progress at startup, and the index that must be applied to complete it.
-    first_repair: Option<(Means, Index)>,
+    first_repair: Option<(RepairMethod, Index)>,
 }
 
 impl Integrity {

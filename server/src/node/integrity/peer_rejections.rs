@@ -10,7 +10,7 @@ use super::Integrity;
 use crate::consensus::types::{Message, MessageBody, NodeId};
 use crate::node::context::Context;
 use crate::node::{Fatal, wait_reasons};
-use crate::peer::{Disowned, History, Position};
+use crate::peer::{History, Position, Rejection};
 use crate::{planted, probe};
 
 /// Election timeouts without a leader after which the member logs a warning.
@@ -75,7 +75,7 @@ impl Integrity {
     pub(crate) fn on_refused(
         &mut self,
         node: &mut Context,
-        Disowned { by, why, known }: Disowned,
+        Rejection { by, why, known }: Rejection,
         theirs: Option<&History>,
     ) {
         // Already removed and shutting down: let the pending responses go out.

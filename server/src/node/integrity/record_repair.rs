@@ -15,8 +15,8 @@ use crate::consensus::types::NodeId;
 use crate::mvcc::{Damage, Revision, Store, StoreError};
 use crate::node::Fatal;
 use crate::node::handle::Shared;
-use crate::node::integrity::repair_stats::Means;
-use crate::peer::{Lent, RECORDS_MAX, RecordName};
+use crate::node::integrity::repair_stats::RepairMethod;
+use crate::peer::{RECORDS_MAX, RecordCopies, RecordName};
 use crate::platform::{reading, storing};
 use crate::probe;
 
@@ -50,7 +50,7 @@ pub(crate) async fn segment(
         return Ok(None);
     };
     let (first, last) = (damage.first, damage.last);
-    metrics.repairs.found(Means::RecordsFromPeer, clock.now());
+    metrics.repairs.found(RepairMethod::RecordsFromPeer, clock.now());
     fetch(&mut damage, &peers, &|to, names, bytes| shared.peers.ask_records(to, names, bytes))
         .await;
     let lacking = damage.lacking().len();
@@ -70,8 +70,8 @@ pub(crate) async fn segment(
 /// repaired revisions; it is `None` if the corrupt records were removed in the meantime.
 pub(crate) fn report_repaired(shared: &Shared, mended: Option<(Revision, Revision)>) {
     let (repairs, clock) = (&shared.metrics.repairs, &shared.platform.clock);
-    if let Some(took) = repairs.whole(Means::RecordsFromPeer, clock.now(), clock.wall()) {
-        let (what, by) = Means::RecordsFromPeer.words();
+    if let Some(took) = repairs.whole(RepairMethod::RecordsFromPeer, clock.now(), clock.wall()) {
+        let (what, by) = RepairMethod::RecordsFromPeer.words();
         let (first, last) = mended.map(|(first, last)| (display(first), display(last))).unzip();
         tracing::warn!(what, by, ?took, first, last, "storage repair completed");
     }
@@ -81,7 +81,7 @@ pub(crate) fn report_repaired(shared: &Shared, mended: Option<(Revision, Revisio
 ///
 /// `ask` requests the named records, of the given total size, from one peer. All peers are queried concurrently, so
 /// that an unresponsive one does not delay a waiting reader.
-pub(crate) async fn fetch<Asked: Future<Output = Result<Lent, Status>>>(
+pub(crate) async fn fetch<Asked: Future<Output = Result<RecordCopies, Status>>>(
     damage: &mut Damage,
     peers: &[NodeId],
     ask: &impl Fn(NodeId, Vec<RecordName>, usize) -> Asked,
@@ -121,7 +121,7 @@ pub(crate) async fn fetch<Asked: Future<Output = Result<Lent, Status>>>(
 pub(crate) async fn lend(
     shared: Arc<Shared>,
     names: Vec<RecordName>,
-    reply: oneshot::Sender<Lent>,
+    reply: oneshot::Sender<RecordCopies>,
 ) -> Result<(), Fatal> {
     let store = shared.store();
     let _ = reply.send(reading(&shared.platform.disk, move || read_for_peer(&store, names)).await?);
@@ -129,7 +129,10 @@ pub(crate) async fn lend(
 }
 
 /// Returns those of the named records that are intact.
-pub(crate) fn read_for_peer(store: &Store, names: Vec<RecordName>) -> Result<Lent, StoreError> {
+pub(crate) fn read_for_peer(
+    store: &Store,
+    names: Vec<RecordName>,
+) -> Result<RecordCopies, StoreError> {
     let wanted: Vec<_> = names.into_iter().map(|(main, sub)| Revision { main, sub }).collect();
     let lent = store.lend(&wanted, RESPONSE_BYTES)?;
     Ok(lent.into_iter().map(|(Revision { main, sub }, sealed)| ((main, sub), sealed)).collect())

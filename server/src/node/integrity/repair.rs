@@ -2,7 +2,7 @@
 
 use super::Integrity;
 use crate::node::context::Context;
-use crate::node::integrity::repair_stats::Means;
+use crate::node::integrity::repair_stats::RepairMethod;
 use crate::node::storage::applier;
 
 impl Integrity {
@@ -17,13 +17,13 @@ impl Integrity {
 
 impl Context {
     /// Starts a repair of the WAL or the state file. Both begin with a flush of the store.
-    pub(crate) fn on_damaged(&mut self, means: Means) {
+    pub(crate) fn on_damaged(&mut self, means: RepairMethod) {
         self.shared.metrics.repairs.found(means, self.shared.platform.clock.now());
         let _ = self.applier.send(applier::Job::Flush);
     }
 
     /// Records and logs the completion of the repair of kind `means`, if one is in progress.
-    pub(crate) fn report_repaired(&self, means: Means) {
+    pub(crate) fn report_repaired(&self, means: RepairMethod) {
         let clock = &self.shared.platform.clock;
         if let Some(took) = self.shared.metrics.repairs.whole(means, clock.now(), clock.wall()) {
             let (what, by) = means.words();

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 /// A method of repairing the WAL or the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Means {
+pub enum RepairMethod {
     /// The store is rebuilt by replaying the WAL from its first entry.
     StateFromLog,
     /// The store is replaced by a peer's snapshot.
@@ -23,35 +23,35 @@ pub enum Means {
     LogCut,
 }
 
-impl Means {
+impl RepairMethod {
     /// All methods, in the order in which metrics list them.
-    pub const ALL: [Means; 7] = [
-        Means::StateFromLog,
-        Means::StateFromPeer,
-        Means::StateKept,
-        Means::StateFromMemory,
-        Means::RecordsFromPeer,
-        Means::LogFromPeer,
-        Means::LogCut,
+    pub const ALL: [RepairMethod; 7] = [
+        RepairMethod::StateFromLog,
+        RepairMethod::StateFromPeer,
+        RepairMethod::StateKept,
+        RepairMethod::StateFromMemory,
+        RepairMethod::RecordsFromPeer,
+        RepairMethod::LogFromPeer,
+        RepairMethod::LogCut,
     ];
 
     /// Returns the labels for the damaged component and for the repair method, as used in metrics and log lines.
     pub fn words(self) -> (&'static str, &'static str) {
         match self {
-            Means::StateFromLog => ("state", "log"),
-            Means::StateFromPeer => ("state", "peer"),
-            Means::StateKept => ("state", "second_look"),
-            Means::StateFromMemory => ("state", "memory"),
-            Means::RecordsFromPeer => ("records", "peer"),
-            Means::LogFromPeer => ("log", "peer"),
-            Means::LogCut => ("log", "cut"),
+            RepairMethod::StateFromLog => ("state", "log"),
+            RepairMethod::StateFromPeer => ("state", "peer"),
+            RepairMethod::StateKept => ("state", "second_look"),
+            RepairMethod::StateFromMemory => ("state", "memory"),
+            RepairMethod::RecordsFromPeer => ("records", "peer"),
+            RepairMethod::LogFromPeer => ("log", "peer"),
+            RepairMethod::LogCut => ("log", "cut"),
         }
     }
 }
 
 /// Statistics for one repair method.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Tally {
+pub struct RepairStats {
     /// Number of repairs started.
     pub found: u64,
     /// Number of repairs completed.
@@ -66,11 +66,11 @@ pub struct Tally {
 
 /// Repair statistics by method.
 #[derive(Debug, Default)]
-pub struct Repairs(Mutex<BTreeMap<Means, Tally>>);
+pub struct Repairs(Mutex<BTreeMap<RepairMethod, RepairStats>>);
 
 impl Repairs {
     /// Records that a repair started at `since`. Corruption found before it completes counts as the same repair.
-    pub(crate) fn found(&self, means: Means, since: Instant) {
+    pub(crate) fn found(&self, means: RepairMethod, since: Instant) {
         let mut tallies = self.0.lock().expect("lock poisoned");
         let tally = tallies.entry(means).or_default();
         if tally.since.is_none() {
@@ -80,12 +80,17 @@ impl Repairs {
     }
 
     /// Returns the method of a repair in progress, if any.
-    pub(crate) fn under_way(&self) -> Option<Means> {
-        Means::ALL.into_iter().find(|means| self.tally(*means).since.is_some())
+    pub(crate) fn under_way(&self) -> Option<RepairMethod> {
+        RepairMethod::ALL.into_iter().find(|means| self.tally(*means).since.is_some())
     }
 
     /// Completes the repair of kind `means`, if one is in progress, and returns its duration.
-    pub(crate) fn whole(&self, means: Means, now: Instant, wall: SystemTime) -> Option<Duration> {
+    pub(crate) fn whole(
+        &self,
+        means: RepairMethod,
+        now: Instant,
+        wall: SystemTime,
+    ) -> Option<Duration> {
         let mut tallies = self.0.lock().expect("lock poisoned");
         let tally = tallies.get_mut(&means)?;
         tally.took = now.saturating_duration_since(tally.since.take()?);
@@ -95,10 +100,16 @@ impl Repairs {
     }
 
     /// Returns the statistics for the repair method `means`.
-    pub fn tally(&self, means: Means) -> Tally {
+    pub fn tally(&self, means: RepairMethod) -> RepairStats {
         self.0.lock().expect("lock poisoned").get(&means).copied().unwrap_or_default()
     }
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::RepairMethod as Means;
+#[doc(hidden)]
+pub use self::RepairStats as Tally;
 
 #[cfg(test)]
 mod tests {
@@ -110,14 +121,14 @@ mod tests {
         let (repairs, start) = (Repairs::default(), Instant::now());
         let secs = Duration::from_secs;
         let wall = SystemTime::UNIX_EPOCH + secs(77);
-        repairs.found(Means::LogCut, start);
-        repairs.found(Means::LogCut, start + secs(1));
-        assert_eq!(repairs.whole(Means::StateFromMemory, start + secs(2), wall), None);
-        assert_eq!(repairs.under_way(), Some(Means::LogCut));
-        assert_eq!(repairs.whole(Means::LogCut, start + secs(3), wall), Some(secs(3)));
-        assert_eq!(repairs.whole(Means::LogCut, start + secs(4), wall + secs(1)), None);
+        repairs.found(RepairMethod::LogCut, start);
+        repairs.found(RepairMethod::LogCut, start + secs(1));
+        assert_eq!(repairs.whole(RepairMethod::StateFromMemory, start + secs(2), wall), None);
+        assert_eq!(repairs.under_way(), Some(RepairMethod::LogCut));
+        assert_eq!(repairs.whole(RepairMethod::LogCut, start + secs(3), wall), Some(secs(3)));
+        assert_eq!(repairs.whole(RepairMethod::LogCut, start + secs(4), wall + secs(1)), None);
         assert_eq!(repairs.under_way(), None);
-        let Tally { found, mended, took, whole_at, .. } = repairs.tally(Means::LogCut);
+        let RepairStats { found, mended, took, whole_at, .. } = repairs.tally(RepairMethod::LogCut);
         assert_eq!((found, mended, took, whole_at), (1, 1, secs(3), secs(77)));
     }
 }

@@ -25,7 +25,7 @@ use deadlines::Deadlines;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::command::{LeaseExpire, LeaseMark, LeaseNote, Proposable};
+use crate::command::{LeaseExpire, LeaseNote, LeaseVersion, Proposable};
 use crate::consensus::types::Term;
 use crate::mvcc::Lease;
 use crate::node::{Fatal, Handle};
@@ -44,16 +44,16 @@ const BATCH_MAX: usize = 1024;
 
 /// A message to the lessor.
 #[derive(Debug)]
-pub enum Word {
+pub enum LessorMessage {
     /// The lease with this id was just granted, so its TTL starts now.
     Granted(i64),
     /// A keep-alive or time-to-live request.
-    Asked(Ask),
+    Asked(LessorRequest),
 }
 
 /// A keep-alive or time-to-live request. It is dropped without a reply if this member is not the leader.
 #[derive(Debug)]
-pub struct Ask {
+pub struct LessorRequest {
     /// The lease id.
     pub id: i64,
     /// Whether to reset the lease to its full TTL.
@@ -68,8 +68,8 @@ pub struct Ask {
 /// None.
 pub(crate) async fn run(
     node: Handle,
-    messages: mpsc::Receiver<Word>,
-    for_the_leader: mpsc::Receiver<Ask>,
+    messages: mpsc::Receiver<LessorMessage>,
+    for_the_leader: mpsc::Receiver<LessorRequest>,
 ) -> Result<(), Fatal> {
     tokio::select! {
         biased;
@@ -78,7 +78,7 @@ pub(crate) async fn run(
     }
 }
 
-async fn track_deadlines(node: Handle, mut messages: mpsc::Receiver<Word>) {
+async fn track_deadlines(node: Handle, mut messages: mpsc::Receiver<LessorMessage>) {
     let clock = node.platform().clock.clone();
     let mut lessor = Lessor {
         noted_at: clock.now(),
@@ -156,7 +156,7 @@ struct Lessor {
     proposals: u64,
     proposed: FuturesUnordered<BoxFuture<'static, Done>>,
     /// Requests waiting for a `ReadIndex` round. Each future yields whether a quorum confirmed the leader.
-    confirmed: FuturesUnordered<BoxFuture<'static, (bool, Vec<Ask>)>>,
+    confirmed: FuturesUnordered<BoxFuture<'static, (bool, Vec<LessorRequest>)>>,
     /// Leases with a renewal in `confirmed`. May also contain some whose renewal has completed.
     renewed: BTreeSet<i64>,
     /// Only for planted bug X4: the applied index when this member became the leader.
@@ -186,20 +186,20 @@ struct Done {
     /// `false` if the proposal failed without a result, so it may still be applied.
     is_known: bool,
     /// Renewals that were waiting for the proposal.
-    asks: Vec<Ask>,
+    asks: Vec<LessorRequest>,
 }
 
 impl Lessor {
     /// Proposes to expire the leases that are due. A failed expiry is retried at the next scan.
-    fn expire_due(&mut self, heard: &[Word]) {
+    fn expire_due(&mut self, heard: &[LessorMessage]) {
         let (now, term, store) = (self.node.platform().clock.now(), self.term, self.node.store());
         if planted!("no_expiry_after_snapshot") && store.installed() > 0 {
             return;
         }
         let due = self.deadlines.due(now);
         let asks = heard.iter().filter_map(|message| match message {
-            Word::Asked(ask) if ask.renews => Some(ask.id),
-            Word::Asked(_) | Word::Granted(_) => None,
+            LessorMessage::Asked(ask) if ask.renews => Some(ask.id),
+            LessorMessage::Asked(_) | LessorMessage::Granted(_) => None,
         });
         let asked: BTreeSet<i64> = asks.collect();
         let is_asked = |id: &i64| asked.contains(id) || self.renewed.contains(id);
@@ -231,7 +231,7 @@ impl Lessor {
         }
         self.noted_at = now;
         let (term, store) = (self.term, self.node.store());
-        let mut remaining: Vec<(i64, LeaseMark, i64)> = Vec::new();
+        let mut remaining: Vec<(i64, LeaseVersion, i64)> = Vec::new();
         for (id, end) in self.deadlines.all() {
             if planted!("inherited_lease_not_checkpointed") && end.granted <= self.inherited {
                 continue;
@@ -251,7 +251,12 @@ impl Lessor {
     }
 
     /// Proposes a command about the leases `ids` in the background. The renewals in `asks` wait for its outcome.
-    fn propose<R: Proposable + Send + 'static>(&mut self, what: R, ids: Vec<i64>, asks: Vec<Ask>) {
+    fn propose<R: Proposable + Send + 'static>(
+        &mut self,
+        what: R,
+        ids: Vec<i64>,
+        asks: Vec<LessorRequest>,
+    ) {
         self.proposals += 1;
         let (node, number) = (self.node.clone(), self.proposals);
         if asks.is_empty() {
@@ -263,7 +268,7 @@ impl Lessor {
         }));
     }
 
-    /// Handles a proposal's outcome. Each proposal is conditional on the lease's version (`LeaseMark`), so once one is
+    /// Handles a proposal's outcome. Each proposal is conditional on the lease's version (`LeaseVersion`), so once one is
     /// applied, every earlier one either has been applied or will have no effect.
     fn on_outcome(&mut self, Done { number, ids, is_known, asks }: Done) {
         // Bug: a lease whose expiry failed stays in `ending`, so the expiry is never retried.
@@ -283,3 +288,9 @@ impl Lessor {
         }
     }
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::LessorMessage as Word;
+#[doc(hidden)]
+pub use self::LessorRequest as Ask;

@@ -21,7 +21,7 @@ use crate::consensus::types::NodeId;
 use crate::identity::Identity;
 use crate::node::Fatal;
 use crate::node::handle::Shared;
-use crate::peer::{self, Beginning, Speaker, Standing};
+use crate::peer::{self, BootState, PeerHello, PeerStatus};
 use crate::platform::Platform;
 use crate::{planted, probe};
 
@@ -42,7 +42,7 @@ pub(crate) enum Verdict {
 }
 
 /// Evaluates the peers' responses for a cluster of `members` members.
-pub(crate) fn judge(members: usize, answers: &BTreeMap<NodeId, Standing>) -> Verdict {
+pub(crate) fn judge(members: usize, answers: &BTreeMap<NodeId, PeerStatus>) -> Verdict {
     if let Some((&peer, _)) = answers.iter().find(|(_, said)| said.is_removed) {
         return Verdict::Removed(peer);
     }
@@ -72,7 +72,7 @@ pub async fn ask(
     own: Identity,
     peers: &BTreeMap<NodeId, SocketAddr>,
 ) -> Result<(), Fatal> {
-    let own = Speaker { identity: own, beginning: Beginning::default() };
+    let own = PeerHello { identity: own, beginning: BootState::default() };
     let mut answers = BTreeMap::new();
     let mut silent = String::new();
     for round in 0u32.. {
@@ -134,17 +134,17 @@ fn witnesses(members: usize) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::identity::Life;
+    use crate::identity::BootId;
 
-    const EMPTY: Standing = Standing {
+    const EMPTY: PeerStatus = PeerStatus {
         is_removed: false,
         is_empty: true,
         takes_introductions: true,
-        life: Life { incarnation: 0, boot: 0 },
+        life: BootId { incarnation: 0, boot: 0 },
     };
-    const OLD: Standing = Standing { is_empty: false, ..EMPTY };
+    const OLD: PeerStatus = PeerStatus { is_empty: false, ..EMPTY };
 
-    fn verdict_for(members: usize, answers: &[Standing]) -> Verdict {
+    fn verdict_for(members: usize, answers: &[PeerStatus]) -> Verdict {
         judge(members, &(2..).zip(answers.iter().copied()).collect())
     }
 
@@ -177,13 +177,13 @@ mod tests {
 
     #[test]
     fn a_member_that_was_removed_does_not_begin() {
-        let removed = Standing { is_removed: true, ..EMPTY };
+        let removed = PeerStatus { is_removed: true, ..EMPTY };
         assert_eq!(verdict_for(3, &[EMPTY, removed]), Verdict::Removed(3));
     }
 
     #[test]
     fn a_member_that_is_known_has_lost_its_disk() {
-        let knows = Standing { life: Life { incarnation: 7, boot: 1 }, ..OLD };
+        let knows = PeerStatus { life: BootId { incarnation: 7, boot: 1 }, ..OLD };
         assert_eq!(verdict_for(3, &[EMPTY, knows]), Verdict::Known(3));
     }
 }

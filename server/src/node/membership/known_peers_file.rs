@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::identity::Identity;
 use crate::mvcc::record;
 use crate::node::storage::atomic_file;
-use crate::peer::{FirstLives, Register};
+use crate::peer::{FirstIncarnations, PeerRegistry};
 use crate::planted;
 use crate::platform::{Disk, Platform};
 
@@ -22,13 +22,13 @@ fn salt(owner: Identity) -> Vec<u8> {
 }
 
 /// Reads the known peers. A missing or unreadable file gives an empty list, which refills as running peers connect.
-pub(crate) async fn read(disk: &dyn Disk, owner: Identity) -> FirstLives {
+pub(crate) async fn read(disk: &dyn Disk, owner: Identity) -> FirstIncarnations {
     let sealed = atomic_file::read(disk, FILE).await;
     if planted!("known_peers_forgotten") {
-        return FirstLives::new();
+        return FirstIncarnations::new();
     }
     let read = match sealed {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return FirstLives::new(),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return FirstIncarnations::new(),
         Err(error) => Err(error.to_string()),
         Ok(sealed) => record::open(&salt(owner), &sealed),
     };
@@ -38,12 +38,12 @@ pub(crate) async fn read(disk: &dyn Disk, owner: Identity) -> FirstLives {
             why,
             "cannot read the known-peers file: starting with an empty list"
         );
-        FirstLives::new()
+        FirstIncarnations::new()
     })
 }
 
 /// Rewrites the file whenever a new peer becomes known. Never returns.
-pub(crate) async fn keep(platform: Platform, owner: Identity, register: Arc<Register>) {
+pub(crate) async fn keep(platform: Platform, owner: Identity, register: Arc<PeerRegistry>) {
     let acquaintances = register.acquaintances();
     let mut has_warned = false;
     loop {

@@ -20,7 +20,7 @@ pub(crate) const FILE: &str = "members";
 
 /// The contents of the `members` file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Kept {
+pub(crate) struct MembersFile {
     /// The initial members; empty if this member joined a running cluster.
     pub(crate) founders: Vec<MemberRecord>,
     /// The current members.
@@ -29,18 +29,18 @@ pub(crate) struct Kept {
     pub(crate) identity: Option<Identity>,
 }
 
-impl Kept {
+impl MembersFile {
     /// Returns the contents for a cluster that still has its initial members.
-    pub(crate) fn of_founders(identity: Identity, founders: Vec<MemberRecord>) -> Kept {
-        Kept { members: founders.clone(), founders, identity: Some(identity) }
+    pub(crate) fn of_founders(identity: Identity, founders: Vec<MemberRecord>) -> MembersFile {
+        MembersFile { members: founders.clone(), founders, identity: Some(identity) }
     }
 
     /// Reads the file. Returns `None` if it is missing or unreadable.
-    pub(crate) async fn read(disk: &dyn Disk) -> Option<Kept> {
+    pub(crate) async fn read(disk: &dyn Disk) -> Option<MembersFile> {
         let sealed = atomic_file::read(disk, FILE).await.ok()?;
         record::open(FILE.as_bytes(), &sealed).ok().or_else(|| {
             let (founders, members) = record::open(FILE.as_bytes(), &sealed).ok()?;
-            Some(Kept { founders, members, identity: None })
+            Some(MembersFile { founders, members, identity: None })
         })
     }
 
@@ -67,7 +67,7 @@ impl Kept {
 mod tests {
     use super::*;
 
-    fn kept(voters: u64, learners: u64, own: u64) -> Kept {
+    fn kept(voters: u64, learners: u64, own: u64) -> MembersFile {
         let record = |id| MemberRecord {
             id,
             name: String::new(),
@@ -77,7 +77,7 @@ mod tests {
         };
         let members = (1..=voters + learners).map(record).collect();
         let identity = Some(Identity { cluster_id: 1, member_id: own });
-        Kept { founders: Vec::new(), members, identity }
+        MembersFile { founders: Vec::new(), members, identity }
     }
 
     #[test]
@@ -85,8 +85,10 @@ mod tests {
         assert!(kept(3, 0, 1).others_decide(9));
         assert!(!kept(2, 0, 1).others_decide(9), "a quorum of two voters needs both");
         assert!(kept(1, 1, 2).others_decide(9) && kept(2, 1, 3).others_decide(9));
-        assert!(Kept::default().others_decide(3) && !Kept::default().others_decide(2));
-        let before = Kept { identity: None, ..kept(2, 1, 3) };
+        assert!(
+            MembersFile::default().others_decide(3) && !MembersFile::default().others_decide(2)
+        );
+        let before = MembersFile { identity: None, ..kept(2, 1, 3) };
         assert!(
             !before.others_decide(9),
             "a member without a stored identity assumes it is a voter"
@@ -95,9 +97,9 @@ mod tests {
 
     #[test]
     fn a_file_in_the_earlier_format_is_readable() {
-        let Kept { founders, members, .. } = kept(3, 0, 1);
+        let MembersFile { founders, members, .. } = kept(3, 0, 1);
         let sealed = record::seal(FILE.as_bytes(), &(&founders, &members));
-        assert!(record::open::<Kept>(FILE.as_bytes(), &sealed).is_err());
+        assert!(record::open::<MembersFile>(FILE.as_bytes(), &sealed).is_err());
         let read: (Vec<MemberRecord>, Vec<MemberRecord>) =
             record::open(FILE.as_bytes(), &sealed).unwrap();
         assert_eq!(read, (founders, members));

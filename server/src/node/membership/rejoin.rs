@@ -74,7 +74,7 @@ impl Admissions {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::identity::Life;
+    use crate::identity::BootId;
 
     #[test]
     fn silence_counts_while_this_member_leads() {
@@ -93,12 +93,12 @@ mod tests {
     #[test]
     fn a_rejoin_is_proposed_once_per_boot() {
         let mut admissions = Admissions::default();
-        let rejoin = Rejoin { member: 3, life: Life { incarnation: 8, boot: 5 } };
+        let rejoin = Rejoin { member: 3, life: BootId { incarnation: 8, boot: 5 } };
         let first = admissions.propose(rejoin).expect("the first request is proposed");
         assert!(admissions.propose(rejoin).is_none(), "the proposal is already in flight");
         let _ = first.reply.send(Err(NodeError::TooManyRequests));
         let again = admissions.propose(rejoin).expect("a rejected proposal is retried");
-        let later = Rejoin { life: Life { boot: 6, ..rejoin.life }, ..rejoin };
+        let later = Rejoin { life: BootId { boot: 6, ..rejoin.life }, ..rejoin };
         assert!(admissions.propose(later).is_some());
         assert!(again.reply.is_closed(), "the proposal for the earlier boot is abandoned");
     }

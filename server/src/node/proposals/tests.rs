@@ -7,8 +7,8 @@ use crate::command::{Body, DeleteRangeRequest, Draft, Header, KeyRange};
 
 type Answer = oneshot::Receiver<Result<Result<Applied, Rejected>, NodeError>>;
 
-fn office(term: Term, leader: NodeId) -> Office {
-    Office { term, leader }
+fn office(term: Term, leader: NodeId) -> Leadership {
+    Leadership { term, leader }
 }
 
 const FIRST: ProposalId = ProposalId { member: 1, boot: 1, sequence: 1 };
@@ -23,7 +23,7 @@ fn join(proposals: &mut Proposals, bytes: usize) -> Answer {
     answer
 }
 
-fn taken(proposals: &mut Proposals, office: Office) -> Vec<u64> {
+fn taken(proposals: &mut Proposals, office: Leadership) -> Vec<u64> {
     let taken = proposals.take(office).into_iter().map(|(id, _)| id.sequence).collect();
     proposals.check_invariants();
     taken

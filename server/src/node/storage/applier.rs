@@ -10,16 +10,16 @@ use crate::apply::{Answer, Batch, apply_batch};
 use crate::command::Applied;
 use crate::consensus::types::{Entry, MessageBody, NodeId, Term};
 use crate::mvcc::{AppliedMark, Store};
-use crate::node::event::{Defragmented, Event, Written};
+use crate::node::event::{Defragmented, Event, ReceivedSnapshot};
 use crate::node::handle::Shared;
-use crate::node::lease::lessor::Word;
-use crate::node::membership::members_file::Kept;
+use crate::node::lease::lessor::LessorMessage;
+use crate::node::membership::members_file::MembersFile;
 use crate::node::storage::store_scheduler::{StoreScheduler, flush};
 use crate::node::{
     Fatal, Tasks, integrity::record_repair, membership::initial_members, storage::defragment,
     storage::snapshot,
 };
-use crate::peer::{Lent, Peers, RecordName, Snapshot};
+use crate::peer::{Peers, RecordCopies, RecordName, Snapshot};
 use crate::platform::{Clock, Timer, blocking, briefly};
 use crate::probe;
 
@@ -41,7 +41,7 @@ pub enum Job {
     /// Stream a snapshot to a member that has lost its store.
     Lend(oneshot::Sender<mpsc::Receiver<Bytes>>),
     /// Read records for a member whose own copies are corrupt.
-    LendRecords(Vec<RecordName>, oneshot::Sender<Lent>),
+    LendRecords(Vec<RecordName>, oneshot::Sender<RecordCopies>),
     /// Write an incoming snapshot to a temporary state file.
     Write {
         /// The snapshot.
@@ -50,7 +50,7 @@ pub enum Job {
         given_up: oneshot::Receiver<()>,
     },
     /// Replace the store with a fully received snapshot.
-    Install(Box<Written>),
+    Install(Box<ReceivedSnapshot>),
     /// Close a store that is no longer needed.
     Close(Box<Store>),
     /// Flush the store and exit.
@@ -154,7 +154,7 @@ async fn apply_entries(shared: &Arc<Shared>, entries: Vec<Entry>) -> Result<(), 
         shared.metrics.answered(answer);
         if let Applied::LeaseGrant(granted) = answer {
             // If the channel is full, the lessor finds the lease at its next scan.
-            let _ = shared.lessor.try_send(Word::Granted(granted.id));
+            let _ = shared.lessor.try_send(LessorMessage::Granted(granted.id));
         }
     }
     let changes_members = |answer: &Answer| matches!(answer.1, Ok(Applied::Member(())));
@@ -169,13 +169,14 @@ async fn apply_entries(shared: &Arc<Shared>, entries: Vec<Entry>) -> Result<(), 
 /// Updates the `members` file. After a failure, the next membership change or restart retries.
 async fn write_members_file(shared: &Shared) {
     let disk = &*shared.platform.disk;
-    let (kept, cluster) = (Kept::read(disk).await.unwrap_or_default(), shared.store().cluster());
+    let (kept, cluster) =
+        (MembersFile::read(disk).await.unwrap_or_default(), shared.store().cluster());
     let members: Vec<_> = cluster.members.known.values().cloned().collect();
     let identity = Some(shared.identity);
     if members.is_empty() || members == kept.members && identity == kept.identity {
         return;
     }
-    if let Err(error) = (Kept { members, identity, ..kept }).write(disk).await {
+    if let Err(error) = (MembersFile { members, identity, ..kept }).write(disk).await {
         tracing::warn!(%error, "failed to write the members file");
     }
 }
@@ -241,7 +242,7 @@ fn write(shared: &Arc<Shared>, snapshot: Snapshot, given_up: oneshot::Receiver<(
                 Event::SnapshotRefused { reply }
             }
             written => {
-                Event::SnapshotWritten(Box::new(Written { message, store: written?, reply }))
+                Event::SnapshotWritten(Box::new(ReceivedSnapshot { message, store: written?, reply }))
             }
         };
         let _ = shared.inbox.send(event).await;
@@ -270,8 +271,8 @@ async fn forward(
     }
 }
 
-async fn install(shared: &Arc<Shared>, written: Written) -> Result<(), Fatal> {
-    let Written { message, store, reply } = written;
+async fn install(shared: &Arc<Shared>, written: ReceivedSnapshot) -> Result<(), Fatal> {
+    let ReceivedSnapshot { message, store, reply } = written;
     let state = snapshot::install(shared, store).await?;
     if let MessageBody::Snapshot { mark } = &message.body {
         let applied = state.applied();

@@ -10,19 +10,19 @@ use crate::node::storage::read_retry::Attempts;
 use crate::platform::{BoxFuture, Disk, File, Open, StateFile};
 
 /// A disk that releases its ballast and retries when a write runs out of space.
-pub struct Ballasted {
+pub struct BallastDisk {
     disk: Arc<dyn Disk>,
     ballast: Arc<Ballast>,
 }
 
-impl Ballasted {
+impl BallastDisk {
     /// Wraps `disk`, which holds `ballast`.
-    pub fn new(disk: Arc<dyn Disk>, ballast: Arc<Ballast>) -> Ballasted {
-        Ballasted { disk, ballast }
+    pub fn new(disk: Arc<dyn Disk>, ballast: Arc<Ballast>) -> BallastDisk {
+        BallastDisk { disk, ballast }
     }
 }
 
-impl Disk for Ballasted {
+impl Disk for BallastDisk {
     fn list<'a>(&'a self, dir: &'a str) -> BoxFuture<'a, io::Result<Vec<String>>> {
         self.disk.list(dir)
     }
@@ -195,3 +195,7 @@ impl StateFile for BallastedStateFile {
         !self.ballast.is_held()
     }
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::BallastDisk as Ballasted;

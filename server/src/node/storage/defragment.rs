@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::mvcc::Shrinking;
+use crate::mvcc::DefragState;
 use crate::node::event::Defragmented;
 use crate::node::handle::Shared;
 use crate::node::storage::store_scheduler::remove_compacted;
@@ -40,7 +40,7 @@ fn give_up(error: &str) {
 
 /// An in-place defragmentation in progress, and its caller.
 pub(crate) struct InPlace {
-    pub(crate) shrinking: Shrinking,
+    pub(crate) shrinking: DefragState,
     begun: Begun,
     reply: Defragmented,
 }
@@ -52,14 +52,14 @@ impl InPlace {
 
     /// Records the progress of a step. Replies and returns `None` when done. Stops waiting for readers once the caller
     /// has disconnected.
-    pub(crate) fn after(self, shared: &Shared, shrinking: Shrinking) -> Option<InPlace> {
+    pub(crate) fn after(self, shared: &Shared, shrinking: DefragState) -> Option<InPlace> {
         if shrinking.waits() && self.reply.is_closed() {
             give_up(
                 "a long-running read pins the space and the caller has disconnected: retry after the read",
             );
             return None;
         }
-        let Shrinking::Done { had_room } = shrinking else {
+        let DefragState::Done { had_room } = shrinking else {
             return Some(InPlace { shrinking, ..self });
         };
         if had_room {

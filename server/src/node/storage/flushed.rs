@@ -4,7 +4,7 @@ use super::{Storage, wal_writer};
 use crate::consensus::types::{Index, Role, SnapshotMark};
 use crate::node::context::Context;
 use crate::node::handle::Shared;
-use crate::node::integrity::repair_stats::Means;
+use crate::node::integrity::repair_stats::RepairMethod;
 use crate::{planted, probe};
 
 impl Storage {
@@ -27,7 +27,7 @@ impl Storage {
         {
             let _ = node.writer.send(wal_writer::Job::CutDamage(mark));
         }
-        node.report_repaired(Means::StateFromMemory);
+        node.report_repaired(RepairMethod::StateFromMemory);
         self.truncation.done(node.core.log_bytes());
     }
 }

@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use super::Storage;
 use crate::consensus::types::{Message, MessageBody, Status};
 use crate::node::context::Context;
-use crate::node::event::{Defragmented, NodeError, Written};
+use crate::node::event::{Defragmented, NodeError, ReceivedSnapshot};
 use crate::node::storage::applier;
 use crate::peer::Snapshot;
 use crate::{planted, probe};
@@ -80,14 +80,14 @@ impl Storage {
         }
     }
 
-    pub(crate) fn on_written(&mut self, node: &mut Context, written: Box<Written>) {
+    pub(crate) fn on_written(&mut self, node: &mut Context, written: Box<ReceivedSnapshot>) {
         if node.wants(&written.message) {
             self.temp_file.incoming = None;
             let _ = node.applier.send(applier::Job::Install(written));
             return;
         }
         probe!("snapshot overtaken by the log");
-        let Written { store, reply, .. } = *written;
+        let ReceivedSnapshot { store, reply, .. } = *written;
         let _ = reply.send(false);
         // Closing a file can block on the disk, so the applier does it.
         let _ = node.applier.send(applier::Job::Close(Box::new(store)));

@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use crate::consensus::types::SnapshotMark;
 use crate::identity::Identity;
 use crate::limits::StoreLimits;
-use crate::mvcc::{Contents, Import, Opened, Portion, Reader, Store, StoreError};
+use crate::mvcc::{Import, LoadedRecords, Opened, OutlineBatch, Reader, Store, StoreError};
 use crate::node::Fatal;
 use crate::node::handle::Shared;
 use crate::platform::{Disk, File, Open, Platform, blocking, reading};
@@ -61,9 +61,9 @@ pub async fn open_state(
 async fn read_contents(
     disk: &Arc<dyn Disk>,
     mut reader: Reader,
-    mut contents: Contents,
-) -> Result<Contents, StoreError> {
-    let (mut next, mut before) = (Portion::default(), Portion::default());
+    mut contents: LoadedRecords,
+) -> Result<LoadedRecords, StoreError> {
+    let (mut next, mut before) = (OutlineBatch::default(), OutlineBatch::default());
     loop {
         let read = reading(disk, move || (reader.read(&mut next), next, reader));
         let added = blocking(disk, move || {

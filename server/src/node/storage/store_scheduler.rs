@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::mvcc::{Shrinking, Store, StoreError};
+use crate::mvcc::{DefragState, Store, StoreError};
 use crate::node::Fatal;
 use crate::node::event::{Defragmented, Event, NodeError};
 use crate::node::handle::Shared;
@@ -40,7 +40,7 @@ enum Step {
 pub(crate) struct StoreScheduler<'a> {
     shared: &'a Arc<Shared>,
     /// The operation in progress. A defragmentation step yields its progress.
-    under_way: Option<BoxFuture<'static, Result<Option<Shrinking>, Fatal>>>,
+    under_way: Option<BoxFuture<'static, Result<Option<DefragState>, Fatal>>>,
     in_place: Option<InPlace>,
     /// The last step started. Defragmentation alternates with the other steps, so that neither starves.
     last: Step,
@@ -169,7 +169,7 @@ impl StoreScheduler<'_> {
     /// Starts `work` on the state file, and schedules a flush, which reports the new durable index to the event loop.
     fn change(
         &mut self,
-        work: impl FnOnce(&Store) -> Result<Option<Shrinking>, StoreError> + Send + 'static,
+        work: impl FnOnce(&Store) -> Result<Option<DefragState>, StoreError> + Send + 'static,
     ) {
         self.applied();
         let shared = Arc::clone(self.shared);

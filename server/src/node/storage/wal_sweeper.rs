@@ -4,12 +4,12 @@ use std::future::Future;
 
 use tokio::sync::mpsc;
 
-use crate::wal::{Sweep, Swept, Wal, WalError};
+use crate::wal::{Sweep, SweepResult, Wal, WalError};
 
 /// The WAL writer's handle to the sweep worker.
 pub(crate) struct Sweeper {
     sweeps: mpsc::Sender<Sweep>,
-    swept: mpsc::Receiver<Swept>,
+    swept: mpsc::Receiver<SweepResult>,
 }
 
 impl Sweeper {

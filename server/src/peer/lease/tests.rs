@@ -8,14 +8,14 @@ use prost::Message as _;
 
 use super::*;
 
-const ASKED: [LeaseQuestion; 3] = [
-    LeaseQuestion { id: 7, renews: true },
-    LeaseQuestion { id: -1, renews: true },
-    LeaseQuestion { id: 9, renews: false },
+const ASKED: [LeaseQuery; 3] = [
+    LeaseQuery { id: 7, renews: true },
+    LeaseQuery { id: -1, renews: true },
+    LeaseQuery { id: 9, renews: false },
 ];
 
 /// A fake lessor whose result echoes the query. Only positive lease ids exist.
-fn found(LeaseQuestion { id, renews }: LeaseQuestion) -> Found {
+fn found(LeaseQuery { id, renews }: LeaseQuery) -> Found {
     (id > 0).then(|| LeaseTime { granted: id, left: Duration::from_secs(renews.into()) })
 }
 
@@ -57,7 +57,7 @@ async fn no_bit_flip_in_a_request_changes_a_result() {
 #[test]
 fn queries_per_request_are_limited() {
     let taken = |id, count| {
-        let sealed = seal(&vec![LeaseQuestion { id, renews: true }; count]);
+        let sealed = seal(&vec![LeaseQuery { id, renews: true }; count]);
         questions(&LeaseRequest { questions: sealed.into(), ..LeaseRequest::default() })
     };
     assert!(taken(i64::MIN, LEASE_QUESTIONS_MAX).is_ok());

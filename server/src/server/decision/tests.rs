@@ -19,7 +19,7 @@ fn local(stored: Stored, voters: u64) -> Local {
 
 fn peer(condition: Condition, history: History) -> Response {
     let members = (1..=3).map(|id| member(id, false)).collect();
-    (Standing::default(), Some(Report { condition, term: 4, history, members }))
+    (PeerStatus::default(), Some(Report { condition, term: 4, history, members }))
 }
 
 fn at(condition: Condition, commit: u64) -> Response {

@@ -39,15 +39,15 @@ pub struct Sweep {
 
 /// The result of a [`Sweep`], to be passed to [`Wal::swept`].
 #[must_use = "pass this result to `Wal::swept`"]
-pub struct Swept(Result<Option<Spare>, Failed>);
+pub struct SweepResult(Result<Option<Spare>, Failed>);
 
 /// The name of a failed file operation, and its I/O error.
 type Failed = (&'static str, io::Error);
 
 impl Sweep {
     /// Durably deletes the segment or renames it to a spare. Pass the result to [`Wal::swept`].
-    pub async fn run(self) -> Swept {
-        Swept(self.remove_or_recycle().await)
+    pub async fn run(self) -> SweepResult {
+        SweepResult(self.remove_or_recycle().await)
     }
 
     async fn remove_or_recycle(&self) -> Result<Option<Spare>, Failed> {
@@ -95,7 +95,7 @@ impl Wal {
     }
 
     /// Completes the sweep in progress. A failed sweep poisons the WAL.
-    pub fn swept(&mut self, swept: Swept) -> Result<(), WalError> {
+    pub fn swept(&mut self, swept: SweepResult) -> Result<(), WalError> {
         let number = self.segments[0].number;
         assert!(
             self.sweeps.is_in_progress,

@@ -36,7 +36,7 @@ fn every_segment_repeats_the_incarnation() {
         "the segment with the original incarnation record must have been removed"
     );
     assert_eq!(recovered.life, LIFE);
-    let next = Life { boot: 2, ..LIFE };
+    let next = BootId { boot: 2, ..LIFE };
     now(wal.begin_life(next)).unwrap();
     assert_eq!(open(&disk).unwrap().1.life, next);
 }

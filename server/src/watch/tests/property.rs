@@ -13,7 +13,9 @@ use crate::mvcc::tests::disk::Disk;
 use crate::mvcc::tests::model::Model;
 use crate::mvcc::tests::{IDENTITY, cases, entry, exported, put};
 use crate::mvcc::{Changes, Event, EventKind, Store};
-use crate::watch::{Found, Hub, Missing, NO_WATCHER, StreamId, WatchBody, WatchRequest};
+use crate::watch::{
+    Hub, LoadedHistory, NO_WATCHER, PendingReads, StreamId, WatchBody, WatchRequest,
+};
 
 const LIMITS: WatchLimits = WatchLimits {
     outbox_responses: 2,
@@ -107,9 +109,9 @@ struct World {
     log: Vec<Entry>,
     hub: Hub,
     /// Pending store reads for unsynced watchers.
-    missing: Option<Missing>,
+    missing: Option<PendingReads>,
     /// History that was read but not yet delivered. Other steps may run in between.
-    found: Option<Found>,
+    found: Option<LoadedHistory>,
     streams: Vec<StreamId>,
     clients: BTreeMap<WatcherName, Client>,
     /// Per stream, the create requests that have no response yet, in order.

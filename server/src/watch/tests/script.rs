@@ -23,7 +23,7 @@ use crate::limits::StoreLimits;
 use crate::limits::WatchLimits;
 use crate::mvcc::Store;
 use crate::mvcc::tests::disk::Disk;
-use crate::mvcc::tests::words::{self, Said, has, named, number};
+use crate::mvcc::tests::script_syntax::{self, ScriptResult, has, named, number};
 use crate::mvcc::tests::{IDENTITY, entry, exported};
 use crate::watch::{Hub, StreamId, WatchBody, WatchRequest, WatchResponse};
 
@@ -63,7 +63,7 @@ impl Script {
         if !self.cut {
             self.catch_up();
         }
-        words::tell_applied(outcome.answers.remove(0).1)
+        script_syntax::tell_applied(outcome.answers.remove(0).1)
     }
 
     fn catch_up(&mut self) {
@@ -73,7 +73,7 @@ impl Script {
         }
     }
 
-    fn install(&mut self) -> Said<String> {
+    fn install(&mut self) -> ScriptResult<String> {
         let (mark, chunks) = exported(&self.leader)?;
         self.member =
             Store::import(Disk::default().file(), IDENTITY, StoreLimits::default(), chunks)?;
@@ -82,11 +82,11 @@ impl Script {
         Ok(format!("installed up to entry {}", mark.index))
     }
 
-    fn stream(&self, words: &[String]) -> Said<StreamId> {
+    fn stream(&self, words: &[String]) -> ScriptResult<StreamId> {
         Ok(*self.streams.get(words.get(1).ok_or("missing stream name")?).ok_or("no such stream")?)
     }
 
-    fn sync(&mut self) -> Said<bool> {
+    fn sync(&mut self) -> ScriptResult<bool> {
         let mut missing = self.hub.turn(self.member.compact_revision());
         while !missing.is_empty() {
             self.hub.found(missing.read(&self.member)?);
@@ -94,10 +94,10 @@ impl Script {
         Ok(self.hub.needs_sync())
     }
 
-    fn run(&mut self, words: &[String]) -> Said<String> {
+    fn run(&mut self, words: &[String]) -> ScriptResult<String> {
         Ok(match words[0].as_str() {
-            "put" => self.apply(Body::Put(words::to_put(words)?)),
-            "delete" => self.apply(Body::DeleteRange(words::to_delete(words)?)),
+            "put" => self.apply(Body::Put(script_syntax::to_put(words)?)),
+            "delete" => self.apply(Body::DeleteRange(script_syntax::to_delete(words)?)),
             "txn" => self.apply(Body::Txn(to_txn(words)?)),
             "compact" => self.apply(Body::Compact(CompactRequest {
                 revision: words[1].parse()?,
@@ -131,7 +131,7 @@ impl Script {
     }
 
     /// Runs a command that targets one stream.
-    fn ask(&mut self, words: &[String]) -> Said<String> {
+    fn ask(&mut self, words: &[String]) -> ScriptResult<String> {
         match words[0].as_str() {
             "open" => {
                 let id = self.hub.open(Box::new(|| ()));
@@ -156,20 +156,20 @@ impl Script {
     }
 }
 
-fn to_txn(words: &[String]) -> Said<TxnRequest> {
+fn to_txn(words: &[String]) -> ScriptResult<TxnRequest> {
     let ops = named(words, "then").unwrap_or_default().split(';').map(|op| {
         let words: Vec<String> = op.split_whitespace().map(str::to_owned).collect();
         Ok(match words[0].as_str() {
-            "put" => RequestOp::Put(words::to_put(&words)?),
-            _ => RequestOp::DeleteRange(words::to_delete(&words)?),
+            "put" => RequestOp::Put(script_syntax::to_put(&words)?),
+            _ => RequestOp::DeleteRange(script_syntax::to_delete(&words)?),
         })
     });
-    Ok(TxnRequest { compare: vec![], success: ops.collect::<Said<_>>()?, failure: vec![] })
+    Ok(TxnRequest { compare: vec![], success: ops.collect::<ScriptResult<_>>()?, failure: vec![] })
 }
 
-fn to_watch(words: &[String]) -> Said<WatchRequest> {
+fn to_watch(words: &[String]) -> ScriptResult<WatchRequest> {
     Ok(WatchRequest {
-        range: words::to_range(&words[2]),
+        range: script_syntax::to_range(&words[2]),
         start_revision: number(words, "start")?,
         watch_id: number(words, "id")?,
         progress_notify: has(words, "progress"),
@@ -192,7 +192,7 @@ fn tell(response: &WatchResponse) -> String {
             told += if *fragment { "events, more of them follow" } else { "events" };
             for event in events {
                 told += "\n  ";
-                told += &words::tell_event(&event.to_event());
+                told += &script_syntax::tell_event(&event.to_event());
             }
         }
     }
@@ -202,12 +202,12 @@ fn tell(response: &WatchResponse) -> String {
 impl Runner for Script {
     type Command = Command;
 
-    fn run(&mut self, command: &Command, _: &Context) -> Said<String> {
-        Script::run(self, &words::words(command)).map(words::in_lines)
+    fn run(&mut self, command: &Command, _: &Context) -> ScriptResult<String> {
+        Script::run(self, &script_syntax::words(command)).map(script_syntax::in_lines)
     }
 }
 
 #[test]
 fn scripts_match_their_expected_output() {
-    words::tell_all("src/watch/testscripts", Script::new);
+    script_syntax::tell_all("src/watch/testscripts", Script::new);
 }

@@ -6,34 +6,34 @@
 //!
 //! The tests use the `etcd` and `etcdctl` on `PATH`. To compare with another version, put it there.
 
-mod adopted;
 mod backup;
-mod checks;
 mod cluster;
+mod concurrent_clients;
+mod corruption_checks;
 mod dashboard;
 mod discovery;
 mod disk_lost;
 mod downgrade;
-mod large;
+mod host_names;
+mod large_store;
 mod load;
 mod logs;
 mod members;
-mod mixed;
-mod moves;
-mod names;
+mod mixed_versions;
 mod operator;
-mod pressure;
+mod peer_url_updates;
 mod protocols;
 mod quota;
+mod request_size;
 mod salvage;
 mod script;
 mod services;
 mod side_by_side;
-mod size;
 mod slow_clients;
 mod sockets;
+mod takeover;
 mod tls;
-mod tls_origins;
+mod tls_peer_san;
 mod tls_setups;
 mod upgrade;
 

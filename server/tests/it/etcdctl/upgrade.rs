@@ -15,7 +15,7 @@ use tonic::Request;
 
 use super::cluster::{Binary, Cluster, EARLIER_BUILD, wait_until};
 use super::load::all_keys;
-use super::mixed::at;
+use super::mixed_versions::at;
 use crate::boot::temp_dir;
 
 const MEMBERS: usize = 3;

@@ -3,8 +3,8 @@
 use mettle_platform::hook::Fact;
 use mettle_platform::{BoxFuture, Platform};
 use mettle_sim::history::{Blob, PutRequest, RangeRequest, Request};
-use mettle_sim::invariant::{Broken, Evidence, Invariant, Told};
-use mettle_sim::system::{Ended, Process, Seat, System};
+use mettle_sim::invariant::{Broken, Evidence, Invariant, ReportedFact};
+use mettle_sim::system::{Ended, Process, MemberSpec, System};
 use mettle_sim::workload::{Turn, Workload};
 use register::Config;
 
@@ -14,7 +14,7 @@ struct Members {
 }
 
 impl System for Members {
-    fn run(&self, seat: Seat, platform: Platform, stop: BoxFuture<'static, ()>) -> Process {
+    fn run(&self, seat: MemberSpec, platform: Platform, stop: BoxFuture<'static, ()>) -> Process {
         let peers = seat.peer_addrs();
         let config = Config {
             number: seat.member.into(),
@@ -52,7 +52,7 @@ impl Invariant for NothingForgotten {
 
     fn check(&self, run: &Evidence<'_>) -> Option<Broken> {
         let mut accepted = std::collections::BTreeMap::new();
-        run.facts.iter().find_map(|Told { at_ns, member, fact }| {
+        run.facts.iter().find_map(|ReportedFact { at_ns, member, fact }| {
             let Fact::Other { what, number } = *fact else { return None };
             let before = accepted.insert(*member, number).unwrap_or(0);
             (what == "found" && number < before).then(|| Broken {

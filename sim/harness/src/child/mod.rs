@@ -1,14 +1,14 @@
 //! The child process of a run: reads one plan, runs it, checks it and reports the result.
 //!
-//! The plan arrives on standard input, and the [`Answer`] is written to standard output as one line. The simulation
+//! The plan arrives on standard input, and the [`ChildResult`] is written to standard output as one line. The simulation
 //! ends before checking starts and before any file is written. A watchdog on an OS thread terminates the process if the
 //! run hangs.
 
-mod answer;
-mod folder;
-mod judge;
+mod availability;
+mod findings;
+mod report_dir;
+mod result;
 mod scope;
-mod served;
 mod watchdog;
 
 use std::ffi::OsString;
@@ -22,16 +22,16 @@ use mettle_checker::history::{History, Origin, Record};
 use mettle_reports::commands::Commands;
 use mettle_reports::verdict::Verdict;
 use mettle_scenarios::Plan;
-use mettle_scenarios::fault::{ClockFault, DiskFault, Fault, OperatorAct};
+use mettle_scenarios::fault::{ClockFault, DiskFault, Fault, OperatorAction};
 
 use crate::custom::Custom;
 use crate::error::{EXIT_HARNESS, HarnessError};
-use crate::invariant::{Broken, Evidence, Invariant, Told};
+use crate::invariant::{Broken, Evidence, Invariant, ReportedFact};
 use crate::machine::{Real, Servers};
 use crate::outcome::{Convergence, Outcome, Violation};
 use crate::stream::Fork;
-use crate::trace::{Keep, Look, Trace};
-pub use answer::{Answer, Judged, Strike};
+use crate::trace::{InspectOptions, Keep, Trace};
+pub use result::{ChildResult, FaultActivation, Judged};
 use scope::Scope;
 use watchdog::Watchdog;
 
@@ -52,7 +52,7 @@ pub struct ChildArgs {
     log: Option<String>,
     /// Events to list and the point at which to stop the run, as JSON
     #[arg(long, value_parser = look, default_value = "{}")]
-    look: Look,
+    look: InspectOptions,
     /// At time AT (ns), switch to the alternative random streams with this NUMBER
     #[arg(long, value_name = "AT:NUMBER")]
     fork: Option<Fork>,
@@ -82,7 +82,7 @@ fn real(text: &str) -> Result<Real, serde_json::Error> {
     serde_json::from_str(text)
 }
 
-fn look(text: &str) -> Result<Look, serde_json::Error> {
+fn look(text: &str) -> Result<InspectOptions, serde_json::Error> {
     serde_json::from_str(text)
 }
 
@@ -116,7 +116,7 @@ pub fn child(args: &ChildArgs, custom: &Custom) -> Result<u8, HarnessError> {
     let watchdog = Watchdog::start(trace.clone(), args.seconds);
     let answer = match run_and_check(&plan, args, custom, trace, &watchdog) {
         Ok(answer) => answer,
-        Err(error) => Answer::Harness { reason: error.to_string(), trace: Vec::new() },
+        Err(error) => ChildResult::Harness { reason: error.to_string(), trace: Vec::new() },
     };
     send_result(&answer).map_err(|cause| HarnessError::AnswerUnwritten { cause })?;
     Ok(0)
@@ -128,7 +128,7 @@ fn run_and_check(
     custom: &Custom,
     trace: Trace,
     watchdog: &Watchdog,
-) -> Result<Answer, HarnessError> {
+) -> Result<ChildResult, HarnessError> {
     if cfg!(all(madsim, not(planted))) && !plan.plants.is_empty() {
         return Err(HarnessError::NotPlanted);
     }
@@ -142,7 +142,7 @@ fn run_and_check(
     }
     if let Some(mut still) = outcome.still.take() {
         still.members.retain(|one| args.look.of.is_none_or(|member| one.member == member));
-        return Ok(Answer::Stopped { page: still.to_string() });
+        return Ok(ChildResult::Stopped { page: still.to_string() });
     }
     // The plan in the report includes the recorded workload.
     let taped = outcome.tape.take().map(|tape| Plan { tape: Some(tape), ..plan.clone() });
@@ -162,16 +162,21 @@ fn run_and_check(
         let defaults = || Commands { again: verdict.repro(), ..Commands::default() };
         let commands = args.commands.clone().unwrap_or_else(defaults);
         // The verdict is valid even if the report cannot be written.
-        folder::write(report, plan, &history, &outcome, &verdict, &commands).err()
+        report_dir::write(report, plan, &history, &outcome, &verdict, &commands).err()
     });
-    let strikes = outcome.timeline.faults.into_iter().map(|span| Strike {
+    let strikes = outcome.timeline.faults.into_iter().map(|span| FaultActivation {
         id: span.id,
         target: span.target,
         start_ns: span.start_ns,
     });
     let unwritten = unwritten.map(|error| error.to_string());
     let tape = taped.and_then(|taped| taped.tape).filter(|_| args.tape);
-    Ok(Answer::Judged(Box::new(Judged { verdict, strikes: strikes.collect(), unwritten, tape })))
+    Ok(ChildResult::Judged(Box::new(Judged {
+        verdict,
+        strikes: strikes.collect(),
+        unwritten,
+        tape,
+    })))
 }
 
 /// Checks the run. Returns the verdict, and the revisions inferred for writes with an unknown outcome.
@@ -186,7 +191,7 @@ fn check(
     let has_epochs = plan.has_maintenance() && !outcome.is_from_outside;
     // The availability checks need to know the faults, which is impossible on an external cluster.
     let availability =
-        (!has_epochs && !is_shared).then(|| served::service_of(plan, outcome, history));
+        (!has_epochs && !is_shared).then(|| availability::service_of(plan, outcome, history));
     let exempt_permille = availability.as_ref().map(|it| it.exempt_permille);
     let service = availability.map(|it| it.checks).unwrap_or_default();
     let (scope, system) = match &args.real {
@@ -222,7 +227,7 @@ fn check(
         }
         mettle_checker::check(history, &options)
     };
-    let judged = judge::CheckResults {
+    let judged = findings::CheckResults {
         judgement: &judgement,
         service: &service,
         exempt_permille,
@@ -233,7 +238,7 @@ fn check(
         scope,
         system: &system,
     };
-    Ok((judge::verdict(plan, outcome, &judged)?, judgement.placed))
+    Ok((findings::verdict(plan, outcome, &judged)?, judgement.placed))
 }
 
 /// Returns the violations of the invariants that a test supplied.
@@ -241,7 +246,7 @@ fn custom_violations(
     plan: &Plan,
     custom: &Custom,
     records: &[Record],
-    facts: &[Told],
+    facts: &[ReportedFact],
 ) -> Vec<Violation> {
     let evidence = Evidence { plan, records, facts };
     let check = |rule: &Arc<dyn Invariant>| {
@@ -266,11 +271,11 @@ fn options(plan: &Plan, steps: u64) -> mettle_checker::Options {
     let is_full = |fault: &Fault| {
         matches!(
             fault,
-            Fault::Disk(DiskFault::DiskFull { .. }) | Fault::Operator(OperatorAct::AlarmNospace)
+            Fault::Disk(DiskFault::DiskFull { .. }) | Fault::Operator(OperatorAction::AlarmNospace)
         )
     };
     let quota = plan.faults.iter().any(|planned| is_full(&planned.fault));
-    let corrupt = plan.faults.iter().any(|it| it.fault == OperatorAct::AlarmCorrupt.into());
+    let corrupt = plan.faults.iter().any(|it| it.fault == OperatorAction::AlarmCorrupt.into());
     let replaced = plan.replaces_members();
     let election_timeout_ms = plan.cluster.election_ms;
     let defaults = ClusterSettings::default();
@@ -325,9 +330,13 @@ fn simulate(
 }
 
 /// Writes the result to the parent as one line of JSON.
-fn send_result(answer: &Answer) -> std::io::Result<()> {
+fn send_result(answer: &ChildResult) -> std::io::Result<()> {
     let line = serde_json::to_string(answer)?;
     let mut out = std::io::stdout().lock();
     writeln!(out, "{line}")?;
     out.flush()
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::ChildResult as Answer;

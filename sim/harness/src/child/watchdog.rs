@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use super::Answer;
+use super::ChildResult;
 use super::send_result;
 use crate::error::{EXIT_HARNESS, HarnessError};
 
@@ -102,7 +102,7 @@ impl Watchdog {
             };
             let trace = trace.recent().iter().map(ToString::to_string).collect();
             // The write fails if the parent has already exited.
-            let _ = send_result(&Answer::Harness { reason: error.to_string(), trace });
+            let _ = send_result(&ChildResult::Harness { reason: error.to_string(), trace });
             std::process::exit(i32::from(EXIT_HARNESS));
         });
         watchdog

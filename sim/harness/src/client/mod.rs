@@ -7,43 +7,43 @@
 //! definite failures. As in Jepsen, an unknown outcome retires the logical process, and the client continues under a
 //! new process id.
 
-mod ask;
+mod admin;
 mod connection;
-#[cfg(madsim)]
-mod forms;
 mod from_wire;
+#[cfg(madsim)]
+mod invalid_arguments;
 mod lease;
-mod pieces;
+#[cfg(madsim)]
+mod malformed;
+#[cfg(madsim)]
+mod other_protocols;
+mod range_stream;
 #[cfg(madsim)]
 mod raw;
 #[cfg(test)]
 mod tests;
 mod to_wire;
 #[cfg(madsim)]
-mod unfit;
-#[cfg(madsim)]
-mod unusual;
+mod unrecorded;
 mod watch;
-mod watching;
-#[cfg(madsim)]
-mod wrong;
+mod watch_progress;
 
 pub use connection::notices_silence_ns;
 #[cfg(madsim)]
-pub use forms::{Form, REFLECTION};
+pub use invalid_arguments::{Refusal, WRONG};
 #[cfg(madsim)]
-pub use unfit::{UNBUILT, UNFIT, Unfit};
-pub use watch::{Act, Listen, TimedAct};
-pub use watching::{Heard, WatchOver};
+pub use malformed::{MalformedRequest, UNBUILT, UNFIT};
 #[cfg(madsim)]
-pub use wrong::{Refusal, WRONG};
+pub use other_protocols::{Form, REFLECTION};
+pub use watch::{Act, TimedAct, WatchSession};
+pub use watch_progress::{WatchOver, WatcherProgress};
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use mettle_api::etcdserverpb::kv_client::KvClient;
-use mettle_checker::history::{ErrorAnswer, Outcome, Request, Response};
+use mettle_checker::history::{Outcome, Request, Response, RpcError};
 use mettle_platform::transport::{Channel, Dial, never_sent};
 use mettle_platform::{Clock, Net, timeout};
 use tonic::Status;
@@ -52,11 +52,11 @@ use crate::host::{CLIENT_PORT, ClientNumber, HTTP_PORT, Host};
 use crate::member::Member;
 use crate::recorder::{CallResult, Count, Recorder};
 use crate::trace::{Kind, Trace};
-use crate::traffic::Patience;
+use crate::traffic::CallTimeout;
 
 /// The environment that a client runs in.
 #[derive(Clone)]
-pub struct Place {
+pub struct ClientEnv {
     /// The client's sockets.
     pub net: Arc<dyn Net>,
     /// The client's own clock, used for deadlines and sleeps.
@@ -73,7 +73,7 @@ pub struct Place {
 
 /// One sequential logical process on a client host, with that host's channel to each member.
 pub struct Client {
-    place: Place,
+    place: ClientEnv,
     number: ClientNumber,
     recorder: Recorder,
     process: u64,
@@ -84,7 +84,7 @@ pub struct Client {
 
 impl Client {
     /// Creates client `number`, on host `Host::Client(number)`, for a cluster of size `members`.
-    pub fn new(place: Place, number: ClientNumber, members: u32, recorder: Recorder) -> Client {
+    pub fn new(place: ClientEnv, number: ClientNumber, members: u32, recorder: Recorder) -> Client {
         let settings = connection::settings(place.election_ms);
         let to_each = |port| -> Vec<Channel> {
             let addrs =
@@ -137,7 +137,7 @@ impl Client {
 
     /// Sends `request` to `member` once, records it in the history and returns the outcome.
     pub async fn call(&mut self, member: Member, request: Request, deadline_ns: u64) -> Called {
-        self.call_for(member, request, Patience::of(deadline_ns)).await
+        self.call_for(member, request, CallTimeout::of(deadline_ns)).await
     }
 
     /// Like [`Client::call`], but may abandon the call in flight as `patience` specifies. An abandoned call has an
@@ -146,7 +146,7 @@ impl Client {
         &mut self,
         member: Member,
         request: Request,
-        patience: Patience,
+        patience: CallTimeout,
     ) -> Called {
         let op = request.op().name();
         let id = self.recorder.called(self.process, member, self.now_ns(), request.clone());
@@ -199,9 +199,9 @@ impl Client {
         let values = self.recorder.values();
         let mut kv = KvClient::new(self.channel(member)).max_decoding_message_size(usize::MAX);
         Ok(match request {
-            Request::Range(range) if in_pieces && pieces::may_be(range) => {
+            Request::Range(range) if in_pieces && range_stream::may_be(range) => {
                 let asked = to_wire::range(range);
-                let reading = Box::pin(pieces::read(&mut kv, &asked, deadline));
+                let reading = Box::pin(range_stream::read(&mut kv, &asked, deadline));
                 let late = |_| Err(Status::deadline_exceeded("the RangeStream call timed out"));
                 let read = timeout(&*self.place.clock, deadline, reading).await;
                 let (answer, dial) = read.unwrap_or_else(late)?;
@@ -293,6 +293,17 @@ fn timed<T>(message: T, deadline: Duration) -> tonic::Request<T> {
     request
 }
 
-fn error_answer(status: &Status) -> ErrorAnswer {
-    ErrorAnswer { code: format!("{:?}", status.code()), message: status.message().to_owned() }
+fn error_answer(status: &Status) -> RpcError {
+    RpcError { code: format!("{:?}", status.code()), message: status.message().to_owned() }
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::ClientEnv as Place;
+#[cfg(madsim)]
+#[doc(hidden)]
+pub use self::MalformedRequest as Unfit;
+#[doc(hidden)]
+pub use self::WatchSession as Listen;
+#[doc(hidden)]
+pub use self::WatcherProgress as Heard;

@@ -8,7 +8,7 @@ use mettle_checker::history::{
     WatchResponse,
 };
 
-use super::watching::{Heard, StreamWatchers, WatchOver};
+use super::watch_progress::{StreamWatchers, WatchOver, WatcherProgress};
 use super::*;
 use crate::recorder::Values;
 
@@ -134,7 +134,7 @@ fn response(created: bool, revision: i64, events: &[i64]) -> WatchResponse {
 
 #[test]
 fn events_and_progress_notifications_advance_a_watcher() {
-    let mut heard = Heard::default();
+    let mut heard = WatcherProgress::default();
     heard.on_response(&response(true, 9, &[]));
     assert_eq!(
         (heard.created, heard.revision),
@@ -157,7 +157,7 @@ fn events_and_progress_notifications_advance_a_watcher() {
 
 #[test]
 fn a_cancel_response_does_not_advance_the_revision() {
-    let mut heard = Heard { revision: 5, ..Heard::default() };
+    let mut heard = WatcherProgress { revision: 5, ..WatcherProgress::default() };
     let mut canceled = response(false, 20, &[]);
     (canceled.canceled, canceled.compact_revision) = (true, 11);
     heard.on_response(&canceled);
@@ -230,7 +230,7 @@ fn a_cancel_is_answered_before_later_requests() {
 
 #[test]
 fn a_fragment_leaves_its_last_revision_incomplete() {
-    let mut heard = Heard::default();
+    let mut heard = WatcherProgress::default();
     let mut part = response(false, 9, &[7, 8]);
     part.fragment = true;
     heard.on_response(&part);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::watch_client::WatchClient;
 use mettle_checker::history::{
-    ErrorAnswer, Request, StreamRef, WatchCancelRequest, WatchCreateRequest,
+    Request, RpcError, StreamRef, WatchCancelRequest, WatchCreateRequest,
 };
 use mettle_platform::timeout;
 use mettle_scenarios::checks;
@@ -14,14 +14,14 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 use tonic::metadata::MetadataValue;
 
-use super::watching::{Heard, StreamWatchers, WatchOver};
+use super::watch_progress::{StreamWatchers, WatchOver, WatcherProgress};
 use super::{Client, error_answer, from_wire, to_wire};
 use crate::member::Member;
 use crate::recorder::{Breach, Count, WatchStream};
 
 /// The parameters of one watch stream.
 #[derive(Clone, Debug)]
-pub struct Listen {
+pub struct WatchSession {
     /// The member to connect to.
     pub member: Member,
     /// The watchers to create immediately. The client sets their `stream` field.
@@ -69,8 +69,13 @@ pub enum Act {
 impl Client {
     /// Watches until `until_ns`, until the stream breaks, or until every watcher has ended. Calls `heard` after each
     /// response. Returns each watcher's progress, in request order.
-    pub async fn listen(&mut self, listen: Listen, mut heard: impl FnMut(&[Heard])) -> Vec<Heard> {
-        let Listen { member, requests, acts, until_ns, cancel, needs_leader, deadline_ns } = listen;
+    pub async fn listen(
+        &mut self,
+        listen: WatchSession,
+        mut heard: impl FnMut(&[WatcherProgress]),
+    ) -> Vec<WatcherProgress> {
+        let WatchSession { member, requests, acts, until_ns, cancel, needs_leader, deadline_ns } =
+            listen;
         let (asks, asked) = mpsc::channel(REQUEST_QUEUE_LEN);
         let watching = StreamWatchers::default();
         let mut line = OpenStream {
@@ -118,8 +123,8 @@ impl Client {
 }
 
 /// Builds the error to record when a stream ends unexpectedly without a gRPC error status.
-fn ended(code: &str, message: &str) -> ErrorAnswer {
-    ErrorAnswer { code: code.to_owned(), message: message.to_owned() }
+fn ended(code: &str, message: &str) -> RpcError {
+    RpcError { code: code.to_owned(), message: message.to_owned() }
 }
 
 /// The error with which etcd ends `hasleader` streams when there is no leader.
@@ -149,7 +154,7 @@ enum Step {
     /// A response arrived and ended the last watcher.
     LastOver,
     /// The stream ended, possibly with an error.
-    Over(Option<ErrorAnswer>),
+    Over(Option<RpcError>),
     /// The wait timed out.
     Time,
 }
@@ -229,7 +234,7 @@ impl OpenStream<'_> {
         }
     }
 
-    fn over(self, error: Option<ErrorAnswer>) -> Vec<Heard> {
+    fn over(self, error: Option<RpcError>) -> Vec<WatcherProgress> {
         let lacks_leader = error.as_ref().is_some_and(|error| error.message == NO_LEADER);
         if !self.needs_leader {
             self.client.recorder.looked(checks::NO_LEADER_UNASKED);
@@ -250,7 +255,7 @@ impl OpenStream<'_> {
         &self,
         asked: mpsc::Receiver<pb::WatchRequest>,
         limit: Duration,
-    ) -> Result<Streaming<pb::WatchResponse>, Option<ErrorAnswer>> {
+    ) -> Result<Streaming<pb::WatchResponse>, Option<RpcError>> {
         let channel = self.client.channel(self.member);
         let mut client = WatchClient::new(channel).max_decoding_message_size(usize::MAX);
         let mut requests = tonic::Request::new(ReceiverStream::new(asked));

@@ -12,9 +12,9 @@
 //!
 //! A paused member is resumed before it is killed. Otherwise its tasks would be dropped in the caller's context.
 
-mod cause;
 mod condition;
-mod strikes;
+mod exit_cause;
+mod process_faults;
 mod supervisor;
 
 pub use condition::Condition;
@@ -36,7 +36,7 @@ use crate::environment::Environment;
 use crate::member::Member;
 use crate::observe::Observer;
 use crate::stream::{FaultId, Streams};
-use crate::system::{CommandLine, Seat, System};
+use crate::system::{CommandLine, MemberSpec, System};
 use crate::trace::Kind;
 use supervisor::Event;
 
@@ -79,14 +79,14 @@ struct MemberProcess {
     /// The boot number of the process that received a stop request.
     stopping_boot: Option<u64>,
     /// The configuration for the next boot.
-    seat: Seat,
+    seat: MemberSpec,
     /// The fault that is removing this member from the cluster, which makes an exit expected.
     retired_by: Option<FaultId>,
 }
 
 /// The arguments of one boot.
 struct BootArgs {
-    seat: Seat,
+    seat: MemberSpec,
     platform: Platform,
     stop: oneshot::Receiver<()>,
 }
@@ -111,7 +111,7 @@ impl Cluster {
         }));
         for number in Member::all(plan.members) {
             let (plan, life) = (plan.clone(), 0);
-            let seat = Seat {
+            let seat = MemberSpec {
                 member: number,
                 plan,
                 joins: false,
@@ -136,7 +136,7 @@ impl Cluster {
         cluster
     }
 
-    fn make(&self, system: Arc<dyn System>, seat: Seat) -> MemberProcess {
+    fn make(&self, system: Arc<dyn System>, seat: MemberSpec) -> MemberProcess {
         let next: Arc<Mutex<Option<BootArgs>>> = Arc::default();
         let (slot, events, number) = (next.clone(), self.0.events.clone(), seat.member);
         let environment = self.0.environment.clone();
@@ -201,7 +201,7 @@ impl Cluster {
         let platform = self.0.environment.boot(number);
         let (stop, stop_requested) = oneshot::channel();
         member.stop = Some(stop);
-        let seat = Seat { life: member.life, ..member.seat.clone() };
+        let seat = MemberSpec { life: member.life, ..member.seat.clone() };
         *member.next.lock().expect("no holder panics") =
             Some(BootArgs { seat, platform, stop: stop_requested });
         self.note(number, format_args!("starts (life {})", member.life));
@@ -246,7 +246,7 @@ impl Cluster {
         self.reseat(number, |seat| seat.command_line = Some(flags));
     }
 
-    fn reseat(&self, number: Member, change: impl FnOnce(&mut Seat)) {
+    fn reseat(&self, number: Member, change: impl FnOnce(&mut MemberSpec)) {
         change(&mut self.members().get_mut(&number).expect("a member of the plan").seat);
     }
 

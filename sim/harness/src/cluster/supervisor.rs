@@ -5,7 +5,7 @@ use std::time::Duration;
 use mettle_reports::timeline::Stop;
 use tokio::sync::mpsc;
 
-use super::cause::DiskImpact;
+use super::exit_cause::DiskImpact;
 use super::{Cluster, Condition, STARTS_PER_MINUTE_MAX};
 use crate::disk::FileClass;
 use crate::member::Member;

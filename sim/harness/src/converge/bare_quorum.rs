@@ -21,7 +21,7 @@ impl Script for BareQuorum {
         client: &mut Client,
         _: &mut Stream,
     ) -> Result<(), String> {
-        let Some(core) = Core::raise(attempt.run) else { return Ok(()) };
+        let Some(core) = MinimalQuorum::raise(attempt.run) else { return Ok(()) };
         let progress = core.progress(attempt.run, client).await;
         core.release(attempt.run);
         progress
@@ -30,16 +30,16 @@ impl Script for BareQuorum {
 
 /// A minimal quorum of running members, with the frozen members and the time at which they were frozen.
 #[derive(Clone, Debug)]
-pub struct Core {
+pub struct MinimalQuorum {
     members: Vec<Member>,
     rest: Vec<Member>,
     from_ns: u64,
 }
 
-impl Core {
+impl MinimalQuorum {
     /// Picks a random quorum of members with intact disks, starts them, and freezes the others. Returns `None` if a
     /// quorum needs every member, or if too few disks are intact.
-    pub fn raise(run: &RunContext) -> Option<Core> {
+    pub fn raise(run: &RunContext) -> Option<MinimalQuorum> {
         let refused = run.cluster.refused();
         let is_whole = |member: &Member| !refused.contains(member) && run.atlas.is_whole(*member);
         let whole: Vec<Member> = Member::all(run.plan.members).filter(is_whole).collect();
@@ -54,7 +54,7 @@ impl Core {
             run.cluster.raise(*member);
         }
         let from_ns = run.environment.now_ns();
-        Some(Core { members, rest, from_ns })
+        Some(MinimalQuorum { members, rest, from_ns })
     }
 
     /// Writes through each member of the quorum. The error describes the write that did not succeed in time.

@@ -21,23 +21,23 @@
 //! Different hashes at the same compact revision are a violation. Anything else that is missing at the deadline is a
 //! failure to converge.
 
-#[cfg(madsim)]
-mod at_rest;
 mod bare_quorum;
 #[cfg(madsim)]
 mod directed;
-mod given_up;
+mod down_members;
+mod final_status;
 mod hashes;
+#[cfg(madsim)]
+mod idle_checks;
 mod leases;
 mod maintenance_calls;
-mod notices;
 mod reads;
 mod script;
-mod upkeep;
+mod watch_progress;
 
-pub use bare_quorum::Core;
+pub use bare_quorum::MinimalQuorum;
 #[cfg(madsim)]
-pub use directed::Alone;
+pub use directed::Isolation;
 
 use mettle_api::etcdserverpb::Member as Listed;
 use mettle_api::health::health_check_response::ServingStatus;
@@ -109,10 +109,10 @@ async fn run_steps(run: &RunContext, mut client: Client) -> Convergence {
         return Convergence::Missed { reason };
     }
     let quiet_ns = run.environment.now_ns();
-    let due = notices::due(&members, run.has_early_notices());
-    let listening = notices::listen(&client, due, revision, QUIESCED_NS);
+    let due = watch_progress::due(&members, run.has_early_notices());
+    let listening = watch_progress::listen(&client, due, revision, QUIESCED_NS);
     #[cfg(madsim)]
-    at_rest::look(run, &members, listening).await;
+    idle_checks::look(run, &members, listening).await;
     #[cfg(not(madsim))]
     listening.await;
     for member in &members {
@@ -175,7 +175,7 @@ impl Attempt<'_> {
     /// Returns the members that must converge: all except those that are allowed to stay down. A member that the
     /// supervisor stopped restarting during a fault is started again, and is included.
     fn members(&self) -> Vec<Member> {
-        let gone = given_up::allowed_to_stay_down(self.run);
+        let gone = down_members::allowed_to_stay_down(self.run);
         Member::all(self.run.plan.members).filter(|member| !gone.contains(member)).collect()
     }
 
@@ -267,3 +267,10 @@ impl Attempt<'_> {
         }
     }
 }
+
+// Earlier names.
+#[cfg(madsim)]
+#[doc(hidden)]
+pub use self::Isolation as Alone;
+#[doc(hidden)]
+pub use self::MinimalQuorum as Core;

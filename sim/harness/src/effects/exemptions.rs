@@ -1,7 +1,7 @@
 //! Maps each fault to the exemptions from the availability checks that it causes.
 
 use mettle_checker::service::{Cause, Exemption, Impact, Scope};
-use mettle_scenarios::fault::{Between, Fault, Hinders, NetworkFault, OperatorAct, Reset};
+use mettle_scenarios::fault::{Between, Fault, FaultImpact, NetworkFault, OperatorAction, Reset};
 use mettle_scenarios::plan::PlannedFault;
 
 use crate::member::Member;
@@ -32,21 +32,23 @@ fn scopes(fault: &Fault, target: &ResolvedTarget) -> Vec<(Scope, Impact)> {
     let across = Scope::links(group.clone(), rest);
     let clients = (Scope::Clients(group.clone()), Outage);
     match fault.kind().hinders {
-        Hinders::Nothing => Vec::new(),
-        Hinders::Group => vec![(Scope::Members(group), Outage)],
-        Hinders::GroupSlowed if matches!(fault, Fault::Operator(OperatorAct::MoveLeader)) => {
+        FaultImpact::Nothing => Vec::new(),
+        FaultImpact::Group => vec![(Scope::Members(group), Outage)],
+        FaultImpact::GroupSlowed
+            if matches!(fault, Fault::Operator(OperatorAction::MoveLeader)) =>
+        {
             vec![(Scope::Members(group), Transfer)]
         }
-        Hinders::GroupSlowed => vec![(Scope::Members(group), Slowdown)],
-        Hinders::EachInTurn => {
+        FaultImpact::GroupSlowed => vec![(Scope::Members(group), Slowdown)],
+        FaultImpact::EachInTurn => {
             group.into_iter().map(|it| (Scope::Members(vec![it]), Transfer)).collect()
         }
-        Hinders::Everybody => vec![(Scope::Members(all), Outage)],
-        Hinders::EverybodySlowed => vec![(Scope::Members(all), Slowdown)],
-        Hinders::Across => vec![(across, Outage)],
-        Hinders::AcrossSlowed => vec![(across, Slowdown)],
-        hinders @ (Hinders::Links | Hinders::LinksSlowed) => {
-            let impact = if hinders == Hinders::Links { Outage } else { Slowdown };
+        FaultImpact::Everybody => vec![(Scope::Members(all), Outage)],
+        FaultImpact::EverybodySlowed => vec![(Scope::Members(all), Slowdown)],
+        FaultImpact::Across => vec![(across, Outage)],
+        FaultImpact::AcrossSlowed => vec![(across, Slowdown)],
+        hinders @ (FaultImpact::Links | FaultImpact::LinksSlowed) => {
+            let impact = if hinders == FaultImpact::Links { Outage } else { Slowdown };
             // All links of the group, including those between its members.
             let around = (Scope::links(group, all), impact);
             let Fault::Link(fault) = fault else { return vec![around] };
@@ -57,15 +59,15 @@ fn scopes(fault: &Fault, target: &ResolvedTarget) -> Vec<(Scope, Impact)> {
                 Between::All => vec![around, clients],
             }
         }
-        Hinders::Connections => {
+        FaultImpact::Connections => {
             let is_noticed =
                 matches!(fault, Fault::Network(NetworkFault::Reset { how: Reset::Both }));
             let peers = (across, if is_noticed { Impact::Reset } else { Outage });
             if target.link { vec![peers] } else { vec![peers, clients] }
         }
-        Hinders::Clients => vec![clients],
-        Hinders::Streams => vec![(Scope::Streams(group), Outage)],
-        Hinders::Calls => vec![(Scope::Calls(group), Outage)],
-        Hinders::AllCalls => vec![(Scope::Calls(all), Outage)],
+        FaultImpact::Clients => vec![clients],
+        FaultImpact::Streams => vec![(Scope::Streams(group), Outage)],
+        FaultImpact::Calls => vec![(Scope::Calls(group), Outage)],
+        FaultImpact::AllCalls => vec![(Scope::Calls(all), Outage)],
     }
 }

@@ -4,10 +4,10 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use mettle_platform::real::{self, Files, Outward, Trust};
+use mettle_platform::real::{self, ExternalNet, Files, Trust};
 use mettle_platform::{BoxFuture, Listener, Net, Stream};
 
-use crate::client::Place;
+use crate::client::ClientEnv;
 use crate::error::HarnessError;
 use crate::host::Host;
 use crate::machine::{Address, Endpoints};
@@ -16,27 +16,26 @@ use crate::trace::Trace;
 /// etcd's default election timeout. Clients derive their keep-alive interval from it.
 const ELECTION_MS: u64 = 1_000;
 
-pub(super) fn place(cluster: &Endpoints, trace: Trace) -> Result<Place, HarnessError> {
+pub(super) fn place(cluster: &Endpoints, trace: Trace) -> Result<ClientEnv, HarnessError> {
     let shown = cluster.identity.clone().map(|(certificate, key)| Files { certificate, key });
     let trust =
         Trust { authority: cluster.cacert.clone(), believes_anybody: cluster.skip_verify, shown };
     let dialer = |address: &Address| {
-        Outward::new(&address.host, address.port, address.is_tls.then_some(&trust), "h2").map_err(
-            |cause| {
+        ExternalNet::new(&address.host, address.port, address.is_tls.then_some(&trust), "h2")
+            .map_err(|cause| {
                 let remedy = "check --cacert, --cert and --key".to_owned();
                 HarnessError::Endpoints { reason: format!("{address}: {cause}"), remedy }
-            },
-        )
+            })
     };
     let net = Arc::new(Dialers(cluster.addresses.iter().map(dialer).collect::<Result<_, _>>()?));
     let clock = real::clock();
     let (own, start) = (clock.clone(), clock.now());
     let now_ns = Arc::new(move || own.now().duration_since(start).as_nanos() as u64);
-    Ok(Place { net, clock, now_ns, trace, election_ms: ELECTION_MS, is_http_apart: false })
+    Ok(ClientEnv { net, clock, now_ns, trace, election_ms: ELECTION_MS, is_http_apart: false })
 }
 
 /// One dialer per endpoint.
-struct Dialers(Vec<Outward>);
+struct Dialers(Vec<ExternalNet>);
 
 impl Net for Dialers {
     fn listen(&self, _: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {

@@ -23,7 +23,7 @@ use mettle_scenarios::Plan;
 use mettle_scenarios::time::{MILLISECOND, SECOND};
 use signal_hook::consts::SIGTERM;
 
-use crate::client::{Client, Heard, Listen, Place, WatchOver};
+use crate::client::{Client, ClientEnv, WatchOver, WatchSession, WatcherProgress};
 use crate::error::HarnessError;
 use crate::host::ClientNumber;
 use crate::machine::Endpoints;
@@ -44,7 +44,7 @@ const WATCH_NS: u64 = 5 * SECOND;
 /// State shared by the tasks of a run.
 struct Shared {
     plan: Plan,
-    place: Place,
+    place: ClientEnv,
     recorder: Recorder,
     endpoints: u32,
     /// The key prefix of this run. Ends with `/`.
@@ -244,7 +244,7 @@ impl Shared {
                 start_revision,
                 ..WatchCreateRequest::default()
             };
-            let listen = Listen {
+            let listen = WatchSession {
                 member,
                 requests: vec![request],
                 acts: Vec::new(),
@@ -253,7 +253,7 @@ impl Shared {
                 needs_leader: false,
                 deadline_ns: self.plan.traffic.deadline_ns,
             };
-            let delivered = |heard: &[Heard]| {
+            let delivered = |heard: &[WatcherProgress]| {
                 self.delivered.fetch_max(heard[0].revision, Ordering::Relaxed);
             };
             let heard = client.listen(listen, delivered).await[0];

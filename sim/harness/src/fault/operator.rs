@@ -4,27 +4,27 @@
 mod alarm;
 mod backup;
 #[cfg(madsim)]
+mod change_visibility;
+#[cfg(madsim)]
+mod concurrent_changes;
+#[cfg(madsim)]
 mod downgrade;
 #[cfg(madsim)]
-mod farewell;
+mod missed_removal;
 #[cfg(madsim)]
-mod listed;
+mod promotion;
 #[cfg(madsim)]
 mod relocate;
 #[cfg(madsim)]
 mod replace;
 #[cfg(madsim)]
 mod restore;
-#[cfg(madsim)]
-mod two_operators;
-#[cfg(madsim)]
-mod vote;
 
 use mettle_api::etcdserverpb::AlarmType;
 use mettle_checker::history::{CompactRequest, Request};
 #[cfg(madsim)]
 use mettle_scenarios::fault::Fault;
-use mettle_scenarios::fault::OperatorAct;
+use mettle_scenarios::fault::OperatorAction;
 use mettle_scenarios::plan::PlannedFault;
 use tonic::Status;
 
@@ -42,8 +42,8 @@ const SECOND_NS: u64 = 1_000_000_000;
 #[cfg(madsim)]
 pub(super) fn objection(run: &RunContext, planned: &PlannedFault) -> Option<&'static str> {
     match planned.fault {
-        Fault::Operator(OperatorAct::MoveMember) => relocate::objection(run),
-        Fault::Operator(OperatorAct::Downgrade) => downgrade::objection(run, planned),
+        Fault::Operator(OperatorAction::MoveMember) => relocate::objection(run),
+        Fault::Operator(OperatorAction::Downgrade) => downgrade::objection(run, planned),
         _ => None,
     }
 }
@@ -53,38 +53,38 @@ pub(super) async fn run(
     run: &RunContext,
     planned: &PlannedFault,
     resolved: &ResolvedTarget,
-    act: OperatorAct,
+    act: OperatorAction,
 ) {
-    if act == OperatorAct::Compact && run.plan.cluster.retention_s > 0 {
+    if act == OperatorAction::Compact && run.plan.cluster.retention_s > 0 {
         return skip(run, planned, "the cluster compacts by itself, and is judged by that");
     }
     let span = run.fault_begins(planned, resolved);
     let mut to_restore = None;
     let mut operator = Operator { run, client: run.client_beside(ClientNumber::OPERATOR) };
     let is_done = match act {
-        OperatorAct::MoveLeader => operator.move_leader(planned, resolved).await.is_ok(),
-        OperatorAct::Defragment => operator.defragment(resolved).await,
-        OperatorAct::AlarmNospace => operator.alarm(AlarmType::Nospace, planned, resolved).await,
-        OperatorAct::AlarmCorrupt => operator.alarm(AlarmType::Corrupt, planned, resolved).await,
-        OperatorAct::Compact => operator.compact(resolved.group[0]).await,
-        OperatorAct::SnapshotSave => operator.save(resolved.group[0]).await.is_some(),
-        OperatorAct::SnapshotRestore => {
+        OperatorAction::MoveLeader => operator.move_leader(planned, resolved).await.is_ok(),
+        OperatorAction::Defragment => operator.defragment(resolved).await,
+        OperatorAction::AlarmNospace => operator.alarm(AlarmType::Nospace, planned, resolved).await,
+        OperatorAction::AlarmCorrupt => operator.alarm(AlarmType::Corrupt, planned, resolved).await,
+        OperatorAction::Compact => operator.compact(resolved.group[0]).await,
+        OperatorAction::SnapshotSave => operator.save(resolved.group[0]).await.is_some(),
+        OperatorAction::SnapshotRestore => {
             to_restore = operator.save(resolved.group[0]).await;
             false
         }
         #[cfg(madsim)]
-        OperatorAct::ReplaceMember => operator.replace(planned, resolved.group[0]).await,
+        OperatorAction::ReplaceMember => operator.replace(planned, resolved.group[0]).await,
         #[cfg(madsim)]
-        OperatorAct::RetireMember => operator.retire(planned, resolved.group[0]).await,
+        OperatorAction::RetireMember => operator.retire(planned, resolved.group[0]).await,
         #[cfg(madsim)]
-        OperatorAct::MoveMember => operator.relocate(planned, resolved.group[0]).await,
+        OperatorAction::MoveMember => operator.relocate(planned, resolved.group[0]).await,
         #[cfg(madsim)]
-        OperatorAct::Downgrade => operator.downgrade(planned, &resolved.group).await,
+        OperatorAction::Downgrade => operator.downgrade(planned, &resolved.group).await,
         #[cfg(not(madsim))]
-        OperatorAct::ReplaceMember
-        | OperatorAct::RetireMember
-        | OperatorAct::MoveMember
-        | OperatorAct::Downgrade => {
+        OperatorAction::ReplaceMember
+        | OperatorAction::RetireMember
+        | OperatorAction::MoveMember
+        | OperatorAction::Downgrade => {
             unreachable!("`can_do` rejects this action for real processes")
         }
     };

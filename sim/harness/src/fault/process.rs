@@ -1,6 +1,6 @@
 //! Process and machine faults: kill, graceful stop, pause, CPU throttling, crash loop and power loss.
 
-mod lives;
+mod lifecycle;
 #[cfg(madsim)]
 mod loss;
 #[cfg(madsim)]
@@ -47,13 +47,13 @@ pub(super) async fn run(
             power::power_loss(run, planned, resolved, Loss::of_names()).await;
         }
         ProcessFault::CrashLoop { up_ns, down_ns } => {
-            let times = lives::Loop { up_ns: *up_ns, down_ns: *down_ns };
-            lives::crash_loop(run, planned, resolved, times).await;
+            let times = lifecycle::Loop { up_ns: *up_ns, down_ns: *down_ns };
+            lifecycle::crash_loop(run, planned, resolved, times).await;
         }
-        ProcessFault::Stop => lives::stop(run, planned, resolved).await,
+        ProcessFault::Stop => lifecycle::stop(run, planned, resolved).await,
         ProcessFault::SlowCpu { share_permille, period_ns } => {
-            let quota = lives::Quota { share_permille: *share_permille, period_ns: *period_ns };
-            lives::slow_cpu(run, planned, resolved, quota).await;
+            let quota = lifecycle::Quota { share_permille: *share_permille, period_ns: *period_ns };
+            lifecycle::slow_cpu(run, planned, resolved, quota).await;
         }
         ProcessFault::Pause => freeze(run, planned, resolved, Cluster::pause).await,
         #[cfg(madsim)]

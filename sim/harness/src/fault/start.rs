@@ -4,7 +4,7 @@ use mettle_scenarios::fault::{Group, Start};
 use mettle_scenarios::plan::PlannedFault;
 use tokio::sync::oneshot;
 
-use crate::observe::Happening;
+use crate::observe::RunEvent;
 use crate::run_context::RunContext;
 
 /// Maximum time that a fault which targets the leader waits for an election (ns).
@@ -29,8 +29,8 @@ pub(crate) async fn begin(run: &RunContext, planned: PlannedFault) -> Option<Pla
 async fn waited(run: &RunContext, planned: &PlannedFault, start: &Start) -> Option<()> {
     let Start { follows, after, delay_ns, until_ns } = start;
     let before = follows.map(|id| match after {
-        Some(_) => Happening::Began(id),
-        None => Happening::Ended(id),
+        Some(_) => RunEvent::Began(id),
+        None => RunEvent::Ended(id),
     });
     match before {
         // Register the wait immediately, because the previous step may start at once.
@@ -38,7 +38,7 @@ async fn waited(run: &RunContext, planned: &PlannedFault, start: &Start) -> Opti
         None => run.sleep_until(planned.at_ns).await,
     }
     if let Some(trigger) = after {
-        let happens = run.observer.wait_for(Happening::Trigger(trigger.clone()));
+        let happens = run.observer.wait_for(RunEvent::Trigger(trigger.clone()));
         notified(run, happens, *until_ns).await?;
     }
     if *delay_ns > 0 {
@@ -67,7 +67,7 @@ async fn with_leader(run: &RunContext, planned: PlannedFault) -> PlannedFault {
     if !aimed || leads(run) {
         return planned;
     }
-    let elected = Happening::Trigger(mettle_scenarios::fault::Trigger::LeaderElected);
+    let elected = RunEvent::Trigger(mettle_scenarios::fault::Trigger::LeaderElected);
     let until_ns = run.environment.now_ns() + LEADER_TIMEOUT_NS;
     notified(run, run.observer.wait_for(elected), until_ns).await;
     PlannedFault { at_ns: run.environment.now_ns(), ..planned }

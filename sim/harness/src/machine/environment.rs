@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use mettle_server::platform::{BoxFuture, Clock, Entropy, Listener, Net, Platform, Stream, real};
 
-use super::doors::{self, MemberAddresses};
 use super::links::Links;
+use super::ports::{self, MemberAddresses};
 use super::relay::Relay;
 use crate::clock::Now;
 use crate::disk::{DiskConfig, DiskHandle};
@@ -60,7 +60,7 @@ impl Environment {
         let now = Now::new(move || clock.now().duration_since(start).as_nanos() as u64);
         let (mut all, mut proxies) = (BTreeMap::new(), Vec::new());
         for member in Member::all(members) {
-            let (doors, proxy) = doors::find(member)?;
+            let (doors, proxy) = ports::find(member)?;
             all.insert(member, doors);
             proxies.push((member, proxy));
         }

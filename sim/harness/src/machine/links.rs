@@ -11,7 +11,7 @@ use tokio::sync::{oneshot, watch};
 use crate::clock::Now;
 use crate::host::Host;
 use crate::net::{LinkFault, NetEffect, Reset};
-use crate::stream::{Dice, FaultId, Latency, Streams};
+use crate::stream::{FaultId, Latency, Streams, TimeKeyedRng};
 
 /// Delay added for a lost segment: Linux's minimum retransmission timeout (ns).
 const RETRANSMITTED_NS: u64 = 200_000_000;
@@ -35,7 +35,7 @@ struct State {
     /// The open connections, each with its two hosts and a channel that resets it.
     live: BTreeMap<u64, (Host, Host, oneshot::Sender<Reset>)>,
     next: u64,
-    dice: Dice,
+    dice: TimeKeyedRng,
 }
 
 #[derive(Debug)]

@@ -14,8 +14,8 @@ use mettle_reports::timeline::Stop;
 use mettle_scenarios::Plan;
 use mettle_scenarios::settings::ClusterSettings;
 
+use super::cleanup;
 use super::environment::Environment;
-use super::farewell;
 use super::process::{Server, signal};
 use super::proxy;
 use crate::member::Member;
@@ -90,7 +90,7 @@ impl Cluster {
             members: Mutex::default(),
             exits: Mutex::default(),
         }));
-        farewell::prepare(cluster.clone(), cluster.0.server.data.clone())?;
+        cleanup::prepare(cluster.clone(), cluster.0.server.data.clone())?;
         for (member, listener) in proxies {
             proxy::spawn_proxy(environment, &cluster, member, listener)?;
             cluster.members().insert(member, MemberProcess::default());

@@ -8,45 +8,44 @@
 //! - `Observer` tracks the leader from `Status` responses.
 //!
 //! Members listen on loopback. Peer traffic goes through a proxy that cuts, delays and resets connections according to
-//! the plan, so no Linux capability is needed. [`can_do`] rejects the faults that only the simulator can inject.
+//! the plan, so no Linux capability is needed. [`supported_faults`] rejects the faults that only the simulator can inject.
 //!
 //! **Invariant:** no member outlives the run, because the kernel kills the members when the harness process exits.
 
 #[cfg(not(madsim))]
-mod caller;
-mod can_do;
-#[cfg(not(madsim))]
-mod doors;
+mod cleanup;
 #[cfg(not(madsim))]
 mod environment;
 #[cfg(not(madsim))]
-mod farewell;
+mod leader_poller;
 #[cfg(not(madsim))]
 mod links;
-#[cfg(not(madsim))]
-mod lookout;
 #[cfg(not(madsim))]
 mod members;
 mod orphans;
 #[cfg(not(madsim))]
+mod ports;
+#[cfg(not(madsim))]
 mod process;
 #[cfg(not(madsim))]
 mod proxy;
-#[cfg(not(madsim))]
-mod queued;
 mod real;
 #[cfg(not(madsim))]
 mod relay;
 #[cfg(not(madsim))]
+mod run_queue;
+#[cfg(not(madsim))]
+mod socket_owner;
+#[cfg(not(madsim))]
 mod stalls;
+mod supported_faults;
 
-pub use can_do::can_do;
 #[cfg(not(madsim))]
 pub use environment::{ClientPlatform, Environment};
 #[cfg(not(madsim))]
-pub use links::Links;
+pub use leader_poller::Observer;
 #[cfg(not(madsim))]
-pub use lookout::Observer;
+pub use links::Links;
 #[cfg(not(madsim))]
 pub use members::Cluster;
 pub use orphans::end_with_parent;
@@ -55,3 +54,4 @@ pub use process::Server;
 pub use real::{Address, Allowed, Endpoints, Real, Servers};
 #[cfg(not(madsim))]
 pub use stalls::Stalls;
+pub use supported_faults::can_do;

@@ -8,8 +8,8 @@ use std::process::{Child, Command, Stdio};
 
 use mettle_scenarios::settings::ClusterSettings;
 
-use super::doors::MemberAddresses;
 use super::orphans::end_with_parent;
+use super::ports::MemberAddresses;
 use crate::member::Member;
 
 /// The server binary and its data location.

@@ -5,10 +5,10 @@ use std::net::{SocketAddr, TcpListener};
 
 use tokio::net::TcpStream;
 
-use super::caller::caller;
 use super::environment::Environment;
 use super::members::Cluster;
 use super::relay::Relay;
+use super::socket_owner::caller;
 use crate::host::Host;
 use crate::member::Member;
 

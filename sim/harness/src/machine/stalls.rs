@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use mettle_checker::service::{Exemption, FaultSpan, Impact};
 
-use super::queued::Queued;
+use super::run_queue::Queued;
 use crate::clock::Now;
 
 /// Sleep between two samples.

@@ -4,10 +4,10 @@
 
 use twox_hash::XxHash3_128;
 
-#[cfg(madsim)]
-use super::idle::Tail;
 use super::promises::LogState;
 use super::raft::LastEntry;
+#[cfg(madsim)]
+use super::wal_seal::Tail;
 use crate::member::Member;
 use crate::system::{DurableLog, LogReader};
 
@@ -17,7 +17,7 @@ const PAGE: usize = 4096;
 pub type Segment<'a> = (u64, u32, &'a [u8]);
 
 /// Read access to the members' WALs on disk.
-pub trait Media {
+pub trait WalSource {
     /// Returns a nonzero number that changes whenever a member's durable WAL changes.
     fn log_version(&self, member: Member) -> u64;
 
@@ -89,7 +89,7 @@ impl File {
 /// Tracks one member's WAL.
 #[derive(Debug)]
 pub(super) struct Log {
-    /// The [`Media::log_version`] at the last read.
+    /// The [`WalSource::log_version`] at the last read.
     version: u64,
     reader: LogReader,
     pub(super) scan: Box<dyn DurableLog>,
@@ -105,7 +105,7 @@ impl Log {
     }
 
     /// Reads a member's WAL if it may have changed. Returns whether it had to be reread from the start.
-    pub(super) fn follow(&mut self, media: &dyn Media, member: Member) -> bool {
+    pub(super) fn follow(&mut self, media: &dyn WalSource, member: Member) -> bool {
         let version = media.log_version(member);
         let mut again = false;
         if version != self.version {

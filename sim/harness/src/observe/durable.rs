@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use mettle_scenarios::checks;
 use mettle_scenarios::checks::Cases;
 
-use super::disk_log::{EntryId, Log, Media};
-#[cfg(madsim)]
-use super::idle::Tail;
+use super::disk_log::{EntryId, Log, WalSource};
 use super::promises::{LogEnd, LogState, RecoverableLog};
 use super::raft::LastEntry;
+#[cfg(madsim)]
+use super::wal_seal::Tail;
 use crate::member::Member;
 use crate::system::LogReader;
 
@@ -63,7 +63,7 @@ impl Durable {
 
     /// Records that a fault is about to damage a member's disk. Its current contents still count as durable, since the
     /// server is not responsible for their loss.
-    pub(super) fn damage(&mut self, media: &dyn Media, member: Member, damage: Damage) {
+    pub(super) fn damage(&mut self, media: &dyn WalSource, member: Member, damage: Damage) {
         self.look(media);
         self.rejoining.remove(&member);
         match damage {
@@ -85,7 +85,12 @@ impl Durable {
     }
 
     /// Returns whether a member is a voter, has taken part in Raft with its current WAL, and holds entry `index` in it.
-    pub(super) fn has_caught_up(&mut self, media: &dyn Media, member: Member, index: u64) -> bool {
+    pub(super) fn has_caught_up(
+        &mut self,
+        media: &dyn WalSource,
+        member: Member,
+        index: u64,
+    ) -> bool {
         let Some(&(entry, _)) = self.committed.get(&index) else { return false };
         !self.rejoining.contains(&member)
             && !self.absent.contains(&member)
@@ -106,7 +111,7 @@ impl Durable {
 
     /// Records that a member takes part in Raft. If its WAL is new, peers now rely on it, so the lost WAL stops
     /// counting and every committed entry must be on a quorum without it.
-    pub(super) fn takes_part(&mut self, media: &dyn Media, member: Member) -> MaybeViolation {
+    pub(super) fn takes_part(&mut self, media: &dyn WalSource, member: Member) -> MaybeViolation {
         if !self.rejoining.remove(&member) || self.broken {
             return None;
         }
@@ -146,7 +151,7 @@ impl Durable {
     }
 
     /// Reads the newly durable bytes of all WALs.
-    pub(super) fn look(&mut self, media: &dyn Media) {
+    pub(super) fn look(&mut self, media: &dyn WalSource) {
         for (member, log) in &mut self.logs {
             self.needs_recheck |= log.follow(media, *member);
         }
@@ -155,7 +160,7 @@ impl Durable {
     /// Checks that an entry that a member reports as committed is durable on a quorum.
     pub(super) fn committed(
         &mut self,
-        media: &dyn Media,
+        media: &dyn WalSource,
         index: u64,
         entry: EntryId,
     ) -> MaybeViolation {
@@ -186,7 +191,7 @@ impl Durable {
     }
 
     /// Checks that every entry ever committed is still durable on a quorum.
-    pub(super) fn at_the_end(&mut self, media: &dyn Media) -> MaybeViolation {
+    pub(super) fn at_the_end(&mut self, media: &dyn WalSource) -> MaybeViolation {
         if self.broken {
             return None;
         }
@@ -197,32 +202,36 @@ impl Durable {
     }
 
     /// Returns a member's WAL after reading its newly durable bytes.
-    fn followed(&mut self, media: &dyn Media, member: Member) -> Option<&Log> {
+    fn followed(&mut self, media: &dyn WalSource, member: Member) -> Option<&Log> {
         let log = self.logs.get_mut(&member)?;
         self.needs_recheck |= log.follow(media, member);
         Some(log)
     }
 
     /// Returns the durable hard state and index range of a member's WAL, without a digest.
-    pub(super) fn log_of(&mut self, media: &dyn Media, member: Member) -> Option<LogState> {
+    pub(super) fn log_of(&mut self, media: &dyn WalSource, member: Member) -> Option<LogState> {
         self.followed(media, member).map(Log::end)
     }
 
     /// Returns the end of a member's WAL, unless its disk is unreliable.
     #[cfg(madsim)]
-    pub(super) fn tail(&mut self, media: &dyn Media, member: Member) -> Option<Tail> {
+    pub(super) fn tail(&mut self, media: &dyn WalSource, member: Member) -> Option<Tail> {
         let trusts = self.trusts(member);
         self.followed(media, member)?.tail().filter(|_| trusts)
     }
 
     /// Returns the last entry of a member's WAL, unless the WAL is empty or a fault has damaged the disk.
-    pub(super) fn last_entry(&mut self, media: &dyn Media, member: Member) -> Option<LastEntry> {
+    pub(super) fn last_entry(
+        &mut self,
+        media: &dyn WalSource,
+        member: Member,
+    ) -> Option<LastEntry> {
         let is_damaged = self.is_damaged(member);
         self.followed(media, member)?.last_entry().filter(|_| !is_damaged)
     }
 
     /// Returns the commit index that is durable in a member's WAL, unless it has none or a fault has damaged the disk.
-    pub(super) fn commit_of(&mut self, media: &dyn Media, member: Member) -> Option<u64> {
+    pub(super) fn commit_of(&mut self, media: &dyn WalSource, member: Member) -> Option<u64> {
         let is_damaged = self.is_damaged(member);
         let scan = &self.followed(media, member)?.scan;
         scan.commit().map(|commit| commit.max(scan.start())).filter(|_| !is_damaged)
@@ -257,7 +266,7 @@ impl Durable {
     /// Returns the index of the first entry that differs.
     pub(super) fn compare(
         &mut self,
-        media: &dyn Media,
+        media: &dyn WalSource,
         members: [Member; 2],
         end: LogEnd,
         from: u64,
@@ -295,7 +304,7 @@ impl Durable {
     }
 
     /// Returns what a member would recover from its WAL now, including bytes that are only in the page cache.
-    pub(super) fn readable(&self, media: &dyn Media, member: Member) -> Option<RecoverableLog> {
+    pub(super) fn readable(&self, media: &dyn WalSource, member: Member) -> Option<RecoverableLog> {
         self.logs.get(&member)?;
         let (mut log, mut is_damaged) = (Log::new(self.reader?), false);
         media.readable_log(member, &mut |segments| {
@@ -312,7 +321,7 @@ impl Durable {
     /// Checks that an entry that a member applied is durable on its own disk.
     pub(super) fn applied(
         &mut self,
-        media: &dyn Media,
+        media: &dyn WalSource,
         member: Member,
         index: u64,
     ) -> MaybeViolation {

@@ -1,6 +1,6 @@
 //! Implements the server's hook: identifies the reporting member and passes its events to the checks.
 
-mod answers;
+mod queries;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,14 +10,14 @@ use madsim::task::NodeId;
 use mettle_scenarios::Plan;
 use mettle_scenarios::fault::Trigger;
 use mettle_scenarios::planted::Plant;
-use mettle_server::probe::{self, Fact, Hook, Said, Standing, Talk};
+use mettle_server::probe::{self, Fact, Hook, MemberStatus, RaftEvent, TracedMessage};
 
 use super::messages::{Link, Messages};
 use super::replaced::Replacements;
 use super::wait::{self, Waits};
-use super::{Happening, Leftovers, Rules, Standings};
+use super::{Leftovers, Rules, RunEvent, StatusTracker};
 use crate::environment::Environment;
-use crate::invariant::Told;
+use crate::invariant::ReportedFact;
 use crate::member::Member;
 use crate::sabotage::sabotaged;
 use crate::system::LogReader;
@@ -40,7 +40,7 @@ struct Inner {
 #[derive(Default)]
 struct State {
     rules: Rules,
-    standings: Standings,
+    standings: StatusTracker,
     leftovers: Leftovers,
     messages: Messages,
     replacements: Replacements,
@@ -53,7 +53,7 @@ struct State {
     /// The times at which each member recovered a non-empty WAL or started a new one (ns).
     began: BTreeMap<Member, Vec<u64>>,
     /// All reported facts. Collected only if a test has custom invariants.
-    facts: Option<Vec<Told>>,
+    facts: Option<Vec<ReportedFact>>,
 }
 
 /// A fault that is triggered when a member reaches a probe.
@@ -61,7 +61,7 @@ pub struct Trap {
     /// The probe's name.
     pub probe: String,
     /// The members that can trigger the fault.
-    pub whom: Whom,
+    pub whom: TrapTarget,
     /// The time at which the trap expires (ns).
     pub until_ns: u64,
     /// Called with the member that reached the probe. It must cut that member off from disk and network immediately.
@@ -70,7 +70,7 @@ pub struct Trap {
 
 /// The members that can trigger a [`Trap`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Whom {
+pub enum TrapTarget {
     /// Any of these members.
     Members(Vec<Member>),
     /// The member that is the leader when it reaches the probe.
@@ -121,9 +121,9 @@ impl Observer {
             trap.probe == name
                 && now_ns <= trap.until_ns
                 && match &trap.whom {
-                    Whom::Members(members) => members.contains(&member),
-                    Whom::Leader => leads,
-                    Whom::Follower => !leads,
+                    TrapTarget::Members(members) => members.contains(&member),
+                    TrapTarget::Leader => leads,
+                    TrapTarget::Follower => !leads,
                 }
         })?;
         Some(state.traps.remove(at))
@@ -141,7 +141,7 @@ impl Hook for Observer {
             state.rules.reached(now_ns, member, name);
             state.replacements.reached(member, name);
             state.waits.due(|waited| match waited {
-                Happening::Trigger(Trigger::Probe(probe)) => probe == name,
+                RunEvent::Trigger(Trigger::Probe(probe)) => probe == name,
                 _ => false,
             })
         };
@@ -172,7 +172,7 @@ impl Hook for Observer {
         let due = {
             let mut state = self.state();
             if let Some(facts) = &mut state.facts {
-                facts.push(Told { at_ns: now_ns, member, fact });
+                facts.push(ReportedFact { at_ns: now_ns, member, fact });
             }
             if let Fact::Recovered { .. } = fact {
                 state.read.entry(member).or_default().push(now_ns);
@@ -195,7 +195,7 @@ impl Hook for Observer {
         self.state().rules.state_parts(parts);
     }
 
-    fn talk(&self, talk: &Talk<'_>) {
+    fn talk(&self, talk: &RaftEvent<'_>) {
         let Some(member) = self.current_member() else { return };
         let now_ns = self.0.environment.now_ns();
         self.state().rules.talk(now_ns, member, talk, &self.0.environment.disk);
@@ -222,7 +222,7 @@ impl Hook for Observer {
         self.0.reports_status.load(Ordering::Relaxed) || self.is_watching()
     }
 
-    fn said(&self, said: &Said<'_>) {
+    fn said(&self, said: &TracedMessage<'_>) {
         let Some(member) = self.current_member() else { return };
         let now_ns = self.0.environment.now_ns();
         let mut state = self.state();
@@ -241,7 +241,7 @@ impl Hook for Observer {
         }
     }
 
-    fn stands(&self, standing: Standing) {
+    fn stands(&self, standing: MemberStatus) {
         let Some(member) = self.current_member() else { return };
         if self.0.reports_status.load(Ordering::Relaxed) {
             self.state().leftovers.stands(member, &standing);

@@ -6,45 +6,46 @@
 //! from a member that was killed in the middle of a poll are ignored, since the rest of that poll can affect neither
 //! disk nor network.
 
-#[cfg(any(madsim, test))]
-mod calm;
-mod care;
+mod case_counts;
+mod committed_config;
+mod config_durability;
 mod disk_log;
+mod disk_precautions;
 mod durable;
-mod examined;
-mod goes_by;
+#[cfg(any(madsim, test))]
+mod false_alarms;
+mod follower_commit;
+mod follower_retention;
 #[cfg(madsim)]
 mod hook;
+mod leader_disk;
 #[cfg(any(madsim, test))]
-mod idle;
-#[cfg(any(madsim, test))]
-mod leftovers;
-mod length;
+mod leaks;
+mod log_length;
+mod member_status;
 #[cfg(any(madsim, test))]
 mod messages;
-mod office;
 mod promises;
+mod protocol;
 mod raft;
-mod remembered;
 #[cfg(any(madsim, test))]
 mod replaced;
 mod rules;
 #[cfg(madsim)]
-mod simulated_media;
-mod spared;
-mod standings;
-mod talks;
+mod simulated_disks;
 mod timeouts;
-mod vouched;
 mod wait;
+#[cfg(any(madsim, test))]
+mod wal_seal;
 
-pub use disk_log::{Media, Segment};
+pub use case_counts::ALWAYS_EXAMINED;
+pub use disk_log::{Segment, WalSource};
 pub use durable::{Damage, Durable};
-pub use examined::ALWAYS_EXAMINED;
 #[cfg(madsim)]
-pub use hook::{Observer, Trap, Whom};
+pub use hook::{Observer, Trap, TrapTarget};
 #[cfg(madsim)]
-pub(crate) use leftovers::{LeakContext, Leftovers};
+pub(crate) use leaks::{LeakContext, Leftovers};
+pub use member_status::StatusTracker;
 pub use mettle_scenarios::checks::{
     ACKNOWLEDGED_DURABLE, APPLIED_COMMITTED, APPLIED_DURABLE, APPLIED_EQUAL, APPLIED_IN_ORDER,
     COMMITTED_DURABLE, COMMITTED_EQUAL, HASHES_EQUAL, LAST_LOOK, LEADER_COMPLETE, LEADER_WRITES,
@@ -54,7 +55,17 @@ pub use mettle_scenarios::checks::{
 #[cfg(madsim)]
 pub(crate) use replaced::Replaced;
 pub use rules::Rules;
-pub use standings::Standings;
-pub use wait::Happening;
+pub use wait::RunEvent;
 #[cfg(not(madsim))]
 pub(crate) use wait::{Waits, tell};
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::RunEvent as Happening;
+#[doc(hidden)]
+pub use self::StatusTracker as Standings;
+#[cfg(madsim)]
+#[doc(hidden)]
+pub use self::TrapTarget as Whom;
+#[doc(hidden)]
+pub use self::WalSource as Media;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use mettle_scenarios::checks;
 
-use super::disk_log::Media;
+use super::disk_log::WalSource;
 use super::durable::{Durable, MaybeViolation};
 use super::promises::{LogEnd, Vote};
 use crate::member::Member;
@@ -38,7 +38,7 @@ impl Raft {
         member: Member,
         vote: Vote,
         durable: &mut Durable,
-        media: &dyn Media,
+        media: &dyn WalSource,
     ) {
         let last = durable.last_entry(media, member);
         self.votes.entry((vote.term, vote.candidate)).or_default().push((member, last));
@@ -86,7 +86,7 @@ impl Raft {
         end: LogEnd,
         leader: Member,
         durable: &mut Durable,
-        media: &dyn Media,
+        media: &dyn WalSource,
     ) -> MaybeViolation {
         let matched = self.matched.get(&member).filter(|matched| matched.term == end.term);
         let from = matched.map_or(0, |matched| matched.index);

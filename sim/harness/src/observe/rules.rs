@@ -1,7 +1,7 @@
 //! The invariant checks: takes the members' events and collects violations. It uses no clock and no tasks.
 
+mod agreement;
 mod on_disk;
-mod said;
 
 use std::collections::BTreeMap;
 
@@ -9,26 +9,26 @@ use mettle_checker::service::Candidacy;
 use mettle_reports::timeline::Leadership;
 use mettle_scenarios::checks::Cases;
 use mettle_scenarios::{Plan, checks};
-use mettle_server::probe::{Fact, Talk};
+use mettle_server::probe::{Fact, RaftEvent};
 
-#[cfg(madsim)]
-use super::calm::FaultFreePeriod;
-use super::care::DiskPrecautions;
-use super::disk_log::{EntryId, Media};
+use super::case_counts::checks_of;
+use super::committed_config::CommittedConfigs;
+use super::config_durability::UnannouncedChanges;
+use super::disk_log::{EntryId, WalSource};
+use super::disk_precautions::DiskPrecautions;
 use super::durable::{Damage, Durable, MaybeViolation};
-use super::examined::checks_of;
-use super::goes_by::CommittedConfigs;
 #[cfg(madsim)]
-use super::idle::{self, IdleWals};
-use super::length::LogLength;
-use super::office::LeaderDiskLag;
+use super::false_alarms::FaultFreePeriod;
+use super::follower_commit::CommitLimits;
+use super::follower_retention::FollowerRetention;
+use super::leader_disk::LeaderDiskLag;
+use super::log_length::LogLength;
 use super::promises::Promises;
+use super::protocol::ProtocolChecks;
 use super::raft::Raft;
-use super::remembered::UnannouncedChanges;
-use super::spared::FollowerRetention;
-use super::talks::ProtocolChecks;
 use super::timeouts::Timeouts;
-use super::vouched::CommitLimits;
+#[cfg(madsim)]
+use super::wal_seal::{self, IdleWals};
 use crate::member::Member;
 use crate::outcome::Violation;
 use crate::system::LogReader;
@@ -95,7 +95,7 @@ impl Rules {
     }
 
     /// Checks a fact that `member` reports at `now_ns` against earlier facts and the contents of the disks.
-    pub fn hear(&mut self, now_ns: u64, member: Member, fact: Fact, media: &dyn Media) {
+    pub fn hear(&mut self, now_ns: u64, member: Member, fact: Fact, media: &dyn WalSource) {
         for check in checks_of(&fact) {
             self.cases.add(check, true);
         }
@@ -142,7 +142,13 @@ impl Rules {
     }
 
     /// Checks a Raft event that `member` reports at `now_ns`.
-    pub fn talk(&mut self, now_ns: u64, member: Member, talk: &Talk<'_>, media: &dyn Media) {
+    pub fn talk(
+        &mut self,
+        now_ns: u64,
+        member: Member,
+        talk: &RaftEvent<'_>,
+        media: &dyn WalSource,
+    ) {
         self.candidacy(now_ns, member, talk);
         self.care.talk(member, talk, media);
         let broken = self.talks.hear(member, talk).or(self.spared.hear(now_ns, member, talk));
@@ -159,12 +165,12 @@ impl Rules {
 
     /// Returns whether a member's WAL durably holds an entry or starts after a snapshot.
     #[cfg(madsim)]
-    pub(super) fn holds_a_log(&mut self, member: Member, media: &dyn Media) -> bool {
+    pub(super) fn holds_a_log(&mut self, member: Member, media: &dyn WalSource) -> bool {
         self.durable.log_of(media, member).is_some_and(|log| log.last > 0)
     }
 
     /// Resets a member's per-incarnation state before it starts, and notes the WAL contents that it must recover.
-    pub fn starts(&mut self, member: Member, media: &dyn Media) {
+    pub fn starts(&mut self, member: Member, media: &dyn WalSource) {
         self.in_office.remove(&member);
         self.committed_by.remove(&member);
         self.vouched.starts(member);
@@ -177,7 +183,7 @@ impl Rules {
     }
 
     /// Records that a fault is about to damage a member's disk.
-    pub fn disk_damaged(&mut self, member: Member, damage: Damage, media: &dyn Media) {
+    pub fn disk_damaged(&mut self, member: Member, damage: Damage, media: &dyn WalSource) {
         // One-time damage gives no exemption: the member must detect it.
         if damage == Damage::FromNowOn {
             self.promises.exempt(member);
@@ -191,7 +197,7 @@ impl Rules {
     }
 
     /// Returns whether a member is an active voter, knows that `index` is committed, and holds that entry durably.
-    pub fn has_caught_up(&mut self, member: Member, index: u64, media: &dyn Media) -> bool {
+    pub fn has_caught_up(&mut self, member: Member, index: u64, media: &dyn WalSource) -> bool {
         self.committed_by(member) >= index && self.durable.has_caught_up(media, member, index)
     }
 
@@ -210,16 +216,16 @@ impl Rules {
 
     /// Checks that a member's WAL is sealed if it has not grown since the last call. Calls must be over a second apart.
     #[cfg(madsim)]
-    pub(super) fn look_at_tail(&mut self, now_ns: u64, member: Member, media: &dyn Media) {
+    pub(super) fn look_at_tail(&mut self, now_ns: u64, member: Member, media: &dyn WalSource) {
         let Some(tail) = self.durable.tail(media, member) else { return };
         if self.idle.look(member, tail) {
             self.cases.add(checks::IDLE_SEALED, true);
-            self.note(now_ns, idle::check_sealed(member, tail));
+            self.note(now_ns, wal_seal::check_sealed(member, tail));
         }
     }
 
     /// Runs the end-of-run checks on the final contents of the disks.
-    pub fn end(&mut self, now_ns: u64, media: &dyn Media) {
+    pub fn end(&mut self, now_ns: u64, media: &dyn WalSource) {
         self.cases.add(checks::LAST_LOOK, self.committed.len() as u64);
         let broken = self.durable.at_the_end(media);
         self.note(now_ns, broken);

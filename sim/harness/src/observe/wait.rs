@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 
 /// An event that a task can wait for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Happening {
+pub enum RunEvent {
     /// A trigger that a scenario can specify.
     Trigger(Trigger),
     /// The fault with this id starts.
@@ -18,18 +18,18 @@ pub enum Happening {
 
 /// The pending waiters, each with its event.
 #[derive(Debug, Default)]
-pub(crate) struct Waits(Vec<(Happening, oneshot::Sender<()>)>);
+pub(crate) struct Waits(Vec<(RunEvent, oneshot::Sender<()>)>);
 
 impl Waits {
     /// Returns a receiver that completes at the next occurrence of the event.
-    pub(crate) fn add(&mut self, happening: Happening) -> oneshot::Receiver<()> {
+    pub(crate) fn add(&mut self, happening: RunEvent) -> oneshot::Receiver<()> {
         let (tell, receiver) = oneshot::channel();
         self.0.push((happening, tell));
         receiver
     }
 
     /// Removes and returns the waiters whose event matches. The caller wakes them after releasing its locks.
-    pub(crate) fn due(&mut self, happens: impl Fn(&Happening) -> bool) -> Vec<oneshot::Sender<()>> {
+    pub(crate) fn due(&mut self, happens: impl Fn(&RunEvent) -> bool) -> Vec<oneshot::Sender<()>> {
         let (due, left): (Vec<_>, Vec<_>) =
             std::mem::take(&mut self.0).into_iter().partition(|(waited, _)| happens(waited));
         self.0 = left;
@@ -39,10 +39,10 @@ impl Waits {
 
 /// Returns whether `fact` is an occurrence of the awaited event.
 #[cfg(madsim)]
-pub(super) fn is_fact(waited: &Happening, fact: &Fact) -> bool {
+pub(super) fn is_fact(waited: &RunEvent, fact: &Fact) -> bool {
     match (waited, fact) {
-        (Happening::Trigger(Trigger::LeaderElected), Fact::BecameLeader { .. }) => true,
-        (Happening::Trigger(Trigger::Revision(least)), Fact::Applied { revision, .. }) => {
+        (RunEvent::Trigger(Trigger::LeaderElected), Fact::BecameLeader { .. }) => true,
+        (RunEvent::Trigger(Trigger::Revision(least)), Fact::Applied { revision, .. }) => {
             u64::try_from(*revision).is_ok_and(|revision| revision >= *least)
         }
         _ => false,

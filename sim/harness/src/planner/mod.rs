@@ -5,10 +5,10 @@
 //! to be resolved when the fault fires.
 
 mod capacity;
-mod chosen;
+mod crash_probes;
 mod directed;
-mod moments;
-mod taped;
+mod fault_rules;
+mod scripted;
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ use mettle_scenarios::settings::{
     ClusterSettings, DiskSettings, Keyed, LimitSettings, NetworkSettings, OpWeights, Traffic,
 };
 
-use crate::planner::chosen::{dropped, rules};
+use crate::planner::fault_rules::{dropped, rules};
 use crate::sabotage::sabotaged;
 use crate::stream::Streams;
 
@@ -52,8 +52,8 @@ pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
     }
     let fired = least_fired(&faults, members, scenario.unrestricted);
     let floor = if let Some(tape) = &scenario.tape {
-        taped::cover(&mut traffic, tape);
-        taped::floor(&scenario.floor, fired)
+        scripted::cover(&mut traffic, tape);
+        scripted::floor(&scenario.floor, fired)
     } else {
         scenario.floor.of(fired, traffic.evidence || traffic.watchers > 0)
     };

@@ -6,7 +6,7 @@ use mettle_checker::history::Record;
 
 /// A notification that a history record was started or completed.
 #[derive(Clone, Copy, Debug)]
-pub struct Heard<'a> {
+pub struct RecordUpdate<'a> {
     /// Time of the notification (ns).
     pub now_ns: u64,
     /// The record's current state.
@@ -15,18 +15,18 @@ pub struct Heard<'a> {
     pub is_over: bool,
 }
 
-type Callback = Box<dyn Fn(Heard<'_>) + Send>;
+type Callback = Box<dyn Fn(RecordUpdate<'_>) + Send>;
 
 /// The callback for history records, if one is set.
 #[derive(Default)]
 pub(super) struct Listener(Option<Callback>);
 
 impl Listener {
-    pub(super) fn new(hear: impl Fn(Heard<'_>) + Send + 'static) -> Listener {
+    pub(super) fn new(hear: impl Fn(RecordUpdate<'_>) + Send + 'static) -> Listener {
         Listener(Some(Box::new(hear)))
     }
 
-    pub(super) fn hear(&self, heard: Heard<'_>) {
+    pub(super) fn hear(&self, heard: RecordUpdate<'_>) {
         if let Some(hear) = &self.0 {
             hear(heard);
         }

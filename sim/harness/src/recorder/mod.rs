@@ -1,7 +1,7 @@
 //! Records the history of client operations, and answers queries about it during a run.
 //!
-//! - `tape` stores the records, with ids in call order and timestamps from one reference clock.
-//! - `steering` tracks what the workload depends on: the highest revision, the compact revision, and the revision
+//! - `store` stores the records, with ids in call order and timestamps from one reference clock.
+//! - `revisions` tracks what the workload depends on: the highest revision, the compact revision, and the revision
 //!   delivered to each member's evidence watcher (the watcher that collects its events for the checker).
 //! - `values` deduplicates long values.
 //! - `counts` counts workload activity, for the scenario's minimum activity check.
@@ -10,8 +10,8 @@
 mod counts;
 mod effects;
 mod listener;
-mod steering;
-mod tape;
+mod revisions;
+mod store;
 #[cfg(test)]
 mod tests;
 mod values;
@@ -21,22 +21,22 @@ use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use mettle_checker::history::{
-    ErrorAnswer, OnStream, Outcome, Record, Request, Response, WatchResponse, outcome_of,
+    OnStream, Outcome, Record, Request, Response, RpcError, WatchResponse, outcome_of,
 };
 use mettle_checker::service::Call;
 use mettle_reports::verdict::Operations;
 use mettle_scenarios::Plan;
 
 pub use counts::Count;
-pub use listener::Heard;
+pub use listener::RecordUpdate;
 pub use values::Values;
 
 use crate::member::Member;
 use crate::sabotage::sabotaged;
 use counts::Counts;
 use listener::Listener;
-use steering::RevisionTracker;
-use tape::RecordStore;
+use revisions::RevisionTracker;
+use store::RecordStore;
 
 /// Records clients' requests and responses. Clones share the same history.
 #[derive(Clone, Debug, Default)]
@@ -60,7 +60,7 @@ impl State {
     fn push(&mut self, make: impl FnOnce(u64) -> Record) -> u64 {
         let id = self.tape.push(make);
         let record = &self.tape.records()[id as usize];
-        self.listener.hear(Heard { now_ns: record.call_ns, record, is_over: false });
+        self.listener.hear(RecordUpdate { now_ns: record.call_ns, record, is_over: false });
         id
     }
 }
@@ -82,9 +82,9 @@ pub enum CallResult {
     /// The server returned a response.
     Answered(Response),
     /// The call failed before the request was sent.
-    NeverSent(ErrorAnswer),
+    NeverSent(RpcError),
     /// The server or the transport returned an error.
-    Refused(ErrorAnswer),
+    Refused(RpcError),
 }
 
 /// One watch stream of one client.
@@ -165,12 +165,12 @@ impl Recorder {
             },
         });
         let record = &state.tape.records()[id as usize];
-        state.listener.hear(Heard { now_ns, record, is_over: true });
+        state.listener.hear(RecordUpdate { now_ns, record, is_over: true });
         outcome
     }
 
     /// Sets a callback that is invoked whenever a record is started or completed.
-    pub fn listen(&self, hear: impl Fn(Heard<'_>) + Send + 'static) {
+    pub fn listen(&self, hear: impl Fn(RecordUpdate<'_>) + Send + 'static) {
         self.state().listener = Listener::new(hear);
     }
 
@@ -194,7 +194,7 @@ impl Recorder {
     }
 
     /// Records the end of a watch stream.
-    pub fn stream_over(&self, on: WatchStream, now_ns: u64, error: Option<ErrorAnswer>) {
+    pub fn stream_over(&self, on: WatchStream, now_ns: u64, error: Option<RpcError>) {
         self.state().push(|id| Record::watch_end(on.record(id, now_ns), error));
     }
 
@@ -316,3 +316,7 @@ impl Recorder {
         self.state().tape.take()
     }
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::RecordUpdate as Heard;

@@ -19,8 +19,8 @@ fn answered(revision: i64) -> CallResult {
     CallResult::Answered(Response::Put(PutResponse { header, prev_kv: None }))
 }
 
-fn error(code: &str, message: &str) -> ErrorAnswer {
-    ErrorAnswer { code: code.to_owned(), message: message.to_owned() }
+fn error(code: &str, message: &str) -> RpcError {
+    RpcError { code: code.to_owned(), message: message.to_owned() }
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use mettle_checker::history::WatchCreateRequest;
 use mettle_scenarios::Plan;
 
-use crate::client::{Heard, WatchOver};
+use crate::client::{WatchOver, WatcherProgress};
 use crate::member::Member;
 use crate::recorder::Recorder;
 use crate::stream::Stream;
@@ -24,7 +24,7 @@ pub(super) fn drawn(members: u32, stream: &mut Stream) -> Member {
 #[derive(Clone, Debug)]
 pub(super) struct Watched {
     pub(super) request: WatchCreateRequest,
-    pub(super) heard: Heard,
+    pub(super) heard: WatcherProgress,
 }
 
 /// The client's previous watch stream, with its watchers in request order.
@@ -221,7 +221,8 @@ mod tests {
     #[test]
     fn a_broken_watch_resumes_on_another_member() {
         let recorder = recorder(110, 10);
-        let broken = Heard { revision: 42, over: WatchOver::Broken, ..Heard::default() };
+        let broken =
+            WatcherProgress { revision: 42, over: WatchOver::Broken, ..WatcherProgress::default() };
         let before = WatchCreateRequest { start_revision: 7, ..WatchCreateRequest::default() };
         let watched = Watched { request: before.clone(), heard: broken };
         let begun =
@@ -237,7 +238,7 @@ mod tests {
             (Member::new(2), 2),
             "both watchers resume"
         );
-        let unheard = Heard { over: WatchOver::Broken, ..Heard::default() };
+        let unheard = WatcherProgress { over: WatchOver::Broken, ..WatcherProgress::default() };
         let watched = vec![Watched { request: before, heard: unheard }];
         let again = begin(&recorder, 3, &watch(Start::Now), Some(last(watched)));
         assert_eq!(first(&again), 7, "a watcher that received nothing keeps its start revision");

@@ -5,13 +5,13 @@ use mettle_server::platform::BoxFuture;
 use tokio::task::JoinHandle;
 
 use super::choices::{compact_revision, drawn};
-use super::operate::operate;
-#[cfg(madsim)]
-use super::questions::ask;
+use super::lanes::operate;
 #[cfg(madsim)]
 use super::retention;
+#[cfg(madsim)]
+use super::status_queries::ask;
 use super::watchers::watch;
-use crate::client::{Heard, Listen, WatchOver};
+use crate::client::{WatchOver, WatchSession, WatcherProgress};
 use crate::host::ClientNumber;
 use crate::member::Member;
 use crate::run_context::RunContext;
@@ -66,7 +66,7 @@ async fn evidence(run: RunContext, member: Member) {
             prev_kv: true,
             ..WatchCreateRequest::default()
         };
-        let listen = Listen {
+        let listen = WatchSession {
             member,
             requests: vec![request],
             acts: Vec::new(),
@@ -76,7 +76,8 @@ async fn evidence(run: RunContext, member: Member) {
             deadline_ns: run.plan.traffic.deadline_ns,
         };
         let recorder = run.recorder.clone();
-        let delivered = move |heard: &[Heard]| recorder.delivered(member, heard[0].revision);
+        let delivered =
+            move |heard: &[WatcherProgress]| recorder.delivered(member, heard[0].revision);
         let heard = client.listen(listen, delivered).await[0];
         next = next.max(heard.revision + 1);
         if let WatchOver::Canceled(compacted) = heard.over {

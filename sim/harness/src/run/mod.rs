@@ -14,33 +14,33 @@
 
 mod choices;
 mod clients;
-mod deeds;
-mod listed;
+#[cfg(madsim)]
+mod inspect;
+#[cfg(madsim)]
+mod invalid_requests;
+#[cfg(madsim)]
+mod isolated_leader;
+mod lanes;
 #[cfg(madsim)]
 mod maintenance;
+mod operation_counts;
 #[cfg(madsim)]
-mod office;
-mod operate;
-#[cfg(madsim)]
-mod other_forms;
+mod other_protocols;
 #[cfg(not(madsim))]
 mod processes;
 #[cfg(madsim)]
-mod questions;
-#[cfg(madsim)]
 mod retention;
+mod rpc_listing;
+mod schedule;
 #[cfg(madsim)]
 mod server_log;
-mod starts;
 #[cfg(madsim)]
-mod still;
+mod status_queries;
 #[cfg(all(test, madsim))]
 mod tests;
 #[cfg(madsim)]
 mod thread;
 mod watchers;
-#[cfg(madsim)]
-mod wrong_questions;
 
 #[cfg(not(madsim))]
 pub use processes::{run, run_with_flags};

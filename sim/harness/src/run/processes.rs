@@ -8,11 +8,11 @@ use std::time::Duration;
 use mettle_reports::timeline::Timeline;
 use mettle_scenarios::Plan;
 
-use super::{clients, listed};
-use crate::atlas::Atlas;
-use crate::consequences::consequences;
+use super::{clients, rpc_listing};
 use crate::custom::Custom;
-use crate::effects::Ledger;
+use crate::effects::FaultLedger;
+use crate::fault_budget::FaultBudget;
+use crate::fault_counters::consequences;
 use crate::host::ClientNumber;
 use crate::machine::{Cluster, Environment, Observer, Server, Stalls};
 use crate::member::Member;
@@ -21,7 +21,7 @@ use crate::recorder::{Breach, Recorder};
 use crate::run_context::RunContext;
 use crate::stream::Streams;
 use crate::trace::Trace;
-use crate::traffic::Taping;
+use crate::traffic::WorkloadRecorder;
 use crate::{converge, fault};
 
 /// Interval at which each member's `Status` is polled.
@@ -70,10 +70,10 @@ async fn stages(
         members.chain([std::process::id()]).collect()
     })?;
     let (recorder, ledger, observer) =
-        (Recorder::default(), Ledger::default(), Observer::default());
-    listed::tell(&recorder, &environment.trace);
-    let atlas = Atlas::new(plan.members, plan.unrestricted);
-    let taping = Taping::new(plan.tape.is_none());
+        (Recorder::default(), FaultLedger::default(), Observer::default());
+    rpc_listing::tell(&recorder, &environment.trace);
+    let atlas = FaultBudget::new(plan.members, plan.unrestricted);
+    let taping = WorkloadRecorder::new(plan.tape.is_none());
     let run = RunContext {
         plan,
         environment,

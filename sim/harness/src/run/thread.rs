@@ -10,26 +10,26 @@ use mettle_scenarios::Plan;
 use mettle_scenarios::settings::{DiskSettings, NetworkSettings};
 use rand::RngCore;
 
-use super::{clients, listed, maintenance, office, retention, server_log, still};
-use crate::atlas::Atlas;
+use super::{clients, inspect, isolated_leader, maintenance, retention, rpc_listing, server_log};
 use crate::cluster::Cluster;
-use crate::consequences::consequences;
 use crate::custom::Custom;
 use crate::disk::DiskConfig;
-use crate::effects::Ledger;
+use crate::effects::FaultLedger;
 use crate::environment::{Environment, EnvironmentConfig};
 use crate::error::HarnessError;
+use crate::fault_budget::FaultBudget;
+use crate::fault_counters::consequences;
 use crate::host::ClientNumber;
 use crate::member::Member;
 use crate::net::NetConfig;
 use crate::observe::Observer;
-use crate::outcome::{Convergence, EventHash, Newcomer, Outcome, Panic, Violation};
+use crate::outcome::{Convergence, EventHash, Outcome, Panic, RejoiningMember, Violation};
 use crate::recorder::{Breach, Recorder};
 use crate::run_context::RunContext;
 use crate::sabotage::leak;
 use crate::stream::{Fork, Streams};
 use crate::trace::Trace;
-use crate::traffic::Taping;
+use crate::traffic::WorkloadRecorder;
 use crate::{converge, fault};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -70,7 +70,8 @@ struct Conclusion {
 pub fn run(plan: &Plan, options: RunOptions) -> Outcome {
     let log = server_log::hear(options.log.as_deref(), options.tape, options.trace.window());
     let collected = Collected::default();
-    let (trace, taping) = (options.trace, Taping::new(options.tape && plan.tape.is_none()));
+    let (trace, taping) =
+        (options.trace, WorkloadRecorder::new(options.tape && plan.tape.is_none()));
     record_panics(collected.clone());
     #[allow(clippy::disallowed_methods, reason = "the one thread that all simulated tasks share")]
     let thread = {
@@ -85,7 +86,7 @@ pub fn run(plan: &Plan, options: RunOptions) -> Outcome {
     let ended = thread.expect("cannot spawn the simulation thread").join();
     drop(std::panic::take_hook());
     let mut outcome = if let (Some(run), true) = (collected.run.get(), trace.has_stopped()) {
-        Outcome { still: Some(still::look_around(run)), ..Outcome::default() }
+        Outcome { still: Some(inspect::look_around(run)), ..Outcome::default() }
     } else {
         Outcome { tape: taping.take(), ..outcome(plan, &collected, &trace) }
     };
@@ -101,7 +102,7 @@ struct Parts {
     plan: Arc<Plan>,
     streams: Streams,
     trace: Trace,
-    taping: Taping,
+    taping: WorkloadRecorder,
     custom: Custom,
 }
 
@@ -113,7 +114,7 @@ fn simulate(parts: Parts, collected: &Collected) {
     // Leak the runtime: after a panic, its remaining tasks would be dropped outside their member's context.
     let ended = std::panic::catch_unwind(AssertUnwindSafe(|| {
         let stages = stages(parts, collected.clone());
-        runtime.block_on(still::until_stop(&trace, stages));
+        runtime.block_on(inspect::until_stop(&trace, stages));
     }));
     std::mem::forget(runtime);
     if ended.is_err() {
@@ -136,9 +137,9 @@ async fn stages(parts: Parts, collected: Collected) {
         observer.keep_facts();
     }
     let cluster = Cluster::start(system, &plan, environment.clone(), &observer);
-    let (recorder, ledger) = (Recorder::default(), Ledger::default());
-    listed::tell(&recorder, &environment.trace);
-    let atlas = Atlas::new(plan.members, plan.unrestricted);
+    let (recorder, ledger) = (Recorder::default(), FaultLedger::default());
+    rpc_listing::tell(&recorder, &environment.trace);
+    let atlas = FaultBudget::new(plan.members, plan.unrestricted);
     let run = RunContext {
         plan,
         environment,
@@ -170,7 +171,7 @@ async fn stages(parts: Parts, collected: Collected) {
 
 /// Runs the clients and the faults, and then the converge phase.
 async fn with_traffic(run: &RunContext, node: &NodeHandle) -> Convergence {
-    let office = tokio::spawn(office::watch(run.clone()));
+    let office = tokio::spawn(isolated_leader::watch(run.clone()));
     if let Some(wait) = leak::wait().await {
         run.sleep(wait).await;
     }
@@ -279,7 +280,7 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
         outcome.newcomers = started
             .map(|(member, at_ns)| {
                 let began_ns = run.observer.began_since(member, at_ns);
-                Newcomer { member, at_ns, began_ns }
+                RejoiningMember { member, at_ns, began_ns }
             })
             .collect();
         outcome.timeline.faults = run.ledger.spans();

@@ -1,7 +1,7 @@
 //! Watch clients. Each opens one stream after another, with several watchers per stream.
 
 use super::choices::{LastWatch, Opening, Watched, begin};
-use crate::client::{Act, Client, Listen, TimedAct};
+use crate::client::{Act, Client, TimedAct, WatchSession};
 use crate::host::ClientNumber;
 use crate::run_context::RunContext;
 use crate::sabotage::sabotaged;
@@ -97,7 +97,7 @@ impl Stream {
         let Stream { opening, acts, until_ns, cancel, needs_leader } = self;
         let order = opening.order();
         let at_once = order.iter().filter(|planned| planned.after_ns == 0);
-        let listen = Listen {
+        let listen = WatchSession {
             member: opening.member,
             requests: at_once.map(|planned| planned.request.clone()).collect(),
             acts,

@@ -3,7 +3,7 @@
 use mettle_server::config::Config;
 use mettle_server::flags;
 
-use super::Seat;
+use super::MemberSpec;
 use crate::host::{CLIENT_PORT, Host, client_url, moved_peer_url, peer_url};
 use crate::member::Member;
 
@@ -23,7 +23,7 @@ pub struct CommandLine {
 }
 
 impl CommandLine {
-    pub(super) fn of(seat: &Seat) -> CommandLine {
+    pub(super) fn of(seat: &MemberSpec) -> CommandLine {
         if let Some(set) = &seat.command_line {
             return set.clone();
         }

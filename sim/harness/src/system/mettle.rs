@@ -14,7 +14,7 @@ use mettle_server::probe::NAMES;
 use mettle_server::server;
 use mettle_server::wal::{Scan, WalError};
 
-use super::{Cause, CommandLine, DurableLog, Ended, LogReader, Process, Seat, System};
+use super::{Cause, CommandLine, DurableLog, Ended, LogReader, MemberSpec, Process, System};
 use crate::disk::FileClass;
 use crate::host::{CLIENT_PORT, HTTP_PORT, Host, PEER_PORT, client_url};
 use crate::member::Member;
@@ -34,7 +34,7 @@ impl System for Mettle {
         METTLE.to_owned()
     }
 
-    fn run(&self, seat: Seat, platform: Platform, stop: BoxFuture<'static, ()>) -> Process {
+    fn run(&self, seat: MemberSpec, platform: Platform, stop: BoxFuture<'static, ()>) -> Process {
         let tuned = config(&seat.plan, seat.member, seat.life);
         let mut config = CommandLine::of(&seat).config(seat.member, seat.life, tuned);
         if seat.plan.members == 1 {
@@ -50,7 +50,7 @@ impl System for Mettle {
         Box::pin(async move { server::run(config, platform, stop).await.map_err(ended) })
     }
 
-    fn id(&self, seat: &Seat) -> u64 {
+    fn id(&self, seat: &MemberSpec) -> u64 {
         let identity = config(&seat.plan, seat.member, seat.life).identity();
         identity.expect("a plan's cluster configuration is valid").member_id
     }
@@ -296,7 +296,7 @@ mod tests {
         let scenario = mettle_scenarios::parse("x", "test/x", text, NAMES).unwrap();
         let (plan, member) = (Arc::new(planner::plan(&scenario, 1, &[])), Member::new(2));
         let tuned = config(&plan, member, 1);
-        let seat = Seat {
+        let seat = MemberSpec {
             member,
             plan,
             joins: false,

@@ -25,7 +25,7 @@ use crate::member::Member;
 pub trait System: Send + Sync + 'static {
     /// Runs one member's process from start to exit. `stop` completes when a graceful stop is requested. A kill drops
     /// the future at any await point.
-    fn run(&self, seat: Seat, platform: Platform, stop: BoxFuture<'static, ()>) -> Process;
+    fn run(&self, seat: MemberSpec, platform: Platform, stop: BoxFuture<'static, ()>) -> Process;
 
     /// Returns the name of the system for reports.
     fn name(&self) -> String {
@@ -33,7 +33,7 @@ pub trait System: Send + Sync + 'static {
     }
 
     /// Returns the id that a member uses for itself in the events that it reports through the hook.
-    fn id(&self, seat: &Seat) -> u64 {
+    fn id(&self, seat: &MemberSpec) -> u64 {
         seat.member.into()
     }
 
@@ -59,7 +59,7 @@ pub type Process = Pin<Box<dyn Future<Output = Result<(), Ended>>>>;
 
 /// The identity and start options of one member.
 #[derive(Clone, Debug)]
-pub struct Seat {
+pub struct MemberSpec {
     /// The member.
     pub member: Member,
     /// The plan, whose cluster settings the member should apply.
@@ -78,7 +78,7 @@ pub struct Seat {
     pub command_line: Option<CommandLine>,
 }
 
-impl Seat {
+impl MemberSpec {
     /// Returns the member's client address.
     pub fn client_addr(&self) -> SocketAddr {
         SocketAddr::new(Host::Member(self.member).ip(), CLIENT_PORT)
@@ -173,3 +173,7 @@ pub trait DurableLog: fmt::Debug + Send {
     /// Returns the term and the payload CRC of the entry at `index`.
     fn entry(&self, index: u64) -> Option<(u64, u32)>;
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::MemberSpec as Seat;

@@ -5,34 +5,34 @@
 //! place writes with an unknown outcome. A client's choices also depend on the compact revision and on the revisions
 //! and values that it has seen, for example in compare-and-swap and historical reads.
 //!
-//! A generated workload can be recorded, and replayed instead of generated; see `taping`.
+//! A generated workload can be recorded, and replayed instead of generated; see `record_replay`.
 
+mod client_view;
+mod custom;
+mod invalid;
 mod keys;
 mod large_txn;
 mod lease;
 mod operation;
-mod own;
 mod paging;
 mod range;
+mod record_replay;
 mod reference;
-mod refused;
-mod seen;
-mod taping;
 mod txn;
 mod values;
 mod watch;
 mod write;
 
+pub use client_view::ClientView;
+pub use custom::Own;
 pub use lease::LONGEST_TTL;
-pub use operation::{LaneNumber, Operation, Patience, When};
-pub use own::Own;
-pub use seen::Seen;
-pub use taping::{Source, Taping, Watches, check};
-pub use watch::{Beside, Start, Stop, WatchPlan, Watcher};
+pub use operation::{CallTimeout, LaneNumber, Operation, When};
+pub use record_replay::{Source, Watches, WorkloadRecorder, check};
+pub use watch::{ExtraWatcher, Start, Stop, WatchPlan, Watcher};
 
 use mettle_checker::history::{Blob, RangeRequest, Request, Response};
 use mettle_scenarios::settings::{Calls, OpWeights, Traffic, Values, wide};
-use mettle_scenarios::tape::Aim;
+use mettle_scenarios::tape::StepPurpose;
 
 use crate::stream::{Stream, Streams};
 use keys::{KeyNames, Span};
@@ -81,7 +81,7 @@ impl Generator {
     }
 
     /// Returns the next page request if a paginated list is in progress, and a random operation otherwise.
-    pub fn next_operation(&mut self, seen: &Seen) -> Operation {
+    pub fn next_operation(&mut self, seen: &ClientView) -> Operation {
         self.ordinal += 1;
         let name = self.lane.step(self.ordinal);
         let patience = self.patience();
@@ -96,7 +96,7 @@ impl Generator {
         let pause_ns = draw.stream.below(self.pace_ns.saturating_mul(2).saturating_add(1));
         let page = self.next_page.take();
         let (aim, request) = match page {
-            Some(page) => (Aim::LaterPage, Request::Range(page)),
+            Some(page) => (StepPurpose::LaterPage, Request::Range(page)),
             None => draw.request(&self.weights),
         };
         Operation { name, member: None, when: When::After(pause_ns), request, patience, aim }
@@ -104,14 +104,14 @@ impl Generator {
 
     /// Processes the response to one of this lane's operations, to continue a paginated list.
     pub fn hear(&mut self, operation: &Operation, answer: &Response) {
-        if let Aim::FirstPage | Aim::LaterPage = operation.aim {
+        if let StepPurpose::FirstPage | StepPurpose::LaterPage = operation.aim {
             self.next_page = paging::next_page(&operation.request, answer);
         }
     }
 
     /// Draws the next call's deadline and whether to abandon it, from a separate random stream.
-    fn patience(&self) -> Patience {
-        let mut patience = Patience::of(self.deadline_ns);
+    fn patience(&self) -> CallTimeout {
+        let mut patience = CallTimeout::of(self.deadline_ns);
         let Calls { hurried_permille, abandoned_permille, .. } = self.calls;
         if hurried_permille + abandoned_permille == 0 {
             return patience;
@@ -136,12 +136,12 @@ impl Generator {
 struct Draw<'a> {
     stream: Stream,
     keys: KeyNames,
-    seen: &'a Seen,
+    seen: &'a ClientView,
     values: ValueDraw<'a>,
 }
 
 impl Draw<'_> {
-    fn request(&mut self, weights: &OpWeights) -> (Aim, Request) {
+    fn request(&mut self, weights: &OpWeights) -> (StepPurpose, Request) {
         let choices = weights.in_order();
         let total: u64 = choices.iter().map(|weight| u64::from(*weight)).sum();
         let mut at = self.stream.below(total);
@@ -168,12 +168,12 @@ impl Draw<'_> {
                 Request::DeleteRange(self.delete_of(self.keys.beneath(number)))
             }
             Some(11) => Request::DeleteRange(self.delete_of(KeyNames::everything())),
-            Some(12) => return (Aim::FirstPage, Request::Range(self.first_page())),
+            Some(12) => return (StepPurpose::FirstPage, Request::Range(self.first_page())),
             Some(13) => self.odd(),
-            Some(14) => return (Aim::Refusal, self.malformed()),
+            Some(14) => return (StepPurpose::Refusal, self.malformed()),
             Some(_) => self.lease(),
         };
-        (Aim::Answer, request)
+        (StepPurpose::Answer, request)
     }
 
     /// Returns true with a probability of `share` percent.
@@ -213,6 +213,16 @@ impl Draw<'_> {
         }
     }
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::CallTimeout as Patience;
+#[doc(hidden)]
+pub use self::ClientView as Seen;
+#[doc(hidden)]
+pub use self::ExtraWatcher as Beside;
+#[doc(hidden)]
+pub use self::WorkloadRecorder as Taping;
 
 #[cfg(test)]
 mod tests;

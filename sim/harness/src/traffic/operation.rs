@@ -1,7 +1,7 @@
 //! Workload operations: the request, when to send it, and how long to wait for the response.
 
 use mettle_checker::history::Request;
-use mettle_scenarios::tape::{Aim, StepName};
+use mettle_scenarios::tape::{StepName, StepPurpose};
 
 use crate::host::ClientNumber;
 use crate::member::Member;
@@ -40,9 +40,9 @@ pub struct Operation {
     /// The request to send.
     pub request: Request,
     /// How long to wait for the response.
-    pub patience: Patience,
+    pub patience: CallTimeout,
     /// The request's purpose, such as fetching a page or provoking a rejection.
-    pub aim: Aim,
+    pub aim: StepPurpose,
 }
 
 /// When a closed-loop client sends an operation.
@@ -56,7 +56,7 @@ pub enum When {
 
 /// How long a client waits for a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Patience {
+pub struct CallTimeout {
     /// The call's deadline (ns).
     pub deadline_ns: u64,
     /// Whether the deadline was deliberately shortened.
@@ -65,9 +65,9 @@ pub struct Patience {
     pub abandoned_ns: Option<u64>,
 }
 
-impl Patience {
+impl CallTimeout {
     /// Returns a timeout that waits for the full deadline and never abandons the call.
-    pub fn of(deadline_ns: u64) -> Patience {
-        Patience { deadline_ns, hurried: false, abandoned_ns: None }
+    pub fn of(deadline_ns: u64) -> CallTimeout {
+        CallTimeout { deadline_ns, hurried: false, abandoned_ns: None }
     }
 }

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::Seen;
+use super::ClientView;
 use super::values;
 
 /// A field of a request that may be stored as a symbolic reference.
@@ -23,7 +23,7 @@ enum Part<'a> {
 }
 
 /// Returns the operation name and recorded JSON form of `request`, relative to what the client has seen.
-pub(super) fn written(request: &Request, seen: &Seen) -> (String, Value) {
+pub(super) fn written(request: &Request, seen: &ClientView) -> (String, Value) {
     let mut content = match request {
         Request::Range(range) => json(range),
         Request::Put(put) => json(put),
@@ -44,7 +44,7 @@ pub(super) fn written(request: &Request, seen: &Seen) -> (String, Value) {
 }
 
 /// Rebuilds a request from its recorded form, resolving references against what the client has seen.
-pub(super) fn read(op: &str, content: &Value, seen: &Seen) -> Result<Request, String> {
+pub(super) fn read(op: &str, content: &Value, seen: &ClientView) -> Result<Request, String> {
     let mut content = content.clone();
     visit(&mut content, seen, &mut |part, value| {
         if value.is_object()
@@ -79,7 +79,7 @@ fn parsed<T: DeserializeOwned>(content: Value) -> Result<T, String> {
 }
 
 /// Calls `change` on every referenceable field of a request, including nested transactions and compares.
-fn visit(content: &mut Value, seen: &Seen, change: &mut impl FnMut(Part<'_>, &mut Value)) {
+fn visit(content: &mut Value, seen: &ClientView, change: &mut impl FnMut(Part<'_>, &mut Value)) {
     match content {
         Value::Array(elements) => {
             for element in elements {
@@ -121,7 +121,7 @@ fn field(kv: &KeyValue, name: &str) -> i64 {
 }
 
 /// Returns the symbolic reference for a field, or `None` if the field must be stored literally.
-fn named(part: &Part<'_>, value: &Value, seen: &Seen) -> Option<Reference> {
+fn named(part: &Part<'_>, value: &Value, seen: &ClientView) -> Option<Reference> {
     match *part {
         Part::Revision => seen.named(value.as_i64()?),
         Part::Value => {
@@ -140,7 +140,7 @@ fn named(part: &Part<'_>, value: &Value, seen: &Seen) -> Option<Reference> {
 }
 
 /// Resolves `reference`, or returns `None` if it is not valid for this field.
-fn meaning(part: &Part<'_>, reference: Reference, seen: &Seen) -> Option<Value> {
+fn meaning(part: &Part<'_>, reference: Reference, seen: &ClientView) -> Option<Value> {
     Some(match (part, reference) {
         (Part::Value, Reference::Long(begin, block, bytes)) => {
             let block = Blob::deserialize(&block).ok().filter(|block| !block.is_empty())?;
@@ -193,7 +193,7 @@ mod tests {
             Traffic { keys: 20, weights, values, calls: Calls::default(), ..Traffic::default() };
         let lane = LaneNumber { client: ClientNumber::traffic(1), lane: 0 };
         let mut generator = Generator::new(Streams::new(5), lane, &traffic);
-        let mut seen = Seen::default();
+        let mut seen = ClientView::default();
         let mut references = 0;
         for ordinal in 1..1500 {
             let operation = generator.next_operation(&seen);
@@ -219,7 +219,7 @@ mod tests {
 
     #[test]
     fn replay_with_different_responses_preserves_intent() {
-        let mut seen = Seen::default();
+        let mut seen = ClientView::default();
         for ordinal in 1..10 {
             seen.hear(step(ordinal), &answer("k", 10 * ordinal as i64));
         }
@@ -232,7 +232,7 @@ mod tests {
         let unchanged = written(&Request::Txn(unchanged), &seen);
 
         // Replay without step 5 and with different revision numbers.
-        let mut seen = Seen::default();
+        let mut seen = ClientView::default();
         seen.hear(step(4), &answer("k", 7));
         seen.hear(step(9), &answer("k", 12));
         let Ok(Request::Range(past)) = read(&past.0, &past.1, &seen) else { panic!("{past:?}") };
@@ -243,7 +243,8 @@ mod tests {
 
     #[test]
     fn invalid_recorded_requests_are_rejected() {
-        let read = |op, text| read(op, &serde_json::from_str(text).unwrap(), &Seen::default());
+        let read =
+            |op, text| read(op, &serde_json::from_str(text).unwrap(), &ClientView::default());
         assert!(read("put", r#"{"key":"k","value":{"long":["1.1.1:",".",9]}}"#).is_ok());
         for (op, text) in [
             ("get", "{}"),

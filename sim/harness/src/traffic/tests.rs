@@ -31,7 +31,7 @@ fn lane(client: u16, lane: u16) -> LaneNumber {
 
 fn requests(seed: u64, lane: LaneNumber) -> Vec<Request> {
     let mut generator = Generator::new(Streams::new(seed), lane, &traffic());
-    let seen = Seen::default();
+    let seen = ClientView::default();
     (0..2000).map(|_| generator.next_operation(&seen).request).collect()
 }
 
@@ -48,7 +48,7 @@ fn requests_are_deterministic_per_seed_and_lane() {
 fn leases_have_ids_of_both_signs() {
     let traffic = Traffic { weights: OpWeights { lease: 1, ..OpWeights::default() }, ..traffic() };
     let mut generator = Generator::new(Streams::new(7), lane(1, 0), &traffic);
-    let seen = Seen::default();
+    let seen = ClientView::default();
     let signs = (0..200).filter_map(|_| match generator.next_operation(&seen).request {
         Request::LeaseGrant(grant) => Some(grant.id.signum()),
         _ => None,
@@ -203,7 +203,7 @@ fn size(txn: &TxnRequest) -> usize {
 fn of_weights(weights: OpWeights, keys: u64) -> Vec<Operation> {
     let traffic = Traffic { weights, keys, ..traffic() };
     let mut generator = Generator::new(Streams::new(3), lane(1, 0), &traffic);
-    let seen = Seen::default();
+    let seen = ClientView::default();
     (0..600).map(|_| generator.next_operation(&seen)).collect()
 }
 
@@ -227,7 +227,8 @@ fn large_transactions_are_valid_and_reach_the_limit() {
 fn malformed_requests_are_marked_as_expecting_rejection() {
     let weights = OpWeights { malformed: 1, odd: 1, ..OpWeights::default() };
     let operations = of_weights(weights, 300);
-    let refusals = operations.iter().filter(|operation| operation.aim == Aim::Refusal).count();
+    let refusals =
+        operations.iter().filter(|operation| operation.aim == StepPurpose::Refusal).count();
     assert!((200..400).contains(&refusals), "{refusals}");
 }
 
@@ -235,7 +236,7 @@ fn malformed_requests_are_marked_as_expecting_rejection() {
 fn some_clients_only_read() {
     let calls = Calls { readers_permille: 500, ..Calls::default() };
     let traffic = Traffic { calls, ..traffic() };
-    let seen = Seen::default();
+    let seen = ClientView::default();
     let is_reader = |number: &u16| {
         let mut generator = Generator::new(Streams::new(3), lane(*number, 0), &traffic);
         let mut requests = (0..50).map(|_| generator.next_operation(&seen).request);
@@ -250,8 +251,8 @@ fn some_calls_have_short_deadlines_and_some_are_abandoned() {
     let calls = Calls { hurried_permille: 300, abandoned_permille: 200, ..Calls::default() };
     let traffic = Traffic { calls, deadline_ns: 1_000_000_000, ..traffic() };
     let mut generator = Generator::new(Streams::new(3), lane(1, 0), &traffic);
-    let seen = Seen::default();
-    let patience: Vec<Patience> =
+    let seen = ClientView::default();
+    let patience: Vec<CallTimeout> =
         (0..1000).map(|_| generator.next_operation(&seen).patience).collect();
     let hurried: Vec<_> = patience.iter().filter(|patience| patience.hurried).collect();
     assert!((250..350).contains(&hurried.len()), "{}", hurried.len());
@@ -260,7 +261,7 @@ fn some_calls_have_short_deadlines_and_some_are_abandoned() {
     assert!(deadlines.clone().any(|ns| ns < 20_000_000) && deadlines.max().unwrap() > 500_000_000);
     let dropped = patience.iter().filter(|patience| patience.abandoned_ns.is_some()).count();
     assert!((150..250).contains(&dropped), "{dropped}");
-    let usual = patience.iter().filter(|patience| **patience == Patience::of(1_000_000_000));
+    let usual = patience.iter().filter(|patience| **patience == CallTimeout::of(1_000_000_000));
     assert!(usual.count() > 400);
 }
 

@@ -43,7 +43,7 @@ pub struct WatchPlan {
     pub cancel: bool,
     /// Additional watchers on the same stream.
     #[serde(default)]
-    pub beside: Vec<Beside>,
+    pub beside: Vec<ExtraWatcher>,
     /// An interval in which the client stops reading, if any.
     pub stops_reading: Option<Stop>,
     /// Whether to set `hasleader`, so that the stream fails if the member has no leader.
@@ -59,7 +59,7 @@ const fn default_listen_ns() -> u64 {
 /// An additional watcher on an existing stream.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Beside {
+pub struct ExtraWatcher {
     /// The create request. `stream` and `start_revision` are set when it is sent.
     pub request: WatchCreateRequest,
     /// How to choose the start revision.
@@ -206,7 +206,7 @@ impl Watcher {
         if stale { Start::Stale(permille) } else { start }
     }
 
-    fn beside(&self, stream: &mut Stream, place: u64, listen_ns: u64) -> Beside {
+    fn beside(&self, stream: &mut Stream, place: u64, listen_ns: u64) -> ExtraWatcher {
         let mut request = self.request(stream);
         self.choose(stream, &mut request, place);
         let start = Start::draw(stream);
@@ -216,7 +216,7 @@ impl Watcher {
         let after_ns = if at_once { 0 } else { later_ns };
         let cancel_ns = after_ns + stream.below(listen_ns);
         let cancels = stream.below(2) == 0 && cancel_ns < listen_ns;
-        Beside { request, start, after_ns, cancel_after_ns: cancels.then_some(cancel_ns) }
+        ExtraWatcher { request, start, after_ns, cancel_after_ns: cancels.then_some(cancel_ns) }
     }
 
     fn span(&self, stream: &mut Stream) -> Span {

@@ -11,7 +11,7 @@ use mettle_scenarios::tape::{Step, Tape, Watch};
 use mettle_scenarios::time::{MILLISECOND, written};
 use serde_json::Value;
 
-use super::chosen::one_scenario;
+use super::load::one_scenario;
 use super::sweep::count;
 use crate::args::PlanArgs;
 use crate::console::Console;

@@ -1,10 +1,10 @@
 //! `real`: runs a scenario on real mettled or etcd processes, with the simulator's clients, faults and checker.
-//! `running` implements the variant for an existing cluster.
+//! `endpoints` implements the variant for an existing cluster.
 //!
 //! The simulated build cannot open a real socket, so each run is a child process of `mettle-real`.
 
-mod programs;
-mod running;
+mod binaries;
+mod endpoints;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -14,16 +14,16 @@ use mettle_scenarios::Plan;
 use mettle_scenarios::fault::Fault;
 use mettle_scenarios::file::is_plan;
 
-use super::chosen::{load_plan, one_scenario};
-use super::report_folder::{absolute, report_folder};
+use super::load::{load_plan, one_scenario};
+use super::output::show;
+use super::report_dir::{absolute, report_folder};
 use super::repro;
 use super::run::drawn_seed;
-use super::shown::show;
 use super::sweep::count;
 use crate::args::RealArgs;
 use crate::console::{Console, warn};
 use crate::error::{EXIT_HARNESS, HarnessError};
-use crate::machine::{Real, Servers, can_do};
+use crate::machine::{Real, Servers, supported_faults};
 use crate::parent::{self, Cost, RunEnd, RunJob};
 use crate::planner;
 
@@ -31,12 +31,12 @@ use crate::planner;
 pub(crate) fn real(args: &RealArgs) -> Result<u8, HarnessError> {
     let console = Console::new(args.json);
     if let Some(cluster) = args.cluster.cluster()? {
-        return running::check(args, cluster, console);
+        return endpoints::check(args, cluster, console);
     }
     let (path, plans) = plans(args, args.scenario.as_deref().expect("clap requires it"))?;
-    let server = programs::server(args.server.as_deref(), console)?;
-    let promises = args.mettle_promises || programs::is_mettled(&server);
-    let programs = Programs { runner: programs::runner(console)?, server, promises };
+    let server = binaries::server(args.server.as_deref(), console)?;
+    let promises = args.mettle_promises || binaries::is_mettled(&server);
+    let programs = Programs { runner: binaries::runner(console)?, server, promises };
     let first = plans.first().expect("there is at least one run");
     console.text(&format!(
         "sim=off {} on {} of {}, seeds from {}{}",

@@ -12,7 +12,7 @@ use mettle_reports::verdict::Bucket;
 use serde::{Deserialize, Serialize};
 
 use super::super::sweep::hash_of_build;
-use super::found::Found;
+use super::failure::Found;
 use crate::error::HarnessError;
 
 /// File name of the journal in the output directory.

@@ -5,27 +5,27 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `begin` | makes the initial run |
-//! | `order` | decides which reductions to try, in which order |
+//! | `initial_run` | makes the initial run |
+//! | `strategy` | decides which reductions to try, in which order |
 //! | `search` | applies the reductions after which the run still fails |
 //! | `part` | defines the elements that can be removed |
 //! | `runs`, `journal` | run candidates and record their results |
 //! | `clock` | splits the time limit between candidates and the report |
-//! | `found`, `left` | describe a failing run and the size of its plan |
-//! | `reported`, `result`, `story`, `test_text` | write the output: report, scenario and test |
+//! | `failure`, `plan_size` | describe a failing run and the size of its plan |
+//! | `report_plans`, `result`, `scenario_file`, `test_text` | write the output: report, scenario and test |
 
-mod begin;
 mod clock;
-mod found;
+mod failure;
+mod initial_run;
 mod journal;
-mod left;
-mod order;
 mod part;
-mod reported;
+mod plan_size;
+mod report_plans;
 mod result;
 mod runs;
+mod scenario_file;
 mod search;
-mod story;
+mod strategy;
 mod test_text;
 #[cfg(test)]
 mod tests;
@@ -36,18 +36,18 @@ use std::time::Duration;
 use mettle_scenarios::Plan;
 use mettle_server::probe::NAMES;
 
-use super::chosen::parse_plan;
+use super::load::parse_plan;
 use super::recorded;
-use super::report_folder::{folder_of, report_folder};
+use super::report_dir::{folder_of, report_folder};
 use super::shipped::catalog;
 use crate::args::ShrinkArgs;
 use crate::console::Console;
 use crate::error::HarnessError;
 use crate::parent::{self, Program};
 use clock::Clock;
-pub(super) use found::{asked, finding, others};
-pub(crate) use left::PlanSize;
+pub(super) use failure::{asked, finding, others};
 pub(super) use part::{until, without};
+pub(crate) use plan_size::PlanSize;
 use result::Ending;
 pub(crate) use result::Shrunk;
 pub(super) use runs::STEPS;
@@ -125,7 +125,7 @@ fn smallest(
 ) -> Result<Shrunk, HarnessError> {
     console.text(&format!("sim=on {} seed={} (shrink)", plan.scenario, plan.seed));
     let clock = Clock::start(bounds.time);
-    let (bucket, begin) = begin::begin(plan, checker, bounds.program)?;
+    let (bucket, begin) = initial_run::begin(plan, checker, bounds.program)?;
     console.text(&format!("shrinking for {bucket}"));
     let mut runs = Runs::open(folder, &begin.plan, &bucket, bounds, clock.after_first_run())?;
     if runs.known() > 0 {
@@ -134,7 +134,7 @@ fn smallest(
     }
     runs.show(&begin);
     let mut search = Search::new(begin.clone(), &mut runs);
-    let stopped = order::shrink(&mut search, &bucket).err();
+    let stopped = strategy::shrink(&mut search, &bucket).err();
     let (fallbacks, smallest) = (search.fallbacks(), search.smallest);
     let ending = Ending { folder, bucket: &bucket, begin: &begin, smallest, stopped };
     ending.write(fallbacks, &mut runs, console)

@@ -4,24 +4,24 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use mettle_checker::build::Build;
+use mettle_checker::display;
 use mettle_checker::history::{self, Limits, Record};
-use mettle_checker::words;
-use mettle_reports::html::Lesson;
+use mettle_reports::html::PageAddition;
 use mettle_reports::verdict::{Bucket, Finding, Verdict};
 use mettle_scenarios::Plan;
 use mettle_scenarios::time::{MILLISECOND, written};
 use serde::Serialize;
 
-use super::super::report_folder::{absolute, add_to_page, folder_of, page_at, relative_path};
+use super::super::report_dir::{absolute, add_to_page, folder_of, page_at, relative_path};
 use super::super::repro;
-use super::found::finding;
-use super::left::PlanSize;
+use super::failure::finding;
+use super::plan_size::PlanSize;
 use super::runs::Runs;
 use super::search::{Smallest, Stop};
-use super::{reported, story, test_text};
+use super::{report_plans, scenario_file, test_text};
 use crate::console::{self, Console};
 use crate::error::HarnessError;
-use crate::parent::{self, Judged, Program, RunJob, Strike};
+use crate::parent::{self, FaultActivation, Judged, Program, RunJob};
 
 /// If the shrink is incomplete, its operations are listed only if there are at most this many.
 const LISTED_MAX: usize = 40;
@@ -109,7 +109,7 @@ impl Shrunk {
             faults: &self.faults,
             page: folder.join("index.html"),
         };
-        add_to_page(report, Lesson::Shrunk, &data)
+        add_to_page(report, PageAddition::Shrunk, &data)
     }
 }
 
@@ -126,7 +126,7 @@ impl Ending<'_> {
         let Judged { verdict, strikes, .. } = self.report(fallbacks, runs)?;
         let found = finding(&verdict.findings, self.bucket).expect("`report` checked for it");
         let scenario = match self.stopped {
-            None => story::write(folder, &self.smallest.plan, self.bucket, runs)?,
+            None => scenario_file::write(folder, &self.smallest.plan, self.bucket, runs)?,
             Some(_) => Err("not written: the shrink is incomplete".to_owned()),
         };
         let test = match program.test {
@@ -210,7 +210,7 @@ impl Ending<'_> {
     /// Runs the fallback plans with a report until one reproduces the failure. All but the last have a timeout.
     fn report(&mut self, fallbacks: Vec<Smallest>, runs: &Runs) -> Result<Judged, HarnessError> {
         let program = runs.program();
-        let plans = reported::plans(fallbacks, self.begin.plan.converge_ns, self.bucket);
+        let plans = report_plans::plans(fallbacks, self.begin.plan.converge_ns, self.bucket);
         let mut plans = plans.into_iter().peekable();
         while let Some(tried) = plans.next() {
             let mut job = RunJob::by(program, tried.plan.clone());
@@ -242,7 +242,7 @@ impl Ending<'_> {
     }
 
     /// Formats the sizes before and after, and a timeline of the remaining faults and operations.
-    fn story(&self, strikes: &[Strike], width: usize) -> String {
+    fn story(&self, strikes: &[FaultActivation], width: usize) -> String {
         let plan = &self.smallest.plan;
         let mut text = String::new();
         row(&mut text, "before", &PlanSize::of(self.begin).to_string());
@@ -256,7 +256,7 @@ impl Ending<'_> {
         lines.sort();
         for (at_ns, line) in lines {
             let line = format!("    {:>9.3} s  {line}", at_ns as f64 / 1e9);
-            let _ = writeln!(text, "{}", words::fitted(&line, width));
+            let _ = writeln!(text, "{}", display::fitted(&line, width));
         }
         text
     }
@@ -267,9 +267,9 @@ fn head(verdict: &Verdict, found: &Finding) -> String {
     if !verdict.plants.is_empty() {
         let _ = write!(head, "  planted {}", verdict.plants.join(" "));
     }
-    let at = found.at_ns.map_or_else(String::new, |at| format!(" at {}", words::time(at)));
+    let at = found.at_ns.map_or_else(String::new, |at| format!(" at {}", display::time(at)));
     let _ = write!(head, "\n\n  {}{at}\n", mettle_scenarios::checks::id(&found.checker));
-    for line in found.reason.lines().flat_map(|line| words::folded(line, console::width() - 2)) {
+    for line in found.reason.lines().flat_map(|line| display::folded(line, console::width() - 2)) {
         let _ = writeln!(head, "  {line}");
     }
     head.push('\n');
@@ -281,7 +281,7 @@ fn row(page: &mut String, name: &str, value: &str) {
 }
 
 /// Returns the start time (ns) and a description of each fault and directed test.
-fn faults(plan: &Plan, strikes: &[Strike]) -> Vec<(u64, String)> {
+fn faults(plan: &Plan, strikes: &[FaultActivation]) -> Vec<(u64, String)> {
     let line = |fault: &mettle_scenarios::plan::PlannedFault| {
         let strike = strikes.iter().find(|strike| strike.id == fault.id);
         let target = strike.map_or_else(|| fault.target.to_string(), |it| it.target.clone());
@@ -312,7 +312,7 @@ fn operations(folder: &Path, plan: &Plan) -> Vec<(u64, String)> {
         record.call_ns < plan.duration_ns && op.is_operation()
     };
     let line = |record: Record| {
-        let (asked, answer) = (words::describe(&record), words::answer(&record));
+        let (asked, answer) = (display::describe(&record), display::answer(&record));
         (record.call_ns, format!("{asked} at m{}: {answer}", record.member))
     };
     records.into_iter().filter(is_traffic).map(line).collect()
@@ -320,7 +320,7 @@ fn operations(folder: &Path, plan: &Plan) -> Vec<(u64, String)> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::found::Found;
+    use super::super::failure::Found;
     use super::*;
     use crate::planner;
 

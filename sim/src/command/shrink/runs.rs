@@ -13,15 +13,15 @@ use mettle_scenarios::Plan;
 
 use super::super::sweep::hash;
 use super::clock::Clock;
-use super::found::Found;
+use super::failure::Found;
 use super::journal::Journal;
-use super::left::PlanSize;
+use super::plan_size::PlanSize;
+use super::scenario_file::is_readable;
 use super::search::{Candidate, Evaluator, Hit, Smallest, Stop};
-use super::story::is_readable;
 use crate::console;
 use crate::error::HarnessError;
 use crate::parent::{self, Interrupt, Program, RunJob};
-use crate::trace::Look;
+use crate::trace::InspectOptions;
 
 /// Step limit of the linearizability search for a candidate. A shrunk run has more writes with unknown outcomes than
 /// the original, and a history that is expensive to check would also be hard to read.
@@ -124,7 +124,7 @@ impl Runs {
         }
         let mut job = RunJob::by(self.bounds.program, plan.clone());
         job.steps = Some(STEPS);
-        job.look = Some(Look { cut_ns, ..Look::default() }.argument());
+        job.look = Some(InspectOptions { cut_ns, ..InspectOptions::default() }.argument());
         job.seconds = self.clock.for_candidates().map(|left| left.as_secs() + 1);
         let (judged, _) = parent::run_judged(&job);
         if judged.is_err() && self.is_late() {

@@ -8,7 +8,7 @@ use std::ops::{Range, RangeInclusive};
 
 use mettle_scenarios::Plan;
 
-use super::found::Found;
+use super::failure::Found;
 
 /// Maximum number of chunks that a coarse pass splits the elements into.
 const ROUGH_PIECES: usize = 8;

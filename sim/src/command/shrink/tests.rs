@@ -4,11 +4,11 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use mettle_reports::verdict::Bucket;
-use mettle_scenarios::tape::{Aim, Step, StepName, Tape};
+use mettle_scenarios::tape::{Step, StepName, StepPurpose, Tape};
 use mettle_scenarios::time::SECOND;
 use proptest::prelude::*;
 
-use super::found::Found;
+use super::failure::Found;
 use super::part::{Steps, defaults};
 use super::search::{Candidate, Evaluator, Hit, Part as _, Search, Smallest, Stop};
 use super::*;
@@ -52,7 +52,7 @@ fn step(number: u64) -> Step {
         deadline_ns: SECOND,
         hurried: false,
         abandoned_ns: None,
-        aim: Aim::Answer,
+        aim: StepPurpose::Answer,
         op: "put".to_owned(),
         request: serde_json::Value::Null,
     }
@@ -81,7 +81,7 @@ fn left(plan: &Plan) -> (BTreeSet<u32>, BTreeSet<u64>) {
 fn shrunk(fails: impl Fn(&Plan) -> bool) -> (Plan, usize) {
     let mut evaluator = Condition { fails, tried: 0 };
     let mut search = Search::new(smallest(plan()), &mut evaluator);
-    order::shrink(&mut search, &bucket()).unwrap();
+    strategy::shrink(&mut search, &bucket()).unwrap();
     (search.smallest.plan, evaluator.tried)
 }
 
@@ -157,7 +157,7 @@ fn irrelevant_settings_are_reset_to_defaults() {
     let mut evaluator =
         Condition { fails: |plan: &Plan| plan.cluster.election_ms < 1000, tried: 0 };
     let mut search = Search::new(smallest(begin), &mut evaluator);
-    order::shrink(&mut search, &bucket()).unwrap();
+    strategy::shrink(&mut search, &bucket()).unwrap();
     let plan = search.smallest.plan;
     assert_eq!(plan.cluster.election_ms, 700);
     assert_eq!(
@@ -199,7 +199,7 @@ fn timed(plan: Plan) -> Smallest {
 fn the_result_fails_as_a_full_run() {
     let mut evaluator = Misleading::default();
     let mut search = Search::new(timed(plan()), &mut evaluator);
-    order::shrink(&mut search, &bucket()).unwrap();
+    strategy::shrink(&mut search, &bucket()).unwrap();
     assert_eq!(left(&search.smallest.plan), ([].into(), [980, 990].into()));
     assert!(evaluator.whole_and_busy <= 2, "fell back too far: {}", evaluator.whole_and_busy);
 }

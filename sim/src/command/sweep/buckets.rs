@@ -14,11 +14,11 @@ use std::path::Path;
 use mettle_reports::verdict::{Bucket, Finding};
 use serde::Serialize;
 
-use super::super::report_folder::page_at;
+use super::super::report_dir::page_at;
 use super::super::repro;
 use super::super::shrink::Shrunk;
-use super::ended::Ended;
-use super::shrunk::can_shrink;
+use super::run_result::Ended;
+use super::shrink_queue::can_shrink;
 use super::tally::count;
 
 /// Maximum number of buckets with the same check and message that keep a report.

@@ -9,7 +9,7 @@ use std::time::SystemTime;
 
 use siphasher::sip::SipHasher13;
 
-use super::kept;
+use super::checkpoint;
 use crate::args::{Seeds, SweepArgs};
 use crate::error::HarnessError;
 
@@ -34,7 +34,7 @@ pub(super) fn seeds(args: &SweepArgs) -> Result<Seeds, HarnessError> {
 
 /// Returns the block of an unfinished sweep in the checkpoint file, so that it can resume on a later day.
 fn begun(args: &SweepArgs, seeds: &Range<u64>) -> Option<u64> {
-    let kept = kept::read(args.keep.as_ref()?).ok()?;
+    let kept = checkpoint::read(args.keep.as_ref()?).ok()?;
     let is_done = kept.ended.len() as u64 >= kept.head.runs();
     kept.head.from.checked_sub(seeds.start).filter(|base| !is_done && base % EACH == 0)
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use mettle_checker::build::Build;
 use mettle_page::junit::{self, Case, Problem, Status, Suite};
 
-use super::ended::Ended;
+use super::run_result::Ended;
 
 /// The test cases so far, by scenario and seed.
 #[derive(Debug, Default)]
@@ -42,7 +42,7 @@ impl Junit {
 
 #[cfg(test)]
 mod tests {
-    use super::super::ended::Judged;
+    use super::super::run_result::Judged;
     use super::*;
 
     #[test]

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use super::kept::{self, Checkpoint, Header};
+use super::checkpoint::{self, Checkpoint, Header};
 use super::tally::{Tally, count};
 use crate::args::MergeArgs;
 use crate::console::Console;
 use crate::error::HarnessError;
-use crate::share::Shard;
+use crate::shard::Shard;
 
 /// Reads the checkpoint files, and prints the combined summary and any missing or incomplete shards.
 pub(crate) fn merge(args: &MergeArgs) -> Result<u8, HarnessError> {
@@ -16,7 +16,7 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<u8, HarnessError> {
     let mut shares: BTreeMap<Shard, Checkpoint> = BTreeMap::new();
     let first = &args.files[0];
     for file in &args.files {
-        let kept = kept::read(file)?;
+        let kept = checkpoint::read(file)?;
         let refused =
             |why| HarnessError::NotOneSweep { path: file.clone(), first: first.clone(), why };
         if let Some(other) = shares.values().next()

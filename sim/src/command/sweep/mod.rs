@@ -3,44 +3,44 @@
 //! With `--checkpoint FILE`, each result is appended to the file, and the same command resumes from it. With
 //! `--shard I/N`, only one shard of the runs is executed, and `merge` combines the shards' checkpoint files.
 
-mod bounds;
 mod buckets;
-mod ended;
+mod checkpoint;
+mod coverage;
 mod fresh;
+mod input;
 mod junit;
-mod kept;
+mod limits;
 mod merge;
-mod shrunk;
-mod story;
+mod run_result;
+mod shrink_queue;
 mod tally;
-mod unreached;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use mettle_reports::verdict::Status;
 
-use super::report_folder::{absolute, report_below};
-use super::{repro, twice};
+use super::report_dir::{absolute, report_below};
+use super::{determinism, repro};
 use crate::args::{Seeds, SweepArgs};
 use crate::console::{self, Console};
 use crate::error::HarnessError;
 use crate::parent::{self, RunEnd, RunJob};
-use crate::share::Shard;
-use bounds::{Bounds, Stopped};
-use ended::Ended;
-use kept::{CheckpointWriter, Header};
-pub(super) use kept::{hash, hash_of, hash_of_build};
+use crate::shard::Shard;
+use checkpoint::{CheckpointWriter, Header};
+pub(super) use checkpoint::{hash, hash_of, hash_of_build};
+use input::SweepInput;
+use limits::{Bounds, Stopped};
 pub(crate) use merge::merge;
-use shrunk::{Done, ShrinkQueue, Work};
-use story::SweepInput;
+use run_result::Ended;
+use shrink_queue::{Done, ShrinkQueue, Work};
 use tally::Tally;
 pub(super) use tally::count;
 
 /// Runs all seeds of all scenarios, or one shard of these runs.
 pub(crate) fn sweep(args: &SweepArgs) -> Result<u8, HarnessError> {
     let console = Console::new(args.json);
-    let inputs = story::inputs(&args.scenarios)?;
+    let inputs = input::inputs(&args.scenarios)?;
     let seeds = fresh::seeds(args)?;
     let all = seeds.count().saturating_mul(inputs.len() as u64);
     let mut tally =
@@ -75,7 +75,7 @@ pub(crate) fn sweep(args: &SweepArgs) -> Result<u8, HarnessError> {
     let written = run_all(args, &inputs, runs, &mut tally, keeper.as_mut(), console);
     let mut summary = tally.summary();
     if args.shrink && written.is_ok() && !tally.was_interrupted() {
-        shrunk::shrink_rest(&mut summary.buckets, jobs, console)?;
+        shrink_queue::shrink_rest(&mut summary.buckets, jobs, console)?;
     }
     console.text(&summary.page());
     if let Some(hint) = tally.hint(args.keep.is_some()).filter(|_| written.is_ok()) {
@@ -176,7 +176,7 @@ fn record_run(tally: &mut Tally, ended: &mut Ended) -> bool {
 
 /// Returns the hash of each scenario's file, by scenario name.
 fn files(inputs: &[SweepInput]) -> Result<BTreeMap<String, String>, HarnessError> {
-    let hashed = |story: &SweepInput| Ok((story.name.clone(), kept::hash_of(&story.path)?));
+    let hashed = |story: &SweepInput| Ok((story.name.clone(), checkpoint::hash_of(&story.path)?));
     inputs.iter().map(hashed).collect()
 }
 
@@ -211,12 +211,12 @@ fn one(story: &SweepInput, seed: u64, args: &SweepArgs) -> Ended {
 /// Repeats a run in a different environment and returns both outcomes. If they differ, runs the plan twice more with
 /// reports to find the first differing event.
 fn repeated(plan: &mettle_scenarios::Plan, first: RunEnd) -> Vec<RunEnd> {
-    let mut second = parent::run(&twice::odd(RunJob::new(plan.clone())));
+    let mut second = parent::run(&determinism::odd(RunJob::new(plan.clone())));
     if let (Ok(one), Ok(other)) = (&first.verdict, &second.verdict)
         && one != other
     {
         let told =
-            twice::run(plan).map_or_else(|error| error.to_string(), |twice| twice.describe());
+            determinism::run(plan).map_or_else(|error| error.to_string(), |twice| twice.describe());
         second.verdict = Err(HarnessError::NotTheSame { told });
     }
     vec![first, second]

@@ -9,11 +9,11 @@ use std::path::PathBuf;
 use mettle_checker::build::Build;
 use mettle_reports::verdict::{FaultCount, Status, Verdict};
 
-use super::bounds::Stopped;
 use super::buckets::{Buckets, Kind, Placement, ShrinkOutcome};
-use super::ended::{Ended, Judged};
+use super::coverage::{EVERYTHING, Unreached};
 use super::junit::Junit;
-use super::unreached::{EVERYTHING, Unreached};
+use super::limits::Stopped;
+use super::run_result::{Ended, Judged};
 use crate::error::{EXIT_HARNESS, HarnessError};
 use summary::Summary;
 

@@ -6,33 +6,33 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `kept` | stores the measurements so far |
+//! | `checkpoint` | stores the measurements so far |
 //! | `start` | runs the search from one starting seed |
-//! | `small` | shrinks the first run that catches a bug |
-//! | `figures` | computes the median and 95th percentile |
+//! | `shrink_catch` | shrinks the first run that catches a bug |
+//! | `statistics` | computes the median and 95th percentile |
 //! | `page`, `reference`, `etcd` | generate `docs/reference/track-record.md` |
 
+mod checkpoint;
 mod etcd;
-mod figures;
-mod kept;
 mod page;
 mod reference;
-mod small;
+mod shrink_catch;
 mod start;
+mod statistics;
 
 use mettle_reports::verdict::Status;
 use mettle_scenarios::planted::Bug;
 use serde::Serialize;
 
-use super::chosen::one_scenario;
-use super::kept_plans;
+use super::load::one_scenario;
+use super::saved_plans;
 use crate::args::PlantedArgs;
 use crate::console::{self, Console};
 use crate::error::HarnessError;
 use crate::parent::Interrupt;
-use figures::Figures;
-use kept::{Checkpoint, Measured};
+use checkpoint::{Checkpoint, Measured};
 use start::BugSearch;
+use statistics::Figures;
 
 /// Default scenario to search.
 const SCENARIO: &str = "swarm/everything";
@@ -65,7 +65,7 @@ pub(super) fn track_record(args: &PlantedArgs, starts: u64) -> Result<u8, Harnes
         "sim=on {}, {}\n  {}",
         scenario.name,
         checkpoint.path().display(),
-        figures::HEAD
+        statistics::HEAD
     ));
     let hunt = |bug| BugSearch {
         bug,
@@ -81,16 +81,16 @@ pub(super) fn track_record(args: &PlantedArgs, starts: u64) -> Result<u8, Harnes
             hunt.resume(number, &mut checkpoint)?;
         }
         if args.shrink && !stop.is_set() {
-            small::shrink_first_catch(&hunt, &mut checkpoint)?;
+            shrink_catch::shrink_first_catch(&hunt, &mut checkpoint)?;
         }
         let measured = checkpoint.measured(bug);
         // The result of an unfinished shrink must not replace an existing saved plan.
         if let Some(small) = &measured.small
             && args.record
             && small.report.exists()
-            && (small.complete || kept_plans::kept(bug).is_err())
+            && (small.complete || saved_plans::kept(bug).is_err())
         {
-            kept_plans::keep(bug, &small.report)?;
+            saved_plans::keep(bug, &small.report)?;
         }
         let figures = Figures::of(&measured);
         if !measured.starts.is_empty() {

@@ -7,10 +7,10 @@ use std::path::Path;
 
 use mettle_scenarios::planted::Bug;
 
+use super::checkpoint::{Checkpoint, Measured};
 use super::etcd::{SHIPPED, SOURCE};
-use super::figures::{Figures, Runs, or_dash};
-use super::kept::{Checkpoint, Measured};
 use super::reference::references_section;
+use super::statistics::{Figures, Runs, or_dash};
 use crate::error::HarnessError;
 
 /// Path of the page, relative to the workspace root.
@@ -103,7 +103,7 @@ fn etcd_section() -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::kept::Start;
+    use super::super::checkpoint::Start;
     use super::*;
 
     #[test]

@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 
 use mettle_scenarios::planted::Bug;
 
-use super::super::chosen::load;
-use super::super::kept_plans::{Size, kept};
+use super::super::load::load;
+use super::super::saved_plans::{Size, kept};
 use crate::planner;
 
 /// Returns the section that compares the sizes. It is generated from the files alone and needs no measurement.

@@ -4,8 +4,8 @@ use indicatif::ProgressBar;
 use mettle_scenarios::Scenario;
 use mettle_scenarios::planted::Bug;
 
-use super::super::hunt::{Catch, caught, failure, plan_with};
-use super::kept::{Caught, Checkpoint, Start};
+use super::super::bug_search::{Catch, caught, failure, plan_with};
+use super::checkpoint::{Caught, Checkpoint, Start};
 use crate::console;
 use crate::error::HarnessError;
 use crate::parent::{self, Interrupt, RunEnd, RunJob};

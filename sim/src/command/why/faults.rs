@@ -9,17 +9,17 @@
 use mettle_scenarios::Plan;
 
 use super::super::shrink::without;
-use super::answer::AnalyzedFault;
-use super::futures::Futures;
-use super::instant::Sample;
+use super::analysis::AnalyzedFault;
+use super::bisect::Sample;
+use super::continuations::Futures;
 use crate::error::HarnessError;
-use crate::parent::Strike;
+use crate::parent::FaultActivation;
 
 /// Determines, for each fault that fired by `until_ns`, whether every continuation still fails without it. Returns the
 /// analyzed faults, and the number of those skipped because time ran out.
 pub(super) fn asked(
     plan: &Plan,
-    strikes: &[Strike],
+    strikes: &[FaultActivation],
     until_ns: u64,
     futures: &mut Futures,
 ) -> Result<(Vec<AnalyzedFault>, usize), HarnessError> {

@@ -14,21 +14,21 @@
 //! | module | purpose |
 //! |---|---|
 //! | `subject` | selects the run to analyze, and shrinks it if it is slow |
-//! | `shorter` | truncates the run after the failure |
-//! | `futures` | runs continuations and counts those that fail |
-//! | `instant` | bisects for the time at which the failure became inevitable |
+//! | `truncate` | truncates the run after the failure |
+//! | `continuations` | runs continuations and counts those that fail |
+//! | `bisect` | bisects for the time at which the failure became inevitable |
 //! | `faults` | reruns without the faults that started before that time |
-//! | `around` | lists the events around that time |
-//! | `answer`, `page` | output the result as JSON and as text |
+//! | `events` | lists the events around that time |
+//! | `analysis`, `page` | output the result as JSON and as text |
 
-mod answer;
-mod around;
+mod analysis;
+mod bisect;
+mod continuations;
+mod events;
 mod faults;
-mod futures;
-mod instant;
 mod page;
-mod shorter;
 mod subject;
+mod truncate;
 
 use std::cell::RefCell;
 use std::time::{Duration, Instant};
@@ -41,8 +41,8 @@ use crate::args::WhyArgs;
 use crate::console::Console;
 use crate::error::HarnessError;
 use crate::parent::{self, Interrupt};
-use answer::{Analysis, Before};
-use futures::Futures;
+use analysis::{Analysis, Before};
+use continuations::Futures;
 use subject::Subject;
 
 /// Fraction of the time limit for the bisection over time. The rest is for analyzing the faults.
@@ -74,7 +74,7 @@ fn asked(subject: &Subject, futures: Futures, console: Console) -> Result<Analys
     let Subject { report, plan, shown_ns, found, verdict, strikes, .. } = subject;
     let end_ns = shown_ns.unwrap_or((verdict.sim_seconds * 1e9) as u64);
     let futures = RefCell::new(futures);
-    let instant = instant::earliest(
+    let instant = bisect::earliest(
         end_ns,
         |at_ns, asked| futures.borrow_mut().all_fail(plan, at_ns, asked),
         || futures.borrow().is_over(INSTANT_SHARE),
@@ -101,7 +101,7 @@ fn asked(subject: &Subject, futures: Futures, console: Console) -> Result<Analys
         before,
         faults,
         not_asked,
-        events: around::events(plan, until_ns)?,
+        events: events::events(plan, until_ns)?,
     };
     futures.end();
     answer.write(report)?;

@@ -3,14 +3,14 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use mettle_checker::words::{duration, fitted, folded, time};
+use mettle_checker::display::{duration, fitted, folded, time};
 use mettle_scenarios::checks;
 use mettle_scenarios::time::MILLISECOND;
 
-use super::super::report_folder::page_at;
+use super::super::report_dir::page_at;
 use super::super::sweep::count;
-use super::answer::{Analysis, AnalyzedFault, Before};
-use super::futures::Futures;
+use super::analysis::{Analysis, AnalyzedFault, Before};
+use super::continuations::Futures;
 use crate::console::width;
 
 /// Bounds further apart than this are reported as an interval instead of a point in time (ns).

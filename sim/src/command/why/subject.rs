@@ -11,10 +11,10 @@ use mettle_scenarios::settings::Floor;
 use mettle_server::probe::NAMES;
 
 use super::super::shrink::{self, asked, read};
-use super::shorter::{Shorter, shorter};
+use super::truncate::{Shorter, shorter};
 use crate::console::{Console, warn};
 use crate::error::HarnessError;
-use crate::parent::{self, Judged, RunJob, Strike};
+use crate::parent::{self, FaultActivation, Judged, RunJob};
 
 /// A run that uses more CPU time than this is shrunk first (s).
 const LONG: f64 = 1.0;
@@ -32,7 +32,7 @@ pub(super) struct Subject {
     /// The verdict of the full run.
     pub(super) verdict: Verdict,
     /// When each fault fired, and which members it affected.
-    pub(super) strikes: Vec<Strike>,
+    pub(super) strikes: Vec<FaultActivation>,
     /// CPU time of one run, in seconds.
     seconds: f64,
 }

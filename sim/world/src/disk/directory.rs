@@ -6,8 +6,8 @@ use mettle_platform::Open;
 
 use super::contents::{Change, FileContents};
 use super::file::{FileClass, FileId};
-use super::names::{NameChange, normal, parent};
 use super::operation::{Caller, Completion, Operation};
+use super::tree::{NameChange, normal, parent};
 use super::volume::{Barrier, Target, UnsyncedName, Volume};
 
 /// Returns the class of the files in `directory`.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::contents::FileContents;
 use super::file::{FileClass, FileId};
-use super::names::Tree;
+use super::tree::Tree;
 use super::volume::Volume;
 use crate::stream::FaultId;
 use crate::trace::Kind;

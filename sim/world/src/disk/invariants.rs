@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 use super::contents::{FileContents, apply};
 use super::file::FileId;
-use super::names::parent;
+use super::tree::parent;
 use super::volume::Volume;
 
 /// Minimum number of steps between full invariant checks. Larger disks are checked less often.

@@ -31,19 +31,19 @@ mod directory;
 mod fault;
 mod file;
 mod file_io;
-mod habits;
 mod handle;
 mod image;
 mod injection;
 mod invariants;
-mod names;
 mod operation;
 mod power;
 mod speed;
-mod standing;
 mod state_file;
+mod status;
+mod sync_audit;
 #[cfg(test)]
 mod tests;
+mod tree;
 mod volume;
 
 #[cfg(madsim)]
@@ -55,9 +55,13 @@ pub use image::Image;
 pub use operation::{Caller, Completion, DiskConfig, IoMode, Wait};
 pub use power::{Keep, PowerLoss, PowerLossEffect};
 pub use speed::Due;
-pub use standing::DiskStanding;
 pub use state_file::StateFile;
+pub use status::DiskStatus;
 pub use volume::Volume;
 
 /// Sector size in bytes: the unit in which unsynced writes survive or are lost.
 pub const SECTOR: u64 = 512;
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::DiskStatus as DiskStanding;

@@ -1,9 +1,9 @@
 //! Shared fixture for the simulated disk's example-based, model-based and redb tests.
 
 mod crash;
+mod examples;
 mod model;
 mod redb;
-mod stories;
 
 use bytes::Bytes;
 use mettle_platform::Open;

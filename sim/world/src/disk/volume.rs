@@ -9,12 +9,12 @@ use super::contents::FileContents;
 use super::fault::{DiskEffect, Injected};
 use super::file::FileClass;
 use super::file::FileId;
-use super::names::{NameChange, Tree, parent};
 use super::operation::{Caller, DiskConfig, IoMode, Operation, Wait};
 use super::power::PowerLossEffect;
 use super::speed::{Due, Speedup};
+use super::tree::{NameChange, Tree, parent};
 use crate::member::Member;
-use crate::stream::{Dice, FaultId, Streams};
+use crate::stream::{FaultId, Streams, TimeKeyedRng};
 use crate::trace::{Event, Kind, Topic, Trace};
 
 /// Latency from which a fault-free operation is recorded as a stall (ns). This is half the time that a write may wait
@@ -66,7 +66,7 @@ pub struct Volume {
     /// The last operation that each fault has falsely reported as synced.
     pub(super) lies: BTreeMap<FaultId, u64>,
     pub(super) barriers: Vec<Barrier>,
-    latency: [Dice; 2],
+    latency: [TimeKeyedRng; 2],
     pub(super) faults: Vec<Injected>,
     pub(super) effects: BTreeMap<FaultId, DiskEffect>,
     /// Faults whose corrupted sectors fail every read with EIO.

@@ -7,7 +7,7 @@ use super::link::{Hold, Link};
 use super::{EndId, Network};
 use crate::host::Host;
 use crate::sabotaged;
-use crate::stream::{Dice, FaultId, Latency};
+use crate::stream::{FaultId, Latency, TimeKeyedRng};
 use crate::trace::Kind;
 
 /// A fault on one direction of a link. Several can be active at once.
@@ -141,7 +141,7 @@ impl NetEffect {
 pub(super) struct Injected {
     pub(super) id: FaultId,
     pub(super) fault: LinkFault,
-    pub(super) dice: Dice,
+    pub(super) dice: TimeKeyedRng,
 }
 
 impl Network {

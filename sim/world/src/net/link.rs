@@ -4,7 +4,7 @@ use bytes::{Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 
 use super::fault::{Injected, LinkFault, NetEffect};
-use crate::stream::{Dice, FaultId, Latency, Stream};
+use crate::stream::{FaultId, Latency, Stream, TimeKeyedRng};
 
 /// When blocked data is delivered after a fault is healed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,7 +64,7 @@ impl Default for NetConfig {
 #[derive(Debug)]
 pub(super) struct Link {
     pub(super) latency: Latency,
-    dice: Dice,
+    dice: TimeKeyedRng,
     pub(super) faults: Vec<Injected>,
     /// Time at which the receiver last read data from this link (ns).
     pub(super) heard_ns: u64,
@@ -83,7 +83,7 @@ pub(super) struct Transit {
 }
 
 impl Link {
-    pub(super) fn new(latency: Latency, dice: Dice) -> Link {
+    pub(super) fn new(latency: Latency, dice: TimeKeyedRng) -> Link {
         Link { latency, dice, faults: Vec::new(), heard_ns: 0, free_at_ns: 0, held_message: None }
     }
 

@@ -1,6 +1,6 @@
 //! Example-based and property tests that the simulated network behaves like TCP.
 
-mod rough;
+mod random_faults;
 
 use std::io::ErrorKind;
 use std::task::{Poll, Waker};

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io::Write as _;
 
-use super::look::{Columns, Topic, Window};
-use super::plain::{label_fault_id, plain};
+use super::humanize::{label_fault_id, plain};
+use super::inspect::{Columns, Topic, Window};
 use super::{Detail, Event, Kind, Line};
 use crate::member::Member;
 

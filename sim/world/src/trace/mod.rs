@@ -7,12 +7,12 @@
 //! always retained, for the report of a stuck run. With [`Keep::Everything`], two runs can be compared line by line
 //! to find the first difference.
 //!
-//! [`Look`] enables a more detailed event listing and can stop the run after an event. Neither affects the hash.
+//! [`InspectOptions`] enables a more detailed event listing and can stop the run after an event. Neither affects the hash.
 
+mod humanize;
+mod inspect;
 mod line;
 mod listing;
-mod look;
-mod plain;
 #[cfg(test)]
 mod tests;
 
@@ -24,9 +24,9 @@ use twox_hash::XxHash3_128;
 
 use crate::member::Member;
 
+pub use inspect::{Columns, InspectOptions, Stop, Topic, Window};
 pub use line::{Detail, Event, Kind, Line};
 use listing::Listing;
-pub use look::{Columns, Look, Stop, Topic, Window};
 
 /// The number of most recent events that are always retained.
 pub const RECENT: usize = 50;
@@ -92,12 +92,12 @@ impl fmt::Debug for State {
 impl Trace {
     /// Creates an empty trace.
     pub fn new(keep: Keep) -> Trace {
-        Trace::watched(keep, Look::default())
+        Trace::watched(keep, InspectOptions::default())
     }
 
-    /// Creates an empty trace with the listing and stop point given in `look`.
-    pub fn watched(keep: Keep, look: Look) -> Trace {
-        let Look { list, stop, of: _, cut_ns } = look;
+    /// Creates an empty trace with the listing and stop point given in `inspect`.
+    pub fn watched(keep: Keep, look: InspectOptions) -> Trace {
+        let InspectOptions { list, stop, of: _, cut_ns } = look;
         let is_listed = list.is_some();
         let is_watched = keep != Keep::Nothing || is_listed || stop.is_some();
         let cuts = stop.is_none() && cut_ns.is_some();
@@ -156,7 +156,7 @@ impl Trace {
         !self.cuts && self.state().has_stopped
     }
 
-    /// Returns whether the run was ended early by [`Look::cut_ns`].
+    /// Returns whether the run was ended early by [`InspectOptions::cut_ns`].
     pub fn is_cut_short(&self) -> bool {
         self.cuts && self.state().has_stopped
     }
@@ -300,3 +300,7 @@ fn digest(line: &Line) -> u128 {
     bytes[10..26].copy_from_slice(&digest.to_le_bytes());
     XxHash3_128::oneshot(&bytes)
 }
+
+// Earlier names.
+#[doc(hidden)]
+pub use self::InspectOptions as Look;

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use super::wire::{self, Condition, Found, Input, Line, Operation, Output, Stored, WatchReply};
 use mettle_checker::history::{
     Blob, CompactRequest, CompactResponse, Compare, CompareResult, DeleteRangeRequest,
-    DeleteRangeResponse, EVERY_WATCHER, ErrorAnswer, Event, EventType, Field, Header, History,
-    IsCreate, KeyValue, LeaseGrantRequest, LeaseGrantResponse, LeaseRequest, LeaseRevokeResponse,
-    OnStream, Operand, Origin, Outcome, PutRequest, PutResponse, REFUSALS, RangeRequest,
-    RangeResponse, Record, Request, RequestOp, Response, ResponseOp, TxnRequest, TxnResponse,
+    DeleteRangeResponse, EVERY_WATCHER, Event, EventType, Field, Header, History, IsCreate,
+    KeyValue, LeaseGrantRequest, LeaseGrantResponse, LeaseRequest, LeaseRevokeResponse, OnStream,
+    Operand, Origin, Outcome, PutRequest, PutResponse, REFUSALS, RangeRequest, RangeResponse,
+    Record, Request, RequestOp, Response, ResponseOp, RpcError, TxnRequest, TxnResponse,
     WatchCreateRequest, WatchResponse, outcome_of,
 };
 
@@ -84,7 +84,7 @@ impl Report {
         } else if let Some(answer) = self.answer(&record.request, output) {
             record.ok(returned, answer)
         } else {
-            let error = ErrorAnswer { code: "Unknown".to_owned(), message: output.error.clone() };
+            let error = RpcError { code: "Unknown".to_owned(), message: output.error.clone() };
             self.lost(line.client_id, record, error)
         };
         self.records.push(record);
@@ -102,7 +102,7 @@ impl Report {
 
     /// Records an unknown outcome and retires the client's process id. Reports have no status codes, so known error
     /// texts get the code that etcd sends with them.
-    fn lost(&mut self, client: i64, record: Record, mut error: ErrorAnswer) -> Record {
+    fn lost(&mut self, client: i64, record: Record, mut error: RpcError) -> Record {
         self.processes.remove(&client);
         if let Some((code, _)) = REFUSALS.iter().find(|(_, text)| *text == error.message) {
             (*code).clone_into(&mut error.code);
@@ -227,7 +227,7 @@ impl Report {
 
 /// Rebuilds the status code and full message of an error. Reports store only the text, and errors from etcd's model
 /// lack the `etcdserver:` prefix.
-fn named(text: &str) -> ErrorAnswer {
+fn named(text: &str) -> RpcError {
     let full = match text.strip_prefix("mvcc: ") {
         Some(rest) => format!("etcdserver: mvcc: {rest}"),
         None if text == "future rev" => {
@@ -240,7 +240,7 @@ fn named(text: &str) -> ErrorAnswer {
     } else {
         "Unknown"
     };
-    ErrorAnswer { code: code.to_owned(), message: full }
+    RpcError { code: code.to_owned(), message: full }
 }
 
 /// Converts a request, or returns `None` for one that does not involve keys.

@@ -22,7 +22,7 @@ use super::format::{About, Head, Importer, Opened};
 use super::read::consistent;
 use super::{Input, Recording, bad};
 use convert::Report;
-use mettle_checker::history::weight::{MOST_OBJECTS, too_many_objects};
+use mettle_checker::history::memory::{MOST_OBJECTS, too_many_objects};
 use mettle_checker::history::{Limits, ReadError};
 
 /// Estimated bytes of memory needed per byte of report text, including the text itself.

@@ -78,7 +78,7 @@ struct Peers {
 }
 
 impl Peers {
-    async fn start(name: &str, dialect: Dialect) -> Peers {
+    async fn start(name: &str, dialect: TlsPolicy) -> Peers {
         let dir = std::env::temp_dir().join(format!("mettle-{name}-{}", std::process::id()));
         std::fs::create_dir_all(&dir).unwrap();
         let trusted = authority(&dir.join("trusted.pem"));
@@ -94,7 +94,12 @@ impl Peers {
                 whose: "peer",
                 certificate: Some(files.clone()),
                 abroad: None,
-                guests: Guests { trusted_ca, revoked, checks_origin: true, ..Guests::default() },
+                guests: ClientAuth {
+                    trusted_ca,
+                    revoked,
+                    checks_origin: true,
+                    ..ClientAuth::default()
+                },
                 dialect: dialect.clone(),
             }
         };
@@ -123,7 +128,7 @@ impl Peers {
 
 #[tokio::test]
 async fn both_sides_present_a_rotated_certificate() {
-    let peers = Peers::start("renewed", Dialect::default()).await;
+    let peers = Peers::start("renewed", TlsPolicy::default()).await;
     let stranger = authority(&peers.dir.join("stranger.pem"));
     for files in [&peers.connects, &peers.listens] {
         certify(files, &stranger);
@@ -136,7 +141,7 @@ async fn both_sides_present_a_rotated_certificate() {
 
 #[tokio::test]
 async fn a_san_mismatch_is_accepted_only_on_a_unix_socket() {
-    let peers = Peers::start("origin", Dialect::default()).await;
+    let peers = Peers::start("origin", TlsPolicy::default()).await;
     certify_for(&peers.connects, "127.0.0.9", &peers.trusted);
     assert!(!peers.can_talk().await);
     peers.net.named(peers.addr, &format!("unixs://{}", peers.dir.join("socket").display()));
@@ -150,7 +155,7 @@ async fn a_san_mismatch_is_accepted_only_on_a_unix_socket() {
 #[tokio::test]
 async fn a_revoked_peer_resumes_no_session() {
     for left_out in [Version::Tls12, Version::Tls13] {
-        let dialect = Dialect { left_out: vec![left_out], ..Dialect::default() };
+        let dialect = TlsPolicy { left_out: vec![left_out], ..TlsPolicy::default() };
         let peers = Peers::start("revoked", dialect.clone()).await;
         assert!(peers.can_talk().await, "{dialect:?}");
         revoke(&peers.dir.join("revoked.pem"), SERIAL, &peers.trusted);
@@ -161,7 +166,7 @@ async fn a_revoked_peer_resumes_no_session() {
 
 #[tokio::test]
 async fn all_crls_apply_and_an_invalid_file_rejects_all_clients() {
-    let peers = Peers::start("lists", Dialect::default()).await;
+    let peers = Peers::start("lists", TlsPolicy::default()).await;
     let (file, stranger) = (peers.dir.join("revoked.pem"), peers.dir.join("stranger.pem"));
     let harmless = std::fs::read_to_string(&file).unwrap();
     revoke(&file, SERIAL, &authority(&stranger));
@@ -181,7 +186,7 @@ async fn all_crls_apply_and_an_invalid_file_rejects_all_clients() {
 
 #[tokio::test]
 async fn a_member_without_a_certificate_does_not_fall_back_to_plaintext() {
-    let Peers { dir, net, .. } = Peers::start("clear", Dialect::default()).await;
+    let Peers { dir, net, .. } = Peers::start("clear", TlsPolicy::default()).await;
     let newcomer = std::net::TcpListener::bind((HOST, 0)).unwrap();
     let addr = newcomer.local_addr().unwrap();
     net.secure(addr, HOST);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::{Child, Node, SubtreeStats, Tree, position_from};
 use crate::mvcc::index::changes::KeyChanges;
 use crate::mvcc::index::entry::IndexEntry;
-use crate::mvcc::index::keyed::{NodeItems, WIDTH};
+use crate::mvcc::index::node_items::{NodeItems, WIDTH};
 
 /// A key and its new index entry.
 type Change<'a> = (&'a [u8], IndexEntry);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{Child, Node, Tree};
 use crate::mvcc::index::entry::IndexEntry;
-use crate::mvcc::index::keyed::{NodeItems, WIDTH};
+use crate::mvcc::index::node_items::{NodeItems, WIDTH};
 
 impl Tree {
     /// Removes and returns the changes that compaction at `revision` makes unreachable. Stops at the next leaf boundary

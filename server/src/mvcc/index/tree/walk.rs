@@ -4,7 +4,7 @@ use std::slice;
 
 use super::{Child, Node, Tree, position};
 use crate::mvcc::index::changes::KeyChanges;
-use crate::mvcc::index::keyed::NodeItems;
+use crate::mvcc::index::node_items::NodeItems;
 
 impl Tree {
     /// Iterates over the keys in `[from, end)`.

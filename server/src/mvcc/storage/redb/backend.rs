@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock};
 use redb::{BackendError, StorageBackend};
 
 use crate::mvcc::StoreError;
-use crate::mvcc::storage::summed::ChecksummedFile;
+use crate::mvcc::storage::checksummed_file::ChecksummedFile;
 use crate::planted;
 use crate::platform::{StateFile, Unreadable};
 

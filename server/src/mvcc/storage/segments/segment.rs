@@ -10,7 +10,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::blob::{self, Blob};
-use super::places::Offsets;
+use super::offsets::Offsets;
 use super::space::{Extent, Space};
 use crate::mvcc::StoreError;
 use crate::mvcc::record::{Outline, Revision};

@@ -1,6 +1,6 @@
 //! The segment file's writer: it writes segments, commits, and frees unreferenced blocks.
 
-mod tidying;
+mod gc;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Range};

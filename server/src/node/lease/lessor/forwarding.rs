@@ -5,20 +5,20 @@
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::sync::mpsc;
 
-use super::Ask;
+use super::LessorRequest;
 use crate::limits::RELAYED_MAX;
 use crate::node::Handle;
-use crate::peer::{LEASE_QUESTIONS_MAX, LeaseQuestion};
+use crate::peer::{LEASE_QUESTIONS_MAX, LeaseQuery};
 
 /// Forwards lease requests until the member stops.
-pub(super) async fn run(node: Handle, asked: mpsc::Receiver<Ask>) {
+pub(super) async fn run(node: Handle, asked: mpsc::Receiver<LessorRequest>) {
     relay(asked, |asks| forward(&node, asks)).await;
 }
 
 /// Runs `call` concurrently on each batch of queued requests. Its future must return the size of the batch.
 async fn relay<F: Future<Output = usize>>(
-    mut asked: mpsc::Receiver<Ask>,
-    call: impl Fn(Vec<Ask>) -> F,
+    mut asked: mpsc::Receiver<LessorRequest>,
+    call: impl Fn(Vec<LessorRequest>) -> F,
 ) {
     let (mut calls, mut under_way, mut asks) = (FuturesUnordered::new(), 0, Vec::new());
     loop {
@@ -40,9 +40,9 @@ async fn relay<F: Future<Output = usize>>(
 }
 
 /// Sends one batch to the leader and delivers the responses. Returns the size of the batch.
-async fn forward(node: &Handle, asks: Vec<Ask>) -> usize {
-    let questions = asks.iter().map(|ask| LeaseQuestion { id: ask.id, renews: ask.renews });
-    let questions: Vec<LeaseQuestion> = questions.collect();
+async fn forward(node: &Handle, asks: Vec<LessorRequest>) -> usize {
+    let questions = asks.iter().map(|ask| LeaseQuery { id: ask.id, renews: ask.renews });
+    let questions: Vec<LeaseQuery> = questions.collect();
     let answers = node.shared().peers.ask_lessor(node.status().leader, &questions).await;
     for (ask, answer) in asks.into_iter().zip(answers.unwrap_or_default()) {
         if let Some(time) = answer {
@@ -68,7 +68,7 @@ mod tests {
         let (questions, asked) = mpsc::channel(RELAYED_MAX + 1);
         let ask = |id: usize| {
             let (reply, answer) = oneshot::channel();
-            questions.try_send(Ask { id: id as i64, renews: true, reply }).unwrap();
+            questions.try_send(LessorRequest { id: id as i64, renews: true, reply }).unwrap();
             answer
         };
         let _waiting: Vec<_> = (0..=RELAYED_MAX).map(ask).collect();

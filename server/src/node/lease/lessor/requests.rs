@@ -4,19 +4,19 @@ use std::collections::BTreeSet;
 
 use super::deadlines::Deadline;
 use super::tracking::seconds;
-use super::{Ask, Lessor, Word};
-use crate::command::{LeaseMark, LeaseNote};
+use super::{Lessor, LessorMessage, LessorRequest};
+use crate::command::{LeaseNote, LeaseVersion};
 use crate::mvcc::Lease;
 use crate::peer::LeaseTime;
 use crate::planted;
 
 impl Lessor {
-    pub(super) fn handle_messages(&mut self, messages: Vec<Word>) {
+    pub(super) fn handle_messages(&mut self, messages: Vec<LessorMessage>) {
         let mut asks = Vec::new();
         for message in messages {
             match message {
-                Word::Granted(id) => self.begin_time(id),
-                Word::Asked(ask) => asks.push(ask),
+                LessorMessage::Granted(id) => self.begin_time(id),
+                LessorMessage::Asked(ask) => asks.push(ask),
             }
         }
         if !asks.is_empty() {
@@ -25,7 +25,7 @@ impl Lessor {
     }
 
     /// Starts a `ReadIndex` round to confirm leadership before `asks` are served.
-    pub(super) fn confirm(&mut self, asks: Vec<Ask>) {
+    pub(super) fn confirm(&mut self, asks: Vec<LessorRequest>) {
         self.renewed.extend(asks.iter().filter(|ask| ask.renews).map(|ask| ask.id));
         if planted!("renewal_without_quorum") && self.trusts_last_round() {
             self.confirmed.push(Box::pin(std::future::ready((true, asks))));
@@ -51,7 +51,7 @@ impl Lessor {
     }
 
     /// Serves `asks` if this member is still the leader, and drops them otherwise.
-    pub(super) fn answer(&mut self, asks: Vec<Ask>) {
+    pub(super) fn answer(&mut self, asks: Vec<LessorRequest>) {
         if !self.is_active_leader() {
             return;
         }
@@ -93,11 +93,11 @@ impl Lessor {
 
     /// Proposes an empty checkpoint for these leases, and defers their renewals until it is applied. It invalidates
     /// earlier checkpoints and expiry proposals, which must not take effect after a renewal.
-    fn invalidate(&mut self, asks: Vec<Ask>) {
+    fn invalidate(&mut self, asks: Vec<LessorRequest>) {
         let (term, store) = (self.term, self.node.store());
         let ids: BTreeSet<i64> = asks.iter().map(|ask| ask.id).collect();
         let marks = ids.iter().filter_map(|id| Some((*id, store.lease(*id)?.mark(), 0)));
-        let remaining: Vec<(i64, LeaseMark, i64)> = marks.collect();
+        let remaining: Vec<(i64, LeaseVersion, i64)> = marks.collect();
         self.propose(LeaseNote { remaining, term }, ids.into_iter().collect(), asks);
     }
 }

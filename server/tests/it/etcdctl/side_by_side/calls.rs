@@ -6,7 +6,7 @@ use mettle_api::etcdserverpb::compare::TargetUnion;
 use mettle_api::etcdserverpb::request_op::Request;
 use proptest::prelude::*;
 
-use super::others::{Other, other};
+use super::maintenance::{Other, other};
 
 /// The highest revision in a request, roughly the revision at which a run ends.
 const REVISION_MAX: i64 = 2500;

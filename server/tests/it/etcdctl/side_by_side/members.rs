@@ -10,7 +10,7 @@ use mettle_server::transport::Channel;
 use proptest::prelude::*;
 use tonic::Status;
 
-use super::answers::{Reply, strip_ids};
+use super::normalize::{Reply, strip_ids};
 
 /// No member has this id.
 const UNKNOWN_ID: u64 = 77;

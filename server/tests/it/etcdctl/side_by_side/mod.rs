@@ -2,10 +2,10 @@
 //!
 //! Every run uses the same requests, unless `METTLE_SEED` sets another seed.
 
-mod answers;
 mod calls;
+mod maintenance;
 mod members;
-mod others;
+mod normalize;
 mod watches;
 
 use std::path::Path;
@@ -15,9 +15,9 @@ use proptest::strategy::{Strategy as _, ValueTree as _};
 use proptest::test_runner::{Config, RngSeed, TestRunner};
 
 use super::cluster::{Binary, Cluster};
-use answers::{Reply, send_call};
 use calls::{Call, call};
-use others::{Other, supports_downgrade};
+use maintenance::{Other, supports_downgrade};
+use normalize::{Reply, send_call};
 
 const CALLS: usize = 10_000;
 

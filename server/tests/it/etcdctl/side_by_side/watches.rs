@@ -13,8 +13,8 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 
 use super::super::cluster::{Binary, Cluster};
-use super::answers::{Reply, send_call, strip_ids};
 use super::calls::Call;
+use super::normalize::{Reply, send_call, strip_ids};
 
 /// Timeout for each watch response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -10,7 +10,7 @@ use mettle_checker::history::{Blob, WatchCreateRequest};
 use mettle_scenarios::checks;
 use mettle_scenarios::directed::DirectedTest;
 
-use crate::client::{Client, Listen, WatchOver};
+use crate::client::{Client, WatchOver, WatchSession};
 use crate::converge::{Attempt, MILLISECOND_NS, RETRY_NS, Script};
 use crate::member::Member;
 use crate::stream::{FaultId, Stream};
@@ -111,9 +111,9 @@ impl Attempt<'_> {
 }
 
 /// Builds a watch with `hasleader`, which the member ends if it has no leader.
-fn watch(member: Member, until_ns: u64, deadline_ns: u64) -> Listen {
+fn watch(member: Member, until_ns: u64, deadline_ns: u64) -> WatchSession {
     let request = WatchCreateRequest { key: Blob::from("converge"), ..Default::default() };
-    Listen {
+    WatchSession {
         member,
         requests: vec![request],
         acts: Vec::new(),

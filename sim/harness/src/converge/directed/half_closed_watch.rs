@@ -9,7 +9,7 @@ use futures_util::future::join3;
 use mettle_checker::history::{Blob, Response, WatchCreateRequest};
 use mettle_scenarios::checks;
 
-use crate::client::{Act, Client, Listen, TimedAct, WatchOver};
+use crate::client::{Act, Client, TimedAct, WatchOver, WatchSession};
 use crate::converge::{Attempt, MILLISECOND_NS, Script, put};
 use crate::member::Member;
 use crate::run_context::RunContext;
@@ -71,7 +71,7 @@ async fn find_violation(
         start_revision,
         ..Default::default()
     };
-    let plain = Listen {
+    let plain = WatchSession {
         member,
         requests: vec![from(before + 1)],
         acts: Vec::new(),
@@ -81,7 +81,8 @@ async fn find_violation(
         deadline_ns,
     };
     let acts = [Act::Nonsense, Act::Close].map(|act| TimedAct { at_ns: 0, act }).into();
-    let unusual = Listen { requests: vec![from(before + 1), from(-1)], acts, ..plain.clone() };
+    let unusual =
+        WatchSession { requests: vec![from(before + 1), from(-1)], acts, ..plain.clone() };
     let (mut one, mut other, mut control_delivered) = (client.beside(), client.beside(), false);
     let plain = one.listen(plain, |heard| {
         let is_early = client.now_ns() + LISTEN_NS / 2 <= until_ns;

@@ -15,7 +15,7 @@ use mettle_scenarios::fault::Trigger;
 use crate::client::Client;
 use crate::converge::{Attempt, MILLISECOND_NS, Script, put};
 use crate::member::Member;
-use crate::observe::Happening;
+use crate::observe::RunEvent;
 use crate::run_context::RunContext;
 use crate::stream::{FaultId, Stream};
 
@@ -64,8 +64,7 @@ impl Script for InterruptedSnapshot {
         join_all(writers).await;
         let passed = Duration::from_nanos(run.environment.now_ns() - from_ns);
         run.sleep(AWAY.saturating_sub(passed)).await;
-        let requested =
-            run.observer.wait_for(Happening::Trigger(Trigger::Probe(NEEDED.to_owned())));
+        let requested = run.observer.wait_for(RunEvent::Trigger(Trigger::Probe(NEEDED.to_owned())));
         run.cluster.release(behind, FAULT);
         let is_requested = tokio::select! {
             biased;

@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tonic::Streaming;
 
-use crate::client::{Client, Listen, WatchOver};
+use crate::client::{Client, WatchOver, WatchSession};
 use crate::converge::{Attempt, MILLISECOND_NS, Script};
 use crate::member::Member;
 use crate::run_context::RunContext;
@@ -30,7 +30,7 @@ const ELECTIONS: u64 = 8;
 
 /// The member to isolate, and the members to freeze.
 #[derive(Clone, Debug)]
-pub struct Alone {
+pub struct Isolation {
     member: Member,
     rest: Vec<Member>,
 }
@@ -44,7 +44,7 @@ impl Script for IsolatedMember {
         stream: &mut Stream,
     ) -> Result<(), String> {
         let run = attempt.run;
-        let Some(alone) = Alone::among_all(run, stream) else { return Ok(()) };
+        let Some(alone) = Isolation::among_all(run, stream) else { return Ok(()) };
         let (listens, listened) = oneshot::channel();
         let listener = tokio::spawn({
             let (run, alone, client) = (run.clone(), alone.clone(), client.beside());
@@ -59,19 +59,20 @@ impl Script for IsolatedMember {
     }
 }
 
-impl Alone {
+impl Isolation {
     /// Picks the member at random, if the plan includes this test and all members are running.
-    pub fn drawn(run: &RunContext) -> Option<Alone> {
+    pub fn drawn(run: &RunContext) -> Option<Isolation> {
         let test = DirectedTest::IsolatedMember;
         let mut stream = crate::converge::script::stream(run, test)?;
-        Alone::among_all(run, &mut stream)
+        Isolation::among_all(run, &mut stream)
             .filter(|_| crate::planner::directed_tests(&run.plan).contains(&test))
     }
 
-    fn among_all(run: &RunContext, stream: &mut Stream) -> Option<Alone> {
+    fn among_all(run: &RunContext, stream: &mut Stream) -> Option<Isolation> {
         let member = Member::of(1 + stream.below(run.plan.members.into()) as u32);
         let rest = Member::all(run.plan.members).filter(|other| *other != member).collect();
-        (run.cluster.running().len() == run.plan.members as usize).then_some(Alone { member, rest })
+        (run.cluster.running().len() == run.plan.members as usize)
+            .then_some(Isolation { member, rest })
     }
 
     /// Returns the time within which the member must end its streams (ns).
@@ -106,9 +107,9 @@ impl Alone {
         let mut listens = Some(listens);
         while run.environment.now_ns() < given_up_ns {
             let renewals = client.idle_renewals(self.member, run.plan.traffic.deadline_ns).await;
-            let until_ns = run.environment.now_ns() + Alone::timeout_ns(run);
+            let until_ns = run.environment.now_ns() + Isolation::timeout_ns(run);
             let request = WatchCreateRequest { key: Blob::from("converge"), ..Default::default() };
-            let listen = Listen {
+            let listen = WatchSession {
                 member: self.member,
                 requests: vec![request],
                 acts: Vec::new(),
@@ -195,7 +196,7 @@ impl Alone {
         let stays_open = tokio::select! {
             biased;
             _ = renewals.message() => false,
-            () = run.sleep(Duration::from_nanos(Alone::timeout_ns(run))) => true,
+            () = run.sleep(Duration::from_nanos(Isolation::timeout_ns(run))) => true,
         };
         if stays_open && knows().await {
             run.broken(

@@ -30,7 +30,7 @@ mod prompt_commit;
 mod reelected_leader;
 mod suspended_leader;
 
-pub use isolated_member::Alone;
+pub use isolated_member::Isolation;
 
 use mettle_scenarios::directed::DirectedTest;
 

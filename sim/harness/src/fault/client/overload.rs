@@ -12,7 +12,7 @@ use crate::host::ClientNumber;
 use crate::recorder::Count;
 use crate::run_context::RunContext;
 use crate::target::ResolvedTarget;
-use crate::traffic::{Generator, LaneNumber, Seen};
+use crate::traffic::{ClientView, Generator, LaneNumber};
 
 /// Maximum number of extra writes in flight.
 const MOST_IN_FLIGHT: u16 = 256;
@@ -62,7 +62,7 @@ pub(super) async fn run(
             let member = resolved.group[usize::from(number) % resolved.group.len()];
             let free = free.clone();
             calls.push(tokio::spawn(async move {
-                let operation = lane.generator.next_operation(&Seen::default());
+                let operation = lane.generator.next_operation(&ClientView::default());
                 lane.client.call_for(member, operation.request, operation.patience).await;
                 free.lock().expect("no holder panics").insert(number, lane);
             }));

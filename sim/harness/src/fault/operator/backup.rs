@@ -3,7 +3,7 @@
 use mettle_api::etcdserverpb::SnapshotResponse;
 use mettle_checker::history::{Blob, RangeRequest, Request, Response};
 use mettle_scenarios::checks;
-use mettle_server::etcd_file::{Reader, Waived};
+use mettle_server::etcd_file::{Reader, SkippedChecks};
 use tonic::{Status, Streaming};
 
 use super::Operator;
@@ -65,7 +65,7 @@ async fn all(mut pieces: Streaming<SnapshotResponse>) -> Result<Vec<u8>, Status>
 pub(super) fn read(saved: Vec<u8>) -> Result<(i64, Vec<Held>), String> {
     let bytes = saved.len() as u64;
     let reader =
-        Reader::open(saved, bytes, Waived::default()).map_err(|error| error.to_string())?;
+        Reader::open(saved, bytes, SkippedChecks::default()).map_err(|error| error.to_string())?;
     let mut held = std::collections::BTreeMap::new();
     let read = reader.changes(&mut |_, kv| {
         let key = Blob::from(&kv.key[..]);

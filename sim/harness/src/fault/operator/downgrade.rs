@@ -13,7 +13,7 @@ use tonic::Code;
 
 use super::{Operator, SECOND_NS};
 use crate::member::Member;
-use crate::observe::{Media as _, Segment};
+use crate::observe::{Segment, WalSource as _};
 use crate::run_context::RunContext;
 use crate::stream::FaultId;
 

@@ -5,7 +5,7 @@
 
 use mettle_scenarios::plan::PlannedFault;
 
-use super::listed::Changed;
+use super::change_visibility::Changed;
 use super::replace::CALL_TIMEOUT_NS;
 use super::{Operator, SECOND_NS};
 use crate::effects::Effect;

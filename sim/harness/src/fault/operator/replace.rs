@@ -6,7 +6,7 @@ use mettle_scenarios::checks;
 use mettle_scenarios::plan::PlannedFault;
 use tonic::Status;
 
-use super::listed::Changed;
+use super::change_visibility::Changed;
 use super::{Operator, SECOND_NS};
 use crate::disk::FileClass;
 use crate::effects::Effect;

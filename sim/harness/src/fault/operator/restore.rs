@@ -14,7 +14,7 @@ use mettle_platform::{Platform, timeout};
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::{Plan, checks};
 use mettle_server::config::{Config, InitialMember};
-use mettle_server::etcd_file::{Reader, Waived};
+use mettle_server::etcd_file::{Reader, SkippedChecks};
 use mettle_server::server;
 use tokio::sync::{mpsc, oneshot};
 use tonic::Status;
@@ -98,7 +98,7 @@ fn alone(plan: &Plan, spare: Member) -> Config {
 async fn restore(config: &Config, platform: &Platform, saved: &[u8]) -> Result<(), String> {
     let describe = |error: &dyn std::fmt::Display| format!("the restore failed: {error}");
     let cluster_id = config.identity().map_err(|error| describe(&error))?.cluster_id;
-    let reader = Reader::open(saved.to_vec(), saved.len() as u64, Waived::default());
+    let reader = Reader::open(saved.to_vec(), saved.len() as u64, SkippedChecks::default());
     let (sender, chunks) = mpsc::channel(saved.len());
     let read = reader
         .map_err(|error| describe(&error))?

@@ -12,7 +12,7 @@ use crate::effects::Effect;
 use crate::fault::skip;
 use crate::fault::witness::missing_without_power;
 use crate::member::Member;
-use crate::observe::{Happening, Trap, Whom};
+use crate::observe::{RunEvent, Trap, TrapTarget};
 use crate::run_context::RunContext;
 use crate::stream::FaultId;
 use crate::target::ResolvedTarget;
@@ -69,10 +69,10 @@ pub(super) fn crash_at(
 ) {
     let until_ns = (planned.at_ns + planned.duration_ns).min(run.plan.duration_ns);
     let whom = match planned.target {
-        Target::Group(Group::Leader) => Whom::Leader,
-        Target::Group(Group::Follower) => Whom::Follower,
+        Target::Group(Group::Leader) => TrapTarget::Leader,
+        Target::Group(Group::Follower) => TrapTarget::Follower,
         Target::Group(_) | Target::Both(_) | Target::Link(_) => {
-            Whom::Members(resolved.group.clone())
+            TrapTarget::Members(resolved.group.clone())
         }
     };
     let strike = {
@@ -95,7 +95,7 @@ pub(super) fn crash_at(
             let span = run.fault_begins(&planned, &resolved);
             run.ledger.effect(planned.id, Effect::Seen);
             run.ledger.healed(span, run.environment.now_ns() + down_ns);
-            run.observer.happened(&Happening::Ended(planned.id));
+            run.observer.happened(&RunEvent::Ended(planned.id));
             run.cluster.drop_tasks(member, Duration::from_nanos(down_ns));
         })
     };

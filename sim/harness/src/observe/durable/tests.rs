@@ -61,7 +61,7 @@ impl Disks {
     }
 }
 
-impl Media for Disks {
+impl WalSource for Disks {
     fn log_version(&self, member: Member) -> u64 {
         let (file, batches) = self.durable[member.index()];
         u64::from(file) << 32 | batches as u64

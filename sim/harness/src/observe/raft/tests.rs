@@ -49,7 +49,7 @@ impl DurableLog for Plain {
 /// The logs of three members, in the format that `Plain` decodes.
 struct Logs([&'static [u8]; 3]);
 
-impl Media for Logs {
+impl WalSource for Logs {
     fn log_version(&self, _member: Member) -> u64 {
         1
     }

@@ -1,17 +1,23 @@
 //! Checks the members' events against the durable contents of their disks.
 
 use mettle_scenarios::checks;
-use mettle_server::probe::{Fact, Note, Talk, Word};
+use mettle_server::probe::{Fact, MessageKind, MessageSummary, RaftEvent};
 
 use super::Rules;
 use crate::member::Member;
-use crate::observe::disk_log::Media;
+use crate::observe::disk_log::WalSource;
 use crate::observe::promises::{LogEnd, LogState, Vote};
 use crate::observe::raft::{LastEntry, Raft};
 
 impl Rules {
     /// Checks Raft's safety properties at each election, acknowledgement and commit.
-    pub(super) fn safety(&mut self, now_ns: u64, member: Member, fact: Fact, media: &dyn Media) {
+    pub(super) fn safety(
+        &mut self,
+        now_ns: u64,
+        member: Member,
+        fact: Fact,
+        media: &dyn WalSource,
+    ) {
         let broken = match fact {
             Fact::Voted { term, candidate } => {
                 let vote = Vote { term, candidate };
@@ -41,7 +47,7 @@ impl Rules {
     }
 
     /// Tracks the leaders, and checks that committed entries reach the leader's own disk.
-    pub(super) fn lead(&mut self, now_ns: u64, member: Member, fact: Fact, media: &dyn Media) {
+    pub(super) fn lead(&mut self, now_ns: u64, member: Member, fact: Fact, media: &dyn WalSource) {
         match fact {
             Fact::BecameLeader { term } => {
                 self.in_office.insert(member, (term, now_ns));
@@ -66,7 +72,7 @@ impl Rules {
     pub(in crate::observe) fn durable_term(
         &mut self,
         member: Member,
-        media: &dyn Media,
+        media: &dyn WalSource,
     ) -> Option<u64> {
         let log = self.durable.log_of(media, member)?;
         if log.last == 0 {
@@ -82,17 +88,27 @@ impl Rules {
         &mut self,
         now_ns: u64,
         member: Member,
-        talk: &Talk<'_>,
-        media: &dyn Media,
+        talk: &RaftEvent<'_>,
+        media: &dyn WalSource,
     ) {
-        let Talk::Says(Note { word: Word::Heartbeat { commit, .. }, .. }) = *talk else { return };
+        let RaftEvent::Says(MessageSummary { word: MessageKind::Heartbeat { commit, .. }, .. }) =
+            *talk
+        else {
+            return;
+        };
         let durable = &mut self.durable;
         let broken = self.remembered.tells(member, commit, || durable.commit_of(media, member));
         self.note(now_ns, broken);
     }
 
     /// Checks a member's votes, acknowledgements and recovered state against its disk.
-    pub(super) fn promise(&mut self, now_ns: u64, member: Member, fact: Fact, media: &dyn Media) {
+    pub(super) fn promise(
+        &mut self,
+        now_ns: u64,
+        member: Member,
+        fact: Fact,
+        media: &dyn WalSource,
+    ) {
         if let Fact::Voted { .. } | Fact::Acknowledged { .. } | Fact::BecameLeader { .. } = fact {
             let broken = self.promises.takes_part(member);
             self.note(now_ns, broken);

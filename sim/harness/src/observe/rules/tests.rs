@@ -8,7 +8,7 @@ use crate::observe::Segment;
 /// A stub without disks. The checks under test have no WAL reader, so they never read one.
 struct Nowhere;
 
-impl Media for Nowhere {
+impl WalSource for Nowhere {
     fn log_version(&self, _member: Member) -> u64 {
         1
     }

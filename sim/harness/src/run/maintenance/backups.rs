@@ -6,7 +6,7 @@ use std::time::Duration;
 use mettle_checker::history::Blob;
 use mettle_platform::{Platform, blocking, timeout};
 use mettle_server::config::Config;
-use mettle_server::etcd_file::{Reader, Waived, Writer};
+use mettle_server::etcd_file::{Reader, SkippedChecks, Writer};
 use mettle_server::server;
 use tokio::sync::mpsc;
 
@@ -142,7 +142,7 @@ async fn write(
 
 fn reader(file: Vec<u8>) -> Option<Reader<Vec<u8>>> {
     let bytes = file.len() as u64;
-    Reader::open(file, bytes, Waived::default()).ok()
+    Reader::open(file, bytes, SkippedChecks::default()).ok()
 }
 
 /// Returns the key of each write in a snapshot, in order, or `None` if the file is invalid.

@@ -4,9 +4,9 @@
 
 mod backups;
 mod copies;
+mod data_loss;
 mod directories;
-mod ending;
-mod exposure;
+mod final_checks;
 mod membership;
 mod site;
 mod workload;

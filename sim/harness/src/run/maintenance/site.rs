@@ -7,7 +7,7 @@ use mettle_scenarios::fault::{Fault, Maintenance};
 use mettle_scenarios::plan::PlannedFault;
 
 use super::SECOND_NS;
-use super::exposure::{Amnesia, Exposure};
+use super::data_loss::{Amnesia, Exposure};
 use super::workload::Writes;
 use crate::client::Client;
 use crate::disk::Image;

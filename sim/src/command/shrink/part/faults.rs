@@ -8,7 +8,7 @@ use mettle_scenarios::fault::{Group, Link, Target, Trigger};
 use mettle_scenarios::plan::PlannedFault;
 
 use super::super::search::{Part, Smallest};
-use crate::parent::Strike;
+use crate::parent::FaultActivation;
 use crate::planner::directed_tests;
 
 /// Returns the ids of a plan's faults and directed tests.
@@ -85,7 +85,7 @@ impl Part for UnpinnedFaults {
 }
 
 /// Pins a fault to the start time and the members that `strike` recorded.
-fn closed(fault: &PlannedFault, strike: &Strike, members: u32) -> PlannedFault {
+fn closed(fault: &PlannedFault, strike: &FaultActivation, members: u32) -> PlannedFault {
     let target = target(&strike.target, members).unwrap_or(fault.target);
     // A fault fires slightly after its planned time. One without a trigger keeps the planned time, or it would drift
     // later with each run.

@@ -1,6 +1,6 @@
 //! Tests of failure grouping and of the report limits.
 
-use super::super::ended::Judged;
+use super::super::run_result::Judged;
 use super::*;
 
 /// Returns a run that ended with a harness error.

@@ -6,9 +6,9 @@ use mettle_checker::build::Build;
 use mettle_reports::verdict::FaultCount;
 use serde::Serialize;
 
-use super::super::bounds::Stopped;
 use super::super::buckets::{Failure, Group, unreported};
-use super::super::unreached::Unreached;
+use super::super::coverage::Unreached;
+use super::super::limits::Stopped;
 use super::count;
 
 /// The output of `--json`.

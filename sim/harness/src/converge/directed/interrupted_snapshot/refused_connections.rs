@@ -12,7 +12,7 @@ use super::{FAULT, NEEDED, TIMEOUT};
 use crate::host::Host;
 use crate::member::Member;
 use crate::net::LinkFault;
-use crate::observe::Happening;
+use crate::observe::RunEvent;
 use crate::run_context::RunContext;
 
 /// Consecutive failed snapshots that count as a violation. A single one may fail for an unrelated reason.
@@ -65,5 +65,5 @@ pub(super) async fn refuse(run: &RunContext, leader: Member, behind: Member) {
 }
 
 fn reached(run: &RunContext, probe: &str) -> oneshot::Receiver<()> {
-    run.observer.wait_for(Happening::Trigger(Trigger::Probe(probe.to_owned())))
+    run.observer.wait_for(RunEvent::Trigger(Trigger::Probe(probe.to_owned())))
 }

@@ -1,0 +1,79 @@
+//! The state that a running member advertises to its peers. The event loop writes it; peer connections read it.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use bytes::Bytes;
+
+use super::callers::Greeting;
+use super::checksum::seal;
+use super::header::PeerHello;
+use super::history::Position;
+use super::report::Report;
+
+/// Proposals of one process have sequence numbers within this distance of its first.
+const PROPOSALS_MAX: u64 = 1 << 48;
+
+/// This member's end of its peer streams.
+#[derive(Debug)]
+pub struct LocalPeer {
+    /// Sent in the head of each stream.
+    pub speaker: PeerHello,
+    /// Sent after the head, and whenever the history changes.
+    pub shown: Arc<AdvertisedState>,
+}
+
+/// This member's process id, status report and log history, as advertised to peers.
+#[derive(Debug, Default)]
+pub struct AdvertisedState {
+    /// The sequence number of this process's first proposal. It is random, so a process on a copy of the disk gets a
+    /// different one. If it is 0, streams carry no history.
+    pub process: u64,
+    /// Set while running on a stale copy of the disk. Candidates whose log ends before this position get no vote.
+    vote_floor: Mutex<Option<Position>>,
+    report: Mutex<Report>,
+    /// Incremented for each history change that peers must receive before the next message.
+    version: AtomicU64,
+}
+
+impl AdvertisedState {
+    /// Creates the state, deriving the process id from `random`.
+    pub fn new(random: u64, report: Report, vote_floor: Option<Position>) -> AdvertisedState {
+        let (process, version) = ((random >> 2).max(PROPOSALS_MAX), AtomicU64::new(0));
+        AdvertisedState {
+            process,
+            vote_floor: Mutex::new(vote_floor),
+            report: Mutex::new(report),
+            version,
+        }
+    }
+
+    /// Locks and returns the current status report.
+    pub fn report(&self) -> MutexGuard<'_, Report> {
+        self.report.lock().expect("lock poisoned")
+    }
+
+    /// Locks and returns the minimum log position for this member's vote, set while it runs on a stale disk copy.
+    pub fn vote_floor(&self) -> MutexGuard<'_, Option<Position>> {
+        self.vote_floor.lock().expect("lock poisoned")
+    }
+
+    /// Makes every stream resend the log history.
+    pub fn announce(&self) {
+        self.version.fetch_add(1, Ordering::Release);
+    }
+
+    /// Returns the encoded [`Greeting`] if it has changed since version `sent`, and updates `sent`.
+    pub(super) fn greeting(&self, sent: &mut Option<u64>) -> Option<Bytes> {
+        let version = Some(self.version.load(Ordering::Acquire));
+        let is_news = self.process != 0 && std::mem::replace(sent, version) != version;
+        is_news.then(|| {
+            seal(&Greeting { process: self.process, history: self.report().history.clone() }).into()
+        })
+    }
+}
+
+/// Returns whether the proposal numbered `sequence` came from the process with id `process`.
+pub(super) fn has_proposed(process: u64, sequence: u64) -> bool {
+    sequence.wrapping_sub(process) < PROPOSALS_MAX
+}

@@ -1,0 +1,191 @@
+//! The peer listener, which is available from process start.
+//!
+//! Until the member joins Raft, the listener reports the member's condition, serves intact records and records which
+//! members dial it. Members that are still waiting to start can therefore repair one another.
+
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+
+use mettle_api::peer::{
+    Frame, Head, IntroduceRequest, Introduced, LeaseRequest, LeaseResponse, MembersRequest,
+    MembersResponse, RecordsRequest, RecordsResponse, ReportResponse, SnapshotEnd, StandingRequest,
+    StandingResponse, StateRequest, StreamEnd, peer_server::Peer, reporter_server::Reporter,
+};
+use tonic::{Request, Response, Status, Streaming};
+
+use super::callers::Callers;
+use super::header::accept;
+use super::inbound::PeerService;
+use super::inbox::Inbox;
+use super::known_peers::FirstIncarnations;
+use super::records::{self, RecordCopies, RecordName};
+use super::report::{self, Condition, Report};
+use super::status::{self, REQUEST_TIMEOUT};
+use crate::identity::{BootId, Identity};
+use crate::platform::{BoxFuture, Clock, timeout};
+
+/// A function that reads records for a peer that is repairing its own copies.
+pub type RecordSource =
+    Arc<dyn Fn(Vec<RecordName>) -> BoxFuture<'static, RecordCopies> + Send + Sync>;
+
+/// The peer listener: serves a few requests itself during startup, then delegates to [`PeerService`].
+pub struct PeerListener<I> {
+    clock: Arc<dyn Clock>,
+    service: OnceLock<PeerService<I>>,
+    starting: Mutex<Starting>,
+    callers: Callers,
+}
+
+#[derive(Default)]
+struct Starting {
+    own: Option<(Identity, Report, FirstIncarnations)>,
+    lender: Option<RecordSource>,
+}
+
+fn not_started() -> Status {
+    Status::unavailable("the member does not take part yet")
+}
+
+impl<I: Inbox> PeerListener<I> {
+    /// Creates a listener for a member that has not yet loaded its identity.
+    pub fn new(clock: Arc<dyn Clock>) -> PeerListener<I> {
+        PeerListener {
+            clock,
+            service: OnceLock::new(),
+            starting: Mutex::default(),
+            callers: Callers::default(),
+        }
+    }
+
+    fn starting(&self) -> MutexGuard<'_, Starting> {
+        self.starting.lock().expect("lock poisoned")
+    }
+
+    /// Sets the identity, status report and known peers to serve during startup.
+    pub fn show(&self, identity: Identity, report: Report, met: FirstIncarnations) {
+        self.starting().own = Some((identity, report, met));
+    }
+
+    /// Sets the source of records for peers' repair requests during startup.
+    pub fn lend(&self, lender: Option<RecordSource>) {
+        self.starting().lender = lender;
+    }
+
+    /// Returns the members that have dialled this listener.
+    pub fn callers(&self) -> &Callers {
+        &self.callers
+    }
+
+    /// Ends the startup phase and routes all further requests to `service`.
+    pub fn open(&self, service: PeerService<I>) {
+        let is_first = self.service.set(service.with_callers(self.callers.clone())).is_ok();
+        assert!(is_first, "the peer service was installed twice");
+    }
+
+    fn service(&self) -> Result<&PeerService<I>, Status> {
+        self.service.get().ok_or_else(not_started)
+    }
+
+    /// Returns the incarnation known for the requester, and this starting member's report.
+    fn shown(&self, head: Option<Head>) -> Result<(BootId, Report), Status> {
+        let starting = self.starting();
+        let (identity, report, met) = starting.own.as_ref().ok_or_else(not_started)?;
+        let head = head.ok_or_else(|| Status::invalid_argument("a request has a head"))?;
+        let sender = accept(head, *identity)?.identity.member_id;
+        Ok((met.get(&sender).copied().unwrap_or_default(), report.clone()))
+    }
+}
+
+#[tonic::async_trait]
+impl<I: Inbox> Peer for PeerListener<I> {
+    async fn stream(
+        &self,
+        request: Request<Streaming<Frame>>,
+    ) -> Result<Response<StreamEnd>, Status> {
+        if let Some(service) = self.service.get() {
+            return service.stream(request).await;
+        }
+        let mut frames = request.into_inner();
+        if let Ok(Ok(Some(first))) = timeout(&*self.clock, REQUEST_TIMEOUT, frames.message()).await
+        {
+            self.callers.note(&first);
+        }
+        Err(not_started())
+    }
+
+    async fn standing(
+        &self,
+        request: Request<StandingRequest>,
+    ) -> Result<Response<StandingResponse>, Status> {
+        if let Some(service) = self.service.get() {
+            return service.standing(request).await;
+        }
+        // An earlier release treats any response as coming from a healthy member, so respond only if empty.
+        let (known, report) = self.shown(request.into_inner().head)?;
+        let is_empty = report.condition == Condition::Empty;
+        is_empty.then(|| Response::new(status::response(true, known))).ok_or_else(not_started)
+    }
+
+    async fn records(
+        &self,
+        request: Request<RecordsRequest>,
+    ) -> Result<Response<RecordsResponse>, Status> {
+        if let Some(service) = self.service.get() {
+            return service.records(request).await;
+        }
+        let RecordsRequest { head, revisions } = request.into_inner();
+        self.shown(head)?;
+        let lender = self.starting().lender.clone().ok_or_else(not_started)?;
+        Ok(Response::new(records::answer(lender(records::wanted(&revisions)?).await)))
+    }
+
+    async fn snapshot(
+        &self,
+        request: Request<Streaming<Frame>>,
+    ) -> Result<Response<SnapshotEnd>, Status> {
+        self.service()?.snapshot(request).await
+    }
+
+    async fn introduce(
+        &self,
+        request: Request<IntroduceRequest>,
+    ) -> Result<Response<Introduced>, Status> {
+        self.service()?.introduce(request).await
+    }
+
+    async fn members(
+        &self,
+        request: Request<MembersRequest>,
+    ) -> Result<Response<MembersResponse>, Status> {
+        self.service()?.members(request).await
+    }
+
+    async fn lease(
+        &self,
+        request: Request<LeaseRequest>,
+    ) -> Result<Response<LeaseResponse>, Status> {
+        self.service()?.lease(request).await
+    }
+
+    type StateStream = <PeerService<I> as Peer>::StateStream;
+
+    async fn state(
+        &self,
+        request: Request<StateRequest>,
+    ) -> Result<Response<Self::StateStream>, Status> {
+        self.service()?.state(request).await
+    }
+}
+
+#[tonic::async_trait]
+impl<I: Inbox> Reporter for PeerListener<I> {
+    async fn report(
+        &self,
+        request: Request<StandingRequest>,
+    ) -> Result<Response<ReportResponse>, Status> {
+        if let Some(service) = self.service.get() {
+            return service.report(request).await;
+        }
+        let (known, report) = self.shown(request.into_inner().head)?;
+        Ok(Response::new(report::response(known, &report)))
+    }
+}

@@ -1,0 +1,458 @@
+//! Tracks each peer's incarnation, boot count and durable promises, to detect a replaced or rolled-back disk.
+//!
+//! A peer that returns with a different disk, or an older copy of its disk, has forgotten votes and entries that other
+//! members rely on. All messages from such a peer are rejected.
+//!
+//! # What is tracked
+//! - In the log, permanently: each member publishes its incarnation and boot count when it starts. A member that has
+//!   lost its log rejoins through a log entry. Only then does it start an incarnation that is marked as a rejoin
+//!   ([`BootId::disks_lost`]), which voids the promises of the old one.
+//! - On this member's disk: which peers it has ever seen ([`KnownPeers`]). This never causes a rejection, but it
+//!   tells a peer with an empty disk that it is not a new member.
+//! - In memory: each peer's latest incarnation, boot count and log position at boot, and the *promises* it has since
+//!   made to this member: a vote in a term, or an acknowledged index in a term. A promise is sent only once it is
+//!   durable, so the peer's next boot must start at or beyond it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use serde::{Deserialize, Serialize};
+
+use super::advertised::{AdvertisedState, has_proposed};
+use super::callers::Greeting;
+use super::known_peers::KnownPeers;
+use crate::command::ProposalId;
+use crate::consensus::types::{Index, Message, MessageBody, NodeId, Term};
+use crate::identity::BootId;
+use crate::{planted, probe};
+
+/// A member's state at boot, which it sends to its peers in every header.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BootState {
+    /// The incarnation, which identifies the disk, and the boot count on that disk.
+    pub life: BootId,
+    /// The term recovered from disk.
+    pub term: Term,
+    /// The last log index recovered from disk.
+    pub last_index: Index,
+}
+
+/// The reason for rejecting a peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RejectReason {
+    /// The peer was removed from the cluster.
+    #[error("member {0:x} was removed from the cluster")]
+    Removed(NodeId),
+    /// The peer's log history has forked from this member's.
+    #[error("member {0:x} belongs to another history of this cluster")]
+    Forked(NodeId),
+    /// The peer has a different incarnation, so its disk was wiped or replaced.
+    #[error(
+        "member {member:x} is known with incarnation {known:x} and comes with {found:x}: its disk was \
+         emptied or replaced, and what it had promised is gone"
+    )]
+    Incarnation {
+        /// The rejected peer.
+        member: NodeId,
+        /// The previously known incarnation.
+        known: u64,
+        /// The incarnation that the peer presented.
+        found: u64,
+    },
+    /// The peer's boot count went backwards, or a different process reuses the same boot count.
+    #[error(
+        "member {member:x} is known in start {known} and comes in start {found}: its disk was replaced \
+         by an older copy, or two processes run on copies of it"
+    )]
+    Boot {
+        /// The rejected peer.
+        member: NodeId,
+        /// The previously known boot count.
+        known: u64,
+        /// The boot count that the peer presented.
+        found: u64,
+    },
+    /// The peer has lost a vote or entries that it had acknowledged.
+    #[error(
+        "member {member:x} had promised term {term} and entries up to {index}, and its disk has term \
+         {found_term} and entries up to {found_index}: it was replaced by an older copy"
+    )]
+    Promise {
+        /// The rejected peer.
+        member: NodeId,
+        /// The term of its latest vote or acknowledgement.
+        term: Term,
+        /// The highest index that it acknowledged in that term.
+        index: Index,
+        /// The term that it recovered at boot.
+        found_term: Term,
+        /// The last index that it recovered at boot.
+        found_index: Index,
+    },
+}
+
+/// The incarnation, boot count and promises known for each peer, used to accept or reject its streams.
+#[derive(Debug, Default)]
+pub struct PeerRegistry {
+    known: Mutex<Known>,
+    acquaintances: KnownPeers,
+    own: Arc<AdvertisedState>,
+}
+
+#[derive(Debug, Default)]
+struct Known {
+    /// Whether this member's log is empty.
+    is_empty: bool,
+    published: BTreeMap<NodeId, BootId>,
+    /// Each member's latest applied proposal.
+    proposed: BTreeMap<NodeId, ProposalId>,
+    met: BTreeMap<NodeId, PeerState>,
+    removed: BTreeSet<NodeId>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct PeerState {
+    beginning: BootState,
+    /// The peer's process id, if it sent one.
+    process: Option<u64>,
+    /// With `index`, the peer's latest vote or acknowledgement, from this boot or an earlier one.
+    term: Term,
+    index: Index,
+}
+
+impl PeerRegistry {
+    /// Creates a registry that knows only the peers recorded on disk by earlier boots.
+    pub fn new(acquaintances: KnownPeers) -> PeerRegistry {
+        PeerRegistry { known: Mutex::default(), acquaintances, own: Arc::default() }
+    }
+
+    /// Sets this member's advertised state, against which peers' log histories are compared.
+    #[must_use]
+    pub fn showing(self, own: AdvertisedState) -> PeerRegistry {
+        PeerRegistry { own: Arc::new(own), ..self }
+    }
+
+    /// Returns the state that this member advertises to its peers.
+    pub fn own(&self) -> &Arc<AdvertisedState> {
+        &self.own
+    }
+
+    /// Records each member's latest applied proposal.
+    pub fn note_proposals(&self, latest: Vec<ProposalId>) {
+        self.known().proposed = latest.into_iter().map(|id| (id.member, id)).collect();
+    }
+
+    /// Returns the peers that this member has ever seen.
+    pub fn acquaintances(&self) -> &KnownPeers {
+        &self.acquaintances
+    }
+
+    fn known(&self) -> MutexGuard<'_, Known> {
+        self.known.lock().expect("lock poisoned")
+    }
+
+    /// Records the incarnations and boot counts that members have published in the log.
+    pub fn publish(&self, lives: impl IntoIterator<Item = (NodeId, BootId)>) {
+        let mut known = self.known();
+        known.published.extend(lives);
+        let Known { published, met, .. } = &mut *known;
+        met.retain(|member, met| {
+            let Some(life) = published.get(member) else { return true };
+            life.incarnation == met.beginning.life.incarnation
+                || life.boot < met.beginning.life.boot
+        });
+    }
+
+    /// Records the removed members. Their messages are rejected, even on streams that are already open.
+    pub fn remove(&self, removed: &BTreeSet<NodeId>) {
+        let mut known = self.known();
+        if known.removed != *removed {
+            known.removed.clone_from(removed);
+            known.met.retain(|member, _| !removed.contains(member));
+            self.acquaintances.forget(removed);
+        }
+    }
+
+    /// Records whether this member's log is empty, in which case it has made no promise that matters.
+    pub fn set_empty(&self, is_empty: bool) {
+        self.known().is_empty = is_empty;
+    }
+
+    /// Returns whether this member's log is empty.
+    pub fn is_empty(&self) -> bool {
+        self.known().is_empty
+    }
+
+    /// Returns the latest incarnation and boot count known for `member`; incarnation 0 if it is unknown.
+    pub fn life_of(&self, member: NodeId) -> BootId {
+        let known = self.known();
+        let met = known.met.get(&member).map(|met| met.beginning.life);
+        let published = known.published.get(&member).copied();
+        let latest = met.into_iter().chain(published).max_by_key(|life| life.boot);
+        latest.or_else(|| self.acquaintances.life_of(member)).unwrap_or_default()
+    }
+
+    /// Rejects `member` if it was removed from the cluster.
+    pub fn admits(&self, member: NodeId) -> Result<(), RejectReason> {
+        if self.known().removed.contains(&member) {
+            probe!("removed member refused");
+            return Err(RejectReason::Removed(member));
+        }
+        Ok(())
+    }
+
+    /// Checks a connecting peer's boot state against what is known about it, and records the state if it is accepted.
+    pub fn meet(&self, member: NodeId, beginning: BootState) -> Result<(), RejectReason> {
+        self.greet(member, beginning, None)
+    }
+
+    /// Like [`PeerRegistry::meet`], but also checks the peer's process id and log history.
+    pub(super) fn greet(
+        &self,
+        member: NodeId,
+        beginning: BootState,
+        greeting: Option<&Greeting>,
+    ) -> Result<(), RejectReason> {
+        self.admits(member)?;
+        let (is_forked, is_ahead) =
+            greeting.map_or((false, false), |Greeting { history, .. }| {
+                let own = &self.own.report().history;
+                (history.is_forked_from(own), history.is_ahead_of(own))
+            });
+        let is_forked = if planted!("wiped_member_rejoins", "lost_wal_resumes_from_snapshot") {
+            false
+        } else {
+            is_forked
+        };
+        if is_forked {
+            probe!("peer of another history refused");
+            return Err(RejectReason::Forked(member));
+        }
+        let process = greeting.map(|greeting| greeting.process);
+        let mut known = self.known();
+        let published = known.published.get(&member).copied().unwrap_or_default();
+        // A rejoin voids the promises made from the previous disk.
+        let disks_lost = beginning.life.disks_lost();
+        let counts = |met: &&PeerState| met.beginning.life.disks_lost() >= disks_lost;
+        let mut met = known.met.get(&member).filter(counts).copied().unwrap_or_default();
+        let is_same =
+            met.beginning == beginning && met.process.zip(process).is_none_or(|(a, b)| a == b);
+        let checked = check(member, published, beginning.life)
+            .and_then(|()| check(member, met.beginning.life, beginning.life))
+            .and_then(|()| check_process(known.proposed.get(&member), beginning.life, process))
+            .and_then(|()| if is_same { Ok(()) } else { met.check(member, beginning) });
+        let checked = if planted!("wiped_member_rejoins", "lost_wal_resumes_from_snapshot") {
+            Ok(())
+        } else {
+            checked
+        };
+        if checked.is_err() {
+            if !is_ahead {
+                probe!("peer with another disk refused");
+                return checked;
+            }
+            // A quorum has accepted the peer in the meantime, and a single member must not overrule it.
+            known.published.remove(&member);
+            met = PeerState::default();
+        }
+        let process = process.or(met.process.filter(|_| is_same));
+        known.met.insert(member, PeerState { beginning, process, ..met });
+        self.acquaintances.meet(member, beginning.life);
+        Ok(())
+    }
+
+    /// Records any vote or acknowledgement in `message`. Returns `false` if `life` is not the sender's current
+    /// incarnation and boot count, in which case the message must be discarded.
+    pub fn heard(&self, message: &Message, life: BootId) -> bool {
+        let mut known = self.known();
+        let met = known.met.get_mut(&message.from).filter(|met| met.beginning.life == life);
+        let Some(met) = met else { return false };
+        let index = match message.body {
+            MessageBody::VoteResponse { granted: true } => 0,
+            MessageBody::AppendAccepted { index } => index,
+            _ => return true,
+        };
+        if (message.term, index) > (met.term, met.index) {
+            (met.term, met.index) = (message.term, index);
+        }
+        true
+    }
+}
+
+fn check(member: NodeId, known: BootId, found: BootId) -> Result<(), RejectReason> {
+    if found.disks_lost() > known.disks_lost() {
+        return Ok(());
+    }
+    if known.incarnation != 0 && known.incarnation != found.incarnation {
+        let (known, found) = (known.incarnation, found.incarnation);
+        return Err(RejectReason::Incarnation { member, known, found });
+    }
+    if found.boot < known.boot {
+        return Err(RejectReason::Boot { member, known: known.starts(), found: found.starts() });
+    }
+    Ok(())
+}
+
+/// Rejects a process if an applied proposal came from a different process with the same boot count.
+fn check_process(
+    latest: Option<&ProposalId>,
+    life: BootId,
+    process: Option<u64>,
+) -> Result<(), RejectReason> {
+    match latest.zip(process) {
+        Some((id, process)) if id.boot == life.boot && !has_proposed(process, id.sequence) => {
+            Err(RejectReason::Boot {
+                member: id.member,
+                known: life.starts(),
+                found: life.starts(),
+            })
+        }
+        _ => Ok(()),
+    }
+}
+
+impl PeerState {
+    /// Checks that a new process of this peer has a new boot count and has kept the peer's promises.
+    fn check(&self, member: NodeId, beginning: BootState) -> Result<(), RejectReason> {
+        let BootState { life, term: found_term, last_index: found_index } = beginning;
+        if life == self.beginning.life {
+            return Err(RejectReason::Boot { member, known: life.starts(), found: life.starts() });
+        }
+        let PeerState { term, index, .. } = *self;
+        if found_term < term || found_term == term && found_index < index {
+            return Err(RejectReason::Promise { member, term, index, found_term, found_index });
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PEER: NodeId = 2;
+
+    fn life(boot: u64) -> BootId {
+        BootId { incarnation: 7, boot }
+    }
+
+    fn beginning(boot: u64, term: Term, last_index: Index) -> BootState {
+        BootState { life: life(boot), term, last_index }
+    }
+
+    fn says(term: Term, body: MessageBody) -> Message {
+        Message { from: PEER, to: 1, term, body }
+    }
+
+    fn acknowledges(term: Term, index: Index) -> Message {
+        says(term, MessageBody::AppendAccepted { index })
+    }
+
+    #[test]
+    fn another_disk_is_refused() {
+        let register = PeerRegistry::default();
+        assert_eq!(register.life_of(PEER), BootId::default());
+        register.meet(PEER, beginning(1, 0, 0)).expect("an unknown peer is accepted");
+        let other = BootState { life: BootId { incarnation: 8, boot: 1 }, ..beginning(1, 0, 0) };
+        let refused = register.meet(PEER, other);
+        assert_eq!(refused, Err(RejectReason::Incarnation { member: PEER, known: 7, found: 8 }));
+        assert_eq!(register.life_of(PEER).incarnation, 7);
+        // Members that never saw the peer learn its incarnation from the log.
+        let later = PeerRegistry::default();
+        later.publish([(PEER, BootId { incarnation: 7, boot: 1 })]);
+        assert_eq!(later.meet(PEER, other), refused);
+    }
+
+    #[test]
+    fn a_peer_recorded_on_disk_causes_no_rejection() {
+        let register = PeerRegistry::new(KnownPeers::new([(PEER, life(1))].into()));
+        assert_eq!(register.life_of(PEER), life(1));
+        let other = BootId { incarnation: 8, boot: 1 };
+        let comes = BootState { life: other, ..BootState::default() };
+        register.meet(PEER, comes).expect("the log may have published the new incarnation");
+        assert_eq!(register.life_of(PEER), other);
+    }
+
+    #[test]
+    fn a_rejoin_voids_earlier_promises() {
+        let register = PeerRegistry::default();
+        register.publish([(PEER, life(3))]);
+        register.meet(PEER, beginning(3, 5, 50)).expect("the published incarnation is accepted");
+        assert!(register.heard(&acknowledges(5, 60), life(3)));
+        let new = life(3).anew(8);
+        let anew = BootState { life: BootId { boot: new.boot + 1, ..new }, ..beginning(0, 5, 40) };
+        register.meet(PEER, anew).expect("a rejoin is accepted before it is applied here");
+        assert!(
+            !register.heard(&acknowledges(5, 60), life(3)),
+            "a stream of the old incarnation is rejected"
+        );
+        let old = register.meet(PEER, beginning(9, 5, 60));
+        assert_eq!(old, Err(RejectReason::Incarnation { member: PEER, known: 8, found: 7 }));
+        register.publish([(PEER, new)]);
+        assert_eq!(register.life_of(PEER), anew.life);
+        assert_eq!(register.meet(PEER, beginning(9, 5, 60)), old);
+    }
+
+    #[test]
+    fn an_older_copy_is_rejected_by_its_boot_count() {
+        let register = PeerRegistry::default();
+        register.publish([(PEER, BootId { incarnation: 7, boot: 4 })]);
+        let refused = register.meet(PEER, beginning(3, 9, 99));
+        assert_eq!(refused, Err(RejectReason::Boot { member: PEER, known: 4, found: 3 }));
+        register.meet(PEER, beginning(5, 9, 99)).expect("a higher boot count is accepted");
+        register.meet(PEER, beginning(5, 9, 99)).expect("the same process may reconnect");
+        let twin = register.meet(PEER, beginning(5, 9, 98));
+        assert_eq!(twin, Err(RejectReason::Boot { member: PEER, known: 5, found: 5 }));
+    }
+
+    #[test]
+    fn an_older_copy_is_refused_by_what_it_promised() {
+        let register = PeerRegistry::default();
+        register.meet(PEER, beginning(1, 0, 0)).expect("an unknown peer is accepted");
+        assert!(register.heard(&acknowledges(3, 10), life(1)));
+        assert!(register.heard(&acknowledges(3, 8), life(1)));
+        for short in [beginning(2, 3, 9), beginning(2, 2, 50)] {
+            let refused = register.meet(PEER, short);
+            assert!(matches!(refused, Err(RejectReason::Promise { term: 3, index: 10, .. })));
+        }
+        register.meet(PEER, beginning(2, 3, 10)).expect("the peer kept all acknowledged entries");
+        register.meet(PEER, beginning(3, 4, 5)).expect("a later leader may truncate the log");
+        assert!(register.heard(&says(6, MessageBody::VoteResponse { granted: true }), life(3)));
+        assert!(
+            register.meet(PEER, beginning(4, 5, 50)).is_err(),
+            "the peer lost its vote in term 6"
+        );
+        register.meet(PEER, beginning(4, 6, 5)).expect("the peer kept the term of its vote");
+    }
+
+    #[test]
+    fn a_cold_copy_is_refused_though_it_repeats_start_term_and_index() {
+        let greeting = |process| Greeting { process, history: crate::peer::History::default() };
+        let (first, copy) = (greeting(1 << 50), greeting(1 << 60));
+        let twin = Err(RejectReason::Boot { member: PEER, known: 2, found: 2 });
+        let running = PeerRegistry::default();
+        running
+            .greet(PEER, beginning(2, 3, 10), Some(&first))
+            .expect("an unknown peer is accepted");
+        running.meet(PEER, beginning(2, 3, 10)).expect("a snapshot stream has no greeting");
+        assert_eq!(running.greet(PEER, beginning(2, 3, 10), Some(&copy)), twin);
+        let restarted = PeerRegistry::default();
+        restarted.note_proposals(vec![ProposalId {
+            member: PEER,
+            boot: 2,
+            sequence: first.process + 5,
+        }]);
+        assert_eq!(restarted.greet(PEER, beginning(2, 3, 10), Some(&copy)), twin);
+        restarted
+            .greet(PEER, beginning(2, 3, 10), Some(&first))
+            .expect("the process that made the proposal is accepted");
+    }
+
+    #[test]
+    fn a_refused_vote_promises_nothing() {
+        let register = PeerRegistry::default();
+        register.meet(PEER, beginning(1, 0, 0)).expect("an unknown peer is accepted");
+        assert!(register.heard(&says(6, MessageBody::VoteResponse { granted: false }), life(1)));
+        register.meet(PEER, beginning(2, 5, 0)).expect("a rejected vote need not be durable");
+    }
+}

@@ -1,0 +1,312 @@
+//! Determines this member's identity and its peers, from the flags, the data directory or a running cluster.
+//!
+//! A joining member cannot compute its own id, which depends on the time at which it was added. It fetches the member
+//! list from a peer and finds itself by its peer URLs. On later starts it reads its id from the WAL.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use super::decision::Response;
+use super::listeners::PeerPort;
+use crate::command::{Command, MemberChange, MemberChangeKind, MemberRecord};
+use crate::config::{self, Config};
+use crate::consensus::types::{Entry, Membership, NodeId, Payload};
+use crate::identity::Identity;
+use crate::mvcc::Cluster;
+use crate::node::Fatal;
+use crate::node::membership::initial_members::{founders, membership};
+use crate::node::membership::members_file::MembersFile;
+use crate::node::wait_reasons::{Reminder, Wait};
+use crate::peer::{self, Caller, Condition, Roster, reach};
+use crate::platform::{Disk, Platform};
+use crate::wal::WalError;
+use crate::{planted, probe, wal};
+
+/// Delay between two rounds of member list requests.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// Member lists without this member after which startup fails. A single peer may not have applied the addition yet.
+const RESPONSES_MAX: u32 = 50;
+/// Rounds to wait for a peer to connect if the flags name no other member.
+const ROUNDS_FOR_CALLERS: u32 = 3;
+
+/// This member's identity, and the cluster's members as far as they are known at startup.
+#[derive(Clone, Debug)]
+pub(super) struct Known {
+    pub(super) identity: Identity,
+    /// Empty until they are read from the store or fetched from a peer.
+    members: Vec<MemberRecord>,
+    /// Whether the member was added to a running cluster instead of being an initial member.
+    pub(super) joins: bool,
+}
+
+impl Known {
+    /// Determines the identity from the WAL header, the `members` file and the flags, without opening the store.
+    ///
+    /// On a restart the flags may list other members than at first, or none, so the `members` file takes precedence.
+    /// Without that file, the member id comes from the peer URLs and the token, and the cluster id from the WAL.
+    pub(super) async fn find(config: &Config, platform: &Platform) -> Result<Known, Fatal> {
+        Known::find_through(config, platform, None).await
+    }
+
+    /// Describes a member of the cluster `members`. It is an initial member if their ids hash to the cluster id.
+    pub(super) fn of_cluster(identity: Identity, members: Vec<MemberRecord>) -> Known {
+        let ids = members.iter().map(|member| member.id).collect();
+        let joins = identity.cluster_id != config::cluster_id(ids);
+        let joins = if planted!("initial_member_taken_for_joiner") { true } else { joins };
+        Known { identity, members, joins }
+    }
+
+    /// Like [`Known::find`], but a joining member also queries the peers that connect to `port`.
+    pub(super) async fn find_through(
+        config: &Config,
+        platform: &Platform,
+        port: Option<&PeerPort>,
+    ) -> Result<Known, Fatal> {
+        let owner = wal::owner(&*platform.disk).await.map_err(Fatal::io("read the WAL header"))?;
+        if let Some(MembersFile { founders, identity: kept, .. }) =
+            MembersFile::read(&*platform.disk).await
+            && let Some(identity) = owner.or(kept)
+        {
+            return Ok(Known { identity, joins: founders.is_empty(), members: founders });
+        }
+        // Many deployments pass `--initial-cluster-state existing` to initial members too.
+        let is_founder = owner.is_some() && config.identity().ok() == owner;
+        let is_founder =
+            if planted!("initial_member_taken_for_joiner") { false } else { is_founder };
+        if config.joins && !is_founder {
+            if let Some(identity) = owner {
+                return Ok(Known { identity, members: Vec::new(), joins: true });
+            }
+            config.validate()?;
+            let known = ask(config, platform, None, port).await?;
+            // Persist this now: an initial member that has lost its disk restarts once more before it serves.
+            known.keep(&*platform.disk, true).await?;
+            return Ok(known);
+        }
+        let declared = config.identity()?;
+        match owner.filter(|owner| owner.member_id == declared.member_id && *owner != declared) {
+            Some(identity) => Ok(Known { identity, members: Vec::new(), joins: false }),
+            None => Ok(Known { identity: declared, members: founders(config), joins: false }),
+        }
+    }
+
+    /// Writes the initial members to the `members` file, at the first start or if the file is missing.
+    pub(super) async fn keep(&self, disk: &dyn Disk, is_first: bool) -> Result<(), Fatal> {
+        let is_told = !self.joins && !self.members.is_empty();
+        if !is_told || !is_first && MembersFile::read(disk).await.is_some() {
+            return Ok(());
+        }
+        let kept = MembersFile::of_founders(self.identity, self.members.clone());
+        kept.write(disk).await.map_err(Fatal::io("write the members file"))
+    }
+
+    /// Writes the members of the joined cluster to the `members` file, so that later starts ignore the flags.
+    pub(super) async fn keep_members(&self, disk: &dyn Disk) -> Result<(), Fatal> {
+        let founders = if self.joins { Vec::new() } else { self.members.clone() };
+        let kept =
+            MembersFile { founders, members: self.members.clone(), identity: Some(self.identity) };
+        kept.write(disk).await.map_err(Fatal::io("write the members file"))
+    }
+
+    /// Forgets all other members. Returns this member's id, and the change that removes the others if there are any.
+    pub(super) fn stand_alone(&mut self) -> (NodeId, Option<MemberChange>) {
+        let id = self.identity.member_id;
+        let Some(own) = self.members.iter().find(|member| member.id == id) else {
+            return (id, None);
+        };
+        let own = MemberRecord { is_learner: false, ..own.clone() };
+        let founders = std::mem::replace(&mut self.members, vec![own.clone()]);
+        let kind = MemberChangeKind::Alone(own);
+        let change = MemberChange { kind, founders, is_strict: false, learners_max: 0 };
+        (id, (change.founders.len() > 1).then_some(change))
+    }
+
+    /// Returns the members: from the WAL and the store, else from the `members` file, else from a peer.
+    pub(super) async fn members(
+        &mut self,
+        config: &Config,
+        platform: &Platform,
+        port: Option<&PeerPort>,
+    ) -> Result<&[MemberRecord], Fatal> {
+        if self.members.is_empty() {
+            self.members = MembersFile::read(&*platform.disk).await.unwrap_or_default().members;
+        }
+        if self.members.is_empty() {
+            self.members = ask(config, platform, Some(self.identity), port).await?.members;
+        }
+        Ok(&self.members)
+    }
+
+    /// Updates the members from the store and the WAL, and returns the initial membership for the Raft core.
+    ///
+    /// A joining member is not a voter until its own log says so. Otherwise two new members could elect each other.
+    ///
+    /// # Errors
+    /// When the flags declare a different cluster than the WAL's and the membership has never changed, or when this
+    /// member's peer URLs belong to another member.
+    pub(super) fn learn(
+        &mut self,
+        config: &Config,
+        cluster: &Cluster,
+        log: &[Entry],
+    ) -> Result<Membership, Fatal> {
+        let changes = changes_in(log);
+        let declared = if self.members.is_empty() { None } else { Some(self.members.clone()) };
+        let founders = declared.or_else(|| changes.first().map(|change| change.founders.clone()));
+        // Include the changes in the WAL: the store may lag behind it, and a joined member must find its peers.
+        let members = cluster.members_after(&changes);
+        if !members.is_empty() {
+            self.members = members;
+        }
+        let resident = self.resident(config);
+        let resident = if planted!("foreign_disk_accepted") { None } else { resident };
+        if let Some(expected) = resident {
+            return Err(wrong_identity(expected, self.identity));
+        }
+        if !cluster.membership.voters.is_empty() || config.joins {
+            return Ok(cluster.membership.clone());
+        }
+        let founders = founders.ok_or_else(|| self.is_another(config))?;
+        Ok(membership(&founders))
+    }
+
+    fn is_another(&self, config: &Config) -> Fatal {
+        match config.identity() {
+            Ok(expected) => wrong_identity(expected, self.identity),
+            Err(error) => error.into(),
+        }
+    }
+
+    /// Returns another member that owns the configured peer URLs, which means that this disk is in the wrong machine.
+    fn resident(&self, config: &Config) -> Option<Identity> {
+        let urls = config.own_peer_urls();
+        let resident = self.members.iter().find(|member| has_urls(member, &urls))?;
+        let member_id = resident.id;
+        (member_id != self.identity.member_id).then_some(Identity { member_id, ..self.identity })
+    }
+}
+
+fn wrong_identity(expected: Identity, found: Identity) -> Fatal {
+    WalError::WrongIdentity { path: wal::DIR.to_owned(), expected, found }.into()
+}
+
+/// Returns whether `member` has exactly these peer URLs, ignoring trailing slashes.
+pub(super) fn has_urls(member: &MemberRecord, urls: &[String]) -> bool {
+    fn set(urls: &[String]) -> BTreeSet<&str> {
+        urls.iter().map(|url| url.trim_end_matches('/')).collect()
+    }
+    set(&member.peer_urls) == set(urls)
+}
+
+/// Returns the cluster's members according to the most up-to-date peer.
+///
+/// If no peer reports that it is serving, this queries peers on earlier releases, which send no report, and then
+/// unknown members that have connected to this one.
+pub(super) async fn current(
+    platform: &Platform,
+    identity: Identity,
+    peers: &BTreeMap<NodeId, SocketAddr>,
+    responses: &BTreeMap<NodeId, Response>,
+    callers: Vec<Caller>,
+) -> Option<Vec<MemberRecord>> {
+    let has_own =
+        |members: &[MemberRecord]| members.iter().any(|member| member.id == identity.member_id);
+    let reports = responses.values().filter_map(|(_, report)| report.as_ref());
+    let informed =
+        reports.filter(|report| report.history.committed.index > 0 && has_own(&report.members));
+    let best = informed
+        .max_by_key(|report| (report.condition == Condition::Serving, report.history.committed));
+    if let Some(serving) = best.filter(|report| report.condition == Condition::Serving) {
+        return Some(serving.members.clone());
+    }
+    let earlier =
+        responses.iter().filter(|(_, (standing, report))| report.is_none() && !standing.is_removed);
+    let is_unknown = |caller: &&Caller| {
+        caller.identity.cluster_id == identity.cluster_id
+            && !responses.contains_key(&caller.identity.member_id)
+    };
+    let dialling = callers
+        .iter()
+        .filter(is_unknown)
+        .filter_map(|it| reach(&*platform.net, std::slice::from_ref(&it.url)));
+    let addrs: Vec<_> = earlier.map(|(id, _)| peers[id]).chain(dialling).collect();
+    for addr in addrs {
+        match peer::ask_members(platform, addr).await {
+            Ok(Roster { cluster_id, members })
+                if cluster_id == identity.cluster_id && has_own(&members) =>
+            {
+                return Some(members);
+            }
+            _ => {}
+        }
+    }
+    best.filter(|report| report.condition == Condition::Leaderless)
+        .map(|report| report.members.clone())
+}
+
+/// Returns the membership changes in `log`, committed or not.
+fn changes_in(log: &[Entry]) -> Vec<MemberChange> {
+    let changes = log.iter().filter_map(|entry| match &entry.payload {
+        Payload::Membership { command, .. } => Command::member_change(command),
+        Payload::Empty | Payload::Command(_) => None,
+    });
+    changes.map(|(_, change)| change).collect()
+}
+
+/// Returns the addresses of the other members in the flags. With discovery the flags list none after the first start,
+/// so this falls back to the `members` file.
+async fn peers_to_query(config: &Config, platform: &Platform) -> Vec<SocketAddr> {
+    let named = config.initial_cluster.iter().filter(|member| member.name != config.name);
+    let mut others: Vec<_> = named.map(|member| member.peer_urls.clone()).collect();
+    if others.is_empty() {
+        let MembersFile { members, identity, .. } =
+            MembersFile::read(&*platform.disk).await.unwrap_or_default();
+        let own = identity.map(|identity| identity.member_id);
+        let kept = members.into_iter().filter(|member| Some(member.id) != own);
+        others.extend(kept.map(|member| member.peer_urls));
+    }
+    others.iter().filter_map(|urls| reach(&*platform.net, urls)).collect()
+}
+
+/// Polls the peers until one lists this member, by its peer URLs or by its stored identity `kept`. The latter is needed
+/// because an SRV record may spell the URL differently from the flags.
+async fn ask(
+    config: &Config,
+    platform: &Platform,
+    kept: Option<Identity>,
+    port: Option<&PeerPort>,
+) -> Result<Known, Fatal> {
+    let urls = config.own_peer_urls();
+    let named = peers_to_query(config, platform).await;
+    let (mut answers, mut reminder) = (0, Reminder::default());
+    for round in 0u32.. {
+        if round > 0 {
+            reminder.say(platform.clock.now(), &Wait::Cluster);
+        }
+        // Also query peers that have connected, since all members in the flags may have been replaced.
+        let callers = port.map(|port| port.callers().take()).unwrap_or_default();
+        let dialling =
+            callers.into_iter().filter_map(|caller| reach(&*platform.net, &[caller.url]));
+        for other in named.iter().copied().chain(dialling).collect::<Vec<_>>() {
+            let Ok(Roster { cluster_id, members }) = peer::ask_members(platform, other).await
+            else {
+                continue;
+            };
+            answers += 1;
+            let is_own = |member: &&MemberRecord| {
+                has_urls(member, &urls)
+                    || kept == Some(Identity { cluster_id, member_id: member.id })
+            };
+            if let Some(own) = members.iter().find(is_own) {
+                probe!("member joins a running cluster");
+                return Ok(Known::of_cluster(Identity { cluster_id, member_id: own.id }, members));
+            }
+        }
+        if answers >= RESPONSES_MAX || named.is_empty() && round >= ROUNDS_FOR_CALLERS {
+            break;
+        }
+        platform.clock.sleep(RETRY_DELAY).await;
+    }
+    Err(Fatal::NotAMember { urls: urls.join(",") })
+}

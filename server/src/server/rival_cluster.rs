@@ -1,0 +1,138 @@
+//! Detects a *rival*: a cluster that lists this member but is unknown to it, because its data is empty or an old copy.
+//!
+//! Such a member knows no peer to query, but the members of that cluster keep connecting to its peer URL.
+
+use std::time::Duration;
+
+use super::data_dir::{DataDir, Marker};
+use super::identity_lookup::has_urls;
+use crate::command::{Lineage, MemberRecord};
+use crate::config::Config;
+use crate::identity::Identity;
+use crate::mvcc::Cluster;
+use crate::node::membership::initial_members::others;
+use crate::node::{Fatal, Handle};
+use crate::peer::{self, Caller, Callers, Condition, PeerHello, Roster, reach};
+use crate::platform::Platform;
+use crate::probe;
+
+/// etcd's default for `--initial-cluster-token`.
+const DEFAULT_TOKEN: &str = "etcd-cluster";
+/// Attempts to query a peer that has connected. Once its stream is accepted, it does not connect again.
+const ATTEMPTS: u32 = 5;
+const RETRY_AFTER: Duration = Duration::from_millis(200);
+
+/// Another cluster that lists this member.
+pub(super) struct Rival {
+    /// This member's identity in that cluster.
+    pub(super) identity: Identity,
+    pub(super) members: Vec<MemberRecord>,
+    pub(super) has_leader: bool,
+}
+
+/// The local state needed to search for a rival cluster.
+pub(super) struct RivalSearch<'a> {
+    pub(super) config: &'a Config,
+    pub(super) platform: &'a Platform,
+    pub(super) identity: Identity,
+    pub(super) members: &'a [MemberRecord],
+    pub(super) cluster: &'a Cluster,
+    pub(super) lineage: &'a Lineage,
+}
+
+impl RivalSearch<'_> {
+    /// Returns whether `caller` is neither a current nor a removed member, and may be in this member's real cluster.
+    fn is_stranger(&self, caller: &Caller) -> bool {
+        let Identity { cluster_id, member_id } = caller.identity;
+        if cluster_id != self.identity.cluster_id {
+            // Flags that list only this member yield a different cluster id. After a restore or a membership change,
+            // the difference is deliberate.
+            return !self.lineage.is_restored() && self.cluster.members.known.is_empty();
+        }
+        let theirs =
+            caller.history.as_ref().map(|history| history.lineage.clone()).unwrap_or_default();
+        !self.members.iter().any(|member| member.id == member_id)
+            && !self.cluster.members.removed.contains(&member_id)
+            && !self.lineage.was_forced_from(&theirs)
+    }
+
+    /// Returns the identity under which the given cluster lists this member, if it does.
+    fn place_in(&self, Roster { cluster_id, members }: &Roster) -> Option<Identity> {
+        let is_same_cluster = *cluster_id == self.identity.cluster_id;
+        let urls = self.config.own_peer_urls();
+        let is_own = |member: &&MemberRecord| {
+            has_urls(member, &urls) || is_same_cluster && member.id == self.identity.member_id
+        };
+        // A different token means that the operator wants a separate cluster. Only initial members' ids reveal it.
+        let has_token =
+            |member: &MemberRecord| member.id == self.config.founder_id(&member.peer_urls);
+        let is_related = is_same_cluster
+            || self.config.initial_cluster_token == DEFAULT_TOKEN
+            || members.iter().any(has_token);
+        let own = members.iter().find(is_own).filter(|_| is_related && members.len() > 1)?;
+        Some(Identity { cluster_id: *cluster_id, member_id: own.id })
+    }
+
+    /// Fetches the member list from each unknown caller, and returns the first cluster that lists this member.
+    pub(super) async fn find(&self, callers: &[Caller]) -> Option<Rival> {
+        for caller in callers.iter().filter(|caller| self.is_stranger(caller)) {
+            let Some(addr) = reach(&*self.platform.net, std::slice::from_ref(&caller.url)) else {
+                continue;
+            };
+            let Ok(roster) = peer::ask_members(self.platform, addr).await else { continue };
+            let Some(identity) = self.place_in(&roster) else { continue };
+            let to = caller.identity.member_id;
+            let own = PeerHello { identity, beginning: peer::BootState::default() };
+            let Ok((standing, report)) = peer::ask_report(self.platform, own, to, addr).await
+            else {
+                continue;
+            };
+            if !standing.is_removed
+                && others(&*self.platform.net, &roster.members, identity.member_id)
+                    .contains_key(&to)
+            {
+                let has_leader = report.is_none_or(|report| report.condition == Condition::Serving);
+                return Some(Rival { identity, members: roster.members, has_leader });
+            }
+        }
+        None
+    }
+}
+
+/// Stops the member if it is the only voter and another cluster that lists it connects.
+pub(super) async fn watch(handle: Handle, callers: Callers) -> Result<(), Fatal> {
+    let (config, platform, identity) = (handle.config(), handle.platform(), handle.identity());
+    loop {
+        callers.arrival().await;
+        let callers = callers.take();
+        for _ in 0..ATTEMPTS {
+            let report = handle.shared().register.own().report().clone();
+            let (cluster, lineage) = (handle.store().cluster(), &report.history.lineage);
+            let search = RivalSearch {
+                config,
+                platform,
+                identity,
+                members: &report.members,
+                cluster: &cluster,
+                lineage,
+            };
+            let voters = report.members.iter().filter(|member| !member.is_learner);
+            let is_alone = voters.map(|member| member.id).eq([identity.member_id]);
+            let Some(stranger) =
+                callers.iter().find(|caller| is_alone && search.is_stranger(caller))
+            else {
+                break;
+            };
+            match search.find(&callers).await {
+                Some(rival) if rival.has_leader || !lineage.is_restored() => {
+                    probe!("lone member finds its cluster");
+                    if !lineage.is_restored() {
+                        DataDir::read(&platform.disk).await?.mark(&[Marker::Superseded]).await?;
+                    }
+                    return Err(Fatal::Superseded { by: stranger.identity.member_id });
+                }
+                _ => platform.clock.sleep(RETRY_AFTER).await,
+            }
+        }
+    }
+}

@@ -1,0 +1,351 @@
+//! Opens the WAL and the store, and checks that they are consistent with each other.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::future::join;
+
+use super::identity_lookup::Known;
+use crate::command::{Body, Command, Header, LeaderTerm, Lineage, MemberRecord, ProposalId};
+use crate::config::Config;
+use crate::consensus::types::{
+    AppendBatch, AppendToken, Entry, HardState, Membership, NodeId, Payload, SnapshotMark, Stored,
+};
+use crate::consensus::{self, Core};
+use crate::identity::{BootId, Identity};
+use crate::mvcc::{Cluster, Store};
+use crate::node::integrity::markers_in;
+use crate::node::{Fatal, storage::snapshot};
+use crate::peer::{
+    AdvertisedState, BootState, FirstIncarnations, History, KnownPeers, PeerRegistry, Position,
+    Report,
+};
+use crate::planted;
+use crate::platform::Platform;
+use crate::probe::{self, Fact};
+use crate::wal::{self, Recovered, Wal};
+
+/// The WAL and the store as the previous process left them.
+pub(super) struct Opened {
+    wal: Wal,
+    pub(super) store: Store,
+    pub(super) stored: Stored,
+    /// The incarnation and boot count of the previous process.
+    before: BootId,
+    /// If the member resumes from an old copy, the newest log position among all voters. It votes for no older log.
+    vote_floor: Option<Position>,
+}
+
+/// The WAL and the store of the new boot, with the Raft core built from them.
+pub(super) struct Storage {
+    pub(super) wal: Wal,
+    pub(super) store: Store,
+    pub(super) core: Core,
+    pub(super) beginning: BootState,
+    /// The lineage markers in the log.
+    pub(super) markers: Vec<Lineage>,
+}
+
+impl Opened {
+    pub(super) async fn open(
+        config: &Config,
+        platform: &Platform,
+        known: &mut Known,
+    ) -> Result<Opened, Fatal> {
+        let identity = known.identity;
+        let log = open_log(config, platform, identity);
+        let state = snapshot::open_state(platform, identity, config.limits.store);
+        let has_log = wal::owner(&*platform.disk).await.is_ok_and(|owner| owner.is_some());
+        let (log, store) = if has_log {
+            // Both are slow and independent, so open them concurrently.
+            join(log, state).await
+        } else {
+            // Create the WAL first: its header identifies the member that owns the data directory.
+            (Ok(log.await?), state.await)
+        };
+        let (mut wal, recovered) = log?;
+        report_recovered(&recovered);
+        let store = store?;
+        store.tell_standing();
+        let before = recovered.life;
+        let is_fresh = recovered.is_fresh();
+        let applied = store.applied().index;
+        let has_lost_log = is_fresh && applied > 0;
+        let has_lost_log =
+            if planted!("lost_wal_resumes_from_snapshot") { false } else { has_lost_log };
+        if has_lost_log {
+            // Even if the store came from a snapshot, the member has voted or acknowledged entries that this WAL lacks.
+            return Err(Fatal::LogBehindState { applied, last: 0 });
+        }
+        let start = recovered.snapshot.index;
+        if applied < start {
+            if planted!("members_from_wal_without_state") {
+                known.learn(config, &store.cluster(), &recovered.entries)?;
+            }
+            // Check this before reading the membership: across the gap, the WAL may list members that are gone.
+            return Err(Fatal::StateBehindLog { applied, start });
+        }
+        check_life(&store, identity, before)?;
+        let membership = known.learn(config, &store.cluster(), &recovered.entries)?;
+        let stored = stored(recovered, membership, &store, &mut wal).await?;
+        Ok(Opened { wal, store, stored, before, vote_floor: None })
+    }
+
+    /// Applies `--force-new-cluster`: starts a new term whose entries remove all other members. All existing entries
+    /// become committed, since their clients may have received an acknowledgment.
+    pub(super) async fn force(&mut self, known: &mut Known, nonce: u64) -> Result<(), Fatal> {
+        let (own, change) = known.stand_alone();
+        let (term, index) = (self.stored.hard_state.term + 1, self.last_index() + 1);
+        let marker =
+            self.history().lineage.begin(LeaderTerm { term, index, nonce, is_forced: true });
+        let mut entries = vec![Entry { index, term, payload: Payload::Command(marker) }];
+        entries.extend(change.map(|change| {
+            let id = ProposalId { member: Lineage::SLOT, boot: term, sequence: 2 };
+            let command = Command { header: Header::of(id), body: Body::Member(change) }.encode();
+            let membership = Box::new(Membership { voters: vec![own], ..Membership::default() });
+            Entry { index: index + 1, term, payload: Payload::Membership { membership, command } }
+        }));
+        // The WAL of an old copy may since have received proposals from later boots of this member.
+        let ids = self
+            .stored
+            .entries
+            .iter()
+            .filter_map(command_of)
+            .filter_map(|command| Command::id(command));
+        let boots = ids
+            .chain(self.store.latest_proposals())
+            .filter(|id| id.member == own)
+            .map(|id| id.boot);
+        self.before.boot = boots.fold(self.before.boot, u64::max);
+        let commit = index - 1 + entries.len() as u64;
+        self.append(HardState { term, vote: own, commit }, entries).await
+    }
+
+    /// Lets a member with an old copy of its data take part again, as if the cluster had readmitted it. `term` is the
+    /// highest term among the peers, and `disks_lost` the highest rejoin count that they know for this member.
+    pub(super) async fn resume(
+        &mut self,
+        floor: Position,
+        term: u64,
+        disks_lost: u64,
+        own: NodeId,
+    ) -> Result<(), Fatal> {
+        // Skip one count, in case the member's own rejoin request is still in flight.
+        self.before.boot = (self.before.disks_lost().max(disks_lost) + 2) << 32;
+        self.vote_floor = Some(floor);
+        // The member may have voted in any of these terms.
+        let HardState { term: stored, commit, .. } = self.stored.hard_state;
+        self.append(HardState { term: term.max(stored) + 1, vote: own, commit }, Vec::new()).await
+    }
+
+    async fn append(&mut self, hard_state: HardState, entries: Vec<Entry>) -> Result<(), Fatal> {
+        self.stored.hard_state = hard_state;
+        self.stored.entries.extend(entries.iter().cloned());
+        let (token, hard_state) = (AppendToken(0), Some(hard_state));
+        self.wal.append(&AppendBatch { token, hard_state, entries, snapshot: None }).await?;
+        Ok(self.wal.sync().await?)
+    }
+
+    /// Returns the incarnation and boot count of the previous process.
+    pub(super) fn life(&self) -> BootId {
+        self.before
+    }
+
+    /// Returns whether the store or the WAL contains a client write.
+    pub(super) fn has_data(&self) -> bool {
+        let is_write =
+            |command: &Bytes| Command::decode(command).is_ok_and(|command| command.body.is_write());
+        self.store.revision() > 1 || self.stored.entries.iter().filter_map(command_of).any(is_write)
+    }
+
+    pub(super) fn history(&self) -> History {
+        let Stored { hard_state, snapshot, entries, .. } = &self.stored;
+        let lineage = markers_in(entries).last().unwrap_or_else(|| self.store.lineage());
+        history(lineage, snapshot, entries, hard_state.commit.max(self.store.applied().index))
+    }
+
+    /// Returns whether no process has used this WAL before.
+    pub(super) fn is_fresh(&self) -> bool {
+        self.before.incarnation == 0
+    }
+
+    /// Returns the cluster metadata in the store.
+    pub(super) fn cluster(&self) -> Arc<Cluster> {
+        self.store.cluster()
+    }
+
+    /// Builds the peer registry from the store and from the known-peers file, whose contents are `met`.
+    pub(super) fn register(
+        &self,
+        own: NodeId,
+        met: FirstIncarnations,
+        members: &[MemberRecord],
+        random: u64,
+    ) -> PeerRegistry {
+        let (term, members) = (self.stored.hard_state.term, members.to_vec());
+        let report = Report { term, history: self.history(), members, ..Report::default() };
+        let register = PeerRegistry::new(KnownPeers::new(met)).showing(AdvertisedState::new(
+            random,
+            report,
+            self.vote_floor,
+        ));
+        register.note_proposals(self.store.latest_proposals());
+        let cluster = self.cluster();
+        register.publish(cluster.lives());
+        register.remove(&cluster.members.removed);
+        register.set_empty(self.last_index() == 0);
+        // A member that has voted, appended entries or published itself has already registered with its peers.
+        let has_promised = self.stored.hard_state.vote != 0 || !self.stored.entries.is_empty();
+        let is_published = cluster.lives().any(|(member, _)| member == own);
+        let is_new = !has_promised && !is_published;
+        let is_new = if planted!("new_member_votes_unregistered") { false } else { is_new };
+        register.acquaintances().set_newcomer(is_new);
+        register
+    }
+
+    fn last_index(&self) -> u64 {
+        let start = self.stored.snapshot.index;
+        self.stored.entries.last().map_or(start, |entry| entry.index)
+    }
+
+    /// Durably records the member's next boot in the WAL, and creates the Raft core.
+    pub(super) async fn begin(
+        self,
+        core: consensus::types::Config,
+        platform: &Platform,
+    ) -> Result<Storage, Fatal> {
+        let last_index = self.last_index();
+        let Opened { mut wal, store, stored, before, .. } = self;
+        let markers = markers_in(&stored.entries).collect();
+        let life = if before.incarnation == 0 {
+            // Incarnation 0 is reserved to mean "none".
+            BootId { incarnation: platform.entropy.next_u64().max(1), boot: 1 }
+        } else {
+            BootId { boot: before.boot + 1, ..before }
+        };
+        let beginning = BootState { life, term: stored.hard_state.term, last_index };
+        wal.begin_life(life).await?;
+        tracing::info!(%life, term = beginning.term, last_index, "opened storage: starting Raft");
+        Ok(Storage { wal, store, core: Core::new(core, stored), beginning, markers })
+    }
+}
+
+fn command_of(entry: &Entry) -> Option<&Bytes> {
+    match &entry.payload {
+        Payload::Command(command) | Payload::Membership { command, .. } => Some(command),
+        Payload::Empty => None,
+    }
+}
+
+/// Builds the `History` of a log whose entries follow `start`.
+pub(super) fn history(
+    lineage: Lineage,
+    start: &SnapshotMark,
+    entries: &[Entry],
+    commit: u64,
+) -> History {
+    let start = Position { term: start.term, index: start.index };
+    let position = |entry: &Entry| Position { term: entry.term, index: entry.index };
+    let committed = entries.iter().rfind(|entry| entry.index <= commit).map_or(start, position);
+    History { lineage, committed, last: entries.last().map_or(start, position) }
+}
+
+/// Opens the WAL, or creates an empty one.
+pub(super) async fn open_log(
+    config: &Config,
+    platform: &Platform,
+    identity: Identity,
+) -> Result<(Wal, Recovered), Fatal> {
+    // A follower writes each message as one batch. A leader with smaller batches would lag behind the commit index.
+    let message_bytes = config.limits.append_bytes;
+    let message_bytes = if planted!("wal_batch_below_append_size") { 0 } else { message_bytes };
+    let options = wal::Options {
+        segment_bytes: config.wal_segment_bytes,
+        batch_bytes: config.limits.wal_batch_bytes.max(message_bytes),
+        buffer_bytes: config.limits.wal_buffer_bytes,
+        reads_back: config.limits.wal_reads_back,
+        spare_segments: config.limits.wal_spare_segments,
+    };
+    Ok(Wal::open(platform.disk.clone(), wal::DIR, identity, options).await?)
+}
+
+/// Creates a WAL that starts after an imported store. `hard_state` has the store's applied index and term.
+pub(super) async fn begin_log(
+    config: &Config,
+    platform: &Platform,
+    identity: Identity,
+    life: BootId,
+    hard_state: HardState,
+) -> Result<(), Fatal> {
+    let (mut wal, _) = open_log(config, platform, identity).await?;
+    wal.begin_life(life).await?;
+    let (index, term) = (hard_state.commit, hard_state.term);
+    wal.append(&AppendBatch {
+        token: AppendToken(0),
+        hard_state: Some(hard_state),
+        entries: vec![],
+        snapshot: Some(SnapshotMark { index, term, ..SnapshotMark::default() }),
+    })
+    .await?;
+    Ok(wal.sync().await?)
+}
+
+/// Reports the recovered WAL to the simulator, if one is attached.
+fn report_recovered(recovered: &Recovered) {
+    if !probe::is_heard() {
+        return;
+    }
+    let HardState { term, vote, commit: _ } = recovered.hard_state;
+    let (start, last) = (recovered.snapshot.index, recovered.last_index());
+    probe::fact(Fact::Recovered { term, vote, start, last, digest: recovered.digest() });
+}
+
+/// Checks that the WAL's incarnation and boot count are not older than those that the store records for this member.
+fn check_life(store: &Store, own: Identity, log: BootId) -> Result<(), Fatal> {
+    if planted!("lost_wal_resumes_from_snapshot") {
+        return Ok(());
+    }
+    let published = store.cluster().lives().find(|(member, _)| *member == own.member_id);
+    let Some((_, state)) = published else { return Ok(()) };
+    // After resuming from an old copy, the store may not have the new incarnation yet.
+    let is_later = log.disks_lost() > state.disks_lost();
+    if !is_later && (state.incarnation != log.incarnation || log.boot < state.boot) {
+        return Err(Fatal::LogOfAnotherLife { state, log });
+    }
+    Ok(())
+}
+
+/// Reconciles the WAL with the store, and returns the initial state for the Raft core.
+///
+/// The WAL covers the store's applied index, unless the process died between installing a snapshot and recording it in
+/// the WAL. In that case the snapshot is recorded now. Any other WAL that ends before the applied index has lost
+/// acknowledged entries and possibly votes, which is an error.
+async fn stored(
+    recovered: Recovered,
+    membership: Membership,
+    store: &Store,
+    wal: &mut Wal,
+) -> Result<Stored, Fatal> {
+    let applied = store.applied();
+    let Recovered { hard_state, mut snapshot, entries, .. } = recovered;
+    snapshot.membership = membership;
+    let start = snapshot.index;
+    let last = entries.last().map_or(start, |entry| entry.index);
+    let stored = Stored { hard_state, snapshot, entries, applied: 0 };
+    if planted!("snapshot_missing_from_wal") && last < store.installed() {
+        return Ok(Stored { applied: applied.index, ..stored });
+    }
+    let stored = stored.settle(applied.index, applied.term)?;
+    assert_eq!(stored.applied, applied.index, "the core must resume at the store's applied index");
+    if stored.snapshot.index != start {
+        if store.installed() != applied.index {
+            return Err(Fatal::LogBehindState { applied: applied.index, last });
+        }
+        crate::probe!("log restarts after the installed snapshot");
+        let snapshot = Some(stored.snapshot.clone());
+        let token = AppendToken(0);
+        wal.append(&AppendBatch { token, hard_state: None, entries: vec![], snapshot }).await?;
+        wal.sync().await?;
+    }
+    Ok(stored)
+}

@@ -1,0 +1,230 @@
+//! Prepares the input of the availability checks: history, calls, exemptions, leader changes and limits.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use mettle_checker::history::History;
+use mettle_checker::service::{
+    self, Availability, Exemption, Impact, LeaderChange, Run, ServiceSettings,
+};
+use mettle_reports::timeline::{Stop, Timeline};
+use mettle_scenarios::Plan;
+
+use crate::client::notices_silence_ns;
+use crate::outcome::{Outcome, RejoiningMember};
+use crate::sabotage::sabotaged;
+
+const MILLISECOND_NS: u64 = 1_000_000;
+
+/// Maximum delay before the supervisor restarts a member that exited (ns).
+const RESTART_NS: u64 = 1_250 * MILLISECOND_NS;
+
+/// Time allowed for a member to restore its log or state from its peers, once they are available (ns).
+const REPAIR_NS: u64 = 3_000 * MILLISECOND_NS;
+
+/// Transfer time allowed per MiB of a response (ns). HTTP/2 flow control sends one window per round trip, however fast
+/// the member is: with 2 ms of network latency, responses of 1 to 15 MiB take 75 to 110 ms per MiB.
+const MIB_NS: u64 = 100 * MILLISECOND_NS;
+
+/// Number of simulated TCP windows per MiB.
+const WINDOWS: u64 = 4;
+
+/// Runs the availability checks on a finished run.
+pub(super) fn service_of(plan: &Plan, outcome: &Outcome, history: &History) -> Availability {
+    let Timeline { end_ns, leaders, stops, .. } = &outcome.timeline;
+    let mut exemptions = outcome.exemptions.clone();
+    let settings = settings(plan);
+    let is_short = plan.unrestricted && too_few_are_left(plan.members, stops);
+    let end = |stop: &Stop| {
+        let mut obstacles = peer_downtimes(plan.members, stop, stops);
+        obstacles.extend(exemptions.iter().map(|it| it.interval.clone()));
+        stopped(stop, &obstacles, settings.recovery_ns, is_short)
+    };
+    let late: Vec<Stop> =
+        outcome.newcomers.iter().filter_map(|one| joins_late(one, *end_ns)).collect();
+    let ends: Vec<Exemption> = stops.iter().chain(&late).map(end).collect();
+    exemptions.extend(ends);
+    exemptions.extend(too_slow(plan));
+    let leaders: Vec<LeaderChange> = leaders
+        .iter()
+        .map(|one| LeaderChange { at_ns: one.at_ns, member: one.member.into(), term: one.term })
+        .collect();
+    if sabotaged!("the service is not judged") {
+        return Availability::default();
+    }
+    service::check(&Run {
+        records: &history.records,
+        calls: &outcome.calls,
+        members: plan.members.into(),
+        exemptions: &exemptions,
+        leaders: &leaders,
+        candidacies: outcome.candidacies.as_deref(),
+        end_ns: *end_ns,
+        settings,
+    })
+}
+
+/// Exempts all members for the whole run if the election timeout is too short for the network latency.
+///
+/// # Source
+/// etcd's tuning guide: the election timeout should be at least ten round trips.
+fn too_slow(plan: &Plan) -> Option<Exemption> {
+    let latency = plan.network.latency;
+    let round_trip_ns = 2 * (latency.base_ns + latency.jitter_ns);
+    let is_slow = 10 * round_trip_ns > plan.cluster.election_ms * MILLISECOND_NS;
+    let what = "election timeout below ten round trips".to_owned();
+    is_slow.then(|| {
+        Exemption::of_members(
+            (1..=plan.members.into()).collect(),
+            0..u64::MAX,
+            what,
+            Impact::Slowdown,
+        )
+    })
+}
+
+/// Returns whether the members that exited and never recovered leave less than a quorum. In that case no member can be
+/// repaired from its peers.
+fn too_few_are_left(members: u32, stops: &[Stop]) -> bool {
+    let lost: BTreeSet<u32> =
+        stops.iter().filter(|stop| stop.back_ns.is_none()).map(|stop| stop.member).collect();
+    members - (lost.len() as u32) < members / 2 + 1
+}
+
+/// Returns the downtimes of other members that the supervisor gave up on, if the remaining peers are not a majority of
+/// all peers. A member that has lost its log needs the consent of such a majority to rejoin.
+fn peer_downtimes(members: u32, stop: &Stop, stops: &[Stop]) -> Vec<Range<u64>> {
+    let away = stops.iter().filter(|other| other.last && other.member != stop.member);
+    let away: Vec<_> = away.map(|other| other.at_ns..other.back_ns.unwrap_or(u64::MAX)).collect();
+    let others = members as usize - 1;
+    if others.saturating_sub(away.len()) > others / 2 { Vec::new() } else { away }
+}
+
+/// Treats a member that starts without a log as down for as long as it waits for its peers.
+fn joins_late(newcomer: &RejoiningMember, end_ns: u64) -> Option<Stop> {
+    let RejoiningMember { member, at_ns, began_ns } = *newcomer;
+    let is_late = began_ns.is_none_or(|began_ns| began_ns > at_ns + RESTART_NS);
+    is_late.then(|| Stop {
+        member: member.into(),
+        at_ns,
+        back_ns: Some(began_ns.unwrap_or(end_ns)),
+        reason: "waits for its peers before it can join".to_owned(),
+        last: false,
+        explained: true,
+    })
+}
+
+/// Returns the exemption for a member that exited. It lasts until the member has restarted and restored any lost log or
+/// state, which must happen soon after no fault affects its peers. A separate check reports unexplained exits.
+fn stopped(stop: &Stop, obstacles: &[Range<u64>], recovery_ns: u64, is_short: bool) -> Exemption {
+    let start_ns = stop.at_ns + RESTART_NS;
+    let due_ns = |from_ns: u64| from_ns.saturating_add(recovery_ns + REPAIR_NS);
+    let mut free_ns = start_ns;
+    while let Some(later) = obstacles
+        .iter()
+        .filter(|span| span.start < due_ns(free_ns) && span.end > free_ns)
+        .map(|span| span.end)
+        .max()
+    {
+        free_ns = later;
+    }
+    let back_ns = stop.back_ns.unwrap_or(start_ns);
+    let is_lost = stop.last || is_short && stop.back_ns.is_none();
+    let end_ns = if is_lost { u64::MAX } else { back_ns.clamp(start_ns, due_ns(free_ns)) };
+    let what = format!("exit of m{}", stop.member);
+    Exemption::of_members(vec![stop.member.into()], stop.at_ns..end_ns, what, Impact::Outage)
+}
+
+fn settings(plan: &Plan) -> ServiceSettings {
+    let required = &plan.service;
+    ServiceSettings {
+        latency_ns: required.latency_ns,
+        usual_ns: required.usual_latency_ns,
+        mib_ns: mib_ns(plan),
+        recovery_ns: required.recovery * plan.cluster.election_ms * MILLISECOND_NS,
+        silence_ns: notices_silence_ns(plan.cluster.election_ms),
+        pending_ns: required.pending_ns,
+        changes_per_fault: required.changes_per_fault,
+        change_every_ns: required.change_every_ns,
+        // The proposal limit of a real process is unknown.
+        has_waiting_room: cfg!(madsim) && plan.limits.waiting_proposals >= 1_000,
+    }
+}
+
+/// Returns the transfer time allowed per MiB. If the network splits writes into segments, one of the hundreds in each
+/// window hits the tail latency and blocks those behind it.
+fn mib_ns(plan: &Plan) -> u64 {
+    let is_cut = plan.network.segment_bytes > 0;
+    MIB_NS + if is_cut { WINDOWS * plan.network.latency.tail_ns } else { 0 }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::member::Member;
+
+    const SECOND_NS: u64 = 1_000 * MILLISECOND_NS;
+
+    fn fault_interval(start_s: u64, end_s: u64) -> Range<u64> {
+        start_s * SECOND_NS..end_s * SECOND_NS
+    }
+
+    /// Returns when the exemption of a member that exited at 10 s ends (ms).
+    fn exempt_until_ms(back_s: u64, obstacles: &[Range<u64>]) -> u64 {
+        let stop = Stop {
+            member: 2,
+            at_ns: 10 * SECOND_NS,
+            back_ns: Some(back_s * SECOND_NS),
+            reason: String::new(),
+            last: false,
+            explained: true,
+        };
+        stopped(&stop, obstacles, 5 * SECOND_NS, false).interval.end / MILLISECOND_NS
+    }
+
+    #[test]
+    fn a_member_without_its_log_waits_for_a_majority_of_peers() {
+        let stop = |member, last| Stop {
+            member,
+            at_ns: 10 * SECOND_NS,
+            back_ns: Some(60 * SECOND_NS),
+            reason: String::new(),
+            last,
+            explained: true,
+        };
+        let away = |members, stops: &[Stop]| peer_downtimes(members, &stop(3, false), stops).len();
+        assert_eq!(away(3, &[stop(2, true), stop(3, false)]), 1);
+        assert_eq!(
+            away(3, &[stop(2, false), stop(3, true)]),
+            0,
+            "m2 restarts by itself, and m3 is the waiting member"
+        );
+        assert_eq!(away(5, &[stop(2, true)]), 0, "three of the four peers are up");
+        assert_eq!(away(5, &[stop(1, true), stop(2, true)]), 2);
+    }
+
+    #[test]
+    fn a_joining_member_counts_as_down_until_it_has_a_log() {
+        let newcomer =
+            |began_ns| RejoiningMember { member: Member::new(2), at_ns: 5 * SECOND_NS, began_ns };
+        let back =
+            |began_ns| joins_late(&newcomer(began_ns), 60 * SECOND_NS).map(|stop| stop.back_ns);
+        assert_eq!(back(Some(6 * SECOND_NS)), None, "a normal start takes as long");
+        assert_eq!(back(Some(9 * SECOND_NS)), Some(Some(9 * SECOND_NS)));
+        assert_eq!(back(None), Some(Some(60 * SECOND_NS)), "the member never joined");
+    }
+
+    #[test]
+    fn a_member_is_exempt_while_faults_delay_its_repair() {
+        assert_eq!(exempt_until_ms(11, &[]), 11_250, "the restart delay is always exempt");
+        assert_eq!(exempt_until_ms(14, &[]), 14_000);
+        assert_eq!(exempt_until_ms(60, &[]), 19_250, "no fault delays the repair");
+        assert_eq!(exempt_until_ms(60, &[fault_interval(5, 30)]), 38_000);
+        assert_eq!(exempt_until_ms(60, &[fault_interval(5, 30), fault_interval(33, 50)]), 58_000);
+        assert_eq!(
+            exempt_until_ms(60, &[fault_interval(25, 50)]),
+            19_250,
+            "the fault starts after the repair was due"
+        );
+    }
+}

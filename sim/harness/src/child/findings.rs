@@ -1,0 +1,333 @@
+//! Combines the findings of the history checker, the observer and the minimum-activity check into one verdict.
+//!
+//! A violation outranks a failure to converge, which outranks too little activity. Violations are ordered so that the
+//! likely cause comes first: a violation inside the members precedes a later one in the client history. Availability
+//! violations come last, because most other bugs also cause unavailability.
+
+mod counts;
+
+use std::collections::BTreeMap;
+use std::hash::Hasher as _;
+
+use mettle_checker::build::Build;
+use mettle_checker::history::Record;
+use mettle_checker::service::ServiceCheck;
+use mettle_checker::{CHECKERS, LINEARIZABILITY, Report, Verdict as Ruling};
+use mettle_reports::summary::lead_up;
+use mettle_reports::verdict::{FaultCount, Finding, Status, VERSION, Verdict};
+use mettle_scenarios::directed::DirectedTest;
+use mettle_scenarios::{Plan, checks};
+use siphasher::sip128::{Hasher128 as _, SipHasher13};
+
+use super::scope::Scope;
+use crate::error::HarnessError;
+use crate::observe::ALWAYS_EXAMINED;
+use crate::outcome::{Convergence, Outcome};
+use crate::response_coverage::seen;
+use crate::sabotage::sabotaged;
+
+/// The checker results for a run, and the context needed to rank them.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct CheckResults<'a> {
+    /// The history checker's report.
+    pub(super) judgement: &'a Report,
+    /// The results of the availability checks.
+    pub(super) service: &'a [ServiceCheck],
+    /// The share of the run that was exempt from the availability checks.
+    pub(super) exempt_permille: Option<u32>,
+    /// The history.
+    pub(super) records: &'a [Record],
+    /// Whether the members report the internal events that the observer's checks need.
+    pub(super) tells_facts: bool,
+    /// The checks that decide the verdict.
+    pub(super) scope: Scope,
+    /// The name of the system.
+    pub(super) system: &'a str,
+}
+
+/// Computes the verdict of a run.
+pub(super) fn verdict(
+    plan: &Plan,
+    outcome: &Outcome,
+    judged: &CheckResults<'_>,
+) -> Result<Verdict, HarnessError> {
+    let CheckResults { judgement, service, exempt_permille, records, scope, system, .. } = judged;
+    if let Some(panic) = outcome.panic.as_ref().filter(|panic| panic.member.is_none()) {
+        let (location, message) = (panic.location.clone(), panic.message.clone());
+        return Err(HarnessError::Panic { location, message });
+    }
+    if outcome.convergence == Convergence::NotReached && outcome.panic.is_none() {
+        return Err(HarnessError::NotConverged);
+    }
+    let faults = counts::by_kind(&outcome.faults, &plan.dropped);
+    let mut findings = by_cause(history(judgement, records), observed(outcome));
+    findings.extend(convergence(outcome));
+    findings.extend(served(service));
+    findings.extend(inconclusive(judgement));
+    if let Some(doubt) = &outcome.doubt {
+        for finding in findings.iter_mut().filter(|it| it.verdict == Status::Broken) {
+            (finding.verdict, finding.reason) =
+                (Status::Unknown, format!("{doubt}; otherwise: {}", finding.reason));
+        }
+    }
+    findings.extend(floor(plan, outcome, judged, &faults));
+    findings.sort_by_key(|finding| finding.verdict);
+    findings.iter_mut().for_each(name);
+    let (findings, notes): (Vec<_>, Vec<_>) =
+        findings.into_iter().partition(|it| scope.counts(&it.checker));
+    let mut examined = examined(outcome, judged);
+    examined.retain(|check, _| scope.counts(check));
+    let directed = outcome.timeline.faults.iter().filter_map(|span| DirectedTest::with_id(span.id));
+    let first = findings.first();
+    Ok(Verdict {
+        version: VERSION,
+        scenario: plan.scenario.clone(),
+        seed: plan.seed,
+        plants: plan.plants.iter().map(ToString::to_string).collect(),
+        verdict: first.map_or(Status::Pass, |finding| finding.verdict),
+        checker: first.map(|finding| finding.checker.clone()),
+        check: first.map(|finding| checks::id(&finding.checker).to_owned()),
+        reason: first.map(|finding| finding.reason.clone()),
+        sim_seconds: outcome.timeline.end_ns as f64 / 1e9,
+        operations: outcome.operations,
+        traffic: outcome.traffic.clone(),
+        faults,
+        probes: outcome.probes.clone(),
+        course: first.map_or_else(Vec::new, |first| course(first, &outcome.timeline, records)),
+        examined,
+        seen: seen(records).into_iter().chain(consequences(outcome)).collect(),
+        leaders: outcome.timeline.leaders.len() as u64,
+        trace_hash: format!("{:032x}", outcome.hash.global),
+        plan_hash: plan_hash(plan),
+        findings,
+        system: Some((*system).to_owned()),
+        build: Some(Build::current()),
+        notes,
+        directed_tests: directed.map(|test| test.name().to_owned()).collect(),
+        exempt_permille: *exempt_permille,
+    })
+}
+
+/// Prefixes the reason of a violation with the name of its anomaly.
+fn name(finding: &mut Finding) {
+    if let Some(name) = mettle_reports::checks::anomaly(&finding.checker)
+        .filter(|_| finding.verdict != Status::Unknown)
+    {
+        finding.reason = format!("{name}: {}", finding.reason);
+    }
+}
+
+/// Returns the hash of a plan's printed form, as 32 hex digits. The recorded workload is excluded, because replaying it
+/// gives the same run as generating it. Dropped faults do not affect the run, and are excluded too.
+pub(crate) fn plan_hash(plan: &Plan) -> String {
+    let mut hasher = SipHasher13::new();
+    hasher.write(Plan { tape: None, dropped: Vec::new(), ..plan.clone() }.print().as_bytes());
+    format!("{:032x}", hasher.finish128().as_u128())
+}
+
+fn finding(verdict: Status, checker: &str, reason: String) -> Finding {
+    Finding { verdict, checker: checker.to_owned(), reason, at_ns: None, records: Vec::new() }
+}
+
+/// Merges the findings of the observer and the history checker, earliest first. A history violation is dated by the
+/// last record in its evidence, and has no time if the evidence is empty.
+fn by_cause(mut history: Vec<Finding>, observed: Vec<Finding>) -> Vec<Finding> {
+    let at_ns = |finding: &Finding| finding.at_ns.unwrap_or(u64::MAX);
+    // Each list keeps its internal order.
+    let first = history.first().map_or(u64::MAX, at_ns);
+    let (mut all, later): (Vec<Finding>, Vec<Finding>) =
+        observed.into_iter().partition(|finding| at_ns(finding) <= first);
+    all.append(&mut history);
+    all.extend(later);
+    all
+}
+
+/// Returns the violations of the availability checks.
+fn served(service: &[ServiceCheck]) -> Vec<Finding> {
+    let found = service.iter().filter_map(|check| Some((check.name, check.finding.as_ref()?)));
+    found
+        .map(|(name, found)| Finding {
+            at_ns: Some(found.at_ns),
+            records: found.evidence.clone(),
+            ..finding(Status::Broken, name, found.reason.clone())
+        })
+        .collect()
+}
+
+/// Returns the violations that the history checker found.
+fn history(judgement: &Report, records: &[Record]) -> Vec<Finding> {
+    if sabotaged!("broken guarantees are left out") {
+        return Vec::new();
+    }
+    // A record's id is its index in `records`.
+    let ended_ns = |id: &u64| {
+        let record = records.get(*id as usize)?;
+        Some(record.return_ns.unwrap_or(record.call_ns))
+    };
+    let broken = judgement.checks.iter().filter_map(|check| match &check.verdict {
+        Ruling::Broken(violation) => Some(violation),
+        Ruling::Legal | Ruling::Unknown(_) => None,
+    });
+    broken
+        .map(|violation| Finding {
+            at_ns: violation.evidence.iter().filter_map(ended_ns).max(),
+            records: violation.evidence.clone(),
+            ..finding(Status::Broken, violation.checker, violation.reason.clone())
+        })
+        .collect()
+}
+
+/// Returns the history checks that were inconclusive.
+fn inconclusive(judgement: &Report) -> Vec<Finding> {
+    let inconclusive = judgement.checks.iter().filter_map(|check| match &check.verdict {
+        Ruling::Unknown(doubt) => Some(doubt),
+        Ruling::Legal | Ruling::Broken(_) => None,
+    });
+    inconclusive
+        .map(|doubt| Finding {
+            records: doubt.evidence.clone(),
+            ..finding(Status::Unknown, doubt.checker, doubt.reason.clone())
+        })
+        .collect()
+}
+
+/// Returns the violations detected during the run, including unexplained exits and panics.
+fn observed(outcome: &Outcome) -> Vec<Finding> {
+    let mut findings: Vec<Finding> = outcome
+        .violations
+        .iter()
+        .map(|violation| Finding {
+            at_ns: Some(violation.at_ns),
+            ..finding(Status::Broken, &checks::long_name(violation.rule), violation.reason.clone())
+        })
+        .collect();
+    findings.extend(outcome.timeline.stops.iter().filter(|exit| !exit.explained).map(|exit| {
+        let reason = format!(
+            "m{} exited, and no injected fault explains the exit: {}",
+            exit.member, exit.reason
+        );
+        Finding { at_ns: Some(exit.at_ns), ..finding(Status::Broken, "members_stay_up", reason) }
+    }));
+    if let Some(panic) = &outcome.panic {
+        let member = panic.member.map_or_else(String::new, |member| format!("{member} "));
+        let reason = format!("{member}panicked at {}: {}", panic.location, panic.message);
+        let at_ns = Some(panic.at_ns);
+        findings.push(Finding { at_ns, ..finding(Status::Broken, "no_panic", reason) });
+    }
+    findings
+}
+
+fn convergence(outcome: &Outcome) -> Option<Finding> {
+    match &outcome.convergence {
+        Convergence::NotReached | Convergence::Converged { .. } | Convergence::NotOwed { .. } => {
+            None
+        }
+        Convergence::CutShort => {
+            Some(finding(Status::Unknown, "converge", "the run was cut short".to_owned()))
+        }
+        Convergence::Missed { reason } => {
+            Some(finding(Status::NoConvergence, "converge", reason.clone()))
+        }
+        Convergence::HashesDiffer { reason } => {
+            Some(finding(Status::Broken, "hashes_agree", reason.clone()))
+        }
+        Convergence::HashInsensitive { reason } => {
+            Some(finding(Status::Broken, "hash_sensitive", reason.clone()))
+        }
+    }
+}
+
+/// Returns a finding for each minimum-activity requirement that the run missed.
+fn floor(
+    plan: &Plan,
+    outcome: &Outcome,
+    judged: &CheckResults<'_>,
+    faults: &[FaultCount],
+) -> Vec<Finding> {
+    let judgement = judged.judgement;
+    let fired = faults.iter().map(|fault| fault.fired).sum();
+    let unexamined = unexamined(plan, judgement).into_iter();
+    let unexamined = unexamined.chain(missing_cases(outcome).filter(|_| judged.tells_facts));
+    let reached = [
+        ("successful operations", outcome.operations.ok, plan.floor.ok_operations),
+        ("faults fired", fired, plan.floor.faults_fired),
+        ("watch events delivered", judgement.figures.events, plan.floor.watch_events),
+    ];
+    let traffic = plan.floor.traffic.iter().map(|(word, floor)| {
+        (word.as_str(), outcome.traffic.get(word).copied().unwrap_or(0), *floor)
+    });
+    reached
+        .into_iter()
+        .chain(traffic)
+        .filter(|(_, reached, floor)| reached < floor)
+        .map(|(what, reached, floor)| {
+            let reason = format!(
+                "too little activity for a verdict: {reached} {what}, but the minimum is {floor}"
+            );
+            finding(Status::Unknown, "floor", reason)
+        })
+        .chain(unexamined)
+        .collect()
+}
+
+/// Returns a finding for each history check that should have had a case and had none.
+fn unexamined(plan: &Plan, judgement: &Report) -> Vec<Finding> {
+    let left_out = &plan.floor.not_examined;
+    let unknown = left_out.iter().filter(|name| !CHECKERS.contains(&name.as_str())).map(|name| {
+        format!("`not_examined` lists `{name}`, which is not the name of a history check")
+    });
+    let empty = judgement.checks.iter().filter(|check| check.examined == 0);
+    let empty = empty.filter(|check| examinable(plan, check.name));
+    let empty = empty.filter(|check| !left_out.iter().any(|name| name == check.name));
+    let empty =
+        empty.map(|check| format!("the check {} had nothing to examine in this run", check.name));
+    unknown.chain(empty).map(|reason| finding(Status::Unknown, "examined", reason)).collect()
+}
+
+/// Returns whether every run of `plan` must give the check `name` a case. Other checks get cases only by chance; a
+/// sweep lists those that had none in any run.
+fn examinable(plan: &Plan, name: &str) -> bool {
+    let traffic = &plan.traffic;
+    match name {
+        // The converge phase sends linearizable and serializable reads to every member.
+        "assumptions" | "header" | LINEARIZABILITY | "serializable" | "session" => true,
+        "watch.created" | "watch.ordered" | "watch.unique" | "watch.range" | "watch.reliable"
+        | "watch.resumable" | "watch.event" | "watch.header" | "watch.live" => {
+            traffic.evidence || traffic.watchers > 0
+        }
+        // Progress notifications are not listed: they occur only in periods without events.
+        "watch.prev_kv" => traffic.evidence,
+        _ => false,
+    }
+}
+
+/// Returns a finding for each observer check that should have a case in every run and had none.
+fn missing_cases(outcome: &Outcome) -> impl Iterator<Item = Finding> {
+    let missing_cases =
+        ALWAYS_EXAMINED.into_iter().filter(|rule| !outcome.examined.contains_key(rule));
+    missing_cases.map(|rule| {
+        let reason = format!(
+            "the check {} had nothing to examine in this run",
+            checks::id(&checks::long_name(rule))
+        );
+        finding(Status::Unknown, "examined", reason)
+    })
+}
+
+/// Returns the counters of the faults' effects on the network and the disks.
+fn consequences(outcome: &Outcome) -> impl Iterator<Item = (String, u64)> {
+    outcome.consequences.iter().map(|(name, count)| (format!("fault {name}"), *count))
+}
+
+/// Returns the number of cases that each check examined.
+fn examined(outcome: &Outcome, judged: &CheckResults<'_>) -> BTreeMap<String, u64> {
+    let observer =
+        outcome.examined.iter().map(|(rule, examined)| (checks::long_name(rule), *examined));
+    let history = judged.judgement.checks.iter().map(|check| (check.name, check.examined));
+    let service = judged.service.iter().map(|check| (check.name, check.examined));
+    let offline = history.chain(service).map(|(name, examined)| (name.to_owned(), examined));
+    offline.chain(observer).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,63 @@
+//! The result that a child process reports to its parent, as one line of JSON on standard output.
+
+use mettle_reports::verdict::Verdict;
+use mettle_scenarios::tape::Tape;
+use serde::{Deserialize, Serialize};
+
+use crate::error::HarnessError;
+
+/// How a child's run ended.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ChildResult {
+    /// The run finished and has a verdict.
+    Judged(Box<Judged>),
+    /// The run was stopped for inspection, and has no verdict.
+    Stopped {
+        /// The state of the cluster at that point, formatted for a terminal.
+        page: String,
+    },
+    /// The harness itself failed, so the run says nothing about the cluster.
+    Harness {
+        /// The error message.
+        reason: String,
+        /// The last lines of the trace, if they help to diagnose the error.
+        trace: Vec<String>,
+    },
+}
+
+/// The result of a run that finished and was checked.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Judged {
+    /// The verdict.
+    pub verdict: Verdict,
+    /// The start time and target of each fault that fired.
+    pub strikes: Vec<FaultActivation>,
+    /// The error message, if the requested report could not be written completely.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unwritten: Option<String>,
+    /// The recorded workload, if `--tape` was given and the plan has none of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tape: Option<Tape>,
+}
+
+impl Judged {
+    /// Returns an error if the run's report could not be written.
+    pub fn reported(self) -> Result<Judged, HarnessError> {
+        match self.unwritten {
+            None => Ok(self),
+            Some(reason) => Err(HarnessError::NoReportLeft { reason }),
+        }
+    }
+}
+
+/// One activation of a fault.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FaultActivation {
+    /// The fault's id in the plan.
+    pub id: u32,
+    /// The affected members: `m1`, `m1 | m2 m3`, `m1 -> m2`.
+    pub target: String,
+    /// Start time (ns).
+    pub start_ns: u64,
+}

@@ -1,0 +1,145 @@
+//! Requests with invalid arguments, each with the error that a member must return. The history format cannot
+//! represent them.
+//!
+//! # Source
+//! etcd `rpctypes/error.go` and grpc-go's health service. Two errors are specific to Mettle: etcd accepts an unknown
+//! comparison, and has no error text for an alarm without a type.
+
+use std::time::Duration;
+
+use mettle_api::etcdserverpb as pb;
+use mettle_api::etcdserverpb::alarm_request::AlarmAction;
+use mettle_api::etcdserverpb::auth_client::AuthClient;
+use mettle_api::etcdserverpb::cluster_client::ClusterClient;
+use mettle_api::etcdserverpb::downgrade_request::DowngradeAction;
+use mettle_api::etcdserverpb::kv_client::KvClient;
+use mettle_api::etcdserverpb::maintenance_client::MaintenanceClient;
+use mettle_api::etcdserverpb::range_request::SortOrder;
+use mettle_api::health::{HealthCheckRequest, health_client::HealthClient};
+use tonic::{Code, Status};
+
+use super::{Client, timed};
+use crate::member::Member;
+
+/// A value that no enum in the API defines.
+const UNDEFINED: i32 = 99;
+
+/// An expected gRPC status code and message. A message that ends in `…` is matched as a prefix.
+pub type Refusal = (Code, &'static str);
+
+/// A kind of request with invalid arguments.
+#[derive(Clone, Copy, Debug)]
+pub enum InvalidRequest {
+    SortOrder,
+    Comparison,
+    SortedStream,
+    FilteredStream,
+    PeerUrl,
+    Version,
+    NothingToCancel,
+    DowngradeAction,
+    AlarmWithoutKind,
+    Login,
+    Service,
+}
+
+impl InvalidRequest {
+    /// Returns whether the request becomes valid while a downgrade is enabled.
+    pub fn fits_a_downgrade(self) -> bool {
+        matches!(self, InvalidRequest::NothingToCancel)
+    }
+}
+
+/// Each invalid request with its expected status code and message.
+pub const WRONG: [(InvalidRequest, Code, &str); 11] = [
+    (InvalidRequest::SortOrder, Code::InvalidArgument, "etcdserver: invalid sort option"),
+    (InvalidRequest::Comparison, Code::InvalidArgument, "etcdserver: invalid compare"),
+    (
+        InvalidRequest::SortedStream,
+        Code::Unimplemented,
+        "RangeStream does not support custom sort orders",
+    ),
+    (
+        InvalidRequest::FilteredStream,
+        Code::Unimplemented,
+        "RangeStream does not support revision filters",
+    ),
+    (InvalidRequest::PeerUrl, Code::InvalidArgument, "etcdserver: given member URLs are invalid"),
+    (
+        InvalidRequest::Version,
+        Code::InvalidArgument,
+        "etcdserver: wrong downgrade target version format",
+    ),
+    (
+        InvalidRequest::NothingToCancel,
+        Code::FailedPrecondition,
+        "etcdserver: no inflight downgrade job",
+    ),
+    (InvalidRequest::DowngradeAction, Code::Unknown, "etcdserver: unknown method"),
+    (InvalidRequest::AlarmWithoutKind, Code::Unimplemented, "not implemented"),
+    (InvalidRequest::Login, Code::FailedPrecondition, "etcdserver: authentication is not enabled"),
+    (InvalidRequest::Service, Code::NotFound, "unknown service"),
+];
+
+impl Client {
+    /// Sends the invalid request. Returns `Ok` if the member accepted it.
+    pub async fn ask_wrong(
+        &self,
+        at: Member,
+        wrong: InvalidRequest,
+        deadline_ns: u64,
+    ) -> Result<(), Status> {
+        let (channel, within) = (self.channel(at), Duration::from_nanos(deadline_ns));
+        let mut kv = KvClient::new(channel.clone());
+        let mut maintenance = MaintenanceClient::new(channel.clone());
+        let range = pb::RangeRequest { key: "k".into(), ..Default::default() };
+        let downgrade =
+            |action| timed(pb::DowngradeRequest { action, version: "3".to_owned() }, within);
+        match wrong {
+            InvalidRequest::SortOrder => {
+                let range = pb::RangeRequest { sort_order: UNDEFINED, ..range };
+                kv.range(timed(range, within)).await.map(drop)
+            }
+            InvalidRequest::Comparison => {
+                let compare =
+                    pb::Compare { key: range.key, result: UNDEFINED, ..Default::default() };
+                let txn = pb::TxnRequest { compare: vec![compare], ..Default::default() };
+                kv.txn(timed(txn, within)).await.map(drop)
+            }
+            InvalidRequest::SortedStream => {
+                let range = pb::RangeRequest { sort_order: SortOrder::Descend.into(), ..range };
+                kv.range_stream(timed(range, within)).await?.into_inner().message().await.map(drop)
+            }
+            InvalidRequest::FilteredStream => {
+                let range = pb::RangeRequest { min_mod_revision: 1, ..range };
+                kv.range_stream(timed(range, within)).await?.into_inner().message().await.map(drop)
+            }
+            InvalidRequest::PeerUrl => {
+                let add =
+                    pb::MemberAddRequest { peer_urls: vec!["x".to_owned()], is_learner: true };
+                ClusterClient::new(channel).member_add(timed(add, within)).await.map(drop)
+            }
+            InvalidRequest::Version => {
+                maintenance.downgrade(downgrade(DowngradeAction::Enable.into())).await.map(drop)
+            }
+            InvalidRequest::NothingToCancel => {
+                maintenance.downgrade(downgrade(DowngradeAction::Cancel.into())).await.map(drop)
+            }
+            InvalidRequest::DowngradeAction => {
+                maintenance.downgrade(downgrade(UNDEFINED)).await.map(drop)
+            }
+            InvalidRequest::AlarmWithoutKind => {
+                let raise = AlarmAction::Activate;
+                self.alarm(at, raise, pb::AlarmType::None, 0, deadline_ns).await.map(drop)
+            }
+            InvalidRequest::Login => {
+                let login = pb::AuthenticateRequest::default();
+                AuthClient::new(channel).authenticate(timed(login, within)).await.map(drop)
+            }
+            InvalidRequest::Service => {
+                let check = HealthCheckRequest { service: "nobody.Knows".to_owned() };
+                HealthClient::new(channel).check(timed(check, within)).await.map(drop)
+            }
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! Checks that idle members send watch progress notifications, both on request and periodically.
+//!
+//! The history checker cannot detect a missing notification, so this is checked during the run.
+
+use futures_util::future::join_all;
+use mettle_checker::history::{Blob, WatchCreateRequest};
+use mettle_scenarios::checks;
+
+use crate::client::{Act, Client, TimedAct, WatchOver, WatchSession, WatcherProgress};
+use crate::member::Member;
+use crate::recorder::Breach;
+
+/// Returns the watchers to create, as (member, whether it sends a progress request). Each member gets one that sends a
+/// request. If periodic notifications are frequent enough, it also gets one that waits for them.
+pub(super) fn due(members: &[Member], has_early_notices: bool) -> Vec<(Member, bool)> {
+    let asking = members.iter().map(|member| (*member, true));
+    let waiting = members.iter().map(|member| (*member, false)).filter(|_| has_early_notices);
+    let mut all: Vec<(Member, bool)> = asking.chain(waiting).collect();
+    all.sort_by_key(|(member, sends_request)| (*member, !sends_request));
+    all
+}
+
+/// Runs the watchers in `due` for `for_ns` on an idle cluster, and checks that each is notified of `revision`.
+///
+/// Returns the member of each watcher that was created and then closed by its client.
+pub(super) async fn listen(
+    client: &Client,
+    due: Vec<(Member, bool)>,
+    revision: i64,
+    for_ns: u64,
+) -> Vec<Member> {
+    let until_ns = client.now_ns() + for_ns;
+    let heard = join_all(due.into_iter().map(async |(member, sends_request)| {
+        let heard = client.beside().listen(watch(member, sends_request, until_ns), |_| {}).await;
+        (member, sends_request, heard.first().copied().unwrap_or_default())
+    }));
+    let mut left = Vec::new();
+    for (member, sends_request, heard) in heard.await {
+        if heard.created && heard.over == WatchOver::Left {
+            client.recorder().looked(checks::WATCH_PROGRESS);
+        }
+        if let Some(reason) = find_violation(member, sends_request, &heard, revision) {
+            client.recorder().broken(Breach {
+                rule: checks::WATCH_PROGRESS,
+                reason,
+                at_ns: client.now_ns(),
+            });
+        }
+        left.extend((heard.created && heard.over == WatchOver::Left).then_some(member));
+    }
+    left
+}
+
+/// Builds a watch that either sets `progress_notify`, or sends a progress request and disconnects without cancelling.
+fn watch(member: Member, sends_request: bool, until_ns: u64) -> WatchSession {
+    let key = Blob::from("converge");
+    let request = WatchCreateRequest { key, progress_notify: !sends_request, ..Default::default() };
+    let ask = sends_request.then_some(TimedAct { at_ns: 0, act: Act::Progress });
+    let (requests, acts) = (vec![request], ask.into_iter().collect());
+    let deadline_ns = until_ns;
+    WatchSession {
+        member,
+        requests,
+        acts,
+        until_ns,
+        cancel: !sends_request,
+        needs_leader: false,
+        deadline_ns,
+    }
+}
+
+/// Returns a finding if the watcher was not notified of `revision`. Other checks cover a watcher that was not created
+/// or whose stream broke.
+fn find_violation(
+    member: Member,
+    sends_request: bool,
+    heard: &WatcherProgress,
+    revision: i64,
+) -> Option<String> {
+    let is_due = heard.created && heard.over == WatchOver::Left && heard.revision < revision;
+    let kind = if sends_request { "requested" } else { "periodic" };
+    is_due.then(|| format!("{member} sent no {kind} progress notification for revision {revision}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn periodic_watchers_need_frequent_notifications() {
+        let (m1, m2) = (Member::new(1), Member::new(2));
+        assert_eq!(due(&[m1, m2], true), [(m1, true), (m1, false), (m2, true), (m2, false)]);
+        assert_eq!(due(&[m1, m2], false), [(m1, true), (m2, true)]);
+    }
+
+    #[test]
+    fn a_missing_notification_is_reported() {
+        let notified = |revision| WatcherProgress {
+            created: true,
+            revision,
+            events: 0,
+            over: WatchOver::Left,
+        };
+        let find_violation =
+            |heard: WatcherProgress| find_violation(Member::new(1), true, &heard, 7);
+        assert_eq!(find_violation(notified(7)), None);
+        assert!(
+            find_violation(notified(6))
+                .unwrap()
+                .contains("m1 sent no requested progress notification")
+        );
+        assert_eq!(
+            find_violation(WatcherProgress { over: WatchOver::Broken, ..notified(0) }),
+            None
+        );
+        assert_eq!(find_violation(WatcherProgress { created: false, ..notified(0) }), None);
+    }
+}

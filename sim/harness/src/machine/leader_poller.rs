@@ -1,0 +1,98 @@
+//! Tracks the leader and the revision of real processes from their `Status` responses, and fires fault triggers.
+//!
+//! A leadership that starts and ends between two polls is missed.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use mettle_api::etcdserverpb::StatusResponse;
+use mettle_reports::timeline::Leadership;
+use mettle_scenarios::fault::Trigger;
+use mettle_server::probe::MemberStatus;
+use tokio::sync::oneshot;
+
+use crate::member::Member;
+use crate::observe::{RunEvent, StatusTracker, Waits, tell};
+
+/// The cluster state as reported by `Status`. Clones share the same state.
+#[derive(Clone, Default)]
+pub struct Observer(Arc<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    leaders: Vec<Leadership>,
+    standings: StatusTracker,
+    waits: Waits,
+}
+
+impl Observer {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records a member's `Status` response.
+    pub fn hear(&self, now_ns: u64, member: Member, status: &StatusResponse) {
+        let header = status.header.unwrap_or_default();
+        let (own, revision) = (header.member_id, header.revision);
+        let leads = status.leader != 0 && status.leader == own;
+        let mut state = self.state();
+        state.standings.name(own, member);
+        let standing = MemberStatus {
+            role: if leads { "leader" } else { "follower" },
+            term: status.raft_term,
+            leader: status.leader,
+            commit: status.raft_index,
+            durable: status.raft_index,
+            applied: status.raft_applied_index,
+            revision,
+            ..MemberStatus::default()
+        };
+        state.standings.stands(now_ns, member, standing);
+        let is_new = state.leaders.last().is_none_or(|last| last.term < status.raft_term);
+        let elected = leads && is_new;
+        if elected {
+            let (term, member) = (status.raft_term, member.into());
+            state.leaders.push(Leadership { at_ns: now_ns, term, member });
+        }
+        let due = state.waits.due(|waited| match waited {
+            RunEvent::Trigger(Trigger::LeaderElected) => elected,
+            RunEvent::Trigger(Trigger::Revision(least)) => {
+                u64::try_from(revision).is_ok_and(|revision| revision >= *least)
+            }
+            _ => false,
+        });
+        drop(state);
+        tell(due);
+    }
+
+    /// Returns a receiver that fires at the next occurrence of `happening`.
+    pub fn wait_for(&self, happening: RunEvent) -> oneshot::Receiver<()> {
+        self.state().waits.add(happening)
+    }
+
+    /// Wakes the tasks that wait for `happening`.
+    pub fn happened(&self, happening: &RunEvent) {
+        let due = self.state().waits.due(|waited| waited == happening);
+        tell(due);
+    }
+
+    /// Returns the leader of the highest term seen so far.
+    pub fn leader(&self) -> Option<Member> {
+        self.state().leaders.last().map(|last| Member::of(last.member))
+    }
+
+    /// Returns the number of elections seen so far.
+    pub fn leader_changes(&self) -> u64 {
+        self.state().leaders.len() as u64
+    }
+
+    /// Always returns `true`, because real processes get no disk faults.
+    pub fn holds_a_log(&self, _: Member) -> bool {
+        true
+    }
+
+    /// Takes the leaders, in time order, and the recorded status of each member.
+    pub fn take(&self) -> (Vec<Leadership>, StatusTracker) {
+        let mut state = self.state();
+        (std::mem::take(&mut state.leaders), std::mem::take(&mut state.standings))
+    }
+}

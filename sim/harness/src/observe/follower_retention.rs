@@ -1,0 +1,159 @@
+//! Checks that a leader does not truncate entries that a responsive follower still needs.
+//!
+//! Such a follower would need a snapshot, and could not respond to its pending writes that the snapshot covers. Clients
+//! rarely notice this outside a fault, so the truncation itself is checked.
+
+use std::collections::BTreeMap;
+
+use mettle_scenarios::checks::Cases;
+use mettle_scenarios::{Plan, checks};
+use mettle_server::probe::{MessageKind, MessageSummary, RaftEvent, RaftState};
+
+use super::durable::MaybeViolation;
+use crate::member::Member;
+
+/// A follower that responded within this time counts as responsive. Simulated members allow four times as long.
+const RESPONSIVE_NS: u64 = 500_000_000;
+
+/// Maximum follower lag that is checked. This many entries of any size fit into the 128 MiB that a leader retains.
+const ENTRIES: u64 = 64;
+
+/// Each leader's view of its followers.
+#[derive(Debug, Default)]
+pub(super) struct FollowerRetention {
+    /// The end of the checked period (ns). After it, directed tests freeze members on purpose.
+    until_ns: u64,
+    leaders: BTreeMap<Member, Leader>,
+    /// The cases: truncations while a responsive follower was lagging.
+    pub(super) cases: Cases,
+}
+
+#[derive(Debug, Default)]
+struct Leader {
+    term: u64,
+    /// The leader's first log index at its previous event.
+    first: u64,
+    /// Each follower's match index and the time of its last message (ns). The time is `None` from a rejected append
+    /// until the next accepted one.
+    followers: BTreeMap<u64, (u64, Option<u64>)>,
+}
+
+impl FollowerRetention {
+    /// Creates the check. It is disabled if a fault can make a member's clock differ from the observer's.
+    pub(super) fn of(plan: &Plan) -> FollowerRetention {
+        let until_ns = if plan.holds_up_members() { 0 } else { plan.duration_ns };
+        FollowerRetention { until_ns, ..FollowerRetention::default() }
+    }
+
+    /// Checks one Raft event of a member.
+    pub(super) fn hear(
+        &mut self,
+        now_ns: u64,
+        member: Member,
+        talk: &RaftEvent<'_>,
+    ) -> MaybeViolation {
+        let (own, incoming) = match talk {
+            RaftEvent::Tick(own) => (own, None),
+            RaftEvent::Hears(own, incoming) => (own, Some(*incoming)),
+            _ => return None,
+        };
+        if now_ns >= self.until_ns || own.leader != own.id {
+            return None;
+        }
+        let leader = self.leaders.entry(member).or_default();
+        if leader.term != own.term {
+            *leader = Leader { term: own.term, first: own.first, ..Leader::default() };
+        }
+        let is_cut = own.first > leader.first;
+        self.cases.add(
+            checks::FOLLOWER_ENTRIES_KEPT,
+            is_cut && leader.served(now_ns, own).any(|last| last < own.last),
+        );
+        let left_behind = leader.served(now_ns, own).find(|last| last + 1 < own.first);
+        leader.first = own.first;
+        if let Some(incoming) = incoming.filter(|incoming| incoming.term == own.term) {
+            leader.hears(now_ns, incoming);
+        }
+        let (accepted, first) = (left_behind?, own.first);
+        let reason = format!(
+            "{member} truncated its log at index {first}, although a responsive follower had acknowledged only \
+             up to {accepted}"
+        );
+        Some((checks::FOLLOWER_ENTRIES_KEPT, reason))
+    }
+}
+
+impl Leader {
+    fn hears(&mut self, now_ns: u64, MessageSummary { peer, word, .. }: MessageSummary) {
+        let (accepted, last_seen_ns) = self.followers.entry(peer).or_default();
+        match word {
+            // A response to an old append can carry an index below the match index.
+            MessageKind::Accepted(index) => {
+                (*accepted, *last_seen_ns) = (index.max(*accepted), Some(now_ns));
+            }
+            // The follower may have lost its log.
+            MessageKind::Rejected(_) => *last_seen_ns = None,
+            _ => *last_seen_ns = last_seen_ns.and(Some(now_ns)),
+        }
+    }
+
+    /// Returns the match indexes of the responsive, barely lagging voters that needed no snapshot at the previous
+    /// event.
+    fn served(&self, now_ns: u64, own: &RaftState<'_>) -> impl Iterator<Item = u64> {
+        self.followers.iter().filter_map(move |(id, &(accepted, last_seen_ns))| {
+            let is_near = own.last <= accepted + ENTRIES && now_ns <= last_seen_ns? + RESPONSIVE_NS;
+            (accepted >= self.first && is_near && own.voters.contains(id)).then_some(accepted)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LEADS: RaftState<'static> = RaftState {
+        id: 1,
+        term: 5,
+        leader: 1,
+        first: 1,
+        last: 30,
+        last_term: 5,
+        durable: 30,
+        commit: 30,
+        applied: 30,
+        idle_ticks: 0,
+        voters: &[1, 2, 3],
+        election_ticks: 10,
+        heartbeat_ticks: 1,
+    };
+
+    #[test]
+    fn truncation_past_a_responsive_follower_is_reported() {
+        let is_found = |words: &[MessageKind], at_ns, own| {
+            let mut rule = FollowerRetention { until_ns: u64::MAX, ..FollowerRetention::default() };
+            for &word in words {
+                rule.hear(
+                    0,
+                    Member::new(1),
+                    &RaftEvent::Hears(LEADS, MessageSummary { peer: 2, term: 5, word }),
+                );
+            }
+            rule.hear(at_ns, Member::new(1), &RaftEvent::Tick(own)).is_some()
+        };
+        let (lags, cut) = ([MessageKind::Accepted(10)], RaftState { first: 20, ..LEADS });
+        assert!(is_found(&lags, 0, cut));
+        assert!(
+            !is_found(&[MessageKind::Accepted(19)], 0, cut),
+            "the follower has the truncated entries"
+        );
+        assert!(!is_found(&lags, RESPONSIVE_NS + 1, cut), "the follower is silent");
+        assert!(!is_found(&lags, 0, RaftState { last: 100, ..cut }), "the log may be too large");
+        assert!(
+            !is_found(&[lags[0], MessageKind::Rejected(0)], 0, cut),
+            "the follower has lost its log"
+        );
+        assert!(is_found(&[MessageKind::Rejected(0), lags[0]], 0, cut));
+        let late = [MessageKind::Accepted(19), MessageKind::Rejected(19), lags[0]];
+        assert!(!is_found(&late, 0, cut), "a stale response does not lower the match index");
+    }
+}

@@ -1,0 +1,178 @@
+//! The observer's interface to the rest of the harness: notifications of planned actions, and queries about members.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+
+use madsim::task::NodeId;
+use mettle_reports::timeline::Message;
+use tokio::sync::oneshot;
+
+use super::{Observer, Trap};
+use crate::invariant::ReportedFact;
+use crate::member::Member;
+use crate::observe::{Damage, Leftovers, Replaced, Rules, RunEvent, StatusTracker, wait};
+use crate::sabotage::sabotaged;
+
+impl Observer {
+    /// Registers a member's simulator node and its Raft member id.
+    pub fn introduce(&self, node: NodeId, member: Member, id: u64) {
+        let mut state = self.state();
+        state.members.insert(node, member);
+        state.standings.name(id, member);
+    }
+
+    /// Returns the last status that each member reported.
+    pub fn standings(&self) -> StatusTracker {
+        self.state().standings.clone()
+    }
+
+    /// Makes members report their resource usage from now on.
+    pub fn ask_what_is_left(&self) {
+        self.0.reports_status.store(true, Ordering::Relaxed);
+    }
+
+    /// Checks that these members' WALs are sealed if they are idle. Calls must be more than a second apart.
+    pub fn look_at_tails(&self, members: &[Member]) {
+        let environment = &self.0.environment;
+        let (now_ns, mut state) = (environment.now_ns(), self.state());
+        for member in members {
+            state.rules.look_at_tail(now_ns, *member, &environment.disk);
+        }
+    }
+
+    /// Returns the resource usage that members have reported since [`Observer::ask_what_is_left`].
+    pub(crate) fn leftovers(&self) -> Leftovers {
+        self.state().leftovers.clone()
+    }
+
+    /// Takes the Raft messages recorded so far.
+    pub fn take_messages(&self) -> Vec<Message> {
+        self.state().messages.take()
+    }
+
+    /// Registers a fault to trigger at a probe.
+    pub fn set_trap(&self, trap: Trap) {
+        self.state().traps.push(trap);
+    }
+
+    /// Returns a receiver that completes at the next occurrence of an event.
+    pub fn wait_for(&self, happening: RunEvent) -> oneshot::Receiver<()> {
+        self.state().waits.add(happening)
+    }
+
+    /// Wakes the tasks that wait for this event.
+    pub fn happened(&self, happening: &RunEvent) {
+        let due = self.state().waits.due(|waited| waited == happening);
+        wait::tell(due);
+    }
+
+    /// Returns whether a member's WAL durably holds an entry or starts after a snapshot.
+    pub fn holds_a_log(&self, member: Member) -> bool {
+        self.state().rules.holds_a_log(member, &self.0.environment.disk)
+    }
+
+    /// Returns the term that is durable on a member's disk, or `None` if it is unknown or the disk is damaged.
+    pub fn durable_term(&self, member: Member) -> Option<u64> {
+        self.state().rules.durable_term(member, &self.0.environment.disk)
+    }
+
+    /// Records that a fault is about to damage a member's disk.
+    pub fn disk_damaged(&self, member: Member, damage: Damage) {
+        let mut state = self.state();
+        state.rules.disk_damaged(member, damage, &self.0.environment.disk);
+        state.replacements.log_damaged(member);
+    }
+
+    /// Returns whether a member has replaced its WAL or its state in a process that started at or after `since_ns`.
+    pub(crate) fn replaced_since(&self, member: Member, since_ns: u64) -> Replaced {
+        self.state().replacements.since(member, since_ns)
+    }
+
+    /// Returns the highest index committed so far, or 0.
+    pub fn last_committed(&self) -> u64 {
+        self.state().rules.last_committed()
+    }
+
+    /// Returns whether a member is an active voter that durably holds the committed entries up to `index`.
+    pub fn has_caught_up(&self, member: Member, index: u64) -> bool {
+        self.state().rules.has_caught_up(member, index, &self.0.environment.disk)
+    }
+
+    /// Records that all damage to a member's disk has been repaired.
+    pub fn disk_repaired(&self, member: Member) {
+        self.state().rules.disk_repaired(member);
+    }
+
+    /// Records whether a member counts toward quorums: false just before its removal, true once it is a voter.
+    #[cfg(madsim)]
+    pub fn has_vote(&self, member: Member, has_vote: bool) {
+        self.state().rules.has_vote(member, has_vote);
+    }
+
+    /// Returns the leader of the highest term so far. It may have stepped down or crashed since.
+    pub fn leader(&self) -> Option<Member> {
+        self.state().rules.leader_now()
+    }
+
+    /// Returns the members that consider themselves leader, each with its term and the time of its election (ns).
+    pub fn in_office(&self) -> BTreeMap<Member, (u64, u64)> {
+        self.state().rules.in_office().clone()
+    }
+
+    /// Returns the highest index that a member has reported as committed since it last started, or 0.
+    pub fn committed_by(&self, member: Member) -> u64 {
+        self.state().rules.committed_by(member)
+    }
+
+    /// Returns the number of elections won so far.
+    pub fn leader_changes(&self) -> u64 {
+        self.state().rules.leader_changes()
+    }
+
+    /// Records that a member is about to start, and notes the WAL contents that it must recover.
+    pub fn starts(&self, member: Member) {
+        let mut state = self.state();
+        state.rules.starts(member, &self.0.environment.disk);
+        state.standings.starts(member);
+        state.replacements.starts(member, self.0.environment.now_ns());
+    }
+
+    /// Returns the first time at or after `since_ns` at which a member finished WAL recovery.
+    pub fn read_since(&self, member: Member, since_ns: u64) -> Option<u64> {
+        self.state().read.get(&member)?.iter().copied().find(|read_ns| *read_ns >= since_ns)
+    }
+
+    /// Returns the first time at or after `since_ns` at which a member recovered a non-empty WAL or started a new one.
+    pub fn began_since(&self, member: Member, since_ns: u64) -> Option<u64> {
+        self.state().began.get(&member)?.iter().copied().find(|began_ns| *began_ns >= since_ns)
+    }
+
+    /// Starts collecting all reported facts, for custom invariants.
+    pub fn keep_facts(&self) {
+        self.state().facts = Some(Vec::new());
+    }
+
+    /// Takes the facts collected since [`Observer::keep_facts`].
+    pub fn take_facts(&self) -> Vec<ReportedFact> {
+        self.state().facts.take().unwrap_or_default()
+    }
+
+    /// Runs the final checks of the disks, and takes the checks' state and findings.
+    pub fn take_rules(&self) -> Rules {
+        let mut rules = std::mem::take(&mut self.state().rules);
+        if !sabotaged!("no last look at the disks") {
+            rules.end(self.0.environment.now_ns(), &self.0.environment.disk);
+        }
+        rules
+    }
+
+    /// Returns how often a probe has been reached.
+    pub fn times_reached(&self, probe: &str) -> u64 {
+        self.state().probes.get(probe).copied().unwrap_or_default()
+    }
+
+    /// Returns the hit count of each probe that has been reached.
+    pub fn probes(&self) -> BTreeMap<String, u64> {
+        self.state().probes.iter().map(|(name, times)| ((*name).to_owned(), *times)).collect()
+    }
+}

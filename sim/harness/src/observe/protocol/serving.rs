@@ -1,0 +1,54 @@
+//! Checks how any member, leader or not, batches linearizable reads and detects a stalled state machine.
+
+use mettle_scenarios::checks;
+use mettle_server::probe::RaftState;
+
+use super::{Cases, MaybeViolation};
+
+/// One member's `ReadIndex` requests and apply progress.
+#[derive(Debug, Default)]
+pub(super) struct ServingChecks {
+    /// The contexts of the `ReadIndex` requests sent for the current batch of reads.
+    requests: Vec<Vec<u8>>,
+    /// The applied index at the last tick.
+    applied: u64,
+    /// Consecutive ticks at which the applied index did not advance.
+    still_ticks: u32,
+}
+
+impl ServingChecks {
+    pub(super) fn begins_reads(&mut self) {
+        self.requests.clear();
+    }
+
+    pub(super) fn seeks(&mut self, name: &[u8]) {
+        self.requests.push(name.to_vec());
+    }
+
+    pub(super) fn finds(&self, name: &[u8], cases: &mut Cases) -> MaybeViolation {
+        let is_fresh = self.requests.iter().any(|asked| asked == name);
+        cases.add(checks::READS_FRESH, true);
+        (!is_fresh).then(|| {
+            (
+                checks::READS_FRESH,
+                "served reads with a read index that was requested before they arrived".to_owned(),
+            )
+        })
+    }
+
+    pub(super) fn tick(&mut self, own: &RaftState<'_>, cases: &mut Cases) -> MaybeViolation {
+        let (still, idle) = (self.still_ticks, own.idle_ticks);
+        self.still_ticks = if own.applied == self.applied { still + 1 } else { 0 };
+        self.applied = own.applied;
+        cases.add(checks::PROGRESS_SEEN, idle > 0);
+        (idle > still).then(|| {
+            (
+                checks::PROGRESS_SEEN,
+                format!(
+                    "counted its state machine as stalled for {idle} ticks, but it \
+                     applied an entry {still} ticks ago"
+                ),
+            )
+        })
+    }
+}

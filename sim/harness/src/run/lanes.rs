@@ -1,0 +1,258 @@
+//! A workload client: one connection, shared by as many lanes as the plan specifies.
+//!
+//! A lane is a sequential process in the history, with one operation in flight at a time. In a closed loop, each lane
+//! sends its next request after a response and a pause. In an open loop, each operation starts at its scheduled time on
+//! the first free lane, regardless of what is still in flight.
+//!
+//! A recorded workload fixes each operation with its time, lane and member. Nothing is then drawn at random, and a lane
+//! goes idle after its last step.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use mettle_checker::history::{NOT_TAKEN, Outcome};
+use mettle_scenarios::tape::Step;
+use tokio::sync::mpsc;
+
+use super::choices::{another, drawn};
+use super::operation_counts;
+use super::schedule::{Start, Starts, Taker};
+use crate::client::Client;
+use crate::host::ClientNumber;
+use crate::member::Member;
+use crate::recorder::{CallResult, Count};
+use crate::run_context::RunContext;
+use crate::traffic::{ClientView, Generator, LaneNumber, Operation, Own, Source, When};
+
+/// Maximum number of operations in flight per open-loop client.
+const MOST_IN_FLIGHT: u16 = 256;
+
+const MILLISECOND_NS: u64 = 1_000_000;
+const SECOND_NS: u64 = 1000 * MILLISECOND_NS;
+
+/// Runs a client until the workload ends and all its calls have completed.
+pub(super) async fn operate(run: RunContext, number: ClientNumber) {
+    let client = run.client(number);
+    let mut first = run.environment.streams.open("traffic-member", number.get().into(), 0);
+    let member = drawn(run.plan.members, &mut first);
+    let shared = Shared { member, seen: ClientView::default() };
+    let group = Lanes { run, number, shared: Arc::new(Mutex::new(shared)) };
+    if group.run.plan.traffic.rate > 0 {
+        group.open(client).await
+    } else {
+        group.closed(client).await
+    }
+}
+
+/// State shared by the lanes of a client.
+struct Shared {
+    /// The member that all lanes call, unless a recorded workload names another.
+    member: Member,
+    seen: ClientView,
+}
+
+/// The lanes of a client.
+#[derive(Clone)]
+struct Lanes {
+    run: RunContext,
+    number: ClientNumber,
+    shared: Arc<Mutex<Shared>>,
+}
+
+/// A sequential process of a client.
+struct Lane {
+    group: Lanes,
+    name: LaneNumber,
+    client: Client,
+    source: Source,
+    /// Backoff to add to the next pause, after a failed call (ns).
+    backoff_ns: u64,
+}
+
+/// The next operation of a lane.
+struct Next {
+    operation: Operation,
+    at_ns: u64,
+    /// The operation's entry for the recorded workload, if recording is enabled.
+    step: Option<Step>,
+}
+
+impl Lanes {
+    fn shared(&self) -> MutexGuard<'_, Shared> {
+        self.shared.lock().expect("no holder panics")
+    }
+
+    fn over(&self) -> bool {
+        self.run.environment.now_ns() >= self.run.plan.duration_ns
+    }
+
+    fn lane(&self, client: Client, lane: u16) -> Lane {
+        let name = LaneNumber { client: self.number, lane };
+        let (plan, streams) = (&self.run.plan, self.run.environment.streams);
+        let traffic = &plan.traffic;
+        let source = match (&plan.tape, &self.run.custom.workloads) {
+            (Some(tape), _) => Source::taped(tape, name),
+            (None, Some(own)) => {
+                Source::Own(Own::new(own(self.number.get()), streams, name, traffic))
+            }
+            (None, None) => Source::Drawn(Box::new(Generator::new(streams, name, traffic))),
+        };
+        Lane { group: self.clone(), name, client, source, backoff_ns: 0 }
+    }
+
+    /// Runs a closed loop: every lane sends one request after another.
+    async fn closed(&self, client: Client) {
+        let others = (1..self.run.plan.traffic.depth as u16).map(|lane| (lane, client.beside()));
+        let others: Vec<_> = others
+            .map(|(number, client)| tokio::spawn(self.lane(client, number).run_closed_loop()))
+            .collect();
+        self.lane(client, 0).run_closed_loop().await;
+        for lane in others {
+            lane.await.expect("a lane is not cancelled");
+        }
+    }
+
+    fn starts(&self) -> Starts {
+        if let Some(tape) = &self.run.plan.tape {
+            return Starts::taped(tape, self.number);
+        }
+        let environment = &self.run.environment;
+        let stream = environment.streams.open("traffic-start", self.number.get().into(), 0);
+        Starts::Drawn {
+            stream: Box::new(stream),
+            gap_ns: SECOND_NS / self.run.plan.traffic.rate,
+            last_ns: environment.now_ns(),
+        }
+    }
+
+    /// Runs an open loop: operations start on schedule. One that finds no free lane is skipped and counted.
+    async fn open(&self, client: Client) {
+        let free: Arc<Mutex<BTreeSet<u16>>> = Arc::default();
+        let (mut orders, mut lanes) = (Vec::new(), Vec::new());
+        for Start { at_ns, taker } in self.starts() {
+            let now_ns = self.run.environment.now_ns();
+            if at_ns > now_ns {
+                client.pause(at_ns - now_ns).await;
+            }
+            if self.over() {
+                self.run.taping.skipped(self.number, at_ns);
+                break;
+            }
+            let next = orders.len() as u16;
+            let number = match taker {
+                Taker::Lane(number) => Some(number),
+                Taker::Skipped => None,
+                Taker::FirstFree => {
+                    let first = free.lock().expect("no holder panics").pop_first();
+                    first.or((next < MOST_IN_FLIGHT).then_some(next))
+                }
+            };
+            let Some(number) = number else {
+                self.run.recorder.count(Count::StartsSkipped);
+                self.run.taping.skipped(self.number, at_ns);
+                continue;
+            };
+            for number in next..=number {
+                let (order, schedule) = mpsc::unbounded_channel();
+                let lane = self.lane(client.beside(), number);
+                lanes.push(tokio::spawn(lane.on_order(schedule, free.clone())));
+                orders.push(order);
+            }
+            orders[usize::from(number)].send(at_ns).expect("the lane's task is still running");
+        }
+        drop(orders);
+        for lane in lanes {
+            lane.await.expect("a lane is not cancelled");
+        }
+    }
+}
+
+impl Lane {
+    async fn run_closed_loop(mut self) {
+        while let Some(Next { operation, at_ns, step }) = self.next(None) {
+            let now_ns = self.group.run.environment.now_ns();
+            if at_ns > now_ns {
+                self.client.pause(at_ns - now_ns).await;
+            }
+            let member = self.member_for(&operation);
+            self.group.run.taping.called(step, member);
+            if self.group.over() {
+                return;
+            }
+            self.call(operation, member).await;
+        }
+    }
+
+    async fn on_order(
+        mut self,
+        mut schedule: mpsc::UnboundedReceiver<u64>,
+        free: Arc<Mutex<BTreeSet<u16>>>,
+    ) {
+        while let Some(at_ns) = schedule.recv().await {
+            let Some(Next { operation, step, .. }) = self.next(Some(at_ns)) else { return };
+            let member = self.member_for(&operation);
+            self.group.run.taping.called(step, member);
+            self.call(operation, member).await;
+            free.lock().expect("no holder panics").insert(self.name.lane);
+        }
+    }
+
+    /// Returns the lane's next operation. In an open loop, `ordered_ns` is its scheduled start.
+    fn next(&mut self, ordered_ns: Option<u64>) -> Option<Next> {
+        let run = &self.group.run;
+        let mut shared = self.group.shared();
+        shared.seen.hear_compacted(run.recorder.compacted());
+        let operation = self.source.next_operation(&shared.seen)?;
+        let backoff_ns = std::mem::take(&mut self.backoff_ns);
+        let at_ns = ordered_ns.unwrap_or_else(|| match operation.when {
+            When::After(pause_ns) => {
+                let at_ns = run.environment.now_ns() + pause_ns + backoff_ns;
+                at_ns.next_multiple_of(run.plan.traffic.together_ns.max(1))
+            }
+            When::At(at_ns) => at_ns,
+        });
+        let step = run.taping.step(&operation, &shared.seen, at_ns);
+        Some(Next { operation, at_ns, step })
+    }
+
+    fn member_for(&self, operation: &Operation) -> Member {
+        operation.member.unwrap_or_else(|| self.group.shared().member)
+    }
+
+    /// Sends one request. If it fails because the member is unavailable, and not because of the request or the client's
+    /// own short deadline, the client switches to another member, unless another lane has already done so.
+    async fn call(&mut self, operation: Operation, member: Member) {
+        let Operation { request, patience, .. } = &operation;
+        let called = self.client.call_for(member, request.clone(), *patience).await;
+        let run = &self.group.run;
+        operation_counts::count(&run.recorder, run.environment.now_ns(), &operation, &called);
+        let own_doing = patience.hurried || patience.abandoned_ns.is_some();
+        match &called.ending {
+            CallResult::Answered(response) => {
+                self.source.hear(&operation, response);
+                self.group.shared().seen.hear(operation.name, response);
+            }
+            CallResult::Refused(_) if own_doing => {}
+            CallResult::Refused(error)
+                if called.outcome == Outcome::Fail
+                    && !NOT_TAKEN.iter().any(|(_, text)| *text == error.message) => {}
+            // A recorded workload already contains the backoff and the member that followed this failure.
+            CallResult::NeverSent(_) | CallResult::Refused(_) if operation.member.is_some() => {}
+            CallResult::NeverSent(_) | CallResult::Refused(_) => {
+                self.backoff_ns = self.move_on(member, operation.name.ordinal) * MILLISECOND_NS;
+            }
+        }
+    }
+
+    /// Switches from `member` to a random other member. Returns the backoff (ms).
+    fn move_on(&self, member: Member, ordinal: u64) -> u64 {
+        let streams = self.group.run.environment.streams;
+        let mut stream = streams.open("traffic-move", self.name.entity(), ordinal);
+        let pause_ms = stream.between(10, 100);
+        let mut shared = self.group.shared();
+        if shared.member == member {
+            shared.member = another(member, self.group.run.plan.members, &mut stream);
+        }
+        pause_ms
+    }
+}

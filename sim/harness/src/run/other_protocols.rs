@@ -1,0 +1,56 @@
+//! Checks reads through the JSON gateway, with gzip and through `AuthStatus`, and gRPC reflection, during faults.
+
+use mettle_scenarios::checks;
+
+use super::invalid_requests::rejects_request;
+use crate::client::{Client, Form, REFLECTION};
+use crate::member::Member;
+use crate::run_context::RunContext;
+use crate::stream::Stream;
+
+/// Services that every etcd has.
+const SERVICES: [&str; 6] = ["Auth", "Cluster", "KV", "Lease", "Maintenance", "Watch"];
+
+/// Sends one random request and checks the response.
+pub(super) async fn ask(run: &RunContext, client: &Client, member: Member, stream: &mut Stream) {
+    match stream.below(5) {
+        0 => read(run, client, member, Form::Json).await,
+        1 => read(run, client, member, Form::Gzip).await,
+        2 => read(run, client, member, Form::AuthStatus).await,
+        3 => list(run, client, member, REFLECTION[0]).await,
+        _ => list(run, client, member, REFLECTION[1]).await,
+    }
+}
+
+/// Checks that the response's revision is at least the highest one that any client had seen before the request.
+async fn read(run: &RunContext, client: &Client, member: Member, form: Form) {
+    let least = run.recorder.revision();
+    let reported = client.revision_in(form, member, run.plan.traffic.deadline_ns).await;
+    let wrong = match reported {
+        Err(status) if !rejects_request(status.code()) => return,
+        Err(status) => Some(format!("was rejected: {}", status.message())),
+        Ok(None) => Some("got a response in a different encoding".to_owned()),
+        Ok(Some(reported)) => (reported < least).then(|| {
+            format!("returned revision {reported}, but a client had already seen revision {least}")
+        }),
+    };
+    run.looked(checks::READ_FORMS);
+    if let Some(wrong) = wrong {
+        run.broken(checks::READ_FORMS, format!("a read from {member} via {form:?} {wrong}"));
+    }
+}
+
+async fn list(run: &RunContext, client: &Client, member: Member, path: &str) {
+    let listed = match client.services(path, member, run.plan.traffic.deadline_ns).await {
+        Err(status) if !rejects_request(status.code()) => return,
+        reported => reported.unwrap_or_default(),
+    };
+    run.looked(checks::REFLECTION);
+    let mut services = SERVICES.into_iter().map(|name| format!("etcdserverpb.{name}"));
+    if let Some(missing) = services.find(|name| !listed.contains(name)) {
+        run.broken(
+            checks::REFLECTION,
+            format!("gRPC reflection on {member} ({path}) does not list {missing}"),
+        );
+    }
+}

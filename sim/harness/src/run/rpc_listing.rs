@@ -1,0 +1,67 @@
+//! Adds the clients' requests and responses to the event listing of a replay.
+
+use mettle_checker::display;
+use mettle_checker::history::{Outcome, Request};
+
+use crate::member::Member;
+use crate::recorder::{RecordUpdate, Recorder};
+use crate::trace::{Topic, Trace};
+
+/// Lists every later history record, if the trace is being listed.
+pub(super) fn tell(recorder: &Recorder, trace: &Trace) {
+    if !trace.is_listed() {
+        return;
+    }
+    let trace = trace.clone();
+    recorder.listen(move |heard| {
+        let member = u8::try_from(heard.record.member).ok().filter(|number| *number > 0);
+        trace.tell(
+            heard.now_ns,
+            member.map(Member::new),
+            Topic::Rpc,
+            format_args!("{}", line(heard)),
+        );
+    });
+}
+
+/// Formats a record as `c8→m1 #1221 put /a=v7` or `c8←m1 #1221 ok after 3 ms revision 27: done`.
+fn line(heard: RecordUpdate<'_>) -> String {
+    let RecordUpdate { now_ns, record, is_over } = heard;
+    let (who, member, id) = (display::who(record.process), record.member, record.id);
+    if is_over {
+        let outcome = match record.outcome {
+            Outcome::Ok => "ok",
+            Outcome::Fail => "fail",
+            Outcome::Unknown => "unknown",
+        };
+        let took = display::duration(now_ns.saturating_sub(record.call_ns));
+        return format!("{who}←m{member} #{id} {outcome} after {took} {}", display::answer(record));
+    }
+    match record.request {
+        Request::WatchResponse(_) | Request::WatchEnd(_) => {
+            format!("{who}←m{member} #{id} {}", display::answer(record))
+        }
+        _ => format!("{who}→m{member} #{id} {}", display::request(&record.request)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use mettle_checker::history::{PutRequest, PutResponse, Record, Response};
+
+    use super::*;
+
+    #[test]
+    fn a_request_and_its_response_are_a_line_each() {
+        let put = Request::Put(PutRequest {
+            key: "/a".into(),
+            value: "v7".into(),
+            ..PutRequest::default()
+        });
+        let called = Record::called(1221, 8, 1, 5_000_000, put);
+        let heard = |record, is_over| line(RecordUpdate { now_ns: 8_000_000, record, is_over });
+        assert_eq!(heard(&called, false), "c8→m1 #1221 put /a=v7");
+        let over = called.clone().ok(8_000_000, Response::Put(PutResponse::default()));
+        assert_eq!(heard(&over, true), "c8←m1 #1221 ok after 3 ms done");
+    }
+}

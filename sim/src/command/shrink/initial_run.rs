@@ -1,0 +1,37 @@
+//! The initial run of a shrink, which confirms the failure and records the clients' workload in the plan.
+
+use mettle_checker::CHECKERS;
+use mettle_reports::verdict::Bucket;
+use mettle_scenarios::Plan;
+use mettle_scenarios::settings::Floor;
+
+use super::failure::{Found, wanted};
+use super::search::Smallest;
+use crate::error::HarnessError;
+use crate::parent::{self, Program, RunJob};
+
+/// Runs the plan. Returns the failure that candidates must preserve, and the plan with its recorded workload. That
+/// failure is the first one of `checker`, or the first of all if none is given.
+pub(super) fn begin(
+    plan: Plan,
+    checker: Option<&str>,
+    program: Program,
+) -> Result<(Bucket, Smallest), HarnessError> {
+    let plan = Plan { floor: Floor::default(), dropped: Vec::new(), ..plan };
+    let mut job = RunJob::by(program, plan.clone());
+    job.words.push("--tape".into());
+    let mut judged = parent::run_judged(&job).0?;
+    let taped = Plan { tape: judged.tape.take().or(plan.tape), ..plan };
+    let bucket = wanted(&judged.verdict, checker)?.bucket();
+    let found = Found::of(judged, &bucket).unwrap_or_default();
+    let plan = Plan { floor: floor(&bucket), ..taped };
+    Ok((bucket, Smallest { plan, found }))
+}
+
+/// Returns a minimum activity that any candidate meets, so that the shrunk run passes once the bug is fixed. Only the
+/// violated check must still have a case. `watch.range` is exempt even then, because its only case may be an event
+/// that a correct server does not send.
+fn floor(bucket: &Bucket) -> Floor {
+    let others = CHECKERS.iter().filter(|name| **name != bucket.checker || **name == "watch.range");
+    Floor { not_examined: others.map(|name| (*name).to_owned()).collect(), ..Floor::default() }
+}

@@ -1,0 +1,77 @@
+//! Tests that a sweep resumes from its own checkpoint file and rejects others.
+
+use super::*;
+use crate::command::sweep::run_result::Judged;
+
+fn head(to: u64) -> Header {
+    let scenarios = BTreeMap::from([("test/x".to_owned(), "0".to_owned())]);
+    let (version, build) = (VERSION, "b".to_owned());
+    let (from, shard, plants) = (0, Shard::WHOLE, Vec::new());
+    Header { version, build, scenarios, from, to, listed: None, shard, same_permille: 0, plants }
+}
+
+fn ended(seed: u64) -> Ended {
+    Ended {
+        scenario: "test/x".to_owned(),
+        seed,
+        faults: Vec::new(),
+        judged: Judged::Error("stuck".to_owned()),
+        cpu_seconds: 0.1,
+        peak_mb: 1.5,
+        repeated: false,
+        report: None,
+        repro: "cargo sim run x".to_owned(),
+    }
+}
+
+fn file(name: &str) -> PathBuf {
+    let path = std::env::temp_dir().join(format!("mettle-kept-{}-{name}", std::process::id()));
+    let _ = std::fs::remove_file(&path);
+    path
+}
+
+#[test]
+fn a_sweep_resumes_from_its_checkpoint() {
+    let path = file("resumed");
+    let (mut keeper, done) = CheckpointWriter::open(&path, &head(5)).unwrap();
+    assert!(done.is_empty());
+    keeper.keep(&ended(1)).unwrap();
+    keeper.keep(&ended(2)).unwrap();
+    keeper.stop(Stopped::Hours(0.5)).unwrap();
+    drop(keeper);
+    let kept = read(&path).unwrap();
+    assert_eq!((kept.stopped, kept.wanted()), (Some(Stopped::Hours(0.5)), 2));
+    // Simulate a crash in the middle of a line.
+    let mut torn = OpenOptions::new().append(true).open(&path).unwrap();
+    torn.write_all(b"{\"scenario\":\"test/x\",\"se").unwrap();
+    let (mut keeper, done) = CheckpointWriter::open(&path, &head(5)).unwrap();
+    assert_eq!(done, [ended(1), ended(2)]);
+    keeper.keep(&ended(3)).unwrap();
+    let kept = read(&path).unwrap();
+    std::fs::remove_file(&path).unwrap();
+    assert_eq!(kept.ended, [ended(1), ended(2), ended(3)]);
+    assert_eq!((kept.stopped, kept.wanted()), (None, 5), "the sweep was resumed");
+}
+
+#[test]
+fn the_file_of_another_sweep_is_refused() {
+    let path = file("other");
+    drop(CheckpointWriter::open(&path, &head(5)).unwrap());
+    let refused = CheckpointWriter::open(&path, &head(6)).unwrap_err().to_string();
+    assert!(refused.contains("is the checkpoint of a different sweep"), "{refused}");
+    let planted = Header { plants: vec!["R2".parse().unwrap()], ..head(5) };
+    assert!(CheckpointWriter::open(&path, &planted).is_err(), "planted bugs make it another sweep");
+    std::fs::write(&path, "{}\n").unwrap();
+    let refused = CheckpointWriter::open(&path, &head(5)).unwrap_err().to_string();
+    std::fs::remove_file(&path).unwrap();
+    assert!(refused.contains(":1: invalid line in the checkpoint file"), "{refused}");
+}
+
+#[test]
+fn shards_of_one_sweep_match_across_builds() {
+    let share = |number| Header { shard: Shard { number, of: 2 }, ..head(5) };
+    let elsewhere = Header { build: "other".to_owned(), ..share(2) };
+    assert!(elsewhere.is_shard_of(&share(1)));
+    assert!(!head(5).is_shard_of(&share(1)));
+    assert!(!Header { to: 6, ..share(2) }.is_shard_of(&share(1)));
+}

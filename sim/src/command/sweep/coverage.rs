@@ -1,0 +1,196 @@
+//! The coverage gaps of a sweep: checks without a case, responses that no client saw, probes never reached and gRPC
+//! methods never called.
+
+use std::collections::BTreeMap;
+
+use mettle_checker::history::REFUSALS;
+use mettle_scenarios::checks;
+use mettle_server::api::{method_probes, refusal_probes};
+use mettle_server::probe::NAMES;
+use serde::Serialize;
+
+use crate::response_coverage::{ANSWERS, refusal};
+
+/// Authentication errors, which cannot occur because runs do not use authentication.
+const NOT_SERVED: [&str; 3] = [
+    "etcdserver: permission denied",
+    "etcdserver: user name is empty",
+    "etcdserver: invalid auth token",
+];
+
+/// Errors for requests that the history format cannot represent. Probes with the same text cover them instead.
+const NOT_RECORDED: [&str; 1] = ["etcdserver: invalid sort option"];
+
+/// Checks of a field that only imported histories have. The simulator's clients derive it from the revisions.
+const RECORDED_ELSEWHERE: [&str; 1] = ["watch.is_create"];
+
+/// From this many runs on, the summary lists every kind of coverage gap.
+const NAMED_FROM: u64 = 200;
+
+/// The scenario that is expected to reach full coverage.
+pub(super) const EVERYTHING: &str = "swarm/everything";
+
+/// From this many runs of [`EVERYTHING`] on, a sweep that lacks the basic coverage has an unknown result.
+const DEMANDED_FROM: u64 = 200;
+
+/// From this many runs of [`EVERYTHING`] on, every run-time check must have had a case and every method a call. The
+/// rarest check has a case about once in 450 runs.
+const RULES_DEMANDED_FROM: u64 = 3000;
+
+/// The probe of a snapshot that has more than one chunk.
+const CHUNKED: &str = "snapshot takes another chunk";
+
+/// The coverage gaps of a sweep, by name.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub(super) struct Unreached {
+    /// History checks without a case.
+    guarantees: Vec<String>,
+    /// Run-time checks without a case: those of the observer, the clients and the directed tests.
+    rules: Vec<String>,
+    /// Errors and responses that no client saw.
+    answers: Vec<String>,
+    /// Probes never reached, including the probe for each of the server's error messages.
+    probes: Vec<String>,
+    /// gRPC methods never called.
+    methods: Vec<String>,
+    /// Descriptions of the gaps in the basic coverage that a long sweep requires.
+    demanded: Vec<String>,
+}
+
+impl Unreached {
+    /// Computes the gaps from a sweep's counters.
+    pub(super) fn of(
+        probes: &BTreeMap<String, u64>,
+        examined: &BTreeMap<String, u64>,
+        seen: &BTreeMap<String, u64>,
+    ) -> Unreached {
+        let has_no_case =
+            |name: &&String| examined[*name] == 0 && !RECORDED_ELSEWHERE.contains(&name.as_str());
+        let guarantees: Vec<String> = examined.keys().filter(has_no_case).cloned().collect();
+        let rules = checks::all().map(|check| checks::long_name(check.rule));
+        let served = REFUSALS.iter().map(|(_, text)| *text);
+        let refusals = served
+            .filter(|text| !NOT_SERVED.contains(text) && !NOT_RECORDED.contains(text))
+            .map(refusal);
+        let answers = refusals.chain(ANSWERS.map(ToOwned::to_owned));
+        let missed = |name: &str| (!has(probes, name)).then(|| name.to_owned());
+        Unreached {
+            demanded: demanded(&guarantees, probes, seen),
+            guarantees,
+            rules: rules.filter(|name| !has(examined, name)).collect(),
+            answers: answers.filter(|name| !has(seen, name)).collect(),
+            probes: NAMES.iter().copied().chain(refusal_probes()).filter_map(missed).collect(),
+            methods: method_probes().filter_map(missed).collect(),
+        }
+    }
+
+    /// Returns the required coverage that is missing, for a sweep with `runs` runs of [`EVERYTHING`].
+    pub(super) fn missing(self, runs: u64) -> Vec<String> {
+        let demanded = self.demanded.into_iter().filter(|_| runs >= DEMANDED_FROM);
+        let rules = self
+            .rules
+            .into_iter()
+            .map(|name| format!("a case for the check {}", checks::id(&name)));
+        let calls = self.methods.into_iter().map(|path| format!("a call of {path}"));
+        demanded.chain(rules.chain(calls).filter(|_| runs >= RULES_DEMANDED_FROM)).collect()
+    }
+
+    /// Formats the gaps as lines. A short sweep has many, so it lists only the guarantees without a case.
+    pub(super) fn lines(&self, runs: u64) -> Vec<String> {
+        let all = [
+            ("guarantees without a case", &self.guarantees),
+            ("run-time checks without a case", &self.rules),
+            ("responses never seen", &self.answers),
+            ("probes never reached", &self.probes),
+            ("methods never called", &self.methods),
+        ];
+        let shown = if runs < NAMED_FROM { &all[..1] } else { &all[..] };
+        let line = |(what, names): &(&str, &Vec<String>)| {
+            let ids: Vec<&str> = names.iter().map(|name| checks::id(name)).collect();
+            (!ids.is_empty()).then(|| format!("{what} ({}): {}", ids.len(), ids.join(", ")))
+        };
+        shown.iter().filter_map(line).collect()
+    }
+}
+
+/// Describes the gaps in the basic coverage that a long sweep requires. `idle` lists the guarantees without a case.
+fn demanded(
+    idle: &[String],
+    probes: &BTreeMap<String, u64>,
+    seen: &BTreeMap<String, u64>,
+) -> Vec<String> {
+    let refused = refusal("");
+    let demands = [
+        (
+            "a rejected request",
+            seen.keys().any(|name| name.starts_with(&refused) && has(seen, name)),
+        ),
+        ("a watch fragment", has(seen, "watch fragment")),
+        ("a compacted watch", has(seen, "watch compacted")),
+        ("a chunked snapshot", has(probes, CHUNKED)),
+    ];
+    let absent = demands.into_iter().filter(|(_, occurred)| !occurred);
+    let idle = idle.iter().map(|name| format!("a case for the guarantee {name}"));
+    absent.map(|(what, _)| what.to_owned()).chain(idle).collect()
+}
+
+fn has(counts: &BTreeMap<String, u64>, name: &str) -> bool {
+    counts.get(name).is_some_and(|count| *count > 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn counts(all: &[(&str, u64)]) -> BTreeMap<String, u64> {
+        all.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect()
+    }
+
+    #[test]
+    fn a_long_sweep_requires_coverage() {
+        let none = counts(&[]);
+        let unreached = Unreached::of(&none, &counts(&[("lease", 0)]), &none);
+        assert!(unreached.clone().missing(199).is_empty());
+        let all = [
+            "a rejected request",
+            "a watch fragment",
+            "a compacted watch",
+            "a chunked snapshot",
+            "a case for the guarantee lease",
+        ];
+        assert_eq!(unreached.missing(200), all);
+        let mut probes = counts(&[(CHUNKED, 1)]);
+        let seen = counts(&[("refused x", 1), ("watch fragment", 1), ("watch compacted", 1)]);
+        assert!(Unreached::of(&probes, &none, &seen).missing(2999).is_empty());
+        let mut cases: BTreeMap<String, u64> =
+            checks::all().map(|check| (checks::long_name(check.rule), 1)).collect();
+        cases.remove("observe.logs_are_cut");
+        probes.extend(method_probes().map(|path| (path.to_owned(), 1)));
+        probes.remove("/etcdserverpb.Maintenance/Hash");
+        let missing = Unreached::of(&probes, &cases, &seen).missing(3000);
+        let both =
+            ["a case for the check wal.truncated", "a call of /etcdserverpb.Maintenance/Hash"];
+        assert_eq!(missing, both);
+    }
+
+    #[test]
+    fn the_required_probe_exists() {
+        assert!(NAMES.contains(&CHUNKED));
+    }
+
+    #[test]
+    fn covered_items_are_not_listed() {
+        let probes = counts(&[("wal synced", 3)]);
+        let examined = counts(&[("lease", 0), ("header", 9), ("watch.is_create", 0)]);
+        let seen = counts(&[("watch fragment", 1), ("refused etcdserver: key is not provided", 1)]);
+        let unreached = Unreached::of(&probes, &examined, &seen);
+        assert_eq!(unreached.guarantees, ["lease"]);
+        assert_eq!(unreached.probes.len(), NAMES.len() + refusal_probes().count() - 1);
+        let met = REFUSALS.len() - NOT_SERVED.len() - NOT_RECORDED.len() + ANSWERS.len();
+        assert_eq!(unreached.answers.len(), met - 2);
+        let [few, many] = [5, 500].map(|runs| unreached.lines(runs));
+        assert_eq!((few.len(), many.len()), (1, 5));
+        assert_eq!(few[0], "guarantees without a case (1): lease");
+        assert_eq!(many[0], few[0]);
+    }
+}

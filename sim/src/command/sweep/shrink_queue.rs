@@ -1,0 +1,211 @@
+//! `sweep --shrink`: shrinks each bucket's example as soon as it is found, while the sweep continues.
+//!
+//! The user is waiting for the first result, so the first shrink gets all jobs and pauses new runs. Later shrinks run
+//! one at a time, each in one job slot. Examples that are still queued, or were loaded from a checkpoint file, are
+//! shrunk at the end.
+
+use std::path::Path;
+use std::sync::{Mutex, MutexGuard};
+
+use super::super::shrink;
+use super::buckets::{Group, Kind, ShrinkOutcome};
+use super::run_result::Ended;
+use super::tally::count;
+use crate::console::Console;
+use crate::error::HarnessError;
+use crate::parent::Interrupt;
+
+/// A task for a sweep worker.
+pub(super) enum Work {
+    /// Run the scenario with this index and this seed.
+    Run(usize, u64),
+    /// Shrink a bucket's example.
+    Shrink(Example),
+}
+
+/// The result of a [`Work`] item.
+pub(super) enum Done {
+    /// A finished run.
+    Run(Box<Ended>),
+    /// A finished shrink of this bucket's example.
+    Shrunk(Kind, ShrinkOutcome),
+}
+
+/// A bucket's example that is queued for shrinking.
+pub(super) struct Example {
+    kind: Kind,
+    report: String,
+    /// Number of parallel runs for its shrink.
+    jobs: usize,
+}
+
+/// The queue of examples to shrink.
+pub(super) struct ShrinkQueue {
+    queue: Mutex<Queue>,
+    /// Number of parallel runs of the sweep.
+    jobs: usize,
+    /// Held by a shrink that uses all jobs.
+    all_jobs: Mutex<()>,
+}
+
+#[derive(Default)]
+struct Queue {
+    examples: Vec<Example>,
+    /// The buckets whose shrink has started.
+    begun: Vec<Kind>,
+    is_busy: bool,
+}
+
+impl ShrinkQueue {
+    /// Creates an empty queue for a sweep with `jobs` parallel runs.
+    pub(super) fn new(jobs: usize) -> ShrinkQueue {
+        ShrinkQueue { queue: Mutex::default(), jobs, all_jobs: Mutex::default() }
+    }
+
+    /// Shrinks an example.
+    pub(super) fn shrink(&self, example: Example) -> Done {
+        let Example { kind, report, jobs } = example;
+        let _held = (jobs > 1).then(|| self.all_jobs.lock());
+        let small = small(&report, &kind.bucket.checker, jobs);
+        Done::Shrunk(kind, small)
+    }
+
+    /// Blocks while a shrink is using all jobs.
+    pub(super) fn wait_for_shrink(&self) {
+        drop(self.all_jobs.lock());
+    }
+
+    /// Queues a failure that has become its bucket's example, unless that bucket's shrink has already started.
+    pub(super) fn add(&self, ended: &Ended) {
+        let (Some((verdict, finding)), Some(report)) = (ended.finding(), &ended.report) else {
+            return;
+        };
+        let kind = Kind::of(ended, &finding);
+        let mut queue = self.queue();
+        if can_shrink(verdict) && !queue.begun.contains(&kind) {
+            // Drop the bucket's previous example, whose report has been deleted.
+            queue.examples.retain(|example| example.kind != kind);
+            queue.examples.push(Example { kind, report: report.clone(), jobs: 1 });
+        }
+    }
+
+    /// Marks the current shrink as finished, so that the next can start.
+    pub(super) fn over(&self) {
+        self.queue().is_busy = false;
+    }
+
+    /// Interleaves `runs` with shrinks. A queued example goes first whenever no other shrink is running.
+    pub(super) fn between(
+        &self,
+        mut runs: impl Iterator<Item = (usize, u64)> + Send,
+    ) -> impl Iterator<Item = Work> + Send {
+        std::iter::from_fn(move || {
+            let run = |(story, seed)| Work::Run(story, seed);
+            self.next().map(Work::Shrink).or_else(|| runs.next().map(run))
+        })
+    }
+
+    fn next(&self) -> Option<Example> {
+        let mut queue = self.queue();
+        if queue.is_busy || queue.examples.is_empty() {
+            return None;
+        }
+        let mut example = queue.examples.remove(0);
+        if queue.begun.is_empty() {
+            example.jobs = self.jobs;
+        }
+        queue.begun.push(example.kind.clone());
+        queue.is_busy = true;
+        Some(example)
+    }
+
+    fn queue(&self) -> MutexGuard<'_, Queue> {
+        self.queue.lock().expect("the queue's lock is not poisoned")
+    }
+}
+
+/// Returns whether a run with this verdict can be shrunk. Unknown verdicts and harness errors cannot.
+pub(super) fn can_shrink(verdict: &str) -> bool {
+    ["broken", "no_convergence"].contains(&verdict)
+}
+
+fn small(report: &str, checker: &str, jobs: usize) -> ShrinkOutcome {
+    match shrink::quietly(Path::new(report), checker, jobs, shrink::TIME) {
+        Ok(shrunk) => ShrinkOutcome::Run(Box::new(shrunk)),
+        Err(error) => ShrinkOutcome::None(error.to_string()),
+    }
+}
+
+/// Shrinks the remaining examples, until interrupted.
+pub(super) fn shrink_rest(
+    groups: &mut [Group],
+    jobs: usize,
+    console: Console,
+) -> Result<(), HarnessError> {
+    let stop = Interrupt::install()?;
+    let mut groups: Vec<&mut Group> =
+        groups.iter_mut().filter(|group| group.to_shrink().is_some()).collect();
+    if !groups.is_empty() {
+        let (first, seconds) = (count(groups.len() as u64, "failure"), shrink::TIME.as_secs());
+        console.text(&format!("shrinking {first}, for at most {seconds} s each"));
+    }
+    for group in &mut groups {
+        let Some((report, checker)) = group.to_shrink().filter(|_| !stop.is_set()) else { break };
+        let small = small(report, checker, jobs);
+        console.text(&small.line(&group.kind));
+        group.shrunk = Some(small);
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::run_result::Judged;
+    use super::*;
+
+    /// Returns a failed run whose bucket is determined by `fault`.
+    fn broken(seed: u64, fault: &str) -> Ended {
+        let verdict = serde_json::json!({
+            "version": 1, "scenario": "x", "seed": seed, "plants": [], "verdict": "broken",
+            "checker": "kv", "reason": "it broke", "findings": [], "sim_seconds": 1.0,
+            "operations": {"ok": 0, "fail": 0, "unknown": 0}, "faults": [], "probes": {}, "leaders": 0,
+            "trace_hash": "", "plan_hash": "",
+        });
+        Ended {
+            scenario: "x".to_owned(),
+            seed,
+            faults: vec![fault.to_owned()],
+            judged: Judged::Verdict(serde_json::from_value(verdict).unwrap()),
+            cpu_seconds: 0.1,
+            peak_mb: 1.5,
+            repeated: false,
+            report: Some(format!("reports/{seed}")),
+            repro: String::new(),
+        }
+    }
+
+    #[test]
+    fn one_example_of_each_bucket_takes_the_place_of_a_run() {
+        let waiting = ShrinkQueue::new(2);
+        let mut work = waiting.between((0..9).map(|seed| (0, seed)));
+        let mut next = || match work.next() {
+            Some(Work::Run(_, seed)) => format!("run {seed}"),
+            Some(Work::Shrink(example)) => format!("{} ×{}", example.report, example.jobs),
+            None => "nothing".to_owned(),
+        };
+        assert_eq!(next(), "run 0");
+        for ended in [broken(7, "kill"), broken(8, "pause"), broken(4, "kill")] {
+            waiting.add(&ended);
+        }
+        assert_eq!(
+            [next(), next()],
+            ["reports/8 ×2", "run 1"],
+            "one at a time, the first with all jobs"
+        );
+        waiting.over();
+        waiting.add(&broken(2, "pause"));
+        assert_eq!(next(), "reports/4 ×1", "the lowest seed is the example");
+        waiting.over();
+        assert_eq!(next(), "run 2", "each bucket once");
+    }
+}

@@ -1,0 +1,140 @@
+//! Runs reseeded continuations ("futures") of a plan in parallel, and counts those that fail the same way.
+
+use std::time::{Duration, Instant};
+
+use indicatif::ProgressBar;
+use mettle_reports::verdict::Bucket;
+use mettle_scenarios::Plan;
+
+use super::super::shrink::finding;
+use super::bisect::Sample;
+use crate::console;
+use crate::error::HarnessError;
+use crate::parent::{self, Interrupt, RunJob};
+use crate::stream::Fork;
+
+/// Number of continuations for a quick bisection step.
+const FEW: usize = 3;
+
+/// Runs reseeded continuations of a plan, within a time limit.
+pub(super) struct Futures {
+    bucket: Bucket,
+    numbers: Vec<u64>,
+    jobs: usize,
+    begun: Instant,
+    max: Duration,
+    stop: Interrupt,
+    /// Number of runs so far.
+    pub(super) runs: u64,
+    bar: ProgressBar,
+}
+
+impl Futures {
+    /// Creates a runner with `continuations` continuations per point in time. `max` is the time limit of the whole analysis.
+    pub(super) fn new(
+        bucket: Bucket,
+        futures: u16,
+        jobs: usize,
+        max: Duration,
+        stop: Interrupt,
+    ) -> Futures {
+        Futures {
+            bucket,
+            numbers: (1..=futures.into()).collect(),
+            jobs,
+            #[allow(clippy::disallowed_methods, reason = "the parent measures real time")]
+            begun: Instant::now(),
+            max,
+            stop,
+            runs: 0,
+            bar: console::spinner("{spinner} {pos} tried in {elapsed}; reseeding at {msg}"),
+        }
+    }
+
+    /// Returns the number of continuations in a sample of the given size.
+    pub(super) fn number(&self, asked: Sample) -> usize {
+        match asked {
+            Sample::Few => self.numbers.len().min(FEW),
+            Sample::All => self.numbers.len(),
+        }
+    }
+
+    /// Returns whether every sampled continuation from `at_ns` fails the same way, or `None` if time ran out. Stops at
+    /// the first one that does not.
+    pub(super) fn all_fail(
+        &mut self,
+        plan: &Plan,
+        at_ns: u64,
+        asked: Sample,
+    ) -> Result<Option<bool>, HarnessError> {
+        let futures = self.number(asked);
+        let failing = self.count(plan, at_ns, futures, |fails| fails)?;
+        Ok(failing.map(|failing| failing == futures as u64))
+    }
+
+    /// Returns how many continuations from `at_ns` fail the same way, or `None` if time ran out.
+    pub(super) fn failing(&mut self, plan: &Plan, at_ns: u64) -> Result<Option<u64>, HarnessError> {
+        self.count(plan, at_ns, self.numbers.len(), |_| true)
+    }
+
+    fn count(
+        &mut self,
+        plan: &Plan,
+        at_ns: u64,
+        futures: usize,
+        goes_on: impl Fn(bool) -> bool,
+    ) -> Result<Option<u64>, HarnessError> {
+        if self.is_over(1.0) {
+            return Ok(None);
+        }
+        let left = self.max.saturating_sub(self.begun.elapsed());
+        self.bar.set_message(format!("{:.3} s", at_ns as f64 / 1e9));
+        let (bucket, bar, runs) = (&self.bucket, &self.bar, &mut self.runs);
+        let (mut failing, mut error) = (0, None);
+        parent::each(
+            &self.numbers[..futures],
+            self.jobs,
+            |number| {
+                let mut job = RunJob::new(plan.clone());
+                job.fork = Some(Fork { at_ns, number: *number });
+                job.seconds = Some(left.as_secs() + 1);
+                let judged = parent::run_judged(&job).0?;
+                Ok(finding(&judged.verdict.findings, bucket).is_some())
+            },
+            |_, fails: Result<bool, HarnessError>| {
+                bar.inc(1);
+                *runs += 1;
+                match fails {
+                    Ok(fails) => {
+                        failing += u64::from(fails);
+                        goes_on(fails)
+                    }
+                    Err(cause) => {
+                        error = Some(cause);
+                        false
+                    }
+                }
+            },
+        );
+        match error {
+            None => Ok(Some(failing)),
+            Some(_) if self.is_over(1.0) => Ok(None),
+            Some(cause) => Err(cause),
+        }
+    }
+
+    /// Clears the progress bar.
+    pub(super) fn end(&self) {
+        self.bar.finish_and_clear();
+    }
+
+    /// Returns whether this fraction of the time limit is used up, or the command was interrupted.
+    pub(super) fn is_over(&self, share: f64) -> bool {
+        self.stop.is_set() || self.begun.elapsed() >= self.max.mul_f64(share)
+    }
+
+    /// Returns the wall-clock time since the start.
+    pub(super) fn elapsed(&self) -> Duration {
+        self.begun.elapsed()
+    }
+}
