@@ -167,7 +167,7 @@ impl Recording {
         self.store.forget(before);
     }
 
-    /// Ends what nobody renewed.
+    /// Expires the leases that were not renewed.
     fn expire(&mut self, at: u64) {
         while let Some(id) = self.alive.iter().find(|lease| *lease.1 <= at).map(|lease| *lease.0) {
             let before = self.store.revision();

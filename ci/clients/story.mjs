@@ -1,4 +1,4 @@
-// The story of README.md with etcd3 of npm.
+// Exercises mettled with the etcd3 client of npm. See docs/testing.md.
 
 import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';

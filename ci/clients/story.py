@@ -1,4 +1,4 @@
-"""The story of README.md with etcd3 of PyPI."""
+"""Exercises mettled with the etcd3 client of PyPI. See docs/testing.md."""
 
 import os
 import time

@@ -6,7 +6,7 @@ use std::path::Path;
 use anstream::eprintln;
 use clap::ValueEnum;
 
-use crate::{cargo, determinism, fresh_seeds, install, python, tidy, tools, upgrade};
+use crate::{cargo, determinism, fresh_seeds, install, manual, python, tidy, tools, upgrade};
 
 /// A part of `cargo ci all`. The parts run in the order declared here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -43,6 +43,8 @@ pub(crate) enum Part {
     Example,
     /// The binaries install from git and from the packaged crates, and work in an empty directory
     Install,
+    /// The console examples of the manual
+    Manual,
     /// The swarm scenarios with fresh seeds
     Swarm,
 }
@@ -83,6 +85,7 @@ impl Part {
             Part::Search => group(search),
             Part::Example => cargo::example(root),
             Part::Install => install::check(root),
+            Part::Manual => manual::check(root),
             Part::Swarm => fresh_seeds::sweep(root, fresh_seeds::FEW),
         }
     }

@@ -32,7 +32,7 @@ pub(crate) fn profiles(root: &Path) -> bool {
 fn hashes(root: &Path, alias: &str) -> Option<BTreeMap<String, String>> {
     let file = target(root).join(format!("hashes-{alias}.ndjson"));
     let _ = std::fs::remove_file(&file);
-    let options = ["--seeds", "1..2", "--keep", &file.to_string_lossy()];
+    let options = ["--seeds", "1..2", "--checkpoint", &file.to_string_lossy()];
     output(root, &[&[alias, "sweep"][..], &SHIPPED, &options].concat())?;
     let text = std::fs::read_to_string(&file).ok()?;
     let entry = |line: &str| {

@@ -8,6 +8,7 @@ mod determinism;
 mod fresh_seeds;
 mod fuzz;
 mod install;
+mod manual;
 mod nightly;
 mod python;
 mod tidy;
@@ -108,7 +109,7 @@ fn main() -> ExitCode {
 fn tune(root: &std::path::Path) -> bool {
     match tune::tune(root) {
         Ok(program) => {
-            println!("built {}; it takes the same arguments as `cargo sim`", program.display())
+            println!("built {}; it takes the same arguments as `cargo sim`", program.display());
         }
         Err(error) => {
             eprintln!("ci: {error}");

@@ -66,7 +66,7 @@ pub fn adopt(flags: &Flags) -> Result<String, String> {
         return Err(refused(match imported {
             Err(why) => format!("cannot be imported: {why}"),
             Ok(_) => format!(
-                "did not end in peace: its WAL ends at entry {last_index}, but its database is at entry {applied} \
+                "was not shut down cleanly: its WAL ends at entry {last_index}, but its database is at entry {applied} \
                  (start it again, put any key, and stop it with SIGTERM)"
             ),
         }));

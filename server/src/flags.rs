@@ -91,7 +91,7 @@ pub struct Flags {
     #[cfg(not(madsim))]
     #[command(flatten)]
     discovery: discovery::DiscoveryFlags,
-    /// Form a one-member cluster from this member's data after permanent loss of quorum; use for one start only
+    /// Form a one-member cluster from this member's data after permanent loss of quorum; acts only once
     #[arg(long, env = "ETCD_FORCE_NEW_CLUSTER", action = ArgAction::Set, default_value = "false")]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     #[arg(value_parser = BoolishValueParser::new(), value_name = "BOOL")]

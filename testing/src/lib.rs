@@ -21,6 +21,7 @@
 //! Write an async test as `#[test]` above `#[tokio::main]`. `#[tokio::test]` would never run, so tidy rejects it.
 
 pub mod needs;
+pub mod transcript;
 
 use std::process::ExitCode;
 

@@ -41,7 +41,7 @@ impl Row {
     pub fn answer(&self) -> String {
         match (self.revision, self.outcome) {
             (Some(revision), Outcome::Unknown) => {
-                format!("{}; placed at revision {revision}", self.say)
+                format!("{}; took effect at revision {revision}", self.say)
             }
             (Some(revision), _) => format!("revision {revision}: {}", self.say),
             (None, _) => self.say.clone(),

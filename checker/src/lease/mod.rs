@@ -18,7 +18,7 @@
 //! is linearizable only with an earlier expiry, the lease expired early. A lease with an acknowledged revocation did
 //! not expire.
 //!
-//! In `--follow` mode, `follow/ledger` retains the lease records that later records may contradict. For a lease that
+//! In `--follow` mode, `follow/lease_ledger` retains the lease records that later records may contradict. For a lease that
 //! has ended it retains only the id and the end.
 //!
 //! Servers choose lease ids at random, so an id normally identifies one lease, and most rules skip ids that are

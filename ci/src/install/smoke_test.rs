@@ -21,7 +21,7 @@ const COMMANDS: [(&str, i32, &str); 11] = [
         "mettle-sim shrink bug",
     ),
     ("mettle-sim shrink bug --max-runs 20", 1, "mettle-sim run target/shrunk/"),
-    ("mettle-sim planted --kept R2", 0, "1 of 1"),
+    ("mettle-sim planted --saved R2", 0, "1 of 1"),
     ("mettle-sim run faults/no-such-thing", 4, "`mettle-sim list`"),
     ("mettle-sim real smoke/basic-1 --seed 1", 0, "PASS"),
 ];

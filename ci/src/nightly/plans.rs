@@ -9,9 +9,9 @@ use super::record::{Outcome, Part};
 use super::{OUTPUT_DIR, steps, terminal};
 
 /// The `cargo sim` arguments that run each planted bug's saved plan with the bug enabled and disabled.
-const PLANTED: [&str; 2] = ["planted", "--kept"];
+const PLANTED: [&str; 2] = ["planted", "--saved"];
 
-/// The fields of `cargo sim planted --kept --json` that a nightly run uses.
+/// The fields of `cargo sim planted --saved --json` that a nightly run uses.
 #[derive(Deserialize)]
 struct Planted {
     bugs: Vec<Row>,

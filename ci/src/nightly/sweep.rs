@@ -59,7 +59,7 @@ pub(super) fn sweep(
         &hours,
     ]);
     command.args(["--max-failures", FAILURES_MAX, "--same", "5%", "--shrink", "--json"]);
-    command.args(["--report-dir", &reports, "--keep", &format!("{reports}/sweep.ndjson")]);
+    command.args(["--report-dir", &reports, "--checkpoint", &format!("{reports}/sweep.ndjson")]);
     command.args(nightly.shard.iter().flat_map(|shard| ["--shard", shard]));
     let output = command.stderr(Stdio::inherit()).output();
     let output = output.map_err(|cause| format!("cannot start the simulator: {cause}"))?;

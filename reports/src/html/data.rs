@@ -15,7 +15,7 @@ use serde::Serialize;
 use super::messages::{Messages, near};
 use crate::commands::Commands;
 use crate::guarantees::{CheckResult, examined};
-use crate::summary::lead_up;
+use crate::summary::course;
 use crate::timeline::{FaultSpan, Timeline};
 use crate::verdict::{self, TimelineEvent, Verdict};
 

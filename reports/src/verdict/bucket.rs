@@ -50,10 +50,10 @@ const OPERATIONS: [&str; 11] = [
     "compact at ",
     "watch ",
     "cancel watch ",
-    "ask for progress ",
+    "progress request ",
     "response on stream ",
     "end of stream ",
-    "quiet: ",
+    "quiet period ",
 ];
 
 /// Words that vary with the kind of operation, and are masked even outside an operation's description.

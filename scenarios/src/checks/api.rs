@@ -55,7 +55,7 @@ checks! {
     HASH_KV: "api.hash_kv", StateDivergence, "hashes asked for agree";
     /// `Hash` reports a revision that clients can have written.
     HASH: "api.hash", Response, "a state's hash is of what was written";
-    /// Automatic compaction keeps the revisions of the retention period.
+    /// Automatic compaction keeps at least the last half of the retention period.
     RETENTION_KEPT: "compaction.retention", Response, "who compacts by itself keeps the history of its time";
     /// Automatic compaction removes older revisions in time.
     RETENTION_ENFORCED: "compaction.runs", Response, "who compacts by itself does so in time";

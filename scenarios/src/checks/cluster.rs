@@ -23,15 +23,15 @@ checks! {
     PROMOTION_READY: "member.promotion_ready", Response, "who lags behind does not vote";
     /// A learner does not become leader.
     LEARNER_NOT_LEADER: "member.learner_not_leader", Response, "who has no vote does not lead";
-    /// A removed member exits.
+    /// A member that was removed while it was down exits after its next start.
     REMOVED_EXITS: "member.removed_exits", Response, "who was removed ends";
     /// A saved snapshot holds the store at its revision.
     BACKUP_CONTENT: "backup.content", Response, "a saved snapshot is the store";
     /// A cluster restored from a snapshot serves the snapshot's data.
     BACKUP_RESTORED: "backup.restored", Response, "a restored backup is served";
-    /// A corrupt snapshot is not restored.
+    /// The snapshot reader rejects a backup with a flipped bit.
     BACKUP_CORRUPT: "backup.corrupt_rejected", Response, "a backup that has rotted is refused";
-    /// Members report a downgrade once it is enabled.
+    /// Once a downgrade is enabled, members reject a request to validate another.
     DOWNGRADE_KNOWN: "downgrade.known", Response, "a downgrade is known once it is enabled";
     /// After a downgrade, the WAL has the format of the earlier version.
     DOWNGRADE_FORMAT: "downgrade.format", Response, "a downgraded log has the earlier format";
@@ -41,7 +41,7 @@ checks! {
     LAST_COPY: "operator.last_copy", LostWrite, "no automatic action destroys the last copy";
     /// At the end, no lone member serves beside a cluster of the same id that lists it.
     ONE_CLUSTER: "operator.one_cluster", SplitBrain, "one cluster serves under one id";
-    /// At the end, a member that does not serve has logged why. Every member serves unless an action cost the quorum.
+    /// At the end of a run, a member that does not serve has logged why.
     SAYS_WHY: "operator.says_why", Unavailability, "a member that does not serve says why";
     /// If no member serves, `--force-new-cluster` or `--salvage` brings one back.
     RECOVERABLE: "operator.recoverable", Unavailability, "the operator has a way out";

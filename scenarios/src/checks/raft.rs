@@ -11,7 +11,7 @@ checks! {
     LOG_UP_TO_DATE: "raft.vote_up_to_date", Protocol, "votes only for a log as up to date";
     /// A pre-vote changes no term, and no vote or pre-vote goes to a candidate with an older log.
     VOTES_EARNED: "raft.vote_response", Protocol, "a vote is earned";
-    /// A member that heard from a leader within the election timeout neither campaigns nor grants a vote.
+    /// Outside a leadership transfer, a member that recently heard from a leader neither campaigns nor grants a vote.
     LEADER_KEPT: "raft.leader_stickiness", Unavailability, "a leader that is heard is kept";
     /// A member adopts a higher term, and rejects a message of a lower term.
     TERMS_KEPT: "raft.term_order", Protocol, "the later term prevails";
@@ -37,7 +37,7 @@ checks! {
     CATCHES_UP: "raft.catch_up", Unavailability, "a leader loses no time with a follower";
     /// A leader sends heartbeats at the configured interval.
     HEARTBEATS: "raft.heartbeats", Unavailability, "a leader sends heartbeats";
-    /// A leader steps down when no quorum has responded for an election timeout.
+    /// A leader steps down when no quorum has responded for two election timeouts.
     CHECK_QUORUM: "raft.check_quorum", Unavailability, "a leader that hears no quorum steps down";
     /// A leader that faults cut off from a quorum does not stay leader.
     ISOLATED_LEADER: "raft.isolated_leader", Unavailability, "a leader hears a quorum";
@@ -71,6 +71,6 @@ checks! {
     TERM_DURABLE: "raft.term_durable", Durability, "a term is told only when durable";
     /// A committed entry soon reaches the leader's own disk.
     LEADER_WRITES: "raft.leader_writes", Protocol, "a leader writes what is committed";
-    /// The term, the vote and acknowledged entries survive a restart.
+    /// A restart loses no term, vote or entry that the member has reported to a peer.
     PROMISES_KEPT: "raft.restart_monotonic", LostWrite, "promises kept over a restart";
 }

@@ -1,11 +1,11 @@
 //! Checks of the WAL, the state machine, and the path of a write between members.
 
 checks! {
-    /// The WAL marks entries as durable only after they were fsynced.
+    /// A WAL record marks only earlier, fsynced writes as durable, never its own.
     SYNC_BEFORE_DURABLE: "wal.synced", Durability, "a log calls durable only what was synced";
     /// Recovery reads exactly what the WAL on disk holds.
     RECOVERY_WHOLE: "wal.recovery", LostWrite, "recovery reads what survived";
-    /// At the end of a run, every committed entry is still on the disks.
+    /// Every committed entry is still on the disks at the end of a run. A loss is reported as `raft.commit_durable`.
     LAST_LOOK: "wal.committed_survive", LostWrite, "last look at the disks";
     /// A member records its new incarnation durably before it takes part in Raft.
     START_DURABLE: "wal.incarnation_durable", Durability, "a start is durable before the member takes part";
@@ -43,10 +43,10 @@ checks! {
     NO_FALSE_ALARM: "peer.no_false_alarm", Protocol, "members find no fault with each other before the first fault";
     /// A leadership transfer does not make a member count its peers as newly connected.
     PEERS_CONNECTED: "peer.stays_connected", Unavailability, "peers stay connected while no stream breaks";
-    /// A forwarded write completes although the connection to the leader is reset.
+    /// A forwarded write does not stay pending after the connection to the leader is reset.
     FORWARD_RETRIED: "write.retried_after_reset", Unavailability, "a write outlives the connection to the leader";
-    /// A write that backpressure delayed gets a response.
+    /// A write that backpressure delayed does not stay pending.
     BACKPRESSURE_RELEASED: "write.survives_backpressure", Unavailability, "a write that was held back is answered";
-    /// A request that arrives between two terms of the same leader gets a response.
+    /// A request that arrives between two terms of the same leader does not stay pending.
     SAME_LEADER_AGAIN: "write.survives_reelection", Unavailability, "what began between two terms of a leader is answered";
 }

@@ -137,7 +137,9 @@ fn plants_are_written_as_they_are_read() {
 
 #[test]
 fn the_documented_examples_load() {
-    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/scenarios.md")).unwrap();
+    let page =
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/scenarios.md"))
+            .unwrap();
     let examples = page.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next());
     let read = examples.map(|example| parse("scenarios.md", "guide", example, &PROBES).unwrap());
     assert_eq!(read.map(|scenario| scenario.faults.len()).collect::<Vec<_>>(), [0, 1, 1]);

@@ -58,7 +58,7 @@ fn root() -> &'static Path {
 
 #[test]
 fn saved_plans_are_small_and_follow_the_defaults() {
-    let remedy = "remedy: cargo sim planted --kept --renew";
+    let remedy = "remedy: cargo sim planted --saved --renew";
     for bug in Bug::all() {
         for path in bug.saved_plans() {
             let (name, text) = (path.display(), std::fs::read_to_string(root().join(&path)));

@@ -70,7 +70,7 @@ proposable! {
     LeaseNote => LeaseNote(bool), grows: |_| false;
     Rejoin => Rejoin(u64), grows: |_| false;
     Alarm => Alarm(bool), grows: |_| false;
-    CorruptAlarm => CorruptAlarm(bool), grows: |_| false;
+    CorruptAlarm => Corruption(bool), grows: |_| false;
     MemberChange => Member(()), grows: |_| false;
 }
 

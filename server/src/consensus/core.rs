@@ -16,7 +16,7 @@ use super::types::{
     Config, Index, Membership, Message, MessageBody, NodeId, Role, Status, Stored, Term,
 };
 use crate::planted;
-use crate::probe::{RaftEvent, raft_events};
+use crate::probe::{RaftEvent, talk};
 
 /// Responses received in an election so far: whether each member granted its vote.
 pub(super) type Votes = BTreeMap<NodeId, bool>;

@@ -2,7 +2,7 @@
 
 use super::core::Core;
 use super::types::{Index, Message, MessageBody, NodeId};
-use crate::probe::{MessageKind, MessageSummary, RaftEvent, RaftState, raft_events};
+use crate::probe::{MessageKind, MessageSummary, RaftEvent, RaftState, talk};
 
 impl Core {
     /// Returns the part of this member's Raft state that the observer records with each event.

@@ -18,7 +18,7 @@ use bytes::Bytes;
 
 use super::core::{Core, RoleState};
 use super::types::{Index, MessageBody, NodeId, ReadState};
-use crate::probe::{RaftEvent, raft_events};
+use crate::probe::{RaftEvent, talk};
 use crate::{planted, probe};
 
 /// The requesting member and the context that identifies its read.

@@ -6,7 +6,7 @@ use super::core::{Core, RoleState};
 use super::log::EntryId;
 use super::message_trace::note;
 use super::types::{Index, Message, MessageBody, NodeId, SafetyViolation};
-use crate::probe::{Fact, RaftEvent, fact, raft_events};
+use crate::probe::{Fact, RaftEvent, fact, talk};
 use crate::{planted, probe};
 
 impl Core {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::event::{NodeError, ReadWaiter};
 use crate::consensus::types::{Index, NodeId};
-use crate::probe::{RaftEvent, raft_events};
+use crate::probe::{RaftEvent, talk};
 use crate::{planted, probe};
 
 /// The pending linearizable reads: waiting for the next round, in the current round, or waiting for the applier.

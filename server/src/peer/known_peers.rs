@@ -2,7 +2,7 @@
 //!
 //! The log records a peer's incarnation only once the peer's publish entry is applied. A peer may vote before that and
 //! then lose its disk, so each member also stores the first incarnation it saw of each peer. This module does no I/O;
-//! `node/met_file` writes the file.
+//! `node/membership/known_peers_file` writes the file.
 //!
 //! A *newcomer* is a member that too few peers have recorded on disk. It processes no Raft messages, so it cannot vote
 //! or acknowledge entries.

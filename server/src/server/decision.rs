@@ -1,6 +1,6 @@
 //! Decides at startup whether a member starts, joins, repairs itself, waits or fails.
 //!
-//! `docs/operations.md` has the same rules as a table.
+//! `docs/design/recovery.md` has the same rules as a table.
 
 #[cfg(test)]
 mod tests;
@@ -180,7 +180,7 @@ fn is_foreign(local: &Local, (standing, report): &Response) -> bool {
     }
 }
 
-/// Applies the [`bootstrap`](crate::node::bootstrap) rule. Learners and members under repair do not count toward it.
+/// Applies the [`bootstrap`](crate::node::membership::bootstrap) rule. Learners and members under repair do not count toward it.
 fn first_start(local: &Local, heard: &PeerResponses) -> Option<Decision> {
     let is_other_voter = |id: &NodeId| *id != local.id && local.voters().any(|voter| voter == *id);
     let is_witness = |(id, it): &(&NodeId, &Response)| {

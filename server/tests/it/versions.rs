@@ -1,6 +1,6 @@
 //! Tests data directories written by earlier versions. Each must either work or be rejected with a specific error.
 //!
-//! `versions/README.md` describes the directories and how to add one.
+//! `docs/testing.md` describes the directories and how to add one.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

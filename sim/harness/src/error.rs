@@ -120,7 +120,7 @@ pub enum HarnessError {
     /// A search was requested for a planted bug that has no scenario.
     #[error(
         "{bug} has a saved plan or a unit test, but no scenario to search\n  \
-         remedy: run the saved plan with `{sim} planted --kept {bug}`, or choose a scenario with `--scenario`",
+         remedy: run the saved plan with `{sim} planted --saved {bug}`, or choose a scenario with `--scenario`",
         sim = sim())]
     BugWithoutScenario { bug: mettle_scenarios::planted::Bug },
     /// A directory was given where a single scenario is required.
@@ -226,7 +226,7 @@ pub enum HarnessError {
     /// The replay cannot stop before the violation, because the finding has no timestamp.
     #[error(
         "cannot stop before the violation: the finding has no timestamp\n  \
-         remedy: name another checker with --checker, or stop with --at TIME or --event N"
+         remedy: name another check with --check, or stop with --at TIME or --event N"
     )]
     NoViolation,
     /// A failing run was repeated to write its report, and the result differed.
@@ -248,20 +248,20 @@ pub enum HarnessError {
     NoSignals { cause: io::Error },
     /// A sweep's checkpoint file could not be written.
     #[error(
-        "cannot write the checkpoint file {}: {cause}\n  remedy: free disk space, or pass another file to --keep",
+        "cannot write the checkpoint file {}: {cause}\n  remedy: free disk space, or pass another file to --checkpoint",
         .path.display()
     )]
     KeptUnwritten { path: PathBuf, cause: io::Error },
     /// A line of a sweep's checkpoint file cannot be parsed.
     #[error(
         "{}:{line}: invalid line in the checkpoint file: {cause}\n  remedy: name a file that \
-         `{sim} sweep --keep` wrote",
+         `{sim} sweep --checkpoint` wrote",
         .path.display(), sim = sim())]
     KeptUnreadable { path: PathBuf, line: usize, cause: serde_json::Error },
     /// An existing checkpoint file belongs to a different sweep.
     #[error(
         "{} is the checkpoint of a different sweep: the scenarios, seeds, shard or build differ\n  \
-         remedy: remove the file, or name another one with --keep",
+         remedy: remove the file, or name another one with --checkpoint",
         .path.display()
     )]
     KeptOfAnother { path: PathBuf },

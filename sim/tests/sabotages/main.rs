@@ -83,7 +83,7 @@ fn detector_of(name: &str) -> Detector {
         "a cut loses no acknowledgement" => {
             Test("net::tests::a_cut_takes_the_acknowledgements_of_what_is_on_its_way")
         }
-        "a sync takes effect at once" => Test("disk::tests::stories::"),
+        "a sync takes effect at once" => Test("disk::tests::examples::"),
         "every member has served again" => {
             Test("effects::tests::an_effect_may_turn_out_when_the_run_is_over")
         }

@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use mettle_testing::Failed;
+use mettle_testing::transcript::{Example, examples};
 
 use super::simulated::{describe, output, root, simulator};
 use super::workspace::Workspace;
@@ -12,12 +13,6 @@ const BROKEN: i32 = 1;
 /// Heading of the example in the README.
 const EXAMPLE: &str = "## Example: find, shrink and explain a bug";
 
-/// A command from a guide, and the output lines that the guide quotes for it.
-struct Typed<'r> {
-    words: &'r str,
-    quoted: Vec<&'r str>,
-}
-
 /// Checks that each command of the README's example prints what the README quotes. The nightly guide uses the same
 /// report directories, so its commands run afterwards in the same test.
 pub(super) fn first_failure() -> Result<(), Failed> {
@@ -25,7 +20,7 @@ pub(super) fn first_failure() -> Result<(), Failed> {
     let example = readme.split_once(EXAMPLE).ok_or("README has no example")?.1;
     let example = typed(example.split("\n## ").next().unwrap_or_default());
     let folder = |place: &str| {
-        let mut words = example.iter().flat_map(|typed| typed.words.split_whitespace());
+        let mut words = example.iter().flat_map(|typed| typed.command.split_whitespace());
         words
             .find(|word| word.starts_with(place))
             .ok_or_else(|| format!("the example names no directory under {place}"))
@@ -38,7 +33,7 @@ pub(super) fn first_failure() -> Result<(), Failed> {
     for more in ["", " --only log"] {
         says(&format!("replay {report}{more}"))?;
     }
-    let quiet = says(&format!("{} --quiet", example[0].words))?;
+    let quiet = says(&format!("{} --quiet", example[0].command))?;
     if quiet.lines().count() != 1 || !quiet.contains(report) {
         return Err(format!("--quiet must print one line with the report path:\n{quiet}").into());
     }
@@ -62,38 +57,31 @@ pub(super) fn first_scenario() -> Result<(), Failed> {
 
 /// Runs the commands in order, and checks that each prints the lines that its guide quotes.
 fn check_all(
-    commands: &[Typed<'_>],
-    answer: impl Fn(&str) -> Result<String, Failed>,
+    examples: &[Example<'_>],
+    run: impl Fn(&str) -> Result<String, Failed>,
 ) -> Result<(), Failed> {
-    if commands.is_empty() {
+    if examples.is_empty() {
         return Err("the guide has no line that begins with `$ cargo sim`".into());
     }
-    for Typed { words, quoted } in commands {
-        let said = answer(words)?;
-        let missing = quoted.iter().find(|line| !holds(&said, line));
-        if let Some(line) = missing {
-            return Err(format!("{words}\nthe guide quotes: {line}\nactual output:\n{said}").into());
+    for example in examples {
+        let command = &example.command;
+        let output = run(command)?;
+        if let Some(line) = example.missing_in(&output) {
+            return Err(
+                format!("{command}\nthe guide quotes: {line}\nactual output:\n{output}").into()
+            );
         }
     }
     Ok(())
 }
 
-/// Extracts the `cargo sim` commands from a guide, in order.
-fn typed(text: &str) -> Vec<Typed<'_>> {
-    let mut all: Vec<Typed<'_>> = Vec::new();
-    let mut is_answer = false;
-    for line in text.lines() {
-        if let Some(words) = line.strip_prefix("$ cargo sim ") {
-            let words = words.split(" #").next().unwrap_or(words).trim();
-            all.push(Typed { words, quoted: Vec::new() });
-            is_answer = true;
-        } else if line.starts_with("```") || line.starts_with("$ ") {
-            is_answer = false;
-        } else if let Some(last) = all.last_mut().filter(|_| is_answer) {
-            last.quoted.push(line);
-        }
-    }
-    all
+/// Extracts the `cargo sim` commands from a guide, in order, reduced to their arguments.
+fn typed(text: &str) -> Vec<Example<'_>> {
+    let commands = examples(text).into_iter().filter_map(|Example { command, quoted }| {
+        let arguments = command.strip_prefix("cargo sim ")?.split(" #").next()?;
+        Some(Example { command: arguments.trim().to_owned(), quoted })
+    });
+    commands.collect()
 }
 
 /// Runs a command and returns its stdout, which must not be empty. It must find the failure or stop before it.
@@ -105,29 +93,4 @@ fn says(words: &str) -> Result<String, Failed> {
         return Err(describe(&command, &output).into());
     }
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
-}
-
-/// Returns whether the output contains a quoted line. Numbers are ignored, because they change with the server. `…`
-/// matches any text.
-fn holds(said: &str, quoted: &str) -> bool {
-    let said = stable(said);
-    let mut rest = said.as_str();
-    quoted.split('…').map(stable).all(|part| match rest.split_once(part.as_str()) {
-        Some((_, after)) => {
-            rest = after;
-            true
-        }
-        None => false,
-    })
-}
-
-/// Normalizes text for comparison: drops line breaks and numbers, and the units and plurals that depend on them.
-fn stable(text: &str) -> String {
-    let word = |word: &str| {
-        let has_digit = word.contains(|letter: char| letter.is_ascii_digit());
-        let bare = word.trim_end_matches([',', 's']);
-        let is_unit = ["", "m", "u", "n"].contains(&bare);
-        if has_digit || is_unit { "N" } else { bare }.to_owned()
-    };
-    text.split_whitespace().map(word).collect::<Vec<_>>().join(" ")
 }

@@ -173,10 +173,10 @@ pub(crate) fn strings() -> Vec<(&'static str, Input)> {
     ]
 }
 
-/// Loads the named histories of the external corpus. Prints a line for each that is missing.
+/// Loads the named histories from the directory `METTLE_HISTORIES`. Prints a line for each that is missing.
 #[allow(clippy::print_stdout, reason = "benchmarks report on stdout")]
 pub(crate) fn recorded() -> Vec<(&'static str, Vec<Input>)> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/histories");
+    let root = Path::new(&std::env::var_os("METTLE_HISTORIES").unwrap_or_default()).to_owned();
     let mut found = Vec::new();
     for (name, dir) in [
         ("etcd's report of 8,620 operations", "etcd-robustness"),

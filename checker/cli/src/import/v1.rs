@@ -13,7 +13,7 @@ impl Importer for V1 {
             name: "v1",
             help: "Newline-delimited JSON, as in docs/checker.md",
             what: "Mettle's NDJSON format, or a report directory of `cargo sim` (`history.ndjson`)",
-            judged_as: "etcd's key space and watches",
+            judged_as: "etcd's key space, watches and leases",
         }
     }
 

@@ -126,8 +126,7 @@ pub(crate) fn searched<M: Explained>(model: M) -> impl CheckKey<M::Op> {
                     Contradiction { anomaly: model.anomaly(calls, &core.ops), ops: core.ops };
                 let mut verdict = broken(&found, rows, core.anywhere);
                 if let (Verdict::Broken(violation), false) = (&mut verdict, core.smallest) {
-                    violation.reason +=
-                        "; there may be a smaller contradiction: the steps for that ran out";
+                    violation.reason += "; a smaller contradiction may exist, but the search for it ran out of steps";
                 }
                 verdict
             }
@@ -136,7 +135,7 @@ pub(crate) fn searched<M: Explained>(model: M) -> impl CheckKey<M::Op> {
     }
 }
 
-/// The verdict on a contradiction. `anywhere` says that no earlier state would explain it.
+/// Builds the verdict on a contradiction. `anywhere` is set if no initial state would explain it.
 pub(super) fn broken(found: &Contradiction, rows: Rows<'_>, anywhere: bool) -> Verdict {
     let mut all: Vec<Row> = found.ops.iter().map(|op| rows(*op)).collect();
     all.sort_by_key(|row| row.call);
@@ -164,7 +163,7 @@ pub(super) fn broken(found: &Contradiction, rows: Rows<'_>, anywhere: bool) -> V
     Verdict::broken(LINEARIZABILITY, format!("{}: {sentence}", found.anomaly), evidence)
 }
 
-/// The verdict of a search that reached a limit: how far it came, and the next candidates.
+/// Builds the verdict of a search that reached a limit, with its progress and the next candidates.
 fn undecided(
     stuck: &Stuck,
     all: usize,
@@ -177,21 +176,21 @@ fn undecided(
             let (needed, left) = (megabytes(bytes as u64), limits.memory_bytes >> 20);
             (
                 format!(
-                    "the memory for a search ran out (more than {needed} MB are needed, {left} are left)"
+                    "the search ran out of memory (it needs more than {needed} MB, and the limit is {left} MB)"
                 ),
                 "--memory",
             )
         }
-        None => (format!("a search ran out of steps ({} were spent)", limits.steps), "--steps"),
+        None => (format!("the search ran out of steps (it used {})", limits.steps), "--steps"),
     };
     let mut reason = format!(
-        "{what} over {all} operations; {option} gives more. It came as far as {} of {all} in order",
+        "{what} after ordering {} of {all} operations; raise {option} to search further",
         stuck.order.len()
     );
     let next: Vec<Row> = stuck.rejected.iter().take(3).map(|(place, _)| rows(*place)).collect();
     reason.extend(next.iter().map(|row| {
         format!(
-            "; {} by {} on line {} did not fit next",
+            "; {} by {} on line {} could not come next",
             row.ask,
             display::who(row.process),
             row.id

@@ -6,12 +6,12 @@ use mettle_testing::Need;
 
 /// The requirement that the corpus is present.
 pub(crate) const CORPUS: Need = Need {
-    what: "the recorded histories in ../shared/histories",
+    what: "recorded histories in the directory that METTLE_HISTORIES names",
     is_met: || recorded("").is_dir(),
     is_installed_by_ci: false,
 };
 
 /// Returns the path of `name` in the corpus.
 pub(crate) fn recorded(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/histories").join(name)
+    Path::new(&std::env::var_os("METTLE_HISTORIES").unwrap_or_default()).join(name)
 }

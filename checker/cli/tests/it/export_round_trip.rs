@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::world::damage::damage;
+use crate::world::mutate::damage;
 use crate::world::{Dice, Shape, legal};
 use mettle_check::export;
 use mettle_check::import::{Input, read};

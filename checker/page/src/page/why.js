@@ -15,7 +15,7 @@ function fillWhy() {
   const aside = make("div", { className: "why" });
   if (learnt.length) aside.append(make("h2", { textContent: "Why" }), ...learnt);
   // The commands refer to the finding that is shown first.
-  const { checker } = RUN.findings[0], about = ` --checker ${checker}`;
+  const { checker } = RUN.findings[0], about = ` --check ${checker}`;
   const isSmall = !commands.shrink || (SHRUNK?.complete && SHRUNK.checker === checker);
   const next = [["Reproduce this run", commands.again], ["Shrink to a minimal failing run", !isSmall && commands.shrink + about],
     ["Find when the failure became inevitable, and which faults caused it", WHY?.checker !== checker && commands.why + about],

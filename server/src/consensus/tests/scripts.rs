@@ -1,7 +1,7 @@
 //! Runs the golden scripts in `testscripts/` against a test cluster. Each script's output is a trace of its events.
 //!
 //! Commit a changed output only if you understand the cause and the change is intended. To regenerate the outputs, run
-//! `UPDATE_GOLDENFILES=1 cargo test -p mettle-server --lib consensus::tests::stories`.
+//! `UPDATE_GOLDENFILES=1 cargo test -p mettle-server --lib consensus::tests::scripts`.
 //!
 //! Commands (`ID` is a member ID; `IDS` is a list such as `1/2`):
 //!

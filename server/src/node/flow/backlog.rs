@@ -2,7 +2,7 @@
 //!
 //! Both queues are unbounded because the event loop must never block. Instead, a member whose storage lags drops its
 //! leader's appends, and the leader resends them. The leader's own proposals are limited before they become entries
-//! ([`admission`](super::intake)).
+//! ([`admission`](super::admission)).
 
 use std::collections::VecDeque;
 

@@ -1,6 +1,6 @@
 //! Operator-enabled corruption checks: at startup, periodically, and after compactions.
 //!
-//! Only every 64th entry has a state digest, so the [`digest_audit`](super::audit) makes progress only under write load. A
+//! Only every 64th entry has a state digest, so the [digest audit](super::digest_audit) makes progress only under write load. A
 //! check also works on an idle cluster: the member proposes no-op *filler* entries up to the next index with a digest,
 //! then publishes that digest for the audit to compare.
 //!

@@ -1,7 +1,7 @@
 //! Strict reconfiguration check: a member forwards a membership change only if enough voters have been connected to it
 //! for a while.
 //!
-//! The leader checks the change again, against the voters that respond at that time (`event_loop/members`).
+//! The leader checks the change again, against the voters that respond at that time (`changes`).
 //!
 //! # Source
 //! etcd 3.5.30 `etcdserver/server.go`: `mayAddMember`, `mayRemoveMember`. etcd does not check connections for

@@ -21,7 +21,7 @@ fn a_member_takes_over_a_cleanly_stopped_single_etcd() {
     cluster.set_binary(Binary::Mettled);
     cluster.start_member(0);
     let output = cluster.wait_for_exit(0);
-    assert!(output.contains("did not end in peace"), "{output}");
+    assert!(output.contains("was not shut down cleanly"), "{output}");
 
     cluster.set_binary(Binary::Etcd);
     cluster.start_member(0);

@@ -13,7 +13,7 @@ use mettle_checker::build::Build;
 use mettle_checker::history::Record;
 use mettle_checker::service::ServiceCheck;
 use mettle_checker::{CHECKERS, LINEARIZABILITY, Report, Verdict as Ruling};
-use mettle_reports::summary::lead_up;
+use mettle_reports::summary::course;
 use mettle_reports::verdict::{FaultCount, Finding, Status, VERSION, Verdict};
 use mettle_scenarios::directed::DirectedTest;
 use mettle_scenarios::{Plan, checks};

@@ -95,9 +95,9 @@ fn resolve(run: &RunContext, planned: &PlannedFault) -> Result<ResolvedTarget, S
     }
     let no_target = || {
         if view.running.len() < candidates.len() {
-            "no more copies may be damaged".to_owned()
+            "the fault budget allows no more damaged copies".to_owned()
         } else {
-            format!("{}: nobody to strike", planned.target)
+            format!("{}: no member matches the target", planned.target)
         }
     };
     let mut resolved = view.resolve(planned.id, planned.target).ok_or_else(no_target)?;

@@ -6,7 +6,7 @@ use mettle_scenarios::plan::PlannedFault;
 /// Returns an error with the reason if a fault cannot be injected into real processes.
 pub fn can_do(planned: &PlannedFault) -> Result<(), &'static str> {
     if let Some(Trigger::Probe(_)) = planned.trigger() {
-        return Err("real processes tell nobody of their probes");
+        return Err("real processes do not report probes");
     }
     planned.fault.kind().only_simulated.map_or(Ok(()), Err)
 }

@@ -5,7 +5,7 @@
 //! records whose bytes each member has read.
 //!
 //! The check is off if the plan pauses a member or skews its clock rate, and after the workload, when members are
-//! paused on purpose. It is also off if members are replaced, because the quorum size then varies; `observe/talks`
+//! paused on purpose. It is also off if members are replaced, because the quorum size then varies; `observe/protocol`
 //! covers that.
 
 use std::time::Duration;

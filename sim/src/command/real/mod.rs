@@ -23,7 +23,7 @@ use super::sweep::count;
 use crate::args::RealArgs;
 use crate::console::{Console, warn};
 use crate::error::{EXIT_HARNESS, HarnessError};
-use crate::machine::{Real, Servers, supported_faults};
+use crate::machine::{Real, Servers, can_do};
 use crate::parent::{self, Cost, RunEnd, RunJob};
 use crate::planner;
 

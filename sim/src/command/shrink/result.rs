@@ -237,7 +237,7 @@ impl Ending<'_> {
             }
         }
         Err(HarnessError::NotTheSame {
-            data: "the shrunk plan no longer fails when it is rerun for the report".to_owned(),
+            told: "the shrunk plan no longer fails when it is rerun for the report".to_owned(),
         })
     }
 

@@ -17,7 +17,7 @@ const SCANNED: [&str; 23] = [
     "src/fallback_search",
     "src/header.rs",
     "src/lease",
-    "src/refusal",
+    "src/rejection",
     "src/serializable.rs",
     "src/model/compare.rs",
     "src/model/mismatch.rs",
@@ -27,7 +27,7 @@ const SCANNED: [&str; 23] = [
     "src/initial_store",
     "src/streams",
     "src/watch",
-    "src/words",
+    "src/display",
 ];
 
 /// Returns the string literals of `source`, except those in comments, tests, assertions and check descriptions.
@@ -250,15 +250,17 @@ const UNREACHED: &[(&str, &str)] = &[
          check the complete history instead",
         "follow mode, a million records",
     ),
-    ("; there may be a smaller contradiction: the steps for that ran out", "2,000,000 steps"),
+    (
+        "; a smaller contradiction may exist, but the search for it ran out of steps",
+        "2,000,000 steps",
+    ),
     ("(a smaller counterexample may exist: minimization reached its step limit)", "400,000 steps"),
     // The lowest `--memory` is 1 MB, which no sample exceeds. `tests/memory.rs` tests the limit.
     ("checking the history needs up to", "memory limit"),
     ("MB of memory, but the limit is", "memory limit"),
     ("MB; raise it with --memory", "memory limit"),
-    ("the memory for a search ran out (more than", "memory limit"),
-    ("MB are needed,", "memory limit"),
-    ("are left)", "memory limit"),
+    ("the search ran out of memory (it needs more than", "memory limit"),
+    ("MB, and the limit is", "memory limit"),
     ("the search ran out of memory (it used", "memory limit"),
     // These report the use of a lease that ended in records that follow mode has already discarded.
     ("successfully, but lease", "follow mode, a discarded lease"),

@@ -12,7 +12,7 @@ use super::site::Site;
 use crate::member::Member;
 use crate::outcome::Convergence;
 
-/// The hook event that the server emits whenever it logs why it is waiting (`server/src/node/waiting.rs`).
+/// The hook event that the server emits whenever it logs why it is waiting (`server/src/node/wait_reasons.rs`).
 const WAITS: &str = "waits";
 /// A waiting member repeats its log message at least this often (ns).
 const REMINDER_NS: u64 = 15 * SECOND_NS;

@@ -1,0 +1,110 @@
+//! Runs the console examples of the manual in a shell, and compares their exit codes and output with the page.
+//!
+//! Each page gets one bash session in an empty directory. Commands that begin with `cargo` are left to other tests:
+//! `sim/tests/scenarios` runs those of `cargo sim`, and a unit test parses those of `cargo ci`.
+#![allow(clippy::print_stderr, reason = "command-line output")]
+
+use std::fmt::Write as _;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::{env, fs, io};
+
+use anstream::eprintln;
+use mettle_testing::transcript::{self, Example};
+
+use crate::cargo;
+
+/// Time limit for one page, in seconds.
+const TIMEOUT: &str = "180";
+
+/// Minimum number of commands in the manual. Finding fewer means that it was parsed incorrectly.
+const MIN_COMMANDS: usize = 10;
+
+/// Builds the binaries and runs every page. Returns whether all examples behaved as quoted.
+pub(crate) fn check(root: &Path) -> bool {
+    if !cargo::run(root, "manual", &["build", "--bins"]) {
+        return false;
+    }
+    let result = run_pages(root).and_then(|count| match count {
+        MIN_COMMANDS.. => Ok(()),
+        _ => Err(io::Error::other(format!("the manual has only {count} commands"))),
+    });
+    result.inspect_err(|error| eprintln!("ci: manual FAILED: {error}")).is_ok()
+}
+
+/// Returns the number of commands that were run.
+fn run_pages(root: &Path) -> io::Result<usize> {
+    let mut pages = vec![root.join("README.md")];
+    for entry in fs::read_dir(root.join("docs"))? {
+        pages.push(entry?.path());
+    }
+    pages.retain(|page| page.extension().is_some_and(|it| it == "md"));
+    pages.sort();
+    let target = cargo::target(root);
+    let mut count = 0;
+    for page in pages {
+        let text = fs::read_to_string(&page)?;
+        let scratch = target.join("manual").join(page.file_stem().unwrap_or_default());
+        count += run_page(&text, &scratch, &target.join("debug"))
+            .map_err(|error| io::Error::other(format!("{}: {error}", page.display())))?;
+    }
+    Ok(count)
+}
+
+/// Runs the examples of `page` in `scratch/work`, with `binaries` first on the path. Keeps `scratch` on failure.
+fn run_page(page: &str, scratch: &Path, binaries: &Path) -> io::Result<usize> {
+    let mut examples = transcript::examples(page);
+    examples.retain(|example| !example.command.starts_with("cargo "));
+    let work = scratch.join("work");
+    let _ = fs::remove_dir_all(scratch);
+    fs::create_dir_all(&work)?;
+    for (name, contents) in transcript::files(page) {
+        fs::write(work.join(name), contents)?;
+    }
+    fs::write(scratch.join("session.sh"), script(&examples))?;
+    let path = format!("{}:{}", binaries.display(), env::var("PATH").unwrap_or_default());
+    let mut shell = Command::new("timeout");
+    shell.args([TIMEOUT, "bash", "../session.sh"]).current_dir(&work).stdin(Stdio::null());
+    shell.env("PATH", path).env("SCRATCH", scratch).status()?;
+    for (number, example) in examples.iter().enumerate() {
+        let read = |suffix| fs::read_to_string(scratch.join(format!("{number}.{suffix}")));
+        let output = read("out").unwrap_or_default();
+        let code = read("code").ok().and_then(|code| code.trim().parse::<i32>().ok());
+        let problem = match (code, example.missing_in(&output)) {
+            (None, _) => format!("did not finish within {TIMEOUT} s"),
+            (Some(code), _) if code != example.exit_code() => format!("exited with {code}"),
+            (_, Some(line)) => format!("did not print `{line}`"),
+            _ => continue,
+        };
+        return Err(io::Error::other(format!("`{}` {problem}:\n{output}", example.command)));
+    }
+    fs::remove_dir_all(scratch)?;
+    Ok(examples.len())
+}
+
+/// Returns a script that stores each command's output and exit code, and stops its background jobs when it ends.
+fn script(examples: &[Example<'_>]) -> String {
+    let mut script = "trap 'kill $(jobs -p) 2>/dev/null; wait' EXIT\n".to_owned();
+    for (number, Example { command, .. }) in examples.iter().enumerate() {
+        let file = format!("\"$SCRATCH\"/{number}");
+        let _ = writeln!(script, "{{ {command}\n}} >{file}.out 2>&1; echo $? >{file}.code");
+    }
+    script
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wrong_exit_code_or_quote_fails_the_page() {
+        let scratch = env::temp_dir().join(format!("mettle-manual-{}", std::process::id()));
+        let run = |lines: &str| {
+            let page = format!("```text title=\"a\"\nhello\n```\n```console\n{lines}\n```\n");
+            run_page(&page, &scratch, &scratch).map_err(|error| error.to_string())
+        };
+        assert_eq!(run("$ false"), Err("`false` exited with 1:\n".to_owned()));
+        assert_eq!(run("$ cat a\nbye"), Err("`cat a` did not print `bye`:\nhello\n".to_owned()));
+        assert_eq!(run("$ sleep 100 &\n$ F=a\n$ cat $F\nhello\n$ false # exits 1"), Ok(4));
+    }
+}
