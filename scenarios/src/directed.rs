@@ -91,6 +91,22 @@ pub enum Need {
     SmallOutbox,
 }
 
+impl Need {
+    /// Describes the precondition in terms of scenario keys.
+    pub fn description(self) -> &'static str {
+        match self {
+            Need::ThreeMembers => "3 or 5 members",
+            Need::Leases => "lease traffic",
+            Need::IntactDisks => "no fault that damages a disk",
+            Need::WalBitRot => "a `bit_rot` fault in the WAL",
+            Need::DiskFull => "a `disk_full` fault",
+            Need::ShortLog => "`snapshot_count` + `catch_up_entries` ≤ 392",
+            Need::SmallResponses => "`response_bytes` ≤ 12 KiB",
+            Need::SmallOutbox => "`outbox_bytes` < 34 KiB",
+        }
+    }
+}
+
 struct Row {
     description: &'static str,
     group: Group,
@@ -211,16 +227,7 @@ A directed test is a short script that runs after the traffic. A scenario has no
                 Odds::OneIn(runs) | Odds::Variant(_, runs) => format!("1 of {runs}"),
                 Odds::OneInUnlessFive(runs) => format!("1 of {runs}; every run of five members"),
             };
-            let needs = test.needs().iter().map(|need| match need {
-                Need::ThreeMembers => "3 or 5 members",
-                Need::Leases => "lease traffic",
-                Need::IntactDisks => "no fault that damages a disk",
-                Need::WalBitRot => "a `bit_rot` fault in the WAL",
-                Need::DiskFull => "a `disk_full` fault",
-                Need::ShortLog => "`snapshot_count` + `catch_up_entries` ≤ 392",
-                Need::SmallResponses => "`response_bytes` ≤ 12 KiB",
-                Need::SmallOutbox => "`outbox_bytes` < 34 KiB",
-            });
+            let needs = test.needs().iter().map(|need| need.description());
             let (name, what, needs) =
                 (test.name(), test.description(), needs.collect::<Vec<_>>().join(", "));
             let group = if test.is_basic() { "basic, all" } else { "all" };

@@ -63,7 +63,7 @@ impl Sweeper {
 }
 
 /// Returns the alias of the optimised simulator, if a sweep of `hours` is long enough to repay its build time.
-/// See `docs/simulator.md` for the measurements.
+/// See `docs/performance.md` for the measurements.
 fn optimised(hours: f64) -> Option<&'static str> {
     (hours >= 0.5).then_some("sim-lto")
 }

@@ -84,8 +84,8 @@ impl Simulation {
         self
     }
 
-    /// Enables the availability checks for a custom server: the `service.*` checks, the directed tests after the last
-    /// fault, and liveness checks such as that a leader without a quorum steps down.
+    /// Enables the availability checks for a custom server: the `service.*` checks, and liveness checks such as that
+    /// a leader without a quorum steps down.
     pub fn service_rules(mut self) -> Simulation {
         self.custom.service_rules = true;
         self

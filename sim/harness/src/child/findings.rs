@@ -23,6 +23,7 @@ use super::scope::Scope;
 use crate::error::HarnessError;
 use crate::observe::ALWAYS_EXAMINED;
 use crate::outcome::{Convergence, Outcome};
+use crate::planner;
 use crate::response_coverage::seen;
 use crate::sabotage::sabotaged;
 
@@ -267,7 +268,19 @@ fn floor(
             finding(Status::Unknown, "floor", reason)
         })
         .chain(unexamined)
+        .chain(impossible_tests(plan))
         .collect()
+}
+
+/// Returns a finding for each directed test that the plan names but cannot run. A plan without a minimum activity is
+/// exempt, because the shrinker may remove a test's precondition before it removes the test.
+fn impossible_tests(plan: &Plan) -> impl Iterator<Item = Finding> {
+    let named = plan.directed_tests.iter().flatten().filter(|_| plan.floor.ok_operations > 0);
+    named.filter_map(|test| {
+        let need = planner::unmet_need(plan, *test)?.description();
+        let reason = format!("the directed test {} did not run: it needs {need}", test.name());
+        Some(finding(Status::Unknown, "floor", reason))
+    })
 }
 
 /// Returns a finding for each history check that should have had a case and had none.

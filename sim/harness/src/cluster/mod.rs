@@ -204,7 +204,7 @@ impl Cluster {
         let seat = MemberSpec { life: member.life, ..member.seat.clone() };
         *member.next.lock().expect("no holder panics") =
             Some(BootArgs { seat, platform, stop: stop_requested });
-        self.note(number, format_args!("starts (life {})", member.life));
+        self.note(number, format_args!("starts (boot {})", member.life));
         self.0.handle.restart(member.node);
     }
 

@@ -94,7 +94,7 @@ impl Cluster {
         }
         member.condition = Condition::Down;
         let effect = fence(&self.0.environment);
-        self.note(number, format_args!("is ended (life {})", member.life));
+        self.note(number, format_args!("is down (boot {})", member.life));
         if !std::mem::take(&mut member.frozen_by).is_empty() {
             self.0.handle.resume(member.node);
         }
@@ -117,7 +117,7 @@ impl Cluster {
         if is_requested {
             member.stopping_boot = Some(member.life);
             member.held_by.insert(fault);
-            self.note(number, format_args!("is told to stop"));
+            self.note(number, format_args!("receives SIGTERM"));
         }
         is_requested
     }
@@ -152,7 +152,7 @@ impl Cluster {
             return false;
         }
         if member.frozen_by.is_empty() {
-            self.note(number, format_args!("is frozen"));
+            self.note(number, format_args!("is paused"));
             self.0.handle.pause(member.node);
         }
         member.frozen_by.insert(fault, shown_ns);
@@ -169,7 +169,7 @@ impl Cluster {
             self.0.environment.clock.rewind(Host::Member(number), shown_ns);
         }
         if member.frozen_by.is_empty() {
-            self.note(number, format_args!("is thawed"));
+            self.note(number, format_args!("resumes"));
             self.0.handle.resume(member.node);
         }
     }
@@ -218,7 +218,7 @@ impl Cluster {
             }
             member.restarts.clear();
             if !std::mem::take(&mut member.frozen_by).is_empty() {
-                self.note(number, format_args!("is thawed"));
+                self.note(number, format_args!("resumes"));
                 self.0.handle.resume(member.node);
             }
         }

@@ -93,7 +93,7 @@ impl Cluster {
             }
             last
         };
-        self.note(number, format_args!("ended by itself: {reason}"));
+        self.note(number, format_args!("exited: {reason}"));
         // A maintenance run accepts any exit, and checks at its end which members must be serving.
         let explained = always || self.explained(number, cause);
         let exit =

@@ -233,7 +233,7 @@ impl Cluster {
             frozen
         });
         if frozen {
-            self.note(member, format_args!("is frozen"));
+            self.note(member, format_args!("is paused"));
         }
         frozen
     }
@@ -245,7 +245,7 @@ impl Cluster {
             is_last && process.child.as_ref().is_some_and(|child| signal(child, libc::SIGCONT))
         });
         if thawed {
-            self.note(member, format_args!("is thawed"));
+            self.note(member, format_args!("resumes"));
         }
     }
 

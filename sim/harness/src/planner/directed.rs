@@ -34,8 +34,13 @@ pub(super) fn draw(plan: &Plan, selection: &Selection) -> Vec<DirectedTest> {
 
 /// Returns whether the plan meets all preconditions of the test.
 pub(crate) fn can_run(plan: &Plan, test: DirectedTest) -> bool {
+    unmet_need(plan, test).is_none()
+}
+
+/// Returns the first precondition of the test that the plan does not meet.
+pub(crate) fn unmet_need(plan: &Plan, test: DirectedTest) -> Option<Need> {
     let has = |is_it: fn(&Fault) -> bool| plan.faults.iter().any(|planned| is_it(&planned.fault));
-    test.needs().iter().all(|need| match need {
+    test.needs().iter().copied().find(|need| !match need {
         Need::ThreeMembers => plan.members >= 3,
         Need::Leases => plan.traffic.weights.lease > 0,
         // Operator faults do not count, because a replaced member gets a new disk.

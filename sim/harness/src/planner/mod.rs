@@ -25,8 +25,8 @@ use crate::planner::fault_rules::{dropped, rules};
 use crate::sabotage::sabotaged;
 use crate::stream::Streams;
 
-pub(crate) use directed::can_run;
 pub use directed::directed_tests;
+pub(crate) use directed::{can_run, unmet_need};
 
 /// Number of fault ids reserved for the repetitions of one rule.
 const IDS_PER_RULE: u32 = 1000;

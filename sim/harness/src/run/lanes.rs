@@ -38,9 +38,9 @@ pub(super) async fn operate(run: RunContext, number: ClientNumber) {
     let shared = Shared { member, seen: ClientView::default() };
     let group = Lanes { run, number, shared: Arc::new(Mutex::new(shared)) };
     if group.run.plan.traffic.rate > 0 {
-        group.open(client).await
+        group.open(client).await;
     } else {
-        group.closed(client).await
+        group.closed(client).await;
     }
 }
 

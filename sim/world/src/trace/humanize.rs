@@ -50,14 +50,14 @@ fn with_unit(name: &str, value: &str) -> Option<String> {
     Some(format!("{name} {:?}", Duration::from_nanos(value.parse().ok()?)))
 }
 
-/// Labels the bare fault id of a fault event: `inject 7 m1 disk stall` becomes `fault 7: inject m1 disk stall`.
+/// Labels the bare fault id of a fault event: `inject 7 m1 disk stall` becomes `id 7: inject m1 disk stall`.
 pub(super) fn label_fault_id(event: String) -> String {
     let verbs = ["inject", "heal", "reset", "power loss", "bit rot", "bad sector"];
     let labelled = verbs.into_iter().find_map(|verb| {
         let rest = event.strip_prefix(verb)?.strip_prefix(' ')?;
         let (id, rest) = rest.split_at(rest.find(' ').unwrap_or(rest.len()));
         let id: u32 = id.parse().ok()?;
-        Some(format!("fault {id}: {verb}{rest}"))
+        Some(format!("id {id}: {verb}{rest}"))
     });
     labelled.unwrap_or(event)
 }
@@ -100,9 +100,9 @@ mod tests {
     #[test]
     fn units_and_fault_ids_are_labelled() {
         let event = "inject 7 m1 disk Odd { ppm: 25000, tear_ppm: 10000, least_ns: 50000000 }";
-        let listed = "fault 7: inject m1 disk odd (2.5%, tear 1%, least 50ms)";
+        let listed = "id 7: inject m1 disk odd (2.5%, tear 1%, least 50ms)";
         assert_eq!(label_fault_id(plain(event)), listed);
-        assert_eq!(label_fault_id("heal 7".to_owned()), "fault 7: heal");
+        assert_eq!(label_fault_id("heal 7".to_owned()), "id 7: heal");
         assert_eq!(label_fault_id("clock m1 heal".to_owned()), "clock m1 heal");
     }
 }
