@@ -113,7 +113,7 @@ mod tests {
         let readme = std::fs::read_to_string(crate::workspace_root().join("README.md")).unwrap();
         for (package, flags) in PACKAGES {
             let flags = flags.map_or_else(String::new, |flags| format!("RUSTFLAGS=\"{flags}\" "));
-            let line = format!("\n$ {flags}cargo install --locked --git $REPO {package}");
+            let line = format!("\n{flags}cargo install --locked --git $REPO {package}");
             assert!(readme.contains(&line), "{line}");
         }
     }

@@ -70,7 +70,7 @@ mod tests {
         let all = examined(&verdict);
         let shown: Vec<_> = all.iter().map(|one| (one.name, one.examined, one.found)).collect();
         assert_eq!(shown, [("lease", 1, 1), (names[1], 900, 0), (names[0], 5, 0)]);
-        assert_eq!(all[2].question, "one leader per term");
-        assert!(all[1].question.contains("answered in time"), "{}", all[1].question);
+        assert_eq!(all[2].question, "At most one member leads a term.");
+        assert!(all[1].question.contains("latency limit"), "{}", all[1].question);
     }
 }

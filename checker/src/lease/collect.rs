@@ -31,7 +31,7 @@ pub(crate) struct Leases<'a> {
 }
 
 impl<'a> Leases<'a> {
-    /// Groups `records` by lease. `prior_state` is the state carried over from earlier records, and every record called
+    /// Groups `records` by lease. `before` is the state carried over from earlier records, and every record called
     /// before the watermark `by` must be present.
     pub(crate) fn new(
         records: impl IntoIterator<Item = &'a Record>,

@@ -16,10 +16,10 @@ fn a_pass_fits_a_dozen_lines() {
     expect![[r#"
         PASS  faults/leader-partition  seed 7
           time       64.2 s simulated in 0.61 s (0.55 CPU-seconds, 31 MB)
-          operations 1204 ok, 3 refused, 17 of unknown outcome, as faults do
-          faults     partition 4 of 4 (3 felt), kill 1 of 1 (1 felt)
-          leaders    5 elected, 2 rare paths reached
-          held       all 1 guarantees, which looked at 3 things
+          operations 1204 ok, 3 failed, 17 of unknown outcome
+          faults     partition 4 of 4 (3 with effect), kill 1 of 1 (1 with effect)
+          leaders    5 elected, 2 probes reached
+          checks     1 passed
           hash       3f2a9c0d5e6b71844aa0192837465bcd
           report     target/reports/faults-leader-partition-7/index.html
     "#]]
@@ -82,7 +82,7 @@ fn client_visible_violations_follow_the_internal_finding() {
     expect![[r#"
         BROKEN  faults/leader-partition  seed 7  planted C3 R2@m1
 
-          observe.one_leader_per_term at 0.005000 s
+          raft.one_leader at 0.005000 s
           it is so
 
           clients saw linearizability: get /a began 5 ms after put /a=v2 was acknowledg…
@@ -98,7 +98,7 @@ fn client_visible_violations_follow_the_internal_finding() {
           reproduce  cargo sim run scenarios/faults/leader-partition.toml --seed 7 --plant C3 --plant R2@m1
           smaller    cargo sim shrink target/reports/faults-leader-partition-7
           why        cargo sim why target/reports/faults-leader-partition-7
-        BROKEN: observe.one_leader_per_term  (guide: docs/nightly.md)
+        BROKEN: raft.one_leader  (guide: docs/nightly.md)
     "#]].assert_eq(&page(&summary, Some(&history()), &PLAIN));
 }
 
@@ -125,7 +125,7 @@ fn colours_add_nothing_but_colours() {
 
 #[test]
 fn the_guide_is_left_out_where_it_would_take_a_line() {
-    let page = page(&broken(), None, &Screen { width: 50, ..PLAIN });
+    let page = page(&broken(), None, &Screen { width: 40, ..PLAIN });
     assert!(page.ends_with("\nBROKEN: linearizable\n"), "{page}");
 }
 

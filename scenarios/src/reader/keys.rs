@@ -271,7 +271,7 @@ impl<'s> Keys<'s> {
         Ok(self.ask(spec, |section| section.flag(key))?.unwrap_or(default))
     }
 
-    /// Reads one of the strings in `strings`, and returns its value.
+    /// Reads one of the strings in `words`, and returns its value.
     pub(crate) fn word<V: Copy + PartialEq>(
         &mut self,
         key: &'static str,

@@ -73,7 +73,7 @@ impl<'s> Section<'s> {
         }
     }
 
-    /// Reads one of the strings in `strings`, and returns its value.
+    /// Reads one of the strings in `words`, and returns its value.
     pub(crate) fn word<T: Copy>(
         &self,
         key: &str,

@@ -48,7 +48,7 @@ pub(super) fn routes(node: &Handle, calls: &Arc<Calls>) -> Router {
     router
 }
 
-/// Routes `GET` requests to `response` and rejects all other methods.
+/// Routes `GET` requests to `answer` and rejects all other methods.
 fn with<F>(
     node: &Handle,
     answer: impl Fn(Handle, Uri) -> F + Clone + Send + Sync + 'static,

@@ -40,7 +40,7 @@ impl DigestReport {
     /// alarms and applied proposals.
     const KIND: u64 = 1;
 
-    /// Returns a report of `membership`'s state digest after the log index `entry`, in the current digest version.
+    /// Returns a report of `member`'s state digest after the log index `entry`, in the current digest version.
     pub fn after(member: u64, entry: u64, digest: u64) -> DigestReport {
         DigestReport { member, index: entry + DigestReport::KIND, digest }
     }

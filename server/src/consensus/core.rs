@@ -116,7 +116,7 @@ pub struct Core {
 impl Core {
     /// Creates a core from the state recovered from storage. Applying resumes after `stored.applied`.
     ///
-    /// `recovery` must come from [`Stored::settle`]; otherwise this function may panic.
+    /// `stored` must come from [`Stored::settle`]; otherwise this function may panic.
     pub fn new(config: Config, stored: Stored) -> Self {
         assert!(config.id != 0, "member ID must not be 0");
         assert!(

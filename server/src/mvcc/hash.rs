@@ -110,7 +110,7 @@ impl Store {
 }
 
 impl View<'_> {
-    /// Hashes the records up to `revision`, merging in the sorted `pruned_checksums` checksums by revision.
+    /// Hashes the records up to `revision`, merging in the sorted `forgotten` checksums by revision.
     fn hash(&self, revision: i64, forgotten: &[Checksum]) -> Result<u32, StoreError> {
         if planted!("hash_always_zero") {
             return Ok(0);

@@ -26,7 +26,7 @@ const INLINE_KEYS_MAX: usize = 16;
 /// - A key's entries are in ascending revision order.
 /// - A tombstone has neither a version nor a create revision, and never follows another tombstone.
 /// - A key has version 1 at its create revision, and each put increments the version.
-/// - `bytes` is the total size of all indexed records, and `sim_report` is the sum of their hashes.
+/// - `bytes` is the total size of all indexed records, and `digest` is the sum of their hashes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
     keys: Tree,

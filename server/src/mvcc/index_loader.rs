@@ -35,7 +35,7 @@ impl Reader {
         Reader { view, state, last: None }
     }
 
-    /// Replaces the contents of `outline_batch` with the next records. Returns false, leaving it empty, at the end.
+    /// Replaces the contents of `portion` with the next records. Returns false, leaving it empty, at the end.
     ///
     /// # Errors
     /// [`StoreError::Corrupt`] if a record is corrupt.

@@ -38,7 +38,7 @@ impl Lease {
 
 /// All leases and their attached keys.
 ///
-/// Invariants: `keys` and `of_key` are inverse maps, and refer to no revoked lease. `sim_report` is the sum of the hashes
+/// Invariants: `keys` and `of_key` are inverse maps, and refer to no revoked lease. `digest` is the sum of the hashes
 /// of the leases in `granted`.
 #[derive(Debug, Default)]
 pub(crate) struct Leases {

@@ -25,7 +25,7 @@ pub(crate) struct Unstored {
     pub(crate) state: State,
     /// The digest of the records.
     digest: u64,
-    /// The compact revision that `sim_report` reflects, if it lags behind the one in `state`.
+    /// The compact revision that `digest` reflects, if it lags behind the one in `state`.
     digested: Option<i64>,
     records: Vec<(Revision, Bytes)>,
     /// Compacted records to remove.

@@ -18,7 +18,7 @@ pub(super) fn seal(message: &impl Serialize) -> Vec<u8> {
     payload
 }
 
-/// Verifies and decodes a payload produced by [`checksum`].
+/// Verifies and decodes a payload produced by [`seal`].
 pub(super) fn open<T: DeserializeOwned>(payload: &[u8]) -> Result<T, Status> {
     let Some((stored, body)) = payload.split_first_chunk::<CRC_LEN>() else {
         return Err(damaged("message"));

@@ -33,7 +33,7 @@ pub(super) fn head(own: PeerHello, to: NodeId) -> Frame {
     Frame { head: Some(header(own, to)), ..Frame::default() }
 }
 
-/// Builds the checksummed header for a stream or request from `advertised` to `to`.
+/// Builds the checksummed header for a stream or request from `own` to `to`.
 pub(super) fn header(own: PeerHello, to: NodeId) -> Head {
     let PeerHello { identity, beginning: BootState { life, term, last_index } } = own;
     let head = Head {

@@ -81,7 +81,7 @@ pub struct PeerService<I> {
 }
 
 impl<I: Inbox> PeerService<I> {
-    /// Creates a service that delivers messages to `inbox` from peers that `registry` accepts. `byte_budget` limits the
+    /// Creates a service that delivers messages to `inbox` from peers that `register` accepts. `allowance` limits the
     /// bytes of forwarded proposals, and `header_timeout` is the timeout for a stream's header.
     pub fn new(
         identity: Identity,

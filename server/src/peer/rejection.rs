@@ -54,7 +54,7 @@ pub(super) fn refuse(
     Status::with_details(CODE, why, details.into())
 }
 
-/// Decodes a permanent rejection of `advertised` by `by`. Returns `None` for any other status or any other sender.
+/// Decodes a permanent rejection of `own` by `by`. Returns `None` for any other status or any other sender.
 pub(super) fn refused(answer: &Status, by: Identity, own: PeerHello) -> Option<Rejection> {
     if answer.code() != CODE || answer.details().is_empty() {
         return None;
@@ -69,7 +69,7 @@ pub(super) fn history_in(refusal: &Status) -> Option<History> {
     open::<(Refusal, History)>(refusal.details()).ok().map(|(_, history)| history)
 }
 
-/// Returns whether the status is a rejection from `by` saying that `advertised` was removed from the cluster.
+/// Returns whether the status is a rejection from `by` saying that `own` was removed from the cluster.
 pub(super) fn is_removed(answer: &Status, by: Identity, own: PeerHello) -> bool {
     refused(answer, by, own).is_some_and(|disowned| disowned.known == 0)
 }

@@ -31,7 +31,7 @@ pub struct PeerStatus {
     pub takes_introductions: bool,
 }
 
-/// Fetches a peer's status. A non-zero incarnation in `advertised` is also a request to rejoin; the response echoes that
+/// Fetches a peer's status. A non-zero incarnation in `own` is also a request to rejoin; the response echoes that
 /// incarnation once the rejoin has been applied from the log.
 ///
 /// # Errors

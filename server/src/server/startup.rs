@@ -369,7 +369,7 @@ impl<'a> Startup<'a> {
         Ok(Some((known, opened)))
     }
 
-    /// Sets any data aside, clears the data directory, and initializes it for this member's identity in `rival_cluster`.
+    /// Sets any data aside, clears the data directory, and initializes it for this member's identity in `rival`.
     async fn join(&mut self, local: &Local, rival: Rival) -> Result<(), Fatal> {
         tracing::warn!(identity = %rival.identity, "joining another cluster that lists this member's peer URL");
         self.joined = Some(rival.has_leader);

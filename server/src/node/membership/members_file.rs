@@ -45,7 +45,7 @@ impl MembersFile {
     }
 
     /// Returns whether the other voters form a quorum without this member. If the file was missing, the membership is
-    /// taken to be unchanged, with `initial_members` voters.
+    /// taken to be unchanged, with `declared` voters.
     pub(crate) fn others_decide(&self, declared: usize) -> bool {
         let voters = self.members.iter().filter(|member| !member.is_learner);
         let is_own = |member: &&MemberRecord| {

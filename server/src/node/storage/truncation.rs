@@ -102,7 +102,7 @@ impl TruncationPolicy {
         std::mem::take(&mut self.is_damaged)
     }
 
-    /// Returns the last index to truncate after a flush up to `durable`. `deferred` is the lowest match index of the peers.
+    /// Returns the last index to truncate after a flush up to `durable`. `held` is the lowest match index of the peers.
     /// `place_of_tail(n)` returns the index after which the log takes at most `n` bytes.
     pub(crate) fn truncation_index(
         &mut self,

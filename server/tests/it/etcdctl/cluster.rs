@@ -74,12 +74,12 @@ struct Member {
 }
 
 impl Cluster {
-    /// Starts `request_size` members and waits until all of them serve.
+    /// Starts `size` members and waits until all of them serve.
     pub(crate) fn start(binary: Binary, size: usize) -> Cluster {
         Cluster::start_some(binary, size, size)
     }
 
-    /// Starts the first `started` of `request_size` members and waits until they serve.
+    /// Starts the first `started` of `size` members and waits until they serve.
     pub(crate) fn start_some(binary: Binary, size: usize, started: usize) -> Cluster {
         let mut cluster = Cluster::declare(binary, size);
         for n in 0..started {
@@ -123,7 +123,7 @@ impl Cluster {
         assert!(restored.status.success(), "{restored:?}");
     }
 
-    /// Allocates names, addresses and a directory for `request_size` members, without starting them.
+    /// Allocates names, addresses and a directory for `size` members, without starting them.
     fn declare(binary: Binary, size: usize) -> Cluster {
         static STARTED: AtomicU32 = AtomicU32::new(0);
         let number = STARTED.fetch_add(1, Ordering::Relaxed);

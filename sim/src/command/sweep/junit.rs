@@ -62,14 +62,13 @@ mod tests {
         expect_test::expect![[r#"
             <?xml version="1.0" encoding="UTF-8"?>
             <testsuites name="cargo sim sweep" tests="2" failures="0" errors="2" time="0.250">
-              <testsuite name="sweep" tests="1" failures="0" errors="1" time="0.000">
+              <testsuite name="sweep" tests="1" failures="0" errors="1" skipped="0">
                 <properties><property name="build" value="0.1.0 (unknown commit, unknown compiler)"/></properties>
                 <testcase classname="sweep" name="complete">
-                  <error type="incomplete" message="the sweep was stopped after 1 of 9 runs">the sweep was stopped after 1 of 9 runs
-            </error>
+                  <error type="incomplete" message="the sweep was stopped after 1 of 9 runs">the sweep was stopped after 1 of 9 runs</error>
                 </testcase>
               </testsuite>
-              <testsuite name="test/x" tests="1" failures="0" errors="1" time="0.250">
+              <testsuite name="test/x" tests="1" failures="0" errors="1" time="0.250" skipped="0">
                 <properties><property name="build" value="0.1.0 (unknown commit, unknown compiler)"/></properties>
                 <testcase classname="test/x" name="seed 7" time="0.250">
                   <error type="harness" message="a &lt; b &amp;&amp; &quot;c&quot; ]]&gt;\u001b[0m">a &lt; b &amp;&amp; &quot;c&quot; ]]&gt;\u001b[0m

@@ -30,7 +30,7 @@ pub(super) struct Futures {
 }
 
 impl Futures {
-    /// Creates a runner with `continuations` continuations per point in time. `max` is the time limit of the whole analysis.
+    /// Creates a runner with `futures` continuations per point in time. `max` is the time limit of the whole analysis.
     pub(super) fn new(
         bucket: Bucket,
         futures: u16,

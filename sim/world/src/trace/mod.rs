@@ -95,7 +95,7 @@ impl Trace {
         Trace::watched(keep, InspectOptions::default())
     }
 
-    /// Creates an empty trace with the listing and stop point given in `inspect`.
+    /// Creates an empty trace with the listing and stop point given in `look`.
     pub fn watched(keep: Keep, look: InspectOptions) -> Trace {
         let InspectOptions { list, stop, of: _, cut_ns } = look;
         let is_listed = list.is_some();

@@ -222,7 +222,9 @@ const UNREACHED: &[(&str, &str)] = &[
     ("the response type does not match the request type", "library only"),
     ("record the response that belongs to this request", "library only"),
     ("the operation returned before it was called", "library only"),
+    ("record both times with one monotonic clock", "library only"),
     ("the request's type", "library only"),
+    (", must be", "library only"),
     ("a response of another type", "library only"),
     // The command prints logs through `cli/src/log`, which has its own rows and messages.
     ("cas from", "library only"),
