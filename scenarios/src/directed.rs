@@ -197,7 +197,8 @@ mod tests {
 <!-- Generated from scenarios/src/directed/table.rs: UPDATE_EXPECT=1 cargo test -p mettle-scenarios -->
 
 A directed test is a short script that runs after the traffic. A scenario has none unless it
-[asks](../scenarios.md#directed-tests). They run in this order, and one whose needs are not met is skipped.
+[asks](../scenarios.md#directed-tests). They run in this order, except that `isolated_member` comes first if all
+members are running. One whose needs are not met is skipped.
 
 | name | what it does | drawn by | in | needs |
 |---|---|---|---|---|

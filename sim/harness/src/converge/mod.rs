@@ -143,16 +143,20 @@ impl Attempt<'_> {
     /// Starts every member, waits for progress, and runs the directed tests.
     async fn heal(&mut self, client: &mut Client) -> Result<(), String> {
         let tests = crate::planner::directed_tests(&self.run.plan);
-        // `BareQuorum` must run before all members are healed.
-        let (first, rest) =
-            tests.split_at(tests.partition_point(|it| *it == DirectedTest::BareQuorum));
-        self.directed(client, first).await?;
+        // These two must meet the cluster as the faults left it: with members down, and learners not yet promoted.
+        let all_run = self.run.cluster.running().len() == self.run.plan.members as usize;
+        let (mut first, rest): (Vec<_>, Vec<_>) = tests.into_iter().partition(|test| {
+            *test == DirectedTest::BareQuorum || *test == DirectedTest::IsolatedMember && all_run
+        });
+        // `BareQuorum` takes long enough for a learner to be promoted.
+        first.reverse();
+        self.directed(client, &first).await?;
         self.run.cluster.raise_all();
         self.recover(client, self.members()).await?;
         if self.run.plan.replaces_members() {
             self.all_vote(client).await?;
         }
-        self.directed(client, rest).await
+        self.directed(client, &rest).await
     }
 
     fn restart_deadline(&mut self) {
