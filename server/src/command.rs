@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::planted;
 
+mod auth;
 mod codec;
 mod downgrade;
 mod draft;
@@ -21,6 +22,7 @@ mod rejected;
 mod request;
 mod response;
 
+pub use auth::{AuthChange, AuthError, Login, PasswordHash, Permission};
 pub use codec::{CommandDecodeError, VERSION};
 pub use downgrade::Downgrade;
 pub use draft::Draft;
@@ -107,6 +109,10 @@ pub enum Body {
     Member(MemberChange),
     /// Raises or clears a member's CORRUPT alarm.
     Corruption(CorruptAlarm),
+    /// Changes users, roles, or whether authentication is enabled.
+    Auth(AuthChange),
+    /// Registers a simple token.
+    Login(Login),
 }
 
 impl Body {
@@ -132,7 +138,9 @@ impl Body {
             | Body::LeaseNote(_)
             | Body::Alarm(_)
             | Body::Member(_)
-            | Body::Corruption(_) => false,
+            | Body::Corruption(_)
+            | Body::Auth(_)
+            | Body::Login(_) => false,
         }
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Parser, ValueEnum};
 
+mod access;
 mod addresses;
 mod advertised_urls;
 mod bounds;
@@ -169,6 +170,14 @@ pub struct Flags {
     #[cfg(not(madsim))]
     #[command(flatten)]
     security: security::SecurityFlags,
+    #[command(flatten)]
+    access: access::AccessFlags,
+
+    /// Destinations of the log: stderr, stdout, or files to append to
+    #[arg(long, env = "ETCD_LOG_OUTPUTS", value_delimiter = ',', default_value = "stderr")]
+    #[arg(value_name = "OUTPUT,…")]
+    pub log_outputs: Vec<String>,
+
     /// Minimum severity of log messages
     #[arg(long, env = "ETCD_LOG_LEVEL", value_enum, ignore_case = true, default_value = "info")]
     pub log_level: LogLevel,

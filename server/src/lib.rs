@@ -11,6 +11,7 @@ macro_rules! etcd_version {
 pub mod adopt;
 pub mod api;
 pub mod apply;
+pub mod auth;
 pub mod bolt;
 pub mod command;
 pub mod config;

@@ -26,6 +26,24 @@ pub const CHANGES_BYTES_MAX: usize = 1 << 20;
 /// Maximum number of lease requests in flight to the leader. Further requests wait.
 pub const RELAYED_MAX: usize = 4096;
 
+/// Maximum encoded size of all users and roles, in bytes.
+pub const POLICY_BYTES_MAX: usize = 16 << 20;
+
+/// Maximum length of the name of a user or role, in bytes.
+pub const AUTH_NAME_BYTES_MAX: usize = 1024;
+
+/// Maximum number of registered simple tokens, and of signed tokens whose verification is cached.
+pub const TOKENS_MAX: usize = 16_384;
+
+/// Maximum length of a signed token, in bytes.
+pub const TOKEN_BYTES_MAX: usize = 8 << 10;
+
+/// Maximum number of passwords that wait to be hashed or verified. Further requests are rejected immediately.
+pub const PASSWORDS_QUEUED_MAX: usize = 256;
+
+/// Maximum number of `Lock` and `Campaign` calls in progress on a client listener.
+pub const CONTENDERS_MAX: usize = 65_536;
+
 /// Capacity of the lessor's request queue.
 pub const LEASES_ASKED_MAX: usize = 4096;
 

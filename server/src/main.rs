@@ -23,15 +23,14 @@ mod real {
     use std::sync::Arc;
     use std::time::Duration;
 
-    use mettle_server::adopt;
     use mettle_server::flags::{self, Flags, ParsedFlags, StartError};
     use mettle_server::node::Fatal;
     use mettle_server::platform::real::{self, Syncs};
     use mettle_server::process::panics::end_on_panic;
     use mettle_server::process::signals::Stop;
-    use mettle_server::process::{descriptors, file_size, log, memory, runtime};
+    use mettle_server::process::{descriptors, file_size, log, memory, runtime, systemd};
     use mettle_server::server::ReadyNotifier;
-    use mettle_server::{discovery, format1, server, snapshot_command, wal_dir};
+    use mettle_server::{adopt, discovery, format1, server, snapshot_command, wal_dir};
 
     /// With mimalloc a put uses a fifth less CPU than with glibc's allocator.
     #[global_allocator]
@@ -68,7 +67,10 @@ mod real {
             Ok(started) => started,
             Err(why) => return refuse(why),
         };
-        log::begin(&flags);
+        if let Err(why) = log::open(&flags) {
+            let _ = writeln!(std::io::stderr(), "mettled: {why}");
+            return ExitCode::from(EXIT_FAILED);
+        }
         end_on_panic();
         for warning in warnings {
             tracing::warn!("{warning}");
@@ -80,6 +82,7 @@ mod real {
     fn begin(flags: &Flags) -> Result<ExitCode, String> {
         // Validate the flags before anything is written to disk.
         flags.config().map_err(|error| error.to_string())?;
+        let access = flags.access().map_err(|error| error.to_string())?;
         let data_dir = flags.data_dir();
         if adopt::prepare(flags)? {
             return Ok(take_over(flags));
@@ -92,7 +95,7 @@ mod real {
         format1::convert(flags)?.inspect(|converted| tracing::warn!("{converted}"));
         let stop = Stop::listen().map_err(|error| format!("listen for signals: {error}"))?;
         let listening = ReadyNotifier {
-            tell: Arc::new(notify_systemd),
+            tell: Arc::new(systemd::notify_ready),
             patience: flags.wait_cluster_ready_timeout,
         };
         let Some(flags) = discovery::settle(flags, &stop, &listening)? else {
@@ -121,7 +124,8 @@ mod real {
         let version = env!("CARGO_PKG_VERSION");
         tracing::info!(version, name = config.name, data_dir = %data_dir.display(), "starting");
         // Run on a worker thread, where other tasks can wake the event loop without a thread switch.
-        let member = server::run_and_tell(config, platform, stop.clone().wait(), Some(listening));
+        let member =
+            server::run_with_access(config, access, platform, stop.clone().wait(), Some(listening));
         let ended =
             runtime.block_on(runtime.spawn(member)).expect("the panic hook aborts the process");
         // All data is already durable, but a cleanly closed state file opens faster next time.
@@ -195,7 +199,12 @@ mod real {
     fn re_exec() -> ExitCode {
         log::end();
         let error = match std::env::current_exe() {
-            Ok(program) => Command::new(program).args(std::env::args_os().skip(1)).exec(),
+            Ok(program) => {
+                // Linux appends this to the path once an upgrade has replaced the file.
+                let replaced = program.to_str().and_then(|path| path.strip_suffix(" (deleted)"));
+                let program = replaced.map_or(program.as_os_str(), std::ffi::OsStr::new);
+                Command::new(program).args(std::env::args_os().skip(1)).exec()
+            }
             Err(error) => error,
         };
         let _ = writeln!(std::io::stderr(), "mettled: cannot restart: {error}");
@@ -221,12 +230,5 @@ mod real {
             tracing::error!("{why}");
         }
         ExitCode::from(EXIT_FAILED)
-    }
-
-    /// Notifies systemd of readiness, which marks a `Type=notify` unit as started.
-    fn notify_systemd() {
-        if let Err(error) = sd_notify::notify(&[sd_notify::NotifyState::Ready]) {
-            tracing::warn!(%error, "failed to notify systemd of readiness");
-        }
     }
 }

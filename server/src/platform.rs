@@ -4,7 +4,7 @@ mod unreadable;
 
 pub use mettle_platform::{
     BoxFuture, Clock, Disk, Elapsed, Entropy, File, Listener, Net, Open, Platform, Sleep,
-    StateFile, Stream, Timer, blocking, briefly, reading, storing, timeout,
+    StateFile, Stream, Timer, TlsSession, blocking, briefly, reading, storing, timeout,
 };
 pub use unreadable::Unreadable;
 

@@ -8,6 +8,7 @@ pub mod memory;
 pub mod panics;
 pub mod runtime;
 pub mod signals;
+pub mod systemd;
 
 // Earlier names.
 #[doc(hidden)]

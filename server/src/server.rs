@@ -24,6 +24,7 @@ use std::time::Duration;
 use futures_util::future::maybe_done;
 use tokio::sync::mpsc;
 
+use crate::api::AccessConfig;
 use crate::command::MemberRecord;
 use crate::config::Config;
 use crate::consensus;
@@ -85,6 +86,20 @@ pub async fn run_and_tell(
     stop: impl Future<Output = ()>,
     listening: Option<ReadyNotifier>,
 ) -> Result<(), Fatal> {
+    run_with_access(config, AccessConfig::default(), platform, stop, listening).await
+}
+
+/// Like [`run_and_tell`], with settings for authentication and plain HTTP.
+///
+/// # Errors
+/// As [`run`].
+pub async fn run_with_access(
+    config: Config,
+    access: AccessConfig,
+    platform: Platform,
+    stop: impl Future<Output = ()>,
+    listening: Option<ReadyNotifier>,
+) -> Result<(), Fatal> {
     let (members, disk) = (config.initial_cluster.len(), platform.disk.clone());
     let clock = platform.clock.clone();
     // `maybe_done` lets the code below await this again, even if it has already completed.
@@ -92,7 +107,7 @@ pub async fn run_and_tell(
         stop.await;
         clock.now()
     }));
-    let Err(end) = run_until(config, platform, &mut stop, listening).await else {
+    let Err(end) = run_until(config, access, platform, &mut stop, listening).await else {
         tracing::info!("stopped");
         return Ok(());
     };
@@ -116,6 +131,7 @@ pub async fn run_and_tell(
 
 async fn run_until(
     config: Config,
+    access: AccessConfig,
     platform: Platform,
     stop: impl Future<Output = ()>,
     listening: Option<ReadyNotifier>,
@@ -133,7 +149,7 @@ async fn run_until(
     // A stop request interrupts startup, even while it waits for the disk or for peers.
     let (member, inbox) = tokio::select! {
         biased;
-        begun = begin(config, platform, tasks) => begun.map_err(End::Starting)?,
+        begun = begin(config, access, platform, tasks) => begun.map_err(End::Starting)?,
         Some(fatal) = lost.recv() => return Err(End::Starting(fatal)),
         () = &mut stop => return Ok(()),
     };
@@ -172,6 +188,7 @@ async fn run_until(
 /// Starts a member, up to the point where it serves clients. Safe to cancel, since nothing is acknowledged yet.
 async fn begin(
     mut config: Config,
+    access: AccessConfig,
     mut platform: Platform,
     tasks: Tasks,
 ) -> Result<(Running, mpsc::Receiver<Event>), Fatal> {
@@ -219,6 +236,7 @@ async fn begin(
     let witnesses = witnesses.map(|member| member.id).collect();
     let components = Components {
         config,
+        auth: access.auth,
         platform,
         ballast,
         identity,
@@ -234,7 +252,7 @@ async fn begin(
     let member = Running::start(components, storage);
     member.introduce(witnesses);
     member.watch_callers(port.callers().clone());
-    member.serve_clients(listeners.client, listeners.metrics);
+    member.serve_clients(listeners.client, listeners.metrics, access.http);
     Ok((member, inbox))
 }
 

@@ -39,7 +39,7 @@ etcd 3.4 to 3.6.
 restore creates a data directory from FILE. Run it once for each member of the new cluster, with that member's own
 --name and --data-dir, then start each member with the same flags. With --bump-revision, the store starts N revisions
 later and without history, so that clients that saw newer revisions than FILE holds notice the gap. N must exceed the
-number of revisions written since the snapshot.";
+number of revisions written since the snapshot. --drop-auth omits the users and roles, which disables authentication.";
 
 /// The notice printed after a successful restore.
 const SAME_IDS: &str = "\

@@ -3,11 +3,17 @@
 //! By default tonic allocates 8 KiB per direction for every call. Most messages need only a few hundred bytes, and the
 //! buffers grow on demand.
 
+use std::any::{Any, TypeId};
 use std::marker::PhantomData;
 
 use prost::Message;
-use tonic::codec::{BufferSettings, Codec};
+use prost::bytes::Buf as _;
+use tonic::Status;
+use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder};
 use tonic_prost::{ProstDecoder, ProstEncoder};
+
+use crate::etcdserverpb::TxnRequest;
+use crate::nested;
 
 /// Initial buffer size, in bytes.
 const BUFFER_BYTES: usize = 512;
@@ -26,13 +32,33 @@ impl<T: Message + 'static, U: Message + Default + 'static> Codec for SmallBuffer
     type Encode = T;
     type Decode = U;
     type Encoder = ProstEncoder<T>;
-    type Decoder = ProstDecoder<U>;
+    type Decoder = MessageDecoder<U>;
 
     fn encoder(&mut self) -> ProstEncoder<T> {
         ProstEncoder::new(BufferSettings::new(BUFFER_BYTES, YIELD_THRESHOLD_BYTES))
     }
 
-    fn decoder(&mut self) -> ProstDecoder<U> {
-        ProstDecoder::new(BufferSettings::new(BUFFER_BYTES, YIELD_THRESHOLD_BYTES))
+    fn decoder(&mut self) -> MessageDecoder<U> {
+        MessageDecoder(ProstDecoder::new(BufferSettings::new(BUFFER_BYTES, YIELD_THRESHOLD_BYTES)))
+    }
+}
+
+/// prost's decoder, except for transactions, which may be [nested] deeper than it allows.
+pub(crate) struct MessageDecoder<U>(ProstDecoder<U>);
+
+impl<U: Message + Default + 'static> Decoder for MessageDecoder<U> {
+    type Item = U;
+    type Error = Status;
+
+    fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<U>, Status> {
+        if TypeId::of::<U>() != TypeId::of::<TxnRequest>() {
+            return self.0.decode(buffer);
+        }
+        let mut txn = Some(nested::decode(buffer.copy_to_bytes(buffer.remaining()))?);
+        Ok((&mut txn as &mut dyn Any).downcast_mut::<Option<U>>().and_then(Option::take))
+    }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        self.0.buffer_settings()
     }
 }

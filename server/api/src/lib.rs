@@ -4,6 +4,11 @@
 //! [`bytes::Bytes`](prost::bytes::Bytes). Servers and clients are generated from `proto/` at build time.
 
 mod codec;
+mod nested;
+
+pub use nested::TXN_DEPTH_MAX;
+
+include!(concat!(env!("OUT_DIR"), "/call.rs"));
 
 /// All compiled `.proto` files, as an encoded `google.protobuf.FileDescriptorSet`.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
@@ -24,6 +29,18 @@ pub mod mvccpb {
 #[allow(missing_docs, clippy::pedantic, reason = "generated code")]
 pub mod authpb {
     tonic::include_proto!("authpb");
+}
+
+/// `v3lockpb`: the Lock service.
+#[allow(missing_docs, clippy::pedantic, reason = "generated code")]
+pub mod v3lockpb {
+    tonic::include_proto!("v3lockpb");
+}
+
+/// `v3electionpb`: the Election service.
+#[allow(missing_docs, clippy::pedantic, reason = "generated code")]
+pub mod v3electionpb {
+    tonic::include_proto!("v3electionpb");
 }
 
 /// `grpc.health.v1`: the standard gRPC health checking service.

@@ -10,6 +10,7 @@ mod member;
 mod peers;
 mod seeds;
 mod stored;
+mod tokens;
 
 pub use calls::calls;
 pub use changes::changes;
@@ -17,3 +18,4 @@ pub use gateway::gateway;
 pub use peers::peer;
 pub use seeds::seeds;
 pub use stored::{command, etcd_file, etcd_log, flags, log, snapshot};
+pub use tokens::token;

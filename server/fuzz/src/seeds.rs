@@ -47,6 +47,9 @@ pub fn seeds() {
     for (number, (path, sample)) in PATHS.iter().enumerate() {
         write("gateway", &path.replace('/', "-"), &[&[number as u8], sample.as_bytes()].concat());
     }
+    write("token", "simple", b"abcdefghijklmnop.12");
+    write("token", "jwt", b"eyJhbGciOiJIUzI1NiJ9.eyJ1c2VybmFtZSI6InUiLCJyZXZpc2lvbiI6MX0.AAAA");
+    write("token", "claims", br#"{"username":"u","revision":1,"exp":2,"nbf":1}"#);
     write("flags", "words", ARGS.as_bytes());
     write("flags", "yaml", YAML.as_bytes());
     for (number, name) in PEER_METHODS.iter().enumerate() {

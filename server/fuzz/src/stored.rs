@@ -148,7 +148,7 @@ pub fn etcd_file(bytes: &[u8]) {
         }
     }
     let length = file.len() as u64;
-    let Ok(reader) = Reader::open(file, length, SkippedChecks { hash: true, auth: true }) else { return };
+    let Ok(reader) = Reader::open(file, length, SkippedChecks { hash: true, auth: false }) else { return };
     let leases = reader.leases().iter().map(|(id, lease)| (*id, lease.clone()));
     let mut build = SnapshotBuilder::begin(OWNER.cluster_id, reader.standing(), leases);
     let mut import = begin_import();

@@ -15,6 +15,7 @@
 pub mod hook;
 #[cfg(not(madsim))]
 pub mod real;
+mod session;
 pub mod transport;
 
 use std::fmt;
@@ -28,6 +29,8 @@ use std::time::{Duration, Instant, SystemTime};
 use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::oneshot;
+
+pub use session::TlsSession;
 
 /// The boxed future type that the platform traits return.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -266,6 +269,11 @@ pub trait Net: Send + Sync + 'static {
 pub trait Listener: Send {
     /// Waits for the next connection.
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(Box<dyn Stream>, SocketAddr)>>;
+    /// Returns the session of the connection that was accepted last, if this listener offers TLS.
+    fn take_session(&mut self) -> Option<TlsSession> {
+        None
+    }
+
     /// Returns the bound address, including the actual port.
     fn local_addr(&self) -> io::Result<SocketAddr>;
 }

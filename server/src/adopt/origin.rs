@@ -88,5 +88,9 @@ fn body(request: Pending) -> Result<Body, String> {
         })?),
         Pending::LeaseGrant { id, ttl } => Body::LeaseGrant(LeaseGrant { id, ttl }),
         Pending::LeaseRevoke { id } => Body::LeaseRevoke(LeaseRevoke { id }),
+        Pending::Auth => {
+            let why = "has a change to users or roles at the end of its log (start it again, and put any key)";
+            return Err(why.to_owned());
+        }
     })
 }

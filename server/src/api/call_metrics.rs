@@ -15,16 +15,20 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use http::{HeaderMap, Request, Response};
 use http_body::{Frame, SizeHint};
+use http_body_util::BodyExt as _;
 use prost_reflect::MethodDescriptor;
 use tonic::Status;
 use tonic::body::Body;
 use tower_service::Service;
 
 use super::gateway::{descriptors, path};
+use super::message_count::MessageCounter;
 use super::metrics::Page;
+use super::protocol_error::ProtocolError;
 use crate::histogram::Histogram;
 use crate::platform::{BoxFuture, Clock};
 use crate::probe;
+use crate::transport::is_grpc;
 
 /// The names of the gRPC status codes, indexed by code.
 const CODES: [&str; 17] = [
@@ -50,7 +54,7 @@ const CANCELED: usize = 1;
 const UNKNOWN: usize = 2;
 
 /// The proto packages of the client-facing services.
-const PACKAGES: [&str; 2] = ["etcdserverpb", "grpc.health.v1"];
+const PACKAGES: [&str; 4] = ["etcdserverpb", "v3lockpb", "v3electionpb", "grpc.health.v1"];
 
 /// Returns the counted methods with their paths.
 fn methods() -> &'static [(String, MethodDescriptor)] {
@@ -87,6 +91,10 @@ struct Method {
     handled: [AtomicU64; CODES.len()],
     times: Histogram,
     sent_bytes: AtomicU64,
+    /// Whether the client sends a stream. Otherwise each call has one request.
+    is_client_streaming: bool,
+    streamed_requests: AtomicU64,
+    responses: AtomicU64,
 }
 
 impl Method {
@@ -107,8 +115,32 @@ impl Method {
             handled: Default::default(),
             times: Histogram::default(),
             sent_bytes: AtomicU64::new(0),
+            is_client_streaming: method.is_client_streaming(),
+            streamed_requests: AtomicU64::new(0),
+            responses: AtomicU64::new(0),
         }
     }
+
+    /// Counts the requests of a client stream as they are read.
+    fn count_requests(self: &Arc<Self>, body: Body) -> Body {
+        if !self.is_client_streaming {
+            return body;
+        }
+        let (method, mut messages) = (Arc::clone(self), MessageCounter::default());
+        Body::new(body.map_frame(move |frame| {
+            let begun = frame.data_ref().map_or(0, |bytes| messages.begun_in(bytes));
+            method.streamed_requests.fetch_add(begun, Ordering::Relaxed);
+            frame
+        }))
+    }
+}
+
+/// Returns grpc-go's error for a call that is not counted although its service is.
+fn unknown_method(request: &Request<Body>) -> Option<ProtocolError> {
+    let (service, method) = request.uri().path().strip_prefix('/')?.split_once('/')?;
+    let is_known = methods().iter().any(|(_, it)| it.parent_service().full_name() == service);
+    (is_known && is_grpc(request.headers()))
+        .then(|| ProtocolError::Method { method: method.to_owned(), service: service.to_owned() })
 }
 
 impl Calls {
@@ -135,10 +167,23 @@ impl Calls {
 
     /// Writes the call metrics to `page`.
     pub(super) fn write_metrics(&self, page: &mut Page) {
-        let name = "grpc_server_started_total";
-        page.family(name, "Number of gRPC calls started.", "counter");
-        for method in self.methods.values() {
-            page.sample(name, &method.labels, method.started.load(Ordering::Relaxed));
+        let mut by_method = |name, about, count: fn(&Method) -> &AtomicU64| {
+            page.family(name, about, "counter");
+            for method in self.methods.values() {
+                page.sample(name, &method.labels, count(method).load(Ordering::Relaxed));
+            }
+        };
+        by_method("grpc_server_started_total", "Number of gRPC calls started.", |it| &it.started);
+        by_method("grpc_server_msg_sent_total", "Number of responses sent.", |it| &it.responses);
+        by_method("grpc_server_msg_received_total", "Number of requests received.", |it| {
+            if it.is_client_streaming { &it.streamed_requests } else { &it.started }
+        });
+        let name = "etcd_server_client_requests_total";
+        page.family(name, "Number of gRPC calls started, by type.", "counter");
+        for (kind, is_unary) in [("unary", true), ("stream", false)] {
+            let methods = self.methods.values().filter(|method| method.is_unary == is_unary);
+            let started: u64 = methods.map(|method| method.started.load(Ordering::Relaxed)).sum();
+            page.sample(name, &format!("client_api_version=\"unknown\",type=\"{kind}\""), started);
         }
         let name = "grpc_server_handled_total";
         page.family(name, "Number of gRPC calls completed, by status code.", "counter");
@@ -233,15 +278,21 @@ where
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let call = self.calls.begin(request.uri().path(), &self.clock);
-        let work = self.inner.call(request);
-        let Some(mut call) = call else { return Box::pin(work) };
+        let Some(mut call) = self.calls.begin(request.uri().path(), &self.clock) else {
+            return match unknown_method(&request) {
+                Some(error) => Box::pin(std::future::ready(Ok(Status::from(error).into_http()))),
+                None => Box::pin(self.inner.call(request)),
+            };
+        };
+        let work = self.inner.call(request.map(|body| call.method.count_requests(body)));
         Box::pin(async move {
             let response = work.await?;
             if call.look(response.headers()) {
                 return Ok(response);
             }
-            Ok(response.map(|body| Body::new(CountedBody { body, call })))
+            Ok(response.map(|body| {
+                Body::new(CountedBody { body, call, messages: MessageCounter::default() })
+            }))
         })
     }
 }
@@ -250,6 +301,7 @@ where
 struct CountedBody {
     body: Body,
     call: Call,
+    messages: MessageCounter,
 }
 
 impl http_body::Body for CountedBody {
@@ -264,6 +316,8 @@ impl http_body::Body for CountedBody {
         if let Some(Ok(frame)) = &frame {
             if let Some(bytes) = frame.data_ref() {
                 self.call.method.sent_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+                let begun = self.messages.begun_in(bytes);
+                self.call.method.responses.fetch_add(begun, Ordering::Relaxed);
             } else if let Some(trailers) = frame.trailers_ref() {
                 self.call.look(trailers);
             }

@@ -3,11 +3,13 @@
 use std::net::SocketAddr;
 use std::time::SystemTime;
 
+use mettle_api::Call;
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::cluster_server;
 use tonic::{Request, Response, Status};
 
 use super::Refusal;
+use super::access::{Permit, authorize, open};
 use super::response::header;
 use crate::command::{MemberChangeKind, MemberRecord};
 use crate::config::{Config, peer_addr};
@@ -39,7 +41,15 @@ impl Cluster {
         members.collect()
     }
 
-    async fn change(&self, kind: MemberChangeKind) -> Result<(), Refusal> {
+    async fn change(
+        &self,
+        permit: Permit<'_>,
+        call: Call<'_>,
+        kind: MemberChangeKind,
+    ) -> Result<(), Refusal> {
+        // This comes first, so that a cluster without a quorum reports `unhealthy cluster` instead of a timeout.
+        self.node.check_member_change(kind.clone())?;
+        permit.confirm_current(call).await?;
         Ok(self.node.change_members(kind).await??)
     }
 }
@@ -56,7 +66,9 @@ impl cluster_server::Cluster for Cluster {
         &self,
         request: Request<pb::MemberListRequest>,
     ) -> Result<Response<pb::MemberListResponse>, Status> {
-        if request.into_inner().linearizable {
+        let (credentials, request) = open(request);
+        authorize(&self.node, &credentials, Call::MemberList(&request)).await?;
+        if request.linearizable {
             self.node.read_index().await.map_err(Refusal::from)?;
         }
         Ok(Response::new(pb::MemberListResponse {
@@ -69,7 +81,10 @@ impl cluster_server::Cluster for Cluster {
         &self,
         request: Request<pb::MemberAddRequest>,
     ) -> Result<Response<pb::MemberAddResponse>, Status> {
-        let pb::MemberAddRequest { mut peer_urls, is_learner } = request.into_inner();
+        let (credentials, request) = open(request);
+        let call = Call::MemberAdd(&request);
+        let permit = authorize(&self.node, &credentials, call).await?;
+        let pb::MemberAddRequest { mut peer_urls, is_learner } = request.clone();
         // etcd sorts the URLs in `MemberAdd`, but not in `MemberUpdate`.
         peer_urls.sort();
         let peer_addr = first_addr(&peer_urls)?;
@@ -77,7 +92,7 @@ impl cluster_server::Cluster for Cluster {
         let id = Config::new_member_id(&peer_urls, now.unwrap_or_default().as_secs());
         let name = String::new();
         let added = MemberRecord { id, name, peer_urls, peer_addr, is_learner };
-        self.change(MemberChangeKind::Add(added)).await?;
+        self.change(permit, call, MemberChangeKind::Add(added)).await?;
         let members = self.members();
         let member = members.iter().find(|member| member.id == id).cloned();
         Ok(Response::new(pb::MemberAddResponse { header: Some(self.header()), member, members }))
@@ -87,8 +102,11 @@ impl cluster_server::Cluster for Cluster {
         &self,
         request: Request<pb::MemberRemoveRequest>,
     ) -> Result<Response<pb::MemberRemoveResponse>, Status> {
-        let removed = request.into_inner().id;
-        self.change(MemberChangeKind::Remove(removed)).await?;
+        let (credentials, request) = open(request);
+        let call = Call::MemberRemove(&request);
+        let permit = authorize(&self.node, &credentials, call).await?;
+        let removed = request.id;
+        self.change(permit, call, MemberChangeKind::Remove(removed)).await?;
         let (header, mut members) = (Some(self.header()), self.members());
         // If this member removed itself, it may not have applied the removal.
         members.retain(|member| member.id != removed);
@@ -99,14 +117,17 @@ impl cluster_server::Cluster for Cluster {
         &self,
         request: Request<pb::MemberUpdateRequest>,
     ) -> Result<Response<pb::MemberUpdateResponse>, Status> {
-        let pb::MemberUpdateRequest { id, peer_urls } = request.into_inner();
+        let (credentials, request) = open(request);
+        let call = Call::MemberUpdate(&request);
+        let permit = authorize(&self.node, &credentials, call).await?;
+        let pb::MemberUpdateRequest { id, peer_urls } = request.clone();
         // etcd looks up the member first, so "member not found" takes precedence over invalid URLs.
         let wrong = |refusal| {
             let is_known = self.node.members().iter().any(|member| member.id == id);
             if is_known { refusal } else { Refusal::MemberNotFound }
         };
         let peer_addr = first_addr(&peer_urls).map_err(wrong)?;
-        self.change(MemberChangeKind::Update { id, peer_urls, peer_addr }).await?;
+        self.change(permit, call, MemberChangeKind::Update { id, peer_urls, peer_addr }).await?;
         let (header, members) = (Some(self.header()), self.members());
         Ok(Response::new(pb::MemberUpdateResponse { header, members }))
     }
@@ -115,7 +136,10 @@ impl cluster_server::Cluster for Cluster {
         &self,
         request: Request<pb::MemberPromoteRequest>,
     ) -> Result<Response<pb::MemberPromoteResponse>, Status> {
-        self.change(MemberChangeKind::Promote(request.into_inner().id)).await?;
+        let (credentials, request) = open(request);
+        let call = Call::MemberPromote(&request);
+        let permit = authorize(&self.node, &credentials, call).await?;
+        self.change(permit, call, MemberChangeKind::Promote(request.id)).await?;
         let (header, members) = (Some(self.header()), self.members());
         Ok(Response::new(pb::MemberPromoteResponse { header, members }))
     }

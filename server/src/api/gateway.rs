@@ -36,36 +36,58 @@ use requests::Requests;
 use responses::answer;
 
 /// Each path below `/v3`, with the gRPC service and method that it maps to.
-const PATHS: [(&str, &str, &str); 29] = [
-    ("kv/range", "KV", "Range"),
-    ("kv/put", "KV", "Put"),
-    ("kv/deleterange", "KV", "DeleteRange"),
-    ("kv/txn", "KV", "Txn"),
-    ("kv/compaction", "KV", "Compact"),
-    ("watch", "Watch", "Watch"),
-    ("lease/grant", "Lease", "LeaseGrant"),
-    ("lease/revoke", "Lease", "LeaseRevoke"),
-    ("kv/lease/revoke", "Lease", "LeaseRevoke"),
-    ("lease/keepalive", "Lease", "LeaseKeepAlive"),
-    ("lease/timetolive", "Lease", "LeaseTimeToLive"),
-    ("kv/lease/timetolive", "Lease", "LeaseTimeToLive"),
-    ("lease/leases", "Lease", "LeaseLeases"),
-    ("kv/lease/leases", "Lease", "LeaseLeases"),
-    ("auth/status", "Auth", "AuthStatus"),
-    ("auth/authenticate", "Auth", "Authenticate"),
-    ("cluster/member/add", "Cluster", "MemberAdd"),
-    ("cluster/member/remove", "Cluster", "MemberRemove"),
-    ("cluster/member/update", "Cluster", "MemberUpdate"),
-    ("cluster/member/list", "Cluster", "MemberList"),
-    ("cluster/member/promote", "Cluster", "MemberPromote"),
-    ("maintenance/alarm", "Maintenance", "Alarm"),
-    ("maintenance/status", "Maintenance", "Status"),
-    ("maintenance/defragment", "Maintenance", "Defragment"),
-    ("maintenance/downgrade", "Maintenance", "Downgrade"),
-    ("maintenance/hash", "Maintenance", "Hash"),
-    ("maintenance/hashkv", "Maintenance", "HashKV"),
-    ("maintenance/snapshot", "Maintenance", "Snapshot"),
-    ("maintenance/transfer-leadership", "Maintenance", "MoveLeader"),
+const PATHS: [(&str, &str, &str); 51] = [
+    ("kv/range", "etcdserverpb.KV", "Range"),
+    ("kv/put", "etcdserverpb.KV", "Put"),
+    ("kv/deleterange", "etcdserverpb.KV", "DeleteRange"),
+    ("kv/txn", "etcdserverpb.KV", "Txn"),
+    ("kv/compaction", "etcdserverpb.KV", "Compact"),
+    ("watch", "etcdserverpb.Watch", "Watch"),
+    ("lease/grant", "etcdserverpb.Lease", "LeaseGrant"),
+    ("lease/revoke", "etcdserverpb.Lease", "LeaseRevoke"),
+    ("kv/lease/revoke", "etcdserverpb.Lease", "LeaseRevoke"),
+    ("lease/keepalive", "etcdserverpb.Lease", "LeaseKeepAlive"),
+    ("lease/timetolive", "etcdserverpb.Lease", "LeaseTimeToLive"),
+    ("kv/lease/timetolive", "etcdserverpb.Lease", "LeaseTimeToLive"),
+    ("lease/leases", "etcdserverpb.Lease", "LeaseLeases"),
+    ("kv/lease/leases", "etcdserverpb.Lease", "LeaseLeases"),
+    ("auth/status", "etcdserverpb.Auth", "AuthStatus"),
+    ("auth/authenticate", "etcdserverpb.Auth", "Authenticate"),
+    ("auth/enable", "etcdserverpb.Auth", "AuthEnable"),
+    ("auth/disable", "etcdserverpb.Auth", "AuthDisable"),
+    ("auth/user/add", "etcdserverpb.Auth", "UserAdd"),
+    ("auth/user/get", "etcdserverpb.Auth", "UserGet"),
+    ("auth/user/list", "etcdserverpb.Auth", "UserList"),
+    ("auth/user/delete", "etcdserverpb.Auth", "UserDelete"),
+    ("auth/user/changepw", "etcdserverpb.Auth", "UserChangePassword"),
+    ("auth/user/grant", "etcdserverpb.Auth", "UserGrantRole"),
+    ("auth/user/revoke", "etcdserverpb.Auth", "UserRevokeRole"),
+    ("auth/role/add", "etcdserverpb.Auth", "RoleAdd"),
+    ("auth/role/get", "etcdserverpb.Auth", "RoleGet"),
+    ("auth/role/list", "etcdserverpb.Auth", "RoleList"),
+    ("auth/role/delete", "etcdserverpb.Auth", "RoleDelete"),
+    ("auth/role/grant", "etcdserverpb.Auth", "RoleGrantPermission"),
+    ("auth/role/revoke", "etcdserverpb.Auth", "RoleRevokePermission"),
+    ("lock/lock", "v3lockpb.Lock", "Lock"),
+    ("lock/unlock", "v3lockpb.Lock", "Unlock"),
+    ("election/campaign", "v3electionpb.Election", "Campaign"),
+    ("election/proclaim", "v3electionpb.Election", "Proclaim"),
+    ("election/leader", "v3electionpb.Election", "Leader"),
+    ("election/observe", "v3electionpb.Election", "Observe"),
+    ("election/resign", "v3electionpb.Election", "Resign"),
+    ("cluster/member/add", "etcdserverpb.Cluster", "MemberAdd"),
+    ("cluster/member/remove", "etcdserverpb.Cluster", "MemberRemove"),
+    ("cluster/member/update", "etcdserverpb.Cluster", "MemberUpdate"),
+    ("cluster/member/list", "etcdserverpb.Cluster", "MemberList"),
+    ("cluster/member/promote", "etcdserverpb.Cluster", "MemberPromote"),
+    ("maintenance/alarm", "etcdserverpb.Maintenance", "Alarm"),
+    ("maintenance/status", "etcdserverpb.Maintenance", "Status"),
+    ("maintenance/defragment", "etcdserverpb.Maintenance", "Defragment"),
+    ("maintenance/downgrade", "etcdserverpb.Maintenance", "Downgrade"),
+    ("maintenance/hash", "etcdserverpb.Maintenance", "Hash"),
+    ("maintenance/hashkv", "etcdserverpb.Maintenance", "HashKV"),
+    ("maintenance/snapshot", "etcdserverpb.Maintenance", "Snapshot"),
+    ("maintenance/transfer-leadership", "etcdserverpb.Maintenance", "MoveLeader"),
 ];
 
 /// Maximum number of bytes drained from the body of a rejected request.
@@ -83,6 +105,8 @@ const CROSS_ORIGIN: [(&str, &str); 3] = [
 pub(super) struct GatewayLimits {
     /// Maximum request size in bytes.
     pub(super) bytes: usize,
+    /// Maximum size of the request as a protobuf message, in bytes.
+    pub(super) message_bytes: usize,
     /// Maximum number of JSON values in a request.
     pub(super) values: usize,
     /// Maximum concurrent requests; the rest wait. In etcd, all gateway requests are streams of one connection.
@@ -138,7 +162,7 @@ impl Call {
     fn of(service: &str, method: &str) -> Call {
         static FOR_RESPONSES: OnceLock<DescriptorPool> = OnceLock::new();
         let find = |pool: &DescriptorPool| {
-            let service = pool.get_service_by_name(&format!("etcdserverpb.{service}"));
+            let service = pool.get_service_by_name(service);
             let mut methods = service.iter().flat_map(prost_reflect::ServiceDescriptor::methods);
             methods.find(|found| found.name() == method).expect("the method exists in the protos")
         };
@@ -183,7 +207,7 @@ async fn called(
         let mut call = Request::new(Body::new(requests));
         *call.method_mut() = Method::POST;
         *call.uri_mut() = method.path().parse().expect("a gRPC method path is a valid URI");
-        *call.headers_mut() = head.headers;
+        *call.headers_mut() = metadata(head.headers);
         let kind = "application/grpc".parse().expect("a valid header value");
         call.headers_mut().insert(CONTENT_TYPE, kind);
         let Ok(answered) = services.call(call).await;
@@ -193,6 +217,26 @@ async fn called(
     };
     cross_origin(response.headers_mut());
     response
+}
+
+/// Converts HTTP headers to gRPC metadata: `Grpc-Metadata-NAME` becomes `NAME`.
+fn metadata(mut headers: HeaderMap) -> HeaderMap {
+    let renamed = headers.iter().filter_map(|(name, value)| {
+        let name: HeaderName = name.as_str().strip_prefix("grpc-metadata-")?.parse().ok()?;
+        Some((name, value.clone()))
+    });
+    for (name, value) in renamed.collect::<Vec<_>>() {
+        // This fails only if the map has reached its size limit.
+        let _ = headers.try_insert(name, value);
+    }
+    headers
+}
+
+/// Removes the headers that [`cross_origin`] adds.
+pub(super) fn remove_cross_origin(headers: &mut HeaderMap) {
+    for (name, _) in CROSS_ORIGIN {
+        headers.remove(name);
+    }
 }
 
 /// Adds the CORS headers that let pages from other origins read the response.

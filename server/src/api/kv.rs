@@ -3,20 +3,19 @@
 mod reads;
 
 use http::Extensions;
-use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::kv_server;
+use mettle_api::{Call, etcdserverpb as pb};
 use prost::Message;
 use prost::encoding::encoded_len_varint;
 use tonic::{Request, Response, Status};
 
+use super::access::{authorize, open};
 use super::convert::IntoProto;
 use super::range_stream::{self, Pieces};
 use super::response::header;
 use super::response_budget::STREAM_CHUNK_TIMEOUT;
 use super::{Refusal, validate};
-use crate::command::{
-    CompactRequest, DeleteRangeRequest, Proposable, PutRequest, RangeRequest, TxnRequest,
-};
+use crate::command::{CompactRequest, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest};
 use crate::node::Handle;
 use crate::planted;
 
@@ -40,10 +39,6 @@ impl Kv {
         Ok(())
     }
 
-    async fn propose<R: Proposable>(&self, request: R) -> Result<R::Answer, Refusal> {
-        Ok(self.node.propose(request).await??)
-    }
-
     fn answer<A: IntoProto>(&self, revision: i64, answer: A) -> Response<A::Wire> {
         Response::new(answer.under(header(&self.node, revision)))
     }
@@ -63,28 +58,37 @@ fn proposed_len(request: &impl Message, member_id: u64) -> usize {
     header + 1 + encoded_len_varint(len as u64) + len
 }
 
+/// Like [`TxnRequest::is_read_only`], for the protobuf message.
+fn is_read_only(request: &pb::TxnRequest) -> bool {
+    let mut ops = request.success.iter().chain(&request.failure);
+    ops.all(|op| matches!(op.request, Some(pb::request_op::Request::RequestRange(_))))
+}
+
 #[tonic::async_trait]
 impl kv_server::Kv for Kv {
     async fn range(
         &self,
         request: Request<pb::RangeRequest>,
     ) -> Result<Response<pb::RangeResponse>, Status> {
-        let request = request.into_inner();
-        validate::range(&request)?;
+        let (credentials, wire) = open(request);
+        validate::range(&wire)?;
         if planted!("reads_rejected_at_random")
             && self.node.platform().entropy.next_u64().is_multiple_of(100)
         {
             return Err(Refusal::TooManyRequests.into());
         }
-        let _share = self.admit_read(request.encoded_len())?;
-        let request = RangeRequest::try_from(request)?;
+        let _share = self.admit_read(wire.encoded_len())?;
+        let request = RangeRequest::try_from(wire.clone())?;
+        let permit = authorize(&self.node, &credentials, Call::Range(&wire)).await?;
         let is_linearizable = !request.serializable;
         let is_linearizable =
             if planted!("serializable_read_needs_leader") { true } else { is_linearizable };
         if is_linearizable {
             self.node.read_index().await.map_err(Refusal::from)?;
         }
-        let (found, extensions) = self.read_range(request).await?;
+        let read = self.read_range(request).await;
+        permit.confirm(Call::Range(&wire)).await?;
+        let (found, extensions) = read?;
         let mut response = self.answer(found.revision, found);
         *response.extensions_mut() = extensions;
         Ok(response)
@@ -96,15 +100,18 @@ impl kv_server::Kv for Kv {
         &self,
         request: Request<pb::RangeRequest>,
     ) -> Result<Response<Pieces>, Status> {
-        let request = request.into_inner();
-        validate::range(&request)?;
-        let _share = self.admit_read(request.encoded_len())?;
-        let request = RangeRequest::try_from(request)?;
+        let (credentials, wire) = open(request);
+        validate::range(&wire)?;
+        let _share = self.admit_read(wire.encoded_len())?;
+        let request = RangeRequest::try_from(wire.clone())?;
         range_stream::check(&request)?;
+        let permit = authorize(&self.node, &credentials, Call::RangeStream(&wire)).await?;
         if !request.serializable {
             self.node.read_index().await.map_err(Refusal::from)?;
         }
+        // This fixes the revision, so the stream has nothing that was written after the check below.
         let mut pieces = Response::new(range_stream::pieces(self.node.clone(), request));
+        permit.confirm(Call::RangeStream(&wire)).await?;
         pieces.extensions_mut().insert(STREAM_CHUNK_TIMEOUT);
         Ok(pieces)
     }
@@ -113,10 +120,11 @@ impl kv_server::Kv for Kv {
         &self,
         request: Request<pb::PutRequest>,
     ) -> Result<Response<pb::PutResponse>, Status> {
-        let request = request.into_inner();
+        let (credentials, request) = open(request);
         validate::put(&request)?;
         self.bounded(&request)?;
-        let put = self.propose(PutRequest::from(request)).await?;
+        let permit = authorize(&self.node, &credentials, Call::Put(&request)).await?;
+        let put = permit.propose(PutRequest::from(request)).await?;
         Ok(self.answer(put.revision, put))
     }
 
@@ -124,10 +132,11 @@ impl kv_server::Kv for Kv {
         &self,
         request: Request<pb::DeleteRangeRequest>,
     ) -> Result<Response<pb::DeleteRangeResponse>, Status> {
-        let request = request.into_inner();
+        let (credentials, request) = open(request);
         validate::delete_range(&request)?;
         self.bounded(&request)?;
-        let deleted = self.propose(DeleteRangeRequest::from(request)).await?;
+        let permit = authorize(&self.node, &credentials, Call::DeleteRange(&request)).await?;
+        let deleted = permit.propose(DeleteRangeRequest::from(request)).await?;
         Ok(self.answer(deleted.revision, deleted))
     }
 
@@ -135,15 +144,17 @@ impl kv_server::Kv for Kv {
         &self,
         request: Request<pb::TxnRequest>,
     ) -> Result<Response<pb::TxnResponse>, Status> {
-        let request = request.into_inner();
+        let (credentials, request) = open(request);
         validate::txn(&request, self.node.config().max_txn_ops)?;
-        self.bounded(&request)?;
-        let (bytes, request) = (request.encoded_len(), TxnRequest::try_from(request)?);
-        let (done, extensions) = if request.is_read_only() {
-            let _share = self.admit_read(bytes)?;
-            self.read_txn(request).await?
+        let permit = authorize(&self.node, &credentials, Call::Txn(&request)).await?;
+        let (done, extensions) = if is_read_only(&request) {
+            let _share = self.admit_read(request.encoded_len())?;
+            let read = self.read_txn(TxnRequest::try_from(request.clone())?).await;
+            permit.confirm(Call::Txn(&request)).await?;
+            read?
         } else {
-            (self.propose(request).await?, Extensions::new())
+            self.bounded(&request)?;
+            (permit.propose(TxnRequest::try_from(request)?).await?, Extensions::new())
         };
         let mut response = self.answer(done.revision, done);
         *response.extensions_mut() = extensions;
@@ -154,9 +165,10 @@ impl kv_server::Kv for Kv {
         &self,
         request: Request<pb::CompactionRequest>,
     ) -> Result<Response<pb::CompactionResponse>, Status> {
-        let request = CompactRequest::from(request.into_inner());
+        let (credentials, request) = open(request);
+        let permit = authorize(&self.node, &credentials, Call::Compact(&request)).await?;
         let is_physical = request.physical;
-        let revision = self.propose(request).await?;
+        let revision = permit.propose(CompactRequest::from(request)).await?;
         if is_physical {
             self.node.remove_compacted().await.map_err(Refusal::from)?;
         }

@@ -10,14 +10,15 @@ use bytes::Bytes;
 use futures_util::future::FutureExt as _;
 use futures_util::stream::{self, StreamExt as _};
 use keep_alive::KeepAliveBatcher;
-use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::lease_server;
+use mettle_api::{Call, etcdserverpb as pb};
 use tokio_stream::Stream;
 use tonic::{Request, Response, Status, Streaming};
 
+use super::access::{Credentials, Permit, authorize, open};
 use super::response::{header, read};
 use super::{Refusal, require_leader};
-use crate::command::{LeaseGrant, LeaseRevoke, Rejected};
+use crate::command::{LeaseGrant, LeaseRevoke};
 use crate::node::Handle;
 use crate::planted;
 use crate::platform::BoxFuture;
@@ -39,28 +40,6 @@ impl Lease {
         Lease { node, piles: KeepAliveBatcher::new() }
     }
 
-    /// Returns the minimum TTL: 1.5 election timeouts, rounded up to seconds, so that a lease survives an election.
-    ///
-    /// # Source
-    /// etcd `server.go`, `minTTL`.
-    fn ttl_min(&self) -> i64 {
-        let election = self.node.config().election_timeout;
-        (election * 3 / 2).as_millis().div_ceil(1000) as i64
-    }
-
-    /// Grants a lease. If `id` is 0, picks a random one.
-    async fn grant(&self, id: i64, ttl: i64) -> Result<(LeaseGrant, i64), Refusal> {
-        loop {
-            let entropy = &self.node.platform().entropy;
-            let picked = if id == 0 { (entropy.next_u64() >> 1).max(1) as i64 } else { id };
-            let lease = LeaseGrant { id: picked, ttl: ttl.max(self.ttl_min()) };
-            match self.node.propose(lease).await? {
-                Err(Rejected::LeaseExists) if id == 0 => {}
-                granted => return Ok((lease, granted?.revision)),
-            }
-        }
-    }
-
     /// Waits for a read index, so that the local store has the current keys of every lease.
     async fn sync_leases(&self) -> Result<(), Refusal> {
         if planted!("lease_keys_read_locally") {
@@ -71,12 +50,35 @@ impl Lease {
     }
 }
 
+/// Grants a lease, and returns it with the store's revision. If `id` is 0, picks a random one.
+pub(super) async fn grant(
+    node: &Handle,
+    permit: &Permit<'_>,
+    id: i64,
+    ttl: i64,
+) -> Result<(LeaseGrant, i64), Refusal> {
+    // At least 1.5 election timeouts, so that a lease survives an election (etcd `server.go`, `minTTL`).
+    let ttl = ttl.max((node.config().election_timeout * 3 / 2).as_millis().div_ceil(1000) as i64);
+    loop {
+        let entropy = &node.platform().entropy;
+        let picked = if id == 0 { (entropy.next_u64() >> 1).max(1) as i64 } else { id };
+        let lease = LeaseGrant { id: picked, ttl };
+        match permit.propose(lease).await {
+            Err(Refusal::LeaseExists) if id == 0 => {}
+            granted => return Ok((lease, granted?.revision)),
+        }
+    }
+}
+
 /// Handles one keep-alive request. The response has TTL 0 if the lease does not exist.
 async fn renewal(
     node: Handle,
+    credentials: Credentials,
     asked: Result<pb::LeaseKeepAliveRequest, Status>,
 ) -> Result<pb::LeaseKeepAliveResponse, Status> {
-    let id = asked?.id;
+    let request = asked?;
+    authorize(&node, &credentials, Call::LeaseKeepAlive(&request)).await?;
+    let id = request.id;
     // Read first, as in etcd: after the renewal the store may already contain the revocation.
     let revision = node.store().revision();
     let time = node.lease_time(id, true).await.map_err(Refusal::from)?;
@@ -91,11 +93,13 @@ impl lease_server::Lease for Lease {
         &self,
         request: Request<pb::LeaseGrantRequest>,
     ) -> Result<Response<pb::LeaseGrantResponse>, Status> {
-        let pb::LeaseGrantRequest { ttl, id } = request.into_inner();
+        let (credentials, request) = open(request);
+        let permit = authorize(&self.node, &credentials, Call::LeaseGrant(&request)).await?;
+        let pb::LeaseGrantRequest { ttl, id } = request;
         if ttl > TTL_MAX {
             return Err(Refusal::LeaseTooLong.into());
         }
-        let (LeaseGrant { id, ttl }, revision) = self.grant(id, ttl).await?;
+        let (LeaseGrant { id, ttl }, revision) = grant(&self.node, &permit, id, ttl).await?;
         let header = Some(header(&self.node, revision));
         Ok(Response::new(pb::LeaseGrantResponse { header, id, ttl, error: String::new() }))
     }
@@ -104,9 +108,10 @@ impl lease_server::Lease for Lease {
         &self,
         request: Request<pb::LeaseRevokeRequest>,
     ) -> Result<Response<pb::LeaseRevokeResponse>, Status> {
-        let id = request.into_inner().id;
-        let revoked = self.node.propose(LeaseRevoke { id }).await.map_err(Refusal::from)?;
-        let header = Some(header(&self.node, revoked.map_err(Refusal::from)?));
+        let (credentials, request) = open(request);
+        let permit = authorize(&self.node, &credentials, Call::LeaseRevoke(&request)).await?;
+        let header =
+            Some(header(&self.node, permit.propose(LeaseRevoke { id: request.id }).await?));
         Ok(Response::new(pb::LeaseRevokeResponse { header }))
     }
 
@@ -125,8 +130,9 @@ impl lease_server::Lease for Lease {
             } else {
                 Box::pin(pending())
             };
-        let answer = move |asked| renewal(node.clone(), asked);
-        let mut answers = self.piles.clone().answers(request.into_inner(), answer).boxed();
+        let (credentials, requests) = open(request);
+        let answer = move |asked| renewal(node.clone(), credentials.clone(), asked);
+        let mut answers = self.piles.clone().answers(requests, answer).boxed();
         let answers = stream::poll_fn(move |cx| match leader_lost.poll_unpin(cx) {
             Poll::Ready(()) => Poll::Ready(Some(Err(Refusal::NoLeader.into()))),
             Poll::Pending => answers.poll_next_unpin(cx),
@@ -138,7 +144,9 @@ impl lease_server::Lease for Lease {
         &self,
         request: Request<pb::LeaseTimeToLiveRequest>,
     ) -> Result<Response<pb::LeaseTimeToLiveResponse>, Status> {
-        let pb::LeaseTimeToLiveRequest { id, keys } = request.into_inner();
+        let (credentials, request) = open(request);
+        let permit = authorize(&self.node, &credentials, Call::LeaseTimeToLive(&request)).await?;
+        let pb::LeaseTimeToLiveRequest { id, keys } = request;
         let time = self.node.lease_time(id, false).await.map_err(Refusal::from)?;
         // The TTL comes from the leader, and the keys from the local store.
         self.sync_leases().await?;
@@ -156,6 +164,10 @@ impl lease_server::Lease for Lease {
         } else {
             vec![]
         };
+        let permit = permit.confirm(Call::LeaseTimeToLive(&request)).await?;
+        let checked = &keys[..];
+        let checked = if planted!("lease_keys_need_no_read") { &[] } else { checked };
+        permit.access().read_all(checked).map_err(Refusal::from)?;
         let ttl = time.left.as_secs() as i64;
         let granted_ttl = time.granted;
         Ok(Response::new(pb::LeaseTimeToLiveResponse { header, id, ttl, granted_ttl, keys }))
@@ -163,8 +175,10 @@ impl lease_server::Lease for Lease {
 
     async fn lease_leases(
         &self,
-        _: Request<pb::LeaseLeasesRequest>,
+        request: Request<pb::LeaseLeasesRequest>,
     ) -> Result<Response<pb::LeaseLeasesResponse>, Status> {
+        let (credentials, request) = open(request);
+        authorize(&self.node, &credentials, Call::LeaseLeases(&request)).await?;
         // Served from the local store without a read index, as in etcd.
         let store = self.node.store();
         let leases = store.leases().into_keys().map(|id| pb::LeaseStatus { id }).collect();

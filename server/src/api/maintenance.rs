@@ -4,12 +4,13 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use futures_util::{Stream, stream};
-use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::alarm_request::AlarmAction;
 use mettle_api::etcdserverpb::maintenance_server;
+use mettle_api::{Call, etcdserverpb as pb};
 use tonic::{Request, Response, Status};
 
 use super::Refusal;
+use super::access::{authorize, open};
 use super::response::{header, header_in, read, read_on};
 use super::versions::{self, Versions};
 use crate::command::{Alarm, CorruptAlarm};
@@ -46,8 +47,10 @@ impl maintenance_server::Maintenance for Maintenance {
     /// etcd 3.6 `v3rpc/maintenance.go`, `Status`: `downgrade_info` is set even when no downgrade is enabled.
     async fn status(
         &self,
-        _: Request<pb::StatusRequest>,
+        request: Request<pb::StatusRequest>,
     ) -> Result<Response<pb::StatusResponse>, Status> {
+        let (credentials, request) = open(request);
+        authorize(&self.node, &credentials, Call::Status(&request)).await?;
         let status = self.node.status();
         let store = self.node.store();
         let (_, leader) = status.told();
@@ -91,8 +94,10 @@ impl maintenance_server::Maintenance for Maintenance {
 
     async fn hash(
         &self,
-        _: Request<pb::HashRequest>,
+        request: Request<pb::HashRequest>,
     ) -> Result<Response<pb::HashResponse>, Status> {
+        let (credentials, request) = open(request);
+        authorize(&self.node, &credentials, Call::Hash(&request)).await?;
         let state = read(&self.node, |store| store.state_hash().map(Ok)).await?;
         let header = Some(header(&self.node, state.revision));
         Ok(Response::new(pb::HashResponse { header, hash: state.hash }))
@@ -102,7 +107,9 @@ impl maintenance_server::Maintenance for Maintenance {
         &self,
         request: Request<pb::HashKvRequest>,
     ) -> Result<Response<pb::HashKvResponse>, Status> {
-        let revision = request.into_inner().revision;
+        let (credentials, request) = open(request);
+        authorize(&self.node, &credentials, Call::HashKv(&request)).await?;
+        let revision = request.revision;
         let found = read(&self.node, move |store| store.hash_kv(revision)).await?;
         Ok(Response::new(pb::HashKvResponse {
             header: Some(header(&self.node, found.revision)),
@@ -116,18 +123,20 @@ impl maintenance_server::Maintenance for Maintenance {
         &self,
         request: Request<pb::AlarmRequest>,
     ) -> Result<Response<pb::AlarmResponse>, Status> {
-        let request = request.into_inner();
+        let (credentials, request) = open(request);
+        let call = Call::Alarm(&request);
+        // etcd routes even a listing through Raft, so it fails without a quorum.
+        authorize(&self.node, &credentials, call).await?.confirm_current(call).await?;
         let (kind, member) = (request.alarm(), request.member_id);
         let alarms = match request.action() {
-            AlarmAction::Get => {
-                // etcd also routes this through Raft, so it fails without a quorum.
-                self.node.read_index().await.map_err(Refusal::from)?;
-                alarms(&self.node, kind)
-            }
+            AlarmAction::Get => alarms(&self.node, kind),
             action => {
                 let is_raised = action == AlarmAction::Activate;
                 let changed = match kind {
-                    pb::AlarmType::None => return Err(Refusal::Unimplemented.into()),
+                    pb::AlarmType::None => {
+                        let header = Some(header(&self.node, self.node.store().revision()));
+                        return Ok(Response::new(pb::AlarmResponse { header, alarms: Vec::new() }));
+                    }
                     pb::AlarmType::Nospace => self.node.propose(Alarm { member, is_raised }).await,
                     pb::AlarmType::Corrupt => {
                         self.node.propose(CorruptAlarm { member, is_raised }).await
@@ -144,8 +153,10 @@ impl maintenance_server::Maintenance for Maintenance {
 
     async fn defragment(
         &self,
-        _: Request<pb::DefragmentRequest>,
+        request: Request<pb::DefragmentRequest>,
     ) -> Result<Response<pb::DefragmentResponse>, Status> {
+        let (credentials, request) = open(request);
+        authorize(&self.node, &credentials, Call::Defragment(&request)).await?;
         if !self.node.defragment().await.map_err(Refusal::from)? {
             return Err(Refusal::NoSpace.into());
         }
@@ -155,11 +166,14 @@ impl maintenance_server::Maintenance for Maintenance {
 
     async fn snapshot(
         &self,
-        _: Request<pb::SnapshotRequest>,
+        request: Request<pb::SnapshotRequest>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
+        let (credentials, request) = open(request);
+        let permit = authorize(&self.node, &credentials, Call::Snapshot(&request)).await?;
         // Like etcd, send the local state without a read index, however stale it is.
         let began = self.node.platform().clock.now();
         let writer = read(&self.node, |store| Writer::begin(Arc::clone(store)).map(Ok)).await?;
+        permit.confirm(Call::Snapshot(&request)).await?;
         let whole = (self.node.clone(), writer, began);
         let pieces = stream::try_unfold(whole, async |(node, mut writer, began)| {
             let (next, writer) = read_on(&node, move || {
@@ -184,7 +198,9 @@ impl maintenance_server::Maintenance for Maintenance {
         &self,
         request: Request<pb::MoveLeaderRequest>,
     ) -> Result<Response<pb::MoveLeaderResponse>, Status> {
-        self.node.move_leader(request.into_inner().target_id).await.map_err(Refusal::from)?;
+        let (credentials, request) = open(request);
+        authorize(&self.node, &credentials, Call::MoveLeader(&request)).await?;
+        self.node.move_leader(request.target_id).await.map_err(Refusal::from)?;
         // etcd's response has no header.
         Ok(Response::new(pb::MoveLeaderResponse::default()))
     }
@@ -193,7 +209,9 @@ impl maintenance_server::Maintenance for Maintenance {
         &self,
         request: Request<pb::DowngradeRequest>,
     ) -> Result<Response<pb::DowngradeResponse>, Status> {
-        versions::downgrade(&self.node, request.get_ref()).await?;
+        let (credentials, request) = open(request);
+        let permit = authorize(&self.node, &credentials, Call::Downgrade(&request)).await?;
+        versions::downgrade(&self.node, permit, &request).await?;
         let header = Some(header(&self.node, self.node.store().revision()));
         let version = Versions::of(&self.node).short_cluster().to_owned();
         Ok(Response::new(pb::DowngradeResponse { header, version }))

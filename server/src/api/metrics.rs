@@ -5,13 +5,13 @@ mod page;
 mod process;
 mod repairs;
 
+pub(super) use page::Page;
+
 use super::call_metrics::Calls;
 use super::versions::{self, Versions};
 use crate::node::Handle;
 use crate::node::metrics::Metrics;
 use crate::peer::PeerCounters;
-
-pub(super) use page::Page;
 
 /// Renders all metrics of a member, including its gRPC call metrics.
 pub(super) fn render(node: &Handle, calls: &Calls) -> String {
@@ -33,7 +33,7 @@ fn write_cluster(page: &mut Page, node: &Handle) {
     let own = node.identity().member_id;
     let leads = status.leader == own;
     let committed = status.commit_index;
-    let behind = committed.saturating_sub(status.applied_index);
+    let pending = node.metrics().proposals_pending.get();
     page.gauge("etcd_server_has_leader", "1 if a leader is known.", u8::from(status.leader != 0));
     page.gauge("etcd_server_is_leader", "1 if this member is the leader.", u8::from(leads));
     page.gauge(
@@ -43,7 +43,7 @@ fn write_cluster(page: &mut Page, node: &Handle) {
     );
     page.gauge("etcd_server_proposals_committed_total", "Raft commit index.", committed);
     page.gauge("etcd_server_proposals_applied_total", "Raft applied index.", status.applied_index);
-    page.gauge("etcd_server_proposals_pending", "Entries committed but not yet applied.", behind);
+    page.gauge("etcd_server_proposals_pending", "Proposals that wait for their result.", pending);
     for (name, about, label, value) in [
         (
             "etcd_server_id",
@@ -85,6 +85,12 @@ fn write_store(page: &mut Page, node: &Handle) {
         "Size of the live records in the backend, in bytes.",
         store.size_in_use(),
     );
+    page.gauge("etcd_debugging_auth_revision", "Auth revision.", store.auth().policy().revision);
+    page.gauge(
+        "etcd_disk_defrag_inflight",
+        "1 during a Defragment call.",
+        node.metrics().defragmenting.get().min(1),
+    );
     page.gauge("etcd_debugging_mvcc_keys_total", "Keys in the store.", store.keys());
     page.gauge("etcd_debugging_mvcc_current_revision", "Current store revision.", store.revision());
     page.gauge(
@@ -95,10 +101,16 @@ fn write_store(page: &mut Page, node: &Handle) {
 }
 
 fn write_watchers(page: &mut Page, node: &Handle) {
-    let (watchers, slow, pending) = {
+    let (streams, watchers, slow, pending) = {
         let hub = node.hub().lock().expect("lock poisoned");
-        (hub.watchers(), hub.slow_watchers(), hub.pending_events())
+        (hub.streams(), hub.watchers(), hub.slow_watchers(), hub.pending_events())
     };
+    page.counter(
+        "etcd_debugging_mvcc_events_total",
+        "Watch events sent.",
+        node.metrics().events_sent.get(),
+    );
+    page.gauge("etcd_debugging_mvcc_watch_stream_total", "Number of watch streams.", streams);
     page.gauge("etcd_debugging_mvcc_watcher_total", "Number of watchers.", watchers);
     page.gauge("etcd_debugging_mvcc_slow_watcher_total", "Number of unsynced watchers.", slow);
     page.gauge(
@@ -141,6 +153,11 @@ fn write_counters(page: &mut Page, node: &Handle) {
             "etcd_server_proposals_failed_total",
             "Proposals that ended without a result from Raft.",
             &metrics.proposals_failed,
+        ),
+        (
+            "etcd_debugging_server_lease_expired_total",
+            "Leases that expired.",
+            &metrics.leases_expired,
         ),
         ("etcd_server_health_success", "Successful /health checks.", &metrics.healthy),
         ("etcd_server_health_failures", "Failed /health checks.", &metrics.unhealthy),

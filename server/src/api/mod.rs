@@ -1,7 +1,7 @@
 //! etcd's client gRPC services, one per file. This layer converts between protobuf and the server's own types.
 //!
 //! A request takes four steps: the protobuf message is converted to a [`command`](crate::command) type (`convert`),
-//! etcd's request checks are applied (`validate`), the [node](crate::node::Handle) proposes it or confirms a read
+//! etcd's request checks are applied (`validate`, `access`), the [node](crate::node::Handle) proposes it or confirms a read
 //! index, and the response is returned with a header of `{cluster_id, member_id, revision, raft_term}`. A failure is a
 //! [`Refusal`], which `status` maps to a gRPC code and etcd's exact error text. Protocol-level errors, such as
 //! malformed or oversized messages, are defined in `protocol_error`.
@@ -12,22 +12,27 @@
 //! - **Lease** grants and revocations go through the log; only the leader tracks the remaining TTLs.
 //! - The **gateway** translates JSON over HTTP into calls to these same services.
 //! - **Reflection** describes the services and messages to clients that have no proto files.
-//! - **Auth** reports that authentication is disabled. Its other methods return `Unimplemented`.
+//! - **Auth** manages users and roles through the log.
+//! - **Lock** and **Election** run etcd's client recipes on keys (`concurrency`).
 
+mod access;
 mod auth;
 mod call_metrics;
 mod cluster;
+mod concurrency;
 mod convert;
 mod encoded;
 mod gateway;
 mod gzip;
 mod health;
 mod http;
+mod http_access;
 mod kv;
 mod kv_fast_path;
 mod large_range;
 mod lease;
 mod maintenance;
+mod message_count;
 mod metrics;
 mod metrics_listener;
 mod protocol_error;
@@ -53,24 +58,37 @@ use mettle_api::etcdserverpb::lease_server::{self, LeaseServer};
 use mettle_api::etcdserverpb::maintenance_server::{self, MaintenanceServer};
 use mettle_api::etcdserverpb::watch_server;
 use mettle_api::health::health_server::{self, HealthServer};
+use mettle_api::v3electionpb::election_server::{self, ElectionServer};
+use mettle_api::v3lockpb::lock_server::{self, LockServer};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::service::Routes;
 use tonic_reflection::pb::{v1, v1alpha};
 use tower_layer::Layer as _;
 
+use crate::auth::AuthConfig;
 use crate::limits::{JSON_VALUES_MAX, JSON_VALUES_PER_OP};
 use crate::node::Handle;
 use crate::transport::{self, Deadline, DeadlineLayer, Limit, LimitLayer, is_grpc};
 
 pub use call_metrics::{Calls, Counted};
 pub use gzip::Gzip;
+pub use http_access::{HttpAccess, HttpConfig};
 pub use kv_fast_path::KvFastPath;
 pub use metrics_listener::MetricsService;
 use protocol_error::ProtocolError;
 pub use protocol_filter::{Protocol, ProtocolFilter};
 pub use require_leader::RequireLeader;
 pub use status::Refusal;
+
+/// The settings that decide which clients a member serves. The default is etcd's.
+#[derive(Clone, Debug, Default)]
+pub struct AccessConfig {
+    /// Tokens and passwords.
+    pub auth: AuthConfig,
+    /// Restrictions on plain HTTP.
+    pub http: HttpConfig,
+}
 
 /// Bytes by which a gRPC message may exceed [`Config::max_request_bytes`].
 ///
@@ -94,11 +112,22 @@ pub(crate) const STREAMS: &[&str] = &[
 
 /// Returns whether a call at `path` runs until the client ends it. Shutdown does not wait for such calls.
 pub(crate) fn is_endless(path: &str) -> bool {
-    STREAMS.contains(&path) || path == "/grpc.health.v1.Health/Watch"
+    const WAITS: [&str; 4] = [
+        "/grpc.health.v1.Health/Watch",
+        "/v3electionpb.Election/Campaign",
+        "/v3electionpb.Election/Observe",
+        "/v3lockpb.Lock/Lock",
+    ];
+    const GATEWAY_WAITS: [&str; 3] = ["/election/campaign", "/election/observe", "/lock/lock"];
+    STREAMS.contains(&path)
+        || WAITS.contains(&path)
+        || GATEWAY_WAITS.iter().any(|end| path.ends_with(end))
 }
 
 /// The names of the gRPC services in [`routes`].
-const SERVICES: [&str; 9] = [
+const SERVICES: [&str; 11] = [
+    election_server::SERVICE_NAME,
+    lock_server::SERVICE_NAME,
     auth_server::SERVICE_NAME,
     cluster_server::SERVICE_NAME,
     kv_server::SERVICE_NAME,
@@ -136,6 +165,7 @@ pub fn routes(
     let maintenance = MaintenanceServer::new(maintenance::Maintenance::new(node.clone()));
     let lease = LeaseServer::new(lease::Lease::new(node.clone()));
     let health = HealthServer::new(health::Health::new(node.clone()));
+    let concurrency = concurrency::Concurrency::new(node.clone());
     let reflection = reflection::service().max_decoding_message_size(limit);
     // The JSON gateway needs fully materialized responses, so this KV service does not stream them.
     let routes = Routes::new(kv(false))
@@ -143,7 +173,11 @@ pub fn routes(
         .add_service(cluster.max_decoding_message_size(limit))
         .add_service(lease.max_decoding_message_size(limit))
         .add_service(maintenance.max_decoding_message_size(limit))
-        .add_service(AuthServer::new(auth::Auth::new(node.clone())))
+        .add_service(
+            AuthServer::new(auth::Auth::new(node.clone())).max_decoding_message_size(limit),
+        )
+        .add_service(LockServer::new(concurrency.clone()).max_decoding_message_size(limit))
+        .add_service(ElectionServer::new(concurrency).max_decoding_message_size(limit))
         .add_service(health.max_decoding_message_size(limit))
         .add_service(reflection::Alpha(reflection.clone()))
         .add_service(reflection)
@@ -151,6 +185,7 @@ pub fn routes(
     // Base64 makes values a third larger.
     let limits = gateway::GatewayLimits {
         bytes: limit.saturating_mul(2),
+        message_bytes: limit,
         values: JSON_VALUES_MAX.max(node.config().max_txn_ops.saturating_mul(JSON_VALUES_PER_OP)),
         requests: node.config().limits.client_streams,
     };

@@ -16,7 +16,7 @@ pub(super) enum ProtocolError {
     #[error("unknown service {0}")]
     Service(String),
     #[error("unknown method {method} for service {service}")]
-    Method { method: &'static str, service: &'static str },
+    Method { method: String, service: String },
     #[error("grpc: Decompressor is not installed for grpc-encoding \"{0}\"")]
     Encoding(String),
     #[error("grpc: the stream ends inside a message")]
@@ -46,7 +46,7 @@ impl ProtocolError {
     pub(super) fn probes() -> [&'static str; 13] {
         let one_of_each = [
             ProtocolError::Service(String::new()),
-            ProtocolError::Method { method: "", service: "" },
+            ProtocolError::Method { method: String::new(), service: String::new() },
             ProtocolError::Encoding(String::new()),
             ProtocolError::CutMessage,
             ProtocolError::NoGzip(String::new()),

@@ -6,7 +6,7 @@ use tonic::Code::{
 };
 use tonic::{Code, Status};
 
-use crate::command::Rejected;
+use crate::command::{AuthError, Rejected};
 use crate::node::NodeError;
 use crate::probe;
 
@@ -107,10 +107,12 @@ pub enum Refusal {
     UnknownService,
     /// The call is part of etcd's API but is not implemented.
     Unimplemented,
+    /// Authentication or authorization failed, or a change to users or roles is invalid.
+    Auth(AuthError),
 }
 
 impl Refusal {
-    /// All variants. Clients match on their codes and texts, so change one only when etcd does.
+    /// All variants but `Auth`. Clients match on their codes and texts, so change one only when etcd does.
     pub const ALL: [Refusal; 42] = [
         Refusal::EmptyKey,
         Refusal::KeyNotFound,
@@ -227,6 +229,40 @@ impl Refusal {
             }
             Refusal::UnknownService => (NotFound, "unknown service"),
             Refusal::Unimplemented => (Code::Unimplemented, "not implemented"),
+            Refusal::Auth(error) => (auth_code(error), error.text()),
+        }
+    }
+}
+
+const fn auth_code(error: AuthError) -> Code {
+    match error {
+        AuthError::UserEmpty
+        | AuthError::RoleEmpty
+        | AuthError::AuthFailed
+        | AuthError::PermissionNotGiven
+        | AuthError::InvalidManagement
+        | AuthError::OldRevision => InvalidArgument,
+        AuthError::NoRootUser
+        | AuthError::NoRootRole
+        | AuthError::UserExists
+        | AuthError::UserNotFound
+        | AuthError::RoleExists
+        | AuthError::RoleNotFound
+        | AuthError::RoleNotGranted
+        | AuthError::PermissionNotGranted
+        | AuthError::NotEnabled
+        | AuthError::NotCapable => FailedPrecondition,
+        AuthError::Denied => Code::PermissionDenied,
+        AuthError::InvalidToken => Code::Unauthenticated,
+        AuthError::NoPassword | AuthError::LongPassword | AuthError::CannotSign => Code::Unknown,
+    }
+}
+
+impl From<AuthError> for Refusal {
+    fn from(error: AuthError) -> Refusal {
+        match error {
+            AuthError::NotEnabled => Refusal::AuthNotEnabled,
+            error => Refusal::Auth(error),
         }
     }
 }
@@ -235,7 +271,9 @@ impl From<Refusal> for Status {
     /// Also hits a coverage probe named after the text, so that a simulator sweep can report errors never returned.
     fn from(refusal: Refusal) -> Status {
         let (code, text) = refusal.code_and_text();
-        probe::reached(text);
+        if !matches!(refusal, Refusal::Auth(_)) {
+            probe::reached(text);
+        }
         Status::new(code, text)
     }
 }
@@ -258,6 +296,7 @@ impl From<Rejected> for Refusal {
             Rejected::TooManyLearners => Refusal::TooManyLearners,
             Rejected::NotEnoughStarted => Refusal::NotEnoughStarted,
             Rejected::Unhealthy => Refusal::Unhealthy,
+            Rejected::Auth(error) => error.into(),
         }
     }
 }

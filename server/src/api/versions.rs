@@ -3,10 +3,11 @@
 //! # Source
 //! etcd 3.6 `etcdserver/version/manager.go` and `v3_server.go`. `docs/compatibility.md` lists the differences.
 
-use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::downgrade_request::DowngradeAction;
+use mettle_api::{Call, etcdserverpb as pb};
 
 use super::Refusal;
+use super::access::Permit;
 use crate::node::Handle;
 
 /// The etcd version whose API this server implements.
@@ -46,6 +47,7 @@ impl Versions {
 /// Validates, enables or cancels a downgrade.
 pub(super) async fn downgrade(
     node: &Handle,
+    permit: Permit<'_>,
     request: &pb::DowngradeRequest,
 ) -> Result<(), Refusal> {
     let action = DowngradeAction::try_from(request.action).or(Err(Refusal::UnknownMethod))?;
@@ -53,11 +55,17 @@ pub(super) async fn downgrade(
     if !cancels {
         check_target(&request.version)?;
     }
-    node.read_index().await?;
+    permit.confirm_current(Call::Downgrade(request)).await?;
     let setting = node.store().cluster().downgrade();
     match (setting.is_enabled(), cancels) {
         (true, false) => Err(Refusal::DowngradeUnderWay),
         (false, true) => Err(Refusal::NoDowngrade),
+        (false, false) if node.store().auth().is_used() => {
+            tracing::warn!(
+                "cannot downgrade: the previous release cannot read a store that has had users or roles"
+            );
+            Err(Refusal::BadDowngradeTarget)
+        }
         _ if action == DowngradeAction::Validate => Ok(()),
         _ => Ok(node.propose(setting.switched().attributes()).await??),
     }

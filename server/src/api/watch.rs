@@ -13,22 +13,23 @@ mod tests;
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use body::{ChunkedBody, PendingResponse, WriteState};
 use bytes::Bytes;
 use futures_util::stream::{Empty, empty};
 use futures_util::task::AtomicWaker;
-use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::watch_create_request::FilterType;
 use mettle_api::etcdserverpb::watch_request::RequestUnion;
 use mettle_api::etcdserverpb::watch_server::{self, WatchServer};
+use mettle_api::{Call, etcdserverpb as pb};
 use tokio_stream::Stream;
 use tonic::body::Body;
 use tonic::server::NamedService;
 use tonic::{Request, Response, Status, Streaming};
 use tower_service::Service;
 
+use super::access::{Credentials, authorize, open};
 use super::response::header;
 use super::{Refusal, require_leader};
 use crate::command::KeyRange;
@@ -78,6 +79,9 @@ impl Service<http::Request<Body>> for WatchService {
     }
 }
 
+/// Ends a stream whose watchers were never authorized. Clients reopen a stream after `Unavailable`.
+const AUTH_ENABLED: &str = "etcdserver: authentication was enabled after the watch was created";
+
 struct Watch {
     node: Handle,
     writing: Arc<WriteState>,
@@ -94,7 +98,8 @@ impl watch_server::Watch for Watch {
         let asks_for_leader = require_leader::asks(request.metadata().as_ref());
         let asks_for_leader =
             if planted!("require_leader_always") { true } else { asks_for_leader };
-        let mut answers = ResponseStream::open(self.node.clone(), request.into_inner());
+        let (credentials, requests) = open(request);
+        let mut answers = ResponseStream::open(self.node.clone(), credentials, requests);
         if asks_for_leader {
             answers.leader_lost = Some(Box::pin(require_leader::leader_lost(self.node.clone())));
         }
@@ -110,6 +115,12 @@ struct ResponseStream {
     node: Handle,
     /// The request stream; `None` after the client half-closes it. Responses continue regardless.
     requests: Option<Streaming<pb::WatchRequest>>,
+    /// The credentials that opened the stream, which apply to all its requests.
+    credentials: Credentials,
+    /// Yields the next request, and whether authentication was enabled. Later requests wait for it.
+    authorizing: Option<BoxFuture<'static, Result<(pb::WatchRequest, bool), Refusal>>>,
+    /// Whether a request was accepted while authentication was disabled on this member.
+    is_unchecked: bool,
     stream: StreamId,
     woken: Arc<AtomicWaker>,
     /// Completes when the cluster loses its leader. Set only if the client sent `hasleader`.
@@ -117,21 +128,56 @@ struct ResponseStream {
 }
 
 impl ResponseStream {
-    fn open(node: Handle, requests: Streaming<pb::WatchRequest>) -> ResponseStream {
+    fn open(
+        node: Handle,
+        credentials: Credentials,
+        requests: Streaming<pb::WatchRequest>,
+    ) -> ResponseStream {
         let woken = Arc::new(AtomicWaker::new());
         let wake = woken.clone();
         let stream = node.hub().lock().expect("lock poisoned").open(Box::new(move || wake.wake()));
-        ResponseStream { node, requests: Some(requests), stream, woken, leader_lost: None }
+        ResponseStream {
+            node,
+            requests: Some(requests),
+            credentials,
+            authorizing: None,
+            is_unchecked: false,
+            stream,
+            woken,
+            leader_lost: None,
+        }
     }
 
     /// Handles the next request, if one has arrived.
     fn poll_request(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Status>> {
-        let Some(requests) = &mut self.requests else { return Poll::Pending };
-        match Pin::new(requests).poll_next(cx) {
-            Poll::Pending => return Poll::Pending,
-            Poll::Ready(None) => self.requests = None,
-            Poll::Ready(Some(Err(status))) => return Poll::Ready(Err(status)),
-            Poll::Ready(Some(Ok(incoming))) => self.handle_request(incoming),
+        if self.authorizing.is_none() {
+            let Some(requests) = &mut self.requests else { return Poll::Pending };
+            let Some(incoming) = ready!(Pin::new(requests).poll_next(cx)).transpose()? else {
+                self.requests = None;
+                return Poll::Ready(Ok(()));
+            };
+            let (node, credentials) = (self.node.clone(), self.credentials.clone());
+            self.authorizing = Some(Box::pin(async move {
+                let is_checked = authorize(&node, &credentials, Call::Watch(&incoming))
+                    .await?
+                    .policy()
+                    .is_enabled;
+                Ok((incoming, is_checked))
+            }));
+        }
+        let authorized =
+            ready!(self.authorizing.as_mut().expect("it was set above").as_mut().poll(cx));
+        self.authorizing = None;
+        match authorized {
+            Ok((incoming, is_checked)) => {
+                self.is_unchecked |= !is_checked;
+                self.handle_request(incoming);
+            }
+            Err(Refusal::Auth(error)) => {
+                let mut hub = self.node.hub().lock().expect("lock poisoned");
+                hub.reject(self.stream, WatchRejected::Auth(error));
+            }
+            Err(refusal) => return Poll::Ready(Err(refusal.into())),
         }
         Poll::Ready(Ok(()))
     }
@@ -160,6 +206,9 @@ impl ResponseStream {
         let waiting_bytes = hub.waiting_bytes();
         drop(hub);
         let response = response?;
+        if let WatchBody::Events { events, .. } = &response.body {
+            self.node.metrics().events_sent.add(events.len() as u64);
+        }
         // As in etcd, the header of a compaction response has no revision.
         let untold = matches!(response.body, WatchBody::Compacted(_));
         let revision = if untold { 0 } else { response.revision };
@@ -186,6 +235,10 @@ impl Stream for ResponseStream {
                 return Poll::Ready(Some(Err(status)));
             }
             if let Some(response) = self.next() {
+                // Otherwise a member that had not applied `AuthEnable` would admit anonymous watchers for good.
+                if self.is_unchecked && self.node.store().auth().policy().is_enabled {
+                    return Poll::Ready(Some(Err(Status::unavailable(AUTH_ENABLED))));
+                }
                 return Poll::Ready(Some(Ok(response)));
             }
             if incoming.is_pending() {
@@ -238,7 +291,7 @@ fn to_wire(
         WatchBody::Rejected(rejected) => pb::WatchResponse {
             created: true,
             canceled: true,
-            cancel_reason: reason(rejected).to_owned(),
+            cancel_reason: reason(rejected),
             ..wire
         },
         WatchBody::Canceled => pb::WatchResponse { canceled: true, ..wire },
@@ -261,10 +314,14 @@ fn to_wire(
 ///
 /// # Source
 /// etcd `mvcc/watcher.go`, `v3rpc/watch.go`.
-fn reason(rejected: WatchRejected) -> &'static str {
+fn reason(rejected: WatchRejected) -> String {
     match rejected {
-        WatchRejected::DuplicateId => "mvcc: duplicate watch ID provided on the WatchStream",
-        WatchRejected::EmptyRange => "mvcc: watcher range is empty",
-        WatchRejected::NegativeRevision => Refusal::Compacted.code_and_text().1,
+        WatchRejected::DuplicateId | WatchRejected::EmptyRange => format!("mvcc: {rejected}"),
+        WatchRejected::NegativeRevision => Refusal::Compacted.code_and_text().1.to_owned(),
+        // Go's client parses this form to decide whether to log in again.
+        WatchRejected::Auth(error) => {
+            let (code, text) = Refusal::Auth(error).code_and_text();
+            format!("rpc error: code = {code:?} desc = {text}")
+        }
     }
 }

@@ -12,10 +12,12 @@ use crate::mvcc::{AppliedMark, ApplyResult, Changes, Cluster, HashKv, Store, Sto
 use crate::probe::Fact;
 use crate::{planted, probe};
 
+mod authorize;
 mod batch;
 #[cfg(test)]
 mod tests;
 
+use authorize::authorize;
 pub use batch::Batch;
 use batch::DecodedEntry;
 
@@ -106,7 +108,11 @@ fn apply_entry(
         DecodedEntry::Command(Command { header, body }) => {
             // Only the first copy of a retried proposal is applied and gets a response.
             if writer.admit(header.id) {
-                outcome.answers.push((header.id, apply_body(writer, body, mark.term)?));
+                let answer = match authorize(writer, header, body) {
+                    Ok(()) => apply_body(writer, body, mark.term)?,
+                    Err(error) => Err(Rejected::Auth(error)),
+                };
+                outcome.answers.push((header.id, answer));
                 outcome.events.extend(writer.end_request());
                 if planted!("rejected_entry_keeps_applied_index")
                     && matches!(outcome.answers.last(), Some((_, Err(_))))
@@ -211,6 +217,8 @@ fn apply_body(writer: &mut Writer<'_>, body: &Body, term: Term) -> ApplyResult<A
         Body::Alarm(alarm) => Ok(Applied::Alarm(writer.alarm(*alarm))),
         Body::Corruption(corruption) => Ok(Applied::Corruption(writer.corruption(*corruption))),
         Body::Member(change) => apply_to_members(writer, change),
+        Body::Auth(change) => writer.change_auth(change).map(Applied::Auth),
+        Body::Login(login) => writer.log_in(login).map(Applied::Login),
         Body::LeaseGrant(_) | Body::LeaseRevoke(_) | Body::LeaseExpire(_) | Body::LeaseNote(_) => {
             apply_to_leases(writer, body, term)?
         }

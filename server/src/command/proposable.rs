@@ -1,9 +1,9 @@
 //! Maps each request type that can be proposed to its command body and its response type.
 
 use super::{
-    Alarm, Applied, Attributes, Body, CompactRequest, CorruptAlarm, DeleteRangeRequest,
-    DeleteRangeResponse, Granted, LeaseExpire, LeaseGrant, LeaseNote, LeaseRevoke, MemberChange,
-    PutRequest, PutResponse, Rejoin, RequestOp, TxnRequest, TxnResponse,
+    Alarm, Applied, Attributes, AuthChange, Body, CompactRequest, CorruptAlarm, DeleteRangeRequest,
+    DeleteRangeResponse, Granted, LeaseExpire, LeaseGrant, LeaseNote, LeaseRevoke, Login,
+    MemberChange, PutRequest, PutResponse, Rejoin, RequestOp, TxnRequest, TxnResponse,
 };
 
 /// A request that is replicated through the log and takes effect when its entry is applied.
@@ -72,6 +72,8 @@ proposable! {
     Alarm => Alarm(bool), grows: |_| false;
     CorruptAlarm => Corruption(bool), grows: |_| false;
     MemberChange => Member(()), grows: |_| false;
+    AuthChange => Auth(()), grows: |_| false;
+    Login => Login(u64), grows: |_| false;
 }
 
 impl TxnRequest {

@@ -1,5 +1,7 @@
 //! Reasons for which the state machine rejects a command.
 
+use super::AuthError;
+
 /// The reason a command was rejected without changing anything. It depends only on the log, so all members agree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Rejected {
@@ -48,4 +50,7 @@ pub enum Rejected {
     /// Too many members are unreachable.
     #[error("unhealthy cluster")]
     Unhealthy,
+    /// The user may not run the command, or a change to users or roles is invalid.
+    #[error(transparent)]
+    Auth(AuthError),
 }

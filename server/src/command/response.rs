@@ -110,4 +110,8 @@ pub enum Applied {
     Member(()),
     /// Whether the set of CORRUPT alarms changed.
     Corruption(bool),
+    /// A change to users or roles was applied.
+    Auth(()),
+    /// The log index of a login.
+    Login(u64),
 }

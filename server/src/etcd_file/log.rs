@@ -40,7 +40,7 @@ pub(super) struct Entry {
     pub(super) data: bytes::Bytes,
 }
 
-/// The fields of `etcdserverpb.InternalRaftRequest` that change keys, leases or alarms.
+/// The fields of `etcdserverpb.InternalRaftRequest` that change keys, leases, alarms or users.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Request {
     /// A v2 API request, which members use to publish their attributes.
@@ -62,6 +62,38 @@ struct Request {
     alarm: Option<bytes::Bytes>,
     #[prost(bytes = "bytes", optional, tag = "11")]
     lease_checkpoint: Option<bytes::Bytes>,
+    #[prost(
+        oneof = "AuthChange",
+        tags = "1000, 1011, 1100, 1101, 1103, 1104, 1105, 1200, 1201, 1203, 1204"
+    )]
+    auth: Option<AuthChange>,
+}
+
+/// The fields of `InternalRaftRequest` that change users or roles.
+#[derive(Clone, PartialEq, prost::Oneof)]
+enum AuthChange {
+    #[prost(bytes = "bytes", tag = "1000")]
+    Enable(bytes::Bytes),
+    #[prost(bytes = "bytes", tag = "1011")]
+    Disable(bytes::Bytes),
+    #[prost(bytes = "bytes", tag = "1100")]
+    AddUser(bytes::Bytes),
+    #[prost(bytes = "bytes", tag = "1101")]
+    DeleteUser(bytes::Bytes),
+    #[prost(bytes = "bytes", tag = "1103")]
+    ChangePassword(bytes::Bytes),
+    #[prost(bytes = "bytes", tag = "1104")]
+    GrantRole(bytes::Bytes),
+    #[prost(bytes = "bytes", tag = "1105")]
+    RevokeRole(bytes::Bytes),
+    #[prost(bytes = "bytes", tag = "1200")]
+    AddRole(bytes::Bytes),
+    #[prost(bytes = "bytes", tag = "1201")]
+    DeleteRole(bytes::Bytes),
+    #[prost(bytes = "bytes", tag = "1203")]
+    GrantPermission(bytes::Bytes),
+    #[prost(bytes = "bytes", tag = "1204")]
+    RevokePermission(bytes::Bytes),
 }
 
 /// The fields of etcd's `LeaseGrantRequest`.
@@ -80,7 +112,7 @@ struct Revocation {
     id: i64,
 }
 
-/// A logged request that can change keys or leases.
+/// A logged request that can change keys, leases or users.
 #[derive(Debug)]
 pub enum Pending {
     /// A put.
@@ -101,6 +133,8 @@ pub enum Pending {
         /// The lease id.
         id: i64,
     },
+    /// A change to users or roles.
+    Auth,
 }
 
 impl Pending {
@@ -122,7 +156,7 @@ impl Pending {
         } else if let Some(revocation) = request.lease_revoke {
             Some(Pending::LeaseRevoke { id: Revocation::decode(revocation).map_err(damaged)?.id })
         } else {
-            None
+            request.auth.map(|_| Pending::Auth)
         })
     }
 }

@@ -7,6 +7,7 @@
 //! # Source
 //! etcd 3.4 and 3.5, `mvcc/kvstore.go`, `lease/lessor.go`, `server/storage/schema/bucket.go`.
 
+mod auth;
 mod history;
 mod log;
 mod read;
@@ -27,11 +28,8 @@ const LEASE: &str = "lease";
 const META: &str = "meta";
 /// The bucket of members, stored as JSON.
 const MEMBERS: &str = "members";
-/// The bucket that records whether authentication is enabled.
-const AUTH: &str = "auth";
 /// The buckets that etcd requires but that are written empty.
-const EMPTY: [&str; 7] =
-    ["alarm", AUTH, "authRoles", "authUsers", "cluster", MEMBERS, "members_removed"];
+const EMPTY: [&str; 4] = ["alarm", "cluster", MEMBERS, "members_removed"];
 
 /// A lease (`leasepb.Lease`).
 #[derive(Clone, PartialEq, prost::Message)]

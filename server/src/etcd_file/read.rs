@@ -8,7 +8,8 @@ use prost::Message as _;
 use sha2::{Digest as _, Sha256};
 
 use super::history::{Member, stored_member};
-use super::{AUTH, KEY, LEASE, LeaseRecord, MEMBERS, META};
+use super::{KEY, LEASE, LeaseRecord, MEMBERS, META, auth};
+use crate::auth::{AuthState, Policy};
 use crate::bolt::{File, ReadError, Source};
 use crate::command::KeyValue;
 use crate::mvcc::{AppliedMark, Lease, Revision, SnapshotBuilder, StorePosition};
@@ -25,6 +26,7 @@ pub struct Reader<S> {
     file: File<S>,
     summary: Summary,
     leases: BTreeMap<i64, Lease>,
+    auth: AuthState,
     consistent_index: u64,
 }
 
@@ -46,7 +48,7 @@ pub struct Summary {
 pub struct SkippedChecks {
     /// Whether to skip verifying the trailing SHA-256 (`--skip-hash-check`).
     pub hash: bool,
-    /// Whether to accept a file with authentication enabled, and drop its users and roles (`--drop-auth`).
+    /// Whether to drop the users and roles, which disables authentication (`--drop-auth`).
     pub auth: bool,
 }
 
@@ -56,11 +58,8 @@ pub enum FileError {
     /// The file is unreadable or malformed.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// The file has authentication enabled, so restoring it would expose the data without access control.
-    #[error(
-        "has authentication enabled, which this server does not support yet; --drop-auth restores the keys without \
-         users and roles, so any client can read and write them"
-    )]
+    /// Never returned: users and roles are restored.
+    #[error("has authentication enabled")]
     Auth,
     /// The SHA-256 does not match: the file was modified or truncated.
     #[error("is corrupt: its contents do not match the SHA-256 at its end")]
@@ -80,14 +79,7 @@ impl<S: Source> Reader<S> {
             check_hash(&source, bytes)?;
         }
         let file = File::open(source)?;
-        let mut has_auth = false;
-        file.items(AUTH, &mut |key, value| {
-            has_auth |= key == b"authEnabled" && value == [1];
-            Ok(())
-        })?;
-        if has_auth && !waived.auth {
-            return Err(FileError::Auth);
-        }
+        let auth = if waived.auth { Policy::default() } else { auth::read(&file)? }.into();
         let mut summary = Summary { revision: 1, compact_revision: -1, ..Summary::default() };
         let mut consistent_index = 0;
         file.items(META, &mut |key, value| {
@@ -116,7 +108,7 @@ impl<S: Source> Reader<S> {
             Ok(())
         })?;
         summary.leases = leases.len();
-        Ok(Reader { file, summary, leases, consistent_index })
+        Ok(Reader { file, summary, leases, auth, consistent_index })
     }
 
     /// Returns a summary of the file's contents.
@@ -170,6 +162,7 @@ impl<S: Source> Reader<S> {
     ) -> Result<(), ReadError> {
         let leases = self.leases.iter().map(|(id, lease)| (*id, *lease));
         let mut build = SnapshotBuilder::begin(cluster_id, self.standing(), leases);
+        build.auth(&self.auth);
         let gone = || ReadError::Refused("the import stopped accepting data".to_owned());
         let mut give = |chunk| take(chunk).then_some(()).ok_or_else(gone);
         self.changes(&mut |revision, kv| build.add(revision, &kv).try_for_each(&mut give))?;

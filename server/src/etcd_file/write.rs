@@ -8,6 +8,7 @@ use mettle_api::mvccpb;
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
 
+use super::auth::{self, Items};
 use super::{EMPTY, KEY, LEASE, LeaseRecord, META, revision_key};
 use crate::bolt::{Bucket, Measure, Tree, head};
 use crate::command::KeyValue;
@@ -66,22 +67,13 @@ impl Writer {
         let leases: Vec<_> =
             whole.leases().iter().map(|(&id, &granted)| lease(id, granted)).collect();
         let (mut page, mut behind_head) = (FIRST_PAGE, Vec::new());
-        if let Some(bucket) = Bucket::small(LEASE, &leases) {
-            buckets.push(bucket);
-        } else {
-            let mut measure = Measure::default();
-            for (key, value) in &leases {
-                measure.add(key, value.len());
-            }
-            let mut tree = measure.place(page);
-            page = tree.end();
-            buckets.push(tree.bucket(LEASE));
-            for (key, value) in leases {
-                behind_head.extend(tree.write(key, value).unwrap_or_default());
-            }
-            behind_head.extend(tree.finish());
+        let inline = Bucket::small(LEASE, &leases);
+        buckets.push(inline.unwrap_or_else(|| paged(LEASE, leases, &mut page, &mut behind_head)));
+        for (name, items) in auth::buckets(whole.policy()) {
+            // The root bucket must fit in one page, so only empty buckets are inline.
+            let inline = items.is_empty().then(|| Bucket::small(name, &[])).flatten();
+            buckets.push(inline.unwrap_or_else(|| paged(name, items, &mut page, &mut behind_head)));
         }
-
         let (mut measure, mut cursor, mut is_empty) = (Measure::default(), Cursor::default(), true);
         loop {
             let changes = cursor.next_changes(&whole, &omitted)?;
@@ -165,6 +157,22 @@ fn meta(standing: StorePosition) -> Vec<(Vec<u8>, Vec<u8>)> {
     }
     meta.push((b"term", applied.term.to_be_bytes().to_vec()));
     meta.into_iter().map(|(key, value)| (key.to_vec(), value)).collect()
+}
+
+/// Appends the tree of a bucket to `out`, starting at `page`, and advances `page` past it.
+fn paged(name: &str, items: Items, page: &mut u64, out: &mut Vec<u8>) -> Bucket {
+    let mut measure = Measure::default();
+    for (key, value) in &items {
+        measure.add(key, value.len());
+    }
+    let mut tree = measure.place(*page);
+    *page = tree.end();
+    let bucket = tree.bucket(name);
+    for (key, value) in items {
+        out.extend(tree.write(key, value).unwrap_or_default());
+    }
+    out.extend(tree.finish());
+    bucket
 }
 
 fn lease(id: i64, lease: Lease) -> (Vec<u8>, Vec<u8>) {

@@ -158,6 +158,7 @@ fn parse_args(
         command.mut_args(|arg| if is_empty(&arg) { arg.env(None::<&'static str>) } else { arg });
     let flags = Flags::from_arg_matches(&command.try_get_matches_from(given)?)?;
     warnings.extend(flags.checks.warnings());
+    warnings.extend(flags.access.warnings());
     Ok(ParsedFlags { flags, warnings })
 }
 
@@ -261,17 +262,6 @@ mod tests {
     }
 
     #[test]
-    fn an_unenforced_restriction_logs_a_warning() {
-        assert!(started(&["--cors=*", "--host-whitelist=*"], &[]).unwrap().warnings.is_empty());
-        let args = ["--cors=http://good", "--host-whitelist=good"];
-        let said = [
-            "--cors http://good: not enforced; all origins are allowed",
-            "--host-whitelist good: not enforced; all host names are accepted",
-        ];
-        assert_eq!(started(&args, &[]).unwrap().warnings, said);
-    }
-
-    #[test]
     fn what_etcd_ignores_is_ignored() {
         let args = ["--peer-election-timeout=5", "-test.coverprofile=c.out", "--name=a"];
         let ParsedFlags { flags, warnings } = started(&args, &[]).unwrap();
@@ -300,13 +290,20 @@ mod tests {
     }
 
     #[test]
-    fn both_kinds_of_tokens_are_taken() {
-        assert!(started(&["--auth-token", "simple"], &[]).unwrap().warnings.is_empty());
-        let jwt = "jwt,pub-key=a.pub,priv-key=a.key,sign-method=RS256,ttl=1s";
-        let ParsedFlags { flags, warnings } =
-            started(&["--auth-token", jwt, "--name=a"], &[]).unwrap();
-        assert_eq!(flags.name, "a");
-        assert_eq!(warnings, [format!("--auth-token {jwt}: authentication is not implemented")]);
+    fn the_token_flag_is_checked_before_the_start() {
+        let tokens = |flag: &str| {
+            let flags = started(&[&format!("--auth-token={flag}")], &[])
+                .map_err(|it| it.to_string())?
+                .flags;
+            flags.access().map(|it| format!("{:?}", it.auth.tokens)).map_err(|it| it.to_string())
+        };
+        assert_eq!(
+            [tokens("simple"), tokens("")],
+            [Ok("Simple".to_owned()), Ok("None".to_owned())]
+        );
+        assert!(tokens("jwt,ttl=1s,ttl=2s").unwrap_err().contains("the option ttl is given twice"));
+        assert!(tokens("oauth").unwrap_err().contains("expected simple"));
+        assert!(tokens("jwt,sign-method=RS256,priv-key=absent").is_err());
     }
 
     #[test]

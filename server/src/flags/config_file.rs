@@ -60,11 +60,13 @@ impl Value {
 /// # Errors
 /// Fails if the text is not a YAML mapping. The message gives the position and the cause.
 pub(super) fn flags(text: &str) -> Result<Vec<(String, String)>, String> {
-    let file: BTreeMap<String, Value> = if text.trim().is_empty() {
-        BTreeMap::new()
-    } else {
-        serde_saphyr::from_str(text).map_err(|cause| cause.to_string())?
-    };
+    // As in etcd, the last of two equal keys counts, and only the first document does.
+    let options =
+        serde_saphyr::options! { duplicate_keys: serde_saphyr::DuplicateKeyPolicy::LastWins };
+    let documents: Vec<BTreeMap<String, Value>> =
+        serde_saphyr::from_multiple_with_options(text, options)
+            .map_err(|cause| cause.to_string())?;
+    let file = documents.into_iter().next().unwrap_or_default();
     let mut flags = Vec::new();
     for (name, value) in file {
         let table = TABLES.iter().find(|(table, ..)| *table == name);

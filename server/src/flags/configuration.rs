@@ -126,8 +126,11 @@ impl Flags {
         }
         match (self.auto_compaction_mode, count) {
             (CompactionMode::Revision, Some(count)) => Ok(Some(Retention::Revisions(count.into()))),
+            // etcd parses a duration here too, and takes its nanoseconds for the number of revisions.
             (CompactionMode::Revision, None) => {
-                Err(wrong("with --auto-compaction-mode revision, expected a number".to_owned()))
+                let why = "with --auto-compaction-mode revision, expected a number";
+                let nanos = time(text).map_err(|_| wrong(why.to_owned()))?.as_nanos();
+                Ok((nanos > 0).then(|| Retention::Revisions(nanos.try_into().unwrap_or(i64::MAX))))
             }
             (CompactionMode::Periodic, Some(hours)) => {
                 Ok(Some(Retention::Time(Duration::from_hours(hours.into()))))

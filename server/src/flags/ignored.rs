@@ -25,7 +25,7 @@ const NO_PROXY: &str = "the v2 proxy is not supported";
 const NO_V2: &str = "the v2 API is not supported";
 const NO_TRACING: &str = "distributed tracing is not supported";
 const NO_BOLT: &str = "the storage backend is not bbolt";
-const NO_AUTH: &str = "authentication is not implemented";
+const NO_ROTATION: &str = "log files are not rotated; use logrotate with copytruncate";
 const SILENT_PEERS: &str = "a peer connection is reopened after --election-timeout without traffic";
 const LEASES_CHECKPOINTED: &str = "remaining lease TTLs are always checkpointed";
 const IGNORED: &str = "etcd ignores this flag too";
@@ -56,8 +56,6 @@ pub(super) const IGNORED_FLAGS: &[IgnoredFlag] = &[
     switch("initial-election-tick-advance", "true", "the first election uses the normal timeout"),
     value("max-snapshots", "5", "the server keeps no snapshot files"),
     value("max-wals", "5", "WAL segments are kept as long as followers need them"),
-    value("cors", "*", "not enforced; all origins are allowed"),
-    value("host-whitelist", "*", "not enforced; all host names are accepted"),
     value("backend-bbolt-freelist-type", "map", NO_BOLT),
     value("backend-batch-interval", "", "commits are batched automatically, by load"),
     value("backend-batch-limit", "0", "commits are batched automatically, by load"),
@@ -88,7 +86,6 @@ pub(super) const IGNORED_FLAGS: &[IgnoredFlag] = &[
         "false",
         "the operating system chooses the source address of peer connections",
     ),
-    switch("enable-grpc-gateway", "true", "the JSON gateway is always enabled"),
     switch("pre-vote", "true", "pre-vote is always enabled"),
     value("compaction-batch-limit", "1000", "set --bound-compaction-records instead"),
     value(
@@ -103,19 +100,15 @@ pub(super) const IGNORED_FLAGS: &[IgnoredFlag] = &[
     value("client-cert-file", "", NO_OWN_CLIENT),
     value("client-key-file", "", NO_OWN_CLIENT),
     value("self-signed-cert-validity", "1", "self-signed certificates do not expire"),
-    value("auth-token", "simple", NO_AUTH),
-    value("auth-token-ttl", "300", NO_AUTH),
-    value("bcrypt-cost", "10", NO_AUTH),
     // Logging, metrics and tracing.
     switch("enable-pprof", "false", "pprof is not supported; profile with perf"),
     value("metrics", "basic", "the set of metrics is not configurable"),
     value("logger", "zap", "the logger is not configurable"),
-    value("log-outputs", "default", "logs always go to stderr"),
     value("log-package-levels", "", "--log-level applies to all modules"),
     switch("disable-log-sampling", "true", "logs are never sampled"),
     switch("debug", "false", "use --log-level debug"),
-    switch("enable-log-rotation", "false", "logs always go to stderr"),
-    value("log-rotation-config-json", "", "logs always go to stderr"),
+    switch("enable-log-rotation", "false", NO_ROTATION),
+    value("log-rotation-config-json", "", NO_ROTATION),
     switch("enable-distributed-tracing", "false", NO_TRACING),
     value("distributed-tracing-address", "localhost:4317", NO_TRACING),
     value("distributed-tracing-service-name", "etcd", NO_TRACING),

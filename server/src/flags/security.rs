@@ -29,7 +29,7 @@ pub(super) struct SecurityFlags {
     /// Require clients to present a certificate signed by --trusted-ca-file
     #[arg(long, env = "ETCD_CLIENT_CERT_AUTH", action = ArgAction::Set, default_value = "false")]
     #[arg(value_parser = BoolishValueParser::new(), value_name = "BOOL")]
-    client_cert_auth: bool,
+    pub(super) client_cert_auth: bool,
     /// CA certificate that verifies client certificates
     #[arg(long, env = "ETCD_TRUSTED_CA_FILE", value_name = "FILE")]
     trusted_ca_file: Option<PathBuf>,

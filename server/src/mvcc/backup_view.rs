@@ -1,6 +1,7 @@
 //! A point-in-time view of the whole store, for backups: all changes in revision order, and all leases.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::memory::State;
 use super::read_state::ReadState;
@@ -8,12 +9,14 @@ use super::record::{Record, Revision};
 use super::scan_check::ScanCursor;
 use super::storage::guarded;
 use super::{AppliedMark, Lease, Store, StoreError};
+use crate::auth::Policy;
 use crate::command::KeyValue;
 
 /// An immutable view of all records and leases. The store must stay open while it is in use.
 pub struct BackupView {
     readable: ReadState,
     leases: BTreeMap<i64, Lease>,
+    policy: Arc<Policy>,
 }
 
 /// A store's position: its applied log entry and its revisions.
@@ -35,6 +38,7 @@ impl Store {
         Ok(BackupView {
             readable: ReadState::new(&memory),
             leases: memory.leases.granted().clone(),
+            policy: Arc::clone(memory.auth.policy()),
         })
     }
 }
@@ -49,6 +53,11 @@ impl BackupView {
     /// Returns all leases by id.
     pub fn leases(&self) -> &BTreeMap<i64, Lease> {
         &self.leases
+    }
+
+    /// Returns the users and roles.
+    pub fn policy(&self) -> &Policy {
+        &self.policy
     }
 
     /// Returns about `bytes_max` bytes of changes at the cursor `walk`; none at the end. A deletion has version 0.

@@ -1,7 +1,7 @@
 //! State digests at recent log indexes, which members compare to detect divergence.
 //!
-//! The digest covers all replicated state: records, revisions, leases, members, alarms and applied proposals. Any
-//! change to its inputs or algorithm must increase the digest version in [`Statement`](crate::command::Statement).
+//! The digest covers all replicated state: records, revisions, leases, members, alarms, users and applied proposals.
+//! A change to its inputs or algorithm must increase the digest version in [`Statement`](crate::command::Statement).
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -37,23 +37,29 @@ impl Memory {
     }
 
     fn origin(&self) -> u64 {
-        if self.state.revision == 1 && self.leases.granted().is_empty() {
+        if self.state.revision == 1 && self.leases.granted().is_empty() && !self.auth.is_used() {
             return Lineage::EMPTY;
         }
-        mixed([self.index.digest(), self.state.revision as u64, self.leases.digest()]) | 2
+        let keys = mixed([self.index.digest(), self.state.revision as u64, self.leases.digest()]);
+        self.with_auth(keys) | 2
+    }
+
+    /// Extends `digest` over the auth state, if that is used.
+    fn with_auth(&self, digest: u64) -> u64 {
+        self.auth.digest().map_or(digest, |auth| mixed([digest, auth]))
     }
 
     /// Computes the state digest. Record and lease digests are maintained incrementally, so this scans neither.
     fn digest(&self) -> u64 {
         let rest = postcard::to_stdvec(&(&*self.cluster, &*self.proposals))
             .expect("cluster and proposals always serialize");
-        mixed([
+        self.with_auth(mixed([
             self.index.digest(),
             self.state.revision as u64,
             self.state.compact_revision as u64,
             self.leases.digest(),
             u64::from(crc32c::crc32c(&rest)),
-        ])
+        ]))
     }
 }
 

@@ -18,6 +18,7 @@ use super::records::Records;
 use super::storage::{Batch, ReadView, Storage};
 use super::write_back::DirtyMetadata;
 use super::{Cluster, StoreError};
+use crate::auth::AuthState;
 use crate::identity::Identity;
 use crate::{planted, probe};
 
@@ -28,6 +29,10 @@ use crate::{planted, probe};
 pub(crate) const FORMAT_VERSION: u32 = 3;
 /// The last format version without an index digest.
 pub(crate) const WITHOUT_DIGEST: u32 = 2;
+/// The format version of a file that has an [`AuthState`]. Releases that would ignore the users reject it.
+pub(crate) const WITH_AUTH: u32 = 4;
+/// The format versions that this binary reads.
+pub(crate) const READABLE: [u32; 3] = [WITHOUT_DIGEST, FORMAT_VERSION, WITH_AUTH];
 
 /// Metadata key of the [`FileHeader`].
 pub(crate) const HEAD: &str = "head";
@@ -37,6 +42,8 @@ pub(crate) const STATE: &str = "state";
 pub(crate) const DIGESTED: &str = "digested";
 /// Metadata key of the [`Cluster`].
 pub(crate) const CLUSTER: &str = "cluster";
+/// Metadata key of the [`AuthState`]. Absent until the first user or role is added.
+pub(crate) const AUTH: &str = "auth";
 /// Metadata key of the [`Proposals`].
 pub(crate) const PROPOSALS: &str = "proposals";
 /// Metadata key that is present only during a snapshot import.
@@ -82,7 +89,7 @@ pub(crate) fn begin_reading(
         return Err(StoreError::UnfinishedImport);
     }
     let head: FileHeader = need_meta(meta, HEAD)?;
-    if ![FORMAT_VERSION, WITHOUT_DIGEST].contains(&head.format) {
+    if !READABLE.contains(&head.format) {
         return Err(StoreError::Format { expected: FORMAT_VERSION, found: head.format });
     }
     if head.identity != identity {
@@ -109,7 +116,7 @@ pub(crate) fn load(
     let view = storage.view()?;
     let meta = &*view;
     let (mut state, written) = read_state(meta)?;
-    let cluster = read_cluster(meta)?;
+    let (cluster, auth) = (read_cluster(meta)?, read_auth(meta)?);
     let proposals: Proposals = need_meta(meta, PROPOSALS)?;
     proposals.check_invariants();
     let (mut index, leases) = contents.build();
@@ -130,7 +137,10 @@ pub(crate) fn load(
     let written =
         if planted!("restart_skips_tombstone_key") { written.map(|_| read) } else { written };
     match written {
-        None => add_digest(storage, identity, &state, read)?,
+        None => {
+            let format = if auth.is_used() { WITH_AUTH } else { FORMAT_VERSION };
+            add_digest(storage, FileHeader { format, identity }, &state, read)?;
+        }
         Some(written) if written != read => {
             return Err(StoreError::Corrupt(format!(
                 "digest of the records is {read:016x}, but the stored digest is {written:016x}"
@@ -146,6 +156,7 @@ pub(crate) fn load(
         index,
         state,
         cluster: Arc::new(cluster),
+        auth: Arc::new(auth),
         proposals: Arc::new(proposals),
         leases,
         pruning: None,
@@ -189,6 +200,17 @@ fn read_cluster(meta: &dyn ReadView) -> Result<Cluster, StoreError> {
         })
 }
 
+/// Reads the users, roles and tokens. If they went missing, the member must not start without authentication.
+fn read_auth(meta: &dyn ReadView) -> Result<AuthState, StoreError> {
+    if planted!("auth_lost_at_restart") {
+        return Ok(AuthState::default());
+    }
+    match need_meta::<FileHeader>(meta, HEAD)?.format {
+        WITH_AUTH => need_meta(meta, AUTH),
+        _ => Ok(get_meta(meta, AUTH)?.unwrap_or_default()),
+    }
+}
+
 /// Encodes a lease with a checksum, for storage.
 pub(crate) fn seal_lease(id: i64, lease: Lease) -> Vec<u8> {
     record::seal(&id.to_le_bytes(), &lease)
@@ -203,12 +225,12 @@ fn open_lease(id: i64, sealed: &[u8]) -> Result<Lease, StoreError> {
 /// Upgrades a version 2 file to the current format by storing its digest.
 fn add_digest(
     storage: &dyn Storage,
-    identity: Identity,
+    head: FileHeader,
     state: &State,
     digest: u64,
 ) -> Result<(), StoreError> {
     let mut batch = Batch::default();
-    batch.put(HEAD, &FileHeader { format: FORMAT_VERSION, identity });
+    batch.put(HEAD, &head);
     batch.put(STATE, &(state, digest));
     write_durably(storage, &batch)
 }

@@ -33,7 +33,7 @@ pub struct StateHash {
     pub revision: i64,
     /// The compact revision.
     pub compact_revision: i64,
-    /// The hash of records, revisions, cluster metadata, proposals and leases.
+    /// The hash of records, revisions, cluster metadata, proposals, leases and users.
     pub hash: u32,
 }
 
@@ -42,7 +42,7 @@ impl Store {
     /// order. Each record's checksum covers its revision and contents, and is verified against the file.
     ///
     /// Compacted records are excluded, whether or not they are removed yet. The exception is a hash exactly at the last
-    /// compact revision, which includes them while their checksums are [retained](super::forgotten).
+    /// compact revision, which includes them while their checksums are [retained](super::pruned_checksums).
     ///
     /// The result differs from the hash that etcd computes for the same data.
     pub fn hash_kv(&self, revision: i64) -> ApplyResult<HashKv> {
@@ -93,13 +93,14 @@ impl Store {
             let memory = self.memory()?;
             let State { applied, revision, compact_revision, .. } = memory.state;
             let marks = (applied, revision, compact_revision);
-            let marks = postcard::to_stdvec(&(
+            let mut marks = postcard::to_stdvec(&(
                 marks,
                 &*memory.cluster,
                 &memory.proposals,
                 memory.leases.granted(),
             ))
             .expect("store metadata always serializes");
+            marks.extend(memory.auth.digest().iter().flat_map(|digest| digest.to_le_bytes()));
             (ReadState::new(&memory), marks)
         };
         let State { applied, revision, compact_revision, .. } = readable.state;

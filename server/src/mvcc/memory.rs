@@ -17,6 +17,7 @@ use super::record::Revision;
 use super::record_cache::RecordCache;
 use super::records::Records;
 use super::write_back::DirtyMetadata;
+use crate::auth::AuthState;
 
 /// The index and term of the last applied log entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -76,6 +77,7 @@ pub(crate) struct Memory {
     pub(crate) index: Index,
     pub(crate) state: State,
     pub(crate) cluster: Arc<Cluster>,
+    pub(crate) auth: Arc<AuthState>,
     pub(crate) proposals: Arc<Proposals>,
     pub(crate) leases: Leases,
     /// Set while the index still holds compacted changes.

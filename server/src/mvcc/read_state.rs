@@ -16,6 +16,7 @@ use super::range::View;
 use super::record_cache::RecordCache;
 use super::records::Records;
 use super::{Cluster, Lease};
+use crate::auth::AuthState;
 
 /// An immutable view of the store after one batch. Readers use it without blocking the writer.
 pub(crate) struct ReadState {
@@ -54,6 +55,7 @@ impl ReadState {
 pub(crate) struct Summary {
     pub(crate) state: State,
     pub(crate) cluster: Arc<Cluster>,
+    pub(crate) auth: Arc<AuthState>,
     pub(crate) checkpoints: Checkpoints,
     pub(crate) proposals: Arc<Proposals>,
     /// The total size of all readable records, in bytes.
@@ -71,6 +73,7 @@ impl Summary {
         Summary {
             state: memory.state,
             cluster: Arc::clone(&memory.cluster),
+            auth: Arc::clone(&memory.auth),
             checkpoints: memory.checkpoints.clone(),
             proposals: Arc::clone(&memory.proposals),
             bytes: memory.index.bytes(),

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::file::{FORMAT_VERSION, FileHeader, HEAD, WITHOUT_DIGEST};
+use super::file::{FileHeader, HEAD, READABLE, WITHOUT_DIGEST};
 use super::record::{self, Outline, Record, Revision, crc_of};
 use super::storage::{self, Batch, DamagedFile, Found, Storage, guarded};
 use super::{Opened, ScanCursor, Store, StoreError};
@@ -71,7 +71,7 @@ pub(crate) fn open(
     let Ok(remains) = DamagedFile::open(overlay(file)?) else { return Err(error) };
     let sealed = remains.meta().get(HEAD);
     let head = sealed.and_then(|sealed| record::open::<FileHeader>(HEAD.as_bytes(), sealed).ok());
-    if !head.is_some_and(|head| [FORMAT_VERSION, WITHOUT_DIGEST].contains(&head.format)) {
+    if !head.is_some_and(|head| READABLE.contains(&head.format)) {
         return Err(error);
     }
     let mut losses = Losses { warnings: vec![error.to_string()], ..Losses::default() };

@@ -27,7 +27,7 @@ impl Store {
         }
         let leases = (memory.leases.granted(), memory.leases.attached().collect::<Vec<_>>());
         let mut whole = Checksums::default();
-        let parts = [
+        let mut parts = vec![
             ("revision", whole.add(&state.revision)),
             ("compact revision", whole.add(&state.compact_revision)),
             ("keys", whole.add(&index.digest())),
@@ -35,6 +35,7 @@ impl Store {
             ("applied proposals", whole.add(&memory.proposals)),
             ("leases", whole.add(&leases)),
         ];
+        parts.extend(memory.auth.digest().map(|auth| ("users and roles", whole.add(&auth))));
         probe::state_parts(&parts);
         probe::fact(Fact::Digested {
             index: state.applied.index,

@@ -8,8 +8,9 @@
 //! number, so a corrupt, missing or reordered chunk is detected before the file is used.
 //!
 //! The first frame is the [`SnapshotHeader`], whose two fields later versions must keep. Every other frame begins with
-//! a section number and a section version, one byte each. The section order is state, cluster, proposals, leases, and
-//! then the records by revision. A snapshot with an unknown section or version is rejected as a whole.
+//! a section number and a section version, one byte each. The section order is state, cluster, proposals, leases, auth (if
+//! used), and then the records by revision.
+//! A snapshot with an unknown section or version is rejected as a whole.
 
 use serde::{Deserialize, Serialize};
 
@@ -47,6 +48,7 @@ enum Section {
     Proposals = 3,
     Record = 4,
     Lease = 5,
+    Auth = 6,
 }
 
 /// The only section version that this binary reads and writes.
@@ -59,8 +61,14 @@ impl Section {
             return Err(StoreError::Snapshot("a frame has no section header".to_owned()));
         };
         let (section, version) = (*section, *version);
-        let all =
-            [Section::State, Section::Cluster, Section::Proposals, Section::Record, Section::Lease];
+        let all = [
+            Section::State,
+            Section::Cluster,
+            Section::Proposals,
+            Section::Record,
+            Section::Lease,
+            Section::Auth,
+        ];
         match all.into_iter().find(|known| *known as u8 == section) {
             Some(known) if version == SECTION_VERSION => Ok((known, body)),
             _ => Err(StoreError::Section { section, version }),

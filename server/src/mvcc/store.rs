@@ -18,6 +18,7 @@ use super::range::View;
 use super::read_state::{Published, ReadState};
 use super::storage::{Storage, guarded};
 use super::{ApplyResult, Cluster, Lease, Opened, StoreError, Writer};
+use crate::auth::AuthState;
 use crate::command::{ProposalId, RangeRequest, RangeResponse, TxnRequest, TxnResponse};
 use crate::identity::Identity;
 use crate::limits::StoreLimits;
@@ -139,6 +140,16 @@ impl Store {
         self.shown.fact(|facts| Arc::clone(&facts.cluster))
     }
 
+    /// Returns the users, roles and tokens as of the applied index.
+    pub fn auth(&self) -> Arc<AuthState> {
+        self.shown.fact(|facts| Arc::clone(&facts.auth))
+    }
+
+    /// Returns whether a client has ever written a key, a user or a role.
+    pub fn has_data(&self) -> bool {
+        self.revision() > 1 || self.auth().is_used()
+    }
+
     /// Returns whether a proposal was applied, or has expired and never will be.
     pub fn is_past(&self, id: ProposalId) -> bool {
         self.shown.fact(|facts| facts.proposals.is_past(id))
@@ -157,6 +168,11 @@ impl Store {
     /// Returns the keys attached to a lease, in order. Blocks while a batch is being applied.
     pub fn lease_keys(&self, id: i64) -> Result<Vec<Bytes>, StoreError> {
         Ok(self.memory()?.leases.keys(id))
+    }
+
+    /// Returns the keys that are attached to any lease. Blocks while a batch is being applied.
+    pub fn leased_keys(&self) -> Result<Vec<Bytes>, StoreError> {
+        Ok(self.memory()?.leases.attached().map(|(key, _)| Bytes::copy_from_slice(key)).collect())
     }
 
     /// Returns all leases by id.

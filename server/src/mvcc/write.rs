@@ -11,9 +11,10 @@ use super::memory::Memory;
 use super::range::View;
 use super::record::{Record, Revision};
 use super::{Cluster, Lease, Store, StoreError};
+use crate::auth::AuthState;
 use crate::command::{
-    Alarm, Attributes, CorruptAlarm, DeleteRangeRequest, DeleteRangeResponse, KeyValue,
-    LeaseVersion, MemberChange, ProposalId, PutRequest, PutResponse, Rejected, Rejoin,
+    Alarm, Attributes, AuthChange, CorruptAlarm, DeleteRangeRequest, DeleteRangeResponse, KeyValue,
+    LeaseVersion, Login, MemberChange, ProposalId, PutRequest, PutResponse, Rejected, Rejoin,
 };
 use crate::consensus::types::Membership;
 use crate::mvcc::AppliedMark;
@@ -117,6 +118,34 @@ impl Writer<'_> {
     /// Records a member's new incarnation.
     pub(crate) fn rejoin(&mut self, rejoin: Rejoin) {
         self.cluster_mut().rejoin(rejoin);
+    }
+
+    /// Returns the users, roles and tokens.
+    pub(crate) fn auth(&self) -> &AuthState {
+        &self.memory.auth
+    }
+
+    /// Applies a change to the users or roles.
+    pub(crate) fn change_auth(&mut self, change: &AuthChange) -> Result<(), Rejected> {
+        self.set_auth(self.auth().changed(change)?);
+        Ok(())
+    }
+
+    /// Registers a simple token, and returns the index of its log entry.
+    pub(crate) fn log_in(&mut self, login: &Login) -> Result<u64, Rejected> {
+        let index = self.memory.state.applied.index + 1;
+        self.set_auth(self.auth().logged_in(index, login).map_err(Rejected::Auth)?);
+        Ok(index)
+    }
+
+    fn set_auth(&mut self, auth: AuthState) {
+        self.memory.unwritten.auth |= auth.is_used();
+        self.memory.auth = Arc::new(auth);
+    }
+
+    /// Returns the keys attached to the lease `id`.
+    pub(crate) fn lease_keys(&self, id: i64) -> Vec<Bytes> {
+        self.memory.leases.keys(id)
     }
 
     /// Returns whether the lease `id` exists.

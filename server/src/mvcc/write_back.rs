@@ -5,18 +5,23 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::file::{CLUSTER, DIGESTED, PROPOSALS, STATE, seal_lease};
+use super::file::{
+    AUTH, CLUSTER, DIGESTED, FileHeader, HEAD, PROPOSALS, STATE, WITH_AUTH, seal_lease,
+};
 use super::memory::{Memory, State};
 use super::proposals::Proposals;
 use super::record::Revision;
 use super::storage::{Batch, ReadView};
 use super::{Cluster, Lease};
+use crate::auth::AuthState;
+use crate::identity::Identity;
 
 /// The metadata that has changed since the last write to the backend.
 #[derive(Debug, Default)]
 pub(crate) struct DirtyMetadata {
     pub(crate) leases: BTreeSet<i64>,
     pub(crate) cluster: bool,
+    pub(crate) auth: bool,
     pub(crate) proposals: bool,
 }
 
@@ -31,13 +36,14 @@ pub(crate) struct Unstored {
     /// Compacted records to remove.
     removed: Vec<Revision>,
     cluster: Option<Arc<Cluster>>,
+    auth: Option<Arc<AuthState>>,
     proposals: Option<Arc<Proposals>>,
     leases: Vec<(i64, Option<Lease>)>,
 }
 
 impl Unstored {
-    /// Converts the changes to a backend write batch.
-    pub(crate) fn batch(&self) -> Batch<'_> {
+    /// Converts the changes to a backend write batch for the file of `identity`.
+    pub(crate) fn batch(&self, identity: Identity) -> Batch<'_> {
         let Unstored { records, removed, .. } = self;
         let mut batch = Batch { records, removed, ..Batch::default() };
         batch.put(STATE, &(self.state, self.digest));
@@ -47,6 +53,10 @@ impl Unstored {
         }
         if let Some(cluster) = &self.cluster {
             batch.put(CLUSTER, &**cluster);
+        }
+        if let Some(auth) = &self.auth {
+            batch.put(HEAD, &FileHeader { format: WITH_AUTH, identity });
+            batch.put(AUTH, &**auth);
         }
         if let Some(proposals) = &self.proposals {
             batch.put(PROPOSALS, &**proposals);
@@ -64,7 +74,8 @@ impl Memory {
     pub(crate) fn take_unstored(&mut self, base_step: usize) -> Unstored {
         let (durable, applied) = (self.durable.index, self.state.applied.index);
         assert!(durable <= applied, "durable index {durable} exceeds applied index {applied}");
-        let DirtyMetadata { leases, cluster, proposals } = std::mem::take(&mut self.unwritten);
+        let DirtyMetadata { leases, cluster, auth, proposals } =
+            std::mem::take(&mut self.unwritten);
         let step = self.step(base_step);
         self.prune_step(step);
         let forgotten = self.pruning.map_or(0, |pruning| pruning.forgotten);
@@ -75,6 +86,7 @@ impl Memory {
             records: self.records.recent().clone(),
             removed: self.next_removed(step),
             cluster: cluster.then(|| Arc::clone(&self.cluster)),
+            auth: auth.then(|| Arc::clone(&self.auth)),
             proposals: proposals.then(|| Arc::clone(&self.proposals)),
             leases: leases.into_iter().map(|id| (id, self.leases.get(id))).collect(),
         }

@@ -19,7 +19,7 @@ pub enum Fatal {
     #[error("state: {0}")]
     Store(#[from] StoreError),
     /// Any other I/O error.
-    #[error("{what}: {source}")]
+    #[error("cannot {what}: {source}")]
     Io {
         /// The operation that failed.
         what: String,

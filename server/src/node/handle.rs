@@ -2,6 +2,7 @@
 
 mod lease_time;
 mod members;
+mod propose;
 mod shared;
 
 use std::collections::BTreeSet;
@@ -10,10 +11,10 @@ use std::time::Duration;
 
 use tokio::sync::{oneshot, watch};
 
-use super::event::{Event, NodeError, Proposal};
+use super::event::{Event, NodeError};
 use super::metrics::Metrics;
-use super::{flow::inbox_budget, storage::store_scheduler};
-use crate::command::{Alarm, Draft, Header, Proposable, ProposalId, Rejected};
+use super::storage::store_scheduler;
+use crate::auth::Authenticator;
 use crate::config::Config;
 use crate::consensus::TransferError;
 use crate::consensus::types::{Index, NodeId, Term};
@@ -85,6 +86,11 @@ impl Handle {
         &self.0.config
     }
 
+    /// Returns the member's password hashing and token verification.
+    pub fn authenticator(&self) -> &Authenticator {
+        &self.0.authenticator
+    }
+
     /// Returns the clock, disk, network and entropy source, which are real or simulated.
     pub fn platform(&self) -> &Platform {
         &self.0.platform
@@ -118,41 +124,6 @@ impl Handle {
     /// Returns the byte budget for range responses that clients have not read yet.
     pub fn answers(&self) -> &ByteBudget {
         &self.0.answers
-    }
-
-    /// Proposes a command and waits until this member has applied it.
-    pub async fn propose<R: Proposable>(
-        &self,
-        request: R,
-    ) -> Result<Result<R::Answer, Rejected>, NodeError> {
-        if request.grows() && !self.has_space() {
-            probe!("write refused for want of space");
-            return Ok(Err(Rejected::NoSpace));
-        }
-        if request.grows() && self.is_over_quota() {
-            let alarm = Alarm { member: self.identity().member_id, is_raised: true };
-            tracing::warn!("the store exceeds --quota-backend-bytes: raising the NOSPACE alarm");
-            // If this proposal is lost, the next write over the quota raises the alarm.
-            let _ = Box::pin(self.propose(alarm)).await;
-            return Ok(Err(Rejected::NoSpace));
-        }
-        let body = request.into_body();
-        if body.is_write() && !self.store().cluster().corrupt.is_empty() {
-            return Ok(Err(Rejected::Corrupt));
-        }
-        let draft = Draft::new(Header::of(ProposalId::default()), &body);
-        let (reply, answer) = oneshot::channel();
-        let answer = match inbox_budget::proposed(&self.0.proposed, Proposal { draft, reply }) {
-            Ok(event) => self.ask(event, answer).await,
-            Err(error) => Err(error),
-        };
-        let answer = answer
-            .and_then(|answer| answer)
-            .inspect_err(|_| self.0.metrics.proposals_failed.add(1))?;
-        // Proposal ids are unique, so the result always has this request's type.
-        Ok(answer.map(|applied| {
-            R::answer(applied).expect("the applied result must match the proposal's type")
-        }))
     }
 
     /// Waits until this member has applied everything committed before the call.
@@ -194,6 +165,7 @@ impl Handle {
     /// # Errors
     /// [`NodeError::TooManyRequests`] during another defragmentation or, with redb, while a snapshot is being received.
     pub async fn defragment(&self) -> Result<bool, NodeError> {
+        let _running = self.0.metrics.defragmenting.enter();
         let (reply, done) = oneshot::channel();
         let asked = self.0.inbox.send(Event::Defragment { reply }).await;
         asked.map_err(|_| NodeError::Stopped)?;

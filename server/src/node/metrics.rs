@@ -31,6 +31,29 @@ impl Counter {
     }
 }
 
+/// The number of operations in progress.
+#[derive(Debug, Default)]
+pub struct InProgress(AtomicU64);
+
+impl InProgress {
+    /// Counts an operation until the result is dropped.
+    pub(crate) fn enter(&self) -> impl Drop {
+        struct Guard<'a>(&'a AtomicU64);
+        impl Drop for Guard<'_> {
+            fn drop(&mut self) {
+                self.0.fetch_sub(1, Ordering::Relaxed);
+            }
+        }
+        self.0.fetch_add(1, Ordering::Relaxed);
+        Guard(&self.0)
+    }
+
+    /// Returns the current number.
+    pub fn get(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
 /// The node's metrics.
 #[derive(Debug, Default)]
 pub struct Metrics {
@@ -60,6 +83,14 @@ pub struct Metrics {
     pub leases_renewed: Counter,
     /// Leases revoked or expired.
     pub leases_revoked: Counter,
+    /// Leases that expired.
+    pub leases_expired: Counter,
+    /// Watch events handed to client streams.
+    pub events_sent: Counter,
+    /// Proposals of this member that wait for their result.
+    pub proposals_pending: InProgress,
+    /// `Defragment` calls in progress.
+    pub defragmenting: InProgress,
     /// Successful `/health` checks.
     pub healthy: Counter,
     /// Failed `/health` checks.
@@ -98,7 +129,11 @@ impl Metrics {
         match answer {
             Applied::Txn(done) => self.transacted(done),
             Applied::LeaseGrant(_) => self.leases_granted.add(1),
-            Applied::LeaseRevoke(_) | Applied::LeaseExpire(true) => self.leases_revoked.add(1),
+            Applied::LeaseRevoke(_) => self.leases_revoked.add(1),
+            Applied::LeaseExpire(true) => {
+                self.leases_revoked.add(1);
+                self.leases_expired.add(1);
+            }
             _ => {}
         }
     }

@@ -29,15 +29,26 @@ pub struct Roster {
 /// # Errors
 /// Fails if the member does not respond or has not finished starting.
 pub async fn ask(platform: &Platform, addr: SocketAddr) -> Result<Roster, Status> {
+    open(&call(platform, addr).await?.roster).map_err(|_| damaged("answer"))
+}
+
+/// Returns whether the member at `addr` can apply auth commands.
+///
+/// # Errors
+/// As [`ask`].
+pub async fn supports_auth(platform: &Platform, addr: SocketAddr) -> Result<bool, Status> {
+    Ok(call(platform, addr).await?.supports_auth)
+}
+
+async fn call(platform: &Platform, addr: SocketAddr) -> Result<MembersResponse, Status> {
     let mut client = PeerClient::new(channel(platform, addr));
     let mut request = Request::new(MembersRequest { format_version: PEER_FORMAT_VERSION });
     request.set_timeout(REQUEST_TIMEOUT);
-    let MembersResponse { roster } = client.members(request).await?.into_inner();
-    open(&roster).map_err(|_| damaged("answer"))
+    Ok(client.members(request).await?.into_inner())
 }
 
 /// Builds the response, provided that the requester uses the same format version.
 pub(super) fn answer(request: MembersRequest, roster: &Roster) -> Result<MembersResponse, Status> {
     check_version(request.format_version)?;
-    Ok(MembersResponse { roster: seal(roster).into() })
+    Ok(MembersResponse { roster: seal(roster).into(), supports_auth: true })
 }

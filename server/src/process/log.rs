@@ -1,7 +1,9 @@
-//! Logging to standard error. A dedicated thread writes the lines, so a slow or closed reader never blocks the server.
-//! Lines are dropped when the queue is full.
+//! Logging to standard error, or to `--log-outputs`. A dedicated thread writes the lines, so a slow or closed reader
+//! never blocks the server. Lines are dropped when the queue is full.
 
-use std::io::{self, IsTerminal as _};
+use std::fs::OpenOptions;
+use std::io::{self, IsTerminal as _, Write};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::sync::{Mutex, PoisonError, mpsc};
 use std::thread;
 use std::time::Duration;
@@ -21,8 +23,50 @@ const END_WITHIN: Duration = Duration::from_secs(1);
 /// The guard of the writer thread; `None` once logging has ended.
 static WRITER: Mutex<Option<WorkerGuard>> = Mutex::new(None);
 
-/// Initializes logging with the level and format in `flags`.
+/// Writes to every output, even if another one fails.
+struct Outputs(Vec<Box<dyn Write + Send>>);
+
+impl Write for Outputs {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        for output in &mut self.0 {
+            let _ = output.write_all(line).and_then(|()| output.flush());
+        }
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Initializes logging with the outputs, level and format in `flags`.
+///
+/// # Errors
+/// Returns a message if a file cannot be opened.
+pub fn open(flags: &Flags) -> Result<(), String> {
+    let open = |name: &String| -> Result<Box<dyn Write + Send>, String> {
+        Ok(match name.as_str() {
+            // systemd connects standard error to the journal.
+            "" | "default" | "stderr" | "systemd/journal" => Box::new(io::stderr()),
+            "stdout" => Box::new(io::stdout()),
+            path => {
+                let file = OpenOptions::new().append(true).create(true).mode(0o600).open(path);
+                Box::new(file.map_err(|error| format!("--log-outputs {path:?}: {error}"))?)
+            }
+        })
+    };
+    let outputs = flags.log_outputs.iter().map(open).collect::<Result<_, _>>()?;
+    let is_default = flags.log_outputs.iter().all(|name| name == "default" || name == "stderr");
+    start(flags, Outputs(outputs), is_default && io::stderr().is_terminal());
+    Ok(())
+}
+
+/// Initializes logging to standard error, with the level and format in `flags`.
 pub fn begin(flags: &Flags) {
+    start(flags, Outputs(vec![Box::new(io::stderr())]), io::stderr().is_terminal());
+}
+
+fn start(flags: &Flags, outputs: Outputs, has_colours: bool) {
     let level = match flags.log_level {
         LogLevel::Debug => LevelFilter::DEBUG,
         LogLevel::Info => LevelFilter::INFO,
@@ -30,7 +74,7 @@ pub fn begin(flags: &Flags) {
         LogLevel::Error | LogLevel::Panic | LogLevel::Fatal => LevelFilter::ERROR,
     };
     let builder = NonBlockingBuilder::default().buffered_lines_limit(LINES_MAX).lossy(true);
-    let (lines, writer) = builder.thread_name("mettle-log").finish(io::stderr());
+    let (lines, writer) = builder.thread_name("mettle-log").finish(outputs);
     *WRITER.lock().unwrap_or_else(PoisonError::into_inner) = Some(writer);
     // Ignore write errors: reporting one on the same broken stderr would panic and stop the member.
     let builder = tracing_subscriber::fmt()
@@ -39,7 +83,7 @@ pub fn begin(flags: &Flags) {
         .with_writer(lines);
     match flags.log_format {
         LogFormat::Json => builder.event_format(LogLine).init(),
-        LogFormat::Console => builder.with_ansi(io::stderr().is_terminal()).init(),
+        LogFormat::Console => builder.with_ansi(has_colours).init(),
     }
 }
 

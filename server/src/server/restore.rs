@@ -5,7 +5,8 @@ use tokio::sync::mpsc;
 
 use super::storage::{begin_log, open_log};
 use crate::apply::apply_batch;
-use crate::command::{Body, Command, Header, MemberRecord, ProposalId};
+use crate::auth::Caller;
+use crate::command::{Body, Command, MemberRecord, ProposalId};
 use crate::config::Config;
 use crate::consensus::types::{AppendBatch, AppendToken, Entry, HardState, Payload};
 use crate::identity::{BootId, Identity};
@@ -102,7 +103,8 @@ fn apply_pending(store: &Store, pending: Vec<Body>) -> Result<Option<AppliedMark
     let (revision, leases) = (store.revision(), store.leases());
     for (sequence, body) in (1_u64..).zip(pending) {
         // No member has id 0, so these ids collide with no later proposal.
-        let header = Header::of(ProposalId { member: 0, boot: 1, sequence });
+        // The requests run without permission checks, so that no write of a user can pass for a rejected one.
+        let header = Caller::SYSTEM.header(ProposalId { member: 0, boot: 1, sequence });
         let payload = Payload::Command(Command { header, body }.encode());
         let entry = Entry { index: applied.index + sequence, term: applied.term, payload };
         apply_batch(store, &[entry])?;

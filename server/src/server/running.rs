@@ -10,7 +10,8 @@ use super::data_dir::{DataDir, Marker};
 use super::listeners::{ClientListener, client_settings};
 use super::storage::Storage;
 use super::{ReadyNotifier, ok, rival_cluster};
-use crate::api::{MetricsService, ProtocolFilter, is_endless};
+use crate::api::{HttpAccess, HttpConfig, MetricsService, ProtocolFilter, is_endless};
+use crate::auth::{AuthConfig, Authenticator};
 use crate::command::MemberRecord;
 use crate::config::Config;
 use crate::consensus::types::NodeId;
@@ -20,13 +21,13 @@ use crate::node::event::Event;
 use crate::node::event_loop::EventLoop;
 use crate::node::flow::range_pacing::RangePacer;
 use crate::node::handle::Shared;
+use crate::node::integrity::scrub;
+use crate::node::lease::lessor;
+use crate::node::membership::bootstrap;
 use crate::node::metrics::Metrics;
 use crate::node::storage::ballast::Ballast;
-use crate::node::{
-    CorruptionReports, Fatal, Handle, NodeStatus, Tasks, integrity::scrub, lease::lessor,
-    membership::bootstrap, storage::applier, storage::auto_compaction, storage::wal_writer,
-    watch_sync,
-};
+use crate::node::storage::{applier, auto_compaction, wal_writer};
+use crate::node::{CorruptionReports, Fatal, Handle, NodeStatus, Tasks, watch_sync};
 use crate::peer::{
     ByteBudget, Callers, ConnectionSettings, LocalPeer, PeerHello, PeerRegistry, Peers, Traffic,
 };
@@ -37,6 +38,7 @@ use crate::watch::Hub;
 /// The dependencies from which a member's tasks are built.
 pub(super) struct Components {
     pub(super) config: Config,
+    pub(super) auth: AuthConfig,
     pub(super) platform: Platform,
     pub(super) ballast: Arc<Ballast>,
     pub(super) identity: Identity,
@@ -62,6 +64,7 @@ impl Running {
     pub(super) fn start(components: Components, storage: Storage) -> Running {
         let Components {
             config,
+            auth,
             platform,
             ballast,
             identity,
@@ -75,9 +78,8 @@ impl Running {
             others,
         } = components;
         let Storage { wal, store, core, beginning, markers } = storage;
-        let peer_tasks = tasks.clone();
-        let spawn =
-            move |work: BoxFuture<'static, ()>| peer_tasks.spawn("peer connection", ok(work));
+        let owner = tasks.clone();
+        let spawn = move |work: BoxFuture<'static, ()>| owner.spawn("peer connection", ok(work));
         let own =
             LocalPeer { speaker: PeerHello { identity, beginning }, shown: register.own().clone() };
         let listed = members.iter().find(|it| it.id == identity.member_id);
@@ -120,6 +122,7 @@ impl Running {
             metrics: metrics.clone(),
             traffic,
             peers: peers.clone(),
+            authenticator: Authenticator::new(auth, platform.clone()),
             config,
             platform,
             ballast,
@@ -153,13 +156,19 @@ impl Running {
         &self,
         listeners: Vec<ClientListener>,
         metrics: Vec<MetricsService>,
+        http: HttpConfig,
     ) {
+        let http = Arc::new(http);
         let clock = &self.handle.platform().clock;
         let settings =
             Settings { drain_timeout: DRAIN_TIMEOUT, ..client_settings(self.handle.config()) };
         let calls = Arc::new(crate::api::Calls::new(self.handle.config().slow_call));
         for (listener, protocol) in listeners {
-            let routes = ProtocolFilter::new(protocol, crate::api::routes(&self.handle, &calls));
+            let routes = crate::api::routes(&self.handle, &calls);
+            let routes = ProtocolFilter::new(
+                protocol,
+                HttpAccess::new(routes, self.handle.clone(), http.clone()),
+            );
             let drain = self.drain.clone();
             let served = serve_with_drain(listener, routes, clock.clone(), settings.clone(), drain);
             self.tasks.spawn("client listener", ok(served));

@@ -47,7 +47,7 @@ pub struct Salvaged {
 /// When another process is using the directory, or neither the state file nor the WAL yields a store.
 pub async fn salvage(config: &Config, platform: &Platform) -> Result<Salvaged, Fatal> {
     let (disk, limits) = (&platform.disk, config.limits.store);
-    let refused = |why: String| Fatal::io("nothing can be salvaged")(io::Error::other(why));
+    let refused = |why: String| Fatal::io("salvage anything")(io::Error::other(why));
     disk.lock().await.map_err(Fatal::io("lock the data directory"))?;
     // `state_file` would create a missing file.
     let exists = disk.open(STATE_FILE, Open::Existing).await.map(drop);

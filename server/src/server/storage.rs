@@ -153,9 +153,12 @@ impl Opened {
 
     /// Returns whether the store or the WAL contains a client write.
     pub(super) fn has_data(&self) -> bool {
-        let is_write =
-            |command: &Bytes| Command::decode(command).is_ok_and(|command| command.body.is_write());
-        self.store.revision() > 1 || self.stored.entries.iter().filter_map(command_of).any(is_write)
+        let is_write = |command: &Bytes| {
+            Command::decode(command).is_ok_and(|it| {
+                it.body.is_write() || matches!(it.body, crate::command::Body::Auth(_))
+            })
+        };
+        self.store.has_data() || self.stored.entries.iter().filter_map(command_of).any(is_write)
     }
 
     pub(super) fn history(&self) -> History {

@@ -114,6 +114,18 @@ impl Hub {
         id
     }
 
+    /// Returns the number of open streams.
+    pub fn streams(&self) -> usize {
+        self.streams.len()
+    }
+
+    /// Queues the rejection of a request to create a watcher.
+    pub fn reject(&mut self, stream: StreamId, rejected: WatchRejected) {
+        if let Some(opened) = self.streams.get_mut(&stream) {
+            opened.push(NO_WATCHER, self.revision, WatchBody::Rejected(rejected));
+        }
+    }
+
     /// Closes a stream, dropping its watchers and queued responses.
     pub fn close(&mut self, stream: StreamId) {
         let Some(mut closed) = self.streams.remove(&stream) else { return };

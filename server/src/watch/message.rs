@@ -1,7 +1,7 @@
 //! The request and response types of the watch hub.
 
 use super::shared::SharedEvent;
-use crate::command::KeyRange;
+use crate::command::{AuthError, KeyRange};
 
 /// The watch id of responses not tied to a watcher: rejected creations and requested progress notifications.
 pub const NO_WATCHER: i64 = -1;
@@ -78,4 +78,7 @@ pub enum WatchRejected {
     /// etcd rejects this since #20707; in earlier versions such a watcher reads garbage.
     #[error("start revision is negative")]
     NegativeRevision,
+    /// The stream's credentials do not allow reading the range.
+    #[error(transparent)]
+    Auth(AuthError),
 }

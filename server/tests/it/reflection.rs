@@ -14,7 +14,7 @@ use tonic_reflection::pb::{v1, v1alpha};
 
 use super::ranges::serve;
 
-const SERVICES: [&str; 9] = [
+const SERVICES: [&str; 11] = [
     "etcdserverpb.Auth",
     "etcdserverpb.Cluster",
     "etcdserverpb.KV",
@@ -24,6 +24,8 @@ const SERVICES: [&str; 9] = [
     "grpc.health.v1.Health",
     "grpc.reflection.v1.ServerReflection",
     "grpc.reflection.v1alpha.ServerReflection",
+    "v3electionpb.Election",
+    "v3lockpb.Lock",
 ];
 
 /// Sends all requests on one stream and returns the responses.

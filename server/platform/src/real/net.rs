@@ -10,8 +10,8 @@ use std::time::Duration;
 use rustix::net::sockopt;
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 
-use super::tls::{Lazy, Tls, TlsEndpoint};
-use crate::{BoxFuture, Listener, Net, Stream};
+use super::tls::{Lazy, Tls, TlsEndpoint, with_remedy};
+use crate::{BoxFuture, Listener, Net, Stream, TlsSession};
 
 /// The idle time before the first TCP keepalive probe, and the interval between probes.
 ///
@@ -49,7 +49,7 @@ impl Net for RealNet {
             let socket = socket.map_err(|error| {
                 io::Error::new(error.kind(), format!("cannot listen on {place}: {error}"))
             })?;
-            Ok(Box::new(RealListener { socket, entrance: self.tls.entrance(addr) })
+            Ok(Box::new(RealListener { socket, entrance: self.tls.entrance(addr), session: None })
                 as Box<dyn Listener>)
         })
     }
@@ -91,7 +91,11 @@ impl Net for RealNet {
             };
             Ok(match proof {
                 None => stream,
-                Some((name, tls)) => Box::new(tls.connect(name, stream).await?),
+                Some((name, tls)) => {
+                    let explain =
+                        |error: io::Error| io::Error::new(error.kind(), with_remedy(&error));
+                    Box::new(tls.connect(name, stream).await.map_err(explain)?)
+                }
             })
         })
     }
@@ -115,6 +119,7 @@ struct RealListener {
     socket: Socket,
     /// The TLS acceptor; `None` on a plaintext listener.
     entrance: Option<TlsEndpoint>,
+    session: Option<TlsSession>,
 }
 
 enum Socket {
@@ -149,31 +154,41 @@ impl Drop for SocketFile {
 impl Listener for RealListener {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(Box<dyn Stream>, SocketAddr)>> {
         Box::pin(async move {
-            let entrance = self.entrance.clone();
+            let entrance = self.entrance.clone().map(|entrance| (entrance, TlsSession::default()));
+            self.session = entrance.as_ref().map(|(_, session)| session.clone());
             match &self.socket {
                 Socket::Tcp(listener) => {
                     let (stream, addr) = listener.accept().await?;
                     prepare(&stream)?;
-                    let Some(entrance) = entrance else { return Ok((Box::new(stream) as _, addr)) };
+                    let Some((entrance, session)) = entrance else {
+                        return Ok((Box::new(stream) as _, addr));
+                    };
                     let opened = async move {
                         if entrance.is_allowed_plaintext(&stream).await? {
                             return Ok(Box::new(stream) as Box<dyn Stream>);
                         }
-                        entrance.handshake(stream, addr).await
+                        entrance.handshake(stream, addr, session).await
                     };
                     Ok((Box::new(Lazy::Handshake(Box::pin(opened))) as _, addr))
                 }
                 Socket::File(file) => {
                     let (stream, _) = file.listener.accept().await?;
-                    let Some(entrance) = entrance else {
+                    let Some((entrance, session)) = entrance else {
                         return Ok((Box::new(stream) as _, file.placeholder));
                     };
-                    let opened =
-                        Box::pin(entrance.without_addresses().handshake(stream, file.placeholder));
+                    let opened = Box::pin(entrance.without_addresses().handshake(
+                        stream,
+                        file.placeholder,
+                        session,
+                    ));
                     Ok((Box::new(Lazy::Handshake(opened)) as _, file.placeholder))
                 }
             }
         })
+    }
+
+    fn take_session(&mut self) -> Option<TlsSession> {
+        self.session.take()
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {

@@ -9,7 +9,9 @@ mod endpoint;
 mod external;
 mod files;
 mod lazy_handshake;
+mod pinned;
 mod policy;
+mod remedy;
 mod san_check;
 #[cfg(test)]
 mod tests;
@@ -28,13 +30,15 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use accept_any::AcceptAnyCert;
 use client_auth::ClientVerifier;
-use files::{Reloading, roots, system_roots};
+use files::{Reloading, system_roots};
+use pinned::ServerVerifier;
 
 pub use client_auth::ClientAuth;
 pub(super) use endpoint::TlsEndpoint;
 pub use external::{ExternalNet, Trust};
 pub(super) use lazy_handshake::Lazy;
 pub use policy::{TlsPolicy, Version};
+pub(super) use remedy::with_remedy;
 
 /// The TLS configuration for one kind of endpoint (client or peer).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -164,7 +168,9 @@ fn connector(own: &Credentials) -> io::Result<TlsConnector> {
         .with_protocol_versions(&own.dialect.versions())
         .map_err(io::Error::other)?;
     let builder = match &own.guests.trusted_ca {
-        Some(path) => builder.with_root_certificates(roots(path)?),
+        Some(path) => builder
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(ServerVerifier::new(path)?)),
         // As in Go, fall back to the system's root CAs if no CA is configured.
         None if own.certificate.is_some() => builder.with_root_certificates(system_roots()),
         None => builder.dangerous().with_custom_certificate_verifier(Arc::new(AcceptAnyCert)),

@@ -26,7 +26,7 @@ use super::read_timeout::{SlowClients, with_read_timeout};
 use super::send_timeout::ReadProgress;
 use super::single_task::{CallQueue, Calls};
 use super::{Settings, Timer, error};
-use crate::{BoxFuture, Clock, Listener, Stream};
+use crate::{BoxFuture, Clock, Listener, Stream, TlsSession};
 
 /// The initial backoff after a failed `accept`; it doubles up to [`ACCEPT_PAUSE_MAX`].
 const ACCEPT_PAUSE_MIN: Duration = Duration::from_millis(5);
@@ -106,6 +106,7 @@ where
                     inner: service.clone(),
                     clock: server.clock.clone(),
                     slow: server.settings.slow_clients,
+                    session: listener.take_session(),
                 };
                 let (server, open) = (server.clone(), server.drain.track_connection());
                 tokio::spawn(async move {
@@ -218,12 +219,13 @@ where
     }))
 }
 
-/// Converts request bodies to tonic's body type, mapping their errors to gRPC statuses.
+/// Converts request bodies to tonic's body type, mapping their errors to gRPC statuses, and adds the TLS session.
 #[derive(Clone)]
 struct FromWire<S> {
     inner: S,
     clock: Arc<dyn Clock>,
     slow: Option<SlowClients>,
+    session: Option<TlsSession>,
 }
 
 impl<S: Service<Request<Body>>> Service<Request<RequestBody>> for FromWire<S> {
@@ -235,7 +237,10 @@ impl<S: Service<Request<Body>>> Service<Request<RequestBody>> for FromWire<S> {
         self.inner.poll_ready(cx)
     }
 
-    fn call(&mut self, request: Request<RequestBody>) -> S::Future {
+    fn call(&mut self, mut request: Request<RequestBody>) -> S::Future {
+        if let Some(session) = &self.session {
+            request.extensions_mut().insert(session.clone());
+        }
         self.inner.call(with_read_timeout(request, &self.clock, self.slow))
     }
 }

@@ -28,7 +28,8 @@ pub(super) fn for_responses() -> DescriptorPool {
 
 /// Returns whether a field's `json_name` is etcd's proto name rather than protobuf's camel-case default.
 fn is_named(field: &FieldDescriptorProto) -> bool {
-    field.name() == "is_learner" || field.json_name() != camel(field.name())
+    const IN_CAMEL_CASE: [&str; 3] = ["is_learner", "auth_revision", "perm_type"];
+    IN_CAMEL_CASE.contains(&field.name()) || field.json_name() != camel(field.name())
 }
 
 /// Converts `raft_index` to `raftIndex`.

@@ -98,12 +98,22 @@ impl Requests {
 }
 
 /// Converts JSON to an uncompressed, length-prefixed gRPC message.
-fn convert(json: &[u8], input: MessageDescriptor) -> Result<Bytes, Status> {
+fn convert(json: &[u8], input: MessageDescriptor, bytes_max: usize) -> Result<Bytes, Status> {
     let mut value: Value = serde_json::from_slice(json).map_err(invalid)?;
     prepare(&mut value, &input)?;
+    // The library's error quotes the offending value.
+    let is_secret = input.get_field_by_name("password").is_some();
     let options = DeserializeOptions::new().deny_unknown_fields(false);
     let message =
-        DynamicMessage::deserialize_with_options(input, value, &options).map_err(invalid)?;
+        DynamicMessage::deserialize_with_options(input, value, &options).map_err(|error| {
+            if is_secret { invalid("a field has the wrong type") } else { invalid(error) }
+        })?;
+    if message.encoded_len() > bytes_max {
+        let sizes = format!("{} vs. {bytes_max}", message.encoded_len());
+        return Err(Status::resource_exhausted(format!(
+            "grpc: received message larger than max ({sizes})"
+        )));
+    }
     let mut framed = BytesMut::new();
     framed.put_u8(0);
     framed.put_u32(message.encoded_len() as u32);
@@ -162,9 +172,9 @@ impl http_body::Body for Requests {
                 return Poll::Ready(None);
             }
             if let Some(json) = this.next_json()? {
-                let input = this.input.clone();
+                let (input, bytes_max) = (this.input.clone(), this.limits.message_bytes);
                 this.messages += 1;
-                this.converter.start(json.len(), move || convert(&json, input));
+                this.converter.start(json.len(), move || convert(&json, input, bytes_max));
                 continue;
             }
             if this.is_over {

@@ -10,9 +10,10 @@ use crate::config::Config;
 use crate::consensus::INFLIGHT_BYTES_MAX;
 use crate::flags::Flags;
 use crate::limits::{
-    CHANGES_BYTES_MAX, DRAIN_TIMEOUT, FORGOTTEN_BYTES_MAX, GZIP_BYTES_MAX, INFLATED_BYTES_MAX,
-    JSON_INLINE_BYTES_MAX, JSON_VALUES_MAX, LOG_BYTES_MAX, PILE_MAX, PILED_MAX,
-    PROPOSALS_BYTES_MAX, RELAYED_MAX, SCAN_BYTES_MAX, SNAPSHOT_KEPT_BYTES_MAX,
+    AUTH_NAME_BYTES_MAX, CHANGES_BYTES_MAX, CONTENDERS_MAX, DRAIN_TIMEOUT, FORGOTTEN_BYTES_MAX,
+    GZIP_BYTES_MAX, INFLATED_BYTES_MAX, JSON_INLINE_BYTES_MAX, JSON_VALUES_MAX, LOG_BYTES_MAX,
+    PASSWORDS_QUEUED_MAX, PILE_MAX, PILED_MAX, POLICY_BYTES_MAX, PROPOSALS_BYTES_MAX, RELAYED_MAX,
+    SCAN_BYTES_MAX, SNAPSHOT_KEPT_BYTES_MAX, TOKEN_BYTES_MAX, TOKENS_MAX,
 };
 use crate::transport::Settings;
 
@@ -87,6 +88,40 @@ fn with_own_flag(bound: &Bound) -> Row {
         format!("`--{}`, {}", bound.flag, bound.range()),
         bound.beyond,
     )
+}
+
+fn constants_of_access() -> impl Iterator<Item = Row> {
+    const BUSY: &str = "`etcdserver: too many requests`";
+    let rows = [
+        (
+            "levels of a transaction, including the outermost",
+            mettle_api::TXN_DEPTH_MAX.to_string(),
+            "`etcdserver: too many operations in txn request`",
+        ),
+        (
+            "bytes of all users and roles",
+            size(POLICY_BYTES_MAX),
+            "`etcdserver: mvcc: database space exceeded`",
+        ),
+        (
+            "bytes in the name of a user or role",
+            size(AUTH_NAME_BYTES_MAX),
+            "`etcdserver: request is too large`",
+        ),
+        (
+            "simple tokens in the cluster",
+            TOKENS_MAX.to_string(),
+            "the user with the most tokens loses its oldest",
+        ),
+        ("bytes of a JWT", size(TOKEN_BYTES_MAX), "`etcdserver: invalid auth token`"),
+        ("passwords waiting to be hashed or verified", PASSWORDS_QUEUED_MAX.to_string(), BUSY),
+        (
+            "`Lock` and `Campaign` calls in progress per address; each KiB of a request counts as one more",
+            CONTENDERS_MAX.to_string(),
+            BUSY,
+        ),
+    ];
+    rows.into_iter().map(|(what, limit, beyond)| (what, limit, String::new(), beyond))
 }
 
 fn constants() -> [Row; 11] {
@@ -198,7 +233,9 @@ fn the_page_has_every_bound() {
     let own = BOUNDS.iter().map(with_own_flag);
     let rows = with_flags_of_etcd(&config).into_iter().chain(own).chain(constants());
     let mut page = HEAD.to_owned();
-    for (what, default, flag, beyond) in rows.chain(constants_of_connections()) {
+    for (what, default, flag, beyond) in
+        rows.chain(constants_of_connections()).chain(constants_of_access())
+    {
         writeln!(page, "| {what} | {default} | {flag} | {beyond} |")
             .expect("writing to a String cannot fail");
     }

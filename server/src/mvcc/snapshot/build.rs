@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use super::export::ChunkWriter;
 use super::{Frame, SNAPSHOT_VERSION, Section, SnapshotHeader};
+use crate::auth::AuthState;
 use crate::command::{KeyValue, ProposalId};
 use crate::mvcc::memory::State;
 use crate::mvcc::proposals::Proposals;
@@ -48,6 +49,11 @@ impl SnapshotBuilder {
         writer.frame(Section::Cluster, cluster);
         writer.frame(Section::Proposals, &Proposals::up_to(last_proposal));
         SnapshotBuilder(writer)
+    }
+
+    /// Adds users and roles. Call it before the first change.
+    pub fn auth(&mut self, auth: &AuthState) {
+        self.0.auth(auth);
     }
 
     /// Adds the next change in revision order; a deletion has version 0. Returns the chunks that are now complete.

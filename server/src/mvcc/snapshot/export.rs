@@ -4,6 +4,7 @@ use bytes::Bytes;
 use serde::Serialize;
 
 use super::{Chunk, Frame, SECTION_VERSION, SNAPSHOT_VERSION, Section, SnapshotHeader};
+use crate::auth::AuthState;
 use crate::consensus::types::SnapshotMark;
 use crate::mvcc::index::Index;
 use crate::mvcc::memory::Memory;
@@ -12,7 +13,7 @@ use crate::mvcc::records::Records;
 use crate::mvcc::scan_check::ScanCursor;
 use crate::mvcc::storage::guarded;
 use crate::mvcc::{Store, StoreError};
-use crate::probe;
+use crate::{planted, probe};
 
 /// The maximum framing overhead of a chunk in bytes: checksum, flag and length.
 const CHUNK_OVERHEAD_BYTES: usize = 16;
@@ -50,6 +51,7 @@ impl Store {
         for lease in leases.granted() {
             writer.frame(Section::Lease, &lease);
         }
+        writer.auth(&memory.auth);
         let export = Export {
             records: records.clone(),
             index: index.clone(),
@@ -127,6 +129,16 @@ impl ChunkWriter {
     pub(super) fn frame(&mut self, section: Section, body: &impl Serialize) {
         let frame = crate::encoding::behind(0, &(section as u8, SECTION_VERSION, body));
         self.add(&frame);
+    }
+
+    /// Adds the auth section, unless it is unused. Releases without authentication reject a snapshot that has one.
+    pub(super) fn auth(&mut self, auth: &AuthState) {
+        if planted!("snapshot_omits_auth") {
+            return;
+        }
+        if auth.is_used() {
+            self.frame(Section::Auth, auth);
+        }
     }
 
     fn add(&mut self, bytes: &[u8]) {

@@ -5,10 +5,11 @@ use serde::Deserialize;
 
 use super::imported_outlines::ImportedOutlines;
 use super::{Chunk, Frame, SNAPSHOT_VERSION, Section, SnapshotHeader};
+use crate::auth::AuthState;
 use crate::identity::Identity;
 use crate::limits::StoreLimits;
 use crate::mvcc::file::{
-    CLUSTER, FileHeader, HEAD, IMPORTING, PROPOSALS, STATE, WITHOUT_DIGEST, seal_lease,
+    AUTH, CLUSTER, FileHeader, HEAD, IMPORTING, PROPOSALS, STATE, WITHOUT_DIGEST, seal_lease,
     write_durably,
 };
 use crate::mvcc::memory::State;
@@ -198,6 +199,7 @@ struct Sections {
     cluster: Option<Cluster>,
     proposals: Option<Proposals>,
     leases: Vec<(i64, Lease)>,
+    auth: Option<AuthState>,
 }
 
 impl Sections {
@@ -209,6 +211,7 @@ impl Sections {
             Section::Cluster => self.cluster = Some(decode(body)?),
             Section::Proposals => self.proposals = Some(decode(body)?),
             Section::Lease => self.leases.push(decode(body)?),
+            Section::Auth => self.auth = Some(decode(body)?),
             Section::Record => return decode(body).map(Some),
         }
         Ok(None)
@@ -230,6 +233,9 @@ impl Sections {
         batch.put(STATE, &state);
         batch.put(CLUSTER, &Sections::need(self.cluster, "cluster")?);
         batch.put(PROPOSALS, &Sections::need(self.proposals, "proposals")?);
+        if let Some(auth) = &self.auth {
+            batch.put(AUTH, auth);
+        }
         let sealed = |(id, lease)| (id, Some(seal_lease(id, lease)));
         batch.leases = self.leases.into_iter().map(sealed).collect();
         Ok((batch, state))

@@ -77,6 +77,8 @@ impl Model {
             | Body::LeaseRevoke(_)
             | Body::LeaseExpire(_)
             | Body::LeaseNote(_)
+            | Body::Auth(_)
+            | Body::Login(_)
             | Body::Member(_) => unreachable!(),
         };
         let Run { keys, events, .. } = run;

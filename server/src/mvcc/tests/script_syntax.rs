@@ -196,6 +196,8 @@ pub(crate) fn tell_applied(applied: Result<Applied, Rejected>) -> String {
             | Applied::LeaseNote(_)
             | Applied::Alarm(_)
             | Applied::Corruption(_)
+            | Applied::Auth(())
+            | Applied::Login(_)
             | Applied::Member(())),
         ) => format!("{applied:?}"),
         Ok(Applied::Audit(statement)) => format!("said {statement:?}"),

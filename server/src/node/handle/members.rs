@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use super::Handle;
-use crate::command::{Attributes, MemberChangeKind, MemberRecord, Rejected, Rejoin};
+use crate::command::{Attributes, AuthError, MemberChangeKind, MemberRecord, Rejected, Rejoin};
 use crate::identity::BootId;
 use crate::node::event::NodeError;
+use crate::node::membership::initial_members::others;
+use crate::peer;
 
 /// Delay before publishing the member's attributes is retried.
 const PUBLISH_RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -32,6 +34,19 @@ impl Handle {
         self.members().iter().any(|member| member.id == own && member.is_learner)
     }
 
+    /// Returns whether this member joined with an empty store, and has not yet applied the log up to that point.
+    pub fn is_replaying_history(&self) -> bool {
+        let (own, life) = (self.0.identity.member_id, self.0.beginning.life);
+        let is_known = || {
+            let cluster = self.store().cluster();
+            cluster
+                .published
+                .get(&own)
+                .is_some_and(|known| known.life.incarnation == life.incarnation)
+        };
+        (self.config().joins || life.disks_lost() > 0) && !is_known()
+    }
+
     /// Returns the cluster's members, each with the attributes that it published last.
     pub fn members(&self) -> Vec<Member> {
         let cluster = self.store().cluster();
@@ -50,6 +65,11 @@ impl Handle {
         members.into_iter().map(member).collect()
     }
 
+    /// Checks that enough voters have been connected to this member for long enough to propose a membership change.
+    pub fn check_member_change(&self, kind: MemberChangeKind) -> Result<(), Rejected> {
+        self.0.check_connections(&self.0.member_change(kind))
+    }
+
     /// Proposes a membership change, if enough voters have been connected to this member for long enough.
     pub async fn change_members(
         &self,
@@ -60,6 +80,25 @@ impl Handle {
             return Ok(Err(rejected));
         }
         self.propose(change).await
+    }
+
+    /// Checks that every member can apply auth commands. A member of an earlier release would stop at the first one.
+    pub async fn check_auth_support(&self) -> Result<(), Rejected> {
+        let members = self.0.known_members().ok_or(Rejected::Unhealthy)?;
+        let platform = self.platform();
+        for (id, addr) in others(&*platform.net, &members, self.identity().member_id) {
+            let (rejected, remedy) = match peer::supports_auth(platform, addr).await {
+                Ok(true) => continue,
+                Ok(false) => (Rejected::Auth(AuthError::NotCapable), "upgrade it"),
+                Err(_) => (Rejected::Unhealthy, "start or remove it"),
+            };
+            tracing::warn!(
+                "cannot add the first user or role: member {id:x} has not confirmed that it supports \
+                 authentication; {remedy}"
+            );
+            return Err(rejected);
+        }
+        Ok(())
     }
 
     /// Proposes a rejoin if the cluster knows this member under another incarnation, as after resuming from an old copy

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, RwLock};
 use tokio::sync::{Notify, mpsc, watch};
 
 use super::NodeStatus;
+use crate::auth::Authenticator;
 use crate::command::{MemberChange, MemberChangeKind, MemberRecord};
 use crate::config::Config;
 use crate::consensus::types::NodeId;
@@ -27,6 +28,7 @@ pub(crate) struct Shared {
     pub(crate) register: Arc<PeerRegistry>,
     pub(crate) config: Config,
     pub(crate) platform: Platform,
+    pub(crate) authenticator: Authenticator,
     pub(crate) ballast: Arc<Ballast>,
     pub(crate) inbox: mpsc::Sender<Event>,
     /// Byte budget for client proposals queued in the inbox.

@@ -68,7 +68,7 @@ impl Repair<'_> {
     /// Returns whether the store may contain a client write. Assumes so if the store cannot be opened.
     pub(in crate::server) async fn has_data(mut self, dir: &DataDir) -> bool {
         drop(self.open_own(dir).await);
-        let has_data = self.own.as_ref().is_none_or(|own| own.revision() > 1);
+        let has_data = self.own.as_ref().is_none_or(|own| own.has_data());
         self.close_own().await;
         has_data
     }

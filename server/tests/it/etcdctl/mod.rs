@@ -6,6 +6,7 @@
 //!
 //! The tests use the `etcd` and `etcdctl` on `PATH`. To compare with another version, put it there.
 
+mod auth;
 mod backup;
 mod cluster;
 mod concurrent_clients;

@@ -62,12 +62,12 @@ async fn a_member_reports_health_and_unimplemented_methods() {
     assert_eq!(response.status(), ServingStatus::Serving);
     let mut updates = health.watch(whole).await.unwrap().into_inner();
     assert_eq!(updates.message().await.unwrap().unwrap().status(), ServingStatus::Serving);
-    let part = HealthCheckRequest { service: "v3lockpb.Lock".into() };
+    let part = HealthCheckRequest { service: "other.Service".into() };
     assert_eq!(health.check(part).await.unwrap_err().code(), Code::NotFound);
     let enable = pb::AuthEnableRequest::default();
     let refused = AuthClient::new(channel).auth_enable(enable).await.unwrap_err();
-    assert_eq!(refused.code(), Code::Unimplemented);
-    assert_eq!(refused.message(), "unknown method AuthEnable for service etcdserverpb.Auth");
+    assert_eq!(refused.code(), Code::FailedPrecondition);
+    assert_eq!(refused.message(), "etcdserver: root user does not exist");
     drop(cluster);
     let _ = std::fs::remove_dir_all(dir);
 }

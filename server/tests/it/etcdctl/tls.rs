@@ -31,6 +31,8 @@ pub(super) fn authority(dir: &Path, name: &str) -> Issuer<'static, KeyPair> {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new(vec![]).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    // OpenSSL takes a certificate for self-signed if its subject equals its issuer.
+    params.distinguished_name.push(rcgen::DnType::CommonName, name);
     let certificate = params.self_signed(&key).unwrap();
     std::fs::write(dir.join(format!("{name}.pem")), certificate.pem()).unwrap();
     Issuer::new(params, key)
@@ -115,7 +117,7 @@ fn clients_and_peers_are_encrypted_and_verified() {
 }
 
 /// Writes `crl.pem`, which revokes the certificate called `name`, or is empty for `None`.
-fn revoke(dir: &Path, name: Option<&str>, authority: &Issuer<'_, KeyPair>) {
+pub(super) fn revoke(dir: &Path, name: Option<&str>, authority: &Issuer<'_, KeyPair>) {
     let revoked = name.map(|name| RevokedCertParams {
         serial_number: SerialNumber::from(name.len() as u64),
         revocation_time: date_time_ymd(2026, 1, 1),

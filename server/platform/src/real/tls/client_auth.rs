@@ -18,8 +18,9 @@ use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use super::crl::Revoked;
 use super::files::roots;
-use super::provider;
+use super::pinned::Pinned;
 use super::san_check::subjects;
+use super::{provider, with_remedy};
 
 /// The requirements that a client certificate must meet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -50,16 +51,20 @@ impl ClientAuth {
             }
         }
         if !self.common_names.is_empty() {
-            let (_, parsed) = X509Certificate::from_der(certificate)
-                .map_err(|_| Error::from(CertificateError::BadEncoding))?;
-            // If there are several common names, Go uses the last, and so does a CA written in Go.
-            let name = parsed.subject().iter_common_name().last().and_then(|it| it.as_str().ok());
-            if !name.is_some_and(|name| self.common_names.iter().any(|wanted| wanted == name)) {
+            let name = common_name(certificate);
+            if !name.as_ref().is_some_and(|name| self.common_names.contains(name)) {
                 return Err(not_allowed(name.iter().map(|name| format!("CN={name}")).collect()));
             }
         }
         Ok(())
     }
+}
+
+/// Returns the certificate's common name. If there are several, Go uses the last, and so does a CA written in Go.
+pub(super) fn common_name(certificate: &[u8]) -> Option<String> {
+    let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
+    let name = parsed.subject().iter_common_name().last()?;
+    name.as_str().ok().map(str::to_owned)
 }
 
 /// Builds the error for a certificate whose names are not allowed. As with etcd, the client gets `bad_certificate`.
@@ -78,7 +83,7 @@ pub(super) fn explain(error: &io::Error, whose: &str) -> String {
         presented, ..
     })) = error.get_ref().and_then(|inner| inner.downcast_ref())
     else {
-        return error.to_string();
+        return with_remedy(error);
     };
     let names = if presented.is_empty() { "no name".to_owned() } else { presented.join(", ") };
     let lists = match whose {
@@ -95,6 +100,7 @@ pub(super) fn explain(error: &io::Error, whose: &str) -> String {
 pub(super) struct ClientVerifier {
     guests: ClientAuth,
     revoked: Option<Revoked>,
+    pinned: Pinned,
     verifier: Arc<dyn ClientCertVerifier>,
 }
 
@@ -105,6 +111,7 @@ impl ClientVerifier {
         Ok(ClientVerifier {
             guests: guests.clone(),
             revoked: guests.revoked.as_deref().map(Revoked::new).transpose()?,
+            pinned: Pinned::new(authority)?,
             verifier: verifier.map_err(io::Error::other)?,
         })
     }
@@ -121,7 +128,10 @@ impl ClientCertVerifier for ClientVerifier {
         chain: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let verified = self.verifier.verify_client_cert(certificate, chain, now)?;
+        let verified =
+            self.verifier.verify_client_cert(certificate, chain, now).or_else(|error| {
+                self.pinned.accept(certificate, error).map(|()| ClientCertVerified::assertion())
+            })?;
         if let Some(revoked) = &self.revoked {
             let is_listed = revoked.lists_any(chain.iter().chain([certificate]), now);
             if is_listed.map_err(|error| Error::General(error.to_string()))? {

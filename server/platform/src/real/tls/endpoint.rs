@@ -6,9 +6,9 @@ use std::net::SocketAddr;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 
-use super::client_auth::explain;
+use super::client_auth::{common_name, explain};
 use super::san_check::{self, Resolver};
-use crate::Stream;
+use crate::{Stream, TlsSession};
 
 /// The TLS record type of a handshake, which is the first byte that a TLS client sends.
 ///
@@ -54,6 +54,7 @@ impl TlsEndpoint {
         self,
         stream: impl Stream + 'static,
         from: SocketAddr,
+        session: TlsSession,
     ) -> io::Result<Box<dyn Stream>> {
         let admitted = async {
             let stream = self.acceptor.accept(stream).await?;
@@ -61,6 +62,7 @@ impl TlsEndpoint {
             if let Some(certificate) = shown.filter(|_| self.checks_origin) {
                 san_check::check(certificate, from.ip(), Resolver::SYSTEM).await?;
             }
+            session.establish(shown.and_then(|certificate| common_name(certificate)));
             io::Result::Ok(stream)
         };
         match admitted.await {

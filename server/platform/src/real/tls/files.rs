@@ -12,7 +12,7 @@ use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls::{RootCertStore, SignatureScheme};
 
-use super::{Files, provider};
+use super::{Files, provider, with_remedy};
 
 fn of(path: &Path) -> impl FnOnce(rustls::pki_types::pem::Error) -> io::Error {
     move |error| io::Error::other(format!("{}: {error}", path.display()))
@@ -99,9 +99,12 @@ impl Files {
         let certified = CertifiedKey::from_der(certificates, key, &provider());
         certified.map(Arc::new).map_err(|error| {
             let [certificate, key] = [&self.certificate, &self.key].map(|path| path.display());
-            io::Error::other(format!(
-                "the key {key} does not match the certificate {certificate}: {error}"
-            ))
+            io::Error::other(match error {
+                rustls::Error::InvalidCertificate(_) => {
+                    format!("{certificate}: {}", with_remedy(&io::Error::other(error)))
+                }
+                _ => format!("the key {key} does not match the certificate {certificate}: {error}"),
+            })
         })
     }
 }

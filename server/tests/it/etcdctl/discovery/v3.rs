@@ -52,7 +52,7 @@ fn members_bootstrap_through_a_service_and_restart_without_it() {
 fn an_unreachable_service_is_retried_but_a_missing_size_is_fatal() {
     let mut service = Member::new("service");
     let endpoint = service.client.to_string();
-    // `mettled` has no auth, so discovery must succeed even though credentials are set.
+    // Auth is disabled, so discovery must succeed even though credentials are set.
     let flags = flags(&endpoint, &["--discovery-user=me:pw"]);
     let mut node = Member::started("a", &flags);
     node.wait_for_log("discovery request failed; retrying");

@@ -1,0 +1,104 @@
+//! Decodes transactions that are nested deeper than prost's recursion limit, which allows only 49 levels.
+//!
+//! Each level is decoded on its own, with its nested transactions left as bytes. So the depth is checked before any
+//! recursion, and the limit stays in force for everything else.
+
+use prost::Message;
+use prost::bytes::Bytes;
+use tonic::Status;
+
+use crate::etcdserverpb::request_op::Request;
+use crate::etcdserverpb::{
+    Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
+};
+
+/// Maximum number of nested transactions, including the outermost. etcd's default of `--max-txn-ops` allows no more.
+pub const TXN_DEPTH_MAX: usize = 129;
+
+#[derive(Clone, PartialEq, Message)]
+struct Level {
+    #[prost(message, repeated, tag = "1")]
+    compare: Vec<Compare>,
+    #[prost(message, repeated, tag = "2")]
+    success: Vec<Op>,
+    #[prost(message, repeated, tag = "3")]
+    failure: Vec<Op>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct Op {
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4")]
+    kind: Option<Kind>,
+}
+
+#[derive(Clone, PartialEq, prost::Oneof)]
+enum Kind {
+    #[prost(message, tag = "1")]
+    Range(RangeRequest),
+    #[prost(message, tag = "2")]
+    Put(PutRequest),
+    #[prost(message, tag = "3")]
+    DeleteRange(DeleteRangeRequest),
+    #[prost(bytes = "bytes", tag = "4")]
+    Txn(Bytes),
+}
+
+/// Decodes a transaction of at most [`TXN_DEPTH_MAX`] levels.
+pub(crate) fn decode(bytes: Bytes) -> Result<TxnRequest, Status> {
+    TxnRequest::decode(bytes.clone()).or_else(|_| by_level(bytes, TXN_DEPTH_MAX))
+}
+
+fn by_level(bytes: Bytes, depth_left: usize) -> Result<TxnRequest, Status> {
+    let too_deep = || Status::invalid_argument("etcdserver: too many operations in txn request");
+    let depth_left = depth_left.checked_sub(1).ok_or_else(too_deep)?;
+    let Level { compare, success, failure } =
+        Level::decode(bytes).map_err(|error| Status::internal(error.to_string()))?;
+    let op = |Op { kind }| {
+        let request = match kind {
+            None => None,
+            Some(Kind::Range(range)) => Some(Request::RequestRange(range)),
+            Some(Kind::Put(put)) => Some(Request::RequestPut(put)),
+            Some(Kind::DeleteRange(delete)) => Some(Request::RequestDeleteRange(delete)),
+            Some(Kind::Txn(nested)) => Some(Request::RequestTxn(by_level(nested, depth_left)?)),
+        };
+        Ok::<_, Status>(RequestOp { request })
+    };
+    let success = success.into_iter().map(op).collect::<Result<_, _>>()?;
+    let failure = failure.into_iter().map(op).collect::<Result<_, _>>()?;
+    Ok(TxnRequest { compare, success, failure })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn nested(depth: usize) -> TxnRequest {
+        let with = |request| TxnRequest {
+            failure: vec![RequestOp { request: Some(request) }],
+            ..TxnRequest::default()
+        };
+        let put =
+            with(Request::RequestPut(PutRequest { key: "k".into(), ..PutRequest::default() }));
+        (1..depth).fold(put, |inner, _| with(Request::RequestTxn(inner)))
+    }
+
+    #[test]
+    fn a_transaction_is_decoded_up_to_the_depth_limit() {
+        for depth in [1, 50, 51, TXN_DEPTH_MAX] {
+            assert_eq!(decode(nested(depth).encode_to_vec().into()).ok(), Some(nested(depth)));
+        }
+    }
+
+    #[test]
+    fn a_very_deep_transaction_is_rejected_without_recursing_into_it() {
+        // Built back to front, since a value of this depth would overflow the stack.
+        let mut reversed = Vec::new();
+        for tag in [0x22, 0x12].repeat(100_000) {
+            let mut head = vec![tag];
+            prost::encode_length_delimiter(reversed.len(), &mut head).unwrap();
+            reversed.extend(head.into_iter().rev());
+        }
+        let error = decode(reversed.into_iter().rev().collect()).unwrap_err();
+        assert_eq!(error.message(), "etcdserver: too many operations in txn request");
+    }
+}

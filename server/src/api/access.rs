@@ -1,0 +1,199 @@
+//! The one place that authorizes client requests, over gRPC and the gateway alike.
+//!
+//! [`authorize`] identifies the caller and evaluates the [rule](rules) for the request's type against this member's
+//! policy. That policy may be stale, so:
+//!
+//! - A denial is confirmed after a read index, unless the request is served without a quorum.
+//! - A write carries its caller, and is checked again when it is applied ([`Permit::propose`]).
+//! - A read is checked again if the policy changed before it was read ([`Permit::confirm`]).
+//! - A change that is not checked when it is applied waits for a read index ([`Permit::confirm_current`]).
+//! - A new member, which starts without any policy, catches up before it serves a request.
+
+mod rules;
+
+use std::sync::Arc;
+
+use mettle_api::Call;
+use tonic::Request;
+use tonic::metadata::AsciiMetadataValue;
+
+use super::Refusal;
+use crate::auth::{Access, AuthState, Caller, Policy};
+use crate::command::{AuthError, Body, Proposable, Rejected};
+use crate::node::Handle;
+use crate::platform::TlsSession;
+
+/// Maximum number of times that a write is proposed, if the policy keeps changing before it is applied.
+const PROPOSALS_MAX: usize = 8;
+
+/// What a request presents to identify its user. It has no `Debug`, so that it cannot reach a log by accident.
+#[derive(Clone, Default)]
+pub(super) struct Credentials {
+    token: Option<AsciiMetadataValue>,
+    /// The client's connection. Absent for gateway requests, which never act as a certificate's common name.
+    session: Option<TlsSession>,
+}
+
+/// Splits a request into its credentials and its message.
+pub(super) fn open<T>(request: Request<T>) -> (Credentials, T) {
+    let metadata = request.metadata();
+    let token = metadata.get("token").or_else(|| metadata.get("authorization")).cloned();
+    let session = request.extensions().get::<TlsSession>().cloned();
+    (Credentials { token, session }, request.into_inner())
+}
+
+impl Credentials {
+    fn token(&self) -> Option<&[u8]> {
+        let token = self.token.as_ref()?.as_encoded_bytes();
+        Some(token.strip_prefix(b"Bearer ").unwrap_or(token))
+    }
+
+    /// Returns the caller, which is anonymous if there are no credentials. An invalid token does not fall back to the
+    /// certificate.
+    fn identify(&self, node: &Handle, state: &AuthState) -> Result<Caller, AuthError> {
+        let authenticator = node.authenticator();
+        if !state.policy().is_enabled {
+            return Ok(Caller::default());
+        }
+        if let Some(token) = self.token() {
+            return authenticator.identify(token, state);
+        }
+        let session = self.session.as_ref().filter(|_| authenticator.config().trusts_common_name);
+        let user = session.and_then(TlsSession::common_name).unwrap_or_default().to_owned();
+        Ok(Caller { user, revision: state.policy().revision })
+    }
+
+    /// Returns whether the token was issued after the last entry that this member has applied.
+    fn is_ahead(&self, node: &Handle, state: &AuthState, applied: u64) -> bool {
+        self.token().is_some_and(|token| node.authenticator().is_ahead(token, state, applied))
+    }
+}
+
+/// Proof that a request passed its rule.
+pub(super) struct Permit<'a> {
+    node: &'a Handle,
+    credentials: &'a Credentials,
+    caller: Caller,
+    policy: Arc<Policy>,
+}
+
+/// Checks that `credentials` allow `call`.
+pub(super) async fn authorize<'a>(
+    node: &'a Handle,
+    credentials: &'a Credentials,
+    call: Call<'_>,
+) -> Result<Permit<'a>, Refusal> {
+    let policy = Arc::clone(node.store().auth().policy());
+    if !policy.is_enabled && !node.is_replaying_history() {
+        return Ok(Permit { node, credentials, caller: Caller::default(), policy });
+    }
+    // The box keeps the future of every request small.
+    Box::pin(enforce(node, credentials, call)).await
+}
+
+async fn enforce<'a>(
+    node: &'a Handle,
+    credentials: &'a Credentials,
+    call: Call<'_>,
+) -> Result<Permit<'a>, Refusal> {
+    let mut has_caught_up = node.is_replaying_history();
+    if has_caught_up {
+        node.read_index().await?;
+    }
+    loop {
+        // The index is read first, so that it is not newer than the state.
+        let applied = node.store().applied().index;
+        let state = node.store().auth();
+        let (rule, policy) = (rules::of(call), Arc::clone(state.policy()));
+        let checked = async {
+            let caller = if rule.is_open() {
+                Caller::default()
+            } else {
+                credentials.identify(node, &state)?
+            };
+            let permit = Permit { node, credentials, caller, policy };
+            rule.check(node, permit.access()).await.map(|()| permit)
+        };
+        match checked.await {
+            Err(denial @ Refusal::Auth(_))
+                if !has_caught_up
+                    && (!rules::is_local(call) || credentials.is_ahead(node, &state, applied)) =>
+            {
+                // Any other error would end a watch stream, with all its watchers.
+                let is_watch = matches!(call, Call::Watch(_));
+                node.read_index().await.map_err(|it| if is_watch { denial } else { it.into() })?;
+                has_caught_up = true;
+            }
+            checked => return checked,
+        }
+    }
+}
+
+impl Permit<'_> {
+    /// Returns the caller's permissions at the time of the check.
+    pub(super) fn access(&self) -> Access<'_> {
+        self.policy.access(&self.caller.user, self.caller.revision)
+    }
+
+    /// Returns the policy that the request was checked against.
+    pub(super) fn policy(&self) -> &Arc<Policy> {
+        &self.policy
+    }
+
+    /// Returns whether the policy is still the one that the request was checked against.
+    fn is_current(&self) -> bool {
+        Arc::ptr_eq(&self.policy, self.node.store().auth().policy())
+    }
+
+    /// Checks `call` again if the policy has changed. Call it after a read, before its result is returned.
+    pub(super) async fn confirm(self, call: Call<'_>) -> Result<Self, Refusal> {
+        if self.is_current() {
+            return Ok(self);
+        }
+        authorize(self.node, self.credentials, call).await
+    }
+
+    /// Checks `call` against the cluster's current policy, which this member may not have applied yet.
+    pub(super) async fn confirm_current(self, call: Call<'_>) -> Result<Self, Refusal> {
+        self.node.read_index().await?;
+        self.confirm(call).await
+    }
+
+    /// Proposes a command as the caller, and waits until this member has applied it.
+    ///
+    /// If the policy changes in between, the command is rejected without effect. It is then proposed again if the
+    /// credentials are still valid, where etcd would return `revision of auth store is old`.
+    pub(super) async fn propose<R: Proposable>(&self, request: R) -> Result<R::Answer, Refusal> {
+        let body = request.into_body();
+        let mut caller = for_command(self.caller.clone(), &self.policy, &body);
+        for _ in 0..PROPOSALS_MAX {
+            let error = match self.node.propose_as(caller.clone(), &body).await? {
+                Ok(applied) => {
+                    return Ok(
+                        R::answer(applied).expect("the result must match the proposal's type")
+                    );
+                }
+                Err(Rejected::Auth(error @ (AuthError::OldRevision | AuthError::UserEmpty))) => {
+                    error
+                }
+                Err(rejected) => return Err(rejected.into()),
+            };
+            let state = self.node.store().auth();
+            let next = self.credentials.identify(self.node, &state)?;
+            let next = for_command(next, state.policy(), &body);
+            if next == caller {
+                return Err(error.into());
+            }
+            caller = next;
+        }
+        Err(AuthError::OldRevision.into())
+    }
+}
+
+/// Returns the caller to record in a command. As in etcd, an old signed token is rejected only for access to keys.
+fn for_command(caller: Caller, policy: &Policy, body: &Body) -> Caller {
+    if policy.is_enabled && matches!(body, Body::Compact(_) | Body::LeaseGrant(_)) {
+        return Caller { revision: policy.revision, ..caller };
+    }
+    caller
+}

@@ -1,0 +1,204 @@
+//! The queue of a lock or an election: joining it, waiting for the first place, and leaving it on failure.
+
+use bytes::Bytes;
+use mettle_api::Call;
+use tokio::sync::oneshot;
+
+use super::changes::Changes;
+use super::{Concurrency, Failure, queue_range};
+use crate::api::access::{Credentials, authorize};
+use crate::api::response::read;
+use crate::api::{Refusal, lease};
+use crate::command::{
+    Compare, CompareResult, CompareTarget, DeleteRangeRequest, KeyRange, KeyValue, PutRequest,
+    RangeRequest, RequestOp, ResponseOp, SortOrder, SortTarget, TxnRequest, TxnResponse,
+};
+use crate::node::Handle;
+use crate::planted;
+
+/// TTL of the lease that a contender without one is granted, in seconds.
+const DEFAULT_TTL: i64 = 60;
+
+/// A contender counts once more against `CONTENDERS_MAX` for each multiple of this size.
+const CONTENDER_BYTES: usize = 1024;
+
+/// A request to join a queue.
+pub(super) enum Contender {
+    Lock(mettle_api::v3lockpb::LockRequest),
+    Campaign(mettle_api::v3electionpb::CampaignRequest),
+}
+
+impl Contender {
+    /// Returns the call, the name of the queue, the lease and the value.
+    fn parts(&self) -> (Call<'_>, &Bytes, i64, Bytes) {
+        match self {
+            Contender::Lock(it) => (Call::Lock(it), &it.name, it.lease, Bytes::new()),
+            Contender::Campaign(it) => (Call::Campaign(it), &it.name, it.lease, it.value.clone()),
+        }
+    }
+}
+
+/// The key of a contender that has reached the first place.
+pub(super) struct Acquired {
+    pub(super) key: KeyValue,
+    /// A revision at which the key was first.
+    pub(super) revision: i64,
+}
+
+impl Concurrency {
+    /// Joins a queue and waits for the first place. A contender that fails or is cancelled leaves the queue.
+    pub(super) async fn acquire(
+        &self,
+        credentials: Credentials,
+        contender: Contender,
+    ) -> Result<Acquired, Failure> {
+        let (call, name, _, value) = contender.parts();
+        // The transaction that joins the queue contains the name four times.
+        let bytes = 4 * name.len() + value.len();
+        self.check_size(bytes)?;
+        authorize(&self.node, &credentials, call).await?;
+        let places = 1 + (bytes / CONTENDER_BYTES) as u32;
+        let place = self
+            .contenders
+            .clone()
+            .try_acquire_many_owned(places)
+            .or(Err(Refusal::TooManyRequests))?;
+        let (node, (mut reply, result)) = (self.node.clone(), oneshot::channel());
+        // A task of its own, because a cancelled call is dropped and could not clean up.
+        tokio::spawn(async move {
+            let _place = place;
+            let (queue, own, first) = match join(&node, &credentials, &contender).await {
+                Ok(joined) => joined,
+                Err(failure) => return drop(reply.send(Err(failure))),
+            };
+            let waited = tokio::select! {
+                biased;
+                () = reply.closed() => Err(Refusal::Stopped.into()),
+                waited = wait(&node, &queue, &own, first) => waited,
+            };
+            let has_failed = waited.is_err();
+            let is_sent =
+                reply.send(waited.map(|revision| Acquired { key: own.clone(), revision }));
+            // An older key belongs to an earlier call with the same lease, which may hold the lock.
+            if (has_failed || is_sent.is_err()) && own.version == 1 {
+                leave(&node, own).await;
+            }
+        });
+        result.await.or(Err(Refusal::Stopped))?
+    }
+}
+
+/// Puts the contender's key. Returns the queue, the key, and the revision of the put if the key is already first.
+async fn join(
+    node: &Handle,
+    credentials: &Credentials,
+    contender: &Contender,
+) -> Result<(KeyRange, KeyValue, Option<i64>), Failure> {
+    let (call, name, lease, value) = contender.parts();
+    let permit = authorize(node, credentials, call).await?;
+    let lease =
+        if lease == 0 { lease::grant(node, &permit, 0, DEFAULT_TTL).await?.0.id } else { lease };
+    let (queue, sign) = (queue_range(name), if lease < 0 { "-" } else { "" });
+    let id = format!("{sign}{:x}", lease.unsigned_abs());
+    let key = Bytes::from([&queue.key[..], id.as_bytes()].concat());
+    // An existing key is put again too. It keeps its place, and the call that created it can no longer delete it.
+    let success = vec![put(key.clone(), value, lease), get(key), RequestOp::Range(oldest(&queue))];
+    let done = permit.propose(TxnRequest { compare: vec![], success, failure: vec![] }).await?;
+    let revision = done.revision;
+    let [own, first] = found(done);
+    let own = own.expect("a transaction reads its own put");
+    let is_first = first.is_some_and(|first| first.create_revision == own.create_revision);
+    Ok((queue, own, is_first.then_some(revision)))
+}
+
+/// Waits until no key in `queue` is older than `own`, and returns that revision. Like a watcher, a waiter is authorized
+/// only at the start.
+async fn wait(
+    node: &Handle,
+    queue: &KeyRange,
+    own: &KeyValue,
+    first: Option<i64>,
+) -> Result<i64, Failure> {
+    if let Some(revision) = first {
+        return Ok(revision);
+    }
+    let previous = RangeRequest {
+        sort: Some((SortTarget::Create, SortOrder::Descend)),
+        max_create_revision: own.create_revision - 1,
+        keys_only: true,
+        ..oldest(queue)
+    };
+    let success = vec![get(own.key.clone()), RequestOp::Range(previous)];
+    let request = TxnRequest { compare: vec![], success, failure: vec![] };
+    let mut is_confirmed = false;
+    loop {
+        let request = request.clone();
+        let done = read(node, move |store| store.read_txn(&request)).await?;
+        let revision = done.revision;
+        let [stored, previous] = found(done);
+        let is_queued = stored.is_some_and(|stored| stored.create_revision == own.create_revision);
+        let is_queued = if planted!("lock_granted_after_lease_ended") { true } else { is_queued };
+        match previous {
+            _ if !is_queued => return Err(Failure::SessionExpired),
+            Some(previous) => {
+                let keys = [previous.key, own.key.clone()].map(single);
+                Changes::after(node, revision, &keys, false).next().await;
+            }
+            None if is_confirmed => return Ok(revision),
+            // This member may lag, and the lease may have ended since.
+            None => is_confirmed = node.read_index().await.map(|()| true)?,
+        }
+    }
+}
+
+/// Deletes the contender's key, unless a later call has put it again. Otherwise it would block the queue until its
+/// lease ends. This needs no credentials, which may have expired during the wait.
+async fn leave(node: &Handle, own: KeyValue) {
+    let request = only_if(&own.key, CompareTarget::Mod(own.mod_revision), delete(own.key.clone()));
+    if !matches!(node.propose(request).await, Ok(Ok(_))) {
+        tracing::warn!(lease = own.lease, "a failed contender stays queued until its lease ends");
+    }
+}
+
+/// Returns the first key of each of the transaction's two ranges.
+fn found(done: TxnResponse) -> [Option<KeyValue>; 2] {
+    let mut ranges = done.responses.into_iter().filter_map(|response| match response {
+        ResponseOp::Range(range) => Some(range.kvs.into_iter().next()),
+        _ => None,
+    });
+    [(); 2].map(|()| ranges.next().flatten())
+}
+
+pub(super) fn single(key: Bytes) -> KeyRange {
+    KeyRange { key, range_end: Bytes::new() }
+}
+
+/// Returns the request for the first key of a queue.
+pub(super) fn oldest(queue: &KeyRange) -> RangeRequest {
+    let sort = Some((SortTarget::Create, SortOrder::Ascend));
+    RangeRequest { range: queue.clone(), sort, limit: 1, ..RangeRequest::default() }
+}
+
+fn get(key: Bytes) -> RequestOp {
+    RequestOp::Range(RangeRequest {
+        range: single(key),
+        keys_only: true,
+        ..RangeRequest::default()
+    })
+}
+
+pub(super) fn put(key: Bytes, value: Bytes, lease: i64) -> RequestOp {
+    let (prev_kv, ignore_value, ignore_lease) = (false, false, false);
+    RequestOp::Put(PutRequest { key, value, lease, prev_kv, ignore_value, ignore_lease })
+}
+
+pub(super) fn delete(key: Bytes) -> RequestOp {
+    RequestOp::DeleteRange(DeleteRangeRequest { range: single(key), prev_kv: false })
+}
+
+/// Returns a transaction that runs `op` if `key` has the revision in `target`.
+pub(super) fn only_if(key: &Bytes, target: CompareTarget, op: RequestOp) -> TxnRequest {
+    let compare =
+        vec![Compare { range: single(key.clone()), result: CompareResult::Equal, target }];
+    TxnRequest { compare, success: vec![op], failure: vec![] }
+}

@@ -1,0 +1,206 @@
+//! A member's handling of credentials: it hashes and verifies passwords, and maps tokens to users.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, SystemTime};
+
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+use tokio::sync::Semaphore;
+
+use super::{AuthState, Caller, SimpleToken};
+use crate::command::{AuthError, PasswordHash};
+use crate::limits::{PASSWORDS_QUEUED_MAX, TOKEN_BYTES_MAX, TOKENS_MAX};
+use crate::platform::{Platform, reading};
+
+/// A member's authentication settings.
+#[derive(Clone, Debug)]
+pub struct AuthConfig {
+    /// The kind of token that the member issues and accepts (`--auth-token`).
+    pub tokens: TokenKind,
+    /// How long a simple token may stay unused, or how long a signed token is valid.
+    pub token_ttl: Duration,
+    /// The bcrypt cost of new password hashes.
+    pub bcrypt_cost: u32,
+    /// Whether a client certificate's common name identifies a user (`--client-cert-auth`).
+    pub trusts_common_name: bool,
+}
+
+impl Default for AuthConfig {
+    fn default() -> AuthConfig {
+        AuthConfig {
+            tokens: TokenKind::Simple,
+            token_ttl: Duration::from_mins(5),
+            bcrypt_cost: 10,
+            trusts_common_name: false,
+        }
+    }
+}
+
+/// The values of `--auth-token`.
+#[derive(Clone, Debug)]
+pub enum TokenKind {
+    /// No login succeeds; users authenticate by certificate.
+    None,
+    /// Random tokens, which the cluster registers.
+    Simple,
+    /// Self-contained signed tokens.
+    Signed(Arc<dyn TokenSigner>),
+}
+
+/// Signs and verifies self-contained tokens.
+pub trait TokenSigner: fmt::Debug + Send + Sync {
+    /// Returns a token with these claims, or `None` if there is no private key.
+    fn sign(&self, claims: &Claims) -> Option<String>;
+
+    /// Returns the claims of a token whose signature is valid. Does not check the expiry.
+    fn verify(&self, token: &[u8]) -> Option<Claims>;
+}
+
+/// The claims of a signed token, with etcd's names.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Claims {
+    /// The user.
+    pub username: String,
+    /// The auth revision at the login.
+    pub revision: u64,
+    /// The expiry, in seconds since the Unix epoch.
+    pub exp: Option<u64>,
+}
+
+/// The local part of authentication. Nothing here is replicated or persisted.
+pub struct Authenticator {
+    config: AuthConfig,
+    platform: Platform,
+    /// When this member last accepted each simple token, by log index, in milliseconds since the Unix epoch.
+    last_used_ms: Mutex<BTreeMap<u64, u64>>,
+    /// The claims of verified tokens, by the token's SHA-256. A signature check costs more than a put.
+    verified: Mutex<BTreeMap<[u8; 32], Claims>>,
+    queued: Semaphore,
+    running: Arc<Semaphore>,
+}
+
+impl Authenticator {
+    /// Creates an authenticator. It hashes on at most half of the cores, so that logins cannot starve consensus.
+    pub fn new(config: AuthConfig, platform: Platform) -> Authenticator {
+        Authenticator {
+            running: Arc::new(Semaphore::new((platform.clock.cores() / 2).max(1))),
+            queued: Semaphore::new(PASSWORDS_QUEUED_MAX),
+            last_used_ms: Mutex::default(),
+            verified: Mutex::default(),
+            config,
+            platform,
+        }
+    }
+
+    /// Returns the settings.
+    pub fn config(&self) -> &AuthConfig {
+        &self.config
+    }
+
+    /// Returns the wall clock, in milliseconds since the Unix epoch.
+    pub fn now_ms(&self) -> u64 {
+        let now = self.platform.clock.wall().duration_since(SystemTime::UNIX_EPOCH);
+        now.unwrap_or_default().as_millis() as u64
+    }
+
+    /// Returns the caller that `token` identifies under `state`.
+    pub fn identify(&self, token: &[u8], state: &AuthState) -> Result<Caller, AuthError> {
+        let caller = match &self.config.tokens {
+            TokenKind::None => None,
+            TokenKind::Simple => SimpleToken::parse(token).and_then(|it| self.simple(it, state)),
+            TokenKind::Signed(signer) => self.signed(token, &**signer),
+        };
+        caller.filter(|caller| !caller.user.is_empty()).ok_or(AuthError::InvalidToken)
+    }
+
+    /// Returns whether `token` claims to be newer than `state`, which has applied the log up to `applied`.
+    pub fn is_ahead(&self, token: &[u8], state: &AuthState, applied: u64) -> bool {
+        match SimpleToken::parse(token) {
+            Some(token) => token.index > applied,
+            None => self.identify(token, state).is_ok_and(|it| it.revision > state.policy.revision),
+        }
+    }
+
+    /// Accepts a registered token that was issued, or used on this member, within the TTL.
+    fn simple(&self, token: SimpleToken, state: &AuthState) -> Option<Caller> {
+        let login = state.tokens.get(token.index).filter(|it| it.token_hash == token.hash())?;
+        let now_ms = self.now_ms();
+        let mut last_used_ms = self.last_used_ms.lock().expect("lock poisoned");
+        if last_used_ms.len() >= 2 * TOKENS_MAX {
+            last_used_ms.retain(|index, _| state.tokens.get(*index).is_some());
+        }
+        let used_ms = last_used_ms.entry(token.index).or_insert(login.issued_ms);
+        if Duration::from_millis(now_ms.saturating_sub(*used_ms)) > self.config.token_ttl {
+            return None;
+        }
+        *used_ms = now_ms;
+        Some(Caller { user: login.user.clone(), revision: state.policy.revision })
+    }
+
+    fn signed(&self, token: &[u8], signer: &dyn TokenSigner) -> Option<Caller> {
+        if token.len() > TOKEN_BYTES_MAX {
+            return None;
+        }
+        let hash: [u8; 32] = Sha256::digest(token).into();
+        let known = self.verified.lock().expect("lock poisoned").get(&hash).cloned();
+        let Claims { username, revision, exp } = known.or_else(|| {
+            let claims = signer.verify(token)?;
+            let mut verified = self.verified.lock().expect("lock poisoned");
+            if verified.len() >= TOKENS_MAX {
+                verified.pop_first();
+            }
+            verified.insert(hash, claims.clone());
+            Some(claims)
+        })?;
+        let is_valid = exp.is_none_or(|exp| self.now_ms() / 1000 < exp);
+        is_valid.then_some(Caller { user: username, revision })
+    }
+
+    /// Issues a signed token for `caller`. Returns `None` if too many passwords are queued.
+    pub async fn sign(
+        &self,
+        signer: &Arc<dyn TokenSigner>,
+        caller: Caller,
+    ) -> Option<Result<String, AuthError>> {
+        let exp = (self.now_ms() / 1000).saturating_add(self.config.token_ttl.as_secs());
+        let claims = Claims { username: caller.user, revision: caller.revision, exp: Some(exp) };
+        let signer = Arc::clone(signer);
+        self.offload(move || signer.sign(&claims).ok_or(AuthError::CannotSign)).await
+    }
+
+    /// Hashes a password. Returns `None` if too many passwords are queued.
+    pub async fn hash(&self, password: String) -> Option<Result<PasswordHash, AuthError>> {
+        /// bcrypt ignores the bytes after these.
+        const PASSWORD_BYTES_MAX: usize = 72;
+        if password.len() > PASSWORD_BYTES_MAX {
+            return Some(Err(AuthError::LongPassword));
+        }
+        let (entropy, cost) = (&self.platform.entropy, self.config.bcrypt_cost.clamp(4, 31));
+        let salt = u128::from(entropy.next_u64()) << 64 | u128::from(entropy.next_u64());
+        let work = move || {
+            let hash = bcrypt::hash_with_salt(password, cost, salt.to_le_bytes());
+            let text = hash.expect("the cost is valid").format_for_version(bcrypt::Version::TwoA);
+            Ok(PasswordHash(text.into()))
+        };
+        self.offload(work).await
+    }
+
+    /// Returns whether `password` has this hash, or `None` if too many passwords are queued.
+    pub async fn verify(&self, password: String, hash: PasswordHash) -> Option<bool> {
+        let matches = move || bcrypt::verify(password, str::from_utf8(&hash.0).ok()?).ok();
+        self.offload(move || matches() == Some(true)).await
+    }
+
+    async fn offload<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Option<T> {
+        let _queued = self.queued.try_acquire().ok()?;
+        let running = Arc::clone(&self.running).acquire_owned().await.ok()?;
+        // The job holds the permit, because it keeps running if the client disconnects.
+        let work = move || (work(), running).0;
+        Some(reading(&self.platform.disk, work).await)
+    }
+}

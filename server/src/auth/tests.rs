@@ -1,0 +1,170 @@
+//! Tests of the rules that the tests with real processes cannot reach cheaply.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use proptest::prelude::*;
+
+use super::intervals::Intervals;
+use super::*;
+use crate::command::{KeyRange, PasswordHash, Permission};
+use crate::limits::{POLICY_BYTES_MAX, TOKENS_MAX};
+
+/// A range of one-byte keys: one key, an interval, or all keys from one on.
+fn range() -> impl Strategy<Value = KeyRange> {
+    (1_u8..8, 0_u8..4, 1_u8..4).prop_map(|(key, kind, length)| {
+        let range_end = [vec![], vec![0], vec![key + length], vec![key + length]];
+        KeyRange { key: vec![key].into(), range_end: range_end[usize::from(kind)].clone().into() }
+    })
+}
+
+proptest! {
+    #[test]
+    fn a_range_is_covered_if_each_of_its_keys_is(granted in prop::collection::vec(range(), 0..5), wanted in range()) {
+        // The longer keys lie between the short ones, where a permission for a single key leaves a gap.
+        let mut keys = (1..=12_u8).flat_map(|byte| [vec![byte], vec![byte, 0]]);
+        let is_missing = |key: Vec<u8>| wanted.contains(&key) && !granted.iter().any(|it| it.contains(&key));
+        let intervals: Intervals = granted.iter().collect();
+        prop_assert_eq!(intervals.cover(&wanted.key, &wanted.range_end), !keys.any(is_missing));
+    }
+}
+
+fn after(changes: impl IntoIterator<Item = AuthChange>) -> AuthState {
+    let root = || ROOT.to_owned();
+    let setup = [
+        AuthChange::AddUser { user: root(), password: None },
+        AuthChange::GrantRole { user: root(), role: root() },
+        AuthChange::AddUser { user: "u".into(), password: None },
+        AuthChange::AddRole { role: "r".into() },
+        AuthChange::GrantRole { user: "u".into(), role: "r".into() },
+        AuthChange::Enable,
+    ];
+    setup
+        .into_iter()
+        .chain(changes)
+        .fold(AuthState::default(), |state, it| state.changed(&it).unwrap())
+}
+
+fn grant(kind: i32, key: impl Into<Bytes>, range_end: &'static str) -> AuthChange {
+    let range = KeyRange { key: key.into(), range_end: range_end.into() };
+    AuthChange::GrantPermission { role: "r".into(), permission: Permission { kind, range } }
+}
+
+#[test]
+fn a_grant_replaces_the_one_for_its_range_even_behind_another_with_the_same_key() {
+    let state = after([grant(Permission::READ, "a", ""), grant(Permission::READ_WRITE, "a", "c")]);
+    let may_write = |state: &AuthState| state.policy.access("u", 99).write(b"b", b"", false);
+    assert_eq!(may_write(&state), Ok(()));
+    let state = state.changed(&grant(Permission::READ, "a", "c")).unwrap();
+    assert_eq!(may_write(&state), Err(AuthError::Denied));
+}
+
+#[test]
+fn the_policy_has_a_size_limit() {
+    let state = after([grant(Permission::READ, vec![1; POLICY_BYTES_MAX / 2], "")]);
+    let more = grant(Permission::READ, vec![2; POLICY_BYTES_MAX / 2], "");
+    assert_eq!(state.changed(&more).err(), Some(Rejected::NoSpace));
+}
+
+#[test]
+fn every_change_and_login_changes_the_digest() {
+    let password = PasswordHash("hash".into());
+    let login = Login { user: "u".into(), token_hash: [1; 32], issued_ms: 0 };
+    let states = [
+        AuthState::default(),
+        after([]),
+        after([AuthChange::Disable]),
+        after([grant(Permission::READ, "a", "")]),
+        after([grant(Permission::WRITE, "a", "")]),
+        after([AuthChange::AddUser { user: "v".into(), password: Some(password) }]),
+        after([]).logged_in(7, &login).unwrap(),
+    ];
+    assert_eq!(states.iter().map(AuthState::digest).collect::<BTreeSet<_>>().len(), states.len());
+    assert_eq!(states[0].digest(), None);
+}
+
+#[test]
+fn a_flood_of_logins_evicts_only_its_own_tokens() {
+    let login = |user: &str| Login { user: user.into(), token_hash: [0; 32], issued_ms: 0 };
+    let logins = (0..TOKENS_MAX as u64)
+        .map(|index| (index, login(if index == 0 { "quiet" } else { "loud" })));
+    let encoded = postcard::to_stdvec(&logins.collect::<Vec<_>>()).unwrap();
+    let tokens = postcard::from_bytes::<Tokens>(&encoded).unwrap().with(u64::MAX, &login("new"));
+    assert_eq!(
+        [0, 1, 2, u64::MAX].map(|index| tokens.get(index).is_some()),
+        [true, false, true, true]
+    );
+}
+
+#[test]
+fn only_a_token_of_etcds_form_parses() {
+    let token = SimpleToken::parse(b"abcdefghijklmnoP.12").unwrap();
+    assert_eq!((token.index, token.to_string().as_str()), (12, "abcdefghijklmnoP.12"));
+    for text in [
+        "",
+        "abc.1",
+        "abcdefghijklmnop",
+        "abcdefghijklmnop.",
+        "abcdefghijklmno1.1",
+        "abcdefghijklmnop.-1",
+    ] {
+        assert!(SimpleToken::parse(text.as_bytes()).is_none(), "{text}");
+    }
+}
+
+#[cfg(not(madsim))]
+mod signed {
+    use jsonwebtoken::{Algorithm, EncodingKey, Header};
+    use rcgen::{
+        KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_ECDSA_P384_SHA384, PKCS_ED25519, PKCS_RSA_SHA256,
+    };
+    use serde_json::json;
+
+    use crate::auth::jwt::Jwt;
+    use crate::auth::{Claims, TokenSigner as _};
+
+    #[test]
+    fn each_method_signs_with_its_private_key_and_verifies_with_its_public_key() {
+        let claims = Claims { username: "u".to_owned(), revision: 3, exp: Some(9) };
+        let kinds = [
+            (&PKCS_RSA_SHA256, "RS256 RS384 RS512 PS256 PS384 PS512"),
+            (&PKCS_ECDSA_P256_SHA256, "ES256"),
+            (&PKCS_ECDSA_P384_SHA384, "ES384"),
+            (&PKCS_ED25519, "EdDSA"),
+        ];
+        for (kind, methods) in kinds {
+            let [pair, other] = [(); 2].map(|()| KeyPair::generate_for(kind).unwrap());
+            let (private, public, wrong) =
+                (pair.serialize_pem(), pair.public_key_pem(), other.public_key_pem());
+            for method in methods.split(' ') {
+                let signer = Jwt::new(method, Some(private.as_bytes()), None).unwrap();
+                let verifier = Jwt::new(method, None, Some(public.as_bytes())).unwrap();
+                let token = signer.sign(&claims).unwrap();
+                assert_eq!(verifier.verify(token.as_bytes()).as_ref(), Some(&claims), "{method}");
+                assert_eq!(verifier.sign(&claims), None);
+                let mismatched = Jwt::new(method, Some(private.as_bytes()), Some(wrong.as_bytes()));
+                assert_eq!(mismatched.unwrap_err(), "pub-key does not match priv-key");
+            }
+        }
+    }
+
+    /// etcd#15676: a token without these claims crashed the member.
+    #[test]
+    fn a_token_needs_its_claims_and_the_configured_method() {
+        let jwt = Jwt::new("HS256", Some(b"secret"), None).unwrap();
+        let is_valid = |method, claims| {
+            let key = EncodingKey::from_secret(b"secret").unwrap();
+            let token = jsonwebtoken::encode(&Header::new(method), &claims, &key).unwrap();
+            jwt.verify(token.as_bytes()).is_some()
+        };
+        assert!(is_valid(Algorithm::HS256, json!({ "username": "u", "revision": 1 })));
+        assert!(!is_valid(Algorithm::HS512, json!({ "username": "u", "revision": 1 })));
+        for claims in [
+            json!({ "username": "u" }),
+            json!({ "revision": 1 }),
+            json!({ "username": 1, "revision": 1 }),
+        ] {
+            assert!(!is_valid(Algorithm::HS256, claims));
+        }
+    }
+}
