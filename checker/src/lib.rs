@@ -16,6 +16,7 @@
 //! The checker shares no code with the server under test. It checks the operations that clients
 //! recorded ([`history`]) against its own model of etcd ([`model`]).
 
+pub mod access;
 pub mod anomaly;
 mod assumptions;
 pub mod budget;

@@ -6,7 +6,7 @@
 #[cfg(test)]
 mod page;
 
-use mettle_checker::{GUARANTEES, epochs, service};
+use mettle_checker::{GUARANTEES, access, epochs, service};
 use mettle_scenarios::checks::{self, Anomaly};
 
 /// The checks on a run as a whole: name, anomaly and description.
@@ -38,6 +38,21 @@ const OF_EPOCHS: [(&str, &str); 2] = [
     ),
 ];
 
+/// The checks of an access run: name and description.
+const OF_ACCESS: [(&str, &str); 5] = [
+    (
+        access::ALLOWED,
+        "An allowed request had its permissions under a policy that was current during the call or, if the member decides alone, that the member could hold.",
+    ),
+    (access::DENIED, "A denied request lacked a permission under such a policy."),
+    (
+        access::EXCLUSIVE,
+        "Holders follow in the order of their keys, and their fenced writes never interleave.",
+    ),
+    (access::LEASE_ALIVE, "Neither `Lock` nor `Campaign` succeeds for a lease that has ended."),
+    (access::LEADER_ORDER, "`Leader` and `Observe` never return to a past leader."),
+];
+
 /// The checks that a run did enough work. If one fails, the verdict is `unknown`.
 const OF_ACTIVITY: [(&str, &str); 2] = [
     ("floor", "The run reached the minimum activity of the scenario's `[floor]`."),
@@ -48,8 +63,12 @@ const OF_ACTIVITY: [(&str, &str); 2] = [
 pub fn meaning(name: &str) -> Option<&'static str> {
     let of_history = GUARANTEES.iter().map(|guarantee| (guarantee.name, guarantee.question));
     let of_run = OF_RUN.map(|(name, _, meaning)| (name, meaning));
-    let mut others =
-        of_history.chain(service::RULES).chain(of_run).chain(OF_EPOCHS).chain(OF_ACTIVITY);
+    let mut others = of_history
+        .chain(service::RULES)
+        .chain(of_run)
+        .chain(OF_EPOCHS)
+        .chain(OF_ACCESS)
+        .chain(OF_ACTIVITY);
     let other = others.find(|(known, _)| *known == name).map(|(_, meaning)| meaning);
     other.or_else(|| Some(checks::find(name)?.meaning))
 }

@@ -183,6 +183,7 @@ fn read(
         warnings: Vec::new(),
     };
     scenario.tape = scripted_workload::read(&root, &scenario, drawn)?;
+    contradictions::access_run(&root, &scenario)?;
     root.advise(contradictions::check(&root, &scenario))?;
     root.advise(ineffective_faults::check(&root, &scenario))?;
     if let Some(guarantees) = guarantees {

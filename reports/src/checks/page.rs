@@ -25,6 +25,10 @@ const HISTORY: &str = "\
 These use only what clients saw, so [`mettle-check`](checker.md) applies them to any etcd. In a
 [maintenance run](simulator.md#maintenance-runs), the `epoch` checks replace the others.";
 
+const ACCESS: &str = "## Authorization and locks
+
+In an [access run](simulator.md#access-runs), these replace the checks of the history and of availability.";
+
 const AVAILABILITY: &str = "\
 ## Checks of availability
 
@@ -54,6 +58,8 @@ fn guarantee(name: &str) -> &'static str {
         (_, "serializable" | "session") => "serializable reads",
         (_, "assumptions" | "floor" | "examined") => "none: validates the run",
         _ if name.starts_with("service.") => "availability",
+        _ if name.starts_with("auth.") => "authorization",
+        _ if name.starts_with("lock.") => "locks and elections",
         _ if name.starts_with("watch.") => "watch",
         _ => "strict serializability",
     }
@@ -78,6 +84,7 @@ fn the_page_of_guarantees_is_current() {
     let mut page = HEAD.to_owned();
     let of_history = GUARANTEES.iter().map(|guarantee| guarantee.name);
     section(&mut page, HISTORY, of_history.chain(OF_EPOCHS.map(|(name, _)| name)));
+    section(&mut page, ACCESS, OF_ACCESS.map(|(name, _)| name));
     section(&mut page, AVAILABILITY, service::RULES.map(|(name, _)| name));
     let of_run = OF_RUN.map(|(name, ..)| name).into_iter().chain(OF_ACTIVITY.map(|(name, _)| name));
     section(&mut page, "## Checks of a whole run", of_run);

@@ -1,7 +1,9 @@
 //! Detects settings in different tables that contradict each other, so that no run can pass.
 
 use super::Scenario;
+use crate::directed::Selection;
 use crate::error::{Diagnostic, LoadError};
+use crate::fault::{FaultRule, Maintenance};
 use crate::reader::Section;
 use crate::settings::Count;
 use crate::time::{MILLISECOND, written};
@@ -68,6 +70,30 @@ pub(super) fn check(root: &Section<'_>, scenario: &Scenario) -> Result<(), LoadE
             .into());
     }
     Ok(())
+}
+
+/// Rejects what an access run would ignore, because it has its own workload.
+pub(super) fn access_run(root: &Section<'_>, scenario: &Scenario) -> Result<(), LoadError> {
+    let Some(traffic) = root.section("traffic", "[traffic]")?.filter(|_| scenario.traffic.access)
+    else {
+        return Ok(());
+    };
+    let mut written =
+        scenario.faults.iter().flat_map(FaultRule::steps).map(|rule| rule.fault.word());
+    let mut drawn = scenario.swarm.iter().flat_map(|swarm| &swarm.only);
+    let other = if scenario.tape.is_some() {
+        "a scripted workload"
+    } else if scenario.directed_tests != Selection::None {
+        "directed tests"
+    } else if written.any(Maintenance::has_word) || drawn.any(|word| Maintenance::has_word(word)) {
+        "maintenance actions"
+    } else {
+        return Ok(());
+    };
+    Err(traffic
+        .complain("access", format!("an access run cannot have {other}"))
+        .remedy("write two scenarios")
+        .into())
 }
 
 /// Rejects a name in `not_examined` that is not one of the `known` checks.

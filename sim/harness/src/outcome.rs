@@ -57,6 +57,8 @@ pub struct Outcome {
     pub operations: Operations,
     /// The operator actions after which a new epoch may begin.
     pub resets: Vec<mettle_checker::epochs::Reset>,
+    /// What the clients of an access run saw.
+    pub access: mettle_checker::access::AccessHistory,
     /// Workload counters, keyed by their names in a scenario's `[floor]` table.
     pub traffic: BTreeMap<String, u64>,
     /// The violations detected during the run.

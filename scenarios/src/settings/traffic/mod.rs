@@ -71,6 +71,9 @@ settings! {
         progress_every_ns as "progress_every": T = draw(Draw::exactly(2 * SECOND)),
         /// Whether each member has a permanent watcher of all keys, with previous values.
         evidence: bool = flag(true),
+        /// Whether to run the workload for [authentication and locks](../simulator.md#access-runs) instead.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        access: bool = flag(false),
         /// In a closed loop, clients start their requests at multiples of this time; 0 for no alignment.
         together_ns as "together": T = draw(Draw::exactly(0)) => Draw::draw_wide,
     }

@@ -11,6 +11,7 @@ mod result;
 mod scope;
 mod watchdog;
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io::{Read as _, Write as _};
 use std::path::PathBuf;
@@ -18,6 +19,7 @@ use std::sync::Arc;
 
 use clap::{Args, Parser};
 use mettle_checker::ClusterSettings;
+use mettle_checker::access::AccessHistory;
 use mettle_checker::history::{History, Origin, Record};
 use mettle_reports::commands::Commands;
 use mettle_reports::verdict::Verdict;
@@ -190,8 +192,8 @@ fn check(
     let is_shared = matches!(&args.real, Some(Real { servers: Servers::Running(_), .. }));
     let has_epochs = plan.has_maintenance() && !outcome.is_from_outside;
     // The availability checks need to know the faults, which is impossible on an external cluster.
-    let availability =
-        (!has_epochs && !is_shared).then(|| availability::service_of(plan, outcome, history));
+    let availability = (!has_epochs && !is_shared && !plan.traffic.access)
+        .then(|| availability::service_of(plan, outcome, history));
     let exempt_permille = availability.as_ref().map(|it| it.exempt_permille);
     let service = availability.map(|it| it.checks).unwrap_or_default();
     let (scope, system) = match &args.real {
@@ -206,24 +208,24 @@ fn check(
         || service.iter().any(|it| it.finding.is_some() && scope.counts(it.name));
     let most = if is_broken { STEPS_WHEN_BROKEN } else { u64::MAX };
     let mut options = options(plan, args.steps.min(most));
-    let judgement = if has_epochs {
-        // A run that ended early has no list of epoch resets, so its history cannot be checked.
-        let is_complete =
-            !matches!(outcome.convergence, Convergence::NotReached | Convergence::CutShort);
+    // A run that ended early lacks its epoch resets, or a change in flight, so its history cannot be checked.
+    let is_complete =
+        !matches!(outcome.convergence, Convergence::NotReached | Convergence::CutShort);
+    let mut broken_at_ns = BTreeMap::new();
+    let judgement = if plan.traffic.access {
+        let none = AccessHistory::default();
+        let checked =
+            mettle_checker::access::check(if is_complete { &outcome.access } else { &none });
+        broken_at_ns = checked.broken_at_ns;
+        checked.report
+    } else if has_epochs {
         mettle_checker::epochs::check(
             if is_complete { &history.records } else { &[] },
             &outcome.resets,
         )
     } else {
         if is_shared {
-            // The settings, alarms and clocks of an external cluster are unknown.
-            options.cluster = ClusterSettings {
-                auth: true,
-                quota: true,
-                corrupt: true,
-                every_grant: true,
-                ..ClusterSettings::default()
-            };
+            options.cluster = unknown_cluster();
         }
         mettle_checker::check(history, &options)
     };
@@ -238,7 +240,22 @@ fn check(
         scope,
         system: &system,
     };
-    Ok((findings::verdict(plan, outcome, &judged)?, judgement.placed))
+    let mut verdict = findings::verdict(plan, outcome, &judged)?;
+    for finding in &mut verdict.findings {
+        finding.at_ns = finding.at_ns.or(broken_at_ns.get(&*finding.checker).copied());
+    }
+    Ok((verdict, judgement.placed))
+}
+
+/// Returns the settings that excuse everything that depends on an external cluster's flags, alarms and clocks.
+fn unknown_cluster() -> ClusterSettings {
+    ClusterSettings {
+        auth: true,
+        quota: true,
+        corrupt: true,
+        every_grant: true,
+        ..ClusterSettings::default()
+    }
 }
 
 /// Returns the violations of the invariants that a test supplied.

@@ -38,7 +38,7 @@ pub enum MalformedRequest {
     Misaddressed,
     /// A reflection request is empty.
     EmptyReflection,
-    /// A call to one of the unimplemented methods in [`UNBUILT`].
+    /// A call to one of the unknown methods in [`UNBUILT`].
     Unbuilt(&'static str),
     /// The request body never ends.
     Endless,
@@ -58,24 +58,8 @@ pub const UNFIT: [MalformedRequest; 10] = [
     MalformedRequest::EmptyReflection,
 ];
 
-/// The Auth service's user and role management methods, which Mettle does not implement.
-pub const UNBUILT: [&str; 15] = [
-    "AuthEnable",
-    "AuthDisable",
-    "UserAdd",
-    "UserGet",
-    "UserList",
-    "UserDelete",
-    "UserChangePassword",
-    "UserGrantRole",
-    "UserRevokeRole",
-    "RoleAdd",
-    "RoleGet",
-    "RoleList",
-    "RoleDelete",
-    "RoleGrantPermission",
-    "RoleRevokePermission",
-];
+/// Methods that the Auth service does not have.
+pub const UNBUILT: [&str; 2] = ["UserRename", "RoleRename"];
 
 impl MalformedRequest {
     /// Returns the error that a member must respond with.

@@ -46,12 +46,12 @@ use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_checker::history::{Outcome, Request, Response, RpcError};
 use mettle_platform::transport::{Channel, Dial, never_sent};
 use mettle_platform::{Clock, Net, timeout};
-use tonic::Status;
+use tonic::{Status, Streaming};
 
 use crate::host::{CLIENT_PORT, ClientNumber, HTTP_PORT, Host};
 use crate::member::Member;
 use crate::recorder::{CallResult, Count, Recorder};
-use crate::trace::{Kind, Trace};
+use crate::trace::{Kind, Topic, Trace};
 use crate::traffic::CallTimeout;
 
 /// The environment that a client runs in.
@@ -131,7 +131,8 @@ impl Client {
         u64::from(self.number.get()) << 40 | u64::from(member) << 32 | dial.0
     }
 
-    fn channel(&self, member: Member) -> Channel {
+    /// Returns the connection to `member`, for calls that the history does not record.
+    pub(crate) fn channel(&self, member: Member) -> Channel {
         self.channels[member.index()].clone()
     }
 
@@ -183,6 +184,22 @@ impl Client {
             self.process = self.recorder.process();
         }
         Called { outcome, ending }
+    }
+
+    /// Adds a line about an unrecorded call to the event listing of a replay.
+    pub(crate) fn list(&self, member: Member, line: std::fmt::Arguments<'_>) {
+        self.place.trace.tell(self.now_ns(), Some(member), Topic::Rpc, line);
+    }
+
+    /// Waits up to `limit_ns` for the next message of a stream.
+    pub(crate) async fn first<T>(
+        &self,
+        stream: &mut Streaming<T>,
+        limit_ns: u64,
+    ) -> Result<T, Status> {
+        let next =
+            timeout(&*self.place.clock, Duration::from_nanos(limit_ns), stream.message()).await;
+        next.unwrap_or(Ok(None))?.ok_or_else(|| Status::deadline_exceeded("no message arrived"))
     }
 
     fn note(&self, words: std::fmt::Arguments<'_>) {

@@ -152,6 +152,9 @@ impl Attempt<'_> {
         first.reverse();
         self.directed(client, &first).await?;
         self.run.cluster.raise_all();
+        if self.run.plan.traffic.access {
+            crate::access::finish(self.run, self.deadline_ns).await?;
+        }
         self.recover(client, self.members()).await?;
         if self.run.plan.replaces_members() {
             self.all_vote(client).await?;

@@ -27,8 +27,8 @@ pub(super) fn draw(plan: &Plan, selection: &Selection) -> Vec<DirectedTest> {
         Selection::All => is_drawn(*test),
         Selection::Named(tests) => tests.contains(test),
     };
-    // A maintenance run has no converge phase.
-    let all = if plan.has_maintenance() { &[] } else { DirectedTest::ALL };
+    // A maintenance run has no converge phase, and in an access run no checker reads the history.
+    let all = if plan.has_maintenance() || plan.traffic.access { &[] } else { DirectedTest::ALL };
     all.iter().copied().filter(is_selected).collect()
 }
 

@@ -46,8 +46,9 @@ pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
         // Overload leaves hundreds of writes with unknown outcomes. Only evidence watchers show which were applied.
         traffic.evidence |= faults.iter().any(|planned| planned.fault.word() == "overload");
     }
-    if faults.iter().any(|planned| matches!(planned.fault, Fault::Maintenance(_))) {
-        // A maintenance run has its own workload, without watchers.
+    let has_maintenance = faults.iter().any(|it| matches!(it.fault, Fault::Maintenance(_)));
+    if has_maintenance || traffic.access {
+        // These runs have their own workloads, without watchers.
         (traffic.evidence, traffic.watchers) = (false, 0);
     }
     let fired = least_fired(&faults, members, scenario.unrestricted);

@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use mettle_checker::access::AccessHistory;
 use mettle_checker::history::{
     OnStream, Outcome, Record, Request, Response, RpcError, WatchResponse, outcome_of,
 };
@@ -51,6 +52,7 @@ struct State {
     steering: RevisionTracker,
     counts: Counts,
     breaches: Vec<Breach>,
+    access: AccessHistory,
     cases: BTreeMap<&'static str, u64>,
     listener: Listener,
 }
@@ -278,7 +280,14 @@ impl Recorder {
 
     /// Returns the number of operations so far, by outcome.
     pub fn operations(&self) -> Operations {
-        self.state().tape.operations()
+        let state = self.state();
+        let recorded = state.tape.operations();
+        Operations { ok: recorded.ok + state.access.operations(), ..recorded }
+    }
+
+    /// Reads or extends the history of an access run.
+    pub fn access<T>(&self, with: impl FnOnce(&mut AccessHistory) -> T) -> T {
+        with(&mut self.state().access)
     }
 
     /// Increments a workload counter.

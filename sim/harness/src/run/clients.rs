@@ -24,6 +24,9 @@ type Spawn<'a> = &'a dyn Fn(BoxFuture<'static, ()>) -> JoinHandle<()>;
 /// Starts all clients. Returns the tasks that finish by themselves when the workload ends.
 pub(super) fn start(run: &RunContext, spawn: Spawn<'_>) -> Vec<JoinHandle<()>> {
     let traffic = &run.plan.traffic;
+    if traffic.access {
+        return vec![spawn(Box::pin(crate::access::run(run.clone())))];
+    }
     let mut tasks = Vec::new();
     for number in 1..=traffic.clients as u16 {
         tasks.push(spawn(Box::pin(operate(run.clone(), ClientNumber::traffic(number)))));

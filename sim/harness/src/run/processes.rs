@@ -149,6 +149,7 @@ fn outcome(run: &RunContext, convergence: Convergence, end_ns: u64) -> Outcome {
         examined: recorder.take_cases(),
         violations: violations.collect(),
         records: recorder.take(),
+        access: recorder.access(std::mem::take),
         trace: environment.trace.take_lines(),
         tape: run.taping.take(),
         probes: BTreeMap::new(),

@@ -309,6 +309,7 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
         outcome.calls = run.recorder.calls();
         outcome.facts = run.observer.take_facts();
         outcome.records = run.recorder.take();
+        outcome.access = run.recorder.access(std::mem::take);
         if let Some(kept_ns) = retention::kept_ns(plan) {
             retention::tell(run, kept_ns, &mut outcome);
         }

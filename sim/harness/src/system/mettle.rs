@@ -6,6 +6,8 @@ use std::time::Duration;
 use mettle_platform::{BoxFuture, Platform};
 use mettle_scenarios::plan::Plan;
 use mettle_scenarios::settings::LimitSettings;
+use mettle_server::api::AccessConfig;
+use mettle_server::auth::AuthConfig;
 use mettle_server::config::{Config, InitialMember, Retention};
 use mettle_server::limits::{CorruptionChecks, Limits, StoreLimits, WatchLimits};
 use mettle_server::mvcc::StoreError;
@@ -34,7 +36,12 @@ impl System for Mettle {
         METTLE.to_owned()
     }
 
-    fn run(&self, seat: MemberSpec, platform: Platform, stop: BoxFuture<'static, ()>) -> Process {
+    fn run(
+        &self,
+        seat: MemberSpec,
+        mut platform: Platform,
+        stop: BoxFuture<'static, ()>,
+    ) -> Process {
         let tuned = config(&seat.plan, seat.member, seat.life);
         let mut config = CommandLine::of(&seat).config(seat.member, seat.life, tuned);
         if seat.plan.members == 1 {
@@ -47,7 +54,15 @@ impl System for Mettle {
         if seat.is_downgraded {
             config.limits.wal_spare_segments = 0;
         }
-        Box::pin(async move { server::run(config, platform, stop).await.map_err(ended) })
+        // The lowest bcrypt cost, because hashing takes real time.
+        let auth = AuthConfig { bcrypt_cost: 4, trusts_common_name: true, ..AuthConfig::default() };
+        let access = AccessConfig { auth, ..AccessConfig::default() };
+        if seat.plan.traffic.access {
+            platform.net = crate::access::with_root_certificates(platform.net);
+        }
+        Box::pin(async move {
+            server::run_with_access(config, access, platform, stop, None).await.map_err(ended)
+        })
     }
 
     fn id(&self, seat: &MemberSpec) -> u64 {

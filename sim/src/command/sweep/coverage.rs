@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use crate::response_coverage::{ANSWERS, refusal};
 
-/// Authentication errors, which cannot occur because runs do not use authentication.
+/// Authentication errors, which only access runs meet. Their calls are not in the history.
 const NOT_SERVED: [&str; 3] = [
     "etcdserver: permission denied",
     "etcdserver: user name is empty",
@@ -91,7 +91,13 @@ impl Unreached {
             .rules
             .into_iter()
             .map(|name| format!("a case for the check {}", checks::id(&name)));
-        let calls = self.methods.into_iter().map(|path| format!("a call of {path}"));
+        let is_of_access = |path: &str| path.starts_with("/v3") || path.contains(".Auth/");
+        // Only access runs call these services.
+        let calls = self
+            .methods
+            .into_iter()
+            .filter(|path| !is_of_access(path))
+            .map(|path| format!("a call of {path}"));
         demanded.chain(rules.chain(calls).filter(|_| runs >= RULES_DEMANDED_FROM)).collect()
     }
 

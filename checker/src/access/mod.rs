@@ -1,0 +1,93 @@
+//! Checks authorization, locks and elections against what clients saw.
+//!
+//! The workload divides the keys into numbered *slots*, and grants permissions on whole slots. It records every change
+//! to the policy, every request that was allowed or denied, and every tenure of a lock.
+
+mod locks;
+mod permissions;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+pub use locks::{FencedWrite, Tenure};
+pub use permissions::{Attempt, Change, Need, READ, Setting, WRITE};
+
+use crate::verdict::{Check, Figures, Report, Verdict};
+
+/// Check name: a request is allowed only with a permission that it could have had.
+pub const ALLOWED: &str = "auth.allowed";
+/// Check name: a request is denied only if it could have lacked a permission.
+pub const DENIED: &str = "auth.denied";
+/// Check name: the holders of a lock follow one another in the order of their keys.
+pub const EXCLUSIVE: &str = "lock.exclusive";
+/// Check name: a contender whose lease has ended does not acquire the lock.
+pub const LEASE_ALIVE: &str = "lock.lease_alive";
+/// Check name: the reported leader of an election never goes back.
+pub const LEADER_ORDER: &str = "lock.leader_order";
+
+/// What the clients of a run saw.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AccessHistory {
+    /// The changes to the policy that may have taken effect.
+    pub changes: Vec<Change>,
+    /// The requests that were allowed or denied.
+    pub attempts: Vec<Attempt>,
+    /// The successful `Lock` and `Campaign` calls, all for one name.
+    pub tenures: Vec<Tenure>,
+    /// The call time (ns) of each `Leader` call, and the create revision that it returned.
+    pub leaders: Vec<(u64, i64)>,
+    /// The create revisions that each `Observe` stream delivered, in order.
+    pub observed: Vec<Vec<i64>>,
+}
+
+impl AccessHistory {
+    /// Returns the number of operations with a definite result.
+    pub fn operations(&self) -> u64 {
+        (self.attempts.len() + self.tenures.len() + self.leaders.len()) as u64
+    }
+}
+
+/// The result of the five checks.
+#[derive(Debug)]
+pub struct AccessReport {
+    /// The verdicts.
+    pub report: Report,
+    /// For each broken check, when the offending response arrived (ns), if that is known.
+    pub broken_at_ns: BTreeMap<&'static str, u64>,
+}
+
+/// Runs all five checks.
+pub fn check(history: &AccessHistory) -> AccessReport {
+    let (mut checks, mut broken_at_ns) = (Vec::new(), BTreeMap::new());
+    for (name, cases) in permissions::cases(history).into_iter().chain(locks::cases(history)) {
+        let (examined, mut verdict) = (cases.len() as u64, Verdict::Legal);
+        if let Some(Failure { at_ns, reason }) = cases.into_iter().flatten().next() {
+            broken_at_ns.extend(at_ns.map(|at_ns| (name, at_ns)));
+            verdict = Verdict::broken(name, reason, Vec::new());
+        }
+        checks.push(Check { name, verdict, examined });
+    }
+    let broken = checks.iter().map(|check| &check.verdict).find(|it| **it != Verdict::Legal);
+    let report = Report {
+        verdict: broken.cloned().unwrap_or(Verdict::Legal),
+        checks,
+        figures: Figures { ok: history.operations(), ..Figures::default() },
+        placed: Vec::new(),
+    };
+    AccessReport { report, broken_at_ns }
+}
+
+/// A check's name, and the result of each case that it examined.
+type Cases = (&'static str, Vec<Option<Failure>>);
+
+struct Failure {
+    at_ns: Option<u64>,
+    reason: String,
+}
+
+impl Failure {
+    fn at(at_ns: u64, reason: Option<String>) -> Option<Failure> {
+        Some(Failure { at_ns: Some(at_ns), reason: reason? })
+    }
+}

@@ -1,0 +1,163 @@
+//! Checks each allowed or denied request against the policies that it could have met.
+//!
+//! Each [`Setting`] is a register. Its possible values are computed separately, so a request may be explained by a mix
+//! of values that never held together. The checks can therefore miss a violation, but do not report a false one.
+
+use super::{ALLOWED, AccessHistory, Cases, DENIED, Failure};
+use crate::display::time;
+
+/// The bit of [`Setting::Permission`] that allows reads.
+pub const READ: u32 = 1;
+/// The bit of [`Setting::Permission`] that allows writes.
+pub const WRITE: u32 = 2;
+
+/// A part of the policy. Each starts with the value 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "users, roles and slots are numbers")]
+pub enum Setting {
+    /// 1 if authentication is enabled.
+    Enabled,
+    /// The role's [`READ`] and [`WRITE`] bits for a slot.
+    Permission { role: u8, slot: u8 },
+    /// 1 if the user has the role.
+    Role { user: u8, role: u8 },
+    /// The number of the user's password.
+    Password { user: u8 },
+}
+
+/// A request to change a setting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Change {
+    /// The setting.
+    pub setting: Setting,
+    /// Its new value.
+    pub value: u32,
+    /// When the request was sent (ns).
+    pub call_ns: u64,
+    /// When it was acknowledged (ns). `None` if it may take effect at any later time, or never.
+    pub return_ns: Option<u64>,
+}
+
+/// A permission that a request needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Need {
+    /// To read a slot.
+    Read(u8),
+    /// To write a slot.
+    Write(u8),
+    /// The role `root`, which no user of the workload has.
+    Admin,
+}
+
+/// A request that was allowed or denied.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Attempt {
+    /// The request, its user and its member, for the finding.
+    pub what: String,
+    /// The user, and the number of the password that it logged in with; `None` without credentials.
+    pub user: Option<(u8, u32)>,
+    /// What the request needs according to etcd's documentation.
+    pub needs: Vec<Need>,
+    /// Whether it was allowed.
+    pub is_allowed: bool,
+    /// The policy that decided it was current at this time or later (ns). For a write or a linearizable read, this is
+    /// the call time. Otherwise it is the last time at which the member was known to have caught up.
+    pub since_ns: u64,
+    /// When the response arrived (ns).
+    pub return_ns: u64,
+}
+
+/// The policies that one request could have met.
+struct Window<'h> {
+    changes: &'h [Change],
+    attempt: &'h Attempt,
+}
+
+impl Window<'_> {
+    /// Returns the possible values of `setting`: all that were requested in time, and not certainly overwritten.
+    fn values(&self, setting: Setting) -> impl Iterator<Item = u32> {
+        let Attempt { since_ns, return_ns, .. } = *self.attempt;
+        let changes =
+            self.changes.iter().filter(move |it| it.setting == setting && it.call_ns <= return_ns);
+        let is_before = |change: &Change, at_ns| change.return_ns.is_some_and(|it| it < at_ns);
+        let newest_ns =
+            changes.clone().filter(|it| is_before(it, since_ns)).map(|it| it.call_ns).max();
+        let current =
+            changes.filter(move |it| !newest_ns.is_some_and(|at_ns| is_before(it, at_ns)));
+        current.map(|change| change.value).chain(newest_ns.is_none().then_some(0))
+    }
+
+    /// Returns whether `setting` can have `bit` set or, if `always`, must have it set.
+    fn has(&self, setting: Setting, bit: u32, always: bool) -> bool {
+        let mut is_set = self.values(setting).map(|value| value & bit != 0);
+        if always { is_set.all(|it| it) } else { is_set.any(|it| it) }
+    }
+
+    /// Returns whether `user` can meet `need` or, if `always`, must meet it.
+    fn meets(&self, user: u8, need: Need, always: bool) -> bool {
+        let (slot, bit) = match need {
+            Need::Read(slot) => (slot, READ),
+            Need::Write(slot) => (slot, WRITE),
+            Need::Admin => return false,
+        };
+        self.changes.iter().any(|change| match change.setting {
+            setting @ Setting::Role { user: holder, role } if holder == user => {
+                self.has(setting, 1, always)
+                    && self.has(Setting::Permission { role, slot }, bit, always)
+            }
+            _ => false,
+        })
+    }
+
+    /// Returns why the request had to be denied, if it had to.
+    fn obstacle(&self) -> Option<String> {
+        if !self.has(Setting::Enabled, 1, true) {
+            return None;
+        }
+        let Some((user, password)) = self.attempt.user else {
+            return Some("credentials".to_owned());
+        };
+        if !self.values(Setting::Password { user }).any(|value| value == password) {
+            return Some("the current password".to_owned());
+        }
+        Some(match self.attempt.needs.iter().find(|need| !self.meets(user, **need, false))? {
+            Need::Read(slot) => format!("read permission on slot {slot}"),
+            Need::Write(slot) => format!("write permission on slot {slot}"),
+            Need::Admin => "the role root".to_owned(),
+        })
+    }
+
+    fn had_to_be_allowed(&self) -> bool {
+        let is_entitled = |(user, password)| {
+            self.values(Setting::Password { user }).all(|value| value == password)
+                && self.attempt.needs.iter().all(|need| self.meets(user, *need, true))
+        };
+        !self.has(Setting::Enabled, 1, false) || self.attempt.user.is_some_and(is_entitled)
+    }
+
+    fn describe(&self) -> String {
+        let Attempt { what, since_ns, return_ns, .. } = self.attempt;
+        format!("{what}, between {} and {}", time(*since_ns), time(*return_ns))
+    }
+}
+
+pub(super) fn cases(history: &AccessHistory) -> [Cases; 2] {
+    let windows = |is_allowed| {
+        let attempts = history.attempts.iter().filter(move |it| it.is_allowed == is_allowed);
+        attempts.map(|attempt| Window { changes: &history.changes, attempt })
+    };
+    let allowed = windows(true).map(|window| {
+        let reason = |it| format!("a request was allowed without {it}: {}", window.describe());
+        Failure::at(window.attempt.return_ns, window.obstacle().map(reason))
+    });
+    let denied = windows(false).map(|window| {
+        let reason = || {
+            format!(
+                "a request was denied although its user had every permission: {}",
+                window.describe()
+            )
+        };
+        Failure::at(window.attempt.return_ns, window.had_to_be_allowed().then(reason))
+    });
+    [(ALLOWED, allowed.collect()), (DENIED, denied.collect())]
+}

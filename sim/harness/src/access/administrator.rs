@@ -1,0 +1,201 @@
+//! The administrator of an access run: creates the policy, changes it, and disables authentication at the end.
+
+use std::sync::atomic::Ordering;
+
+use mettle_api::authpb::Permission;
+use mettle_api::authpb::permission::Type;
+use mettle_api::etcdserverpb as pb;
+use mettle_api::etcdserverpb::auth_client::AuthClient;
+use mettle_api::etcdserverpb::lease_client::LeaseClient;
+use mettle_checker::access::{Change, READ, Setting, WRITE};
+use mettle_platform::transport::never_sent;
+use tonic::{Code, Status};
+
+use super::actor::{Actor, ROOT, call, password};
+use super::contenders::{LOCK_KEYS, LOCKER};
+use super::{Passwords, SLOTS, USERS, key, slot_end};
+use crate::host::ClientNumber;
+use crate::run_context::RunContext;
+
+pub(super) fn user_name(user: u8) -> String {
+    format!("u{user}")
+}
+
+fn role_name(role: u8) -> String {
+    format!("r{role}")
+}
+
+/// A step of the setup. Each can be repeated.
+enum Step {
+    AddUser(String),
+    AddRole(String),
+    /// Grants a user the role of the same name.
+    GrantOwnRole(&'static str),
+    GrantLockKeys,
+    Set(Setting, u32),
+}
+
+/// Creates the users and roles, and enables authentication. Returns `false` if the workload ended first.
+pub(super) async fn set_up(root: &mut Actor) -> bool {
+    let users = (0..USERS).map(user_name).chain([ROOT, LOCKER].map(str::to_owned));
+    let roles = (0..=USERS).map(role_name).chain([LOCKER.to_owned()]);
+    let mut steps: Vec<_> = users.map(Step::AddUser).chain(roles.map(Step::AddRole)).collect();
+    steps.extend([Step::GrantOwnRole(ROOT), Step::GrantOwnRole(LOCKER), Step::GrantLockKeys]);
+    for user in 0..USERS {
+        steps.push(Step::Set(Setting::Role { user, role: user }, 1));
+        for slot in 0..SLOTS {
+            steps.push(Step::Set(Setting::Permission { role: user, slot }, root.below(4).into()));
+        }
+    }
+    steps.push(Step::Set(Setting::Enabled, 1));
+    for step in steps {
+        while !has_taken_effect(&perform(root, &step).await) {
+            // The member may have applied `Enabled` although the call failed.
+            let _ = root.ensure_token().await;
+            if !root.next_turn(200).await {
+                return false;
+            }
+        }
+    }
+    true
+}
+
+/// Returns whether a change succeeded, or failed because it had nothing to do.
+fn has_taken_effect(result: &Result<(), Status>) -> bool {
+    let is_done = |text: &str| text.ends_with("already exists") || text.contains("is not granted");
+    result.as_ref().err().is_none_or(|status| is_done(status.message()))
+}
+
+async fn perform(root: &mut Actor, step: &Step) -> Result<(), Status> {
+    match step {
+        Step::AddUser(name) => {
+            let (name, password) = (name.clone(), password(0));
+            let request = pb::AuthUserAddRequest { name, password, ..Default::default() };
+            call!(root, AuthClient.user_add, request).map(drop)
+        }
+        Step::AddRole(name) => {
+            call!(root, AuthClient.role_add, pb::AuthRoleAddRequest { name: name.clone() })
+                .map(drop)
+        }
+        Step::GrantOwnRole(name) => grant_role(root, (*name).to_owned(), (*name).to_owned()).await,
+        Step::GrantLockKeys => {
+            let [key, range_end] = LOCK_KEYS.map(Into::into);
+            let permission = Permission { perm_type: Type::Readwrite.into(), key, range_end };
+            grant_permission(root, LOCKER.to_owned(), permission).await
+        }
+        Step::Set(setting, value) => set(root, *setting, *value).await,
+    }
+}
+
+async fn grant_role(root: &mut Actor, user: String, role: String) -> Result<(), Status> {
+    call!(root, AuthClient.user_grant_role, pb::AuthUserGrantRoleRequest { user, role }).map(drop)
+}
+
+async fn grant_permission(root: &mut Actor, name: String, perm: Permission) -> Result<(), Status> {
+    let request = pb::AuthRoleGrantPermissionRequest { name, perm: Some(perm) };
+    call!(root, AuthClient.role_grant_permission, request).map(drop)
+}
+
+/// Changes a setting, and records the change unless it certainly had no effect.
+async fn set(root: &mut Actor, setting: Setting, value: u32) -> Result<(), Status> {
+    let call_ns = root.now_ns();
+    root.client.list(root.member, format_args!("root sets {setting:?} to {value}"));
+    let result = send(root, setting, value).await;
+    let has_failed = |status: &Status| never_sent(status) || status.code() == Code::Unauthenticated;
+    if !result.as_ref().is_err_and(has_failed) {
+        let return_ns = has_taken_effect(&result).then(|| root.now_ns());
+        root.run
+            .recorder
+            .access(|it| it.changes.push(Change { setting, value, call_ns, return_ns }));
+    }
+    result
+}
+
+async fn send(root: &mut Actor, setting: Setting, value: u32) -> Result<(), Status> {
+    match (setting, value) {
+        (Setting::Enabled, _) => {
+            call!(root, AuthClient.auth_enable, pb::AuthEnableRequest {}).map(drop)
+        }
+        (Setting::Permission { role, slot }, 0) => {
+            let (role, key, range_end) = (role_name(role), key(slot, ""), slot_end(slot));
+            let request = pb::AuthRoleRevokePermissionRequest { role, key, range_end };
+            call!(root, AuthClient.role_revoke_permission, request).map(drop)
+        }
+        (Setting::Permission { role, slot }, bits) => {
+            let kind = match bits {
+                READ => Type::Read,
+                WRITE => Type::Write,
+                _ => Type::Readwrite,
+            };
+            let perm = Permission {
+                perm_type: kind.into(),
+                key: key(slot, ""),
+                range_end: slot_end(slot),
+            };
+            grant_permission(root, role_name(role), perm).await
+        }
+        (Setting::Role { user, role }, 0) => {
+            let request =
+                pb::AuthUserRevokeRoleRequest { name: user_name(user), role: role_name(role) };
+            call!(root, AuthClient.user_revoke_role, request).map(drop)
+        }
+        (Setting::Role { user, role }, _) => {
+            grant_role(root, user_name(user), role_name(role)).await
+        }
+        (Setting::Password { user }, number) => {
+            let (name, password) = (user_name(user), password(number));
+            let request =
+                pb::AuthUserChangePasswordRequest { name, password, ..Default::default() };
+            call!(root, AuthClient.user_change_password, request).map(drop)
+        }
+    }
+}
+
+/// Changes permissions, roles and passwords until the workload ends.
+pub(super) async fn change_policy(mut root: Actor, passwords: Passwords) {
+    let mut unacknowledged = None;
+    while root.next_turn(500).await {
+        // A change that timed out leaves its setting in doubt, so it is sent only to a member that has just responded.
+        if root.catch_up().await.is_none() {
+            continue;
+        }
+        let (user, role, slot) = (root.below(USERS), root.below(USERS + 1), root.below(SLOTS));
+        let password = |user: u8| &passwords[usize::from(user)];
+        let (setting, value) = unacknowledged.take().unwrap_or_else(|| match root.below(10) {
+            0 => (Setting::Password { user }, password(user).load(Ordering::Relaxed) + 1),
+            1 | 2 => (Setting::Role { user, role: USERS }, root.below(2).into()),
+            _ => (Setting::Permission { role, slot }, root.below(4).into()),
+        });
+        if !has_taken_effect(&set(&mut root, setting, value).await) {
+            unacknowledged = Some((setting, value));
+        } else if let Setting::Password { user } = setting {
+            password(user).store(value, Ordering::Relaxed);
+        }
+    }
+}
+
+/// Disables authentication and revokes all leases, so that the converge phase finds an ordinary, idle cluster.
+pub(crate) async fn finish(run: &RunContext, deadline_ns: u64) -> Result<(), String> {
+    let mut root = Actor::root(run, ClientNumber::traffic(1));
+    loop {
+        root.next_turn(200).await;
+        match disable(&mut root).await {
+            Err(status) if root.now_ns() >= deadline_ns => {
+                return Err(format!("root could not disable authentication: {}", status.message()));
+            }
+            Err(_) => {}
+            Ok(()) => return Ok(()),
+        }
+    }
+}
+
+async fn disable(root: &mut Actor) -> Result<(), Status> {
+    root.ensure_token().await?;
+    call!(root, AuthClient.auth_disable, pb::AuthDisableRequest {})?;
+    for lease in
+        call!(root, LeaseClient.lease_leases, pb::LeaseLeasesRequest {})?.into_inner().leases
+    {
+        call!(root, LeaseClient.lease_revoke, pb::LeaseRevokeRequest { id: lease.id })?;
+    }
+    Ok(())
+}

@@ -1,0 +1,62 @@
+//! Simulates a client certificate for root, so that the operator's faults work while authentication is enabled.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use mettle_platform::{BoxFuture, Listener, Net, Stream, TlsSession};
+
+use super::actor::ROOT;
+use crate::host::{ClientNumber, Host};
+
+/// Wraps a member's network, so that connections from the harness's own clients have the common name `root`.
+pub(crate) fn with_root_certificates(net: Arc<dyn Net>) -> Arc<dyn Net> {
+    Arc::new(Certified(net))
+}
+
+struct Certified(Arc<dyn Net>);
+
+impl Net for Certified {
+    fn listen(&self, addr: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {
+        Box::pin(async move {
+            let inner = self.0.listen(addr).await?;
+            Ok(Box::new(CertifiedListener { inner, session: None }) as Box<dyn Listener>)
+        })
+    }
+
+    fn connect(&self, addr: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Stream>>> {
+        self.0.connect(addr)
+    }
+
+    fn peer_message(&self, to: SocketAddr, message: Bytes) -> Vec<Bytes> {
+        self.0.peer_message(to, message)
+    }
+}
+
+struct CertifiedListener {
+    inner: Box<dyn Listener>,
+    session: Option<TlsSession>,
+}
+
+impl Listener for CertifiedListener {
+    fn accept(&mut self) -> BoxFuture<'_, io::Result<(Box<dyn Stream>, SocketAddr)>> {
+        Box::pin(async move {
+            let (stream, from) = self.inner.accept().await?;
+            let is_harness = |number: ClientNumber| number.get() >= ClientNumber::COMPACTOR.get();
+            let is_root =
+                matches!(Host::of(from.ip()), Some(Host::Client(number)) if is_harness(number));
+            self.session = is_root.then(TlsSession::default);
+            self.session.iter().for_each(|session| session.establish(Some(ROOT.to_owned())));
+            Ok((stream, from))
+        })
+    }
+
+    fn take_session(&mut self) -> Option<TlsSession> {
+        self.session.take()
+    }
+
+    fn local_addr(&self) -> io::Result<SocketAddr> {
+        self.inner.local_addr()
+    }
+}

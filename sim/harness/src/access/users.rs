@@ -1,0 +1,78 @@
+//! A user of an access run: logs in, sends random requests, and records whether each was allowed.
+
+use std::sync::atomic::Ordering;
+
+use mettle_checker::access::{Attempt, Need};
+use tonic::{Code, Status};
+
+use super::Passwords;
+use super::actor::Actor;
+use super::administrator::user_name;
+use super::requests::Request;
+
+/// Acts as `user`, or without credentials, until the workload ends. `root` prepares leases and catches members up.
+pub(super) async fn act(mut root: Actor, user: Option<u8>, passwords: Passwords) {
+    let mut actor = root.beside(&user.map(user_name).unwrap_or_default());
+    let mut identity = None;
+    while actor.next_turn(if user.is_some() { 150 } else { 600 }).await {
+        root.member = actor.member;
+        let call_ns = actor.now_ns();
+        if let Some(user) = user.filter(|_| !actor.has_token()) {
+            let password = passwords[usize::from(user)].load(Ordering::Relaxed);
+            identity = Some((user, password));
+            let result = actor.log_in(password).await;
+            let response = Response { result, since_ns: call_ns, return_ns: actor.now_ns() };
+            record(&actor, "Authenticate", identity, Vec::new(), response);
+            continue;
+        }
+        let request = Request::draw(&mut actor);
+        if let Some(response) = send(&mut root, &mut actor, request).await {
+            record(&actor, &format!("{request:?}"), identity, request.needs(), response);
+        }
+    }
+}
+
+/// A request's result, with the interval in which the deciding policy was current.
+struct Response {
+    result: Result<(), Status>,
+    since_ns: u64,
+    return_ns: u64,
+}
+
+async fn send(root: &mut Actor, actor: &mut Actor, request: Request) -> Option<Response> {
+    let lease = request.prepare(root).await.ok()?;
+    let call_ns = actor.now_ns();
+    // A member decides a local request by its own state. That state is current if the member caught up just before, and
+    // did not restart in between, which a second call on the same connection proves.
+    let before = if request.is_local() { Some(root.catch_up().await) } else { None };
+    let result = request.send(actor, lease).await;
+    let return_ns = actor.now_ns();
+    let is_current = match before {
+        None => true,
+        Some(before) => before.is_some() && before == root.catch_up().await,
+    };
+    Request::clean_up(root, lease).await;
+    Some(Response { result, since_ns: if is_current { call_ns } else { 0 }, return_ns })
+}
+
+fn record(
+    actor: &Actor,
+    request: &str,
+    user: Option<(u8, u32)>,
+    needs: Vec<Need>,
+    response: Response,
+) {
+    const DENIALS: [&str; 3] =
+        ["permission denied", "user name is empty", "invalid user ID or password"];
+    let Response { result, since_ns, return_ns } = response;
+    let is_allowed = match result {
+        Ok(()) => true,
+        Err(status) if DENIALS.iter().any(|text| status.message().ends_with(text)) => false,
+        // The administrative requests name a user or role that does not exist, which only an admin may learn.
+        Err(status) if needs == [Need::Admin] && status.code() == Code::FailedPrecondition => true,
+        Err(_) => return,
+    };
+    let attempt =
+        Attempt { what: actor.describe(request), user, needs, is_allowed, since_ns, return_ns };
+    actor.run.recorder.access(|history| history.attempts.push(attempt));
+}
