@@ -1,6 +1,6 @@
 //! Tells the build script of `mettle-sim` where the shipped scenarios are.
 //!
-//! They are embedded there and not here, since only the commands need them.
+//! That crate embeds the scenarios, rather than this one, because only its commands need them.
 
 fn main() {
     let root = std::env::var("CARGO_MANIFEST_DIR").expect("cargo sets it");

@@ -1,8 +1,9 @@
-//! How long it takes, and how much memory, to follow a long recording: a made one that is never
-//! whole in memory. `cargo run --release -p mettle-checker --example follow -- [OPERATIONS]
-//! [leases] [whole|made]`; with `leases` some of it is done with leases, which are renewed, revoked
-//! or expire; with `whole` it is gathered first, and judged as a file is; with `made` it is only made.
-#![allow(clippy::print_stdout, reason = "a table for people")]
+//! Measures the time and memory that follow mode needs for a long generated history. Usage:
+//! `cargo run --release -p mettle-checker --example follow -- [OPERATIONS] [leases] [whole|made]`.
+//!
+//! By default the history is streamed and never fully in memory. `leases` adds leases that are renewed, revoked or
+//! expire. `whole` collects the history first and checks it like a file. `made` only generates it.
+#![allow(clippy::print_stdout, reason = "the example reports on stdout")]
 
 use std::collections::BTreeMap;
 
@@ -17,17 +18,18 @@ use mettle_checker::{Options, Report, check};
 
 const PROCESSES: u64 = 20;
 const KEYS: u64 = 1_000;
-/// Operation i takes effect at this times i.
+/// Operation `i` takes effect at time `i * STEP`.
 const STEP: u64 = 10;
-/// The most that its call comes before, and its return after; less than half a process's turn.
+/// Maximum time from a call to its effect, and from the effect to the return. Less than half the interval between a
+/// process's operations, so that they never overlap.
 const REACH: u64 = 90;
-/// So many nanoseconds are one unit of time where there are leases: an operation takes a millisecond.
+/// Nanoseconds per time unit when leases are enabled, so that operations are one millisecond apart.
 const SCALE: u64 = 100_000;
 const TTL: i64 = 2;
-/// In units.
+/// The lease TTL, in time units.
 const LIFE: u64 = TTL as u64 * 1_000_000_000 / SCALE;
 
-/// The recording of a store that does one thing after another, in the order in which it is written.
+/// Generates the history of a sequential store, yielding records in the order in which a recorder would write them.
 struct Recording {
     store: Store,
     dice: u64,
@@ -36,10 +38,10 @@ struct Recording {
     ids: u64,
     fresh: u64,
     processes: Vec<u64>,
-    /// By when they are written, and their id.
+    /// Records not yet yielded, keyed by (time at which they are written, record id).
     pending: BTreeMap<(u64, u64), Record>,
     scale: u64,
-    /// When each lease ends.
+    /// The expiry time of each live lease.
     alive: BTreeMap<i64, u64>,
     granted: i64,
 }
@@ -129,7 +131,7 @@ impl Recording {
         }
     }
 
-    /// Does what was asked.
+    /// Applies `request` at time `at` and returns its response.
     fn execute(&mut self, request: &Request, at: u64) -> Response {
         let answer = match request {
             Request::LeaseKeepAlive(lease) => {
@@ -142,7 +144,7 @@ impl Recording {
                 let (id, ttl) = (lease.id, lease.ttl);
                 return Response::LeaseGrant(LeaseGrantResponse { header: None, id, ttl });
             }
-            request => self.store.execute(request).expect("nothing is refused"),
+            request => self.store.execute(request).expect("generated requests are valid"),
         };
         if let Request::LeaseRevoke(lease) = request {
             self.alive.remove(&lease.id);
@@ -150,7 +152,7 @@ impl Recording {
         answer
     }
 
-    /// Tells the watcher what was done after a revision.
+    /// Sends the watcher the events of the revision after `before`, if there is one.
     fn tell(&mut self, before: i64, at: u64) {
         if self.store.revision() == before {
             return;
@@ -176,7 +178,7 @@ impl Recording {
         }
     }
 
-    /// Does one more operation.
+    /// Generates the next operation.
     fn step(&mut self) {
         self.done += 1;
         let at = self.done * STEP;
@@ -205,7 +207,7 @@ impl Recording {
         }
     }
 
-    /// Everything called before this is given out.
+    /// Returns the watermark: every record called before this time has been yielded.
     fn called_before(&self) -> u64 {
         let pending = self.pending.values().map(|record| record.call_ns).min();
         let more = self.done < self.operations;
@@ -250,15 +252,15 @@ fn followed(mut recording: Recording) -> Report {
     let mut most = 0;
     let mut count = 0;
     while let Some(record) = recording.next() {
-        follower.push(record).expect("a right recording");
+        follower.push(record).expect("the history is well-formed");
         count += 1;
         if count % 1_000 == 0 {
             let progress = follower.called_before(recording.called_before());
-            most = most.max(progress.expect("a right recording").kept);
+            most = most.max(progress.expect("the history is well-formed").kept);
         }
     }
     println!("{count} records, {most} kept at most");
-    follower.finish().expect("a right recording")
+    follower.finish().expect("the history is well-formed")
 }
 
 fn whole(recording: Recording) -> Report {
@@ -268,14 +270,14 @@ fn whole(recording: Recording) -> Report {
     check(&history, &Options::default())
 }
 
-/// Milliseconds of the processor, from Linux's /proc; 0 elsewhere.
+/// Returns this process's CPU time in milliseconds, from Linux's `/proc`; 0 on other systems.
 fn processor() -> u64 {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let after = stat.rsplit(')').next().unwrap_or_default();
     after.split_whitespace().nth(11).and_then(|ticks| ticks.parse().ok()).unwrap_or(0) * 10
 }
 
-/// The most memory so far, in MB.
+/// Returns the peak resident set size, in MB.
 fn peak() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find(|line| line.starts_with("VmHWM:")).unwrap_or_default();
@@ -295,5 +297,5 @@ fn main() {
         let report = if gathers { whole(recording) } else { followed(recording) };
         println!("{}: {:?}", report.verdict.name(), report.figures);
     }
-    println!("{} ms of the processor, {} MB at most", processor(), peak());
+    println!("{} ms of CPU time, {} MB peak memory", processor(), peak());
 }

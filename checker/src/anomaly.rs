@@ -1,4 +1,4 @@
-//! The names with which findings begin: `stale read: get /a by c2 began …`.
+//! The anomaly names that prefix violation messages, as in `stale read: get /a by c2 began …`.
 
 /// An acknowledged write is missing from a later state.
 pub const LOST_WRITE: &str = "lost write";
@@ -14,16 +14,16 @@ pub const GARBAGE_READ: &str = "garbage read";
 pub const REORDERED_WRITES: &str = "reordered writes";
 /// A response does not fit the state at its revision.
 pub const WRONG_RESPONSE: &str = "wrong response";
-/// An error has no cause, or a request that had to fail succeeded.
+/// A request was rejected without cause, or succeeded although it should have been rejected.
 pub const WRONG_ERROR: &str = "wrong error";
-/// A compaction did not take effect as it was acknowledged.
+/// A compaction's effect contradicts its response.
 pub const WRONG_COMPACTION: &str = "wrong compaction";
 /// A watch event does not fit the write of its revision.
 pub const WRONG_EVENT: &str = "wrong event";
-/// No more specific name applies to operations that have no order.
+/// The operations have no valid order, and no more specific name applies.
 pub const NOT_LINEARIZABLE: &str = "not linearizable";
 
-/// The name for each check whose findings do not bring their own.
+/// Each check's default anomaly name, for messages that do not start with one.
 const OF_CHECK: [(&str, &str); 23] = [
     ("header", "wrong header"),
     ("refusal", WRONG_ERROR),
@@ -50,10 +50,10 @@ const OF_CHECK: [(&str, &str); 23] = [
     ("assumptions", "contradictory history"),
 ];
 
-/// The most words of a name.
+/// Maximum number of words in an anomaly name.
 const WORDS_MAX: usize = 3;
 
-/// The name with which a finding begins, and the rest. A name is a few lowercase words before a colon.
+/// Splits a message into its anomaly name (a few lowercase words before a colon), if any, and the rest.
 pub fn split(reason: &str) -> (Option<&str>, &str) {
     let is_name = |name: &str| {
         name.split(' ').count() <= WORDS_MAX
@@ -65,7 +65,7 @@ pub fn split(reason: &str) -> (Option<&str>, &str) {
     }
 }
 
-/// Puts the default name of a check before a finding that has no name yet.
+/// Prefixes `reason` with the check's default anomaly name, unless it already starts with a name.
 pub(crate) fn name(check: &str, reason: &mut String) {
     let default = OF_CHECK.iter().find(|(known, _)| *known == check);
     if let (None, Some((_, name))) = (split(reason).0, default) {

@@ -1,11 +1,11 @@
-//! The build of a program, as its results name it. A seed reproduces a run only with the same build.
+//! Identifies the build (version, commit, compiler) in results. A seed reproduces a run only with the same build.
 
 use std::fmt;
 use std::sync::OnceLock;
 
 use serde::{Deserialize, Serialize};
 
-/// Hex digits of a commit that are shown.
+/// Number of hex digits shown of a commit hash.
 const COMMIT_DIGITS: usize = 12;
 
 static CURRENT: OnceLock<Build> = OnceLock::new();
@@ -24,7 +24,7 @@ pub struct Build {
 }
 
 impl Build {
-    /// An empty `commit` means that it is unknown.
+    /// Creates a build identifier. An empty `commit` means that the commit is unknown.
     pub fn new(version: &str, commit: &str, dirty: bool, compiler: &str) -> Build {
         let commit = (!commit.is_empty()).then(|| commit.to_owned());
         Build { version: version.to_owned(), commit, dirty, compiler: compiler.to_owned() }
@@ -41,7 +41,7 @@ impl Build {
         CURRENT.get().cloned().unwrap_or_else(unknown)
     }
 
-    /// The first digits of the commit.
+    /// Returns the abbreviated commit hash.
     pub fn short_commit(&self) -> Option<&str> {
         self.commit.as_deref().map(|commit| commit.get(..COMMIT_DIGITS).unwrap_or(commit))
     }
@@ -51,13 +51,13 @@ impl Build {
         format!("{} ({self})", self.version)
     }
 
-    /// A shell command with this build in a comment behind it.
+    /// Returns the shell command with a trailing comment that names this build.
     pub fn annotate(&self, command: &str) -> String {
         format!("{command}  # build {self}")
     }
 }
 
-/// `6da75a9b1c2d-dirty, rustc 1.95.0`
+/// Formats the commit and the compiler: `6da75a9b1c2d-dirty, rustc 1.95.0`.
 impl fmt::Display for Build {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let dirty = if self.dirty { "-dirty" } else { "" };

@@ -56,7 +56,7 @@ pub use verdict::{
     Check, Figures, Guarantee, Inconclusive, LINEARIZABILITY, Report, Verdict, Violation,
 };
 
-// Earlier names.
+// Former names, kept for compatibility.
 #[doc(hidden)]
 pub use self::Inconclusive as Doubt;
 #[doc(hidden)]

@@ -19,7 +19,7 @@ use crate::verdict::{Check, Verdict, Violation};
 /// The checker's name.
 pub(crate) const SESSION: &str = "session";
 
-/// Checks each connection on its own.
+/// Checks, for each connection, that no serializable read returns a lower revision than an earlier response.
 pub(crate) fn sessions(records: &[Record]) -> Check {
     let mut connections: BTreeMap<(u64, u64), Vec<(&Record, i64)>> = BTreeMap::new();
     for record in records {
@@ -48,7 +48,7 @@ pub(crate) fn sessions(records: &[Record]) -> Check {
 fn goes_back(answers: &[(&Record, i64)]) -> Option<Violation> {
     let mut calls: Vec<_> = answers.iter().collect();
     calls.sort_by_key(|(record, _)| record.call_ns);
-    // Compactions count too: like any header, theirs is read before the response is sent.
+    // Compaction responses count too: their header revision is also read before the response is sent.
     let mut returns: Vec<_> = answers.iter().collect();
     returns.sort_by_key(|(record, _)| record.return_ns);
     let mut returned = returns.into_iter().peekable();

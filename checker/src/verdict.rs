@@ -17,7 +17,7 @@ pub struct Guarantee {
     pub question: &'static str,
     /// Whether the check can run only after the order of writes has been established.
     pub needs_order: bool,
-    /// Whether a violation remains valid when the initial store was inferred and may be wrong.
+    /// Whether this check's violations can be trusted even if the initial store contents were only inferred.
     pub survives_inferred_start: bool,
 }
 
@@ -89,7 +89,7 @@ pub struct Report {
     pub checks: Vec<Check>,
     /// Counts of the operations and events that were checked.
     pub figures: Figures,
-    /// The indeterminate writes that took effect, as (revision, record id).
+    /// The writes of unknown outcome that the checker inferred to have taken effect, as (revision, record id).
     #[serde(skip)]
     pub placed: Vec<(i64, u64)>,
 }
@@ -106,7 +106,7 @@ pub struct Check {
     pub examined: u64,
 }
 
-/// Statistics of a check. They show whether a `legal` verdict is vacuous.
+/// Counts of what was checked. They show whether a `legal` verdict is vacuous.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Figures {
     /// Operations that succeeded.

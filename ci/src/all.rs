@@ -31,7 +31,7 @@ pub(crate) enum Part {
     Scenarios,
     /// Every shipped scenario gives the same run twice, in different process environments
     Same,
-    /// Equal event hashes with both build profiles
+    /// Both build profiles of the simulator give the same event hashes
     Profiles,
     /// Planted bugs are caught by their saved plans and their scenarios
     Planted,
@@ -45,11 +45,11 @@ pub(crate) enum Part {
     Install,
     /// The console examples of the manual
     Manual,
-    /// The swarm scenarios with fresh seeds
+    /// The swarm (random-fault) scenarios, with new seeds
     Swarm,
 }
 
-/// Name prefixes of the slow simulator tests. Each group has a separate part, which `slow` skips.
+/// Name prefixes of the slow simulator tests that have their own `Part`, and that `Part::Slow` therefore skips.
 const GROUPS: [&str; 4] = ["scenario::", "planted::", "search::", "sabotaged::"];
 
 impl Part {

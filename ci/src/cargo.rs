@@ -1,4 +1,4 @@
-//! Runs Cargo for the plain build or the simulated build.
+//! Runs Cargo for the normal build or the simulated (`cfg(madsim)`) build.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};

@@ -20,7 +20,7 @@ pub(crate) fn directory(root: &Path, name: &str) -> PathBuf {
 pub(crate) fn path_with(directory: &Path) -> OsString {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let all = std::iter::once(directory.to_owned()).chain(std::env::split_paths(&path));
-    std::env::join_paths(all).expect("the directory has no colon")
+    std::env::join_paths(all).expect("a directory on PATH must not contain a colon")
 }
 
 /// Runs a command and returns whether it succeeded. Prints the command on failure.

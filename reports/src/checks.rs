@@ -9,7 +9,7 @@ mod page;
 use mettle_checker::{GUARANTEES, access, epochs, service};
 use mettle_scenarios::checks::{self, Anomaly};
 
-/// The checks on a run as a whole: name, anomaly and description.
+/// The checks on a run as a whole: name, kind of violation and description.
 const OF_RUN: [(&str, &str, &str); 5] = [
     ("no_panic", "panic", "No member panics."),
     ("members_stay_up", "crash", "A member exits only if an injected fault explains it."),
@@ -26,7 +26,7 @@ const OF_RUN: [(&str, &str, &str); 5] = [
     ("hash_sensitive", Anomaly::Response.name(), "A further put changes each member's `HashKV`."),
 ];
 
-/// The checks on the history of a maintenance run: name and description.
+/// The history checks for a run with operator actions such as restoring a backup: name and description.
 const OF_EPOCHS: [(&str, &str); 2] = [
     (
         epochs::DURABLE,
@@ -38,7 +38,7 @@ const OF_EPOCHS: [(&str, &str); 2] = [
     ),
 ];
 
-/// The checks of an access run: name and description.
+/// The checks for a run of the authentication and lock workload: name and description.
 const OF_ACCESS: [(&str, &str); 5] = [
     (
         access::ALLOWED,
@@ -73,8 +73,8 @@ pub fn meaning(name: &str) -> Option<&'static str> {
     other.or_else(|| Some(checks::find(name)?.meaning))
 }
 
-/// Returns the anomaly name that the harness puts at the start of a check's findings. Returns `None` for history
-/// checks, whose findings the checker labels itself.
+/// Returns the kind of violation, such as `split brain`, with which the harness prefixes a check's findings. Returns
+/// `None` for history checks, whose findings the checker labels itself.
 pub fn anomaly(name: &str) -> Option<&'static str> {
     match OF_RUN.iter().find(|(known, ..)| *known == name) {
         Some((_, anomaly, _)) => Some(anomaly),

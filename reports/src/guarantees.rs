@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use crate::verdict::Verdict;
 
-/// The prefix of the long names of run-time checks. The rest of such a name describes the check.
+/// The name prefix of the checks that run during a simulation. The rest of such a name describes the check.
 const OBSERVED: &str = "observe.";
 
 /// One check's results in a run.
@@ -51,7 +51,7 @@ fn question(name: &str) -> String {
     crate::checks::meaning(name).map_or_else(own, str::to_owned)
 }
 
-// Earlier names.
+// Aliases for former names, kept for compatibility.
 #[doc(hidden)]
 pub use self::CheckResult as Examined;
 

@@ -18,7 +18,7 @@ use crate::guarantees::{self, is_observed};
 use crate::summary::{RunSummary, operation};
 use crate::verdict::{FaultCount, Finding, Status, TimelineEvent, Verdict};
 
-/// The maximum number of lines printed of a finding's message.
+/// How many lines of a finding's message are printed at most.
 const REASON_LINES: usize = 6;
 /// The maximum number of evidence operations printed in addition to those in the finding's timeline.
 const EVIDENCE_MAX: usize = 4;

@@ -7,7 +7,7 @@ use serde::Serialize;
 pub struct Timeline {
     /// Length of the run (ns).
     pub end_ns: u64,
-    /// When each fault was active. Not serialized here, because the page receives faults with their families.
+    /// When each fault was active. Not serialized, because `html::data` adds the faults to the page in more detail.
     #[serde(skip)]
     pub faults: Vec<FaultSpan>,
     /// Each time a member became leader, in order.

@@ -80,7 +80,7 @@ pub struct Verdict {
     pub sim_seconds: f64,
     /// Client operations by outcome.
     pub operations: Operations,
-    /// Further workload counters, named as in a scenario's minimum activity table, `[floor]`.
+    /// Other workload counters, under the names that a scenario's `[floor.traffic]` table uses.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub traffic: BTreeMap<String, u64>,
     /// The counters of each fault in the plan.
@@ -109,10 +109,10 @@ pub struct Verdict {
     /// Findings that do not affect the result, because the system under test does not promise what they check.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<Finding>,
-    /// The directed tests that ran.
+    /// The names of the directed tests (short scripts that follow the random workload) that ran.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub directed_tests: Vec<String>,
-    /// The fraction of member time exempt from the availability checks, in permille. Absent in older reports.
+    /// The permille of the run exempt from the availability checks, averaged over members. Absent in older reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exempt_permille: Option<u32>,
 }
@@ -166,8 +166,8 @@ pub struct FaultCount {
     pub fired: u64,
     /// How often the fault had an observable effect.
     pub effect: u64,
-    /// How often the fault was skipped because it had no target or the fault budget allowed no more corruption. A
-    /// swarm fault that is impossible in this cluster counts here too, but not in `armed`.
+    /// How often the fault was skipped because it had no target or would have left no quorum with intact data. A
+    /// randomly drawn fault that is impossible in this cluster counts here too, but not in `armed`.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub skipped: u64,
 }
@@ -185,12 +185,13 @@ impl Verdict {
 
     /// Returns the verdict as pretty-printed JSON with a trailing newline.
     pub fn print(&self) -> String {
-        let mut text = serde_json::to_string_pretty(self).expect("a verdict has only string keys");
+        let mut text =
+            serde_json::to_string_pretty(self).expect("a verdict serializes: its keys are strings");
         text.push('\n');
         text
     }
 }
 
-// Earlier names.
+// Aliases for former names, kept for compatibility.
 #[doc(hidden)]
 pub use self::TimelineEvent as Moment;

@@ -1,7 +1,7 @@
 //! Directed tests: short scripts that run after the traffic and create situations that random faults rarely reach.
 //!
-//! A plan lists its directed tests beside its faults, so the page shows them and `shrink` removes them one by one. This
-//! module says what each is called and when a seed draws it. The scripts are in the harness.
+//! A plan lists its directed tests next to its faults, so the HTML report shows them and `shrink` can remove them one
+//! by one. This module defines each test's name and the chance that a seed selects it. The scripts are in the harness.
 
 mod table;
 
@@ -13,10 +13,10 @@ use crate::settings::Random;
 
 pub use table::DirectedTest;
 
-/// The key in a scenario file.
+/// The scenario file key that selects the directed tests.
 pub(crate) const KEY: &str = "directed_tests";
 
-/// Ids from here on belong to directed tests. No rule of a scenario reaches them.
+/// The first fault id reserved for directed tests. A scenario's own faults always have lower ids.
 const FIRST_ID: u32 = u32::MAX - 1000;
 
 /// The directed tests that a scenario asks for.
@@ -29,7 +29,7 @@ pub enum Selection {
     Basic,
     /// Each seed draws from all tests.
     All,
-    /// Exactly these.
+    /// Exactly the listed tests.
     Named(Vec<DirectedTest>),
 }
 
@@ -52,25 +52,26 @@ impl Selection {
     }
 }
 
-/// The selections that include a test.
+/// Whether a test is in both [`Selection::Basic`] and [`Selection::All`], or only in the latter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Group {
     Basic,
     Full,
 }
 
-/// How often a seed draws a test.
+/// The chance that a seed selects a test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Odds {
     Always,
     OneIn(u64),
-    /// Always with five members, since only then is the leader's minority more than the leader.
+    /// One run in N, but every run with five members: only then can a minority hold both the leader and a follower.
     OneInUnlessFive(u64),
-    /// One outcome of so many. The variants of a test share a stream, so a run has at most one of them.
+    /// `Variant(i, n)` is selected if a draw from `0..n` gives `i`. The variants of a test share a random stream, so a
+    /// run has at most one of them.
     Variant(u64, u64),
 }
 
-/// What a plan must have for a test to make sense.
+/// A precondition that a plan must meet for a directed test to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Need {
     /// At least three members.
@@ -83,7 +84,7 @@ pub enum Need {
     WalBitRot,
     /// A `disk_full` fault.
     DiskFull,
-    /// A log that is truncated after at most 400 entries.
+    /// A short Raft log: `snapshot_count` plus `catch_up_entries` is at most 392.
     ShortLog,
     /// `response_bytes` of at most 12 KiB.
     SmallResponses,
@@ -116,47 +117,47 @@ struct Row {
 }
 
 impl DirectedTest {
-    /// Its name in scenarios and plans.
+    /// Returns the test's name in scenarios and plans.
     pub fn name(self) -> &'static str {
         DirectedTest::NAMES[self as usize]
     }
 
-    /// The test of this name.
+    /// Returns the test with this name.
     pub fn named(name: &str) -> Option<DirectedTest> {
         DirectedTest::ALL.iter().copied().find(|test| test.name() == name)
     }
 
-    /// The id of its faults. The next id is its own too.
+    /// Returns the fault id for the faults that the test injects. The following id is also reserved for this test.
     pub const fn id(self) -> u32 {
         FIRST_ID + 2 * self as u32
     }
 
-    /// The test with this id.
+    /// Returns the test with this id.
     pub fn with_id(id: u32) -> Option<DirectedTest> {
         DirectedTest::ALL.iter().copied().find(|test| test.id() == id)
     }
 
-    /// What it does, and what must hold.
+    /// Returns a description of what the test does and what it checks.
     pub fn description(self) -> &'static str {
         self.row().description
     }
 
-    /// Whether [`Selection::Basic`] includes it.
+    /// Returns whether [`Selection::Basic`] includes the test.
     pub fn is_basic(self) -> bool {
         self.row().group == Group::Basic
     }
 
-    /// What a plan must have. Without that, the test is skipped.
+    /// Returns the test's preconditions. The test is skipped if the plan does not meet them.
     pub fn needs(self) -> &'static [Need] {
         self.row().needs
     }
 
-    /// The key of its random stream.
+    /// Returns the name of the random stream that decides whether a seed selects the test.
     pub fn stream(self) -> &'static str {
         self.row().stream
     }
 
-    /// Draws from its stream whether a run of so many members has the test.
+    /// Decides at random whether a run with `members` members includes the test. `random` is the test's stream.
     pub fn is_drawn(self, members: u32, random: &mut impl Random) -> bool {
         match self.row().odds {
             Odds::Always => true,

@@ -28,7 +28,7 @@ pub use plan::Plan;
 pub use scenario::{FIXED_SEEDS, Scenario, load, load_judged, name_of, parse, schema};
 pub use template::template;
 
-// Earlier names.
+// Aliases for former names, kept for compatibility.
 #[doc(hidden)]
 pub use self::Diagnostic as Complaint;
 

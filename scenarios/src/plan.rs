@@ -45,7 +45,7 @@ pub struct Plan {
     pub seed: u64,
     /// The number of members: 1, 3 or 5. They are named `m1`, `m2`, ….
     pub members: u32,
-    /// The duration of the traffic and the faults. The converge phase follows.
+    /// The duration of the traffic and the faults. Afterwards all faults are healed, and the members must converge.
     pub duration_ns: u64,
     /// The time within which all members must agree, after `duration_ns` has passed and all faults have healed.
     pub converge_ns: u64,
@@ -70,8 +70,8 @@ pub struct Plan {
     /// The names of swarm faults that are impossible in this run. They are reported as skipped.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dropped: Vec<String>,
-    /// The directed tests that run after the traffic. An older plan has no list: its seed draws them from the basic
-    /// tests, or from all if `service.trials` is set.
+    /// The directed tests that run after the traffic. `None` in older plans, where the seed selects them from the basic
+    /// tests, or from all tests if `service.trials` is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub directed_tests: Option<Vec<DirectedTest>>,
     /// The limits of the availability checks.
@@ -279,7 +279,7 @@ fn remove(object: Option<&mut Value>, key: &str) {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PlannedFault {
-    /// The key of the fault's random streams. It is unique in the plan, and stays the same if other faults are removed.
+    /// The fault's id, which selects its random streams. Unique in the plan, and stable when other faults are removed.
     pub id: u32,
     /// The fault and its parameters.
     pub fault: Fault,

@@ -101,7 +101,7 @@ impl Bug {
         ROWS[self.0].test.as_deref()
     }
 
-    /// Returns whether the bug reverts the fix of a real bug. A regression plan or a test then replaces the scenario.
+    /// Returns whether the bug reverts the fix of a real bug. If so, a regression plan or a test catches it.
     pub fn is_regression(self) -> bool {
         self.scenario().starts_with("regressions/") || self.test().is_some()
     }

@@ -20,7 +20,7 @@ use crate::time::{Draw, SECOND};
 /// The maximum duration of a repeating fault.
 const LONGEST_REPEATED: Draw = Draw::between(SECOND, 8 * SECOND);
 
-/// The shorter maximum duration that half of the repeating faults get: about as long as an election.
+/// Half of the repeating faults use this shorter maximum duration, which is about as long as an election.
 const BRIEFLY: Draw = Draw::between(SECOND / 10, SECOND);
 
 settings! {

@@ -17,8 +17,8 @@ use serde_json::Value;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Tape {
-    /// The operations, in call order. The last operation of a lane is not called if the traffic has already ended. A
-    /// lane without operations stays idle.
+    /// The operations, in call order. A lane (one of a client's sequential processes) skips its last operation if the
+    /// traffic has already ended, and stays idle if it has none.
     pub steps: Vec<Step>,
     /// The watches, in start order. A watcher without watches stays idle.
     pub watches: Vec<Watch>,
@@ -204,7 +204,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-// Earlier names.
+// Aliases for former names, kept for compatibility.
 #[doc(hidden)]
 pub use self::StepPurpose as Aim;
 

@@ -77,7 +77,8 @@ pub fn adopt(flags: &Flags) -> Result<String, String> {
     ))
 }
 
-/// Removes the output of an unfinished takeover. Safe only while the marker file exists: no member has run since.
+/// Removes the output of an unfinished takeover. Safe only while the marker file exists, which proves that no member
+/// has used that output.
 fn remove_own_files(target: &Target, data_dir: &Path) -> Result<(), String> {
     let disk = &target.platform.disk;
     let removed: Result<(), Fatal> = target.runtime.block_on(async {

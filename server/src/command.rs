@@ -72,7 +72,7 @@ impl Header {
 pub struct ProposalId {
     /// The id of the proposing member.
     pub member: u64,
-    /// The boot count of the proposing member.
+    /// The proposing member's boot count, which increases with each process start.
     pub boot: u64,
     /// A per-boot proposal counter. It starts at a random value, which identifies the process.
     pub sequence: u64,
@@ -91,7 +91,7 @@ pub enum Body {
     Compact(CompactRequest),
     /// Publishes a member's name and client URLs.
     Publish(Attributes),
-    /// Readmits a member that has lost its log, under a new incarnation.
+    /// Readmits a member that has lost its log, as a new incarnation (same member id, empty log).
     Rejoin(Rejoin),
     /// Publishes a member's state digest.
     Audit(DigestReport),
@@ -145,7 +145,7 @@ impl Body {
     }
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::CommandDecodeError as ImageError;
 #[doc(hidden)]

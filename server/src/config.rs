@@ -142,7 +142,7 @@ impl Config {
         self.check_times()
     }
 
-    /// Validates the timing, which applies at every start. The initial cluster matters only at the first.
+    /// Validates only the heartbeat interval and election timeout. Unlike the initial cluster, they matter on restarts.
     pub fn check_times(&self) -> Result<(), ConfigError> {
         if self.election_timeout < self.heartbeat_interval * 5 {
             return Err(ConfigError::Timing {
@@ -224,7 +224,7 @@ pub fn cluster_id(mut founders: Vec<u64>) -> u64 {
     first_8(ids.fold(Sha1::new(), Digest::chain_update))
 }
 
-/// Resolves `http://HOST:PORT` to an address, or a Unix socket URL to a placeholder address. An error is a message.
+/// Resolves `http://HOST:PORT` to an address, or a Unix socket URL to a placeholder address. Errors are for the user.
 pub fn resolve(url: &str) -> Result<SocketAddr, String> {
     if is_socket(url) {
         return peer_addr(url);
@@ -271,7 +271,7 @@ pub fn is_socket(url: &str) -> bool {
     url.trim().split_once("://").is_some_and(|(scheme, _)| matches!(scheme, "unix" | "unixs"))
 }
 
-/// Returns the `HOST:PORT` part of `url`, or the whole URL for a Unix socket. An error is a message.
+/// Returns the `HOST:PORT` part of `url`, or the whole URL for a Unix socket. Errors are for the user.
 pub fn place(url: &str) -> Result<&str, String> {
     // Prevent log injection: URLs are logged, and clients choose the URLs of new members.
     if url.trim().contains(char::is_control) {

@@ -242,7 +242,7 @@ pub struct FlagError {
     why: String,
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::ParsedFlags as Started;
 

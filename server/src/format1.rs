@@ -1,7 +1,7 @@
 //! Converts a data directory of format 1 (commit 057aa02) to the current format, before the member starts.
 //!
 //! The old files stay unchanged until the new state and WAL are durable next to them. Then `swap` replaces them.
-//! After a crash, the next start redoes the first phase or resumes the second.
+//! After a crash, the next start either writes the new files again or resumes the swap.
 //!
 //! Members convert independently, possibly at different applied indexes. So a converted entry depends only on the old
 //! entry, and a converted state equals the result of applying the converted entries up to its index.

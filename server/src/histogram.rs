@@ -45,7 +45,7 @@ impl Histogram {
     }
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::Histogram as Times;
 

@@ -1,4 +1,4 @@
-//! Identifies the owner of a file or a peer stream: the cluster, the member, and the member's incarnation and boot.
+//! Identifies the owner of a file or a peer stream: its cluster, member, disk (incarnation) and process (boot count).
 
 use serde::{Deserialize, Serialize};
 
@@ -25,7 +25,7 @@ pub struct BootId {
 }
 
 impl BootId {
-    /// Returns the first boot on a new disk, for a member that the cluster last knew as `self`.
+    /// Returns the id for the first start on a new disk. `self` is the last id that the cluster knew for the member.
     #[must_use]
     pub fn anew(self, incarnation: u64) -> BootId {
         BootId { incarnation, boot: (self.disks_lost() + 1) << 32 | 1 }
@@ -54,6 +54,6 @@ impl std::fmt::Display for Identity {
     }
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::BootId as Life;

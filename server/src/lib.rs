@@ -42,6 +42,6 @@ pub mod wal;
 pub mod wal_dir;
 pub mod watch;
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::histogram as times;

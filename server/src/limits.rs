@@ -17,7 +17,7 @@ pub const INFLATED_BYTES_MAX: usize = 64 << 20;
 /// Maximum size of the log kept for lagging peers, in bytes. More may be kept for the receiver of a snapshot.
 pub const LOG_BYTES_MAX: usize = 128 << 20;
 
-/// Bytes of an outgoing snapshot that the sender keeps for resending; more than a broken connection can lose.
+/// Bytes of an outgoing snapshot kept for resending. This exceeds what can be in flight when a connection breaks.
 pub const SNAPSHOT_KEPT_BYTES_MAX: usize = 4 << 20;
 
 /// Maximum total size of the membership changes queued at the leader, in bytes.
@@ -200,8 +200,8 @@ pub struct CorruptionChecks {
 /// The store's batch and memory limits.
 #[derive(Clone, Copy, Debug)]
 pub struct StoreLimits {
-    /// Maximum number of records that one compaction step removes; the index is pruned at a similar rate. While 100,000
-    /// await removal, a step removes two more for each record written since the previous step.
+    /// Number of records that one compaction step removes; the index is pruned at a similar rate. With a backlog of
+    /// 100,000 or more, a step also removes two records for each one written since the previous step.
     ///
     /// # Source
     /// etcd `--experimental-compaction-batch-limit`.
@@ -211,7 +211,7 @@ pub struct StoreLimits {
     /// Size of the cache of recently written or read records, in bytes. It is small because reading from the page cache
     /// is almost as fast.
     pub values_bytes: usize,
-    /// Bytes of applied records not yet written to the backend above which applying pauses. Writing starts at one
+    /// Applying pauses when more than this many bytes of records wait to be written to the backend. Writing starts at a
     /// sixteenth of this.
     pub unstored_bytes: usize,
     /// Size of redb's page cache, in bytes. It is small because startup reads the whole file, and a small cache fits in
@@ -237,7 +237,7 @@ impl StoreLimits {
 }
 
 impl Default for StoreLimits {
-    /// Uses tiny limits in unit tests, so that crashes fall between steps.
+    /// Uses tiny limits in unit tests, so that operations take several steps and a crash can interrupt them.
     fn default() -> StoreLimits {
         if cfg!(test) {
             StoreLimits {
@@ -260,8 +260,8 @@ pub struct WatchLimits {
     pub outbox_responses: usize,
     /// Bytes of queued responses at which a stream gets no more events.
     pub outbox_bytes: usize,
-    /// Total bytes queued across all streams above which each stream gets only one small response at a time, after its
-    /// client has read the previous one.
+    /// When more than this many bytes are queued across all streams, each stream gets only one small response at a
+    /// time, after its client has read the previous one.
     pub waiting_bytes: usize,
     /// Bytes of events above which a response is fragmented, for watchers that enable fragmentation.
     pub fragment_bytes: usize,

@@ -48,7 +48,7 @@ mod real {
 
     pub(super) fn main() -> ExitCode {
         memory::take_small_pages();
-        // A failure here leaves the default action, and is no reason to refuse to start.
+        // If this fails, SIGXFSZ keeps its default action, which need not prevent startup.
         let _ = file_size::ignore_signal();
         let code = run();
         log::end();

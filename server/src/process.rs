@@ -10,6 +10,6 @@ pub mod runtime;
 pub mod signals;
 pub mod systemd;
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::signals as stop;

@@ -303,6 +303,6 @@ fn in_flight(wanted: usize, outbox: usize) -> usize {
     wanted.min(outbox.div_ceil(2))
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::ReadyNotifier as Listening;

@@ -161,7 +161,7 @@ fn start(words: impl IntoIterator<Item = OsString>) -> u8 {
     })
 }
 
-/// Fails unless `on`, which states that time, network and disk are simulated in this build.
+/// Returns a "not simulated" error unless `on` is true.
 fn simulated(on: bool) -> Result<(), HarnessError> {
     if on { Ok(()) } else { Err(HarnessError::NotSimulated) }
 }

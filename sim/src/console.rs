@@ -70,7 +70,7 @@ impl Console {
         if !self.json {
             return Ok(());
         }
-        let line = serde_json::to_string(object).expect("objects have only string keys");
+        let line = serde_json::to_string(object).expect("the output serializes to JSON");
         let mut out = std::io::stdout();
         match writeln!(out, "{}", printable(&line)).and_then(|()| out.flush()) {
             Err(cause) if cause.kind() != std::io::ErrorKind::BrokenPipe => {

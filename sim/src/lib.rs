@@ -28,7 +28,7 @@ fn register_build() {
     mettle_build::this_build!().set_current();
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::fault_budget as atlas;
 #[doc(hidden)]

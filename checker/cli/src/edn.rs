@@ -10,7 +10,7 @@ const DEEPEST: u32 = 64;
 /// Size limit of one top-level form, in bytes.
 const LONGEST: usize = 1 << 20;
 
-/// The value at the start of a text, and the rest of the text.
+/// Parses the first value in `text`, and returns it with the remaining text.
 pub(crate) fn first(text: &str) -> Result<(Edn, &str), String> {
     let mut parser = Parser::new(text);
     Ok((parser.form()?, &text[parser.at..]))
@@ -20,7 +20,7 @@ pub(crate) struct Parser<'a> {
     text: &'a str,
     at: usize,
     pub(crate) line: u64,
-    /// The place where the present operation must have ended.
+    /// The byte offset by which the current form must end to stay within `LONGEST`.
     until: usize,
 }
 
@@ -75,12 +75,12 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    /// Skips the form behind `#_`; brackets inside are counted, not parsed.
+    /// Skips the form that follows `#_`. Its brackets are only counted, not parsed.
     fn taken_out(&mut self) -> Result<(), String> {
         let mut open = 0u64;
         loop {
             match self.peek() {
-                None => return Err("the file stops in the middle".to_owned()),
+                None => return Err("the file ends in the middle of a value".to_owned()),
                 Some(next) if next.is_whitespace() || next == ',' => {
                     self.next();
                     continue;
@@ -103,7 +103,7 @@ impl<'a> Parser<'a> {
                     self.next();
                     open -= 1;
                 }
-                Some('}' | ']' | ')') => return Err("a bracket too many".to_owned()),
+                Some('}' | ']' | ')') => return Err("unmatched closing bracket".to_owned()),
                 Some(_) => drop(self.word()),
             }
             if open == 0 {
@@ -112,7 +112,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Whether the list that starts here holds operations, rather than being one.
+    /// Returns whether the list that starts here is a list of operations, rather than a single operation.
     pub(crate) fn holds_others(&self) -> bool {
         let rest =
             self.text[self.at + 1..].trim_start_matches(|c: char| c.is_whitespace() || c == ',');
@@ -126,11 +126,11 @@ impl<'a> Parser<'a> {
         self.within_limit()?;
         self.skip()?;
         match self.peek() {
-            None => Err("the file stops in the middle".to_owned()),
+            None => Err("the file ends in the middle of a value".to_owned()),
             Some('{') => {
                 let list = self.list('}', depth)?;
                 if !list.len().is_multiple_of(2) {
-                    return Err("a map with a key and no value".to_owned());
+                    return Err("a map has a key without a value".to_owned());
                 }
                 let mut list = list.into_iter();
                 let mut map = Vec::new();
@@ -149,7 +149,7 @@ impl<'a> Parser<'a> {
                 Ok(Edn::Set(set.into()))
             }
             Some('"') => self.string(),
-            Some('}' | ']' | ')') => Err("a bracket too many".to_owned()),
+            Some('}' | ']' | ')') => Err("unmatched closing bracket".to_owned()),
             Some(_) => Ok(self.word()),
         }
     }
@@ -189,7 +189,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Reads the four digits behind `\u`. Half of a surrogate pair stays as it is written.
+    /// Reads the four hex digits after `\u`. A surrogate escape is kept as literal text.
     fn code_point(&mut self, text: &mut String) {
         let digits = self.text.get(self.at..self.at + 4);
         match digits.and_then(|it| char::from_u32(u32::from_str_radix(it, 16).ok()?)) {

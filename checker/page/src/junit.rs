@@ -1,4 +1,4 @@
-//! Writes JUnit XML, for `mettle-check`, sweeps and nightly runs.
+//! Writes JUnit XML reports for `mettle-check`, simulator seed sweeps and nightly runs.
 
 use std::fmt::Write as _;
 
@@ -20,7 +20,7 @@ pub struct Case {
     pub class: String,
     /// Its name.
     pub name: String,
-    /// Its duration, if the file need not be reproducible.
+    /// The duration in seconds; `None` keeps the report reproducible.
     pub seconds: Option<f64>,
     /// Its result.
     pub status: Status,
@@ -48,7 +48,7 @@ pub struct Problem {
     pub text: String,
 }
 
-/// The whole document. Each suite names the `build` that produced it.
+/// Returns the complete XML document. Each suite records the `build` that produced it.
 pub fn document(name: &str, build: &str, suites: &[Suite]) -> String {
     let all = totals(suites.iter().flat_map(|suite| &suite.cases));
     let mut out = format!(

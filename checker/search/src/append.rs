@@ -291,7 +291,7 @@ impl Lookahead<Text> for PrefixLookahead {
     }
 }
 
-// Earlier names.
+// Former names, kept for compatibility.
 #[doc(hidden)]
 pub use self::AppendMismatch as Others;
 #[doc(hidden)]

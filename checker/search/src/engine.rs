@@ -45,7 +45,7 @@ struct Linearized<S> {
     entry: u32,
     /// The state before the operation.
     state: S,
-    /// The candidates not tried yet; empty for a pure operation.
+    /// The candidates not tried yet; empty for a read-only operation, which needs no alternatives.
     rest: Vec<u32>,
 }
 
@@ -202,7 +202,7 @@ impl<'a, M: Model> Search<'a, M> {
         self.model.heap_bytes(&done.state) + done.rest.capacity() * size_of::<u32>()
     }
 
-    /// Returns the state after `op`, unless the step is illegal, pruned, or leads to a visited configuration.
+    /// Returns the state after `op`, unless the step is illegal, is pruned, or repeats a search state already visited.
     fn new_state(&mut self, state: &M::State, op: usize, set: u128) -> Option<M::State> {
         let next = self.step(state, op)?;
         let lookahead = self.lookahead.as_mut();

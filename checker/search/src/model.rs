@@ -60,7 +60,7 @@ pub trait Model {
         None
     }
 
-    /// Returns an upper bound on the bytes that the lookahead needs beyond 320 per operation.
+    /// Returns an upper bound on the lookahead's memory, beyond the 320 bytes per operation that the search reserves.
     fn lookahead_bytes(&self, calls: &[Call<Self::Op>]) -> usize {
         let _ = calls;
         0

@@ -1,4 +1,4 @@
-//! Tests that a shrunk history is not linearizable, and becomes so if any one operation is forgotten.
+//! Tests that a shrunk history is not linearizable, but becomes linearizable without any one of its responses.
 
 use mettle_search::append::{Append, AppendOp, ReadValue, Text};
 use mettle_search::register::{Register, RegisterOp};

@@ -1,7 +1,7 @@
-//! Checks the tenures of a lock or an election.
+//! Checks that a lock or an election has one holder at a time, with a live lease, and never returns to a past holder.
 //!
-//! A lock excludes nothing by itself, because a paused holder loses its lease unawares. So holders write under a
-//! *fence*: a transaction that compares the create revision of their key, which is their *token*.
+//! A lock alone does not guarantee exclusion, because a paused holder can lose its lease without noticing. So holders
+//! write under a *fence*: a transaction that compares the create revision of their key, which is their *token*.
 
 use super::{AccessHistory, Cases, EXCLUSIVE, Failure, LEADER_ORDER, LEASE_ALIVE};
 use crate::display::time;
@@ -9,7 +9,7 @@ use crate::display::time;
 /// A successful `Lock` or `Campaign` call, and what the holder then wrote.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tenure {
-    /// The call, its client and its member, for the finding.
+    /// A description of the call, its client and its member, for violation messages.
     pub what: String,
     /// The create revision of the holder's key, if the holder learned it.
     pub token: Option<i64>,
@@ -19,7 +19,7 @@ pub struct Tenure {
     pub return_ns: u64,
     /// The revision at which the lease was revoked, if a revocation during the call succeeded.
     pub lease_ended: Option<i64>,
-    /// The writes whose fence held.
+    /// The holder's writes that passed the fencing comparison.
     pub writes: Vec<FencedWrite>,
 }
 
@@ -58,7 +58,8 @@ impl Tenure {
         ))
     }
 
-    /// The call cannot have succeeded before its header's revision, nor while an earlier holder still wrote.
+    /// Returns a violation if the lock was acquired at or after revision `ended`, which revoked its lease. It was
+    /// acquired no earlier than the header's revision and the last write of any earlier holder.
     fn after_lease(&self, ended: i64, all: &[Tenure]) -> Option<String> {
         let writes = self.earlier_writes(all).map(|(_, write)| write.revision);
         let waited_until = writes.fold(self.revision, i64::max);

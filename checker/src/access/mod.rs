@@ -1,7 +1,7 @@
 //! Checks authorization, locks and elections against what clients saw.
 //!
 //! The workload divides the keys into numbered *slots*, and grants permissions on whole slots. It records every change
-//! to the policy, every request that was allowed or denied, and every tenure of a lock.
+//! to the auth policy, every request that was allowed or denied, and every acquisition of a lock.
 
 mod locks;
 mod permissions;
@@ -15,18 +15,18 @@ pub use permissions::{Attempt, Change, Need, READ, Setting, WRITE};
 
 use crate::verdict::{Check, Figures, Report, Verdict};
 
-/// Check name: a request is allowed only with a permission that it could have had.
+/// Check name: a request is allowed only if its user may have had the required permissions at the time.
 pub const ALLOWED: &str = "auth.allowed";
-/// Check name: a request is denied only if it could have lacked a permission.
+/// Check name: a request is denied only if its user may have lacked a required permission at the time.
 pub const DENIED: &str = "auth.denied";
-/// Check name: the holders of a lock follow one another in the order of their keys.
+/// Check name: a lock has one holder at a time, in the order of their keys' create revisions.
 pub const EXCLUSIVE: &str = "lock.exclusive";
 /// Check name: a contender whose lease has ended does not acquire the lock.
 pub const LEASE_ALIVE: &str = "lock.lease_alive";
-/// Check name: the reported leader of an election never goes back.
+/// Check name: an election never reports a leader that has already been replaced.
 pub const LEADER_ORDER: &str = "lock.leader_order";
 
-/// What the clients of a run saw.
+/// The auth, lock and election operations that the clients of a run recorded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AccessHistory {
     /// The changes to the policy that may have taken effect.
@@ -48,7 +48,7 @@ impl AccessHistory {
     }
 }
 
-/// The result of the five checks.
+/// The results of the auth, lock and election checks.
 #[derive(Debug)]
 pub struct AccessReport {
     /// The verdicts.
@@ -57,7 +57,7 @@ pub struct AccessReport {
     pub broken_at_ns: BTreeMap<&'static str, u64>,
 }
 
-/// Runs all five checks.
+/// Runs the auth, lock and election checks.
 pub fn check(history: &AccessHistory) -> AccessReport {
     let (mut checks, mut broken_at_ns) = (Vec::new(), BTreeMap::new());
     for (name, cases) in permissions::cases(history).into_iter().chain(locks::cases(history)) {

@@ -1,7 +1,7 @@
-//! Checks each allowed or denied request against the policies that it could have met.
+//! Checks each allowed or denied request against the auth policies that may have been in effect for it.
 //!
-//! Each [`Setting`] is a register. Its possible values are computed separately, so a request may be explained by a mix
-//! of values that never held together. The checks can therefore miss a violation, but do not report a false one.
+//! Each [`Setting`] is treated as an independent register, so a request may be explained by a combination of values
+//! that never existed at the same time. The checks can therefore miss a violation, but never report a false one.
 
 use super::{ALLOWED, AccessHistory, Cases, DENIED, Failure};
 use crate::display::time;
@@ -11,7 +11,7 @@ pub const READ: u32 = 1;
 /// The bit of [`Setting::Permission`] that allows writes.
 pub const WRITE: u32 = 2;
 
-/// A part of the policy. Each starts with the value 0.
+/// One variable of the auth policy. Each starts with the value 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(missing_docs, reason = "users, roles and slots are numbers")]
 pub enum Setting {
@@ -21,7 +21,7 @@ pub enum Setting {
     Permission { role: u8, slot: u8 },
     /// 1 if the user has the role.
     Role { user: u8, role: u8 },
-    /// The number of the user's password.
+    /// The user's password, identified by a number.
     Password { user: u8 },
 }
 
@@ -52,29 +52,29 @@ pub enum Need {
 /// A request that was allowed or denied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Attempt {
-    /// The request, its user and its member, for the finding.
+    /// A description of the request, its user and its member, for violation messages.
     pub what: String,
-    /// The user, and the number of the password that it logged in with; `None` without credentials.
+    /// The user and the password (by number) that it logged in with; `None` without credentials.
     pub user: Option<(u8, u32)>,
     /// What the request needs according to etcd's documentation.
     pub needs: Vec<Need>,
     /// Whether it was allowed.
     pub is_allowed: bool,
-    /// The policy that decided it was current at this time or later (ns). For a write or a linearizable read, this is
-    /// the call time. Otherwise it is the last time at which the member was known to have caught up.
+    /// The earliest time (ns) whose policy may have been applied to the request. For a write or a linearizable read,
+    /// this is the call time. Otherwise it is the last time at which the member was known to have caught up.
     pub since_ns: u64,
     /// When the response arrived (ns).
     pub return_ns: u64,
 }
 
-/// The policies that one request could have met.
+/// The auth policies that may have been in effect for one request.
 struct Window<'h> {
     changes: &'h [Change],
     attempt: &'h Attempt,
 }
 
 impl Window<'_> {
-    /// Returns the possible values of `setting`: all that were requested in time, and not certainly overwritten.
+    /// Returns the values that `setting` may have had: those sent before the response and not definitely overwritten.
     fn values(&self, setting: Setting) -> impl Iterator<Item = u32> {
         let Attempt { since_ns, return_ns, .. } = *self.attempt;
         let changes =
@@ -93,7 +93,7 @@ impl Window<'_> {
         if always { is_set.all(|it| it) } else { is_set.any(|it| it) }
     }
 
-    /// Returns whether `user` can meet `need` or, if `always`, must meet it.
+    /// Returns whether `user` may have had the permission `need` or, if `always`, definitely had it.
     fn meets(&self, user: u8, need: Need, always: bool) -> bool {
         let (slot, bit) = match need {
             Need::Read(slot) => (slot, READ),
@@ -109,7 +109,7 @@ impl Window<'_> {
         })
     }
 
-    /// Returns why the request had to be denied, if it had to.
+    /// Returns the credential or permission that the request definitely lacked, if any.
     fn obstacle(&self) -> Option<String> {
         if !self.has(Setting::Enabled, 1, true) {
             return None;

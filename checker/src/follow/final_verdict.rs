@@ -32,7 +32,8 @@ impl Follower {
         self.evidence = all.into_values().cloned().collect();
     }
 
-    /// Downgrades a violation to `unknown` if it follows a guessed write or the history was cut short.
+    /// Downgrades a violation to `unknown` if the history was cut short, or if the checker had to guess which
+    /// indeterminate write produced an earlier revision.
     pub(super) fn weigh(&self, verdict: Verdict) -> Verdict {
         let Verdict::Broken(violation) = verdict else { return verdict };
         let why = match self.guessed {

@@ -136,7 +136,7 @@ impl Ledger {
                 (Request::Put(_) | Request::Txn(_) | Request::LeaseRevoke(_), _)
                     if record.outcome == Outcome::Unknown =>
                 {
-                    // Not needed: `admit` stored the keys of puts, and the first revocation was kept above.
+                    // Drop the record: `enter` stored the keys of puts, and the first revocation was kept above.
                 }
                 _ if !known.has_settled(record) => drop(keep.insert(record.id)),
                 (Request::LeaseLeases(_), Some(Response::LeaseLeases(answer))) => {

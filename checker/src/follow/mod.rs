@@ -11,7 +11,7 @@
 //! The follower keeps that store with its recent revisions, the unchecked records, the indeterminate
 //! writes that have no revision yet, the compactions, and each watcher's request and last event. If
 //! another indeterminate write has the same effect as the chosen one, the store is still known, and both
-//! writes are kept as possible writers ([`ambiguity`](crate::linearizability::followed::ambiguity)). If
+//! writes are kept as possible writers ([`ambiguity`](crate::linearizability::follow_support::ambiguity)). If
 //! another write has a different effect, all later revisions are uncertain, and every record is kept
 //! until a response resolves the choice. If that exceeds [`FollowOptions::most`] records, the guess is
 //! accepted, and later violations are reported as unknown.

@@ -60,7 +60,7 @@ pub(super) struct Checked {
     pub(super) checks: Vec<Check>,
     /// For each record: whether a later window needs it.
     pub(super) keep: Vec<bool>,
-    /// The slot bounds of the compactions and errors that fall within the window, by record id.
+    /// The range of possible positions in the order for each compaction and error in the window, by record id.
     pub(super) unplaced: BTreeMap<u64, Bounds>,
     pub(super) starts: BTreeMap<u64, i64>,
     /// The number of indeterminate writes that were assigned a revision.

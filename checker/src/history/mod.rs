@@ -86,7 +86,7 @@ pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-// Earlier names.
+// Former names, kept for compatibility.
 #[doc(hidden)]
 pub use self::PlainResponse as PlainAnswer;
 #[doc(hidden)]

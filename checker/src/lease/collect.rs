@@ -22,7 +22,7 @@ pub(crate) struct Leases<'a> {
     pub(crate) by: u64,
     /// Whether the recording contains grants.
     pub(crate) granted: bool,
-    /// The call time of the first indeterminate grant with a server-chosen id, which may have created any lease.
+    /// The call time of the first indeterminate grant with a server-chosen id. Such a grant may have created any lease.
     pub(crate) nameless: Option<u64>,
     /// The keys that may have been put with each lease.
     attached: BTreeMap<i64, BTreeSet<&'a Blob>>,

@@ -43,7 +43,7 @@ impl<'a> Lease<'a> {
         (called(first) && !grants.any(called)).then_some(first)
     }
 
-    /// Returns how many incarnations this lease id may have had.
+    /// Returns how many separate leases (incarnations) may have used this id.
     pub(crate) fn lives(&self) -> usize {
         self.grants.len() + usize::from(self.old)
     }

@@ -12,7 +12,7 @@ const SECOND_NS: u64 = 1_000_000_000;
 /// the server scans for expired leases twice a second and revokes them in batches.
 const GRACE_NS: u64 = 10 * SECOND_NS;
 
-/// Checks that no read returns a key attached to a lease after a quiet period longer than the TTL plus `GRACE_NS`.
+/// Checks that no read returns a lease's key after a fault-free period longer than the TTL plus `GRACE_NS`.
 pub(super) fn live<'a>(
     records: impl Iterator<Item = &'a Record> + Clone,
     leases: &Leases<'_>,

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use super::follow_support::ambiguity::AmbiguousRevision;
 
-/// The inclusive range of slots (positions in the order) in which a compaction or an error may fall. Both are odd.
+/// The inclusive range of slots (positions in the order) in which a compaction or an error may fall. Both bounds are
+/// odd, because even slots belong to writes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Bounds {
     pub(crate) low: i64,

@@ -103,8 +103,8 @@ impl<'a, With: FnMut(Source, Observation<'a>)> Walk<With> {
         }
     }
 
-    /// Reports a put. A missing `before` is not reported as an absent key, because an earlier operation
-    /// in the same transaction may have deleted the key.
+    /// Emits the observations for a put. A missing `before` does not prove that the key was absent, because an earlier
+    /// operation in the same transaction may have deleted it.
     fn put(&mut self, key: &'a Blob, before: Option<&'a KeyValue>) {
         let at = self.source.revision;
         self.emit(Observation::Put { key });

@@ -193,9 +193,9 @@ fn serializable_reads_guide(input: Input<'_, '_>) -> bool {
     leads
 }
 
-/// How the replay that included watch events and serializable reads failed.
+/// Why no valid order was found when watch events and serializable reads were included.
 enum FullReplayFailure {
-    /// They refer to a revision that the store cannot reach even if all indeterminate writes took effect.
+    /// An event or read refers to a revision that the store cannot reach even if all indeterminate writes took effect.
     OutOfReach,
     Refuted(Failure, u64),
     Exhausted(Failure, u64),

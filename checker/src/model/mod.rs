@@ -33,6 +33,6 @@ pub use span::Span;
 pub use store::{Change, Store, Version};
 pub use validate::{Invalid, Validity, validate};
 
-// Earlier names.
+// Former names, kept for compatibility.
 #[doc(hidden)]
 pub use self::FieldValue as Told;

@@ -19,7 +19,7 @@ use reason::{Reason, reason};
 /// The checker's name.
 pub(crate) const REFUSAL: &str = "refusal";
 
-/// Checks each operation in isolation.
+/// Checks, one operation at a time, that invalid requests got etcd's error and that every rejection was justified.
 pub(crate) fn refusals<'a>(
     records: impl IntoIterator<Item = &'a Record>,
     settings: &ClusterSettings,

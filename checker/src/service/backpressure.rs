@@ -1,6 +1,7 @@
 //! Checks that "too many requests" occurs only under real load. Otherwise a write must wait, even during faults.
 //!
-//! The load estimate favors the server: it counts calls to all members, and indeterminate calls never leave it.
+//! The load estimate favors the server: it counts calls to all members, and counts indeterminate calls as in flight
+//! forever.
 
 use super::{Run, ServiceCheck, ServiceFinding};
 use crate::display;
@@ -17,7 +18,7 @@ const LEASES: usize = 128;
 /// The total number of calls after which one long-stalled proposal may justify backpressure.
 const CALLS: usize = 10_000;
 
-/// Checks the first put or delete rejected with that error. Ranges are exempt: large responses may block them.
+/// Checks the first put or delete rejected with `TOO_MANY`. Ranges are exempt: large responses may block them.
 pub(super) fn check(run: &Run<'_>, check: &mut ServiceCheck) {
     let is_refused = |record: &&Record| {
         matches!(record.request, Request::Put(_) | Request::DeleteRange(_))

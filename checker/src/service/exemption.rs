@@ -5,11 +5,11 @@ use std::ops::Range;
 /// Suspends the availability checks for one scope, during one interval, for one cause.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exemption {
-    /// What is exempt.
+    /// The members, links or client traffic that are exempt.
     pub scope: Scope,
-    /// When (ns). The end is `u64::MAX` if the cause lasts to the end of the run.
+    /// The exempt interval (ns). The end is `u64::MAX` if the cause lasts to the end of the run.
     pub interval: Range<u64>,
-    /// Why.
+    /// The reason for the exemption.
     pub cause: Cause,
 }
 
@@ -40,25 +40,25 @@ pub struct Cause {
     pub what: String,
     /// Its effect on the scope.
     pub impact: Impact,
-    /// The id of the plan's fault, if it is one.
+    /// The fault's id in the simulation plan, if the cause is an injected fault.
     pub fault: Option<u32>,
 }
 
 /// How a cause affects its scope.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Impact {
-    /// The scope does not work.
+    /// The affected members, links or client traffic do not work at all.
     Outage,
     /// An outage that starts by resetting peer connections, which both ends notice at once.
     Reset,
-    /// The scope works, but slowly. A slow leader may keep its leadership and slow down the whole cluster.
+    /// Everything still works, but slowly. A slow leader may keep its leadership and slow down the whole cluster.
     Slowdown,
     /// A slowdown in which a leader is asked to transfer its leadership.
     Transfer,
 }
 
 impl Exemption {
-    /// An exemption of members for a cause that is no fault of the plan.
+    /// Creates an exemption for `members` whose cause is not one of the simulation plan's faults.
     pub fn of_members(
         members: Vec<u64>,
         interval: Range<u64>,
@@ -79,7 +79,7 @@ impl Exemption {
 }
 
 impl Scope {
-    /// The links between two groups; without receivers, the senders themselves.
+    /// Returns the scope of the links from `from` to `to` or, if `to` is empty, of the members in `from`.
     pub fn links(from: Vec<u64>, to: Vec<u64>) -> Scope {
         if to.is_empty() { Scope::Members(from) } else { Scope::Links { from, to } }
     }
@@ -89,7 +89,7 @@ impl Scope {
         matches!(self, Scope::Members(_) | Scope::Links { .. })
     }
 
-    /// The members that it names; of links, the senders.
+    /// Returns the members in the scope; for links, the senders.
     pub(super) fn members(&self) -> &[u64] {
         let (Scope::Members(members)
         | Scope::Links { from: members, .. }
@@ -99,7 +99,7 @@ impl Scope {
         members
     }
 
-    /// The receivers of links.
+    /// Returns the receivers if the scope is a set of links, otherwise nothing.
     pub(super) fn receivers(&self) -> &[u64] {
         if let Scope::Links { to, .. } = self { to } else { &[] }
     }

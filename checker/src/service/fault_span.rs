@@ -1,4 +1,4 @@
-//! The earlier form of an [`Exemption`], for programs written against it.
+//! The older fault-span API, kept for compatibility. [`Exemption`] replaces it.
 
 use std::collections::BTreeMap;
 
@@ -67,7 +67,7 @@ pub struct ServedRun<'a> {
     pub settings: ServiceSettings,
 }
 
-/// [`check`](super::check) for a run with fault spans.
+/// Runs [`check`](super::check) on a run whose faults are given as [`FaultSpan`]s.
 pub fn service(run: &ServedRun<'_>) -> Vec<ServiceCheck> {
     let ServedRun { records, calls, members, faults, leaders, candidacies, end_ns, settings } =
         *run;

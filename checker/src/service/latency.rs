@@ -51,7 +51,8 @@ pub(super) fn checks(run: &Run<'_>, windows: &[Window]) -> Vec<ServiceCheck> {
     vec![answered, latency, throughput]
 }
 
-/// Returns the operations on healthy members whose call and latency deadline both fall in one steady window.
+/// Returns the operations on healthy members whose call and latency deadline both fall in one steady window: a period
+/// in which the same quorum is healthy and has had time to recover.
 pub(super) fn steady<'a, 'b>(
     run: &Run<'a>,
     windows: &'b [Window],

@@ -7,7 +7,7 @@
 //! counts as a fault that affects all members. A client-side fault affects no member, and exempts only the calls and
 //! streams that it targets ([`client_faults`]).
 //!
-//! The checks are a pure function of records, [exemptions](Exemption), leader changes and settings, independent of the server.
+//! The checks depend only on the records, [exemptions](Exemption), leader changes and settings, not on the server.
 
 mod backpressure;
 mod client_faults;
@@ -142,7 +142,7 @@ pub struct Run<'a> {
     pub calls: &'a BTreeMap<u64, Call>,
     /// The number of members; they are numbered from 1.
     pub members: u64,
-    /// What suspends the checks.
+    /// The faults and other causes that exempt members, links or calls from the checks for a time.
     pub exemptions: &'a [Exemption],
     /// The leader changes, sorted by time.
     pub leaders: &'a [LeaderChange],
@@ -181,7 +181,7 @@ pub struct ServiceFinding {
 pub struct Availability {
     /// Each check with its finding.
     pub checks: Vec<ServiceCheck>,
-    /// The share of the run, per member, that lay outside steady windows.
+    /// The fraction of the run outside steady windows, averaged over the members, in permille.
     pub exempt_permille: u32,
 }
 

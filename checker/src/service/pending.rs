@@ -6,9 +6,9 @@ use super::{LeaderChange, PENDING, Run, ServiceCheck, ServiceFinding, connection
 use crate::display;
 use crate::history::Record;
 
-/// Checks every write in flight when a leader was elected, provided that its member, the leader and a quorum had long
-/// been healthy and stayed so. Faults on other members are no exemption. Right after a partition heals, data may
-/// still await retransmission, so only the recovery check applies then.
+/// Checks every write in flight when a leader was elected, if its member, the leader and a quorum had been healthy for
+/// the recovery timeout and stayed so. Faults on other members do not exempt the write. Right after a partition heals,
+/// data may still await retransmission, so only the recovery check applies then.
 pub(super) fn check(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
     let mut check = ServiceCheck::new(PENDING);
     let bound_ns = run.settings.pending_ns;

@@ -6,7 +6,8 @@ use super::{RECOVERY, Run, ServiceCheck, ServiceFinding};
 use crate::display;
 use crate::history::{Outcome, Record, Request};
 
-/// Checks that a write succeeds within the recovery timeout of each long enough window, if clients attempt any.
+/// Checks that some write succeeds within the recovery timeout after each window starts. Skips windows that are shorter
+/// than that timeout, or in which clients attempt no write.
 pub(super) fn check(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
     let mut check = ServiceCheck::new(RECOVERY);
     for window in windows {

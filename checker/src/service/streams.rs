@@ -14,7 +14,7 @@ pub(super) fn check(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
         let Some(window) = windows.get(at) else { continue };
         // Skip closures just before the window ends: they may be caused by the fault that ends it.
         let heard_ns = record.call_ns.saturating_add(run.settings.latency_ns);
-        // The client may be slow to notice a fault from before the window, except in the first window.
+        // Skip closures early in any window but the first: the client may just have noticed an earlier fault.
         let after_ns = record.call_ns.saturating_sub(window.from_ns);
         let is_late = window.from_ns > 0 && after_ns < run.settings.silence_ns;
         if !window.has(record.member)

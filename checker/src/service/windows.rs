@@ -36,8 +36,8 @@ impl Window {
         self.has(member) && since_ns.is_some_and(settled)
     }
 
-    /// Returns whether, at `at_ns`, the leader had led and it and a quorum had been healthy for at least the recovery
-    /// timeout, so that no other member could win an election.
+    /// Returns whether no other member could win an election at `at_ns`: for at least the recovery timeout, the leader
+    /// has been in office and healthy, and a quorum has been healthy.
     pub(super) fn kept_quorum(&self, run: &Run<'_>, leader: &LeaderChange, at_ns: u64) -> bool {
         let settled = (1..=run.members).filter(|one| self.is_stable(run, *one, at_ns)).count();
         let led_ns = at_ns.saturating_sub(leader.at_ns);
@@ -211,7 +211,7 @@ fn names(some: Members) -> String {
     }
 }
 
-/// The share of the run, per member, that lies outside the steady part of every window.
+/// Returns the fraction of the run outside steady windows, averaged over the members, in permille.
 pub(super) fn exempt_permille(run: &Run<'_>, windows: &[Window]) -> u32 {
     let steady = |window: &Window| {
         u128::from(window.to_ns.saturating_sub(window.steady_ns(run)))

@@ -108,7 +108,7 @@ impl WatcherCheck<'_, '_> {
         }
     }
 
-    /// Checks that none of `changes`, for which no event arrived, should have been delivered.
+    /// Checks that the watcher's range and filters exclude all of `changes`, since it received no event for them.
     #[inline]
     fn none_wanted(&self, changes: &[Change<'_>], revision: i64, record: &Record) -> Found {
         let Some(change) = changes.iter().find(|change| self.wants(change)) else { return Ok(()) };

@@ -77,8 +77,8 @@ pub(super) fn not_before_start(walk: &WatcherCheck<'_, '_>, arrival: Arrival<'_>
     )
 }
 
-/// Reports a change that had not been delivered before a progress notification that covers it. If the change never
-/// arrives although later events do, it is left to be reported as a lost event.
+/// Reports a change that had not been delivered before a progress notification that covers it. If later events arrive
+/// but the change never does, another check reports it as a lost event instead.
 pub(super) fn all_before(walk: &WatcherCheck<'_, '_>, missing: &MissingChange<'_>) -> Found {
     let revision = missing.revision;
     let later = walk.watcher.events().any(|(_, event)| event.kv.mod_revision == revision);

@@ -16,7 +16,7 @@ pub(super) const GUARANTEE: WatchGuarantee = WatchGuarantee::of(Guarantee {
     survives_inferred_start: false,
 });
 
-/// Checks that a watcher whose start revision its member had already compacted receives only a cancellation.
+/// Checks that a watcher receives only a cancellation if its member had already compacted the start revision.
 ///
 /// It is not enough that the same member acknowledged the compaction: it may have restarted and not yet reapplied
 /// it. But a compaction with header revision R precedes the write of R + 1 in the log. So any member that confirms

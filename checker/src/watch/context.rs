@@ -15,7 +15,7 @@ use crate::verdict::Violation;
 
 /// The result of the watch checks.
 pub(crate) struct Watched {
-    /// The violations found, including the first one of each watcher.
+    /// The violations found. Checking of a watcher stops at its first violation.
     pub(crate) wrong: Vec<Violation>,
     /// The number of watchers and create requests that the liveness check covered.
     pub(crate) due: u64,

@@ -1,4 +1,4 @@
-//! The definition of a watch guarantee, the hooks that it can register, and the hooks' arguments.
+//! Defines a watch guarantee, the check functions (hooks) that it can register, and their arguments.
 
 use super::context::{Found, WatcherCheck};
 use crate::display;
@@ -83,7 +83,7 @@ pub(super) struct MissingChange<'b> {
 }
 
 impl MissingChange<'_> {
-    /// Appends the missing change to `came`, which describes the response that revealed the gap.
+    /// Returns the violation message: `came`, which describes the response that revealed the gap, then the change.
     pub(super) fn after(&self, came: &str) -> String {
         let kind = if self.change.now.is_deletion() { "deletion" } else { "put" };
         format!(

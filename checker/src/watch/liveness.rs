@@ -79,7 +79,7 @@ impl<'a> Deadlines<'a> {
         Deadlines { quiet, goes_on: ops.goes_on }
     }
 
-    /// Returns what a watcher must have received by the end of the last quiet period that it was active throughout.
+    /// Returns what a watcher must have received by the end of the last quiet period during which it stayed active.
     pub(super) fn of(&self, watcher: &Watcher<'a>) -> Option<Obligation<'a>> {
         if self.goes_on && watcher.over_ns.is_none() {
             return None;

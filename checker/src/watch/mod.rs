@@ -1,8 +1,8 @@
 //! Checks etcd's watch guarantees against the store replayed from the history's writes.
 //!
-//! Each guarantee has a file with its name, description and check functions; [`WATCH_GUARANTEES`] lists them all.
-//! Two passes run over each watcher's responses: `self_consistency` compares the responses with each other, and `against_store`
-//! compares them with the replayed store. Only the first violation of each watcher is reported.
+//! Each guarantee has a file with its name, description and check functions; [`WATCH_GUARANTEES`] lists them all. Two
+//! passes run over each watcher's responses: `self_consistency` compares the responses with each other, and
+//! `against_store` compares them with the replayed store. Only the first violation of each watcher is reported.
 
 mod against_store;
 mod atomic;

@@ -24,7 +24,7 @@ impl RevisionTimes {
         let first = ops.base + 1;
         for revision in first..=placement.store.revision() {
             let unknown = placed.next_if(|(at, _)| *at == revision).map(|(_, place)| *place);
-            // An indeterminate write is only one of several candidates, so only acknowledged writes give a bound.
+            // Only acknowledged writes give a bound: a write of unknown outcome may not be the revision's real writer.
             if let (None, Some(place)) = (unknown, ops.mutator(revision)) {
                 latest = latest.max((ops.record(place).call_ns, place));
             }

@@ -16,7 +16,7 @@ struct LastRevision<'a> {
 }
 
 impl WatcherCheck<'_, '_> {
-    /// Checks the responses of a watcher one by one.
+    /// Checks each of the watcher's responses against the earlier ones, without the replayed store.
     pub(super) fn alone(&self) -> Found {
         let mut last = LastRevision { revision: i64::MIN, record: None, told: Vec::new() };
         let mut noticed: (i64, Option<&Record>) = (0, None);

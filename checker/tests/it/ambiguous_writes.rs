@@ -417,8 +417,8 @@ pub(crate) fn same(seed: u64) -> &'static str {
 
 #[test]
 fn recordings_with_ambiguous_writes() {
-    // Regression seeds from soak runs, for two conflicts that the search can miss: with the revision that used an
-    // ambiguous write, and between an unobserved revision and another that took its only candidate.
+    // Regression seeds from soak runs. The search can miss a conflict with the revision that used an ambiguous write,
+    // or a conflict in which another revision took the only write that could explain an unobserved revision.
     let found = [3_125, 9_776, 12_458];
     let tally = tally((0..400).chain(found), same);
     assert!(count(&tally, "legal") > 150 && count(&tally, "broken") > 20, "{tally:?}");

@@ -1,4 +1,4 @@
-//! A transaction after a compaction must be rejected only if the branch that it takes reads a compacted revision.
+//! A compaction may cause a transaction to be rejected only if the branch that it takes reads a compacted revision.
 
 use mettle_checker::history::{
     Blob, CompactRequest, CompactResponse, Compare, CompareResult, Header, History, Operand,

@@ -101,8 +101,8 @@ fn stretch(history: &mut History, by: impl Fn(u64) -> u64) {
     }
 }
 
-/// Panics if the checker and brute force disagree on a generated history. Returns whether only the checker accepted it,
-/// which is allowed because it justifies errors one at a time. Returns `None` if the history is malformed.
+/// Panics if the checker and brute force disagree on a generated history. The checker may be more lenient, because it
+/// validates each error response separately; returns whether it was, or `None` if the history is malformed.
 pub(crate) fn agree(seed: u64) -> Option<bool> {
     let mut dice = Dice::new(seed ^ 0x1ea5e);
     let shape = Shape {

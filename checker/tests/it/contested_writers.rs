@@ -16,8 +16,8 @@ fn delete(key: &str, end: &str) -> Request {
     Request::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv: false })
 }
 
-/// Calls the timed-out deletes, wide ranges first. Then puts and deletes `a` `of_a` times, and `b` `of_b` times. A
-/// watcher receives every change.
+/// Builds a history that starts with the timed-out deletes, wide ranges first. Key `a` is then put and deleted `of_a`
+/// times, and key `b` `of_b` times. A watcher receives every change.
 fn history(of_a: usize, of_b: usize) -> History {
     let (key, range_end) = ("\0".into(), "\0".into());
     let create = WatchCreateRequest { stream: 1, key, range_end, ..Default::default() };

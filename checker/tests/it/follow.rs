@@ -1,4 +1,4 @@
-//! Follow mode must reach the same verdict as the full check, however the history is split into windows.
+//! Follow mode (incremental checking) must agree with the full check, however the history is split into windows.
 
 use crate::soak::{count, tally};
 use crate::world::mutate::damage;
@@ -51,7 +51,7 @@ fn lines(history: &History, dice: &mut Dice) -> Vec<Line> {
     lines
 }
 
-/// Feeds `lines` to a follower. Returns its report and its last progress.
+/// Checks `lines` in follow mode. Returns the report and the last progress update.
 fn follow(
     history: &History,
     lines: &[Line],
@@ -82,7 +82,7 @@ fn agree(shape: Shape, damages: u64, start: bool) -> Progress {
     same_verdict(&history, shape, dice).0
 }
 
-/// Asserts that follow mode and the full check agree. Returns the follower's progress, and the verdict unless the
+/// Asserts that follow mode and the full check agree. Returns the progress of follow mode, and the verdict unless the
 /// history is malformed.
 fn same_verdict(
     history: &History,
@@ -382,7 +382,7 @@ impl Builder {
         self
     }
 
-    /// Returns the verdict, and the maximum number of records that the follower held.
+    /// Returns the verdict, and the maximum number of records that follow mode held at once.
     fn checked(&self) -> (&'static str, usize) {
         let whole = check(&self.history, &Options::default());
         let options = FollowOptions { window: 8, ..FollowOptions::default() };
@@ -461,7 +461,7 @@ fn lease_revoked_twice() {
     }
 }
 
-/// After an interrupt, a certain violation is still `broken`. One that a request in flight could explain is `unknown`.
+/// If recording is cut short, a proven violation is `broken`; one that a pending request could explain is `unknown`.
 #[test]
 fn interrupted_recording() {
     let interrupted = |builder: &Builder, until: u64| {

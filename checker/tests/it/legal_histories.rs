@@ -70,7 +70,7 @@ fn long_histories() {
     }
 }
 
-/// The search that places writes with unknown outcomes prunes choices. It must never prune all valid placements.
+/// The search that assigns revisions to writes of unknown outcome must never prune all valid assignments.
 #[test]
 fn requests_of_every_kind() {
     for seed in 0..600 {

@@ -93,7 +93,7 @@ fn smallest(seeds: u64, operations: u64, writes: bool) -> [usize; 6] {
     sizes
 }
 
-/// Asserts that the evidence is contradictory, and that it is not without any one of its records.
+/// Asserts that the evidence is contradictory, and that removing any one of its records resolves the contradiction.
 fn needed(history: &History, found: &Violation, writes: bool) {
     let all = forgotten(history, &found.evidence, writes);
     assert!(broken(&all), "{found:?}");

@@ -1,4 +1,4 @@
-//! Tests unwatched lease expiries among timed-out puts, where only a range read shows which keys are gone.
+//! Tests lease expiries that no watcher saw, mixed with timed-out puts. Only a range read shows which keys are gone.
 
 use mettle_checker::history::{
     Field, Header, History, LeaseGrantRequest, LeaseGrantResponse, LeaseRequest, Origin,

@@ -74,7 +74,7 @@ fn is_broken(rest: Vec<Record>) -> bool {
 
 #[test]
 fn a_renewal_at_or_after_the_revision_that_deleted_the_keys_is_broken() {
-    // A slow renewal settles after the follower has checked the revocation.
+    // In the slow case, the renewal returns only after follow mode has checked the revocation.
     for until in [58, 200] {
         for (revision, expected) in [(2, false), (3, true), (4, true)] {
             let mut rest = vec![renew(until, revision), revoke(40, 3)];

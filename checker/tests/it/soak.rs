@@ -15,7 +15,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::{ambiguous_writes, brute_force_leases, brute_force_order, follow};
 
-/// The number of seeds for each result.
+/// How many seeds produced each result.
 pub(crate) type Tally = BTreeMap<&'static str, u64>;
 
 /// A differential test and its seeds.

@@ -13,7 +13,7 @@ use super::{steps, terminal};
 /// The minimum number of canaries in a nightly run.
 const MIN_CANARIES: usize = 10;
 
-/// How many bugs with a dedicated scenario run first. Each takes a second or two.
+/// The run starts with this many bugs that have a dedicated scenario. Each takes a second or two.
 const DEDICATED_FIRST: usize = 8;
 
 /// Canaries beyond the minimum run only until this fraction of the time limit has elapsed.

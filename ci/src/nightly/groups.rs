@@ -1,4 +1,4 @@
-//! Groups a sweep's failures by check and message, merging buckets that differ only in their faults.
+//! Groups a sweep's failures by check and message, regardless of which faults were injected.
 
 use mettle_checker::display::count;
 use mettle_scenarios::checks;
@@ -45,7 +45,7 @@ pub(super) struct Group {
     pub(super) small: Option<Shrunk>,
 }
 
-/// The shrunk example of a group.
+/// A group's example failure, after `shrink` has minimised it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Shrunk {
     pub(super) left: Left,

@@ -1,8 +1,8 @@
 //! `cargo ci nightly`: runs saved plans, real processes and planted bugs, then fresh seeds until the time limit.
 //!
 //! The fixed-length parts run first, so that the sweep can fill the remaining time. A long run spends at least 70 % of
-//! its time on fresh seeds. All binaries are built before the clock starts. A failing run exceeds the limit in order to
-//! shrink its failures.
+//! its time on fresh seeds. All binaries are built before the clock starts. If there are failures, shrinking them takes
+//! the run past the time limit.
 //!
 //! The verdict is red if a check failed, a cluster did not converge, the harness failed, a planted bug was missed, a
 //! saved plan failed, or an error ended the run early. It is also red if the sweep is inconclusive: a simulation's

@@ -68,7 +68,7 @@ pub(super) struct Unreached {
     pub(super) answers: BTreeSet<String>,
     pub(super) probes: BTreeSet<String>,
     pub(super) methods: BTreeSet<String>,
-    /// Descriptions of the missing situations that a long sweep is required to reach.
+    /// The situations that a long sweep must reach but this one did not, as text.
     pub(super) demanded: BTreeSet<String>,
     /// Faults that never fired.
     pub(super) faults: BTreeSet<String>,
@@ -183,7 +183,8 @@ impl NightlyRun {
 
     /// Returns the contents of the run's JSON file.
     pub(super) fn json(&self) -> String {
-        let text = serde_json::to_string_pretty(self).expect("the record has only string keys");
+        let text =
+            serde_json::to_string_pretty(self).expect("the run serializes: its keys are strings");
         text + "\n"
     }
 }

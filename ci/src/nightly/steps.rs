@@ -172,7 +172,7 @@ mod tests {
     #[test]
     fn a_short_run_builds_no_second_simulator() {
         assert_eq!((optimised(0.4), optimised(0.5)), (None, Some("sim-lto")));
-        // Starting Cargo in a missing directory fails, so success shows that nothing was built.
+        // Cargo cannot start in a missing directory, so success shows that no build was attempted.
         let sweeper = Sweeper::build(Path::new("/no/such/folder"), 0.4);
         assert!(matches!(sweeper, Ok(Sweeper::Cargo("sim"))));
     }

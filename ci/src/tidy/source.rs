@@ -1,4 +1,4 @@
-//! Per-file rules: a size limit, a module doc, only biased `select!`, and no test that never runs.
+//! Per-file rules: limit the size, require a module doc and `biased;` in `select!`, and reject tests that never run.
 
 use super::{Finding, Source};
 

@@ -91,7 +91,7 @@ pub(super) fn collect<'a>(
         violation: violation(verdict, history),
         revision: None,
         faults: faults.collect(),
-        run: serde_json::to_value(run).expect("a timeline has only string keys"),
+        run: serde_json::to_value(run).expect("a timeline serializes: its map keys are strings"),
         scene,
     }
 }
@@ -166,7 +166,7 @@ fn moments(verdict: &Verdict, timeline: &Timeline, history: &History) -> Vec<u64
     evidence.map(|record| record.call_ns).chain(found).collect()
 }
 
-/// Returns the time of the first finding. If it has none, returns when its last evidence operation ended.
+/// Returns the time of the first finding or, if it has no time, the end of the last operation in its evidence.
 fn violation(verdict: &Verdict, history: &History) -> Option<u64> {
     let first = verdict.findings.first()?;
     let evidence = history.records.iter().filter(|record| first.records.contains(&record.id));

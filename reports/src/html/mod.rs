@@ -44,6 +44,6 @@ pub fn learns(page: &str, lesson: PageAddition, learnt: &impl Serialize) -> Opti
     mettle_page::filled(page, place, learnt)
 }
 
-// Earlier names.
+// Aliases for former names, kept for compatibility.
 #[doc(hidden)]
 pub use self::PageAddition as Lesson;

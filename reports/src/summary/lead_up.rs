@@ -17,7 +17,7 @@ const LINES_ENOUGH: usize = 4;
 /// The maximum length of a member's exit reason, in characters.
 const REASON_CHARS: usize = 120;
 
-/// A kind of event. The discriminant is both its priority and the maximum number of its lines.
+/// A kind of event. The discriminant is both its priority and the maximum number of such events in the timeline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Evidence = 4,

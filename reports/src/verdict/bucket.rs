@@ -41,7 +41,7 @@ impl Finding {
 /// Checks whose message ends by quoting the server's error or panic. Only that quote distinguishes their findings.
 const QUOTING: [&str; 2] = ["members_stay_up", "no_panic"];
 
-/// The prefixes that start the description of an operation in a message. It ends with the client, as in `by c3`.
+/// The prefixes that start an operation's description in a message. A description ends with its client, as in `by c3`.
 const OPERATIONS: [&str; 11] = [
     "put ",
     "get ",

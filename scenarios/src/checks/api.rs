@@ -1,4 +1,4 @@
-//! Checks of leases, streams, leadership and maintenance calls that a history cannot express.
+//! Checks of leases, streams, leadership and maintenance calls, made during a simulation instead of on its history.
 
 checks! {
     /// A lease gets the requested TTL, raised to the minimum of 1.5 election timeouts.

@@ -11,9 +11,9 @@ checks! {
     CHANGE_ONCE: "member.change_once", Response, "a change of members is made once";
     /// An invalid membership change is rejected with etcd's error code.
     CHANGE_INVALID: "member.invalid_change", Response, "a change of members that makes no sense is refused";
-    /// A membership change is rejected if the connected voters would be no quorum after it.
+    /// A membership change is rejected if the connected voters would have no quorum after it.
     CHANGE_UNSAFE: "member.unsafe_change", Response, "a change of members that costs the quorum is refused";
-    /// A membership change is rejected if the started voters would be no quorum after it.
+    /// A membership change is rejected if the started voters would have no quorum after it.
     STARTED_QUORUM: "member.started_quorum", Response, "the started voters stay a quorum";
     /// An added member is listed with the requested URL and role.
     ADDED: "member.added", Response, "who is added is listed as asked for";

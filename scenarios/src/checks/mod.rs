@@ -1,7 +1,7 @@
 //! The registry of the checks that run during a simulation. `docs/guarantees.md` is generated from it.
 //!
-//! Each check is declared once, with its meaning, its id and its anomaly. The declaration also defines the constant with
-//! which the harness counts a case or reports a violation.
+//! Each check is declared once, with its description, its id and its kind of violation. The declaration also defines a
+//! constant, which the harness uses to count the check's cases and to report violations.
 //!
 //! A check has two names. People see the id, such as `raft.vote_durable`. JSON fields and the Rust API carry the long
 //! name, such as `observe.vote_given_only_when_durable`, because scripts match on it. Commands accept both.
@@ -36,11 +36,11 @@ pub use self::{api::*, cluster::*, raft::*, storage::*};
 pub struct Check {
     /// The short name, such as `raft.vote_durable`.
     pub id: &'static str,
-    /// What must hold.
+    /// The property that the check verifies.
     pub meaning: &'static str,
-    /// What a violation is called.
+    /// The kind of violation that the check reports.
     pub anomaly: Anomaly,
-    /// The value of the check's constant. The long name derives from it.
+    /// The string by which the harness refers to the check. [`long_name`] turns it into the long name.
     pub rule: &'static str,
 }
 
@@ -75,7 +75,7 @@ pub enum Anomaly {
 }
 
 impl Anomaly {
-    /// The words with which a finding begins.
+    /// Returns the label that starts a finding's message, such as `split brain`.
     pub const fn name(self) -> &'static str {
         match self {
             Anomaly::SplitBrain => "split brain",
@@ -94,27 +94,27 @@ impl Anomaly {
     }
 }
 
-/// Every check.
+/// Returns all checks.
 pub fn all() -> impl Iterator<Item = &'static Check> {
     [raft::ALL, storage::ALL, api::ALL, cluster::ALL].into_iter().flatten()
 }
 
-/// The check with this id or long name.
+/// Returns the check with this id or long name.
 pub fn find(name: &str) -> Option<&'static Check> {
     all().find(|check| check.id == name || long_name(check.rule) == name)
 }
 
-/// The long name of a check's constant, or of a test's own invariant.
+/// Returns the long name (`observe.…`) for a [`Check::rule`], or for the name of an invariant that a test defines.
 pub fn long_name(rule: &str) -> String {
     format!("observe.{}", rule.replace(' ', "_"))
 }
 
-/// The name to show for a check. One that is not in the registry has only one name.
+/// Returns the short id to display for a check, or `name` itself if the check is not in the registry.
 pub fn id(name: &str) -> &str {
     find(name).map_or(name, |check| check.id)
 }
 
-/// The name that a verdict carries for a check that a user named.
+/// Converts a check's id to the long name that verdicts use. Returns any other name unchanged.
 pub fn in_verdict(name: &str) -> String {
     find(name).map_or_else(|| name.to_owned(), |check| long_name(check.rule))
 }
@@ -124,7 +124,7 @@ pub fn in_verdict(name: &str) -> String {
 pub struct Cases(BTreeMap<&'static str, u64>);
 
 impl Cases {
-    /// Counts cases of a check: a number, or whether there was one.
+    /// Adds to the number of cases that `check` examined. `cases` is a count, or a `bool` for zero or one.
     pub fn add(&mut self, check: &'static str, cases: impl Into<u64>) {
         let cases = cases.into();
         if cases > 0 {
@@ -132,7 +132,7 @@ impl Cases {
         }
     }
 
-    /// Each check that had a case, with its count.
+    /// Returns each check that examined at least one case, with its count.
     pub fn counts(&self) -> impl Iterator<Item = (&'static str, u64)> {
         self.0.iter().map(|(check, cases)| (*check, *cases))
     }

@@ -36,7 +36,7 @@ pub(super) static FAMILY: Family = Family {
     parse: |json| serde_json::from_value(json).map(Fault::Image),
 };
 
-/// Defaults for these faults. They can target any machine that is not permanently down, and use up fault budget.
+/// Defaults for these faults. They can target any machine that is not permanently down, and count as data damage.
 const DEFAULTS: Kind = Kind {
     effect: "the member restarted on the modified disk",
     targets: Targets { strikes_stopped: true, ..Targets::RUNNING },

@@ -29,7 +29,7 @@ pub struct Kind {
     pub targets: Targets,
     /// The default for `target`.
     pub usual_target: Group,
-    /// Whether the fault corrupts or loses synced data. Such a fault counts against the fault budget.
+    /// Whether the fault corrupts or loses synced data. The *fault budget* limits such damage to a minority of members.
     pub damages: bool,
     /// The state of the target's process while the fault is active.
     pub meanwhile: ProcessState,
@@ -74,7 +74,7 @@ impl Kind {
         read: |_| unreachable!("every fault kind sets `read`"),
     };
 
-    /// Returns whether the fault is a trap, which stays armed until something triggers it. That may happen at once.
+    /// Returns whether the fault is a *trap*: it is armed, and fires only when something triggers it, possibly at once.
     pub fn is_trap(&self) -> bool {
         self.lasts == Lasts::UntilNext
     }
@@ -136,6 +136,6 @@ pub(crate) enum Lasts {
     Instant,
     /// The duration is drawn from this range.
     Range(Draw),
-    /// The fault is a trap. It stays armed until it repeats or the traffic ends.
+    /// The fault waits to be triggered. It stays armed until its next repetition or the end of the traffic.
     UntilNext,
 }

@@ -1,7 +1,8 @@
 //! Operator actions on machines, flags and data directories.
 //!
 //! A plan with any of these actions is a *maintenance run*. `members` is then the number of machines, and the cluster
-//! may use only some of them. The actions run one at a time, and the epoch checker decides which writes must survive.
+//! may use only some of them. The actions run one at a time. Some, such as a restore, may legitimately lose writes; the
+//! checker's `epochs` module decides which writes must survive.
 
 use serde::{Deserialize, Serialize};
 

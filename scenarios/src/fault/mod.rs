@@ -109,8 +109,8 @@ impl<T: Value> Fault<T> {
         }
     }
 
-    /// Returns whether the fault counts against the fault budget. A sticky read error does, because a member cannot
-    /// distinguish it from a bad sector.
+    /// Returns whether the fault counts as data damage, which the fault budget limits to a minority of members. A
+    /// sticky read error does, because a member cannot distinguish it from a bad sector.
     pub fn damages(&self) -> bool {
         self.kind().damages
             || matches!(self, Fault::Disk(DiskFault::ReadError { sticky: true, .. }))
@@ -147,7 +147,7 @@ impl<T: Value> Fault<T> {
 }
 
 impl Fault<Draw> {
-    /// Picks concrete values: times from `random`, and each number from the stream of its key in `keyed`.
+    /// Picks concrete values. Times are drawn from `random`, and each number from its key's own stream in `keyed`.
     pub fn draw(&self, random: &mut impl Random, keyed: &mut impl Keyed) -> Fault {
         match self {
             Fault::Network(fault) => Fault::Network(fault.draw(random, keyed)),
@@ -179,7 +179,7 @@ pub fn words() -> Vec<&'static str> {
     all().map(|(_, kind)| kind.word).collect()
 }
 
-// Earlier names.
+// Aliases for former names, kept for compatibility.
 #[doc(hidden)]
 pub use self::FaultImpact as Hinders;
 #[doc(hidden)]

@@ -62,8 +62,8 @@ pub enum ProcessFault<T: Value = u64> {
     Pause,
     /// Pauses the processes and their monotonic clocks, as in a suspended virtual machine.
     Suspend,
-    /// Crashes the first target member that reaches a probe, once, and restarts it after `down_ns`. The trap is armed
-    /// from `at` for the fault's duration.
+    /// Crashes the first target member that reaches a probe (a named point in the server's code), once, and restarts it
+    /// after `down_ns`. The fault is armed from `at` until its duration ends.
     CrashAt {
         /// The name of a probe in the server.
         probe: String,

@@ -253,7 +253,7 @@ fn target(section: &Section<'_>, kind: &Kind) -> Result<Target, LoadError> {
     Ok(Target::read(section)?.unwrap_or(Target::Group(kind.usual_target)))
 }
 
-/// Reads the key `for`, or returns the kind's default. By default, a trap stays armed for `next_ns`.
+/// Reads the key `for`, the fault's duration. If the key is absent, returns `default_duration`.
 fn lasts(section: &Section<'_>, kind: &Kind, next_ns: u64) -> Result<Draw, LoadError> {
     let lasts = section.draw("for")?.unwrap_or(default_duration(kind, next_ns));
     if lasts.min_ns == 0 && section.has("for") {
@@ -265,7 +265,7 @@ fn lasts(section: &Section<'_>, kind: &Kind, next_ns: u64) -> Result<Draw, LoadE
     Ok(lasts)
 }
 
-/// Returns the default duration of a fault kind. A trap stays armed until just before `next_ns` has passed.
+/// Returns the default duration of a fault kind. For a fault that waits to be triggered, that is just under `next_ns`.
 fn default_duration(kind: &Kind, next_ns: u64) -> Draw {
     match kind.lasts {
         Lasts::Instant => Draw::exactly(0),

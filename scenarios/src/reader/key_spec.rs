@@ -25,7 +25,7 @@ pub(crate) struct KeySpec {
 pub(crate) enum Form {
     /// A string that is not blank.
     Text,
-    /// A list of strings, restricted to these values unless there are none.
+    /// A list of strings from these allowed values. If no values are given, any string is allowed.
     Texts(Vec<&'static str>),
     /// A boolean.
     Flag,

@@ -14,7 +14,7 @@ use crate::time::{Draw, MILLISECOND, written};
 pub(crate) struct Keys<'s> {
     section: Option<&'s Section<'s>>,
     specs: Vec<KeySpec>,
-    /// The source of enum, boolean and probe values when a swarm generates them instead of reading a table.
+    /// Chooses enum, boolean and probe values when a swarm fault is generated instead of read from a table.
     choice: Option<Choice<'s>>,
 }
 
@@ -173,7 +173,7 @@ impl<'s> Keys<'s> {
         Ok(read.unwrap_or(Number::One(default)))
     }
 
-    /// Returns the default. For a swarm, it may return a quarter, 5 times or 25 times the default instead.
+    /// Returns the default. When a swarm fault is generated, the default is randomly scaled by 1/4, 1, 5 or 25.
     fn around(&mut self, key: &'static str, limits: &RangeInclusive<u64>, default: u64) -> u64 {
         let sizes =
             [default, default, default / 4, default.saturating_mul(5), default.saturating_mul(25)];

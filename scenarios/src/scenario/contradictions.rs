@@ -18,7 +18,7 @@ pub(super) fn check(root: &Section<'_>, scenario: &Scenario) -> Result<(), LoadE
         })
     };
     let election_ns = cluster.election_ms.least() * MILLISECOND;
-    // A scripted workload needs no leader, because its default minimum activity requires no successful operation.
+    // A scripted workload can pass without a leader, because by default none of its operations has to succeed.
     if election_ns >= *duration_ns && scenario.tape.is_none() {
         let (election, whole) = (written(election_ns), written(*duration_ns));
         let problem = format!(
@@ -72,7 +72,7 @@ pub(super) fn check(root: &Section<'_>, scenario: &Scenario) -> Result<(), LoadE
     Ok(())
 }
 
-/// Rejects what an access run would ignore, because it has its own workload.
+/// Rejects settings that would be ignored because `access` selects the authentication and lock workload.
 pub(super) fn access_run(root: &Section<'_>, scenario: &Scenario) -> Result<(), LoadError> {
     let Some(traffic) = root.section("traffic", "[traffic]")?.filter(|_| scenario.traffic.access)
     else {

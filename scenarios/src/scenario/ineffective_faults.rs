@@ -36,7 +36,7 @@ pub(super) fn check(root: &Section<'_>, scenario: &Scenario) -> Result<(), LoadE
 /// Reports a watch client fault that lacks watchers, or lacks a second member to reconnect to.
 fn watchers(scenario: &Scenario, rule: &FaultRule) -> Option<Problem> {
     let Scenario { traffic, swarm, members, .. } = scenario;
-    // A swarm overrides `evidence`, so it may add watchers.
+    // `[swarm]` redraws the `evidence` setting, which may add a permanent watcher on each member.
     let unwatched = !traffic.evidence && traffic.watchers.most() == 0 && swarm.is_none();
     match rule.fault {
         Fault::Client(ClientFault::SlowWatcher | ClientFault::ReconnectElsewhere) if unwatched => {
@@ -53,8 +53,8 @@ fn watchers(scenario: &Scenario, rule: &FaultRule) -> Option<Problem> {
     }
 }
 
-/// Reports a trigger probe that is never reached during the traffic. Directed tests reach some of these probes, but
-/// they run after the traffic, when no fault can start.
+/// Reports a fault that waits for a probe that is never reached during the traffic. Directed tests reach some of these
+/// probes, but they run after the traffic, when no fault can start.
 fn trigger(scenario: &Scenario, rule: &FaultRule) -> Option<Problem> {
     let Scenario { traffic, cluster, swarm, faults, members, .. } = scenario;
     let may_come = |word: &str| {

@@ -179,7 +179,8 @@ fn steps(root: &Section<'_>, scenario: &Scenario) -> Result<Vec<Step>, LoadError
     Ok(steps)
 }
 
-/// Returns the operation's explicit name, or else the next name after `earlier` in its client's first lane.
+/// Returns the operation's explicit name. By default, it is numbered after the last operation in `earlier` that belongs
+/// to lane 0 of the same client.
 fn name(section: &Section<'_>, earlier: &BTreeSet<StepName>) -> Result<StepName, LoadError> {
     let client = section.number("client", 1..=u64::from(CLIENTS))?;
     let Some(text) = section.string("name")? else {

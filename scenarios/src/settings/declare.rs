@@ -1,4 +1,4 @@
-//! Declares each setting once: its field, key, default, limits, draw and documentation.
+//! A macro that declares each setting once: its field, key, default, limits, random distribution and documentation.
 
 use super::{Keyed, Random};
 use crate::number::Number;
@@ -63,7 +63,7 @@ pub(crate) use settings;
 
 /// Converts a scenario's setting, which may be a range, into a plan's concrete value `P`.
 pub(crate) trait Drawn<P> {
-    /// Draws a time from `random`, and a number from the stream of its key.
+    /// Picks the value. A time is drawn from `random`, and a number from the stream for `key` in `keyed`.
     fn drawn(&self, key: &'static str, random: &mut impl Random, keyed: &mut impl Keyed) -> P;
 }
 

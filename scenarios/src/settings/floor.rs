@@ -22,7 +22,7 @@ pub struct Floor {
     /// The minimum value of each traffic counter, by its [`Count::word`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub traffic: BTreeMap<String, u64>,
-    /// The history checks that are allowed to have no case, that is, nothing to examine.
+    /// The history checks that may find nothing to examine without making the verdict `unknown`.
     #[serde(default)]
     pub not_examined: Vec<String>,
 }

@@ -6,7 +6,7 @@ use super::Latency;
 use crate::number::{Number, Spread};
 use crate::time::Draw;
 
-/// The time type of a table, which also selects its other types: [`Draw`] in a scenario, `u64` (ns) in a plan.
+/// Selects the field types of a settings table. `Self` is the time type: [`Draw`] in a scenario, `u64` (ns) in a plan.
 pub trait Value: Copy + Debug + Eq {
     /// An integer. In a scenario, it may be a range or a list.
     type Number: Clone + Debug + Eq;

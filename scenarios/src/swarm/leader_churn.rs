@@ -7,8 +7,8 @@ use crate::reader::Keys;
 use crate::settings::{Random as _, Sources};
 use crate::time::{Draw, SECOND};
 
-/// The interval between connection resets. The cluster has settled by then, so it must resend the lost messages without
-/// help from any other recovery.
+/// The interval between connection resets. It is long enough for the cluster to settle, so that no other recovery can
+/// hide a failure to resend the lost messages.
 pub(super) const RESET_INTERVAL: Draw = Draw::between(8 * SECOND, 14 * SECOND);
 
 /// The possible durations (ns) of a fault on the leader. They are long enough for the others to elect a new leader.

@@ -4,11 +4,11 @@ use super::Swarm;
 use crate::settings::{OpWeights, Random as _, Sources, Traffic};
 use crate::time::SECOND;
 
-/// With more concurrent operations than this, the `evidence` watchers are always enabled.
+/// With more concurrent operations than this, every member gets a permanent watcher of all keys (`evidence`).
 const MAX_CONCURRENCY_UNWATCHED: u64 = 8;
 
-/// With more clients than this, or in an open loop, compaction never passes the `evidence` watchers. One stalled disk
-/// then leaves hundreds of writes with unknown outcome, and the checker needs their events.
+/// With more clients than this, or in an open loop, only revisions that the `evidence` watchers have received are
+/// compacted. One stalled disk can leave hundreds of writes with unknown outcome, and the checker needs their events.
 const MAX_CLIENTS_COMPACT_AHEAD: u64 = 24;
 
 impl Swarm {

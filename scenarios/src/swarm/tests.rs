@@ -1,4 +1,4 @@
-//! Tests that a swarm draws every allowed fault, no other fault, and omits enough.
+//! Tests that a swarm draws every allowed fault and no other, and that enough seeds leave some faults out.
 
 use std::collections::BTreeSet;
 

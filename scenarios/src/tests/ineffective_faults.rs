@@ -9,7 +9,7 @@ fn read(body: &str) -> Result<Scenario, LoadError> {
     super::strictly(parse("x.toml", "x", &format!("title = 't'\nwhy = 'w'\n{body}\n"), &PROBES))
 }
 
-/// Asserts that `body` gets an error or warning on its last line that contains `expected`.
+/// Asserts that the last line of `body` gets an error or warning whose text contains `expected`.
 fn refused(body: &str, expected: &str) {
     let error = read(body).unwrap_err().to_string();
     let place = format!("x.toml:{}:", body.lines().count() + 2);

@@ -12,7 +12,7 @@ fn read(body: &str) -> Result<Scenario, LoadError> {
     parse("x.toml", "x", &format!("title = 't'\nwhy = 'w'\n[cluster]\n{body}\n"), &[])
 }
 
-/// Asserts that `body` gets an error on its last line that contains `expected`.
+/// Asserts that the last line of `body` gets an error whose text contains `expected`.
 fn refused(body: &str, expected: &str) {
     let error = read(body).unwrap_err().to_string();
     let place = format!("x.toml:{}:", body.lines().count() + 3);

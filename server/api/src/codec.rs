@@ -43,7 +43,7 @@ impl<T: Message + 'static, U: Message + Default + 'static> Codec for SmallBuffer
     }
 }
 
-/// prost's decoder, except for transactions, which may be [nested] deeper than it allows.
+/// Decodes with prost, except that transactions use [nested], because they may exceed prost's recursion limit.
 pub(crate) struct MessageDecoder<U>(ProstDecoder<U>);
 
 impl<U: Message + Default + 'static> Decoder for MessageDecoder<U> {

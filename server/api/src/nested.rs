@@ -91,7 +91,7 @@ mod tests {
 
     #[test]
     fn a_very_deep_transaction_is_rejected_without_recursing_into_it() {
-        // Built back to front, since a value of this depth would overflow the stack.
+        // Build the encoding directly, back to front, because a request value this deep would overflow the stack.
         let mut reversed = Vec::new();
         for tag in [0x22, 0x12].repeat(100_000) {
             let mut head = vec![tag];

@@ -241,7 +241,7 @@ impl Cluster {
         assert!(self.is_running(n), "m{n} exited unexpectedly: see its log file");
     }
 
-    /// Also drops the handle of an exited process, because its pid may be reused.
+    /// Returns whether member `n` is running. Drops the handle of an exited process, because its pid may be reused.
     fn is_running(&mut self, n: usize) -> bool {
         let child = &mut self.members[n].child;
         let _ended = child.take_if(|child| child.try_wait().unwrap().is_some());

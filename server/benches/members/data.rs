@@ -20,7 +20,7 @@ pub(crate) const PREFIX: &str = "/registry/pods/";
 /// The range end that covers every key.
 pub(crate) const END: &str = "/registry/pods0";
 
-/// Maximum number of keys. Both strides are larger primes, so multiplying by either permutes the key numbers.
+/// Maximum number of keys. Both strides are primes above it, so multiplying by either permutes the key numbers.
 pub(crate) const KEYS_MAX: u64 = 2_000_000_000;
 pub(crate) const STRIDE: u64 = 2_654_435_761;
 pub(crate) const OTHER_STRIDE: u64 = 2_246_822_519;

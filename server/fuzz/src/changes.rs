@@ -15,7 +15,7 @@ use tonic::Code;
 use crate::support::pieces;
 use crate::member::{Member, is, is_fault};
 
-/// The methods that change members or alarms, and some that must handle such changes.
+/// The methods that change members or alarms, and some whose behaviour depends on those changes.
 pub(crate) const CHANGES: [&str; 11] = [
     "/etcdserverpb.Cluster/MemberAdd",
     "/etcdserverpb.Cluster/MemberRemove",

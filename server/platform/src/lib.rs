@@ -241,7 +241,7 @@ pub trait Net: Send + Sync + 'static {
     fn secure(&self, addr: SocketAddr, host: &str) {
         let _ = (addr, host);
     }
-    /// Records that the URL of `addr` is plaintext. Undoes [`Net::secure`] only if TLS to `addr` cannot be set up.
+    /// Records that `addr` now has a plaintext URL. If a working TLS configuration exists for `addr`, it stays in use.
     fn plain(&self, _addr: SocketAddr) {}
     /// Returns whether connections to `addr` use TLS.
     fn is_secure(&self, addr: SocketAddr) -> bool {

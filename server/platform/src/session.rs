@@ -1,4 +1,4 @@
-//! What the TLS handshake of an accepted connection established.
+//! Per-connection TLS information: whether TLS is in use, and the client certificate's common name.
 
 use std::sync::{Arc, OnceLock};
 

@@ -29,7 +29,7 @@ To go back to the data as of the takeover, without any later write, stop mettled
   rm member && mv member.etcd member
 ";
 
-/// Checks the data directory for etcd's files at start-up, and completes an interrupted takeover that was committed.
+/// Checks the data directory for etcd's files at start-up, and finishes a takeover interrupted after its commit.
 /// Returns whether [`adopt`](super::adopt) has to run.
 ///
 /// # Errors

@@ -11,7 +11,8 @@ use crate::flags::Flags;
 use crate::server::Origin;
 use crate::snapshot_command::{Disk, MEMBER};
 
-/// Reads the WAL and snapshot files that belong to `database`. An error completes the sentence "that etcd …".
+/// Reads the WAL and snapshot files that belong to `database`. Error texts are printed after "the etcd that owns
+/// member/".
 pub(super) fn read(flags: &Flags, database: &Reader<Disk>) -> Result<LastState, String> {
     let content = |path: &Path| {
         fs::read(path).map_err(|error| format!("cannot be read: {}: {error}", path.display()))
@@ -54,7 +55,7 @@ fn segments(flags: &Flags) -> Result<Vec<PathBuf>, String> {
     }
 }
 
-/// Accepts only a freshly restored directory or a single-member cluster. An error completes "that etcd …".
+/// Accepts only a freshly restored directory or a single-member cluster. Error texts are worded as for [`read`].
 pub(super) fn check(last: LastState) -> Result<Origin, String> {
     let LastState { identity, term, members, is_restored, pending, .. } = last;
     if members.get(&identity.member_id).is_none_or(|own| own.is_learner) {

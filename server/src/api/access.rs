@@ -3,9 +3,9 @@
 //! [`authorize`] identifies the caller and evaluates the [rule](rules) for the request's type against this member's
 //! policy. That policy may be stale, so:
 //!
-//! - A denial is confirmed after a read index, unless the request is served without a quorum.
-//! - A write carries its caller, and is checked again when it is applied ([`Permit::propose`]).
-//! - A read is checked again if the policy changed before it was read ([`Permit::confirm`]).
+//! - A denied request is checked again after a read index, unless it is of a kind that is served without a quorum.
+//! - A write records its caller in the log entry, and is checked again when it is applied ([`Permit::propose`]).
+//! - A read is checked again if the policy changed before the data was read ([`Permit::confirm`]).
 //! - A change that is not checked when it is applied waits for a read index ([`Permit::confirm_current`]).
 //! - A new member, which starts without any policy, catches up before it serves a request.
 
@@ -26,11 +26,11 @@ use crate::platform::TlsSession;
 /// Maximum number of times that a write is proposed, if the policy keeps changing before it is applied.
 const PROPOSALS_MAX: usize = 8;
 
-/// What a request presents to identify its user. It has no `Debug`, so that it cannot reach a log by accident.
+/// A request's auth token and TLS session. It has no `Debug`, so that it cannot be logged by accident.
 #[derive(Clone, Default)]
 pub(super) struct Credentials {
     token: Option<AsciiMetadataValue>,
-    /// The client's connection. Absent for gateway requests, which never act as a certificate's common name.
+    /// The client's connection. `None` for gateway requests, which cannot authenticate by certificate.
     session: Option<TlsSession>,
 }
 
@@ -69,7 +69,7 @@ impl Credentials {
     }
 }
 
-/// Proof that a request passed its rule.
+/// Proof that a request was authorized.
 pub(super) struct Permit<'a> {
     node: &'a Handle,
     credentials: &'a Credentials,
@@ -87,7 +87,7 @@ pub(super) async fn authorize<'a>(
     if !policy.is_enabled && !node.is_replaying_history() {
         return Ok(Permit { node, credentials, caller: Caller::default(), policy });
     }
-    // The box keeps the future of every request small.
+    // Boxed so that this large future does not enlarge the future of every request.
     Box::pin(enforce(node, credentials, call)).await
 }
 
@@ -101,7 +101,7 @@ async fn enforce<'a>(
         node.read_index().await?;
     }
     loop {
-        // The index is read first, so that it is not newer than the state.
+        // Read the applied index first, so that it is never ahead of the auth state read next.
         let applied = node.store().applied().index;
         let state = node.store().auth();
         let (rule, policy) = (rules::of(call), Arc::clone(state.policy()));
@@ -190,7 +190,8 @@ impl Permit<'_> {
     }
 }
 
-/// Returns the caller to record in a command. As in etcd, an old signed token is rejected only for access to keys.
+/// Returns the caller to record in a command. As in etcd, a signed token from an older auth revision is rejected only
+/// for access to keys, so compactions and lease grants get the current revision.
 fn for_command(caller: Caller, policy: &Policy, body: &Body) -> Caller {
     if policy.is_enabled && matches!(body, Body::Compact(_) | Body::LeaseGrant(_)) {
         return Caller { revision: policy.revision, ..caller };

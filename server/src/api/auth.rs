@@ -70,7 +70,7 @@ impl Auth {
     ) -> Result<Option<pb::ResponseHeader>, Refusal> {
         let state = self.node.store().auth();
         if !state.is_used() {
-            // The first auth command makes the log unreadable for earlier releases, so it must be worth that.
+            // Earlier releases cannot read a log with an auth command, so do not propose a no-op as the first one.
             if !state.changed(&change)?.is_used() {
                 return Ok(self.header());
             }

@@ -135,7 +135,7 @@ impl Method {
     }
 }
 
-/// Returns grpc-go's error for a call that is not counted although its service is.
+/// Given a call that matches no known method, returns grpc-go's "unknown method" error if its service is known.
 fn unknown_method(request: &Request<Body>) -> Option<ProtocolError> {
     let (service, method) = request.uri().path().strip_prefix('/')?.split_once('/')?;
     let is_known = methods().iter().any(|(_, it)| it.parent_service().full_name() == service);

@@ -84,7 +84,7 @@ impl From<Rejected> for Failure {
 }
 
 impl From<Failure> for Status {
-    /// etcd passes on the errors of its internal client, which have lost their codes.
+    /// etcd implements these services with an internal client, whose errors lose their original gRPC codes.
     fn from(failure: Failure) -> Status {
         Status::unknown(failure.to_string())
     }

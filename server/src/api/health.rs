@@ -37,7 +37,7 @@ fn response(serves: bool) -> HealthCheckResponse {
 /// Waits for the serving status to change and returns the new value, or `None` if the member has stopped.
 async fn next_status(serves: &mut Receiver<bool>) -> Option<bool> {
     serves.changed().await.ok()?;
-    // The bug never reports `NOT_SERVING`.
+    // Planted bug: never reports `NOT_SERVING`.
     if planted!("health_watch_misses_failure") {
         while !*serves.borrow() {
             serves.changed().await.ok()?;

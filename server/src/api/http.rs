@@ -148,7 +148,8 @@ impl Check {
         }
     }
 
-    /// Returns why the check fails, if it does. Fatal local corruption stops the member, so only the alarm is checked.
+    /// Returns why the check fails, if it does. `DataCorruption` looks only at the CORRUPT alarm, because fatal local
+    /// corruption stops the member.
     async fn failure(self, node: &Handle) -> Option<&'static str> {
         match self {
             Check::LinearizableRead | Check::SerializableRead => {

@@ -28,7 +28,7 @@ pub struct HttpConfig {
     pub hosts: Option<Vec<String>>,
     /// The origins whose pages may read responses (`--cors`); `None` allows any.
     pub origins: Option<Vec<String>>,
-    /// Whether `/v3/` is unserved (`--enable-grpc-gateway=false`).
+    /// Whether the JSON gateway at `/v3/` is disabled (`--enable-grpc-gateway=false`).
     pub hides_gateway: bool,
 }
 
@@ -107,7 +107,7 @@ where
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        // A page can set any content type, but browsers use HTTP/2 only with TLS.
+        // A web page can fake gRPC's content type, so also require HTTP/2, which browsers use only with TLS.
         if request.version() == Version::HTTP_2
             && is_grpc(request.headers())
             && !is_gateway(&request)

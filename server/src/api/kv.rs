@@ -109,7 +109,7 @@ impl kv_server::Kv for Kv {
         if !request.serializable {
             self.node.read_index().await.map_err(Refusal::from)?;
         }
-        // This fixes the revision, so the stream has nothing that was written after the check below.
+        // Pin the revision first, so that the stream contains nothing written after the permission check below.
         let mut pieces = Response::new(range_stream::pieces(self.node.clone(), request));
         permit.confirm(Call::RangeStream(&wire)).await?;
         pieces.extensions_mut().insert(STREAM_CHUNK_TIMEOUT);

@@ -79,7 +79,7 @@ async fn renewal(
     let request = asked?;
     authorize(&node, &credentials, Call::LeaseKeepAlive(&request)).await?;
     let id = request.id;
-    // Read first, as in etcd: after the renewal the store may already contain the revocation.
+    // Read the revision before renewing, as etcd does: a later revision might already include the lease's revocation.
     let revision = node.store().revision();
     let time = node.lease_time(id, true).await.map_err(Refusal::from)?;
     let ttl = time.map_or(0, |time| time.granted);

@@ -7,7 +7,7 @@ use crate::transport::PREFIX_BYTES;
 pub(super) struct MessageCounter {
     /// Bytes of the current prefix seen so far.
     prefix_bytes: usize,
-    /// The length in that prefix so far; after the prefix, the bytes left of the message.
+    /// While in a prefix, the length decoded so far. After the prefix, the number of message bytes remaining.
     length: u32,
 }
 
@@ -21,7 +21,7 @@ impl MessageCounter {
                 (bytes, self.length) = (&bytes[skipped..], self.length - skipped as u32);
                 continue;
             }
-            // The four length bytes shift out the compression flag.
+            // Shifting in the four length bytes pushes the leading compression flag out of the `u32`.
             (bytes, self.length) = (rest, self.length << 8 | u32::from(byte));
             self.prefix_bytes = (self.prefix_bytes + 1) % PREFIX_BYTES;
             begun += u64::from(self.prefix_bytes == 0);

@@ -81,7 +81,7 @@ pub use protocol_filter::{Protocol, ProtocolFilter};
 pub use require_leader::RequireLeader;
 pub use status::Refusal;
 
-/// The settings that decide which clients a member serves. The default is etcd's.
+/// A member's authentication and HTTP access settings. The defaults match etcd's.
 #[derive(Clone, Debug, Default)]
 pub struct AccessConfig {
     /// Tokens and passwords.
@@ -241,7 +241,7 @@ fn service(path: &str) -> &str {
     path.trim_start_matches('/').split('/').next().unwrap_or_default()
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::KvFastPath as ShortWay;
 #[doc(hidden)]

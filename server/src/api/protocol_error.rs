@@ -27,17 +27,17 @@ pub(super) enum ProtocolError {
     Inflated { bytes: usize, bytes_max: usize },
     #[error("grpc: trying to send message larger than max ({bytes} vs. {bytes_max})")]
     ResponseTooLarge { bytes: usize, bytes_max: usize },
-    #[error("a watch response of {bytes} bytes is too long: ask for fragments")]
+    #[error("a watch response of {bytes} bytes is too large: set `fragment` on the watch")]
     LongWatchResponse { bytes: usize },
     #[error("the request is larger than {bytes_max} bytes of JSON")]
     LongJson { bytes_max: usize },
     #[error("{0}")]
     NoJson(String),
-    #[error("the answer cannot be told as JSON: {0}")]
+    #[error("cannot convert the response to JSON: {0}")]
     NoJsonAnswer(String),
-    #[error("the request asks nothing: set `message_request`")]
+    #[error("the request is empty: set `message_request`")]
     EmptyReflection,
-    #[error("this address serves gRPC alone; HTTP is at --listen-client-http-urls")]
+    #[error("this address serves only gRPC; HTTP is at --listen-client-http-urls")]
     NoCall,
 }
 

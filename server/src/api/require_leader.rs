@@ -32,7 +32,7 @@ pub(super) async fn leader_lost(node: Handle) {
     while checks < LEADERLESS_CHECKS {
         node.platform().clock.sleep(node.config().election_timeout).await;
         let has_leader = node.status().leader != 0;
-        // The bug does not reset the count when a leader returns.
+        // Planted bug: does not reset the count when a leader returns.
         if planted!("leaderless_time_accumulates") && has_leader {
             continue;
         }

@@ -62,7 +62,7 @@ pub(super) async fn trusted<T>(node: &Handle, found: ApplyResult<T>) -> Result<O
         Err(error) => error,
     };
     let mended = node.shared().mended(error.into());
-    // The box keeps the future of every read small.
+    // Boxed so that this rarely used future does not enlarge the future of every read.
     match Box::pin(timeout(&*node.platform().clock, node.request_timeout(), mended)).await {
         Ok(Ok(())) => Ok(None),
         Ok(Err(fatal)) => {

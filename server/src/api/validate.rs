@@ -50,7 +50,8 @@ fn key_given(key: &Bytes) -> Result<(), Refusal> {
     if key.is_empty() { Err(Refusal::EmptyKey) } else { Ok(()) }
 }
 
-/// Checks each operation and the size limit. The longest list counts, and nested transactions get what remains.
+/// Validates each operation, and limits their number. The longest of the compare, success and failure lists counts
+/// against `ops_max`, and nested transactions may use the remainder.
 fn shape(request: &TxnRequest, ops_max: usize) -> Result<(), Refusal> {
     let ops = request.compare.len().max(request.success.len()).max(request.failure.len());
     let ops_left = ops_max.checked_sub(ops).ok_or(Refusal::TooManyOps)?;

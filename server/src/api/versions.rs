@@ -15,7 +15,7 @@ use crate::node::Handle;
 /// Kubernetes uses watch progress requests only from 3.5.13, and `RangeStream` only from 3.7.
 pub(super) const SERVER: &str = etcd_version!();
 
-/// The downgrade target. It stands for the storage format of the previous release, without recycled WAL segments.
+/// The downgrade target. It denotes this server's previous storage format, which does not recycle WAL segments.
 const DOWNGRADE_TARGET: &str = "3.6.0";
 
 /// The versions that a downgrade changes, as `major.minor.patch`.

@@ -27,10 +27,11 @@ pub(super) fn authorize(
         Body::Compact(_) => access.current_user().and_then(|()| access.admin()),
         Body::LeaseGrant(_) | Body::Login(_) => access.current_user(),
         Body::LeaseRevoke(request) => rules.revoke(request.id),
-        // Changes would invalidate each other if they needed current credentials. The proposer catches up instead.
+        // Skip the auth revision check: each change advances the revision, and would invalidate concurrent changes.
+        // Instead, the proposer validates the credentials after a read index.
         Body::Auth(_) => access.admin(),
-        // Members propose these themselves. Raft acts on a membership change before it is applied, so only the API
-        // can reject one.
+        // Not checked here: members propose these commands themselves. Membership changes are authorized only in the
+        // API, because Raft acts on them before they are applied.
         Body::Publish(_)
         | Body::Rejoin(_)
         | Body::Audit(_)

@@ -158,8 +158,8 @@ fn change_membership(
     Ok((header.id, Ok(Applied::Member(()))))
 }
 
-/// Applies a member command that the leader appended as a normal entry, because it only updates peer URLs, is invalid,
-/// or too many members are unreachable.
+/// Applies a membership command that leaves the Raft configuration unchanged, and so was appended as a normal entry.
+/// Either it only updates peer URLs, or it is rejected as invalid or unsafe.
 fn apply_to_members(writer: &mut Writer<'_>, change: &MemberChange) -> Result<Applied, Rejected> {
     match (writer.cluster().check_change(change)?, &change.kind) {
         (None, _) => {
@@ -172,7 +172,7 @@ fn apply_to_members(writer: &mut Writer<'_>, change: &MemberChange) -> Result<Ap
 }
 
 /// Returns the rejection that a raised alarm causes for `body`, if any. Members keep proposing until they learn of an
-/// alarm, so log order decides.
+/// alarm, so the check is repeated here, at the command's position in the log.
 ///
 /// # Source
 /// etcd `apply/uber_apply.go`, `applierV3Capped` and `applierV3Corrupt`.

@@ -10,7 +10,7 @@ use super::policy::{Grants, Policy, ROOT, User};
 use crate::command::{AuthError, Header, ProposalId};
 use crate::planted;
 
-/// The author of a request. The default has no credentials.
+/// The user who sent a request. The default is anonymous.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Caller {
     /// The user's name.
@@ -20,7 +20,8 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// The member itself, as for automatic compaction. No credentials yield an empty name, so no client can claim it.
+    /// The caller for the member's own commands, such as auto-compaction. Clients cannot impersonate it, because valid
+    /// credentials never map to an empty user name.
     pub const SYSTEM: Caller = Caller { user: String::new(), revision: u64::MAX };
 
     /// Returns the header of a command that this caller proposes.
@@ -46,7 +47,7 @@ impl Policy {
 }
 
 impl Access<'_> {
-    /// Returns whether no check applies.
+    /// Returns whether the caller is exempt from all permission checks.
     pub fn is_exempt(&self) -> bool {
         !self.policy.is_enabled || self.name.is_empty() && self.revision == Caller::SYSTEM.revision
     }
@@ -56,7 +57,7 @@ impl Access<'_> {
         if self.is_exempt() || !self.name.is_empty() { Ok(()) } else { Err(AuthError::UserEmpty) }
     }
 
-    /// Requires credentials that are not older than the policy.
+    /// Requires credentials that were validated at the current auth revision.
     pub fn current_user(&self) -> Result<(), AuthError> {
         self.any_user()?;
         let is_current = self.is_exempt() || self.revision >= self.policy.revision;

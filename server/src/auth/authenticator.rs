@@ -43,7 +43,7 @@ impl Default for AuthConfig {
 pub enum TokenKind {
     /// No login succeeds; users authenticate by certificate.
     None,
-    /// Random tokens, which the cluster registers.
+    /// Random tokens, whose hashes are replicated through the Raft log.
     Simple,
     /// Self-contained signed tokens.
     Signed(Arc<dyn TokenSigner>),
@@ -115,7 +115,7 @@ impl Authenticator {
         caller.filter(|caller| !caller.user.is_empty()).ok_or(AuthError::InvalidToken)
     }
 
-    /// Returns whether `token` claims to be newer than `state`, which has applied the log up to `applied`.
+    /// Returns whether `token` claims to have been issued after `state`, the auth state at log index `applied`.
     pub fn is_ahead(&self, token: &[u8], state: &AuthState, applied: u64) -> bool {
         match SimpleToken::parse(token) {
             Some(token) => token.index > applied,
@@ -158,7 +158,7 @@ impl Authenticator {
         is_valid.then_some(Caller { user: username, revision })
     }
 
-    /// Issues a signed token for `caller`. Returns `None` if too many passwords are queued.
+    /// Issues a signed token for `caller`. Returns `None` if the queue shared with password hashing is full.
     pub async fn sign(
         &self,
         signer: &Arc<dyn TokenSigner>,
@@ -172,7 +172,7 @@ impl Authenticator {
 
     /// Hashes a password. Returns `None` if too many passwords are queued.
     pub async fn hash(&self, password: String) -> Option<Result<PasswordHash, AuthError>> {
-        /// bcrypt ignores the bytes after these.
+        /// bcrypt ignores any bytes beyond this length.
         const PASSWORD_BYTES_MAX: usize = 72;
         if password.len() > PASSWORD_BYTES_MAX {
             return Some(Err(AuthError::LongPassword));

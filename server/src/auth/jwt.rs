@@ -29,7 +29,7 @@ impl fmt::Debug for Jwt {
 }
 
 impl Jwt {
-    /// Loads the keys for `method`, such as `RS256`, from the contents of their files. An error is a message.
+    /// Loads the keys for `method`, such as `RS256`, from the contents of their files. Errors are for the operator.
     pub fn new(method: &str, private: Option<&[u8]>, public: Option<&[u8]>) -> Result<Jwt, String> {
         let method: Algorithm = method.parse().map_err(|_| {
             format!(

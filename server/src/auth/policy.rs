@@ -170,7 +170,7 @@ impl Policy {
         let has_keys = range_end.is_empty() || range_end == UNBOUNDED || key < range_end;
         require(!key.is_empty() && has_keys, AuthError::InvalidManagement)?;
         let permissions = self.roles.get_mut(role).ok_or(AuthError::RoleNotFound)?;
-        // etcd compares only the first permission with this key, and so can keep one that was meant to be replaced.
+        // Replace any permission for this range. etcd checks only the first one with this key, and so may miss it.
         permissions.retain(|other| other.range != permission.range);
         let at = permissions.partition_point(|other| other.range.key <= *key);
         permissions.insert(at, permission.clone());

@@ -1,4 +1,4 @@
-//! Tests of the rules that the tests with real processes cannot reach cheaply.
+//! Unit tests of auth rules that would be expensive to cover in integration tests.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use super::*;
 use crate::command::{KeyRange, PasswordHash, Permission};
 use crate::limits::{POLICY_BYTES_MAX, TOKENS_MAX};
 
-/// A range of one-byte keys: one key, an interval, or all keys from one on.
+/// A range of one-byte keys: one key, an interval, or all keys from a given key onwards.
 fn range() -> impl Strategy<Value = KeyRange> {
     (1_u8..8, 0_u8..4, 1_u8..4).prop_map(|(key, kind, length)| {
         let range_end = [vec![], vec![0], vec![key + length], vec![key + length]];

@@ -15,7 +15,7 @@ use crate::platform::Entropy;
 const LETTERS: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 
 /// A token in etcd's form: 16 random letters, a dot, and the log index of the login. It has no `Debug`, so that it
-/// cannot reach a log by accident.
+/// cannot be logged by accident.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct SimpleToken {
     letters: [u8; 16],
@@ -24,7 +24,7 @@ pub struct SimpleToken {
 }
 
 impl SimpleToken {
-    /// Draws a token. Its index is known only once the login is applied.
+    /// Generates a random token. Its index is known only once the login is applied.
     pub fn random(entropy: &dyn Entropy) -> SimpleToken {
         let letter = |()| LETTERS[(entropy.next_u64() % LETTERS.len() as u64) as usize];
         SimpleToken { letters: [(); 16].map(letter), index: 0 }

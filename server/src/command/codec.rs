@@ -28,7 +28,7 @@ const UNVERSIONED: u8 = 0x80;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CommandDecodeError {
     /// The input is too short to hold a version and a checksum.
-    #[error("it has {0} bytes, fewer than a version and a checksum take")]
+    #[error("it has {0} bytes, too few for a version and a checksum")]
     Short(usize),
     /// The command has an unsupported encoding version.
     #[error(
@@ -40,7 +40,7 @@ pub enum CommandDecodeError {
         found: u8,
     },
     /// The bytes changed after they were proposed.
-    #[error("its checksum is {computed:08x}, the proposer's {stored:08x}")]
+    #[error("its checksum is {computed:08x}, but the proposer computed {stored:08x}")]
     Checksum {
         /// The checksum of the received bytes.
         computed: u32,

@@ -34,7 +34,7 @@ impl Draft {
         Draft { header, image, body_at, body_crc }
     }
 
-    /// Returns the size of the encoded command in bytes, rounded up by the unused header space.
+    /// Returns the size of the encoded command in bytes, including any unused space reserved for the header.
     pub fn size(&self) -> usize {
         self.image.len()
     }

@@ -61,8 +61,8 @@ impl DigestReport {
     }
 }
 
-/// Starts a new incarnation of a member that has lost its log. Peers that see this entry discard the old
-/// incarnation's promises, and its acknowledgements do not count towards committing the entry.
+/// Starts a new incarnation of a member that has lost its log. Peers that see this entry stop relying on what the old
+/// incarnation acknowledged, and do not count that incarnation towards committing the entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rejoin {
     /// The member id.

@@ -107,7 +107,7 @@ pub struct Core {
     pub(super) random: Random,
     /// Last term in which this member yielded an election to another pre-candidate.
     pub(super) yielded_in_term: Option<Term>,
-    /// State of the disk and apply stall detection.
+    /// State for detecting a stalled disk or a stalled apply loop.
     pub(super) stall: Stall,
     /// Number of invariant checks so far, used to schedule the expensive ones.
     pub(super) events_checked: u32,

@@ -172,7 +172,8 @@ impl Core {
         self.outbox.durable.term
     }
 
-    /// Returns the commit index to send to followers. It omits a membership change until its commit is durable here.
+    /// Returns the commit index to send to followers. It stays below a membership change until this member has
+    /// persisted a commit index that covers the change.
     pub(super) fn advertised_commit(&self) -> Index {
         let commit = self.log.commit();
         if self.is_membership_durable() { commit } else { commit.min(self.membership_at - 1) }
@@ -183,7 +184,7 @@ impl Core {
         self.outbox.durable.commit >= self.membership_at
     }
 
-    /// Sends a deferred message now that the state it depends on is durable, or steps it if it is addressed to self.
+    /// Sends a deferred message now that the state it depends on is durable, or handles it locally if self-addressed.
     pub(super) fn release(&mut self, message: Message) {
         if message.body == (MessageBody::VoteResponse { granted: true }) {
             fact(Fact::Voted { term: message.term, candidate: message.to });

@@ -20,8 +20,8 @@ use super::progress::{Progress, ProgressState};
 use super::types::{AppendToken, Index, Message, MessageBody, NodeId};
 use crate::{planted, probe};
 
-/// In election timeouts: the longest that a leader's disk may lag behind a quorum, and the minimum interval between two
-/// leadership transfers caused by an apply stall.
+/// The longest time that a leader's disk may lag behind a quorum, in election timeouts. Also the minimum interval
+/// between two leadership transfers caused by an apply stall.
 const MAX_STALL_TIMEOUTS: u32 = 3;
 
 /// Timers that detect a stalled disk or state machine.
@@ -137,7 +137,8 @@ impl Core {
         waiting.any(|message| message.body == MessageBody::VoteResponse { granted: true })
     }
 
-    /// Returns whether the current election is still waiting for disks. If so, the pre-vote of `rival` is ignored.
+    /// Returns whether votes in this election may still be waiting for fsync. If so, the pre-vote of `rival` is
+    /// ignored.
     ///
     /// A candidate does not delay a rival that has denied it a vote: the outstanding votes may be those of failed
     /// members, in which case only the rival can win.

@@ -149,7 +149,8 @@ impl Core {
         }
     }
 
-    /// Accepts `leader` as the leader of this term. Returns false, a safety violation, if this member leads the term.
+    /// Accepts `leader` as the leader of this term. If this member leads the same term, that is a safety violation, and
+    /// false is returned.
     fn follow(&mut self, leader: NodeId) -> bool {
         if matches!(self.role_state, RoleState::Leader(_)) {
             self.outbox.broken =
@@ -164,7 +165,7 @@ impl Core {
     }
 }
 
-/// Returns the highest commit index that a message entitles a follower to. Only the simulator's checks use it.
+/// Returns the highest index that a follower may commit on receiving a message. Only the simulator's checks use it.
 fn commit_limit(body: &MessageBody) -> Option<Index> {
     match body {
         MessageBody::Append { prev_index, entries, commit, .. } => {

@@ -202,6 +202,6 @@ pub struct Config {
     pub seed: u64,
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::SafetyViolation as Broken;

@@ -250,14 +250,14 @@ impl History {
                 ConfChange::decode(&entry.data[..]).map_err(damaged)?;
             let json: MemberJson = serde_json::from_slice(&context).unwrap_or_default();
             let urls = json.peer_urls.unwrap_or_default();
-            // The snapshot includes the effect of older changes on the ids, but has no names or URLs.
+            // The snapshot's member ids already reflect older changes, which are read only for their names and URLs.
             let is_new = entry.index > self.snapshot.index;
             let is_committed = entry.index <= committed;
             if is_new && kind == REMOVE && is_committed {
                 members.remove(&id);
             } else if is_new && kind != REMOVE && kind != UPDATE && !json.is_promotion {
                 let is_learner = kind == ADD_LEARNER;
-                // etcd logs an addition before it validates it. A rejected member never reaches the bucket.
+                // etcd logs an addition before it validates it. A rejected member is never stored in `members`.
                 let conflicts = |other: &Member| {
                     (is_learner && other.is_learner)
                         || other.peer_urls.iter().any(|url| urls.contains(url))

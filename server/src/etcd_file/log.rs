@@ -162,10 +162,11 @@ impl Pending {
 }
 
 impl Request {
-    /// Returns whether the database's consistent index must cover this entry for no data to be missing.
+    /// Returns whether the database would be missing data if its consistent index were below this entry.
     ///
     /// etcd does not advance that index for entries that write no key. So v2 requests (which may not even decode) and
-    /// compactions (which can be repeated) are exempt, as are lease grants and revocations that `has_lease` reflects.
+    /// compactions (which can be repeated) are exempt, as are lease grants and revocations whose effect `has_lease`
+    /// already shows.
     fn must_be_applied(entry: &[u8], has_lease: &dyn Fn(i64) -> bool) -> bool {
         let Ok(request) = Request::decode(entry) else { return false };
         if request.v2.is_some() || request == Request::default() || request.compaction.is_some() {

@@ -51,6 +51,6 @@ fn revision_key(revision: Revision, is_deletion: bool) -> Vec<u8> {
     key
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::SkippedChecks as Waived;

@@ -58,7 +58,7 @@ pub enum FileError {
     /// The file is unreadable or malformed.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// Never returned: users and roles are restored.
+    /// Never returned, because snapshots with users and roles can be restored.
     #[error("has authentication enabled")]
     Auth,
     /// The SHA-256 does not match: the file was modified or truncated.

@@ -191,8 +191,8 @@ impl Cursor {
         loop {
             let mut changes = whole.changes(&mut self.walk, READ_BYTES)?;
             if changes.is_empty() {
-                // A reader derives the store's revision from the last item. If salvage has dropped that change, an
-                // item without a key keeps the revision, as after etcdutl's --bump-revision.
+                // A reader derives the store's revision from the last item. If salvaging a corrupt store dropped that
+                // change, write a keyless item to keep the revision, like etcdutl's --bump-revision.
                 let StorePosition { revision, compact_revision, .. } = whole.standing();
                 if revision > self.newest.max(compact_revision).max(1) {
                     self.newest = revision;

@@ -87,7 +87,7 @@ impl AccessFlags {
         unknown.map(|name| format!("--auth-token: ignoring the unknown option {name}")).chain(cost)
     }
 
-    /// Returns the kind of token, and its TTL. An error is a message.
+    /// Returns the kind of token, and its TTL. Errors are for the operator.
     fn tokens(&self) -> Result<(TokenKind, Duration), String> {
         let TokenFlag { kind, options } = &self.auth_token;
         let default = AuthConfig::default().token_ttl;

@@ -26,7 +26,7 @@ const MUST_FIT_A_REQUEST: [(&str, &str); 2] = [
     ("bound-ballast-bytes", "a large write could not complete on a full disk"),
 ];
 
-/// The minimum ballast size, in state segments.
+/// The minimum size of the ballast (disk space reserved for when the disk fills up), in state file segments.
 const BALLAST_SEGMENTS: usize = 2;
 
 /// The limit flags that were set, with their values.

@@ -150,8 +150,8 @@ fn parse_args(
     // Lists may have a space after each comma.
     let own = own.into_iter().map(|(name, value)| format!("--{name}={}", value.replace(", ", ",")));
     given.extend(own);
-    // clap would treat an empty variable as a value, so unbind those. The others stay bound so that `--help` lists
-    // them.
+    // clap would treat an empty environment variable as a value, so detach those from their flags. The others stay
+    // attached so that `--help` lists them.
     let is_empty =
         |arg: &Arg| arg.get_env().is_some_and(|env| empty.iter().any(|name| env == name.as_str()));
     let command =

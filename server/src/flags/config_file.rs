@@ -60,7 +60,7 @@ impl Value {
 /// # Errors
 /// Fails if the text is not a YAML mapping. The message gives the position and the cause.
 pub(super) fn flags(text: &str) -> Result<Vec<(String, String)>, String> {
-    // As in etcd, the last of two equal keys counts, and only the first document does.
+    // As in etcd, the last of two duplicate keys wins, and only the first YAML document is read.
     let options =
         serde_saphyr::options! { duplicate_keys: serde_saphyr::DuplicateKeyPolicy::LastWins };
     let documents: Vec<BTreeMap<String, Value>> =

@@ -126,7 +126,7 @@ impl Flags {
         }
         match (self.auto_compaction_mode, count) {
             (CompactionMode::Revision, Some(count)) => Ok(Some(Retention::Revisions(count.into()))),
-            // etcd parses a duration here too, and takes its nanoseconds for the number of revisions.
+            // As in etcd, a duration is accepted here too, and its nanoseconds are used as the revision count.
             (CompactionMode::Revision, None) => {
                 let why = "with --auto-compaction-mode revision, expected a number";
                 let nanos = time(text).map_err(|_| wrong(why.to_owned()))?.as_nanos();

@@ -10,7 +10,8 @@ use crate::command::{
 use crate::consensus::types::{Entry, Index, Payload, Term};
 use crate::identity::BootId;
 
-/// The incarnation of every converted member, in its log and in its published attributes.
+/// The incarnation of every converted member. An incarnation identifies one lifetime of a member's log; it is stored in
+/// the log and in the member's published attributes.
 ///
 /// Members must agree on it without communicating, so it is a constant. With a published incarnation, peers detect a
 /// member that loses its disk before its first start in the new format.

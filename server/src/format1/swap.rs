@@ -38,7 +38,7 @@ pub(super) fn discard(dir: &Path) -> io::Result<()> {
     ignore_missing(fs::remove_dir_all(dir.join(staged_log())))
 }
 
-/// Commits to the staged files, whose contents must be durable.
+/// Commits the conversion by creating the marker file. The staged files' contents must already be durable.
 pub(super) fn commit(dir: &Path) -> io::Result<()> {
     let staged = dir.join(staged_log()).join("marker");
     let mut file = File::create(&staged)?;
@@ -50,7 +50,7 @@ pub(super) fn commit(dir: &Path) -> io::Result<()> {
 
 /// Removes or renames one file, and returns whether steps remain. The step is derived from the files on disk alone.
 pub(super) fn step(dir: &Path) -> io::Result<bool> {
-    // Make the previous step durable first; a process that was killed may have performed it.
+    // Make the previous step durable first: the process that performed it may have been killed before its fsync.
     sync_directories(dir)?;
     let (log, new_log) = (dir.join(wal::DIR), dir.join(staged_log()));
     let new_state = dir.join(STAGED_STATE);

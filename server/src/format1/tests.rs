@@ -180,7 +180,7 @@ fn an_interrupted_conversion_is_redone_or_resumed() {
     assert!(member.convert().unwrap().is_some());
     assert_complete(&member);
 
-    // Two old segments are removed, the state and the new segment move, and the staging directory is removed.
+    // Two old segments are removed, the state file and the new segment are moved, then staging is removed.
     for steps in 0..=5 {
         let member = Member::unpack(&format!("step-{steps}"), "m1");
         member.roll_and_cut(30);

@@ -14,7 +14,7 @@ use crate::identity::BootId;
 pub struct Cluster {
     /// The last applied Raft configuration; empty until the first membership change.
     pub membership: Membership,
-    /// Published attributes by member id. Id 0 holds the [`Downgrade`], and the highest id the [`Lineage`].
+    /// Published attributes by member id. Reserved ids: 0 for the [`Downgrade`], `u64::MAX` for the [`Lineage`].
     pub published: BTreeMap<u64, Attributes>,
     /// Members with a NOSPACE alarm.
     pub alarms: BTreeSet<u64>,

@@ -11,7 +11,7 @@ use super::record::Revision;
 use crate::command::Rejected;
 use crate::probe;
 
-/// Removal backlog, in records, from which steps grow with the write rate. Default steps clear it in about a second.
+/// Once this many records await removal, steps grow with the write rate. Default steps remove as many in about 1 s.
 const LARGE_BACKLOG: usize = if cfg!(test) { 200 } else { 100_000 };
 
 /// The progress of pruning compacted changes from the index.

@@ -1,7 +1,8 @@
 //! State digests at recent log indexes, which members compare to detect divergence.
 //!
 //! The digest covers all replicated state: records, revisions, leases, members, alarms, users and applied proposals.
-//! A change to its inputs or algorithm must increase the digest version in [`Statement`](crate::command::Statement).
+//! Any change to its inputs or algorithm must increase the digest version in
+//! [`DigestReport`](crate::command::DigestReport).
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use super::memory::Memory;
 use super::mix::mixed;
 use crate::command::Lineage;
 
-/// The number of log entries between digests. The indexes in between encode the digest version in reports.
+/// The number of log entries between digests. A `DigestReport` adds its digest version, which is lower, to the index.
 pub(crate) const DIGEST_EVERY: u64 = 64;
 /// The number of digests retained.
 const RETAINED_MAX: usize = 64;
@@ -44,7 +45,7 @@ impl Memory {
         self.with_auth(keys) | 2
     }
 
-    /// Extends `digest` over the auth state, if that is used.
+    /// Mixes the auth state into `digest`, unless authentication is unused.
     fn with_auth(&self, digest: u64) -> u64 {
         self.auth.digest().map_or(digest, |auth| mixed([digest, auth]))
     }
@@ -68,7 +69,7 @@ impl Store {
     pub fn lineage(&self) -> Lineage {
         let cluster = self.cluster();
         Lineage::among(&cluster.published).unwrap_or_else(|| {
-            // Members publish their attributes at startup. Until one has, this is still the log's initial store.
+            // Members publish their attributes at startup. If none has yet, the store is in its initial state.
             let memory = self.memory().ok().filter(|_| cluster.published.is_empty());
             Lineage { origin: memory.map_or(0, |memory| memory.origin()), ..Lineage::default() }
         })

@@ -38,7 +38,7 @@ pub(crate) const READABLE: [u32; 3] = [WITHOUT_DIGEST, FORMAT_VERSION, WITH_AUTH
 pub(crate) const HEAD: &str = "head";
 /// Metadata key of the [`State`] and the index digest.
 pub(crate) const STATE: &str = "state";
-/// Metadata key of the compact revision that the digest reflects. Present only while that lags behind the state's.
+/// Metadata key of the compact revision that the stored digest reflects. Present only while pruning is unfinished.
 pub(crate) const DIGESTED: &str = "digested";
 /// Metadata key of the [`Cluster`].
 pub(crate) const CLUSTER: &str = "cluster";
@@ -200,7 +200,7 @@ fn read_cluster(meta: &dyn ReadView) -> Result<Cluster, StoreError> {
         })
 }
 
-/// Reads the users, roles and tokens. If they went missing, the member must not start without authentication.
+/// Reads the users, roles and tokens. Fails if they were lost, since authentication would otherwise be off.
 fn read_auth(meta: &dyn ReadView) -> Result<AuthState, StoreError> {
     if planted!("auth_lost_at_restart") {
         return Ok(AuthState::default());

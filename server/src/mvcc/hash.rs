@@ -66,7 +66,7 @@ impl Store {
         })
     }
 
-    /// Returns the pre-compaction hash at `revision`, if that is the last compaction and its checksums are retained.
+    /// Returns the hash from before the compaction at `revision`, if it is the latest and its checksums are retained.
     fn hash_before_compaction(&self, revision: i64) -> Result<Option<HashKv>, StoreError> {
         let (readable, forgotten) = {
             let memory = self.memory()?;

@@ -16,7 +16,7 @@ use crate::planted;
 /// The number of records per batch. Small in tests, to produce several batches.
 pub(super) const PORTION: usize = if cfg!(test) { 7 } else { 128 << 10 };
 
-/// Reads the outline of every record, in revision order.
+/// Reads the outline (all fields but the value) of every record, in revision order.
 pub struct Reader {
     view: Arc<dyn ReadView>,
     state: State,

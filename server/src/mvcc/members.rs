@@ -244,7 +244,7 @@ mod tests {
         let mut with_learner = cluster(2);
         changed(&mut with_learner, MemberChangeKind::Add(record(4, true))).unwrap();
         assert_eq!(changed(&mut with_learner, MemberChangeKind::Promote(4)), Ok(()));
-        // The started-voters check also fails for a change that is invalid for another reason.
+        // For a duplicate member, `check_begun` reports too few started voters, but `check_change` the duplicate.
         let twin = change(MemberChangeKind::Add(record(1, false)));
         assert_eq!(cluster(1).check_begun(&twin), Err(Rejected::NotEnoughStarted));
         assert_eq!(cluster(1).check_change(&twin), Err(Rejected::MemberExists));

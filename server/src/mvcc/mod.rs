@@ -92,7 +92,7 @@ pub use store::Store;
 pub(crate) use store::{Damage, DefragState};
 pub(crate) use write::Writer;
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::ApplyResult as Applies;
 #[doc(hidden)]

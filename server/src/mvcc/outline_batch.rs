@@ -1,4 +1,4 @@
-//! Sorts record outlines by key, for building the index at startup.
+//! Sorts record outlines (all fields but the value) by key, for building the index at startup.
 //!
 //! Each batch is sorted separately, then all are merged. Inserting keys in order is fast and fills the tree's nodes.
 

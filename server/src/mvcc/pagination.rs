@@ -1,6 +1,6 @@
 //! Paginated range reads in key order, so that a large range is never held in memory at once.
 //!
-//! Pages are read on demand: either from the current store, where a compaction may overtake the reader, or from an
+//! Pages are read on demand: either from the current store, where the revision may be compacted mid-read, or from an
 //! immutable point-in-time view ([`PinnedView`]).
 
 use std::sync::Arc;

@@ -16,7 +16,7 @@ pub(super) type Checksum = (Revision, u32);
 /// The checksums of all changes pruned since the compaction at `since`.
 #[derive(Clone, Debug)]
 pub(crate) struct PrunedChecksums {
-    /// The previous compact revision; -1 for none. These checksums plus the index cover all changes that survived it.
+    /// The previous compact revision; -1 for none. Every change that it kept is either here or still in the index.
     pub(super) since: i64,
     /// One list per pruning step, so that appending never copies earlier steps.
     steps: Vec<Vec<Checksum>>,
@@ -28,7 +28,7 @@ impl PrunedChecksums {
         PrunedChecksums { since, steps: Vec::new(), bytes: 0 }
     }
 
-    /// Adds the changes pruned in one step. Returns `None`, discarding everything, above [`FORGOTTEN_BYTES_MAX`].
+    /// Adds the changes pruned in one step. Returns `None` if the total size exceeds [`FORGOTTEN_BYTES_MAX`].
     pub(super) fn with(mut self, gone: &[IndexEntry]) -> Option<PrunedChecksums> {
         self.bytes += gone.len() * size_of::<Checksum>();
         if self.bytes > FORGOTTEN_BYTES_MAX {

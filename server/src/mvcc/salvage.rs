@@ -90,7 +90,7 @@ pub(crate) fn is_current(
     Ok(current.is_some_and(|entry| entry.revision == revision))
 }
 
-/// Selects the segment backend. With `is_redb`, a file of zeros would open as a new store.
+/// Forces the segment backend, because redb would open a zeroed file as a new store.
 fn in_segments(limits: StoreLimits) -> StoreLimits {
     StoreLimits { is_redb: false, ..limits }
 }
@@ -125,7 +125,7 @@ fn copy(
     let mut batch = Batch::default();
     let meta = remains.meta().iter();
     batch.meta.extend(meta.map(|(name, sealed)| (name.as_str(), Some(sealed.to_vec()))));
-    // The stored digest includes the damaged records. Format version 2 makes the store compute a new one.
+    // The stored digest includes the damaged records. Claim format 2, which has none, so it is recomputed.
     batch.put(HEAD, &FileHeader { format: WITHOUT_DIGEST, identity });
     if let Ok(leases) = remains.leases() {
         batch.leases.extend(leases.into_iter().map(|(id, sealed)| (id, Some(sealed.to_vec()))));

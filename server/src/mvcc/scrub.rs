@@ -6,7 +6,7 @@ use super::record::{Record, Revision};
 use super::{ScanCursor, Store, StoreError};
 
 impl Store {
-    /// Verifies the outlines of the records in `(last, upto]`, which only startup reads otherwise. Without `upto`,
+    /// Verifies the record outlines in `(last, upto]`, which are otherwise read only at startup. Without `upto`,
     /// verifies to the end, and the file's metadata too. Returns false on corruption, which the next [`Store::flush`]
     /// repairs.
     ///

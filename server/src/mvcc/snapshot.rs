@@ -8,8 +8,8 @@
 //! number, so a corrupt, missing or reordered chunk is detected before the file is used.
 //!
 //! The first frame is the [`SnapshotHeader`], whose two fields later versions must keep. Every other frame begins with
-//! a section number and a section version, one byte each. The section order is state, cluster, proposals, leases, auth (if
-//! used), and then the records by revision.
+//! a section number and a section version, one byte each. The section order is state, cluster, proposals, leases,
+//! auth (if used), and then the records by revision.
 //! A snapshot with an unknown section or version is rejected as a whole.
 
 use serde::{Deserialize, Serialize};

@@ -85,7 +85,7 @@ impl Store {
         &*self.storage
     }
 
-    /// Returns whether the file's backend supports [`Parts`](super::storage::Parts), whatever `limits` selects.
+    /// Returns whether the file's backend supports in-place maintenance ([`Parts`](super::storage::Parts)).
     pub(crate) fn has_parts(&self) -> bool {
         self.storage.parts().is_some()
     }
@@ -230,7 +230,7 @@ impl Store {
         self.read(|view| view.read_txn(request))
     }
 
-    /// Publishes a full view before slow work, so that readers do not block on it.
+    /// Publishes a read view before slow work, so that readers need not wait for that work.
     pub(crate) fn publish_view(&self) -> Result<(), StoreError> {
         self.memory_mut().map(|mut memory| self.shown.publish_view(&mut memory))
     }

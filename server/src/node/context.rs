@@ -1,4 +1,4 @@
-//! The state that all parts of the event loop share.
+//! The state that the event loop's components (storage, integrity, membership and flow control) share.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::consensus::Core;
 use crate::consensus::types::{Index, NodeId, Role};
 use crate::peer::Peers;
 
-/// The Raft core, and the channels through which the parts act.
+/// The Raft core, and the channels from the event loop to the peers and the other tasks.
 pub(crate) struct Context {
     pub(crate) core: Core,
     pub(crate) shared: Arc<Shared>,
@@ -32,7 +32,7 @@ pub(crate) struct Context {
 }
 
 impl Context {
-    /// Starts a delayed shutdown, so that pending responses are sent, after member `by` reported this member's removal.
+    /// Shuts down because member `by` reported this member's removal, after a delay that lets pending responses go out.
     pub(crate) fn leave(&mut self, by: NodeId) {
         tracing::warn!("this member was removed from the cluster");
         self.leaving = Some(Fatal::Removed { by });

@@ -147,6 +147,6 @@ impl Inbox for mpsc::Sender<Event> {
     }
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::ReceivedSnapshot as Written;

@@ -1,4 +1,4 @@
-//! The event loop: feeds events to the Raft core and to the parts of the node, and dispatches each `Ready`.
+//! The event loop: feeds events to the Raft core and to the node's components, and dispatches each `Ready`.
 
 mod applied;
 mod peer_input;
@@ -29,8 +29,8 @@ use crate::consensus::types::Role;
 use crate::peer::{ByteBudget, Peers};
 use crate::{planted, probe};
 
-/// The task that owns and drives the Raft core. Each part owns its state, and borrows `node` to act. The part for
-/// leases is a task of its own, since a renewal waits for a quorum.
+/// The task that owns and drives the Raft core. Each component below has its own state and borrows the shared `node`.
+/// Leases are handled by a separate task, since a renewal waits for a quorum.
 pub struct EventLoop {
     node: Context,
     reads: Reads,

@@ -149,7 +149,7 @@ pub enum Fatal {
     LogLost,
     /// The WAL is lost, and the other members cannot form a quorum to readmit this one.
     #[error(
-        "{0}; the other members are no quorum without this one, so they cannot readmit it: restore the original \
+        "{0}; the other members have no quorum without this one, so they cannot readmit it: restore the original \
          files, or save the intact data with `mettled snapshot save --salvage`"
     )]
     BeyondHelp(Box<Fatal>),

@@ -86,7 +86,7 @@ impl Handle {
         &self.0.config
     }
 
-    /// Returns the member's password hashing and token verification.
+    /// Returns the authenticator, which hashes passwords and verifies tokens.
     pub fn authenticator(&self) -> &Authenticator {
         &self.0.authenticator
     }
@@ -196,8 +196,8 @@ impl Handle {
         self.store().cluster().alarms.is_empty() && self.0.ballast.is_held()
     }
 
-    /// Compares the quota with the live data, not the file size. So a compaction frees quota immediately, and an empty
-    /// store counts as zero.
+    /// Returns whether the live data, not the file size, exceeds the quota. So a compaction frees quota immediately,
+    /// and an empty store counts as zero.
     fn is_over_quota(&self) -> bool {
         let quota = self.0.config.quota_backend_bytes;
         quota != 0 && self.store().size_in_use() > quota

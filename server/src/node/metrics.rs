@@ -164,7 +164,7 @@ fn parts(done: &TxnResponse) -> (u64, u64) {
     })
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::Counter as Count;
 

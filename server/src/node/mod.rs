@@ -5,7 +5,7 @@
 //! | part | owns |
 //! |---|---|
 //! | [`storage`] | the WAL writer, the applier, log truncation, incoming snapshots, defragmentation |
-//! | [`integrity`] | scrubbing, state digests, repairs, and the lineage that exposes stale or forked data |
+//! | [`integrity`] | scrubbing, state digests, repairs, and detection of stale or diverged data directories |
 //! | [`membership`] | bootstrap, membership changes, learner promotion, rejoins |
 //! | [`lease`] | the deadlines of leases |
 //! | `flow` | the limits on proposals and entries in flight |
@@ -17,7 +17,7 @@
 //!
 //! 1. Outgoing messages go to `peer`. Its outboxes are bounded and drop messages when full; Raft tolerates the loss.
 //! 2. New entries go to the [WAL writer](storage::wal_writer), a separate task, so that the loop never waits for the
-//!    disk. Once they are durable, an event returns their token, and the core releases the messages that depended on them.
+//!    disk. Once they are durable, an event tells the core, which releases the messages that depended on them.
 //! 3. Committed entries go to the [applier](storage::applier), also a separate task. Its results come back as an event,
 //!    and [`proposals`] routes them to the waiting callers.
 //!
@@ -57,7 +57,7 @@ pub use handle::{Handle, Member, NodeStatus};
 pub(crate) use integrity::corruption_reports::CorruptionReports;
 pub(crate) use tasks::Tasks;
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::integrity::repair_stats as repairs;
 #[doc(hidden)]

@@ -230,7 +230,7 @@ impl Proposals {
     }
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::Leadership as Office;
 

@@ -23,7 +23,7 @@ pub struct Reads {
     waiting: usize,
     waiting_max: usize,
     retry_ticks: u32,
-    /// The leader when the core last dropped a request. Retries wait for the next tick or a different leader.
+    /// Who the leader was when the core last dropped a request. Retries wait for the next tick or a new leader.
     held: Option<NodeId>,
 }
 

@@ -55,7 +55,7 @@ impl PeerAddress {
     /// Switches to the other address, if any, after a stream has ended. If the stream stayed up for a while
     /// (`has_held`), the listed address is tried next.
     pub(super) fn missed(&self, net: &dyn Net, has_held: bool) {
-        // The wrong-disk bug needs this too: the member would otherwise be found at its advertised URL.
+        // Planted bugs: never try the advertised URL. Finding the member there would mask `foreign_disk_accepted`.
         if planted!("peer_address_not_updated", "foreign_disk_accepted") {
             return;
         }

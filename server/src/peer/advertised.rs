@@ -11,15 +11,15 @@ use super::header::PeerHello;
 use super::history::Position;
 use super::report::Report;
 
-/// Proposals of one process have sequence numbers within this distance of its first.
+/// A process's proposal sequence numbers stay within this distance of the first one that it used.
 const PROPOSALS_MAX: u64 = 1 << 48;
 
-/// This member's end of its peer streams.
+/// What this member sends about itself on its peer streams.
 #[derive(Debug)]
 pub struct LocalPeer {
-    /// Sent in the head of each stream.
+    /// Sent in the header of each stream.
     pub speaker: PeerHello,
-    /// Sent after the head, and whenever the history changes.
+    /// Sent after the header, and whenever the history changes.
     pub shown: Arc<AdvertisedState>,
 }
 
@@ -53,7 +53,7 @@ impl AdvertisedState {
         self.report.lock().expect("lock poisoned")
     }
 
-    /// Locks and returns the minimum log position for this member's vote, set while it runs on a stale disk copy.
+    /// Locks and returns the log position that a candidate needs for this member's vote; set only on a stale disk copy.
     pub fn vote_floor(&self) -> MutexGuard<'_, Option<Position>> {
         self.vote_floor.lock().expect("lock poisoned")
     }

@@ -16,7 +16,7 @@ pub struct ByteBudget {
     bytes_max: u32,
 }
 
-/// A permit for some bytes of an [`ByteBudget`]. Dropping it releases them.
+/// A permit for some bytes of a [`ByteBudget`]. Dropping it releases them.
 #[derive(Debug)]
 pub struct BytePermit(OwnedSemaphorePermit);
 
@@ -26,7 +26,7 @@ impl BytePermit {
         self.0.num_permits()
     }
 
-    /// Grows this permit from `other`, of the same budget, up to `bytes_max` in total. Releases the rest of `other`.
+    /// Moves bytes from `other` until this permit holds `bytes_max`, and releases the rest. Both must share a budget.
     pub fn fill_from(&mut self, mut other: BytePermit, bytes_max: usize) {
         let missing = bytes_max.saturating_sub(self.bytes()).min(other.bytes());
         self.0.merge(other.0.split(missing).expect("`missing` is at most the size of `other`"));

@@ -35,7 +35,7 @@ pub(super) fn open<T: DeserializeOwned>(payload: &[u8]) -> Result<T, Status> {
 /// Returns the status for data that was corrupted in transit.
 pub(super) fn damaged(what: &str) -> Status {
     crate::probe!("bytes damaged between members");
-    Status::data_loss(format!("a {what} was damaged on its way"))
+    Status::data_loss(format!("a {what} was corrupted in transit"))
 }
 
 /// Computes the checksum of a header, excluding its `crc` field.

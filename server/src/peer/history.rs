@@ -17,7 +17,7 @@ pub struct Position {
 /// A summary of a member's log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct History {
-    /// The log's origin and leader terms, as of its last term marker entry, committed or not.
+    /// Identifies the initial store and each leader's term, as of the log's last lineage marker, committed or not.
     pub lineage: Lineage,
     /// The last entry that is known to be committed.
     pub committed: Position,
@@ -30,7 +30,7 @@ impl History {
         self.lineage.tenures.iter().filter(|tenure| tenure.index <= self.committed.index)
     }
 
-    /// Returns whether the logs agree trivially: one is empty, or both have the same last term marker.
+    /// Returns whether the logs agree trivially: one is empty, or both have the same last lineage marker.
     fn trivially_agrees(&self, other: &History) -> bool {
         let last = self.lineage.tenures.last();
         self.last.index == 0
@@ -57,8 +57,8 @@ impl History {
             || disagrees(&other.lineage, &self.lineage)
     }
 
-    /// Returns whether `other` has advanced past an entry committed here without containing it. That member must not
-    /// lead or receive a vote. This can also happen without a fork, to a leader that never committed anything.
+    /// Returns whether `other` lacks an entry committed here, although its log continues past it. That member must not
+    /// lead or receive a vote. A leader that never committed anything can be in this state without a fork.
     pub fn overrules(&self, other: &History) -> bool {
         if self.trivially_agrees(other) {
             return false;
@@ -76,7 +76,7 @@ impl History {
                     .any(|tenure| tenure.term < latest_term && theirs.lacks(tenure)))
     }
 
-    /// Returns whether this log has committed a term later than the last term of `other`. If so, what the other member
+    /// Returns whether this log has a committed entry from a later term than any in `other`. If so, what that member
     /// remembers about its peers is stale.
     pub fn is_ahead_of(&self, other: &History) -> bool {
         self.committed_tenures().any(|tenure| tenure.term > other.last.term)
@@ -93,7 +93,7 @@ impl History {
 pub(crate) mod tests {
     use super::*;
 
-    /// Builds a history from term markers given as (term, index, nonce), committed up to `commit`.
+    /// Builds a history from lineage markers given as (term, index, nonce), committed up to `commit`.
     pub(crate) fn history(markers: &[(Term, Index, u64)], commit: Index) -> History {
         let tenure = |&(term, index, nonce)| LeaderTerm { term, index, nonce, is_forced: false };
         let lineage = Lineage {

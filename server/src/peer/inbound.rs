@@ -53,7 +53,7 @@ impl Frames<'_> {
         let next = self.timer.limit(silence_max, self.stream.message()).await;
         next.unwrap_or_else(|Elapsed| {
             probe!("peer stream silent");
-            Err(Status::deadline_exceeded("nothing was heard on the stream"))
+            Err(Status::deadline_exceeded("timed out waiting for the next frame"))
         })
     }
 }
@@ -124,7 +124,7 @@ impl<I: Inbox> PeerService<I> {
     async fn read_header(&self, frames: &mut Frames<'_>) -> Result<(RemotePeer, Frame), Status> {
         let Some(first @ Frame { head: Some(head), .. }) = frames.next(self.header_timeout).await?
         else {
-            return Err(Status::invalid_argument("the first frame of a stream has a head"));
+            return Err(Status::invalid_argument("the stream does not start with a header"));
         };
         self.callers.note(&first);
         let remote =
@@ -159,7 +159,7 @@ impl<I: Inbox> PeerService<I> {
                 RejectReason::Forked(message.from).to_string(),
             ));
         }
-        // Responses pass, so that a leader can replace the peer's uncommitted entries.
+        // Responses are not filtered, so that a leader can replace the peer's uncommitted entries.
         let asserts_log = matches!(
             message.body,
             MessageBody::PreVote { .. }
@@ -184,7 +184,7 @@ impl<I: Inbox> PeerService<I> {
         Ok(Response::new(report::response(known, &own)))
     }
 
-    /// Returns the incarnation known for the requester. A request with a different one is a request to rejoin.
+    /// Returns the requester's incarnation on record. If the header has another non-zero one, it asks to rejoin.
     async fn life_of(&self, head: Option<Head>) -> Result<BootId, Status> {
         let speaker = self.requester(head)?;
         let (member, wanted) = (speaker.identity.member_id, speaker.beginning.life);
@@ -198,7 +198,7 @@ impl<I: Inbox> PeerService<I> {
 
     /// Returns the sender of a request. Rejects a request addressed to another member or sent by a removed member.
     fn requester(&self, head: Option<Head>) -> Result<PeerHello, Status> {
-        let head = head.ok_or_else(|| Status::invalid_argument("a question has a head"))?;
+        let head = head.ok_or_else(|| Status::invalid_argument("the request has no header"))?;
         let speaker = accept(head, self.identity)?;
         let admitted = self.register.admits(speaker.identity.member_id);
         admitted.map_err(|stranger| self.refuse(speaker, &stranger))?;
@@ -208,12 +208,12 @@ impl<I: Inbox> PeerService<I> {
     fn decode(&self, payload: &Bytes, from: RemotePeer) -> Result<Message, Status> {
         let message: Message = open(payload)?;
         if message.from != from.member || message.to != self.identity.member_id {
-            return Err(Status::invalid_argument("a message of another pair of members"));
+            return Err(Status::invalid_argument("wrong sender or recipient for this stream"));
         }
         check_commands(&message.body)?;
         if !self.register.heard(&message, from.life) {
             probe!("message of an earlier life refused");
-            return Err(Status::failed_precondition("the member has begun another life since"));
+            return Err(Status::failed_precondition("the sender has restarted or was removed"));
         }
         Ok(message)
     }
@@ -302,11 +302,11 @@ impl<I: Inbox> Peer for PeerService<I> {
         let (from, _) = self.read_header(&mut frames).await?;
         self.register.acquaintances().until_introduced().await;
         let Some(first) = frames.next(SNAPSHOT_SILENCE_MAX).await? else {
-            return Err(Status::invalid_argument("a snapshot without its message"));
+            return Err(Status::invalid_argument("the snapshot stream has no Raft message"));
         };
         let message = self.decode(&first.payload, from)?;
         if !matches!(message.body, MessageBody::Snapshot { .. }) {
-            return Err(Status::invalid_argument("a snapshot begins with its message"));
+            return Err(Status::invalid_argument("expected a Raft snapshot message first"));
         }
         let (coming, new) = self.snapshots.begin(message, first.number);
         if let Some(snapshot) = new {
@@ -339,7 +339,7 @@ impl<I: Inbox> Peer for PeerService<I> {
     ) -> Result<Response<Introduced>, Status> {
         let remote = self.meet(self.requester(request.into_inner().head)?, None)?;
         let durable = self.register.acquaintances().until_durable(remote.member);
-        let late = |Elapsed| Status::unavailable("the disk has not taken the new member yet");
+        let late = |Elapsed| Status::unavailable("timed out recording the new member on disk");
         timeout(&*self.clock, self.header_timeout, durable).await.map_err(late)?;
         Ok(Response::new(Introduced {}))
     }
@@ -350,7 +350,7 @@ impl<I: Inbox> Peer for PeerService<I> {
     ) -> Result<Response<MembersResponse>, Status> {
         let (reply, roster) = oneshot::channel();
         self.give(Received::AsksMembers { reply }).await?;
-        let unknown = |_| Status::unavailable("the member has not heard of its cluster yet");
+        let unknown = |_| Status::unavailable("the member list is not known yet");
         let roster = roster.await.map_err(unknown)?;
         Ok(Response::new(members::answer(request.into_inner(), &roster)?))
     }

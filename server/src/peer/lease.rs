@@ -84,7 +84,7 @@ async fn ask<F: Future<Output = Result<LeaseResponse, Status>>>(
     questions: &[LeaseQuery],
     call: impl Fn(LeaseRequest) -> F,
 ) -> Result<Vec<Option<Found>>, Status> {
-    // The bug sends each query without a checksum.
+    // Planted bug: each query is sent without a checksum.
     if planted!("lease_request_without_checksum") {
         let each = questions.iter().map(|&LeaseQuery { id, renews }| {
             call(LeaseRequest { id, renews, ..LeaseRequest::default() })
@@ -96,7 +96,7 @@ async fn ask<F: Future<Output = Result<LeaseResponse, Status>>>(
     if !answers.is_empty() {
         return open(&answers);
     }
-    // A bit flip may have hidden the batch from a current leader, so each single query is checksummed too.
+    // Checksum each query too: the leader may support batches and have missed this one because of a bit flip.
     let each = questions.iter().map(|&question| {
         let LeaseQuery { id, renews } = question;
         call(LeaseRequest { head: None, id, renews, questions: seal(&vec![question]).into() })
@@ -153,7 +153,7 @@ pub(super) fn answer(
         return Ok(LeaseResponse { answers: seal(&answers).into(), ..answer });
     }
     let [Some(found)] = answers else {
-        return Err(Status::unavailable("the member does not lead"));
+        return Err(Status::unavailable("the member is not the leader"));
     };
     if let Some(LeaseTime { granted, left }) = *found {
         (answer.found, answer.granted, answer.left_ms) = (true, granted, left.as_millis() as u64);

@@ -42,7 +42,7 @@ struct Starting {
 }
 
 fn not_started() -> Status {
-    Status::unavailable("the member does not take part yet")
+    Status::unavailable("the member is still starting")
 }
 
 impl<I: Inbox> PeerListener<I> {
@@ -85,11 +85,11 @@ impl<I: Inbox> PeerListener<I> {
         self.service.get().ok_or_else(not_started)
     }
 
-    /// Returns the incarnation known for the requester, and this starting member's report.
+    /// Returns the requester's incarnation on record, and this member's startup status report.
     fn shown(&self, head: Option<Head>) -> Result<(BootId, Report), Status> {
         let starting = self.starting();
         let (identity, report, met) = starting.own.as_ref().ok_or_else(not_started)?;
-        let head = head.ok_or_else(|| Status::invalid_argument("a request has a head"))?;
+        let head = head.ok_or_else(|| Status::invalid_argument("the request has no header"))?;
         let sender = accept(head, *identity)?.identity.member_id;
         Ok((met.get(&sender).copied().unwrap_or_default(), report.clone()))
     }
@@ -119,7 +119,7 @@ impl<I: Inbox> Peer for PeerListener<I> {
         if let Some(service) = self.service.get() {
             return service.standing(request).await;
         }
-        // An earlier release treats any response as coming from a healthy member, so respond only if empty.
+        // Earlier releases assume that any responder is healthy, so respond only if this member has no log.
         let (known, report) = self.shown(request.into_inner().head)?;
         let is_empty = report.condition == Condition::Empty;
         is_empty.then(|| Response::new(status::response(true, known))).ok_or_else(not_started)

@@ -9,14 +9,14 @@
 //! Every stream opens with a header that names the format version, cluster, sender and receiver. A member rejects a
 //! stream addressed to another member (etcd had this bug: a member re-created at the same address accepted such a
 //! message). The header also carries the sender's incarnation, boot count and log position at boot, so a peer whose
-//! disk was replaced is rejected ([`PeerRegistry`]). The rejected member exits, but only if the rejection provably comes
-//! from the peer it dialled. The first frame also advertises the sender's peer URL (`address`).
+//! disk was replaced is rejected ([`PeerRegistry`]). The rejected member exits, but only if the rejection provably
+//! comes from the peer it dialled. The first frame also advertises the sender's peer URL (`address`).
 //!
 //! A stream also carries the sender's [`History`]. Members whose histories have forked reject each other.
 //!
 //! A new member first has its peers record it on disk (`introduce`, `known_peers`). A member that has lost its log
-//! asks to rejoin (`status`), and one that has lost its state machine fetches a peer's (`state_transfer`); `server/repair`
-//! drives both. A member with corrupt records fetches only those records (`records`).
+//! asks to rejoin (`status`), and one that has lost its state machine fetches a peer's (`state_transfer`).
+//! `server/repair` drives both. A member with corrupt records fetches only those records (`records`).
 //!
 //! Headers, messages and snapshot chunks carry checksums, because a bit flip that TCP's checksum misses would otherwise
 //! corrupt an entry, an index or a term. A flipped length can make a stream wait for bytes that never arrive, so idle
@@ -230,7 +230,7 @@ impl Peers {
     }
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::AdvertisedState as Own;
 #[doc(hidden)]

@@ -58,7 +58,7 @@ pub async fn ask(
     let head = Some(header(own, to));
     let request = Request::new(RecordsRequest { head, revisions: seal(&names).into() });
     let answer = timeout(&*platform.clock, REQUEST_TIMEOUT, client.records(request)).await;
-    let silent = |Elapsed| Err(Status::deadline_exceeded("the peer sends no records"));
+    let silent = |Elapsed| Err(Status::deadline_exceeded("timed out waiting for records"));
     open(&answer.unwrap_or_else(silent)?.into_inner().records)
 }
 

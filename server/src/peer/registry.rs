@@ -1,4 +1,4 @@
-//! Tracks each peer's incarnation, boot count and durable promises, to detect a replaced or rolled-back disk.
+//! Tracks each peer's incarnation, boot count, votes and acknowledgements, to detect a replaced or rolled-back disk.
 //!
 //! A peer that returns with a different disk, or an older copy of its disk, has forgotten votes and entries that other
 //! members rely on. All messages from such a peer are rejected.
@@ -48,8 +48,8 @@ pub enum RejectReason {
     Forked(NodeId),
     /// The peer has a different incarnation, so its disk was wiped or replaced.
     #[error(
-        "member {member:x} is known with incarnation {known:x} and comes with {found:x}: its disk was \
-         emptied or replaced, and what it had promised is gone"
+        "member {member:x} has incarnation {found:x}, but {known:x} is on record: its disk was \
+         emptied or replaced, so its votes and acknowledged entries are lost"
     )]
     Incarnation {
         /// The rejected peer.
@@ -61,7 +61,7 @@ pub enum RejectReason {
     },
     /// The peer's boot count went backwards, or a different process reuses the same boot count.
     #[error(
-        "member {member:x} is known in start {known} and comes in start {found}: its disk was replaced \
+        "member {member:x} was last seen at startup {known}, but now reports startup {found}: its disk was replaced \
          by an older copy, or two processes run on copies of it"
     )]
     Boot {
@@ -74,7 +74,7 @@ pub enum RejectReason {
     },
     /// The peer has lost a vote or entries that it had acknowledged.
     #[error(
-        "member {member:x} had promised term {term} and entries up to {index}, and its disk has term \
+        "member {member:x} acknowledged term {term} and entries up to {index}, but its disk has term \
          {found_term} and entries up to {found_index}: it was replaced by an older copy"
     )]
     Promise {
@@ -91,7 +91,7 @@ pub enum RejectReason {
     },
 }
 
-/// The incarnation, boot count and promises known for each peer, used to accept or reject its streams.
+/// Each peer's known incarnation, boot count, votes and acknowledgements, used to accept or reject its streams.
 #[derive(Debug, Default)]
 pub struct PeerRegistry {
     known: Mutex<Known>,
@@ -115,7 +115,7 @@ struct PeerState {
     beginning: BootState,
     /// The peer's process id, if it sent one.
     process: Option<u64>,
-    /// With `index`, the peer's latest vote or acknowledgement, from this boot or an earlier one.
+    /// The term of the peer's latest vote or acknowledgement, from this boot or an earlier one.
     term: Term,
     index: Index,
 }
@@ -173,7 +173,7 @@ impl PeerRegistry {
         }
     }
 
-    /// Records whether this member's log is empty, in which case it has made no promise that matters.
+    /// Records whether this member's log is empty, in which case no vote or acknowledgement of it matters.
     pub fn set_empty(&self, is_empty: bool) {
         self.known().is_empty = is_empty;
     }
@@ -231,7 +231,7 @@ impl PeerRegistry {
         let process = greeting.map(|greeting| greeting.process);
         let mut known = self.known();
         let published = known.published.get(&member).copied().unwrap_or_default();
-        // A rejoin voids the promises made from the previous disk.
+        // After a rejoin, the votes and acknowledgements from the previous disk no longer count.
         let disks_lost = beginning.life.disks_lost();
         let counts = |met: &&PeerState| met.beginning.life.disks_lost() >= disks_lost;
         let mut met = known.met.get(&member).filter(counts).copied().unwrap_or_default();
@@ -312,7 +312,7 @@ fn check_process(
 }
 
 impl PeerState {
-    /// Checks that a new process of this peer has a new boot count and has kept the peer's promises.
+    /// Checks that a new process of this peer has a new boot count and has lost no vote or acknowledged entry.
     fn check(&self, member: NodeId, beginning: BootState) -> Result<(), RejectReason> {
         let BootState { life, term: found_term, last_index: found_index } = beginning;
         if life == self.beginning.life {

@@ -49,7 +49,7 @@ pub(super) fn refuse(
         _ => stranger.beginning.life.incarnation,
     };
     let why = why.to_string();
-    // Earlier releases ignore what follows the refusal.
+    // The history comes last, so that earlier releases can ignore it.
     let details = seal(&(Refusal { by, stranger, why: why.clone(), known }, history));
     Status::with_details(CODE, why, details.into())
 }
@@ -100,7 +100,7 @@ mod tests {
         let Rejection { by, why, known } =
             refused(&answer(), PEER, OWN).expect("the rejection comes from the dialled peer");
         assert_eq!((by, known), (PEER.member_id, 9));
-        assert!(why.starts_with("member 2 is known in start 5"), "{why}");
+        assert!(why.starts_with("member 2 was last seen at startup 5"), "{why}");
     }
 
     #[test]

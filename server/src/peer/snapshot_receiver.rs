@@ -73,7 +73,7 @@ impl IncomingSnapshot {
         let mut chunks = self.chunks.lock().await;
         let next = chunks.count + 1;
         if number > next {
-            let gap = format!("chunk {number} of a snapshot came, but chunk {next} is missing");
+            let gap = format!("received snapshot chunk {number}, but chunk {next} is missing");
             return Err(Status::invalid_argument(gap));
         }
         if number < next {

@@ -111,7 +111,7 @@ impl OutgoingSnapshot {
         channel: Channel,
         message: &Message,
     ) -> Result<(), Status> {
-        let silent = |Elapsed| Status::deadline_exceeded("the peer takes nothing of a snapshot");
+        let silent = |Elapsed| Status::deadline_exceeded("the snapshot transfer has stalled");
         let first = Frame { number: self.id, payload: seal(message).into(), ..Frame::default() };
         let mut client = PeerClient::new(channel);
         let (frames, stream) = mpsc::channel(FRAMES_MAX);

@@ -55,5 +55,5 @@ impl State {
 }
 
 fn silent() -> Status {
-    Status::deadline_exceeded("the peer sends nothing of its state")
+    Status::deadline_exceeded("timed out waiting for the peer's state")
 }

@@ -10,7 +10,7 @@ pub fn notify_ready() {
 }
 
 fn notify() -> io::Result<()> {
-    // The library takes the name of an abstract socket for a path.
+    // Handle abstract sockets here, because the library mistakes their names for paths.
     #[cfg(target_os = "linux")]
     if let Some(name) = std::env::var("NOTIFY_SOCKET").unwrap_or_default().strip_prefix('@') {
         use std::os::linux::net::SocketAddrExt as _;

@@ -38,7 +38,7 @@ pub(super) enum Marker {
 }
 
 impl Marker {
-    /// The markers that block a normal startup, in removal order: one that qualifies another comes after it.
+    /// The markers that block a normal startup, in removal order: a marker that adds detail to another follows it.
     pub(super) const FINDINGS: [Marker; 8] = [
         Marker::StateLost,
         Marker::StateDiffers,

@@ -180,7 +180,8 @@ fn is_foreign(local: &Local, (standing, report): &Response) -> bool {
     }
 }
 
-/// Applies the [`bootstrap`](crate::node::membership::bootstrap) rule. Learners and members under repair do not count toward it.
+/// Decides whether a member with an empty WAL may start, by the [`bootstrap`](crate::node::membership::bootstrap) rule.
+/// Responses from learners and from members under repair do not count.
 fn first_start(local: &Local, heard: &PeerResponses) -> Option<Decision> {
     let is_other_voter = |id: &NodeId| *id != local.id && local.voters().any(|voter| voter == *id);
     let is_witness = |(id, it): &(&NodeId, &Response)| {
@@ -218,8 +219,8 @@ fn force(local: &Local, heard: &PeerResponses) -> Decision {
     }
 }
 
-/// Decides whether an old copy may resume, since a repair needs a quorum of intact members. If every voter responds
-/// with a readable WAL, no newer log exists than the newest of those, so old copies may help to elect its owner.
+/// Decides whether a member with an old copy of its data may resume when too few members are intact to repair it. If
+/// all voters report a readable WAL, the newest log anywhere is among them, so stale members may vote for its owner.
 fn resume(local: &Local, heard: &PeerResponses) -> Option<Decision> {
     let reports = || heard.responses.values().filter_map(|(_, report)| report.as_ref());
     let newest = reports()

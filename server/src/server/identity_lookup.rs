@@ -25,7 +25,7 @@ use crate::{planted, probe, wal};
 
 /// Delay between two rounds of member list requests.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
-/// Member lists without this member after which startup fails. A single peer may not have applied the addition yet.
+/// Startup fails after this many responses that do not list this member. A peer may not have applied the addition yet.
 const RESPONSES_MAX: u32 = 50;
 /// Rounds to wait for a peer to connect if the flags name no other member.
 const ROUNDS_FOR_CALLERS: u32 = 3;
@@ -49,7 +49,7 @@ impl Known {
         Known::find_through(config, platform, None).await
     }
 
-    /// Describes a member of the cluster `members`. It is an initial member if their ids hash to the cluster id.
+    /// Builds the value from a member list. This is an initial member if the listed ids hash to the cluster id.
     pub(super) fn of_cluster(identity: Identity, members: Vec<MemberRecord>) -> Known {
         let ids = members.iter().map(|member| member.id).collect();
         let joins = identity.cluster_id != config::cluster_id(ids);
@@ -101,7 +101,7 @@ impl Known {
         kept.write(disk).await.map_err(Fatal::io("write the members file"))
     }
 
-    /// Writes the members of the joined cluster to the `members` file, so that later starts ignore the flags.
+    /// Writes the member list to the `members` file after joining a cluster, so that later starts ignore the flags.
     pub(super) async fn keep_members(&self, disk: &dyn Disk) -> Result<(), Fatal> {
         let founders = if self.joins { Vec::new() } else { self.members.clone() };
         let kept =

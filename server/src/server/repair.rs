@@ -50,7 +50,7 @@ use crate::{planted, probe};
 
 /// Delay between two requests to the peers.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
-/// Failed snapshot requests after which the member rechecks its own store, since all members may be waiting for one.
+/// After this many failed snapshot requests the member rechecks its own store, in case no peer has an intact one.
 const REQUESTS_BEFORE_OWN: u32 = 20;
 /// Number of snapshot chunks buffered between the network and the disk.
 const CHUNKS_MAX: usize = 4;
@@ -114,7 +114,8 @@ impl<'a> Repair<'a> {
         self.others = others(&*self.platform.net, members, self.identity.member_id);
     }
 
-    /// Repairs the store, given an intact WAL. A store that `differs` is set aside. If `is_alone`, no peer is used.
+    /// Repairs the store, given an intact WAL. If its digest `differs` from the quorum's, the old store is set aside.
+    /// If `is_alone`, no peer is used.
     pub(super) async fn state(
         &mut self,
         dir: &DataDir,
@@ -139,7 +140,7 @@ impl<'a> Repair<'a> {
         self.open_own(dir).await?;
         let lineage =
             markers_in(&log.entries).last().or_else(|| Some(self.own_from(start)?.lineage()));
-        // Without a known lineage, accept a snapshot from any cluster history.
+        // If this member's cluster history is unknown, accept a snapshot with any history.
         let own = lineage
             .map(|it| history(it, &log.snapshot, &log.entries, log.hard_state.commit))
             .unwrap_or_default();

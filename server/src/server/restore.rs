@@ -77,7 +77,7 @@ pub async fn restore_as(
     let initial = HardState { term, vote: 0, commit: index };
     begin_log(config, platform, identity, life, initial).await?;
     if last_term > term {
-        // Use a separate batch, because the WAL's start mark must keep the term of the store's last entry.
+        // Use a separate batch, because the WAL must start at the term of the store's last applied entry.
         let (mut wal, _) = open_log(config, platform, identity).await?;
         let hard_state = Some(HardState { term: last_term, ..initial });
         let token = AppendToken(0);
@@ -103,7 +103,7 @@ fn apply_pending(store: &Store, pending: Vec<Body>) -> Result<Option<AppliedMark
     let (revision, leases) = (store.revision(), store.leases());
     for (sequence, body) in (1_u64..).zip(pending) {
         // No member has id 0, so these ids collide with no later proposal.
-        // The requests run without permission checks, so that no write of a user can pass for a rejected one.
+        // Skip permission checks: a write that was denied here but accepted by etcd would go unnoticed.
         let header = Caller::SYSTEM.header(ProposalId { member: 0, boot: 1, sequence });
         let payload = Payload::Command(Command { header, body }.encode());
         let entry = Entry { index: applied.index + sequence, term: applied.term, payload };

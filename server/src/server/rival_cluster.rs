@@ -1,4 +1,4 @@
-//! Detects a *rival*: a cluster that lists this member but is unknown to it, because its data is empty or an old copy.
+//! Detects a *rival*: a cluster that lists this member, but that the member's empty or stale data does not mention.
 //!
 //! Such a member knows no peer to query, but the members of that cluster keep connecting to its peer URL.
 
@@ -18,7 +18,7 @@ use crate::probe;
 
 /// etcd's default for `--initial-cluster-token`.
 const DEFAULT_TOKEN: &str = "etcd-cluster";
-/// Attempts to query a peer that has connected. Once its stream is accepted, it does not connect again.
+/// How often to try querying a peer that has connected. It will not connect again once its stream is accepted.
 const ATTEMPTS: u32 = 5;
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
@@ -63,7 +63,7 @@ impl RivalSearch<'_> {
         let is_own = |member: &&MemberRecord| {
             has_urls(member, &urls) || is_same_cluster && member.id == self.identity.member_id
         };
-        // A different token means that the operator wants a separate cluster. Only initial members' ids reveal it.
+        // A different token means a deliberately separate cluster. The token shows only in initial members' ids.
         let has_token =
             |member: &MemberRecord| member.id == self.config.founder_id(&member.peer_urls);
         let is_related = is_same_cluster

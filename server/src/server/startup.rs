@@ -28,7 +28,7 @@ use crate::{planted, probe};
 
 /// Delay between two rounds of requests.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
-/// Rounds without a repair after which a WAL that failed to open is tried again.
+/// A WAL that failed to open is tried again after this many rounds of requests without a repair.
 const ROUNDS_PER_REOPEN: u32 = 25;
 
 pub(super) struct Startup<'a> {
@@ -39,7 +39,7 @@ pub(super) struct Startup<'a> {
     pub(super) repairs: &'a Repairs,
     pub(super) dir: DataDir,
     pub(super) reminder: Reminder,
-    /// `Some` once this process has joined a rival cluster; `true` if that cluster had a leader.
+    /// `Some` once this process has joined another cluster that lists this member; `true` if that cluster had a leader.
     pub(super) joined: Option<bool>,
 }
 
@@ -272,7 +272,7 @@ impl<'a> Startup<'a> {
         let should_refresh =
             if planted!("wiped_member_asks_known_only") { false } else { should_refresh };
         if should_refresh {
-            // For an empty initial member, leave the incoming connections to `find_rival`.
+            // For an initial member without data, `find_rival` examines the peers that have connected.
             let is_founder = local.stored == Stored::Empty && !found.known.joins;
             let callers = if is_founder { Vec::new() } else { self.port.callers().take() };
             if let Some(members) =
@@ -283,7 +283,7 @@ impl<'a> Startup<'a> {
                 local.members = members;
             }
         }
-        // Earlier responses stay valid for an empty member, which has not voted or acknowledged anything since.
+        // Earlier responses stay valid for a member without data, which has not voted or acknowledged anything since.
         if local.stored != Stored::Empty {
             heard.responses.clear();
         }

@@ -36,13 +36,13 @@ pub(super) struct Opened {
     vote_floor: Option<Position>,
 }
 
-/// The WAL and the store of the new boot, with the Raft core built from them.
+/// The WAL and the store, ready for this process to use, with the Raft core built from them.
 pub(super) struct Storage {
     pub(super) wal: Wal,
     pub(super) store: Store,
     pub(super) core: Core,
     pub(super) beginning: BootState,
-    /// The lineage markers in the log.
+    /// The lineage markers in the log: entries with which each new leader identifies its term.
     pub(super) markers: Vec<Lineage>,
 }
 
@@ -82,7 +82,7 @@ impl Opened {
             if planted!("members_from_wal_without_state") {
                 known.learn(config, &store.cluster(), &recovered.entries)?;
             }
-            // Check this before reading the membership: across the gap, the WAL may list members that are gone.
+            // Check this before reading the membership: with entries missing, it could include removed members.
             return Err(Fatal::StateBehindLog { applied, start });
         }
         check_life(&store, identity, before)?;
@@ -105,7 +105,7 @@ impl Opened {
             let membership = Box::new(Membership { voters: vec![own], ..Membership::default() });
             Entry { index: index + 1, term, payload: Payload::Membership { membership, command } }
         }));
-        // The WAL of an old copy may since have received proposals from later boots of this member.
+        // A member on an old copy may have received its own later proposals, so raise the boot count to match.
         let ids = self
             .stored
             .entries
@@ -130,10 +130,10 @@ impl Opened {
         disks_lost: u64,
         own: NodeId,
     ) -> Result<(), Fatal> {
-        // Skip one count, in case the member's own rejoin request is still in flight.
+        // Raise the rejoin count by two: a rejoin request that is still in flight may take the next value.
         self.before.boot = (self.before.disks_lost().max(disks_lost) + 2) << 32;
         self.vote_floor = Some(floor);
-        // The member may have voted in any of these terms.
+        // Move to a new term, because the member may have voted in any term so far.
         let HardState { term: stored, commit, .. } = self.stored.hard_state;
         self.append(HardState { term: term.max(stored) + 1, vote: own, commit }, Vec::new()).await
     }

@@ -7,7 +7,7 @@ use crate::flags::takes_value;
 pub(super) struct Arguments {
     /// The subcommand and its file.
     pub(super) positional: Vec<String>,
-    /// The flags of the member, with their values.
+    /// The server flags that describe the member, such as `--data-dir`, with their values.
     pub(super) flags: Vec<String>,
     pub(super) skip_hash_check: bool,
     pub(super) drop_auth: bool,

@@ -68,7 +68,7 @@ pub struct Wal {
     stamp: Stamp,
     /// Offset in the active segment at which the last written batch ends.
     written: u64,
-    /// Lower bound for the length of the active file. Zeros or stale bytes fill the space after `written`.
+    /// Lower bound for the active segment's file length. Zeros or stale bytes fill the space after `written`.
     filled: u64,
     /// Offset at which the stale bytes of a recycled file end, or 0 in a new file.
     stale_end: u64,

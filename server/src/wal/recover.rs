@@ -210,7 +210,7 @@ impl Reader<'_> {
         rest: &[u8],
         at: usize,
     ) -> Result<(), WalError> {
-        // Bug: treats corruption in the middle of the log as a torn tail.
+        // Planted bug: treats corruption in the middle of the log as a torn tail.
         if planted!("corruption_taken_for_torn_tail") {
             return Ok(());
         }

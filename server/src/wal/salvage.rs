@@ -1,6 +1,6 @@
 //! Reads the intact batches of a corrupt WAL, without writing to it.
 //!
-//! A lost batch may have overwritten entries that were not committed yet. Such entries stay *unconfirmed* unless a
+//! A lost batch may have overwritten earlier uncommitted entries. Such entries are therefore not trusted unless a
 //! later hard state of their own term commits them: only the leader of a higher term overwrites an entry.
 
 use std::collections::{BTreeMap, BTreeSet};

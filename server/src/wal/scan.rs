@@ -23,7 +23,7 @@ pub struct Scan {
     last_essential: u64,
     /// The `durable_to` field of the last batch read.
     durable_to: u64,
-    /// Sequence number of the first batch whose `durable_to` wrongly covers a batch of the same write.
+    /// Sequence number of the first batch that wrongly marks another batch in the same disk write as durable.
     premature: Option<u64>,
     hard_state: HardState,
     start: Index,
@@ -49,7 +49,7 @@ impl Scan {
             && let end = (LogEnd { segment: number, sequence, crc })
             && let Some((start, batch)) = next_batch(bytes, at, header.stamp(), end)
         {
-            // Every write starts on a page boundary or with a segment header, so other batches continue a write.
+            // Every write starts on a page boundary or with a segment header, so any other batch is mid-write.
             let shares_write = start != SEGMENT_HEADER_LEN && !start.is_multiple_of(PAGE);
             if shares_write && batch.header.durable_to >= sequence {
                 self.premature.get_or_insert(batch.header.sequence);

@@ -13,7 +13,7 @@ use crate::limits::WatchLimits;
 use crate::mvcc::{History, HistorySink, Store, StoreError};
 use crate::{planted, probe};
 
-/// One batch of store reads is limited to the hub's total outbox limit divided by this number.
+/// The byte limit for one batch of store reads is the limit for all outboxes together, divided by this number.
 const READ_PARTS: usize = 8;
 
 /// The history that must be read from the store to catch up some unsynced watchers.

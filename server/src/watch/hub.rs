@@ -334,7 +334,7 @@ impl Hub {
     pub(super) fn end(&mut self, stream: StreamId, watch_id: i64, final_response: WatchBody) {
         let Some(opened) = self.streams.get_mut(&stream) else { return };
         let Some(watcher) = opened.watchers.remove(&watch_id) else { return };
-        // The bug omits the response to a cancel request.
+        // The planted bug omits the response to a cancel request.
         if planted!("cancel_not_confirmed") && matches!(final_response, WatchBody::Canceled) {
             self.unlist((stream, watch_id), &watcher);
             self.answer_progress(stream);

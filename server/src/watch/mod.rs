@@ -42,7 +42,7 @@ pub use message::{NO_WATCHER, WatchBody, WatchRejected, WatchRequest, WatchRespo
 pub use shared::{EventIds, SharedEvent};
 pub use stream::StreamId;
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::EventIds as Sharing;
 #[doc(hidden)]

@@ -62,7 +62,7 @@ impl SharedEvent {
 
     /// Returns the event's id, if it may be sent to several watchers.
     ///
-    /// Events of one hub with the same number are equal. An event that was shared later has a higher number.
+    /// Within one hub, events with the same id are equal. Ids increase in the order in which events are shared.
     pub fn number(&self) -> Option<u64> {
         self.change.number.map(|number| 2 * number + u64::from(self.prev_kv.is_some()))
     }

@@ -11,7 +11,7 @@ use super::watcher::Watcher;
 use crate::limits::WatchLimits;
 use crate::planted;
 
-/// While the hub is full, the response size limit is divided by this number.
+/// While the outboxes together are at their byte limit, the response size limit is divided by this number.
 const SMALL_PARTS: usize = 16;
 
 /// The id of a watch stream within a hub.
@@ -138,7 +138,7 @@ impl Stream {
         let last = pieces.len();
         for (index, events) in pieces.into_iter().chain([piece]).enumerate() {
             let fragment = index < last;
-            // The bug also marks the last of several fragments as incomplete.
+            // The planted bug also marks the last of several fragments as incomplete.
             let fragment = if planted!("last_fragment_marked") { last > 0 } else { fragment };
             self.push(watch_id, revision, WatchBody::Events { events, fragment });
         }

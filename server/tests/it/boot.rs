@@ -89,7 +89,7 @@ async fn a_member_whose_log_was_lost_refuses_to_start() {
     assert!(matches!(**why, Fatal::LogBehindState { last: 0, .. }), "{why}");
 }
 
-/// Both backends set the file's length first and write its magic number last, so a partial file starts with zeros.
+/// Both storage backends set the length first and write the magic number last, so a partial file starts with zeros.
 #[test]
 #[tokio::main(flavor = "current_thread")]
 async fn a_partial_state_file_is_corruption_only_under_its_final_name() {
@@ -125,7 +125,7 @@ async fn a_single_member_with_a_corrupt_value_fails_permanently() {
     (config.snapshot_count, config.snapshot_catchup_entries) = (5, 0);
     put_and_stop(&dir, config.clone(), 40).await;
     let mut state = std::fs::read(dir.join("state.redb")).unwrap();
-    // The zero is the value's length, which follows the key in a record but not in its outline (key and metadata).
+    // Match only the full record: the zero after the key is the value's length, which the metadata-only copy lacks.
     while let Some(at) = state.windows(4).position(|bytes| bytes == b"k17\0") {
         state[at] ^= 1;
     }

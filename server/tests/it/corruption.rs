@@ -66,7 +66,7 @@ async fn a_range_that_reads_a_corrupt_record_waits_for_the_repair() {
         members[0].serves().await;
     }
     let at = value_offset(&members[0], &files[0]).await;
-    // Reads go to the file only once the flush has finished. A defragmentation queues behind it, so it is a barrier.
+    // Reads go to the file only once the flush has finished. `Defragment` waits for the flush, so use it to wait.
     MaintenanceClient::new(members[0].channel()).defragment(DefragmentRequest {}).await.unwrap();
     File::options().write(true).open(&files[0]).unwrap().write_all_at(b"T", at).unwrap();
     let range = RangeRequest { key: "b".into(), ..RangeRequest::default() };

@@ -24,7 +24,7 @@ use super::ports::free_addr;
 
 const KEYS: usize = 200;
 const VALUE_BYTES: usize = 2000;
-/// Chunk size of a large response, which reserves four chunks of the response budget.
+/// Chunk size of a large response. Each such response reserves four times this much of the response budget.
 const PIECE_BYTES: usize = 10_000;
 
 /// Returns key `number` as the store holds it. It is written at revision `number + 2`.

@@ -1,4 +1,4 @@
-//! A successful renewal never carries the revision that revoked its lease.
+//! Tests that a successful keep-alive response never has the revision at which its lease was revoked.
 
 use futures_util::future::join_all;
 use mettle_api::etcdserverpb as pb;

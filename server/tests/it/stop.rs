@@ -1,4 +1,4 @@
-//! A stopping member finishes the calls in flight while consensus still runs.
+//! Tests that a stopping member finishes its in-flight calls before it stops Raft.
 
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ async fn a_put_in_flight_at_a_stop_is_acknowledged() {
         PUT.len()
     );
     client.write_all(head.as_bytes()).await.unwrap();
-    // The interim response shows that the call has started.
+    // The `100 Continue` response shows that the call has started.
     let mut interim = [0; 25];
     client.read_exact(&mut interim).await.unwrap();
     assert_eq!(&interim, b"HTTP/1.1 100 Continue\r\n\r\n");

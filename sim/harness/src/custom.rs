@@ -1,4 +1,4 @@
-//! The parts of a run that a plan cannot express: the system under test, and a test's workload and invariants.
+//! Simulation inputs supplied as Rust code: the system under test, and a test's own workload and invariants.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use crate::invariant::Invariant;
 use crate::system::{METTLE, Mettle, System};
 use crate::workload::Workloads;
 
-/// The parts of a run that are code. The default is Mettle's server without additions.
+/// Simulation inputs supplied as Rust code instead of in the serializable `Plan`. Defaults to Mettle's server alone.
 #[derive(Clone)]
 pub struct Custom {
     /// The system under test.
@@ -26,7 +26,7 @@ impl Custom {
         self.system.name() == METTLE
     }
 
-    /// Returns the system's name for reports. Only a report of plain [`METTLE`] can be replayed without its test.
+    /// Returns the system's name for reports. Replay needs the original test unless the name is exactly [`METTLE`].
     pub fn system_name(&self) -> String {
         let has_own_code = self.workloads.is_some() || !self.invariants.is_empty();
         let own = if has_own_code { ", with a test's own workload or invariants" } else { "" };

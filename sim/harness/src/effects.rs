@@ -1,4 +1,4 @@
-//! Tracks whether each planned fault fired and had an observable effect, and which exemptions it causes.
+//! Tracks whether each planned fault fired and had an observable effect, and which availability checks it waives.
 
 mod exemptions;
 
@@ -126,7 +126,7 @@ impl FaultLedger {
         self.each_until(Until::Healed(span.0), |exemption| exemption.interval.end = now_ns);
     }
 
-    /// Extends a fault's exemption of clients to the time at which they notice their dead connections.
+    /// Keeps the clients that a fault affected exempt until `at_ns`, when they notice their dead connections.
     pub fn noticed(&self, span: Span, at_ns: u64) {
         self.each_until(Until::Healed(span.0), |Exemption { scope, interval, .. }| {
             if matches!(scope, Scope::Clients(_)) {
@@ -322,7 +322,7 @@ impl FaultLedger {
     }
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::FaultLedger as Ledger;
 

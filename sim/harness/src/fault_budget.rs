@@ -1,4 +1,4 @@
-//! The fault budget, or fault atlas: limits disk damage so that a quorum of replicas stays intact.
+//! The fault budget, which limits disk damage so that a quorum of replicas stays intact.
 //!
 //! The cluster's guarantees hold only while a quorum is intact. A fault that would damage more replicas is skipped,
 //! unless the plan is unrestricted. A replica counts as damaged until every fault that affected it is repaired (see
@@ -99,7 +99,7 @@ pub struct BudgetExceeded {
     most: usize,
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::BudgetExceeded as TooMany;
 #[doc(hidden)]

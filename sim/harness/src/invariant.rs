@@ -46,6 +46,6 @@ pub struct Broken {
     pub reason: String,
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::ReportedFact as Told;

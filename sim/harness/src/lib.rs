@@ -37,7 +37,7 @@ pub mod workload;
 pub use mettle_world::environment;
 pub use mettle_world::{clock, disk, host, member, net, stream, trace};
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::fault_budget as atlas;
 #[doc(hidden)]

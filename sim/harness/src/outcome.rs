@@ -25,7 +25,7 @@ pub struct Outcome {
     pub records: Vec<history::Record>,
     /// The internal events that members reported. Collected only on request, such as for custom invariants.
     pub facts: Vec<ReportedFact>,
-    /// Additional details of each call, keyed by the id of its record.
+    /// The deadline and end time of each call, keyed by the id of its record.
     pub calls: BTreeMap<u64, Call>,
     /// The simulator's event trace.
     pub trace: Vec<Line>,
@@ -45,7 +45,7 @@ pub struct Outcome {
     pub faults: Vec<FaultCount>,
     /// The timeline for the HTML report.
     pub timeline: Timeline,
-    /// The exemptions from the availability checks.
+    /// The periods in which members were exempt from the availability checks.
     pub exemptions: Vec<Exemption>,
     /// The exemptions caused by faults, converted to the older `FaultSpan` type.
     pub strikes: Vec<FaultSpan>,
@@ -53,11 +53,11 @@ pub struct Outcome {
     pub candidacies: Option<Vec<Candidacy>>,
     /// The members that restarted after a fault replaced their files.
     pub newcomers: Vec<RejoiningMember>,
-    /// Operations by outcome.
+    /// The number of client operations with each outcome.
     pub operations: Operations,
-    /// The operator actions after which a new epoch may begin.
+    /// The operator actions, such as a restore, that may legitimately lose acknowledged writes.
     pub resets: Vec<mettle_checker::epochs::Reset>,
-    /// What the clients of an access run saw.
+    /// What the clients saw, if the run tests access control.
     pub access: mettle_checker::access::AccessHistory,
     /// Workload counters, keyed by their names in a scenario's `[floor]` table.
     pub traffic: BTreeMap<String, u64>,
@@ -98,7 +98,7 @@ pub struct RejoiningMember {
 /// A violation detected during the run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Violation {
-    /// The constant of the violated check, such as `one leader per term`.
+    /// The name of the violated check, such as `one leader per term`.
     pub rule: &'static str,
     /// A human-readable description.
     pub reason: String,
@@ -119,7 +119,7 @@ pub struct Panic {
     pub location: String,
 }
 
-/// How the converge phase ended.
+/// The result of the final phase, in which all faults are healed and the cluster must recover.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub enum Convergence {
     /// The run ended before the phase began (a panic, a stuck run).
@@ -156,7 +156,7 @@ pub enum Convergence {
     },
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::MemberDump as MemberStill;
 #[doc(hidden)]

@@ -48,13 +48,13 @@ pub struct RunContext {
     pub recorder: Recorder,
     /// Records the faults' activations, effects and exemptions.
     pub ledger: FaultLedger,
-    /// The fault budget.
+    /// Limits how many replicas faults may damage at the same time.
     pub atlas: FaultBudget,
-    /// Records the workload for the report's plan.
+    /// Records the generated workload, so that the plan saved in the report can replay it.
     pub taping: WorkloadRecorder,
     /// The system under test, and any custom workload and invariants.
     pub custom: Custom,
-    /// Clients whose hosts several faults use concurrently.
+    /// Clients that concurrent tasks share, because creating a client again would reboot its host.
     pub shared: Arc<Mutex<BTreeMap<ClientNumber, Client>>>,
 }
 
@@ -96,7 +96,7 @@ impl RunContext {
         self.ledger.froze(members, from_ns, self.environment.now_ns());
     }
 
-    /// Counts one case of a check, that is, one occasion on which it could have failed.
+    /// Counts one evaluation of a check that could have failed, for coverage reporting.
     pub fn looked(&self, rule: &'static str) {
         self.recorder.looked(rule);
     }

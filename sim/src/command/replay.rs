@@ -36,7 +36,7 @@ pub(crate) fn replay(args: &ReplayArgs) -> Result<u8, HarnessError> {
     job.stderr_mode = if job.log.is_some() { StderrMode::Stderr } else { StderrMode::Capture };
     let is_looked_at = look != InspectOptions::default();
     if is_looked_at {
-        // A run that stops early has no hash to compare, and a listing is printed before the hash is known.
+        // Verify with a separate full run first: a stopped run has no final hash, and a listing is printed too early.
         recorded::reproduce(folder, &job.plan, args.force)?;
         job.look = Some(look.argument());
     } else {
@@ -71,7 +71,8 @@ pub(crate) fn replay(args: &ReplayArgs) -> Result<u8, HarnessError> {
     Ok(verdict.verdict.exit_code())
 }
 
-/// Returns the filter for the event listing, if one was requested. With a stop, `--member` alone requests none.
+/// Returns the filter for the event listing, if one was requested. If the replay `stops`, `--member` alone is no
+/// request.
 fn window(args: &LookArgs, stops: bool) -> Option<Window> {
     let LookArgs { from, to, member, only } = args;
     let is_asked = from.is_some() || to.is_some() || !only.is_empty();

@@ -116,7 +116,7 @@ pub(super) fn keep(bug: Bug, report: &Path) -> Result<(), HarnessError> {
     }
 }
 
-/// Saves a plan with the seed that catches its bug, or replaces the plan.
+/// Saves the plan with the seed that caught its bug. If there is none or the plan is too large, finds a new plan.
 fn rewrite(args: &PlantedArgs, row: &mut Row, console: Console) -> Result<(), HarnessError> {
     match row.caught.as_ref().map(|plan| save::write(plan, &row.plan)) {
         None | Some(Err(HarnessError::PlanTooLarge { .. })) => {}

@@ -25,7 +25,7 @@ pub(crate) fn each<I, R: Send>(
     let most = items.size_hint().1.unwrap_or(usize::MAX).max(1);
     let left = Mutex::new(Some(items.enumerate()));
     let (left, work) = (&left, &work);
-    let next = &|| left.lock().expect("no item panics").as_mut()?.next();
+    let next = &|| left.lock().expect("lock not poisoned").as_mut()?.next();
     std::thread::scope(|scope| {
         // A rendezvous channel keeps the workers from running ahead of `done`, which may stop the pool.
         let (tx, rx) = mpsc::sync_channel(0);
@@ -42,7 +42,7 @@ pub(crate) fn each<I, R: Send>(
         drop(tx);
         for (place, result) in rx {
             if !done(place, result) {
-                *left.lock().expect("no item panics") = None;
+                *left.lock().expect("lock not poisoned") = None;
             }
         }
     });

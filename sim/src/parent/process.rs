@@ -156,7 +156,7 @@ pub(crate) fn listed(job: &RunJob) -> Result<String, HarnessError> {
 /// Returns the child's command-line arguments.
 fn words(job: &RunJob) -> Vec<OsString> {
     let fork = job.fork.map(|fork| fork.to_string().into());
-    let text = |commands| serde_json::to_string(commands).expect("commands have only string keys");
+    let text = |commands| serde_json::to_string(commands).expect("the commands serialize to JSON");
     let options: [(&str, Option<OsString>); 7] = [
         ("--report", job.report.clone().map(Into::into)),
         ("--commands", job.commands.as_ref().map(text).map(Into::into)),

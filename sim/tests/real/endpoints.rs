@@ -167,7 +167,7 @@ fn a_member_may_die_and_a_compaction_may_be_allowed() {
     cluster.members[0].kill().unwrap();
     run.wait().unwrap();
     let verdict = read(&cluster.directory.join("report/verdict.json"));
-    // etcd 3.4 loses a deletion at a watcher's compacted start revision.
+    // Known etcd 3.4 bug: a watch that starts at the compact revision misses a delete at that revision.
     assert!(verdict["verdict"] == "pass" || verdict["checker"] == "watch.resumable", "{verdict:#}");
     assert!(verdict["operations"]["fail"].as_u64().unwrap() > 0, "{verdict:#}");
 }

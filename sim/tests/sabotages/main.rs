@@ -55,7 +55,7 @@ enum Detector {
     Test(&'static str),
     /// `cargo sim same`.
     Same,
-    /// The test of this leak, which the sabotage must hide from `cargo sim same`.
+    /// The sabotage breaks `cargo sim same` itself, so this source of nondeterminism must go undetected.
     Leak(&'static str),
 }
 

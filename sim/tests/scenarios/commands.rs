@@ -5,7 +5,7 @@
 use super::session::Expect::{File, Json, Stderr, Stdout, That};
 use super::session::{Line, Session, value_at};
 
-/// The fast sessions. Each is one test.
+/// The fast command sequences. Each is one test.
 pub(super) static SESSIONS: [Session; 6] = [
     Session { name: "without a run", lines: WITHOUT_A_RUN },
     Session { name: "run and replay", lines: RUN_AND_REPLAY },
@@ -15,7 +15,7 @@ pub(super) static SESSIONS: [Session; 6] = [
     Session { name: "planted and ablate", lines: PLANTED },
 ];
 
-/// The sessions that shrink a run, which is slow.
+/// The command sequences that shrink a run, which is slow.
 pub(super) static SEARCHES: [Session; 2] = [
     Session { name: "a sweep that shrinks", lines: SWEEP_SHRINKS },
     Session { name: "after a failure", lines: AFTER_A_FAILURE },
@@ -259,7 +259,7 @@ fn shown(page: &str) -> Vec<&str> {
     page.lines().nth(1).unwrap_or_default().split_whitespace().collect()
 }
 
-/// Tasks that are already runnable at the stop still run, so a few more events may follow.
+/// Returns whether the replay stopped at event 1000 or soon after, since already runnable tasks still run.
 fn stops_at_event_1000(page: &str) -> bool {
     let last_word = page.lines().next().and_then(|head| head.rsplit(' ').next());
     let events = last_word.and_then(|word| word.parse::<u64>().ok());
@@ -275,7 +275,7 @@ fn is_in_window(listing: &str) -> bool {
     })
 }
 
-/// A date's first seed has 14 digits. One derived from `--seed-base` has 15, and also ends in six zeros.
+/// Returns whether the seeds come from `--seed-base`: the first has 15 digits (a date's has 14) and ends in six zeros.
 fn has_seeds_of_a_text(summary: &str) -> bool {
     let seeds = value_at(summary, "/seeds").unwrap_or_default();
     let first = seeds.as_str().and_then(|seeds| seeds.split("..").next());

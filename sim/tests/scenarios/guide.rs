@@ -84,7 +84,7 @@ fn typed(text: &str) -> Vec<Example<'_>> {
     commands.collect()
 }
 
-/// Runs a command and returns its stdout, which must not be empty. It must find the failure or stop before it.
+/// Runs a command and returns its stdout, which must not be empty. It must exit with 1, or 0 with `--before-violation`.
 fn says(words: &str) -> Result<String, Failed> {
     let mut command = Command::new(simulator()?);
     let output = output(command.args(words.split_whitespace()))?;

@@ -105,7 +105,7 @@ fn sweep(name: &str, seeds: Range<u64>) -> Result<(), Failed> {
     Err(if lines.is_empty() { describe(&sweep, &ended) } else { lines.join("\n") }.into())
 }
 
-/// Checking the plans is enough, because a run misses its minimum activity unless its planned faults fire.
+/// Checks that the sample's plans include every fault family. A run does not pass unless its planned faults fire.
 fn covers_every_family() -> Result<(), Failed> {
     let mut words = BTreeSet::new();
     for name in SAMPLE {

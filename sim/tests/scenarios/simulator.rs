@@ -20,7 +20,7 @@ pub(super) fn run_twice(scenario: &Path, seed: u64) -> Result<(), Failed> {
     succeeds(sweep.arg("sweep").arg(scenario).args(["--seeds", &seeds, "--same", "100%"]))
 }
 
-/// Checks that the server rejects a request that never completes. The checker cannot, as any request may time out.
+/// Checks that the server rejects a request whose body never completes. The history checker would accept a timeout.
 pub(super) fn refuses_a_slow_request() -> Result<(), Failed> {
     let mut run = Command::new(simulator()?);
     run.arg("run").arg(root().join("scenarios/traffic/impatience.toml"));

@@ -195,7 +195,7 @@ impl Latency {
     }
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::TimeKeyedRng as Dice;
 

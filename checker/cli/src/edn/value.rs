@@ -10,18 +10,18 @@ pub(crate) enum Edn {
     Number(i64),
     Text(Box<str>),
     Keyword(Box<str>),
-    /// Any other word, compared as it is written: `true`, `1.5`, `\a`.
+    /// Any other token, compared by its text: `true`, `1.5`, `\a`.
     Symbol(Box<str>),
     /// A vector or a list.
     List(Box<[Edn]>),
-    /// Sorted.
+    /// A set, with its elements sorted.
     Set(Box<[Edn]>),
-    /// Sorted.
+    /// A map, with its entries sorted.
     Map(Box<[(Edn, Edn)]>),
 }
 
 impl Edn {
-    /// The elements of a list of two.
+    /// Returns both elements, if this is a two-element list.
     pub(crate) fn pair(&self) -> Option<(&Edn, &Edn)> {
         match self {
             Edn::List(list) if list.len() == 2 => Some((&list[0], &list[1])),

@@ -22,7 +22,7 @@ use mettle_checker::history::{
 /// Number of client directories across which processes are distributed.
 const CLIENTS: u64 = 10;
 
-/// Replaces the range end `\0`, which etcd's model takes literally.
+/// The substitute for the range end `\0` ("all later keys"), which etcd's model would treat as an ordinary key.
 const LAST_KEY: &str = "\u{10ffff}\u{10ffff}";
 
 /// The revision written for responses that carry no store revision.

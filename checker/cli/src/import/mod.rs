@@ -105,7 +105,7 @@ impl Recording {
     }
 }
 
-/// The bare operations of a history, for the simplest models only. A [`Recording`] can hold any history.
+/// A history reduced to its operations. Supports only etcd, register and string histories; [`Recording`] supports all.
 #[derive(Clone, Debug)]
 pub enum Input {
     /// A history of etcd operations and watches.

@@ -11,12 +11,12 @@ pub(crate) struct Event {
     pub(super) line: u64,
     pub(super) process: Edn,
     pub(super) kind: Kind,
-    /// `:f`, without its colon.
+    /// The operation name (`:f`), without the leading colon.
     pub(super) name: Box<str>,
     pub(super) value: Edn,
     /// `:key`, as porcupine writes it.
     pub(super) key: Option<Box<str>>,
-    /// Whether it has an error that is not a failed comparison.
+    /// Whether the entry reports an error other than a failed comparison.
     pub(super) has_other_error: bool,
 }
 
@@ -44,7 +44,7 @@ impl Event {
     }
 }
 
-/// `:type`
+/// The `:type` field of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Invoke,

@@ -1,7 +1,7 @@
-//! Jepsen-style logs: invocations and completions in the order of time, checked against a sequential model.
+//! Checks Jepsen-style logs (time-ordered invocations and completions) against a sequential model.
 //!
-//! `pairs` joins each invocation with its completion and splits off the key. One module for each model converts the
-//! pairs and names what contradicts the model. `search` checks each key on its own.
+//! `pairs` joins each invocation with its completion and extracts the key. Each model has a module that converts the
+//! pairs to its operations and classifies violations. `search` checks each key independently.
 
 mod event;
 mod nemesis;
@@ -29,26 +29,26 @@ use search::{by_key, searched};
 pub use settings::{Fail, Initial, Model, Settings};
 use values::Values;
 
-/// An operation and the line of its call.
+/// An operation with the log line of its invocation.
 #[derive(Clone, Debug)]
 pub struct Logged<Op> {
-    /// The line in the file, from 1.
+    /// The 1-based line number in the file.
     pub line: u64,
     /// The process.
     pub process: u64,
-    /// The operation and its interval.
+    /// The operation with its call and return times.
     pub call: Call<Op>,
-    /// The string that was read or written, or the end of a long one; None for numbers.
+    /// The string that was read or written (only its end, if it is long); `None` for numbers.
     pub text: Option<Box<str>>,
 }
 
 /// Operations with their keys.
 type Keyed<Op> = Vec<(String, Logged<Op>)>;
 
-/// The operations that may have taken effect or have observed something.
+/// A log's operations, converted for its model. Omits those that neither changed nor observed anything.
 #[derive(Debug)]
 pub(crate) enum Operations {
-    /// With the initial value. A mutex is a register too.
+    /// Register operations and the initial value. A mutex is also represented as a register.
     Register(Keyed<RegisterOp>, Option<u64>),
     Versioned(Keyed<versioned::Access>),
     Strings(Keyed<AppendOp>),
@@ -56,20 +56,20 @@ pub(crate) enum Operations {
     Queue(Keyed<queue::QueueOp>),
 }
 
-/// A log that was read.
+/// A parsed Jepsen-style log.
 #[derive(Debug)]
 pub struct Log {
-    /// The model that checks it.
+    /// The model that the log is checked against.
     pub model: Model,
     /// The faults that the nemesis injected.
     pub nemesis: Vec<Nemesis>,
-    /// Entries that are no operations.
+    /// The number of `:info` entries that were skipped because they complete no invocation.
     pub skipped: u64,
     pub(crate) operations: Operations,
     pub(crate) is_keyed: bool,
-    /// Every operation, failed ones too, in the order of their calls.
+    /// The display rows of all operations, including failed ones, in call order.
     rows: Vec<Row>,
-    /// The names of a register's values, unless its initial value was given.
+    /// The register's values, for suggesting `--initial`. `None` if that option was given or does not apply.
     may_start_otherwise: Option<Values>,
 }
 
@@ -93,7 +93,7 @@ impl Log {
         };
         let is_register = matches!(operations, Operations::Register(..)) && model != Model::Mutex;
         if settings.initial.is_some() && !is_register {
-            let cause = "--initial applies only to registers without versions and appends";
+            let cause = "--initial applies only to plain registers (no versions or appends)";
             return Err(Refusal {
                 line: 1,
                 cause: cause.to_owned(),
@@ -111,7 +111,7 @@ impl Log {
         })
     }
 
-    /// Every operation as text, in the order of their calls.
+    /// Returns the display rows of all operations, in call order.
     pub fn rows(&self) -> &[Row] {
         &self.rows
     }

@@ -1,29 +1,31 @@
-//! The faults of a log, for its page. Jepsen does not fix the names of a nemesis' operations, so their intervals
-//! follow its conventions: `start-partition` lasts until `stop-partition`, `kill` until `start`, `pause` until `resume`.
+//! Extracts the injected faults from a log, for the HTML timeline.
+//!
+//! Jepsen does not standardize the names of nemesis operations, so fault intervals are inferred from its conventions:
+//! `start-partition` lasts until `stop-partition`, `kill` until `start`, and `pause` until `resume`.
 
 use mettle_checker::display::abridged;
 
 use super::event::Event;
 use crate::edn::Edn;
 
-/// The most faults that are kept.
+/// Maximum number of faults kept.
 const FAULTS_MAX: usize = 10_000;
 
 /// One fault. Times are positions in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Nemesis {
-    /// The `:f` that began it.
+    /// The name (`:f`) of the nemesis operation that started the fault.
     pub name: String,
     /// The value of that operation, shortened.
     pub value: String,
-    /// Its invocation.
+    /// The log position of that operation's invocation.
     pub start: u64,
-    /// The completion of the operation that ended it; `None` if it lasts to the end.
+    /// The log position at which the operation that ended the fault completed; `None` if the fault never ended.
     pub end: Option<u64>,
 }
 
 impl Nemesis {
-    /// `network`, `process`, `disk` or `clock`, if the name tells.
+    /// Returns the fault's category (`network`, `process`, `disk` or `clock`), if its name indicates one.
     pub fn family(&self) -> Option<&'static str> {
         const WORDS: [(&str, &[&str]); 4] = [
             ("network", &["partition", "packet"]),
@@ -36,7 +38,7 @@ impl Nemesis {
     }
 }
 
-/// Whether the operation `name` ends a fault that `began` began.
+/// Returns whether the operation `name` ends a fault that was started by the operation `began`.
 fn ends(name: &str, began: &str) -> bool {
     match name.split_once('-').unwrap_or((name, "")) {
         ("heal", "") => true,
@@ -53,7 +55,7 @@ pub(super) fn faults(events: &[Event]) -> Vec<Nemesis> {
     let mut entries = (0..).zip(events).filter(|(_, event)| event.is_of_nemesis()).peekable();
     let mut faults: Vec<Nemesis> = Vec::new();
     while let Some((start, call)) = entries.next().filter(|_| faults.len() < FAULTS_MAX) {
-        // Invocation and completion are both of type :info.
+        // Nemesis invocations and completions both have type :info, so pair consecutive entries by name.
         let (end, done) =
             entries.next_if(|(_, next)| next.name == call.name).unwrap_or((start, call));
         let name = &*call.name;

@@ -1,4 +1,4 @@
-//! Joins each invocation with its completion, and splits off the key of `jepsen.independent`.
+//! Joins each invocation with its completion, and extracts the key from `jepsen.independent`'s `[KEY VALUE]` tuples.
 
 use std::collections::BTreeMap;
 
@@ -11,9 +11,9 @@ use super::Logged;
 use super::event::{Event, Kind};
 use crate::edn::Edn;
 
-/// The most characters shown of a value or a key.
+/// Maximum number of characters shown of a value or a key.
 const SHOWN: usize = 60;
-/// Processes whose names are not numbers are numbered from here.
+/// The first id assigned to processes with non-numeric names.
 const FIRST_NAMED_PROCESS: u64 = 1_000_000;
 
 /// Why a log cannot be checked.
@@ -30,10 +30,10 @@ fn refusal(event: &Event, cause: &str, remedy: &str) -> Refusal {
 
 /// The operations of a log.
 pub(super) struct Paired<'a> {
-    /// In the order of their invocations.
+    /// The operations, in invocation order.
     pub(super) pairs: Vec<Pair<'a>>,
     pub(super) is_keyed: bool,
-    /// Entries of type `:info` that complete nothing.
+    /// The number of `:info` entries that have no matching invocation.
     pub(super) skipped: u64,
 }
 
@@ -82,14 +82,14 @@ pub(super) fn pair(events: &[Event]) -> Result<Paired<'_>, Refusal> {
                     output,
                 });
             }
-            (Kind::Invoke, Some(_)) => return wrong("a call while the last one is open"),
+            (Kind::Invoke, Some(_)) => return wrong("an invocation before the process's previous one has completed"),
             (Kind::Info, None) => skipped += 1,
             (_, Some(place)) if pairs[place].call.name == event.name => {
                 let pair = &mut pairs[place];
                 (pair.end, pair.ended, pair.output) = (Some(event), at, &event.value);
             }
-            (_, Some(_)) => return wrong("the end of another operation than was called"),
-            (_, None) => return wrong("an end without a call"),
+            (_, Some(_)) => return wrong("a completion that does not match its invocation"),
+            (_, None) => return wrong("a completion has no matching invocation"),
         }
     }
     let has_key_field = pairs.iter().any(|pair| pair.call.key.is_some());
@@ -103,8 +103,8 @@ pub(super) fn pair(events: &[Event]) -> Result<Paired<'_>, Refusal> {
     Ok(Paired { pairs, is_keyed: has_key_field || has_tuples, skipped })
 }
 
-/// Whether values are `[KEY VALUE]`. A register may hold vectors, so the invocations of reads decide: their own value
-/// is `nil`. In a log without reads every value must have that shape.
+/// Returns whether values are `[KEY VALUE]` tuples. A written value may itself be a vector, so this looks at read
+/// invocations, whose value is otherwise `nil`. If the log has no reads, every value must be such a tuple.
 fn has_tuples(pairs: &[Pair<'_>]) -> bool {
     let is_tuple = |pair: &Pair<'_>| {
         let is_whole = |value: &Edn| pair.name() != "cas" || value.pair().is_some();
@@ -127,7 +127,7 @@ impl<'a> Pair<'a> {
         }
     }
 
-    /// What a change writes. Some clients choose the value themselves, and only the completion has it.
+    /// Returns the value that a write stores. Some clients choose it themselves and log it only in the completion.
     pub(super) fn argument(&self) -> &'a Edn {
         if *self.input == Edn::Nil && self.outcome() == Outcome::Ok {
             self.output
@@ -141,11 +141,11 @@ impl<'a> Pair<'a> {
     }
 
     fn split_key(&mut self) -> Result<(), Refusal> {
-        let remedy = "either every value is [KEY VALUE], as of jepsen.independent, or none is";
+        let remedy = "either every value is [KEY VALUE], as in jepsen.independent, or none is";
         let Some((key, input)) = self.input.pair() else {
             return Err(refusal(
                 self.call,
-                "an operation without a key among those with one",
+                "an operation has no key, but others have one",
                 remedy,
             ));
         };
@@ -156,12 +156,12 @@ impl<'a> Pair<'a> {
             Some(_) => {
                 return Err(refusal(
                     end,
-                    "the end of an operation on another key than was called",
+                    "a completion whose key differs from its invocation's",
                     remedy,
                 ));
             }
             None if end.kind == Kind::Ok => {
-                return Err(refusal(end, "a completion with no key, and its call has one", remedy));
+                return Err(refusal(end, "a completion has no key, but its invocation has one", remedy));
             }
             // Older logs have the error in place of the value.
             None => {}
@@ -169,13 +169,13 @@ impl<'a> Pair<'a> {
         Ok(())
     }
 
-    /// A refusal that quotes the operation.
+    /// Builds an error that quotes this operation.
     pub(super) fn refuse(&self, cause: &str, remedy: &str) -> Refusal {
         let quoted = abridged(&format!(":{} {}", self.name(), self.call.value), SHOWN);
         refusal(self.call, &format!("`{quoted}` {cause}"), remedy)
     }
 
-    /// The model's operation with this key and interval. It has no return if the outcome is unknown.
+    /// Attaches this operation's key and times to `op`. An unknown outcome has no return time.
     pub(super) fn keyed<T>(&self, op: T) -> (String, Logged<T>) {
         let call = Call { op, call: self.called, returned: self.returned() };
         (self.key.clone(), Logged { line: self.call.line, process: self.process, call, text: None })

@@ -1,7 +1,7 @@
-//! A first-in, first-out queue.
+//! The model of a first-in, first-out queue.
 //!
-//! A value that is enqueued once and dequeued at most once leaves the queue in a known interval. These intervals show
-//! most violations without a search, and keep the search from enqueuing values in an order that fails much later.
+//! A value that is enqueued once and dequeued at most once leaves the queue within a known time interval. These
+//! intervals reveal most violations without a search, and let the search reject a wrong enqueue order early.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -18,16 +18,16 @@ use super::values::{NIL, Values};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum QueueOp {
     Enqueue(u64),
-    /// With its result; `None` for an empty queue.
+    /// A dequeue and its result; `None` if the queue was empty.
     Dequeue(Option<u64>),
     /// A dequeue with an unknown result.
     Take,
 }
 
-/// The most drains of unknown outcome; each may have taken every element.
+/// Maximum number of drains with an unknown outcome. Each is expanded into one possible dequeue per enqueue.
 const LOST_DRAINS_MAX: usize = 64;
 
-/// A drain is a dequeue for each of its elements, in any order.
+/// Converts a log to queue operations. A drain becomes concurrent dequeues: one per element, and one of an empty queue.
 pub(super) fn convert(pairs: &[Pair<'_>], values: &mut Values) -> Result<Keyed<QueueOp>, Refusal> {
     let enqueues = pairs.iter().filter(|pair| pair.name() == "enqueue").count();
     let (mut all, mut lost_drains) = (Vec::new(), 0);
@@ -71,7 +71,7 @@ pub(super) fn convert(pairs: &[Pair<'_>], values: &mut Values) -> Result<Keyed<Q
     Ok(all)
 }
 
-/// The model.
+/// The queue model.
 pub(super) struct Queue;
 
 impl Model for Queue {
@@ -109,7 +109,7 @@ impl Model for Queue {
     }
 
     fn order_hint(&self, op: &QueueOp) -> Option<u64> {
-        // A short queue has few orders to choose from.
+        // Try dequeues first: keeping the queue short leaves fewer orders to explore.
         matches!(op, QueueOp::Dequeue(_)).then_some(0)
     }
 
@@ -128,16 +128,16 @@ impl Model for Queue {
     }
 }
 
-/// When a unique value leaves the queue.
+/// Bounds on when a value that was enqueued only once leaves the queue.
 #[derive(Clone, Copy)]
 struct Stay {
-    /// Not before this time.
+    /// The earliest time at which the value can leave.
     until: u64,
-    /// The return of its dequeue, and that dequeue.
+    /// The return time and index of the value's dequeue, if it has one.
     dequeue: Option<(u64, usize)>,
 }
 
-/// The enqueues and the dequeues of each value.
+/// Returns the indexes of each value's enqueues and dequeues.
 fn by_value(calls: &[Call<QueueOp>]) -> BTreeMap<u64, (Vec<usize>, Vec<usize>)> {
     let mut values: BTreeMap<u64, (Vec<usize>, Vec<usize>)> = BTreeMap::new();
     for (op, call) in calls.iter().enumerate() {
@@ -150,7 +150,7 @@ fn by_value(calls: &[Call<QueueOp>]) -> BTreeMap<u64, (Vec<usize>, Vec<usize>)> 
     values
 }
 
-/// The stay of each unique value, by its enqueue.
+/// Returns the [`Stay`] of each value that is enqueued once and dequeued at most once, keyed by enqueue index.
 fn stays(calls: &[Call<QueueOp>]) -> BTreeMap<usize, Stay> {
     let takes = calls.iter().filter(|call| call.op == QueueOp::Take);
     let first_take = takes.map(|call| call.call).min().unwrap_or(u64::MAX);
@@ -166,10 +166,10 @@ fn stays(calls: &[Call<QueueOp>]) -> BTreeMap<usize, Stay> {
     by_value(calls).into_values().filter_map(stay).collect()
 }
 
-/// A value must not be enqueued before another that leaves earlier.
+/// Lookahead that rejects enqueuing a value ahead of another that must leave the queue earlier.
 struct Departures {
     stays: BTreeMap<usize, Stay>,
-    /// The enqueues that are still to come, by the return of their dequeues.
+    /// The enqueues not yet linearized, as (return time of the matching dequeue, enqueue index).
     waiting: BTreeSet<(u64, usize)>,
 }
 
@@ -234,7 +234,7 @@ impl Explained for Queue {
     }
 }
 
-/// A value that was still in the queue when a later value left it, or when a dequeue found it empty.
+/// Finds a value that must still have been queued when a later value was dequeued or the queue was reported empty.
 fn overtaken(calls: &[Call<QueueOp>]) -> Option<Contradiction> {
     let stays = stays(calls);
     let mut entered: Vec<(u64, usize)> =

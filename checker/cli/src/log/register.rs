@@ -1,4 +1,4 @@
-//! Registers of any values, and the mutex, which is a register with two.
+//! The register model for arbitrary values, and the mutex model, which is a register with two values.
 
 use mettle_checker::anomaly::{GARBAGE_READ, NOT_LINEARIZABLE, STALE_READ};
 use mettle_checker::history::Outcome;
@@ -15,7 +15,7 @@ use super::values::{NIL, Values};
 pub(super) const FREE: u64 = 0;
 const HELD: u64 = 1;
 
-/// The operations, and the initial value.
+/// Converts a log to register operations, and returns them with the initial value.
 pub(super) fn convert(
     pairs: &[Pair<'_>],
     settings: &Settings,
@@ -37,7 +37,7 @@ pub(super) fn convert(
             }
             _ => {
                 return Err(pair.refuse(
-                    "needs a log of gets, puts and appends of strings",
+                    "is supported only in logs of string gets, puts and appends",
                     "check it with another tool",
                 ));
             }
@@ -59,7 +59,7 @@ pub(super) fn convert(
     if initial != NIL || all.iter().any(|(_, logged)| names_nil(&logged.call.op)) {
         return Ok((all, Some(initial)));
     }
-    // `nil` is then the empty register, as an `Input` has it.
+    // No operation writes or compares with `nil`, so represent it as the empty register, which `Input` requires.
     for (_, logged) in &mut all {
         if logged.call.op == RegisterOp::Read(Some(NIL)) {
             logged.call.op = RegisterOp::Read(None);
@@ -120,7 +120,7 @@ pub(super) fn of_mutex(pairs: &[Pair<'_>]) -> Keyed<RegisterOp> {
         .collect()
 }
 
-/// A lock that any process may release, as Knossos has it.
+/// A lock that any process may release, as in Knossos's mutex model.
 pub(super) struct Mutex;
 
 const LOCK: Register = Register { initial: Some(FREE) };

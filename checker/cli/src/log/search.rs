@@ -1,4 +1,4 @@
-//! Checks each key of a log on its own, and puts a contradiction into words.
+//! Checks each key of a log independently, and builds the message for a violation.
 
 use std::collections::BTreeMap;
 
@@ -13,14 +13,14 @@ use super::Logged;
 
 /// The step limit for shrinking a contradiction.
 const SHRINK_STEPS: u64 = 2_000_000;
-/// The most operations in the evidence, the last ones.
+/// Maximum number of operations cited as evidence; the latest ones are kept.
 const EVIDENCE: usize = 64;
 /// The step limit of each key's first search.
 const FIRST_STEPS: u64 = 20_000;
-/// Bytes for an operation's place under its key, and for the key.
+/// Estimated bytes per operation for grouping the operations by key.
 const KEYED: usize = 64;
 
-/// The row of the operation at a place.
+/// Returns the display row of the operation with the given index.
 pub(crate) type Rows<'a> = &'a dyn Fn(usize) -> Row;
 
 /// Checks the operations on one key; returns the verdict and the steps spent.
@@ -28,32 +28,32 @@ pub(crate) trait CheckKey<Op>: Fn(&[Call<Op>], Rows<'_>, Limits) -> (Verdict, u6
 
 impl<Op, F: Fn(&[Call<Op>], Rows<'_>, Limits) -> (Verdict, u64)> CheckKey<Op> for F {}
 
-/// Operations that contradict each other, by their places.
+/// A set of operations (by index) that contradict each other, and the name of the anomaly.
 pub(crate) struct Contradiction {
     pub(super) anomaly: &'static str,
     pub(super) ops: Vec<usize>,
 }
 
-/// A model that can name its contradictions.
+/// A model that can also classify its violations and help to shrink them.
 pub(crate) trait Explained: Model<Op: Clone> + Sized {
-    /// This model, and then the model in each later state if there are few. See [`shrink`].
+    /// Returns this model, then one model per reachable state if there are only a few. See [`shrink`].
     fn starts(&self, calls: &[Call<Self::Op>]) -> Vec<Self>;
 
-    /// A change without its result.
+    /// Returns the write `op` without its recorded result, for shrinking.
     fn forget(op: &Self::Op) -> Self::Op {
         op.clone()
     }
 
-    /// A contradiction that is found without a search.
+    /// Returns a contradiction, if one can be found without a search.
     fn evident(&self, _: &[Call<Self::Op>]) -> Option<Contradiction> {
         None
     }
 
-    /// The name of a contradiction between these operations, which are in the order of their calls.
+    /// Returns the anomaly name for the contradictory operations `ops`, which are in call order.
     fn anomaly(&self, calls: &[Call<Self::Op>], ops: &[usize]) -> &'static str;
 }
 
-/// The report on a log with this verdict.
+/// Builds the report for a log from its linearizability verdict.
 pub(crate) fn report(verdict: Verdict, figures: Figures) -> Report {
     let examined = figures.ok + figures.unknown;
     let mut checks = vec![Check { name: LINEARIZABILITY, verdict, examined }];
@@ -63,8 +63,8 @@ pub(crate) fn report(verdict: Verdict, figures: Figures) -> Report {
     Report { verdict: checks[0].verdict.clone(), checks, figures, placed: Vec::new() }
 }
 
-/// Checks each key. The keys take turns with a growing step limit, so that a hard key does not hide an easy
-/// contradiction of another.
+/// Checks all keys in rounds with a growing step limit, so that a key that is hard to decide does not hide an easily
+/// found violation on another key.
 pub(crate) fn by_key<'a, Op: Clone + 'a>(
     operations: impl Iterator<Item = (&'a str, &'a Logged<Op>)> + Clone,
     options: &Options,

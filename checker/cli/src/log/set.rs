@@ -1,8 +1,8 @@
-//! A set that only grows. It is decided without a search.
+//! The model of a grow-only set, which is checked without a search.
 //!
-//! In a linearizable history the reads form a chain under inclusion. That fixes the order: the adds of the elements
-//! that a read is the first to contain, then that read, and so on. The history is linearizable exactly when this order
-//! agrees with real time.
+//! In a linearizable history, each read returns a superset of the previous read. That determines the order: each read
+//! comes right after the adds of the elements that it is the first to contain. The history is linearizable if and only
+//! if this order agrees with real time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use super::values::Values;
 #[derive(Clone, Debug)]
 pub(crate) enum SetOp {
     Add(u64),
-    /// Sorted, without repetitions.
+    /// A read and the elements it returned, sorted and deduplicated.
     Read(Arc<[u64]>),
 }
 
@@ -59,10 +59,11 @@ pub(super) fn check(calls: &[Call<SetOp>], rows: Rows<'_>, _: Limits) -> (Verdic
     (verdict, calls.len() as u64)
 }
 
-/// A read, or the first add of an element, which lies between the earliest call and the earliest return of its adds.
+/// One entry of the order: a read, or the first add of an element. If the element was added several times, the first
+/// add took effect between the earliest call and the earliest return of those adds.
 #[derive(Clone, Copy)]
 struct Step {
-    /// Steps of one rank may come in any order.
+    /// The position in the order. Steps with equal ranks may come in any order.
     rank: usize,
     called: usize,
     returned: Option<usize>,
@@ -70,7 +71,7 @@ struct Step {
     shown_by: Option<usize>,
 }
 
-/// The steps by rank.
+/// Derives the order of the reads and adds, and returns the steps sorted by rank.
 fn order(calls: &[Call<SetOp>]) -> Result<Vec<Step>, Contradiction> {
     let mut adds: BTreeMap<u64, Step> = BTreeMap::new();
     let mut reads: Vec<(&[u64], usize)> = Vec::new();
@@ -111,7 +112,7 @@ fn order(calls: &[Call<SetOp>]) -> Result<Vec<Step>, Contradiction> {
     Ok(steps)
 }
 
-/// Two reads of which neither contains the other.
+/// Builds the contradiction for two reads where neither result is a subset of the other.
 fn diverged(calls: &[Call<SetOp>], one: usize, other: usize) -> Contradiction {
     let is_sequential = calls[one.min(other)].returned < Some(calls[one.max(other)].call);
     Contradiction {
@@ -120,7 +121,7 @@ fn diverged(calls: &[Call<SetOp>], one: usize, other: usize) -> Contradiction {
     }
 }
 
-/// No step may return before a step of a lower rank is called.
+/// Checks that no step returned before a step with a lower rank was called.
 fn in_real_time(calls: &[Call<SetOp>], order: &[Step]) -> Result<(), Contradiction> {
     let mut called_last: Option<&Step> = None;
     for same in order.chunk_by(|one, next| one.rank == next.rank) {

@@ -1,4 +1,4 @@
-//! What a user says about a log: its model, its initial value, and the meaning of `:fail`.
+//! User settings for interpreting a log: its model, its initial value, and the meaning of `:fail`.
 
 use std::str::FromStr;
 
@@ -7,10 +7,10 @@ use clap::ValueEnum;
 use super::pairs::{Pair, Refusal};
 use crate::edn::{self, Edn};
 
-/// How a log is read.
+/// Settings for interpreting a Jepsen-style log.
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
-    /// By default `kv` if the operations have a `:key` or are gets and puts, else `cas-register`.
+    /// The model. Defaults to `kv` if any operation has a `:key` or is a get or put, otherwise to `cas-register`.
     pub model: Option<Model>,
     /// The value of each register before the first write; by default `nil`.
     pub initial: Option<Initial>,
@@ -37,7 +37,7 @@ pub enum Model {
 }
 
 impl Model {
-    /// The word for `--model`.
+    /// Returns the model's name, as passed to `--model`.
     pub fn name(self) -> String {
         self.to_possible_value().expect("no model is hidden").get_name().to_owned()
     }
@@ -57,14 +57,14 @@ impl Model {
 /// The meaning of `:fail` for a compare-and-set.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Fail {
-    /// It did not take effect, and shows nothing: Jepsen's meaning
+    /// The operation had no effect and implies nothing about the value, as in Jepsen
     #[default]
     NoEffect,
-    /// It found another value, unless it has an :error for another cause
+    /// The register held a different value, unless :error gives another cause
     Mismatch,
 }
 
-/// An EDN value.
+/// A register's initial value, in EDN.
 #[derive(Clone, Debug)]
 pub struct Initial(pub(super) Edn);
 
@@ -80,7 +80,7 @@ impl FromStr for Initial {
 }
 
 impl Settings {
-    /// The model for these operations, if it knows them all.
+    /// Returns the requested or default model. Fails if the log has an operation that the model does not support.
     pub(super) fn model_of(&self, pairs: &[Pair<'_>]) -> Result<Model, Refusal> {
         let is_kv =
             |pair: &Pair<'_>| pair.call.key.is_some() || matches!(pair.name(), "get" | "put");
@@ -91,10 +91,10 @@ impl Settings {
         let remedy = match Model::value_variants().iter().find(|other| knows(other, pair)) {
             Some(other) => format!("pass --model {}", other.name()),
             None => format!(
-                "it knows :{}; --help lists the other models",
+                "this model supports :{}; --help lists the other models",
                 model.functions().join(", :")
             ),
         };
-        Err(pair.refuse(&format!("is no operation of the model {}", model.name()), &remedy))
+        Err(pair.refuse(&format!("is not an operation of the model {}", model.name()), &remedy))
     }
 }

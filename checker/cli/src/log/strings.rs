@@ -1,4 +1,4 @@
-//! Strings with get, put and append, as porcupine's key-value tests have them. A missing key is the empty string.
+//! Converts logs of string gets, puts and appends, as in porcupine's key-value tests. A missing key reads as `""`.
 
 use mettle_checker::anomaly::{NOT_LINEARIZABLE, STALE_READ};
 use mettle_checker::history::Outcome;
@@ -10,7 +10,7 @@ use super::pairs::{Pair, Refusal};
 use super::search::Explained;
 use crate::edn::Edn;
 
-/// The most characters kept of a string, its last ones.
+/// Maximum number of characters kept from the end of a string.
 const TAIL: usize = 24;
 
 /// Whether all operations are gets, and puts or appends of strings.

@@ -1,20 +1,20 @@
-//! Numbers the values of a log, since the models only compare them.
+//! Maps the values of a log to integer ids, since the models only test them for equality.
 
 use std::collections::BTreeMap;
 
 use crate::edn::Edn;
 
-/// The number of `nil`. Other values that are not integers get the next numbers, which integers close to `i64::MIN`
-/// give up.
+/// The id of `nil`. The ids after it are reserved for non-integer values, so integers close to `i64::MIN`, which would
+/// collide with them, are also assigned an id.
 pub(super) const NIL: u64 = 1 << 63;
 const COUNT: u64 = 1 << 40;
 
-/// An integer is its own number.
+/// The ids assigned so far. Most integers are their own id and need no entry.
 #[derive(Debug, Default)]
 pub(super) struct Values(BTreeMap<Edn, u64>);
 
 impl Values {
-    /// Equal values have equal numbers, and only these.
+    /// Returns the id of `value`. Two values have the same id if and only if they are equal.
     pub(super) fn number(&mut self, value: &Edn) -> u64 {
         match value {
             Edn::Nil => NIL,
@@ -27,7 +27,7 @@ impl Values {
         }
     }
 
-    /// The value with this number, as EDN.
+    /// Formats the value with id `number` as EDN.
     pub(super) fn name(&self, number: u64) -> String {
         let found = self.0.iter().find(|(_, known)| **known == number);
         found.map_or_else(|| (number as i64).to_string(), |(value, _)| value.to_string())

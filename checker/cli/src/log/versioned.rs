@@ -23,14 +23,14 @@ use crate::edn::Edn;
 pub(crate) struct Access {
     /// The version after the operation, if it is known.
     version: Option<u64>,
-    /// The value that it read or compared with.
+    /// The value that the register must hold: the result of a read, or the expected value of a compare-and-set.
     needs: Option<Value>,
     writes: Option<Value>,
 }
 
 type Value = u64;
 
-/// Whether every invocation has `[nil VALUE]`, with the version still open.
+/// Returns whether every invocation has the form `[nil VALUE]`, where `nil` stands for the not yet known version.
 pub(super) fn fits(pairs: &[Pair<'_>]) -> bool {
     let is_versioned = |pair: &Pair<'_>| match (pair.name(), pair.input.pair()) {
         ("read" | "write", Some((Edn::Nil, _))) => true,
@@ -63,13 +63,13 @@ pub(super) fn convert(pairs: &[Pair<'_>], values: &mut Values) -> Result<Keyed<A
 }
 
 impl Access {
-    /// The position in the order that the version gives: a write comes before the reads of its version.
+    /// Returns the position in the order, derived from the version: a write precedes the reads of its version.
     fn rank(&self) -> Option<u64> {
         Some(2 * self.version? + u64::from(self.writes.is_none()))
     }
 }
 
-/// The model. Its state is the version and the value.
+/// The versioned register model. Its state is (version, value).
 pub(super) struct Versioned;
 
 impl Model for Versioned {
@@ -117,7 +117,7 @@ impl Model for Versioned {
     }
 }
 
-/// A write must not pass a version that another operation still needs.
+/// Lookahead that rejects a write if a remaining operation needs an older version.
 struct Ranks {
     ranks: Vec<Option<u64>>,
     left: BTreeSet<(u64, usize)>,

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use mettle_testing::Need;
 
-/// The requirement that the corpus is present.
+/// Declares the corpus as a prerequisite of the tests that read it.
 pub(crate) const CORPUS: Need = Need {
     what: "recorded histories in the directory that METTLE_HISTORIES names",
     is_met: || recorded("").is_dir(),

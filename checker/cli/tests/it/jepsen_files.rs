@@ -93,7 +93,7 @@ fn unsupported_input_is_rejected_with_its_cause() {
         (sequential("txn [[:append 1 2]]"), "transactions (:f :txn) are not supported"),
         (
             sequential("enqueue 1"),
-            "`:enqueue 1` is no operation of the model cas-register; pass --model queue",
+            "`:enqueue 1` is not an operation of the model cas-register; pass --model queue",
         ),
         (two, ":8: the log contains a second test"),
         ("2026-08-01 some other log\n".to_owned(), "known formats are v1 ("),

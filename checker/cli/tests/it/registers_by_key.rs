@@ -114,18 +114,18 @@ fn mixing_keyed_and_unkeyed_values_is_rejected() {
         rejection(&lines.join("\n"))
     };
     for (number, with, cause) in [
-        (2, "{:process 1, :type :invoke, :f :write, :value 2}", "without a key among those with"),
-        (8, "{:process 1, :type :invoke, :f :read, :value 4}", "without a key among those with"),
-        (8, "{:process 1, :type :invoke, :f :read, :value nil}", "without a key among those with"),
+        (2, "{:process 1, :type :invoke, :f :write, :value 2}", "has no key, but others have"),
+        (8, "{:process 1, :type :invoke, :f :read, :value 4}", "has no key, but others have"),
+        (8, "{:process 1, :type :invoke, :f :read, :value nil}", "has no key, but others have"),
         (9, "{:process 1, :type :ok, :f :read, :value 2}", "no key, and its call has one"),
         (3, "{:process 0, :type :ok, :f :write, :value 1}", "no key, and its call has one"),
-        (9, "{:process 1, :type :ok, :f :read, :value [3 1]}", "on another key than was called"),
+        (9, "{:process 1, :type :ok, :f :read, :value [3 1]}", "whose key differs from its invocation's"),
         (13, "{:process 4, :type :info, :f :write, :value [4 7]}", "on another key"),
         (6, "{:process 2, :type :invoke, :f :cas, :value [3 5]}", "lacks two values"),
         (
             2,
             "{:process 1, :type :invoke, :f :write, :value [3 1 5]}",
-            "without a key among those with",
+            "has no key, but others have",
         ),
     ] {
         let message = line(number, with);
@@ -135,7 +135,7 @@ fn mixing_keyed_and_unkeyed_values_is_rejected() {
     let plain = "{:process 0, :type :invoke, :f :write, :value 1}\n\
                  {:process 0, :type :ok, :f :write, :value 1}\n";
     let message = rejection(&format!("{plain}{GOOD}"));
-    assert!(message.contains("h.edn:1: an operation without a key among those with"), "{message}");
+    assert!(message.contains("h.edn:1: an operation has no key, but others have"), "{message}");
     let read =
         "{:process 0, :type :invoke, :f :read}\n{:process 0, :type :ok, :f :read, :value [1 1]}";
     assert_eq!(

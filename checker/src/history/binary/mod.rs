@@ -14,7 +14,7 @@
 //! **Numbers** are little-endian base-128 varints; signed numbers are zigzag-encoded.
 //! **Byte strings** are interned in a table. A new string is written as `0`, its length and its bytes, and gets the
 //! next index, starting at 1; a repeated string is written as its index. The table holds the first
-//! [`MAX_STRINGS`](pack::MOST_STRINGS) distinct strings.
+//! [`MAX_STRINGS`](codec::MAX_STRINGS) distinct strings.
 //!
 //! **A message** is a bitmask, in which bit `n` marks field `n` as present, followed by the present fields.
 //! Zero-valued fields are omitted, as they may be in JSON. Fields can therefore be appended: an old reader

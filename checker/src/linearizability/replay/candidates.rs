@@ -82,7 +82,8 @@ impl Replay<'_, '_> {
         pool.sort_by_key(|number| !putters.contains(number));
     }
 
-    /// Returns an unused write that the hints suggest for revision `hole`, unless a response describes it.
+    /// Returns an unused write that matches the watch events in `hints` at revision `hole`, unless a response describes
+    /// that revision.
     fn hinted(&self, hole: i64) -> Option<u32> {
         let hints = self.hints.filter(|_| self.answer_evidence.at_hole(hole).is_empty())?;
         let in_time = self.in_time(hole);

@@ -29,7 +29,7 @@ pub(in crate::linearizability) struct ChoicePoint {
     pub(super) unfit: Vec<(u32, bool)>,
     /// Indexes of the keys whose simple puts or deletes were ruled out by the prior state.
     pub(super) unfit_keys: Vec<u32>,
-    /// Indexes of the jobs in `Demand` that the chosen write served.
+    /// Indexes of the required puts and deletes (`Demand::jobs`) that the chosen write accounts for.
     pub(super) fulfilled: Vec<u32>,
 }
 

@@ -165,7 +165,7 @@ impl Replay<'_, '_> {
         conflicts
     }
 
-    /// Decrements the jobs that the write chosen at `point` serves.
+    /// Updates the count of required puts and deletes for those that the write chosen at `point` accounts for.
     fn fulfil(&mut self, point: usize) {
         let hole = self.choice_points[point].hole;
         let Some(demand) = &mut self.demand else { return };

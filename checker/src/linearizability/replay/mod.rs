@@ -128,8 +128,8 @@ impl<'a, 'b> Replay<'a, 'b> {
         replay
     }
 
-    /// Uses watch events that no order fully satisfies to rank the candidates. This keeps a single wrong
-    /// event from yielding an order that contradicts all the correct ones.
+    /// Ranks the candidates by watch events, for use when no order satisfies all of the events. This keeps a single
+    /// wrong event from yielding an order that contradicts all the correct ones.
     pub(crate) fn with_hints(self, hints: Option<&'b WatchEvidence<'a, 'b>>) -> Self {
         Replay { hints, ..self }
     }

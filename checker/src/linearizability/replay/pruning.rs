@@ -7,7 +7,7 @@ use crate::linearizability::indeterminate::Plain;
 use crate::linearizability::key_timeline::Need;
 
 impl Replay<'_, '_> {
-    /// Checks whether using one more of `suppliers` would leave too few for the `later` needs. If so,
+    /// Checks whether using one more of `suppliers` would leave too few writes for the requirements in `later`. If so,
     /// returns the choice points that use the others. A transaction that could put the key twice counts twice.
     pub(super) fn too_few_left(
         &self,

@@ -57,8 +57,8 @@ pub(super) fn compaction(
     Ok(())
 }
 
-/// Checks that the revisions of successful compactions increase in real-time order, and uses that
-/// order to narrow their slot bounds.
+/// Checks that the revisions of successful compactions increase in real-time order, and uses that order to narrow each
+/// compaction's range of possible positions.
 pub(super) fn in_order(ops: &Ops<'_>, all: &mut [Compaction<'_>]) -> Result<(), Verdict> {
     let done: Vec<usize> = (0..all.len()).filter(|place| all[*place].done).collect();
     let mut latest: Option<usize> = None;

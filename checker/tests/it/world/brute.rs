@@ -28,8 +28,8 @@ pub(crate) fn brute<S: Server>(server: &S, left: &[&Record]) -> bool {
     })
 }
 
-/// Returns whether `record` agrees with the error that the server gives, if any. Returns `None` if neither has an
-/// error, so that the caller must apply the request to decide.
+/// Returns whether `record` matches `refusal`, the error that the model server gives, if any. Returns `None` if neither
+/// has an error; the caller must then apply the request to decide.
 pub(crate) fn refused(refusal: Option<&'static str>, record: &Record) -> Option<bool> {
     match &record.response {
         Some(Response::Error(error)) if record.outcome == Outcome::Fail => {

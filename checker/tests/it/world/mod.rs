@@ -1,5 +1,5 @@
-//! Generates legal histories. Random client requests run against the sequential model, and each call and return time is
-//! spread around the moment at which the operation takes effect.
+//! Generates legal histories. Random client requests run against the sequential model. Each gets a random call time
+//! before the moment at which it takes effect, and a random return time after it.
 #![allow(dead_code, reason = "each test binary uses only part of this module")]
 
 pub(crate) mod brute;

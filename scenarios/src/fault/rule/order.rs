@@ -81,7 +81,7 @@ fn names(all: &[Entry<'_>]) -> Result<(), LoadError> {
     Ok(())
 }
 
-/// Reports a fault that starts to wait only after the awaited fault has already started.
+/// Reports a fault that would miss its trigger, because the fault that it waits for starts before the wait begins.
 fn missed(all: &[Entry<'_>], waiting: &Entry<'_>) -> Result<(), LoadError> {
     let Some(Trigger::Fault(name)) = &waiting.rule.after else { return Ok(()) };
     let is_named = |entry: &&Entry<'_>| entry.rule.name.as_ref() == Some(name);

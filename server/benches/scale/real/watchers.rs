@@ -23,7 +23,7 @@ const CONNECTIONS: usize = 100;
 const PREFIXES: usize = 10_000;
 const SLOW_READERS: usize = 300;
 
-/// The runtime of the slow readers. On a shared thread they would delay the measured watcher in the client.
+/// A separate runtime for the slow readers, so that they cannot delay the measured watcher on the client side.
 static SLOW: LazyLock<Runtime> = LazyLock::new(own_thread);
 
 pub(crate) async fn measure(setup: &Setup, rows: &Rows) {

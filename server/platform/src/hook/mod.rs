@@ -217,7 +217,7 @@ pub const fn is_one_of(names: &[&str], name: &str) -> bool {
     index < names.len()
 }
 
-// Earlier names.
+// Aliases for former names, kept for compatibility.
 #[doc(hidden)]
 pub use self::MemberStatus as Standing;
 #[doc(hidden)]

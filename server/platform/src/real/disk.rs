@@ -286,7 +286,7 @@ impl File for RealFile {
         self.on(|file| Ok(rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed)?))
     }
 
-    /// Only Linux can drop a file from the page cache, so a read-back may see cached bytes here.
+    /// Does nothing: only Linux can evict a file from the page cache, so later reads may return cached bytes.
     #[cfg(not(target_os = "linux"))]
     fn forget_cached(&self) -> BoxFuture<'_, io::Result<()>> {
         self.on(|_| Ok(()))

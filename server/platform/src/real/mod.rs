@@ -55,7 +55,7 @@ pub fn secure_platform(data_dir: &Path, security: Security, syncs: Syncs) -> io:
     })
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::ClientAuth as Guests;
 #[doc(hidden)]

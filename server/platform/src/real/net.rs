@@ -19,10 +19,10 @@ use crate::{BoxFuture, Listener, Net, Stream, TlsSession};
 /// The default of Go's `net.KeepAliveConfig`, which etcd uses.
 const KEEPALIVE: Duration = Duration::from_secs(15);
 
-/// The machine's sockets.
+/// The production network, backed by the operating system's sockets.
 pub(super) struct RealNet {
     tls: Tls,
-    /// Maps each placeholder address to its `HOST:PORT` or Unix socket URL.
+    /// Host names and Unix sockets are represented by placeholder addresses. Maps each to its `HOST:PORT` or URL.
     names: RwLock<BTreeMap<SocketAddr, String>>,
 }
 

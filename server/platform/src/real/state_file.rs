@@ -1,4 +1,5 @@
-//! The real state file, with read-ahead for sequential page reads such as redb's scan at startup.
+//! The file that holds the key-value store on a real disk, with read-ahead for sequential page reads such as redb's
+//! scan at startup.
 
 use std::fs;
 use std::io;
@@ -34,8 +35,8 @@ struct ReadAhead {
 
 impl RealStateFile {
     pub(super) fn new(file: fs::File, syncs: Syncs) -> RealStateFile {
-        // One range request makes hundreds of reads, and each would check atime. `O_NOATIME` fails unless we own the
-        // file.
+        // One range request makes hundreds of reads, and each would check atime. Ignore errors: `O_NOATIME` is only
+        // allowed for the file's owner.
         #[cfg(target_os = "linux")]
         let _ = rustix::fs::fcntl_setfl(&file, rustix::fs::OFlags::NOATIME);
         RealStateFile { file, syncs, ahead: Mutex::default() }

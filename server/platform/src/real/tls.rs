@@ -129,7 +129,7 @@ impl Tls {
         self.connects.write().expect("lock poisoned").entry(addr).or_insert(proof);
     }
 
-    /// Handles a peer URL that changed to plaintext. An address with a working TLS configuration stays encrypted.
+    /// Records that a peer's URL no longer uses TLS. An address with a working TLS configuration stays encrypted.
     pub(super) fn expect_plain(&self, addr: SocketAddr) {
         let mut connects = self.connects.write().expect("lock poisoned");
         connects.retain(|known, proof| *known != addr || proof.is_ok());

@@ -44,7 +44,7 @@ impl Worker {
                 while let Some(job) = next(&queue) {
                     job();
                     if is_background {
-                        // Otherwise a thread that the job woke could wait until the next scheduler tick.
+                        // Yield, so that a thread woken by the job need not wait for the next scheduler tick.
                         thread::yield_now();
                     }
                 }

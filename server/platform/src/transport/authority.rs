@@ -68,7 +68,7 @@ enum Stage {
     Preface,
     /// Waiting for the first request, which shows whether this client needs rewriting.
     FirstRequest,
-    /// The client sent an invalid value, and may resend it after evicting it from its HPACK table.
+    /// Scanning every request: the client sent an invalid `:authority`, and may resend it after an HPACK eviction.
     EveryRequest,
     Over,
 }

@@ -42,7 +42,7 @@ struct Inner {
 #[derive(Default)]
 struct State {
     connection: Option<SendRequest<Body>>,
-    /// The number of completed connection attempts. All callers that waited for an attempt share its failure.
+    /// The number of completed connection attempts. If one fails, all callers waiting for it get its error.
     dials: u64,
     failure: Option<Status>,
 }

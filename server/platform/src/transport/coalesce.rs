@@ -1,4 +1,4 @@
-//! Merges small DATA frames below h2, so that a burst of small messages does not end the connection.
+//! Merges small DATA frames before h2 reads them, so that a burst of small messages does not end the connection.
 //!
 //! h2 charges each unread DATA frame of less than 256 bytes to a budget of half the connection window. Beyond about
 //! 4,000 such frames h2 sends GOAWAY, long before flow control applies, and hyper offers no way to raise the budget.

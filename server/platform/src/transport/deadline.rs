@@ -19,7 +19,7 @@ use crate::{BoxFuture, Clock, Sleep, hook};
 /// The status message of a call that timed out.
 const TEXT: &str = "context deadline exceeded";
 
-/// The probe reported when the server abandons a call at its deadline.
+/// The coverage probe that is hit when the server abandons a call at its deadline.
 pub(super) const REFUSED: &str = "refused a call whose deadline has passed";
 
 /// Parses the `grpc-timeout` header. Returns `None` if it is missing or malformed.
@@ -118,7 +118,7 @@ pub(super) fn exceeded() -> Status {
     Status::deadline_exceeded(TEXT)
 }
 
-/// Applies the call's remaining time to the response body.
+/// Wraps the response body so that the call's deadline also applies while the body is sent.
 pub(super) fn hold(response: Response<Body>, timer: Pin<Box<dyn Sleep>>) -> Response<Body> {
     response.map(|body| {
         if body.is_end_stream() {
@@ -142,7 +142,7 @@ impl MessagePosition {
     fn pass(&mut self, mut data: &[u8]) {
         while let Some((byte, rest)) = data.split_first() {
             if self.prefix < PREFIX_BYTES {
-                // The four length bytes shift the compression flag out.
+                // Shifting in the four length bytes pushes the leading compression flag out of the `u32`.
                 self.left = (self.left << 8) | u32::from(*byte);
                 self.prefix += 1;
                 data = rest;

@@ -14,11 +14,11 @@ use tonic::body::Body;
 
 use crate::Clock;
 
-/// How often a drain reads the counters. Polling keeps notifications off the path of each call.
+/// How often a drain counts the open connections and calls. Polling saves each call from sending a notification.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A drain ends after this many polls in a row without a call in flight. The delay covers requests that were sent
-/// before GOAWAY arrived. Counting polls instead of time keeps a pause of the process from using up the delay.
+/// before GOAWAY arrived. It is counted in polls, so that it does not elapse while the process is paused.
 const QUIET_POLLS: u32 = 10;
 
 /// Shuts down the listeners that [`serve_with_drain`](super::serve_with_drain) runs. Clones share their state.
@@ -94,7 +94,7 @@ impl Drop for Guard {
     }
 }
 
-/// A response body that keeps its call in flight until hyper has taken the last frame.
+/// A response body whose call counts as in flight until hyper has taken the last frame.
 pub(super) struct InFlight {
     body: Body,
     _call: Option<Guard>,

@@ -76,7 +76,7 @@ where
     }
 }
 
-/// The probe reported by [`too_large`].
+/// The coverage probe that is hit by [`too_large`].
 pub(super) const REFUSED: &str = "refused a message that is too large";
 
 /// Builds the status for an oversized message, with the same text as grpc-go.

@@ -50,10 +50,10 @@ pub use settings::Settings;
 /// Size of a gRPC message prefix: a one-byte compression flag and a four-byte length.
 pub const PREFIX_BYTES: usize = 5;
 
-/// The names of the probes that this module reports when it rejects a request.
+/// The names of the simulator's coverage probes that this module hits when it rejects a request.
 pub const REFUSAL_PROBES: [&str; 3] = [deadline::REFUSED, limit::REFUSED, read_timeout::REFUSED];
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::SendTimeout as Patience;
 

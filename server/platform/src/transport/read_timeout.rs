@@ -22,7 +22,7 @@ use crate::{Clock, Sleep, hook};
 /// Each time this many bytes of a request arrive, the timeout restarts. This allows large requests on slow links.
 const PIECE_BYTES: usize = 64 << 10;
 
-/// The probe reported when a request times out.
+/// The coverage probe that is hit when a request times out.
 pub(super) const REFUSED: &str = "refused a request that came too slowly";
 
 /// Read timeouts that protect a server from slow clients.
@@ -100,7 +100,7 @@ impl http_body::Body for TimedBody {
         ready!(timer.get_or_insert_with(|| clock.sleep(*patience)).as_mut().poll(cx));
         hook::reached(REFUSED);
         let text = format!(
-            "the request came too slowly and was not served: send its end or {} KiB within {patience:?}",
+            "the request came too slowly and was not served: finish it, or send {} KiB within {patience:?}",
             PIECE_BYTES >> 10
         );
         Poll::Ready(Some(Err(Status::deadline_exceeded(text))))

@@ -21,7 +21,7 @@ use crate::Clock;
 /// Maximum bytes passed to hyper at a time. hyper buffers whatever the client has not read.
 const PIECE_BYTES: usize = 64 << 10;
 
-/// Grace period after the timeout, in which a server process that was paused can notice its clients' progress.
+/// Extra wait after the timeout, so that a server that was itself paused can see the client's progress before closing.
 const PAUSE_GRACE: Duration = Duration::from_millis(200);
 
 /// A response extension: the connection is closed unless the client reads the next chunk within this time. Responses

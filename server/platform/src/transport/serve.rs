@@ -186,10 +186,10 @@ where
                 ended = calls.run_with(corked.flushing(connection.as_mut())) => ended,
             }
         }
-        // Busy calls can exhaust the task's coop budget, so the two branches above are polled first.
+        // Busy calls can exhaust tokio's cooperative scheduling budget, so the two branches above are polled first.
         ended = calls.run_with(corked.flushing(connection.as_mut())) => ended,
         () = opening.missed(&*clock, settings.slow_clients) => {
-            tracing::debug!("closing a connection whose client did not open it in time");
+            tracing::debug!("closing a connection that sent no preface or request in time");
             return;
         }
     };

@@ -23,7 +23,8 @@ const CONNECTION: u8 = 1;
 const CALLS: u8 = 2;
 const RUNNING: u8 = 4;
 
-/// Returns whether the task has tokio coop budget left. Without it, sockets, channels and timers return `Pending`.
+/// Returns whether the task has any of tokio's cooperative scheduling (coop) budget left. Without it, sockets, channels
+/// and timers return `Pending`.
 fn has_budget() -> bool {
     #[cfg(not(madsim))]
     return tokio::task::coop::has_budget_remaining();
@@ -135,7 +136,7 @@ impl Due {
     }
 }
 
-/// The waker for one part of the task. It does not wake a running task, because tokio would unpark another thread.
+/// The waker for one part of the task. If the task is running, it only sets a bit, to avoid unparking a thread.
 struct Part {
     due: Arc<Due>,
     bit: u8,

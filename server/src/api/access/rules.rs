@@ -1,4 +1,4 @@
-//! The permission that each RPC needs. [`Call`] is generated from the protos, so a new RPC needs a rule to compile.
+//! The permission that each RPC needs. [`Call`] is generated from the protos, so a missing rule is a compile error.
 //!
 //! # Source
 //! etcd 3.7: `v3_server.go`, `apply/auth.go`, and `v3rpc/{auth,maintenance,watch}.go`.
@@ -18,7 +18,7 @@ use crate::command::{AuthError, KeyRange};
 use crate::node::Handle;
 use crate::planted;
 
-/// A condition on the caller.
+/// What a caller needs in order to be authorized.
 pub(super) enum Rule<'a> {
     /// No credentials are needed, and invalid ones are ignored.
     Open,
@@ -29,7 +29,7 @@ pub(super) enum Rule<'a> {
     /// A user with the named role, or an admin.
     Role(&'a str),
     Read(&'a [u8], &'a [u8]),
-    /// Write permission, and read permission if the flag is set.
+    /// Write permission on a key range, and also read permission if the `bool` (`prev_kv`) is true.
     Write(&'a [u8], &'a [u8], bool),
     Txn(&'a pb::TxnRequest),
     /// Read permission on the queue of a lock or an election.
@@ -102,7 +102,7 @@ pub(super) fn of(call: Call<'_>) -> Rule<'_> {
     }
 }
 
-/// A watcher is checked when it is created, and outlives its permission.
+/// A watcher is authorized only when it is created, and keeps running if the permission is later revoked.
 fn watch(request: &pb::WatchRequest) -> Rule<'_> {
     let Some(RequestUnion::CreateRequest(create)) = &request.request_union else {
         return Rule::Open;
@@ -161,7 +161,7 @@ impl Rule<'_> {
     }
 }
 
-/// Checks both branches, at every depth.
+/// Checks the permissions for both branches of a transaction, including nested transactions.
 fn txn(access: Access<'_>, request: &pb::TxnRequest) -> Result<(), AuthError> {
     use request_op::Request::{RequestDeleteRange, RequestPut, RequestRange, RequestTxn};
     for compare in &request.compare {

@@ -1,4 +1,4 @@
-//! The `Authenticate` RPC: verifies a password outside the log, and issues a token.
+//! The `Authenticate` RPC: verifies a password locally, without going through Raft, and issues a token.
 
 use crate::api::Refusal;
 use crate::auth::{Caller, SimpleToken, TokenKind};
@@ -22,7 +22,7 @@ pub(super) async fn log_in(
             if !matches.ok_or(Refusal::TooManyRequests)? {
                 return Err(AuthError::AuthFailed.into());
             }
-            // The policy may have changed meanwhile. That needs no new verification, unless the password changed.
+            // The policy may have changed meanwhile, so read it again. Verify again only if the password changed.
             verified = Some(hash);
             continue;
         }
@@ -57,7 +57,7 @@ async fn issue(node: &Handle, caller: Caller) -> Result<String, Refusal> {
             let (user, issued_ms) = (caller.user.clone(), authenticator.now_ms());
             let login = Body::Login(Login { user, token_hash: token.hash(), issued_ms });
             let applied: Result<Applied, Rejected> = node.propose_as(caller, &login).await?;
-            let Applied::Login(index) = applied? else { unreachable!("a login yields its index") };
+            let Applied::Login(index) = applied? else { unreachable!("expected a login index") };
             token.index = index;
             Ok(token.to_string())
         }

@@ -1,4 +1,4 @@
-//! A watch stream inside the member, with which a contender or an observer waits for changes.
+//! An in-process watch stream, used by the Lock and Election services to wait for key changes.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use crate::command::KeyRange;
 use crate::node::Handle;
 use crate::watch::{SharedEvent, StreamId, WatchBody, WatchRequest};
 
-/// A stream of the hub. It is closed when dropped.
+/// A watch stream registered with the member's watch hub. It is closed when dropped.
 pub(super) struct Changes {
     node: Handle,
     stream: StreamId,

@@ -20,7 +20,7 @@ use crate::node::Handle;
 use crate::watch::SharedEvent;
 
 impl Concurrency {
-    /// Runs the operation that `op` builds, if the leader's key still has its create revision.
+    /// Runs the operation that `op` builds, if the leader key still exists with the given create revision.
     async fn as_leader(
         &self,
         credentials: &Credentials,
@@ -136,7 +136,7 @@ impl election_server::Election for Concurrency {
     }
 }
 
-/// Follows the leader of an election. As in etcd, it may skip leaders, and does not report a vacancy.
+/// The state of an `Observe` stream. As in etcd, it may skip leaders, and sends nothing while there is no leader.
 struct Observer {
     node: Handle,
     queue: KeyRange,

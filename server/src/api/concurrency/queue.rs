@@ -1,4 +1,4 @@
-//! The queue of a lock or an election: joining it, waiting for the first place, and leaving it on failure.
+//! The queue of a lock or an election: joining it, waiting to reach the front, and leaving it on failure.
 
 use bytes::Bytes;
 use mettle_api::Call;
@@ -16,7 +16,7 @@ use crate::command::{
 use crate::node::Handle;
 use crate::planted;
 
-/// TTL of the lease that a contender without one is granted, in seconds.
+/// TTL, in seconds, of the lease that is granted when a request specifies none.
 const DEFAULT_TTL: i64 = 60;
 
 /// A contender counts once more against `CONTENDERS_MAX` for each multiple of this size.
@@ -38,15 +38,15 @@ impl Contender {
     }
 }
 
-/// The key of a contender that has reached the first place.
+/// The key of a contender that has reached the front of the queue, and so holds the lock or leads.
 pub(super) struct Acquired {
     pub(super) key: KeyValue,
-    /// A revision at which the key was first.
+    /// A revision at which the key was at the front of the queue.
     pub(super) revision: i64,
 }
 
 impl Concurrency {
-    /// Joins a queue and waits for the first place. A contender that fails or is cancelled leaves the queue.
+    /// Joins a queue and waits to reach the front. A contender that fails or is cancelled leaves the queue.
     pub(super) async fn acquire(
         &self,
         credentials: Credentials,
@@ -64,7 +64,7 @@ impl Concurrency {
             .try_acquire_many_owned(places)
             .or(Err(Refusal::TooManyRequests))?;
         let (node, (mut reply, result)) = (self.node.clone(), oneshot::channel());
-        // A task of its own, because a cancelled call is dropped and could not clean up.
+        // Spawn a task: a cancelled call's future is dropped, and so could not delete its key.
         tokio::spawn(async move {
             let _place = place;
             let (queue, own, first) = match join(&node, &credentials, &contender).await {
@@ -79,7 +79,7 @@ impl Concurrency {
             let has_failed = waited.is_err();
             let is_sent =
                 reply.send(waited.map(|revision| Acquired { key: own.clone(), revision }));
-            // An older key belongs to an earlier call with the same lease, which may hold the lock.
+            // Delete the key only if this call created it. An earlier call with the same lease may hold the lock.
             if (has_failed || is_sent.is_err()) && own.version == 1 {
                 leave(&node, own).await;
             }
@@ -101,7 +101,7 @@ async fn join(
     let (queue, sign) = (queue_range(name), if lease < 0 { "-" } else { "" });
     let id = format!("{sign}{:x}", lease.unsigned_abs());
     let key = Bytes::from([&queue.key[..], id.as_bytes()].concat());
-    // An existing key is put again too. It keeps its place, and the call that created it can no longer delete it.
+    // Put the key even if it exists. It keeps its place, and its new version stops the earlier call from deleting it.
     let success = vec![put(key.clone(), value, lease), get(key), RequestOp::Range(oldest(&queue))];
     let done = permit.propose(TxnRequest { compare: vec![], success, failure: vec![] }).await?;
     let revision = done.revision;
@@ -145,18 +145,18 @@ async fn wait(
                 Changes::after(node, revision, &keys, false).next().await;
             }
             None if is_confirmed => return Ok(revision),
-            // This member may lag, and the lease may have ended since.
+            // The local store may be stale and the lease already gone, so check again after a read index.
             None => is_confirmed = node.read_index().await.map(|()| true)?,
         }
     }
 }
 
-/// Deletes the contender's key, unless a later call has put it again. Otherwise it would block the queue until its
-/// lease ends. This needs no credentials, which may have expired during the wait.
+/// Deletes the contender's key so that it does not block the queue until its lease ends, unless a later call has put
+/// the key again. Does not use the caller's credentials, which may have expired during the wait.
 async fn leave(node: &Handle, own: KeyValue) {
     let request = only_if(&own.key, CompareTarget::Mod(own.mod_revision), delete(own.key.clone()));
     if !matches!(node.propose(request).await, Ok(Ok(_))) {
-        tracing::warn!(lease = own.lease, "a failed contender stays queued until its lease ends");
+        tracing::warn!(lease = own.lease, "lock or election key remains until its lease ends");
     }
 }
 

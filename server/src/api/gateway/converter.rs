@@ -1,4 +1,4 @@
-//! Keeps long conversions between JSON and protobuf off the runtime, whose thread also sends the heartbeats.
+//! Runs large conversions between JSON and protobuf outside the async runtime, so that they cannot delay heartbeats.
 
 use std::future::ready;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use crate::platform::{BoxFuture, Disk, reading};
 
 /// Converts the messages of one body, one at a time.
 pub(super) struct Converter<T> {
-    /// Provides the reader threads.
+    /// Used only for its pool of reader threads, which run the large conversions.
     disk: Arc<dyn Disk>,
     /// Bytes converted inline since the body last yielded. Many small messages cost as much as one large one.
     inline_bytes: usize,

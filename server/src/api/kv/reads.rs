@@ -19,7 +19,7 @@ use crate::command::{RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResp
 use crate::node::Handle;
 use crate::peer::BytePermit;
 
-/// A response larger than this many chunks is streamed as it is read, and reserves memory for only this many.
+/// A response larger than this many chunks is streamed as it is read, and reserves only this many chunks of memory.
 const LONG_PIECES: u64 = 4;
 /// A response no larger than the chunk size divided by this number needs no memory permit.
 const SMALL_PARTS: u64 = 16;
@@ -61,7 +61,7 @@ impl Kv {
         }
         let (asked, reader, encodes) = (request.clone(), node.clone(), self.can_stream);
         let long_bytes = LONG_PIECES * piece_bytes;
-        // Yields the response (and its read time, if medium-sized), or else the size that it would need.
+        // Returns the response (and its read time, if it took a memory permit), or else the permit size to wait for.
         let looked = read(node, move |store| {
             let clock = &reader.platform().clock;
             let began = clock.now();

@@ -70,7 +70,7 @@ async fn next<S: Stream + Unpin>(asked: &mut S) -> Option<(S::Item, bool)> {
         polled
     });
     let item = next.await?;
-    // The bug disables batching.
+    // Planted bug: disables batching.
     let has_waited = if planted!("keep_alives_serialized") { true } else { has_waited };
     Some((item, has_waited))
 }

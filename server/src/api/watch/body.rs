@@ -4,8 +4,8 @@
 //! than a copy of a whole response. Protobuf fields can be concatenated, so a response is written as all its other
 //! fields followed by its events.
 //!
-//! Under load, streams take turns to write. Otherwise hundreds of them would be ahead of a put in the runtime's run
-//! queue at each of the put's steps.
+//! Under load, streams take turns to write. Otherwise every step of a put would wait behind hundreds of them in the
+//! runtime's run queue.
 //!
 //! Even a client that never reads accepts one flow control window of data. A stream that has written more than that is
 //! *proven* to have a reader. Such streams queue separately, so new streams filling their windows cannot delay them.
@@ -39,7 +39,8 @@ const PIECE_BYTES: usize = 32 << 10;
 /// Streams take turns to write once the hub has this many bytes queued.
 const CROWDED_BYTES: usize = 64 << 10;
 
-/// Bytes written that prove that a client is reading. hyper's window is 2 MiB, and grpc-go's starts at 64 KiB.
+/// A stream that has written this many bytes must have a client that reads: it exceeds the flow control window of hyper
+/// (2 MiB) and the initial one of grpc-go (64 KiB).
 pub(super) const PROVEN_BYTES: usize = 4 << 20;
 
 /// Number of streams that may have a write turn at once, counted separately for proven and new streams.

@@ -206,7 +206,7 @@ impl Run {
             .expect("the leader accepts a change");
     }
 
-    /// Returns the member that `event` targets, or `None` if the event does not apply because it is up or down.
+    /// Returns the member that `event` targets, or `None` if it is down (for a restart, if it is up).
     fn live_target(&self, event: &Event) -> Option<NodeId> {
         let (number, wants_up) = match *event {
             Event::Tick { id, .. }

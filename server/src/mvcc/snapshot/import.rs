@@ -228,7 +228,7 @@ impl Sections {
         let installed = if is_own { state.installed } else { state.applied.index };
         let state = State { installed, ..state };
         let mut batch = Batch::default();
-        // The digest is known only after the index is built. Format version 2 makes loading add it.
+        // The digest is known only after the index is built. Claim format 2, which has none, so loading adds it.
         batch.put(HEAD, &FileHeader { format: WITHOUT_DIGEST, identity });
         batch.put(STATE, &state);
         batch.put(CLUSTER, &Sections::need(self.cluster, "cluster")?);

@@ -98,7 +98,7 @@ pub(crate) trait ReadView: Send + Sync {
 /// A range of revisions.
 pub(crate) type ScanRange = (Bound<Revision>, Bound<Revision>);
 
-/// From a visitor: whether to continue. From a scan: whether it reached the end of its range.
+/// A visitor returns `true` to continue. A scan returns `true` if it reached the end of its range.
 pub(crate) type Scanned = Result<bool, StoreError>;
 
 /// A callback that receives a record's revision and sealed bytes.

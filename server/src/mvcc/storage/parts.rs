@@ -43,7 +43,7 @@ pub(crate) trait Parts {
     /// scrubbing reads them from the disk.
     fn forget_cached(&self, from: Bound<Revision>, bytes: u64) -> Result<(), StoreError>;
 
-    /// Returns the corrupt records, in order, of the first part that has any within `bytes` bytes after `from`.
+    /// Finds the first part with corrupt records within `bytes` bytes after `from`, and returns those records in order.
     fn damaged(&self, from: Bound<Revision>, bytes: u64) -> Result<Vec<Damaged>, StoreError>;
 
     /// Rewrites the part that contains the records in `whole`, using these replacements. The caller has verified them.
@@ -56,7 +56,7 @@ pub(crate) trait Parts {
     /// [`Parts::copy_next`] may make all written batches durable.
     fn tidy(&self) -> Result<(), StoreError>;
 
-    /// Rewrites the next part that contains removed records, without them, concurrently with readers. The old copy is
+    /// Rewrites the next part that contains removed records, to drop them. Readers are not blocked. The old copy is
     /// freed after the next durable batch.
     fn copy_next(&self, from: Bound<Revision>) -> Result<Copied, StoreError>;
 

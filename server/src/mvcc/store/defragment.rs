@@ -10,7 +10,7 @@ use crate::mvcc::StoreError;
 use crate::mvcc::record::Revision;
 use crate::mvcc::storage::{Copied, Parts};
 
-/// The number of segment rewrites between flushes. A flush frees the originals, and frequent fsyncs stay short.
+/// The number of segment rewrites between flushes. Flushing often frees the old copies and keeps each fsync short.
 const COPIES_PER_FLUSH: u64 = 8;
 
 /// The progress of a defragmentation. It holds no file offsets, so it stays valid if the store is replaced.
@@ -91,7 +91,7 @@ impl Store {
         })
     }
 
-    /// Continues rewriting, unless readers still pin the originals of earlier rewrites.
+    /// Continues rewriting, unless readers still pin the segments that earlier rewrites replaced.
     fn before_copies(
         &self,
         compacted: i64,
@@ -104,7 +104,7 @@ impl Store {
         })
     }
 
-    /// Starts releasing space, unless readers still pin the originals of the last rewrites.
+    /// Starts releasing space, unless readers still pin the segments that the last rewrites replaced.
     fn before_giving_back(&self) -> Result<DefragState, StoreError> {
         Ok(if self.with_parts(Parts::has_much_pinned)? {
             DefragState::WaitsToGiveBack

@@ -11,7 +11,7 @@ use crate::mvcc::StoreError;
 use crate::mvcc::record::{Record, Revision};
 use crate::mvcc::storage::{Copied, Damaged, guarded};
 
-/// The corrupt records of one segment, and the replacements received so far. Its size is limited by that segment's.
+/// The corrupt records of one segment, and the replacements received so far. It holds at most one segment of data.
 #[derive(Debug)]
 pub(crate) struct Damage {
     /// The revisions of the first and the last corrupt record.

@@ -98,7 +98,7 @@ fn a_restart_and_a_snapshot_keep_the_digest_in_both_backends() {
     assert_eq!(digests, [digests[0]; 6]);
 }
 
-/// Different releases compare digests of the same version. If this value changes, increase `DigestReport::KIND`.
+/// Members on different releases compare digests. If this value changes, increase the version `DigestReport::KIND`.
 #[test]
 fn the_digest_of_this_version_is_stable() {
     let said = DigestReport::after(1, 64, digest_after(vec![grant(7, 10), ALARM]));

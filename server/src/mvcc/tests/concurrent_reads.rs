@@ -1,4 +1,4 @@
-//! Tests that concurrent readers, frequent or not, see only complete and up-to-date batches.
+//! Tests that concurrent readers see only complete and up-to-date batches, whether they read often or rarely.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;

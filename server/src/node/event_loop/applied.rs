@@ -1,4 +1,4 @@
-//! Handles applied entries and installed snapshots, which concern several parts.
+//! Handles applied entries and installed snapshots, which affect several of the event loop's components.
 
 use tokio::sync::oneshot;
 
@@ -19,7 +19,7 @@ impl EventLoop {
             let is_own = id.member == self.node.shared.identity.member_id
                 && id.boot == self.node.shared.beginning.life.boot;
             match answer {
-                // A member that proposed its own rejoin has kept its log, so its progress stays valid.
+                // A member that proposed its own rejoin has kept its log, so keep its replication progress.
                 Ok(Applied::Rejoin(member)) if member != id.member => self.node.core.forget(member),
                 Ok(Applied::Member(())) => self.node.follow_members(),
                 Ok(Applied::Audit(statement)) => {

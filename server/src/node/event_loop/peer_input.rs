@@ -12,7 +12,7 @@ use crate::probe;
 impl EventLoop {
     pub(super) fn on_received(&mut self, received: Received) {
         if let Some(message) = received.message() {
-            // A freshly restored member has no lineage marker yet, so its own handshake check accepts this peer.
+            // Ignore a peer that rejected this member as diverged. Just after a restore, only the peer can detect that.
             if self.integrity.is_forked(&self.node, message.from) {
                 return;
             }

@@ -15,7 +15,7 @@ use crate::{planted, probe};
 
 /// The log counts as lagging while a proposal has stayed unapplied for this many ticks.
 const BEHIND_TICKS: u64 = 4;
-/// Bytes that a lagging log still accepts, so that a disk that recovers has work queued.
+/// Minimum byte budget while the log lags, so that work is queued when a stalled disk recovers.
 const WINDOW_MIN: usize = 64 << 10;
 
 /// The leader's unapplied proposals, and the byte budget that limits them.
@@ -57,7 +57,7 @@ impl Intake {
         }
     }
 
-    /// Sets the term that this member leads, or 0. A change forgets all tracked proposals, which may now be lost.
+    /// Sets the term in which this member leads, or 0. If it changes, the tracked proposals are dropped as maybe lost.
     pub(crate) fn leads_in(&mut self, term: Term) {
         if self.term != term {
             self.term = term;

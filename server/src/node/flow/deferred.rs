@@ -2,7 +2,7 @@
 //!
 //! A membership change may wait for two election timeouts while other proposals go ahead, so it releases its permit
 //! from the log's byte budget. Permits are granted in order and a large proposal may need the whole budget, so holding
-//! even a few bytes here could block all writes. The log has one change at a time, so it needs no permit there either.
+//! even a few bytes here could block all writes. Once appended it needs none either: only one is pending at a time.
 
 use crate::consensus::types::Message;
 use crate::limits::CHANGES_BYTES_MAX;

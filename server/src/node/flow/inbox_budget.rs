@@ -1,7 +1,7 @@
 //! Limits the bytes of proposals and entries queued in the event loop's inbox.
 //!
 //! The limits inside the loop count only events that it has dequeued. So client proposals and the leader's appends
-//! acquire a permit (`Share`) before they enter the inbox, and hold it until the loop has handled them. Acquiring never
+//! acquire a permit (`BytePermit`) before they enter the inbox, and hold it until they are handled. Acquiring never
 //! blocks: a proposal is rejected, and an append is dropped for the leader to resend. The two have separate budgets, so
 //! clients cannot starve replication. A proposal forwarded by a peer already holds a permit from the log's budget.
 

@@ -1,4 +1,4 @@
-//! Proposes commands, after the checks that need no log entry.
+//! Proposes commands, unless a local check such as the space quota already rejects them.
 
 use tokio::sync::oneshot;
 
@@ -10,7 +10,7 @@ use crate::node::flow::inbox_budget;
 use crate::probe;
 
 impl Handle {
-    /// Proposes a command on the member's own authority, and waits until this member has applied it.
+    /// Proposes an internal command, without permission checks, and waits until this member has applied it.
     pub async fn propose<R: Proposable>(
         &self,
         request: R,

@@ -1,4 +1,4 @@
-//! The state that the parts of a node share, such as the handle, the event loop and the applier.
+//! The state that a node's components share, such as the handle, the event loop and the applier.
 
 use std::sync::{Arc, Mutex, RwLock};
 

@@ -1,6 +1,6 @@
 //! Operator-enabled corruption checks: at startup, periodically, and after compactions.
 //!
-//! Only every 64th entry has a state digest, so the [digest audit](super::digest_audit) makes progress only under write load. A
+//! Only every 64th entry has a state digest, so the [digest audit](super::digest_audit) needs write load to advance. A
 //! check also works on an idle cluster: the member proposes no-op *filler* entries up to the next index with a digest,
 //! then publishes that digest for the audit to compare.
 //!
@@ -101,14 +101,14 @@ impl Checks {
             (Stage::Idle, _) => None,
             (Stage::Begun, _) => Some(Step::Fill(1)),
             (Stage::Published, Some((index, digest))) => Some(Step::Publish(index, digest)),
-            // Also in `Published` without a digest: a store installed from a snapshot has none.
+            // `Published` needs fillers too if there is no digest, as after installing a snapshot.
             (Stage::Filling(_) | Stage::Published, _) => {
                 Some(Step::Fill(DIGEST_EVERY - input.applied % DIGEST_EVERY))
             }
         }
     }
 
-    /// Handles this process's own statement, applied in a batch up to `applied`. Returns whether the check is complete.
+    /// Handles this process's own report, applied in a batch ending at `applied`. Returns whether the check is done.
     pub(crate) fn on_own_statement(&mut self, said: DigestReport, applied: Index) -> bool {
         let is_done = self.stage == Stage::Published && !said.is_filler();
         if is_done {

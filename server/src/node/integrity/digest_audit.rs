@@ -1,7 +1,7 @@
 //! Detects diverged state machines by comparing state digests through the Raft log.
 //!
-//! The leader periodically proposes a `DigestReport`: its state digest at a log index. A member with a different digest at
-//! that index proposes its own, and then so does every member that has one. A member that differs from a quorum is
+//! The leader periodically proposes a `DigestReport`: its state digest at a log index. A member with a different digest
+//! there proposes its own, then so does every member with a digest for that index. One that differs from a quorum is
 //! corrupt, and replaces its store with a peer's without operator action.
 //!
 //! Only voters count toward the quorum: a learner's store is often a copy of the leader's, including any corruption.
@@ -50,14 +50,14 @@ impl Audit {
         Audit { own, heard: BTreeMap::new(), said: 0, disputes: BTreeMap::new() }
     }
 
-    /// Returns the statement that the leader should publish for `newest`, its latest digest, unless it already did.
+    /// Returns the report that the leader should publish for `newest`, its latest digest, unless it already did.
     pub(crate) fn begin(&mut self, newest: Option<(Index, u64)>) -> Option<DigestReport> {
         let (index, digest) = newest.filter(|(index, _)| *index > self.said)?;
         self.said = index;
         Some(DigestReport::after(self.own, index, digest))
     }
 
-    /// Records an applied statement. `digest` is this member's own digest at the same index, if known.
+    /// Records an applied digest report. `digest` is this member's own digest at the same index, if known.
     pub(crate) fn record(
         &mut self,
         said: DigestReport,
@@ -75,7 +75,7 @@ impl Audit {
         } else if voters.iter().all(|voter| heard.contains_key(voter)) {
             self.disputes.remove(&index);
         } else if digest.is_some() && is_disputed(heard, voters) {
-            // A member without its own digest started after that index and may have missed statements.
+            // A member without its own digest started after that index and may have missed reports.
             self.disputes.entry(index).or_insert(DISPUTE_TICKS);
         }
         let Some(own) = digest else { return Finding::Nothing };
@@ -200,7 +200,7 @@ mod tests {
         assert!(!is_undecided(&[7, 8, 9], &[1, 2, 4]), "member 3 is a learner");
     }
 
-    /// Returns the audit of member 1, with digest `own`, after it applied `(member, index, digest)` statements.
+    /// Returns the audit of member 1, with digest `own`, after it applied `(member, index, digest)` reports.
     fn having_heard(own: Option<u64>, statements: &[(NodeId, Index, u64)]) -> Audit {
         let mut audit = Audit::new(1);
         for &(member, index, digest) in statements {
@@ -265,7 +265,7 @@ mod tests {
         for member in [2, 3] {
             assert_eq!(record(DigestReport { member, index: 64, digest: other }), Finding::Nothing);
         }
-        // The old release's statements are still ignored when a current member publishes the same digest.
+        // The old release's reports are still ignored when a current member publishes the same digest.
         assert!(matches!(record(DigestReport::after(2, 64, other)), Finding::Disagree(_)));
     }
 

@@ -42,7 +42,7 @@ impl Integrity {
         }
     }
 
-    /// Handles an applied digest statement. `is_own` is true if this process proposed it.
+    /// Handles an applied digest report. `is_own` is true if this process proposed it.
     pub(crate) fn on_statement(&mut self, node: &mut Context, said: DigestReport, is_own: bool) {
         if is_own && self.checks.on_own_statement(said, node.applied) {
             let index = said.entry();

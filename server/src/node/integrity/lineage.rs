@@ -1,4 +1,5 @@
-//! Appends a lineage marker for each term that this member leads, and updates the [`History`] that it reports to peers.
+//! Appends a *lineage marker* at the start of each term that this member leads, and updates the [`History`] that it
+//! reports to peers. Markers identify a term uniquely, so members can detect that their logs have diverged.
 
 use super::Integrity;
 use crate::command::{LeaderTerm, Lineage};

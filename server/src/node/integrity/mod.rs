@@ -21,7 +21,7 @@ use self::repair_stats::RepairMethod;
 use super::context::Context;
 use crate::consensus::types::Index;
 
-/// The event loop's state for integrity.
+/// The event loop's state for detecting and repairing corruption and divergence.
 pub(crate) struct Integrity {
     audit: Audit,
     /// Ticks until the leader publishes its state digest again.

@@ -1,7 +1,7 @@
 //! Handles peers that reject this member's handshake, and the absence of a leader.
 //!
-//! A member stops for a repair only on evidence about its own disk. Peers with a diverged cluster history stop it only
-//! if the remaining voters cannot form a quorum.
+//! A member stops to repair itself only if a rejection shows that its own disk is stale. Rejections from peers with a
+//! diverged cluster history stop it only if the remaining voters cannot form a quorum.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -32,7 +32,7 @@ pub(crate) struct Quorum {
 enum RejectionCause {
     Removed,
     Forked,
-    /// The peer lags behind a quorum that has accepted this member.
+    /// The peer's information is out of date: a quorum has since accepted this member.
     Outdated,
     OldCopy,
 }
@@ -85,7 +85,7 @@ impl Integrity {
         self.publish_history(node);
         let own = node.shared.register.own().report().history.clone();
         match classify(&own, node.shared.beginning.life.incarnation, known, theirs) {
-            // A client requested the removal through this member. The new leader will not replicate it here.
+            // A local client requested the removal. Respond now, since this member will not receive the entry.
             RejectionCause::Removed if node.proposals.removed(node.shared.identity.member_id) => {
                 probe!("removed member answers before it ends");
                 node.leave(by);

@@ -26,7 +26,7 @@ const RESPONSE_BYTES: usize = 1 << 20;
 /// Repairs the first corrupt segment within `bytes` bytes after revision `after`. Returns the last repaired revision,
 /// or `None` if nothing was repaired.
 ///
-/// Corruption at or before revision `mended` is not repaired again: the disk has lost what the last repair wrote.
+/// Corruption at or before revision `mended` is not repaired again, since it means that the disk loses writes.
 ///
 /// # Errors
 /// When storage fails, or the corruption is not confined to records.

@@ -6,7 +6,7 @@ use crate::node::integrity::repair_stats::RepairMethod;
 use crate::node::storage::applier;
 
 impl Integrity {
-    /// Completes the startup repair once the applied index has reached the commit index at startup.
+    /// Reports a repair begun at startup as complete, once all entries that were committed by then are applied.
     pub(crate) fn end_first_repair(&mut self, node: &mut Context) {
         let applied = node.applied;
         if let Some((means, _)) = self.first_repair.take_if(|(_, commit)| *commit <= applied) {

@@ -105,7 +105,7 @@ impl Repairs {
     }
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::RepairMethod as Means;
 #[doc(hidden)]

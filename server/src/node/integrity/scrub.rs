@@ -2,7 +2,7 @@
 //!
 //! The first pass over the store runs right after startup. Between steps, the scrubber repairs the corrupt records that
 //! readers report. Repairs depend on what is corrupt:
-//! - Records are fetched from peers ([`record_repair`]). If that fails, the member restarts and copies a peer's whole store.
+//! - Records are fetched from peers ([`record_repair`]). Failing that, the member restarts and copies a peer's store.
 //! - Parts of the state file that only startup reads are rewritten from memory.
 //! - A corrupt or unreadable WAL segment is dropped, by flushing the store and truncating the WAL up to that index. The
 //!   active segment is not scrubbed.

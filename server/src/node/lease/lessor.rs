@@ -4,7 +4,7 @@
 //! its last checkpoint (`LeaseNote`), plus one election timeout. A renewal is acknowledged only after a quorum has
 //! confirmed the leader, and an expiry carries the leader's term, so a deposed leader can neither renew nor expire.
 //!
-//! Proposals can be slow under write load, but renewals need none. The exception is a lease with an expiry or a
+//! Renewals bypass the log, which can be slow under write load. The exception is a lease with an expiry or a
 //! checkpoint that would still take effect after the renewal.
 //!
 //! Renewals are served from the store. While the applier is stalled, as when redb is defragmented, no lease can be
@@ -271,7 +271,7 @@ impl Lessor {
     /// Handles a proposal's outcome. Each proposal is conditional on the lease's version (`LeaseVersion`), so once one is
     /// applied, every earlier one either has been applied or will have no effect.
     fn on_outcome(&mut self, Done { number, ids, is_known, asks }: Done) {
-        // Bug: a lease whose expiry failed stays in `ending`, so the expiry is never retried.
+        // Planted bug: a lease whose expiry failed stays in `ending`, so the expiry is never retried.
         if planted!("failed_expiry_not_retried") && !is_known {
             return;
         }
@@ -289,7 +289,7 @@ impl Lessor {
     }
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::LessorMessage as Word;
 #[doc(hidden)]

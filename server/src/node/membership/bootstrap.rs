@@ -2,8 +2,8 @@
 //!
 //! Such a member queries its peers before it votes or acknowledges entries. If a peer already knows the member, its
 //! disk was lost and it must not start as new. A new cluster starts when a quorum, including this member, has empty
-//! logs, because then nothing was ever committed. An initial member that starts late waits until the peers that have
-//! responded intersect every quorum that includes it.
+//! logs, because then nothing was ever committed. An initial member that starts late waits until every quorum that
+//! includes it also includes a peer that has responded.
 //!
 //! If the member ever voted or acknowledged an entry, one of those peers knows it: a new member first registers with
 //! its peers, until those that have recorded it durably form a quorum together with it.
@@ -63,7 +63,7 @@ pub(crate) fn judge(members: usize, answers: &BTreeMap<NodeId, PeerStatus>) -> V
     Verdict::Wait
 }
 
-/// Polls the peers until the member may start. [`server::run`](crate::server::run) applies this rule among others.
+/// Polls the peers until the member may start. [`server::run`](crate::server::run) uses the same rule.
 ///
 /// # Errors
 /// [`Fatal::DiskLost`] if a peer already knows the member.

@@ -111,7 +111,7 @@ impl Membership {
             MembershipChange::Promote(id) => {
                 node.is_caught_up(id) && (!change.is_strict || self.can_add_voter(node, true))
             }
-            // Only `--force-new-cluster` makes this change, at startup. It is never proposed.
+            // Only `--force-new-cluster` removes all other members, at startup. It is never proposed.
             MembershipChange::Alone(_) => false,
         };
         if !is_safe {
@@ -120,7 +120,7 @@ impl Membership {
         is_safe.then_some(wanted)
     }
 
-    /// Returns whether a message from `member` has arrived since the change being validated did.
+    /// Returns whether `member` has sent a message since the leader began validating the current change.
     fn is_heard(&self, node: &Context, member: NodeId) -> bool {
         let since = self.changes.considered.map_or(0, |(_, since)| since);
         member == node.shared.identity.member_id || self.rejoins.was_heard_after(member, since)
@@ -130,7 +130,7 @@ impl Membership {
         node.core.membership().voters.iter().filter(|id| !self.is_heard(node, **id)).count()
     }
 
-    /// Returns whether the live voters still form a quorum with one more voter, which is live if `is_heard`.
+    /// Returns whether the live voters form a quorum after adding a voter. `is_heard` says whether that voter is live.
     fn can_add_voter(&self, node: &Context, is_heard: bool) -> bool {
         let voters = node.core.membership().voters.len();
         let heard = voters - self.silent_voters(node) + usize::from(is_heard);

@@ -20,7 +20,7 @@ type Answer = oneshot::Receiver<Result<Result<Applied, Rejected>, NodeError>>;
 /// Rounds to wait before retrying a rejected promotion.
 const BACKOFF_ROUNDS: u32 = 10;
 
-/// The leader's timing of automatic learner promotions.
+/// Decides when the leader tries to promote a learner automatically.
 #[derive(Default)]
 pub(crate) struct Promoter {
     /// Ticks elapsed in the current round.

@@ -13,7 +13,7 @@ use self::changes::Changes;
 use self::learner_promotion::Promoter;
 use self::rejoin::Admissions;
 
-/// The event loop's state for membership.
+/// The event loop's state for membership changes, learner promotions and rejoins.
 #[derive(Default)]
 pub(crate) struct Membership {
     pub(super) rejoins: Admissions,

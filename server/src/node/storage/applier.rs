@@ -23,7 +23,7 @@ use crate::peer::{Peers, RecordCopies, RecordName, Snapshot};
 use crate::platform::{Clock, Timer, blocking, briefly};
 use crate::probe;
 
-/// Idle timeout for an incoming snapshot. By then the sender has already retried on other connections.
+/// Idle timeout for an incoming snapshot. It is long enough for the sender to retry on other connections.
 const SNAPSHOT_IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A request from the event loop to the applier. Jobs run in order, except for [`Job::Flush`] and [`Job::Shrink`].

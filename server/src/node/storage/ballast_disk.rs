@@ -196,6 +196,6 @@ impl StateFile for BallastedStateFile {
     }
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::BallastDisk as Ballasted;

@@ -1,8 +1,8 @@
 //! Makes this member's storage readable by the previous release while a downgrade is enabled.
 //!
 //! First the store is flushed with the downgrade setting, so that a restart does not write the newer format. Then the
-//! WAL stops recycling segments, and is truncated until no recycled segment is left. The in-memory log is kept for
-//! lagging peers.
+//! WAL stops recycling segments, because the previous release cannot read recycled ones, and is truncated until
+//! none is left. The in-memory log is kept for lagging peers.
 
 use super::Storage;
 use crate::command::Downgrade;

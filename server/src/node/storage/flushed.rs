@@ -33,7 +33,7 @@ impl Storage {
 }
 
 impl Context {
-    /// Returns the mark for truncating the log at `index`, if the in-memory log still has that entry's term.
+    /// Returns the snapshot metadata for truncating the log at `index`, if the log still has that entry's term.
     pub(crate) fn mark_at(&self, index: Index) -> Option<SnapshotMark> {
         Some(SnapshotMark { index, term: self.core.term_at(index)?, ..SnapshotMark::default() })
     }

@@ -1,5 +1,5 @@
-//! Storage: the tasks that write the WAL and apply entries, and the loop's decisions about truncation, incoming snapshots
-//! and downgrades.
+//! Storage: the tasks that write the WAL and apply entries, and the event loop's handling of log truncation,
+//! incoming snapshots and downgrades.
 
 pub mod applier;
 pub(crate) mod atomic_file;
@@ -23,7 +23,7 @@ use self::incoming_snapshot::TempStateFile;
 use self::truncation::TruncationPolicy;
 use super::context::Context;
 
-/// The event loop's state for storage.
+/// The event loop's state for log truncation, incoming snapshots and downgrades.
 pub(crate) struct Storage {
     pub(super) truncation: TruncationPolicy,
     pub(super) downgrading: Downgrading,

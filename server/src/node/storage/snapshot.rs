@@ -48,7 +48,7 @@ pub async fn open_state(
     let opened = blocking(disk, move || Opened::open(file, identity, limits)).await;
     let (opened, reader, contents) = opened?;
     let contents = read_contents(disk, reader, contents).await;
-    // Check for a read error on the blocking thread: an error closes the file, and closing writes to it.
+    // Apply `?` on the blocking thread: an error drops `opened`, and closing the file writes to it.
     let store = blocking(disk, move || opened.finish(contents?)).await?;
     if name != STATE_FILE {
         disk.rename(name, STATE_FILE).await.map_err(Fatal::io(format!("rename {name}")))?;

@@ -97,7 +97,7 @@ impl TruncationPolicy {
         self.is_damaged = true;
     }
 
-    /// Returns and clears the flag that the WAL must be truncated up to the flushed index because it is corrupt.
+    /// Returns whether a corrupt segment requires truncating the WAL up to the flushed index, and clears that flag.
     pub(crate) fn takes_damage(&mut self) -> bool {
         std::mem::take(&mut self.is_damaged)
     }

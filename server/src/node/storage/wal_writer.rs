@@ -71,7 +71,7 @@ fn pause(has_space: bool) -> Duration {
     if has_space { SEAL_AFTER } else { SPACE_POLL_INTERVAL }
 }
 
-/// The other jobs that were queued with a group of appends. They run after the appends.
+/// Truncation and downgrade jobs that were queued together with a group of appends. They run after the appends.
 #[derive(Default)]
 struct Upkeep {
     /// The requested truncation with the highest index.

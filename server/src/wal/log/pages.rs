@@ -8,7 +8,7 @@ use crate::planted;
 use crate::wal::error::WalError;
 use crate::wal::layout::{PAGE, fill_page, next_page};
 
-/// Preallocation step, as a divisor of the segment size. A sync takes half as long if the file length is unchanged.
+/// Files grow in steps of the segment size divided by this. A sync takes half as long if the file length is unchanged.
 const PREALLOCATION_DIVISOR: u64 = 32;
 
 impl Wal {
@@ -24,7 +24,7 @@ impl Wal {
     pub(super) fn take_buffer(&mut self, may_be_read_back: bool) -> (u64, Bytes) {
         let mut bytes = std::mem::take(&mut self.buffer);
         let offset = next_page(self.written);
-        // Bug: rewrites the sector that holds the previous write's end.
+        // Planted bug: rewrites the sector that holds the previous write's end.
         let offset = if planted!("wal_write_shares_sector") { self.written } else { offset };
         self.written = offset + bytes.len() as u64;
         if may_be_read_back {

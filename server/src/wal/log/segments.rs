@@ -9,7 +9,7 @@ use crate::wal::record::RecordRef;
 use crate::wal::segment::{Segment, segment_path};
 use crate::{planted, probe};
 
-/// Maximum space that an early roll leaves unused, as a divisor of the segment size.
+/// Starting the next segment early may leave unused at most the segment size divided by this number.
 const UNUSED_DIVISOR: u64 = 8;
 
 impl Wal {
@@ -33,7 +33,7 @@ impl Wal {
         self.unsealed = true;
         self.encode(&body);
         self.next_cut = mark.index;
-        // Bug: also discards the first entry that must be kept.
+        // Planted bug: also discards the first entry that must be kept.
         if planted!("truncation_off_by_one") {
             self.next_cut += 1;
         }
@@ -114,7 +114,7 @@ impl Wal {
             self.checked("rename", &spare.path, done)?;
             probe!("wal segment recycled");
         }
-        // Bug: skips the directory fsync.
+        // Planted bug: skips the directory fsync.
         if planted!("segment_name_not_synced") {
             return Ok(());
         }

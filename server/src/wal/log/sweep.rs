@@ -23,7 +23,7 @@ const BEHIND_MAX: usize = 2;
 #[derive(Debug, Default)]
 pub(super) struct Sweeps {
     is_in_progress: bool,
-    /// Segments created minus segments removed since the last time that no obsolete segment remained.
+    /// How far removal lags: segments created minus segments removed, since the WAL last had no obsolete segment.
     pub(super) behind: usize,
 }
 

@@ -80,7 +80,7 @@ fn a_member_from_another_snapshot_is_refused_and_keeps_its_data() {
         cluster.start_member(n);
     }
     assert_eq!(has(&cluster, 0, "right"), Ok(()), "{}", cluster.log(0));
-    // The peers' rejection, or the member's own report of it.
+    // The member may log either the error from its peers or its own message about the divergence.
     let reports = ["another history", "cluster history has diverged"];
     let is_refused = || reports.iter().any(|report| cluster.log(2).contains(*report));
     assert_eq!(wait_until(is_refused), Ok(()), "{}", cluster.log(2));

@@ -20,7 +20,7 @@ use crate::ports::free_addrs;
 const MOUNT: &str =
     r#"mount --bind hosts /etc/hosts && mount --bind nsswitch /etc/nsswitch.conf && exec "$@""#;
 
-/// Containers often forbid the namespace.
+/// Test prerequisite: permission to create a mount namespace, which containers often deny.
 const MOUNT_NAMESPACE: Need = Need {
     what: "permission to create a mount namespace with its own /etc/hosts",
     is_met: || Named::new().is_possible(),
@@ -31,7 +31,7 @@ const MOUNT_NAMESPACE: Need = Need {
 struct Named {
     dir: PathBuf,
     clients: Vec<SocketAddr>,
-    /// Only the ports are used.
+    /// The members' peer addresses, of which only the ports are used.
     peers: Vec<SocketAddr>,
 }
 

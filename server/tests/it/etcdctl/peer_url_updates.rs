@@ -1,6 +1,6 @@
 //! Tests changing a member's peer URL while peer TLS is enabled.
 //!
-//! `member update` comes first. Until it restarts, the member listens on its old address, where peers must reach it.
+//! `member update` runs before the member restarts. In between, peers must still reach the member at its old address.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

@@ -109,7 +109,7 @@ fn make_leader(cluster: &Cluster, n: usize) {
     assert_eq!(leads, Ok(()), "m{} did not become the leader", n + 1);
 }
 
-/// Asserts that a member runs, started `starts` times, repaired nothing, and saw no differing digest.
+/// Asserts that a member is running, has started `starts` times, and has found no corruption and no digest mismatch.
 fn assert_healthy(cluster: &Cluster, n: usize, starts: usize) {
     let log = cluster.log(n);
     assert_eq!(log.matches(r#""msg":"starting""#).count(), starts, "starts of m{}: {log}", n + 1);
@@ -135,7 +135,7 @@ impl Upgrade {
         self.starts[n] += 1;
     }
 
-    /// Restarts member `n` with `binary` while `leader` is the leader. Then the old and the new version each lead.
+    /// Restarts member `n` with `binary` while `leader` is the leader. Then makes each version lead in turn.
     async fn replace(&mut self, n: usize, binary: Binary, leader: usize, load: &Load) {
         make_leader(&self.cluster, leader);
         load.advance();

@@ -90,7 +90,7 @@ impl Kv for Register {
         &self,
         _: Request<RangeRequest>,
     ) -> Result<Response<Self::RangeStreamStream>, Status> {
-        Err(Status::unimplemented("a register answers at once"))
+        Err(Status::unimplemented("RangeStream is unsupported"))
     }
 
     async fn delete_range(

@@ -1,4 +1,4 @@
-//! A client of an access run: its connection, its identity and its random stream.
+//! A client in the auth and lock workload: its connection, its identity and its random stream.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,7 +29,7 @@ macro_rules! call {
 }
 pub(super) use call;
 
-/// Returns a user's password with this number.
+/// Returns password version `number`. Passwords are numbered so that they can be changed during a run.
 pub(super) fn password(number: u32) -> String {
     format!("password-{number}")
 }
@@ -47,12 +47,12 @@ pub(super) struct Actor {
 }
 
 impl Actor {
-    /// Boots the host `number`, and returns the administrator on it.
+    /// Starts client host `number`, and returns an actor on it that acts as root.
     pub(super) fn root(run: &RunContext, number: ClientNumber) -> Actor {
         Actor::new(run, Arc::new(run.client(number)), number, ROOT)
     }
 
-    /// Returns another user on the same connections.
+    /// Returns an actor for the user `name` that shares this actor's connections.
     pub(super) fn beside(&self, name: &str) -> Actor {
         Actor::new(&self.run, self.client.clone(), self.number, name)
     }
@@ -99,7 +99,7 @@ impl Actor {
         format!("{request} by {name} ({}) at {}", self.number, self.member)
     }
 
-    /// Lists a result in the trace, and forgets a token that the member no longer accepts.
+    /// Records a result in the trace, and discards the token if the member no longer accepts it.
     pub(super) fn note<T>(
         &mut self,
         request: &str,
@@ -117,7 +117,7 @@ impl Actor {
         self.token.is_some()
     }
 
-    /// Logs in with the password of this number.
+    /// Logs in with password version `number`.
     pub(super) async fn log_in(&mut self, number: u32) -> Result<(), Status> {
         self.token = None;
         let login = pb::AuthenticateRequest { name: self.name.clone(), password: password(number) };

@@ -1,4 +1,4 @@
-//! The administrator of an access run: creates the policy, changes it, and disables authentication at the end.
+//! The auth workload's administrator: creates users and roles, changes them, and disables authentication at the end.
 
 use std::sync::atomic::Ordering;
 
@@ -25,7 +25,7 @@ fn role_name(role: u8) -> String {
     format!("r{role}")
 }
 
-/// A step of the setup. Each can be repeated.
+/// A step of the setup. Each is safe to retry.
 enum Step {
     AddUser(String),
     AddRole(String),
@@ -60,7 +60,7 @@ pub(super) async fn set_up(root: &mut Actor) -> bool {
     true
 }
 
-/// Returns whether a change succeeded, or failed because it had nothing to do.
+/// Returns whether a change succeeded, or failed only because the requested state already held.
 fn has_taken_effect(result: &Result<(), Status>) -> bool {
     let is_done = |text: &str| text.ends_with("already exists") || text.contains("is not granted");
     result.as_ref().err().is_none_or(|status| is_done(status.message()))
@@ -155,7 +155,7 @@ async fn send(root: &mut Actor, setting: Setting, value: u32) -> Result<(), Stat
 pub(super) async fn change_policy(mut root: Actor, passwords: Passwords) {
     let mut unacknowledged = None;
     while root.next_turn(500).await {
-        // A change that timed out leaves its setting in doubt, so it is sent only to a member that has just responded.
+        // After a timeout the setting's value is unknown, so send changes only to a member that has just responded.
         if root.catch_up().await.is_none() {
             continue;
         }

@@ -1,4 +1,4 @@
-//! Simulates a client certificate for root, so that the operator's faults work while authentication is enabled.
+//! Simulates a client certificate for root, so that simulated operator actions work with authentication enabled.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! The contenders and the observer of an access run. `Lock` and `Campaign` use one name, and so one queue.
+//! Clients that compete for a lock, and one that observes its holder. `Lock` and `Campaign` share a name and a queue.
 
 use bytes::Bytes;
 use futures_util::future::join;
@@ -19,7 +19,7 @@ use super::actor::{Actor, call};
 
 /// The user, and role, of all contenders.
 pub(super) const LOCKER: &str = "locker";
-/// The range of the lock's queue and of the key that it guards. It precedes the slots.
+/// The key range that holds the lock's queue and the key that the lock guards. It sorts before the users' key ranges.
 pub(super) const LOCK_KEYS: [&str; 2] = ["/L/", "/L0"];
 const NAME: &str = "/L/lock";
 const GUARDED: &str = "/L/guarded";
@@ -70,7 +70,7 @@ async fn take_turn(actor: &mut Actor, revoker: &mut Actor) -> Result<(), Status>
     call!(actor, ElectionClient.resign, election::ResignRequest { leader: Some(leader) }).map(drop)
 }
 
-/// Waits for the lock, and returns the tenure and its key.
+/// Waits for the lock. Returns a record of this acquisition, and the key that represents ownership.
 async fn acquire(
     actor: &mut Actor,
     lease: i64,
@@ -92,7 +92,7 @@ async fn acquire(
     Ok((Tenure { what, token, revision, return_ns: actor.now_ns(), ..Tenure::default() }, key))
 }
 
-/// Writes under the fence of `key`, through random members.
+/// Writes through random members, in transactions that succeed only while the lock's ownership key `key` exists.
 async fn hold(actor: &mut Actor, tenure: &mut Tenure, key: &Bytes) -> Result<(), Status> {
     if tenure.token.is_none() {
         let own = call!(
@@ -124,7 +124,7 @@ async fn hold(actor: &mut Actor, tenure: &mut Tenure, key: &Bytes) -> Result<(),
     Ok(())
 }
 
-/// Reads and observes the leader, until the workload ends.
+/// Queries and observes the leader of the Election service until the workload ends.
 pub(super) async fn observe(root: Actor) {
     let mut actor = root.beside(LOCKER);
     let request = election::LeaderRequest { name: NAME.into() };

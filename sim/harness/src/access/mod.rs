@@ -23,7 +23,7 @@ use actor::Actor;
 pub(crate) use administrator::finish;
 pub(crate) use certificate::with_root_certificates;
 
-/// Number of users. Each has the role of its own number, and sometimes the role [`USERS`].
+/// Number of users. User n always has role n, and sometimes also a shared role, whose number is [`USERS`].
 const USERS: u8 = 3;
 /// Number of slots: adjacent key ranges, the last of which has no upper end.
 const SLOTS: u8 = 4;
@@ -32,13 +32,13 @@ const CONTENDERS: u16 = 3;
 
 const MILLISECOND_NS: u64 = 1_000_000;
 
-/// The number of each user's last acknowledged password.
+/// Each user's password version, as of the last acknowledged password change.
 type Passwords = Arc<[AtomicU32; USERS as usize]>;
 
 /// Runs the workload until the plan's duration has elapsed.
 pub(crate) async fn run(run: RunContext) {
     let mut numbers = (1..).map(ClientNumber::traffic);
-    let mut actor = || Actor::root(&run, numbers.next().expect("the range has no end"));
+    let mut actor = || Actor::root(&run, numbers.next().expect("`1..` never ends"));
     let (mut root, passwords) = (actor(), Passwords::default());
     if !administrator::set_up(&mut root).await {
         return;
@@ -52,7 +52,7 @@ pub(crate) async fn run(run: RunContext) {
     }
     let clients = join_all(clients.into_iter().map(tokio::spawn));
     let (ended, ()) = join(clients, administrator::change_policy(root, passwords)).await;
-    assert!(ended.iter().all(Result::is_ok), "a client is not cancelled");
+    assert!(ended.iter().all(Result::is_ok), "a client task panicked or was cancelled");
 }
 
 /// Returns the key `name` in a slot. With an empty name, this is the slot's first key.

@@ -1,4 +1,4 @@
-//! The requests that users send in an access run, and the permissions that etcd documents for each.
+//! The requests that users send in the auth workload, and the permissions that etcd documents for each.
 
 use futures_util::{StreamExt as _, stream};
 use mettle_api::etcdserverpb::auth_client::AuthClient;
@@ -15,7 +15,7 @@ use tonic::Status;
 use super::actor::{Actor, call};
 use super::{SLOTS, key, slot_end};
 
-/// A request. The numbers are slots; `leased` is the slot of a key that root has attached to the request's lease.
+/// A request. Its numbers identify key ranges (slots). `leased` is the slot of a key that root attached to its lease.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Request {
     Range {
@@ -109,7 +109,7 @@ impl Request {
         }
     }
 
-    /// Returns whether a member may decide the request by its own state, however old.
+    /// Returns whether a member may authorize the request from its local state, which can be stale.
     pub(super) fn is_local(self) -> bool {
         match self {
             Request::Range { serializable, .. } => serializable,
@@ -121,7 +121,7 @@ impl Request {
         }
     }
 
-    /// Grants the request's lease as `root`, and attaches a key that no other request touches. Returns 0 if it has none.
+    /// Grants the request's lease as `root` and attaches a fresh key. Returns the lease id, or 0 if none is needed.
     pub(super) async fn prepare(self, root: &mut Actor) -> Result<i64, Status> {
         let (Request::PutWithLease { leased, .. }
         | Request::LeaseRevoke { leased }

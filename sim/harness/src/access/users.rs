@@ -1,4 +1,4 @@
-//! A user of an access run: logs in, sends random requests, and records whether each was allowed.
+//! A user in the auth workload: logs in, sends random requests, and records whether each was allowed.
 
 use std::sync::atomic::Ordering;
 
@@ -32,7 +32,7 @@ pub(super) async fn act(mut root: Actor, user: Option<u8>, passwords: Passwords)
     }
 }
 
-/// A request's result, with the interval in which the deciding policy was current.
+/// A request's result, and the interval during which the permissions that it was checked against may have applied.
 struct Response {
     result: Result<(), Status>,
     since_ns: u64,
@@ -42,7 +42,7 @@ struct Response {
 async fn send(root: &mut Actor, actor: &mut Actor, request: Request) -> Option<Response> {
     let lease = request.prepare(root).await.ok()?;
     let call_ns = actor.now_ns();
-    // A member decides a local request by its own state. That state is current if the member caught up just before, and
+    // Some requests are authorized from the member's local state. It is current if the member caught up just before and
     // did not restart in between, which a second call on the same connection proves.
     let before = if request.is_local() { Some(root.catch_up().await) } else { None };
     let result = request.send(actor, lease).await;

@@ -91,7 +91,7 @@ fn too_few_are_left(members: u32, stops: &[Stop]) -> bool {
     members - (lost.len() as u32) < members / 2 + 1
 }
 
-/// Returns the downtimes of other members that the supervisor gave up on, if the remaining peers are not a majority of
+/// Returns the downtimes of peers that are no longer restarted, or nothing if the remaining peers are a majority of
 /// all peers. A member that has lost its log needs the consent of such a majority to rejoin.
 fn peer_downtimes(members: u32, stop: &Stop, stops: &[Stop]) -> Vec<Range<u64>> {
     let away = stops.iter().filter(|other| other.last && other.member != stop.member);

@@ -283,7 +283,7 @@ fn impossible_tests(plan: &Plan) -> impl Iterator<Item = Finding> {
     })
 }
 
-/// Returns a finding for each history check that should have had a case and had none.
+/// Returns a finding for each history check that should have had something to examine, but did not.
 fn unexamined(plan: &Plan, judgement: &Report) -> Vec<Finding> {
     let left_out = &plan.floor.not_examined;
     let unknown = left_out.iter().filter(|name| !CHECKERS.contains(&name.as_str())).map(|name| {
@@ -297,8 +297,8 @@ fn unexamined(plan: &Plan, judgement: &Report) -> Vec<Finding> {
     unknown.chain(empty).map(|reason| finding(Status::Unknown, "examined", reason)).collect()
 }
 
-/// Returns whether every run of `plan` must give the check `name` a case. Other checks get cases only by chance; a
-/// sweep lists those that had none in any run.
+/// Returns whether the check `name` must have something to examine in every run of `plan`. Other checks depend on
+/// chance; a multi-seed sweep lists those that examined nothing in any run.
 fn examinable(plan: &Plan, name: &str) -> bool {
     let traffic = &plan.traffic;
     match name {
@@ -314,7 +314,7 @@ fn examinable(plan: &Plan, name: &str) -> bool {
     }
 }
 
-/// Returns a finding for each observer check that should have a case in every run and had none.
+/// Returns a finding for each observer check that should examine something in every run, but did not.
 fn missing_cases(outcome: &Outcome) -> impl Iterator<Item = Finding> {
     let missing_cases =
         ALWAYS_EXAMINED.into_iter().filter(|rule| !outcome.examined.contains_key(rule));

@@ -208,7 +208,7 @@ fn check(
         || service.iter().any(|it| it.finding.is_some() && scope.counts(it.name));
     let most = if is_broken { STEPS_WHEN_BROKEN } else { u64::MAX };
     let mut options = options(plan, args.steps.min(most));
-    // A run that ended early lacks its epoch resets, or a change in flight, so its history cannot be checked.
+    // A run that ended early cannot be checked: its history may omit cluster resets or an in-flight auth change.
     let is_complete =
         !matches!(outcome.convergence, Convergence::NotReached | Convergence::CutShort);
     let mut broken_at_ns = BTreeMap::new();
@@ -247,7 +247,7 @@ fn check(
     Ok((verdict, judgement.placed))
 }
 
-/// Returns the settings that excuse everything that depends on an external cluster's flags, alarms and clocks.
+/// Returns lenient checker settings for an external cluster, whose flags, alarms and clocks are unknown.
 fn unknown_cluster() -> ClusterSettings {
     ClusterSettings {
         auth: true,
@@ -354,6 +354,6 @@ fn send_result(answer: &ChildResult) -> std::io::Result<()> {
     out.flush()
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::ChildResult as Answer;

@@ -82,8 +82,8 @@ impl MalformedRequest {
             }
             MalformedRequest::LongJson => (ResourceExhausted, "the request is larger than …"),
             MalformedRequest::NoJson => (InvalidArgument, "expected value …"),
-            MalformedRequest::Misaddressed => (InvalidArgument, "this address serves gRPC alone…"),
-            MalformedRequest::EmptyReflection => (InvalidArgument, "the request asks nothing…"),
+            MalformedRequest::Misaddressed => (InvalidArgument, "this address serves only gRPC…"),
+            MalformedRequest::EmptyReflection => (InvalidArgument, "the request is empty…"),
             MalformedRequest::Unbuilt(_) => (Unimplemented, "unknown method …"),
             MalformedRequest::Endless => (DeadlineExceeded, "the request came too slowly…"),
         }

@@ -186,7 +186,7 @@ impl Client {
         Called { outcome, ending }
     }
 
-    /// Adds a line about an unrecorded call to the event listing of a replay.
+    /// Describes a call that is not in the history, for the event list that a replay prints.
     pub(crate) fn list(&self, member: Member, line: std::fmt::Arguments<'_>) {
         self.place.trace.tell(self.now_ns(), Some(member), Topic::Rpc, line);
     }
@@ -314,7 +314,7 @@ fn error_answer(status: &Status) -> RpcError {
     RpcError { code: format!("{:?}", status.code()), message: status.message().to_owned() }
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::ClientEnv as Place;
 #[cfg(madsim)]

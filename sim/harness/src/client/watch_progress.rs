@@ -91,7 +91,7 @@ impl StreamWatchers {
         answer.canceled && sent.skip(1).any(|(place, _)| self.ids[*place] == Some(answer.watch_id))
     }
 
-    /// Returns the id of a watcher that is still active although a request after its cancel was answered. Reports once.
+    /// Returns the id of a watcher whose cancel request was skipped: a later request was answered first. Reports once.
     pub(super) fn passed_over(&mut self) -> Option<i64> {
         // If two watchers had the same id, it is ambiguous which cancel was answered.
         let is_answered = |&(place, _): &(usize, usize)| {

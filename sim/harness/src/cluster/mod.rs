@@ -4,7 +4,7 @@
 //! *fenced*, so that it can no longer reach them, and then its tasks are dropped. A process ends in one of three cases:
 //!
 //! - A fault ends it ([`Cluster::kill`], [`Cluster::power_loss`]) and decides when it restarts.
-//! - A trap at a probe crashes it in the middle of a poll. [`Cluster::fence`] takes effect immediately, and the
+//! - A fault crashes it at a probe, in the middle of a poll. [`Cluster::fence`] takes effect immediately, and the
 //!   supervisor drops the tasks later, because a task cannot drop itself.
 //! - `run` returns. The supervisor restarts the member after about a second, at most [`STARTS_PER_MINUTE_MAX`] times a
 //!   minute, and again when all faults have ended. A member that rejected its own disk stays down. In a maintenance run
@@ -62,7 +62,7 @@ struct MemberProcess {
     condition: Condition,
     /// The faults that keep the process down.
     held_by: BTreeSet<FaultId>,
-    /// The faults that have paused the process, with the monotonic clock reading for those that also stop its clock.
+    /// The faults that have paused the process. Those that also stop its monotonic clock map to the clock's reading.
     frozen_by: BTreeMap<FaultId, Option<u64>>,
     /// Boot number, which identifies one incarnation of the process.
     life: u64,

@@ -163,7 +163,7 @@ impl Cluster {
     pub fn resume(&self, number: Member, fault: FaultId) {
         let mut members = self.members();
         let member = members.get_mut(&number).expect("a member of the plan");
-        // Another fault may have killed the process. Its successor has read a later time, so do not rewind.
+        // If another fault killed the process, the new process has seen a later time, so do not rewind the clock.
         let Some(shown_ns) = member.frozen_by.remove(&fault) else { return };
         if let Some(shown_ns) = shown_ns {
             self.0.environment.clock.rewind(Host::Member(number), shown_ns);

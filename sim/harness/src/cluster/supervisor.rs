@@ -26,7 +26,7 @@ pub(super) enum Event {
         /// The result of `run`.
         ended: Result<(), Ended>,
     },
-    /// A trap fenced the member in the middle of a poll.
+    /// A fault triggered by a probe cut the member off from its disk and sockets in the middle of a poll.
     Fenced {
         /// The fenced member.
         member: Member,

@@ -7,7 +7,7 @@
 //! 3. the plan's directed tests run (`script`), and the timeout restarts after each,
 //! 4. every member must list a new lease with its keys, and then all leases must expire,
 //! 5. all members must reach the same revision, compact revision and hash,
-//! 6. each member's evidence watcher, which watches all keys, must deliver every event up to that revision,
+//! 6. the harness's watch on all keys at each member must deliver every event up to that revision,
 //! 7. every member must report that it is healthy.
 //!
 //! In step 5, one more put must change every member's hash, since a hash that ignores changes proves nothing. After
@@ -143,12 +143,12 @@ impl Attempt<'_> {
     /// Starts every member, waits for progress, and runs the directed tests.
     async fn heal(&mut self, client: &mut Client) -> Result<(), String> {
         let tests = crate::planner::directed_tests(&self.run.plan);
-        // These two must meet the cluster as the faults left it: with members down, and learners not yet promoted.
+        // `BareQuorum` and `IsolatedMember` run first, before members are restarted and learners are promoted.
         let all_run = self.run.cluster.running().len() == self.run.plan.members as usize;
         let (mut first, rest): (Vec<_>, Vec<_>) = tests.into_iter().partition(|test| {
             *test == DirectedTest::BareQuorum || *test == DirectedTest::IsolatedMember && all_run
         });
-        // `BareQuorum` takes long enough for a learner to be promoted.
+        // Run `BareQuorum` second, because it takes so long that a learner could be promoted meanwhile.
         first.reverse();
         self.directed(client, &first).await?;
         self.run.cluster.raise_all();
@@ -250,7 +250,7 @@ impl Attempt<'_> {
         Ok(())
     }
 
-    /// Waits until each member's evidence watcher has received all events up to `revision`.
+    /// Waits until the watch on all keys at each member has received all events up to `revision`.
     async fn watched(
         &self,
         client: &Client,
@@ -275,7 +275,7 @@ impl Attempt<'_> {
     }
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[cfg(madsim)]
 #[doc(hidden)]
 pub use self::Isolation as Alone;

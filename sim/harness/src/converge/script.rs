@@ -53,8 +53,8 @@ fn script(test: DirectedTest) -> Option<Runner> {
     }
 }
 
-/// Returns a test's random stream, advanced past the draw that selects the test, or `None` if the run cannot support
-/// it.
+/// Returns a test's random stream, or `None` if the run cannot support the test. The stream's initial draw, which
+/// decides whether the test is selected, has already been consumed.
 pub(super) fn stream(run: &RunContext, test: DirectedTest) -> Option<Stream> {
     // Only these two tests work with a system that implements just the key-value and lease APIs.
     let is_supported = run.custom.system.has_hashes()

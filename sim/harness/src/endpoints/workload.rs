@@ -14,7 +14,7 @@ use crate::host::ClientNumber;
 use crate::member::Member;
 use crate::stream::{Stream, Streams};
 
-/// Lease TTL beyond the length of the run. No lease expires during the run, and a leaked one expires eventually.
+/// Seconds by which a lease's TTL exceeds the run. No lease expires during the run, and a leaked one does eventually.
 const LEASE_MARGIN_S: u64 = 300;
 
 /// The state that a client keeps between calls.

@@ -59,7 +59,7 @@ pub(super) async fn watch(
                 *target = None;
                 return true;
             }
-            // Fix the target index once, because under load a follower always trails the latest commit index.
+            // Choose the target index only once, because under load a follower always trails the latest commit index.
             let index = target.filter(|index| *index > 0);
             let index = *target.insert(index.unwrap_or_else(|| run.observer.last_committed()));
             let is_repaired = run.cluster.running().contains(member)

@@ -1,4 +1,4 @@
-//! Allows undetectable data loss only while a peer can act as a witness to it.
+//! Allows data loss that a member cannot detect by itself only while a peer (a *witness*) can detect it.
 //!
 //! After a rollback, or a power loss that follows an ignored fsync, a disk is consistent but out of date. Only a peer
 //! that has kept running can detect that (`docs/design/recovery.md`). So these faults are injected only while no other

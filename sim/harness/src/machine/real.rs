@@ -1,4 +1,4 @@
-//! What a run on real servers needs besides its plan. The parent passes it to the child as JSON.
+//! Settings for a run on real servers. The parent process passes them to the child process as JSON.
 
 use std::path::PathBuf;
 

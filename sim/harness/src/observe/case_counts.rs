@@ -1,11 +1,11 @@
-//! Maps each kind of fact to the checks that it exercises, for coverage counts.
+//! Maps each kind of fact (an event that a member reports) to the checks that it exercises, for coverage counts.
 //!
 //! A case is an occasion on which a check could have failed. A check with preconditions counts its own cases.
 
 use mettle_scenarios::checks;
 use mettle_server::probe::Fact;
 
-/// The checks that have a case in every run, even a short one with one member.
+/// The checks that are exercised in every run, even a short one with one member.
 pub const ALWAYS_EXAMINED: [&str; 6] = [
     checks::ONE_LEADER,
     checks::COMMITTED_EQUAL,
@@ -15,7 +15,7 @@ pub const ALWAYS_EXAMINED: [&str; 6] = [
     checks::LAST_LOOK,
 ];
 
-/// Returns the checks for which this fact is a case.
+/// Returns the checks that this fact exercises.
 pub(super) fn checks_of(fact: &Fact) -> &'static [&'static str] {
     match fact {
         Fact::BecameLeader { .. } => {

@@ -16,7 +16,7 @@ use crate::member::Member;
 pub(super) struct UnannouncedChanges {
     /// The index of the last change that each member has committed since it started. Removed once it has been checked.
     changes: BTreeMap<Member, u64>,
-    /// The cases: changes that were checked against a disk.
+    /// Counts the changes that were checked against a disk.
     pub(super) cases: Cases,
 }
 

@@ -1,4 +1,4 @@
-//! Checks the disk precautions that matter only after a rare power loss or a lost write.
+//! Checks that members perform the syncs and read-backs that matter only after a rare power loss or a lost write.
 //!
 //! The checks observe each precaution directly, so they need no precisely timed fault.
 

@@ -50,7 +50,7 @@ pub struct Durable {
     needs_recheck: bool,
     /// Whether a violation was reported. Later ones would only be its consequences, and are suppressed.
     broken: bool,
-    /// The cases of `SYNC_BEFORE_DURABLE`.
+    /// Counts how often the check `SYNC_BEFORE_DURABLE` was exercised.
     pub(super) cases: Cases,
 }
 

@@ -22,9 +22,9 @@ const ALARMS: [&str; 5] = [
 /// The time before the first fault.
 #[derive(Debug, Default)]
 pub(super) struct FaultFreePeriod {
-    /// The end of that time (ns). 0 if network latency alone can make a peer seem silent, or after a violation.
+    /// The end of the fault-free period (ns). 0 if latency alone can make a peer seem silent, or after a violation.
     until_ns: u64,
-    /// The cases: every probe reached in that time.
+    /// Counts the probes reached before the first fault, each of which exercises this check.
     pub(super) cases: Cases,
 }
 

@@ -24,7 +24,7 @@ pub(super) struct FollowerRetention {
     /// The end of the checked period (ns). After it, directed tests freeze members on purpose.
     until_ns: u64,
     leaders: BTreeMap<Member, Leader>,
-    /// The cases: truncations while a responsive follower was lagging.
+    /// Counts the truncations that exercised this check: those made while a responsive follower was lagging.
     pub(super) cases: Cases,
 }
 

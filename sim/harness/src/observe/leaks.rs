@@ -29,7 +29,7 @@ struct Usage {
 pub(crate) struct LeakContext {
     /// The number of watchers that were created and closed since sampling began.
     pub watchers: usize,
-    /// The number of watchers that may have been created since those were closed.
+    /// The number of new watchers that may have been created after the ones in `watchers` were closed.
     pub newcomers: usize,
     /// Whether a peer is permanently down, so that messages may be queued for it.
     pub lacks_peers: bool,

@@ -59,7 +59,7 @@ pub use wait::RunEvent;
 #[cfg(not(madsim))]
 pub(crate) use wait::{Waits, tell};
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::RunEvent as Happening;
 #[doc(hidden)]

@@ -54,7 +54,7 @@ pub(super) struct LogEnd {
 #[derive(Debug, Default)]
 pub(super) struct Promises {
     members: BTreeMap<Member, Promise>,
-    /// The cases of `PROMISES_KEPT`: each new WAL, and each return of a restarted member that had made promises.
+    /// Counts how often `PROMISES_KEPT` was checked: for each new WAL, and each rejoin of a member with promises.
     pub(super) cases: Cases,
 }
 

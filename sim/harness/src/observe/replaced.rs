@@ -1,13 +1,13 @@
 //! Tracks which members have replaced their WAL or their state file, as evidence of a repair.
 //!
-//! A replacement is dated to the start of its process, because any fault active after that may have damaged the new
-//! files.
+//! Each replacement is timestamped with the start of the process that made it, because any fault active after that may
+//! have damaged the new files.
 
 use std::collections::BTreeMap;
 
 use crate::member::Member;
 
-/// Probes that show that a starting member kept nothing of its old state. Defragmentation copies it and does not count.
+/// Probes that show that a starting member discarded its old state. Defragmentation only copies it, so is not listed.
 const NEW_STATE: [&str; 2] = ["member takes the state of another", "state made anew from the log"];
 
 /// Whether a member has replaced its WAL and its state file.
@@ -17,7 +17,7 @@ pub(crate) struct Replaced {
     pub(crate) state: bool,
 }
 
-/// The replacements of all members.
+/// When each member last replaced its WAL and its state file.
 #[derive(Debug, Default)]
 pub(super) struct Replacements(BTreeMap<Member, Starts>);
 

@@ -33,7 +33,7 @@ use crate::member::Member;
 use crate::outcome::Violation;
 use crate::system::LogReader;
 
-/// Name and checksum of each part of a state.
+/// Name and checksum of each part of a member's applied state.
 type StateParts = Vec<(&'static str, u32)>;
 
 /// The state of all invariant checks, built from the events that members have reported.
@@ -48,7 +48,7 @@ pub struct Rules {
     committed_by: BTreeMap<Member, u64>,
     hashed: BTreeMap<(i64, i64), (u32, Member)>,
     digested: BTreeMap<u64, (u32, Member, StateParts)>,
-    /// The part checksums that belong to the next reported digest.
+    /// The checksum of each part of a member's state, held until the member reports the digest of the whole state.
     next_parts: StateParts,
     durable: Durable,
     promises: Promises,
@@ -184,7 +184,7 @@ impl Rules {
 
     /// Records that a fault is about to damage a member's disk.
     pub fn disk_damaged(&mut self, member: Member, damage: Damage, media: &dyn WalSource) {
-        // One-time damage gives no exemption: the member must detect it.
+        // Only ongoing damage exempts a member from the checks. The member must detect one-time damage itself.
         if damage == Damage::FromNowOn {
             self.promises.exempt(member);
         }
@@ -269,7 +269,7 @@ impl Rules {
         self.leaders.len() as u64
     }
 
-    /// Returns the number of cases, or occasions to fail, that each check has examined.
+    /// Returns how many times each check was evaluated in a situation where it could have failed.
     pub fn examined(&self) -> BTreeMap<&'static str, u64> {
         let all = [
             &self.cases,

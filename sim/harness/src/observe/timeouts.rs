@@ -17,7 +17,7 @@ pub(super) enum Timeouts {
     /// No timeout has been drawn.
     #[default]
     NoDraws,
-    /// All draws equalled `ticks`. Uniform draws would do so in one of `odds` runs.
+    /// All timeouts so far equalled `ticks`. With proper randomization, that has a probability of 1 in `odds`.
     Equal { ticks: u32, draws: u32, odds: u64 },
     /// The check is decided: two draws differed, or a violation was reported.
     Decided,

@@ -1,7 +1,8 @@
-//! Limits a swarm's workload to the estimated capacity of the cluster. Excess load is a separate fault, `overload`.
+//! Limits a randomly drawn workload to the estimated capacity of the cluster. Excess load is a separate fault,
+//! `overload`.
 //!
-//! A swarm may draw small WAL segments and few in-flight appends together with many clients and large values. Without
-//! this cap, it would demand several times the throughput that any server could reach with those limits.
+//! A swarm scenario may draw small WAL segments and few in-flight appends together with many clients and large values.
+//! Without this cap, it would demand several times the throughput that any server could reach with those limits.
 
 use mettle_scenarios::settings::{
     DiskSettings, Latency, LimitSettings, NetworkSettings, Traffic, Values,
@@ -41,7 +42,7 @@ pub(super) fn cap_load(
     let operations = MOST_OPERATIONS.min(MOST_BYTES / large.max(1)).max(1);
     let worth_ns = in_flight * duration_ns / operations;
     traffic.pace_ns = traffic.pace_ns.max(2 * all_ns).max(worth_ns);
-    // An open loop gets at most the rate of a closed loop. A rate that rounds to 0 makes it a closed loop.
+    // Cap the open-loop rate at what a closed loop would reach. If it rounds down to 0, clients use a closed loop.
     traffic.rate = traffic.rate.min(traffic.depth.max(1) * SECOND_NS / traffic.pace_ns.max(1));
     // The last request of a burst queues behind all the others.
     if all_ns > LONGEST_QUEUE_NS {
@@ -57,13 +58,13 @@ fn write_ns(
     bytes: u64,
 ) -> u64 {
     let sync_ns = mean_ns(disk.sync);
-    // A segment costs four fsyncs: for its contents, its header, its directory entry and its removal.
+    // A WAL segment costs four fsyncs: for its contents, its header, its directory entry and its removal.
     let payload_bytes = limits.wal_segment_bytes.saturating_sub(PAGE).max(1);
     let log_ns = 4 * sync_ns * bytes / payload_bytes.max(bytes);
     let in_append = (limits.append_bytes / bytes).max(1);
     let loop_ns = EVENTS_PER_WRITE * disk.event_ns;
     let round_trip_ns = 2 * mean_ns(network.latency) + sync_ns;
-    // Appends in flight fill at most half of an outbox.
+    // In-flight appends may use at most half of the outgoing message queue to a peer.
     let appends = limits.inflight_appends.min(limits.outbox_messages / 2);
     let in_flight = (in_append * appends).min(limits.outbox_bytes / 2 / bytes);
     let follower_ns = round_trip_ns / in_flight.max(1);
@@ -80,7 +81,7 @@ fn mean_bytes(values: &Values) -> u64 {
     values.least.max(2 * values.most / octaves) + AROUND_VALUE
 }
 
-/// Returns what very large values, of about a third of a MiB each, add to the mean entry size.
+/// Returns how many bytes the very large values (about a third of a MiB each) add to the mean entry size.
 fn mean_large_bytes(values: &Values) -> u64 {
     values.large_permille * ((1 << 20) / 3) / 1000
 }

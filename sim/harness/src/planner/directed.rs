@@ -1,4 +1,4 @@
-//! Draws the directed tests of a plan.
+//! Selects a plan's directed tests: fixed test sequences that run after the random workload.
 
 use mettle_scenarios::Plan;
 use mettle_scenarios::directed::{DirectedTest, Need, Selection};
@@ -27,7 +27,7 @@ pub(super) fn draw(plan: &Plan, selection: &Selection) -> Vec<DirectedTest> {
         Selection::All => is_drawn(*test),
         Selection::Named(tests) => tests.contains(test),
     };
-    // A maintenance run has no converge phase, and in an access run no checker reads the history.
+    // Skip them in maintenance runs (no converge phase) and access control runs (the history is not checked).
     let all = if plan.has_maintenance() || plan.traffic.access { &[] } else { DirectedTest::ALL };
     all.iter().copied().filter(is_selected).collect()
 }

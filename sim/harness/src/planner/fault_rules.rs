@@ -1,4 +1,4 @@
-//! Selects the fault rules of a run, and lists the swarm's draws that cannot be used.
+//! Selects the fault rules of a run, and lists the randomly drawn faults that had to be dropped.
 
 use mettle_scenarios::Scenario;
 use mettle_scenarios::fault::{Fault, FaultRule, ImageFault};

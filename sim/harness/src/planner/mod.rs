@@ -30,7 +30,7 @@ pub(crate) use directed::{can_run, unmet_need};
 
 /// Number of fault ids reserved for the repetitions of one rule.
 const IDS_PER_RULE: u32 = 1000;
-/// Distance between the ids of consecutive steps of a fault.
+/// Offset between the fault ids of consecutive steps of a multi-step fault.
 const IDS_PER_STEP: u32 = 10_000_000;
 
 /// Draws the plan of a run.
@@ -43,7 +43,7 @@ pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
     }
     let faults = faults(scenario, members, streams);
     if scenario.swarm.is_some() {
-        // Overload leaves hundreds of writes with unknown outcomes. Only evidence watchers show which were applied.
+        // Overload leaves hundreds of writes with unknown outcomes, so add watchers to learn which were applied.
         traffic.evidence |= faults.iter().any(|planned| planned.fault.word() == "overload");
     }
     let has_maintenance = faults.iter().any(|it| matches!(it.fault, Fault::Maintenance(_)));
@@ -83,7 +83,7 @@ pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
         directed_tests: None,
         tape: scenario.tape.clone(),
     };
-    // A library user may set `trials` on a scenario after loading it.
+    // `service.trials` also enables all directed tests, and a library user may set it after loading the scenario.
     let selection = match &scenario.directed_tests {
         Selection::None if scenario.service.trials => &Selection::All,
         selection => selection,
@@ -180,7 +180,7 @@ fn faults(scenario: &Scenario, members: u32, streams: Streams) -> Vec<PlannedFau
     faults
 }
 
-/// Returns the minimum number of faults that must fire for the run to count: all unconditional ones, or one if every
+/// Returns the minimum number of faults that must fire for the run to be valid: all unconditional ones, or one if every
 /// fault is conditional.
 fn least_fired(faults: &[PlannedFault], members: u32, unrestricted: bool) -> usize {
     certain(faults, members, unrestricted).max(usize::from(!faults.is_empty()))

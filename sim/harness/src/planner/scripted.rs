@@ -1,10 +1,10 @@
-//! Adapts a plan to a scripted workload: enough clients to run it, and a minimum activity that it can reach.
+//! Adapts a plan to a scripted workload: adds the clients that it needs, and lowers the run's required activity.
 
 use mettle_checker::CHECKERS;
 use mettle_scenarios::settings::{Floor, FloorRule, Traffic};
 use mettle_scenarios::tape::Tape;
 
-/// Raises the numbers of clients, lanes and watchers to cover those that `tape` uses.
+/// Raises the numbers of clients, concurrent calls per client and watchers to what the script `tape` needs.
 pub(super) fn cover(traffic: &mut Traffic, tape: &Tape) {
     for step in &tape.steps {
         traffic.clients = traffic.clients.max(u64::from(step.name.client));

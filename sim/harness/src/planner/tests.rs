@@ -165,7 +165,7 @@ fn a_line_says_what_a_swarm_drew() {
     }
 }
 
-/// A rollback needs undisturbed peers, so it would almost always be skipped in a run with other faults.
+/// Detecting a disk rollback needs healthy peers, so alongside other faults it would almost always be skipped.
 #[test]
 fn a_rollback_is_the_only_fault_of_its_run() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scenarios/swarm/damage.toml");

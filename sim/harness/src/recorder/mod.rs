@@ -285,7 +285,7 @@ impl Recorder {
         Operations { ok: recorded.ok + state.access.operations(), ..recorded }
     }
 
-    /// Reads or extends the history of an access run.
+    /// Gives `with` access to the separate history that is kept in runs that test access control.
     pub fn access<T>(&self, with: impl FnOnce(&mut AccessHistory) -> T) -> T {
         with(&mut self.state().access)
     }
@@ -326,6 +326,6 @@ impl Recorder {
     }
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::RecordUpdate as Heard;

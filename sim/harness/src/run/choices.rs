@@ -66,7 +66,7 @@ impl PlannedWatcher {
     }
 }
 
-/// Chooses the next watch stream. It follows `plan`, or resumes the previous stream's watchers on another member.
+/// Chooses the member and watchers of the next stream: those in `plan`, or the last watchers resumed on another member.
 pub(super) fn begin(
     recorder: &Recorder,
     members: u32,

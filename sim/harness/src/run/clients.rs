@@ -1,4 +1,4 @@
-//! Spawns the client tasks of a run, and implements the evidence watchers and the compacting client.
+//! Spawns a run's clients. Also implements the compacting client, and the watchers that collect events for the checker.
 
 use mettle_checker::history::{Blob, CompactRequest, Request, WatchCreateRequest};
 use mettle_server::platform::BoxFuture;

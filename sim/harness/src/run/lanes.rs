@@ -1,4 +1,4 @@
-//! A workload client: one connection, shared by as many lanes as the plan specifies.
+//! A workload client: one connection, shared by several concurrent request sequences called lanes.
 //!
 //! A lane is a sequential process in the history, with one operation in flight at a time. In a closed loop, each lane
 //! sends its next request after a response and a pause. In an open loop, each operation starts at its scheduled time on
@@ -236,7 +236,7 @@ impl Lane {
             CallResult::Refused(error)
                 if called.outcome == Outcome::Fail
                     && !NOT_TAKEN.iter().any(|(_, text)| *text == error.message) => {}
-            // A recorded workload already contains the backoff and the member that followed this failure.
+            // When replaying, the recording already determines the backoff and which member to call next.
             CallResult::NeverSent(_) | CallResult::Refused(_) if operation.member.is_some() => {}
             CallResult::NeverSent(_) | CallResult::Refused(_) => {
                 self.backoff_ns = self.move_on(member, operation.name.ordinal) * MILLISECOND_NS;

@@ -41,7 +41,7 @@ pub(super) async fn watch(run: RunContext, kept_ns: u64) {
     for member in Member::all(run.plan.members).cycle() {
         client.pause(kept_ns / POLLS).await;
         let sent_ns = client.now_ns();
-        // Listing alarms needs a quorum, so the header's revision is at least that at `sent_ns`.
+        // Listing alarms needs a quorum, so the header's revision includes all writes committed before `sent_ns`.
         let alarms = client.alarm(member, AlarmAction::Get, AlarmType::Nospace, 0, SECOND_NS).await;
         if let Some(header) = alarms.ok().and_then(|answer| answer.header) {
             revisions.at(sent_ns, header.revision);

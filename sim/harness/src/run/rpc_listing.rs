@@ -7,7 +7,7 @@ use crate::member::Member;
 use crate::recorder::{RecordUpdate, Recorder};
 use crate::trace::{Topic, Trace};
 
-/// Lists every later history record, if the trace is being listed.
+/// If the event listing is enabled, prints each history record to it from now on.
 pub(super) fn tell(recorder: &Recorder, trace: &Trace) {
     if !trace.is_listed() {
         return;

@@ -29,7 +29,7 @@ pub(super) struct Start {
     pub(super) taker: Taker,
 }
 
-/// The lane that runs a scheduled operation.
+/// The lane (one of a client's concurrent request sequences) that runs a scheduled operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Taker {
     /// A specific lane.

@@ -43,7 +43,7 @@ pub struct RunOptions {
     pub log: Option<String>,
     /// The event trace. The caller can read its latest lines while the run is in progress.
     pub trace: Trace,
-    /// Whether to capture the server log, and to record the workload if the plan has none, for a report.
+    /// Whether to collect data for a report: the server log, and a recording of the workload if the plan has none.
     pub tape: bool,
     /// Switches to alternative random streams partway through the run.
     pub fork: Option<Fork>,
@@ -189,7 +189,7 @@ async fn with_traffic(run: &RunContext, node: &NodeHandle) -> Convergence {
     convergence
 }
 
-/// Runs the converge phase on the clients' node.
+/// Runs the final phase, which checks that the cluster recovers, on the clients' node.
 async fn converged(run: &RunContext, node: &NodeHandle) -> Convergence {
     let client = run.client(ClientNumber::CONVERGER);
     let phase = node.spawn({

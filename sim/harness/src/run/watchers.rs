@@ -39,7 +39,7 @@ pub(super) async fn watch(run: RunContext, number: u16) {
         last = Some(stream.listen(&run, &mut client).await);
         client.pause(PAUSE_NS).await;
     }
-    // Detached: like the evidence watchers, it continues during the converge phase.
+    // Detach the task, so that it keeps watching while the cluster recovers after the workload.
     if !sabotaged!("watchers leave when the traffic ends") {
         tokio::spawn(stay(run, client, watches, last));
     }

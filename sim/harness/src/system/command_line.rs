@@ -60,7 +60,7 @@ impl CommandLine {
         args
     }
 
-    /// Parses the arguments as `mettled` does. Timing and limits come from `tuned`, since a plan draws some that have
+    /// Parses the arguments as `mettled` does. Timing and limits come from `tuned`, because some of these settings have
     /// no flag.
     pub fn config(&self, member: Member, start: u64, tuned: Config) -> Config {
         let started = flags::read(self.args(member, start), []).expect("the flags are valid");

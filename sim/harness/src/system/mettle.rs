@@ -240,14 +240,14 @@ fn limits(drawn: &LimitSettings) -> Limits {
         outbox_messages: count(drawn.outbox_messages),
         outbox_bytes: count(drawn.outbox_bytes),
         slow_client_seconds: count(drawn.slow_client_s),
-        // Keep the ballast small, because corruption that lands in it tests nothing.
+        // Keep the ballast file (reserved disk space) small, because corrupting it tests nothing.
         ballast_bytes: 128 << 10,
         wal_batch_bytes: count(drawn.wal_batch_bytes),
         wal_buffer_bytes: count(drawn.wal_buffer_bytes),
         wal_spare_segments: count(drawn.wal_spare_segments),
         wal_reads_back: drawn.wal_read_back == 1,
         scrub_after: Duration::from_secs(10),
-        // Short, so that members that return later exercise the snapshot path.
+        // Keep this short, so that a member that returns after a longer absence needs a snapshot.
         absence_max: Duration::from_secs(2),
         note_after: NOTE_AFTER,
         checks: CorruptionChecks {

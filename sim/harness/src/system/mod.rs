@@ -138,7 +138,7 @@ pub trait DurableLog: fmt::Debug + Send {
     fn recycled_end(&self) -> Option<usize> {
         None
     }
-    /// Returns the index up to which the durable state covers the entries, so that the WAL need not hold them.
+    /// Returns the index after which the WAL's entries start. The durable state must cover all entries up to it.
     fn start(&self) -> u64;
     /// Returns the index of the last entry, or [`DurableLog::start`] if there is none.
     fn last(&self) -> u64;
@@ -153,8 +153,8 @@ pub trait DurableLog: fmt::Debug + Send {
     fn is_damaged(&self, _number: u64, _bytes: &[u8]) -> bool {
         false
     }
-    /// Returns the sequence number of a record that declares another record of the same write durable, which is a bug.
-    /// Defaults to `None`.
+    /// Returns the sequence number of a record that wrongly marks another record as durable although both were written
+    /// together. Defaults to `None`.
     fn premature(&self) -> Option<u64> {
         None
     }
@@ -174,6 +174,6 @@ pub trait DurableLog: fmt::Debug + Send {
     fn entry(&self, index: u64) -> Option<(u64, u32)>;
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::MemberSpec as Seat;

@@ -99,7 +99,7 @@ impl ClientView {
         high - back as i64
     }
 
-    /// Expresses `revision` relative to something that the client has seen. Returns `None` for revisions up to 1.
+    /// Expresses `revision` as an offset from one that the client has seen. Returns `None` for revisions up to 1.
     pub fn named(&self, revision: i64) -> Option<Reference> {
         if revision <= 1 {
             return None;

@@ -5,7 +5,7 @@ use mettle_scenarios::settings::{KeyShape, Traffic};
 
 use crate::stream::Stream;
 
-/// The prefix of all keys, except the first and last key of the binary shape.
+/// The prefix of all keys, except the first and last key when key names are binary.
 const PREFIX: &[u8] = b"k";
 
 /// The key space of a run's workload.

@@ -13,7 +13,7 @@ pub(super) const NO_SUCH_LEASE: i64 = 0x7e57;
 /// Maximum TTL of generated leases (s). Short enough that unrenewed leases expire during the run.
 pub const LONGEST_TTL: u64 = 8;
 
-/// A client picks a leased key from among the first this many that it has seen, in key order.
+/// Number of leased keys that a client chooses from: the first ones in key order among those that it has seen.
 const LEASED_KEYS: u64 = 4;
 
 /// One in this many leases has a negative id, which the API allows.

@@ -214,7 +214,7 @@ impl Draw<'_> {
     }
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::CallTimeout as Patience;
 #[doc(hidden)]

@@ -22,8 +22,8 @@ impl WorkloadRecorder {
         WorkloadRecorder(wanted.then(Arc::default))
     }
 
-    /// Converts `operation` to its recorded form, or returns `None` if recording is disabled. [`WorkloadRecorder::called`] sets
-    /// the member later.
+    /// Converts `operation` to its recorded form, or returns `None` if recording is disabled.
+    /// [`WorkloadRecorder::called`] sets the member later.
     pub fn step(&self, operation: &Operation, seen: &ClientView, at_ns: u64) -> Option<Step> {
         self.0.as_ref()?;
         let Operation { name, request, patience, aim, .. } = operation;

@@ -91,11 +91,11 @@ pub enum Start {
     Now,
     /// At the revision of the last known compaction, which is still watchable.
     Compacted,
-    /// Between the compact revision and the newest revision seen, at this position in thousandths.
+    /// This many thousandths of the way from the compact revision to the newest revision seen.
     Past(u32),
     /// This many revisions after the newest revision seen.
     Future(u32),
-    /// At a compacted revision: between revision 1 and the compact revision, at this position in thousandths.
+    /// At a compacted revision: this many thousandths of the way from revision 1 to the compact revision.
     Stale(u32),
     /// After the last revision that this client received, reusing the previous request.
     Resume,

@@ -40,7 +40,7 @@ fn page(plan: &Plan) -> String {
     let mut above = None;
     for (from_ns, planned) in order::causal(&plan.faults) {
         let before = order::step_before(&plan.faults, planned);
-        // `then` refers to the previous line. A step that is printed elsewhere names its predecessor.
+        // Print `then` only if a step's predecessor is on the previous line. Otherwise name the predecessor.
         let apart = before.filter(|before| Some(before.id) != above);
         let when = match &planned.start {
             Some(_) if before.is_some() && apart.is_none() => "then".to_owned(),

@@ -50,7 +50,7 @@ fn earliest(
     }
     if let Some(Trigger::Fault(name)) = &start.after {
         let named = faults.iter().filter(|other| other.name.as_ref() == Some(name));
-        // A repeat that started before the wait began cannot trigger this fault.
+        // Ignore repetitions of the named fault that start before this fault begins to wait for it.
         let to_come = named.filter(|other| other.start.is_some() || other.at_ns >= from.ns);
         let first = to_come.map(|other| earliest(faults, other, known)).min();
         from = first.map_or(from, |first| first.max(from));

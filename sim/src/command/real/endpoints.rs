@@ -18,7 +18,7 @@ use crate::planner;
 const DEFAULT: &str = "title = 'An existing cluster'\nwhy = 'Any faults are injected by its operator.'\n[cluster]\n\
                        [traffic]\npace = '20ms'";
 
-/// Checks that are exempt from the minimum activity, because a run on a shared cluster gives them no cases.
+/// Checks that may go unexercised, because a run on a shared cluster gives them nothing to examine.
 const NOT_EXAMINED: [&str; 3] = ["session", "watch.live", "watch.prev_kv"];
 
 pub(super) fn check(

@@ -136,7 +136,7 @@ fn plans(args: &RealArgs, word: &str) -> Result<(PathBuf, Vec<Plan>), HarnessErr
     Ok((path, plans.collect()))
 }
 
-/// Lowers the plan's minimum of fired faults by the number of faults that cannot be injected into real processes.
+/// Lowers the number of faults that must fire, to exclude those that cannot be injected into real processes.
 fn attainable(mut plan: Plan) -> Plan {
     let left_out = plan.faults.iter().filter(|planned| can_do(planned).is_err()).count() as u64;
     plan.floor.faults_fired = plan.floor.faults_fired.saturating_sub(left_out);

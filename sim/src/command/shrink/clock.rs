@@ -4,10 +4,11 @@
 
 use std::time::{Duration, Instant};
 
-/// Time reserved for the report, as a multiple of the initial run's. Writing the files adds up to half a run.
+/// Time reserved for the report, as a multiple of the initial run's duration: one rerun, plus writing the files, which
+/// takes up to half as long.
 const REPORT_RUNS: u32 = 2;
 
-/// Minimum timeout of a report run, because a timeout discards the smallest plan.
+/// Minimum timeout of the run that writes the report. If that run times out, the smallest plan is discarded.
 const REPORT_LEAST: Duration = Duration::from_secs(5);
 
 /// The time budget of a shrink.

@@ -28,9 +28,9 @@ pub(super) fn begin(
     Ok((bucket, Smallest { plan, found }))
 }
 
-/// Returns a minimum activity that any candidate meets, so that the shrunk run passes once the bug is fixed. Only the
-/// violated check must still have a case. `watch.range` is exempt even then, because its only case may be an event
-/// that a correct server does not send.
+/// Relaxes the required activity, so that the shrunk run passes once the bug is fixed. Only the violated check must
+/// still be exercised. Even that is waived for `watch.range`, which may have been exercised only by an event that a
+/// correct server does not send.
 fn floor(bucket: &Bucket) -> Floor {
     let others = CHECKERS.iter().filter(|name| **name != bucket.checker || **name == "watch.range");
     Floor { not_examined: others.map(|name| (*name).to_owned()).collect(), ..Floor::default() }

@@ -93,7 +93,7 @@ impl Journal {
     }
 
     fn line(&mut self, value: &impl Serialize) -> Result<(), HarnessError> {
-        let mut line = serde_json::to_vec(value).expect("a line has only string keys");
+        let mut line = serde_json::to_vec(value).expect("a journal line serializes to JSON");
         line.push(b'\n');
         let written = self.file.write_all(&line);
         written.map_err(|cause| HarnessError::ReportUnwritten { path: self.path.clone(), cause })

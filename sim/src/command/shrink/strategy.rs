@@ -28,7 +28,7 @@ const BUSY: usize = 500;
 /// often needs only the most recent operations, or none. The last window covers the whole run.
 const RECENT_NS: [u64; 6] = [0, SECOND, 2 * SECOND, 4 * SECOND, 8 * SECOND, u64::MAX];
 
-/// Other seeds are tried only while the plan has more faults or operations than this. Fewer are easy to read.
+/// Other seeds are tried only while the plan has more faults or operations than this. Smaller plans are readable.
 const READABLE_FAULTS: usize = 3;
 const READABLE_STEPS: usize = 12;
 
@@ -108,7 +108,7 @@ pub(super) fn shrink(search: &mut Search<'_>, bucket: &Bucket) -> Result<(), Sto
     if search.smallest.found.at_ns.is_none() {
         return settle(search, bucket);
     }
-    // A `service.*` violation is dated at the start of a request, but detected only when the request ends.
+    // A `service.*` violation has its request's start time, but is detected only when the request ends.
     let is_service = bucket.checker.starts_with("service.");
     let waits_ns = if is_service { search.smallest.plan.traffic.deadline_ns + SECOND } else { 0 };
     search.cut_runs_short(GRACE_NS + waits_ns);

@@ -11,7 +11,7 @@ const IN_A_CHECKOUT: &str = r#"let mut simulator = Command::new("cargo");
 pub(super) fn test(plan: &Plan, bucket: &Bucket) -> String {
     let name: String =
         plan.scenario.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect();
-    let text = serde_json::to_string(plan).expect("a plan has only string keys");
+    let text = serde_json::to_string(plan).expect("a plan serializes to JSON");
     let fence = "#".repeat(1 + hashes(&text));
     let (place, simulator) = if invocation::is_cargo() {
         ("sim/tests", IN_A_CHECKOUT.to_owned())

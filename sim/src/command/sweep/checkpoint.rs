@@ -202,7 +202,7 @@ impl CheckpointWriter {
     }
 
     fn line(&mut self, value: &impl Serialize) -> Result<(), HarnessError> {
-        let mut line = serde_json::to_vec(value).expect("a line has only string keys");
+        let mut line = serde_json::to_vec(value).expect("a checkpoint line serializes to JSON");
         line.push(b'\n');
         let written = self.file.write_all(&line);
         written.map_err(|cause| HarnessError::KeptUnwritten { path: self.path.clone(), cause })

@@ -1,4 +1,4 @@
-//! The coverage gaps of a sweep: checks without a case, responses that no client saw, probes never reached and gRPC
+//! The coverage gaps of a sweep: checks never exercised, responses that no client saw, probes never reached and gRPC
 //! methods never called.
 
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use crate::response_coverage::{ANSWERS, refusal};
 
-/// Authentication errors, which only access runs meet. Their calls are not in the history.
+/// Authentication errors. They occur only in access control runs, whose calls are not in the history.
 const NOT_SERVED: [&str; 3] = [
     "etcdserver: permission denied",
     "etcdserver: user name is empty",
@@ -33,19 +33,19 @@ pub(super) const EVERYTHING: &str = "swarm/everything";
 /// From this many runs of [`EVERYTHING`] on, a sweep that lacks the basic coverage has an unknown result.
 const DEMANDED_FROM: u64 = 200;
 
-/// From this many runs of [`EVERYTHING`] on, every run-time check must have had a case and every method a call. The
-/// rarest check has a case about once in 450 runs.
+/// From this many runs of [`EVERYTHING`] on, every run-time check must have been exercised and every method called. The
+/// rarest check is exercised about once in 450 runs.
 const RULES_DEMANDED_FROM: u64 = 3000;
 
-/// The probe of a snapshot that has more than one chunk.
+/// The probe that is reached when a snapshot has more than one chunk.
 const CHUNKED: &str = "snapshot takes another chunk";
 
 /// The coverage gaps of a sweep, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub(super) struct Unreached {
-    /// History checks without a case.
+    /// History checks that were never exercised.
     guarantees: Vec<String>,
-    /// Run-time checks without a case: those of the observer, the clients and the directed tests.
+    /// Run-time checks that were never exercised: those of the observer, the clients and the directed tests.
     rules: Vec<String>,
     /// Errors and responses that no client saw.
     answers: Vec<String>,
@@ -92,7 +92,7 @@ impl Unreached {
             .into_iter()
             .map(|name| format!("a case for the check {}", checks::id(&name)));
         let is_of_access = |path: &str| path.starts_with("/v3") || path.contains(".Auth/");
-        // Only access runs call these services.
+        // Only runs that test access control call these services.
         let calls = self
             .methods
             .into_iter()
@@ -101,7 +101,7 @@ impl Unreached {
         demanded.chain(rules.chain(calls).filter(|_| runs >= RULES_DEMANDED_FROM)).collect()
     }
 
-    /// Formats the gaps as lines. A short sweep has many, so it lists only the guarantees without a case.
+    /// Formats the gaps as lines. A short sweep has many, so it lists only the unexercised guarantees.
     pub(super) fn lines(&self, runs: u64) -> Vec<String> {
         let all = [
             ("guarantees without a case", &self.guarantees),
@@ -119,7 +119,7 @@ impl Unreached {
     }
 }
 
-/// Describes the gaps in the basic coverage that a long sweep requires. `idle` lists the guarantees without a case.
+/// Describes the gaps in the basic coverage that a long sweep requires. `idle` lists the unexercised guarantees.
 fn demanded(
     idle: &[String],
     probes: &BTreeMap<String, u64>,

@@ -20,7 +20,7 @@ use summary::Summary;
 /// A kind of fault that fired this often in a sweep without any effect indicates a harness bug.
 const FIRED_ENOUGH: u64 = 30;
 
-/// The same limit for how often a kind was armed. It catches faults that are always skipped or never triggered.
+/// Likewise for a kind that was scheduled this often. This catches faults that are always skipped or never triggered.
 const ARMED_ENOUGH: u64 = 100;
 
 /// The running totals of a sweep.

@@ -145,8 +145,8 @@ impl Checkpoint {
         self.kept.bugs.get(&bug).cloned().unwrap_or_default()
     }
 
-    /// Returns the progress of one search. A search in which another build had not yet caught the bug restarts, because
-    /// its runs say nothing about this build.
+    /// Returns the progress of one search. An unsuccessful search by another build starts over, because its runs say
+    /// nothing about this build.
     pub(super) fn start(&self, bug: Bug, number: u64) -> Start {
         let start = self.kept.bugs.get(&bug).and_then(|measured| measured.starts.get(&number));
         start

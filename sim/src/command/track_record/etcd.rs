@@ -1,4 +1,4 @@
-//! How etcd found and reproduces the bugs that it shipped and that are planted here.
+//! For each planted bug that copies a real etcd bug: how the etcd project found it and how it reproduces it.
 //!
 //! The source is the track record of etcd's robustness tests, and the issues that it links.
 

@@ -65,7 +65,7 @@ impl Analysis {
     /// Writes `why.json` to the report directory, and embeds the result in the report's HTML page.
     pub(super) fn write(&self, report: &Path) -> Result<(), HarnessError> {
         let path = folder_of(report).join(FILE);
-        let mut text = serde_json::to_string_pretty(self).expect("the result has only string keys");
+        let mut text = serde_json::to_string_pretty(self).expect("the analysis serializes to JSON");
         text.push('\n');
         std::fs::write(&path, text)
             .map_err(|cause| HarnessError::ReportUnwritten { path, cause })?;

@@ -13,7 +13,7 @@ pub(super) struct Instant {
     pub(super) certain_ns: Option<u64>,
     /// The latest time tried from which some continuation does not fail (ns).
     pub(super) before_ns: Option<u64>,
-    /// The sample size that the bounds are based on.
+    /// Whether the bounds were found with a few continuations per step or with all of them.
     pub(super) asked: Sample,
 }
 

@@ -1,4 +1,4 @@
-//! Runs reseeded continuations ("futures") of a plan in parallel, and counts those that fail the same way.
+//! Reruns a plan in parallel with new seeds from a given time on ("futures"), and counts those that fail the same way.
 
 use std::time::{Duration, Instant};
 

@@ -97,8 +97,8 @@ impl FileContents {
         }
     }
 
-    /// Undoes operations that a dead process never reached: those issued after `now_ns`, and those after the
-    /// ordinal `last` of a sync that never returned.
+    /// Undoes operations that a dead process never reached: those issued after `now_ns`, and those with an ordinal
+    /// above `last`, which come after a sync that never returned.
     pub(super) fn take_back(&mut self, now_ns: u64, last: u64) {
         let has_happened = |op: &Unsynced| op.issued_ns <= now_ns && op.ordinal <= last;
         let happened = self.unsynced.partition_point(has_happened);

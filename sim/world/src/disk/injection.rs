@@ -10,7 +10,8 @@ use super::volume::{Volume, eio};
 use crate::stream::{FaultId, MILLION, Stream};
 use crate::trace::Kind;
 
-/// Time without ENOSPC after which the next one starts a new disk-full period (ns). Members retry every second.
+/// An ENOSPC that comes this long after the previous one starts a new disk-full period (ns). Members retry every
+/// second.
 const FULL_ANEW_AFTER_NS: u64 = 2_000_000_000;
 
 impl Volume {

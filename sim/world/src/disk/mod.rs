@@ -62,6 +62,6 @@ pub use volume::Volume;
 /// Sector size in bytes: the unit in which unsynced writes survive or are lost.
 pub const SECTOR: u64 = 512;
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::DiskStatus as DiskStanding;

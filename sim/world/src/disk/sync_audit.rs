@@ -1,4 +1,4 @@
-//! Detects missing syncs and WAL read-backs by observing a process's I/O, without needing a power loss.
+//! Observes a process's I/O to detect, without a power loss, that it skips a sync or does not read its WAL back.
 
 use super::file::{FileClass, FileId};
 use super::tree::NameChange;

@@ -17,8 +17,8 @@ use crate::member::Member;
 use crate::stream::{FaultId, Streams, TimeKeyedRng};
 use crate::trace::{Event, Kind, Topic, Trace};
 
-/// Latency from which a fault-free operation is recorded as a stall (ns). This is half the time that a write may wait
-/// after an election. Default disk latencies stay below a fifth of it.
+/// An operation that takes this long without a fault is recorded as a stall (ns). This is half the time that a write
+/// may wait after an election, and over five times the default disk latencies.
 const STALL_NS: u64 = 500_000_000;
 
 /// A sync in progress.
@@ -175,7 +175,7 @@ impl Volume {
         self.files.values().any(is_owed)
     }
 
-    /// Returns whether the disk has a sector that fault `id` corrupted, or an unsynced change it reported as synced.
+    /// Returns whether the disk has a sector corrupted by fault `id`, or a change that `id` falsely reported as synced.
     pub fn has_traces_of(&mut self, now_ns: u64, id: FaultId) -> bool {
         self.settle(now_ns);
         let contents = self.files.values().filter_map(|contents| contents.unsynced.front());

@@ -7,7 +7,8 @@
 //! always retained, for the report of a stuck run. With [`Keep::Everything`], two runs can be compared line by line
 //! to find the first difference.
 //!
-//! [`InspectOptions`] enables a more detailed event listing and can stop the run after an event. Neither affects the hash.
+//! [`InspectOptions`] enables a more detailed event listing and can stop the run after an event. Neither affects the
+//! hash.
 
 mod humanize;
 mod inspect;
@@ -301,6 +302,6 @@ fn digest(line: &Line) -> u128 {
     XxHash3_128::oneshot(&bytes)
 }
 
-// Earlier names.
+// Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::InspectOptions as Look;

@@ -20,7 +20,7 @@ pub(crate) struct Case {
     pub(crate) store: Store,
 }
 
-/// The result of running one row.
+/// The result of testing one mutation.
 #[derive(Default)]
 pub(crate) struct Ran {
     pub(crate) altered: usize,
@@ -29,7 +29,7 @@ pub(crate) struct Ran {
 }
 
 impl Row {
-    /// Applies the mutation to up to 30 generated histories. Fails unless the row's check detects it in each.
+    /// Applies the mutation to up to 30 generated histories. Fails unless the expected check detects it in each.
     pub(crate) fn run(&self, leases: u64) -> Result<Ran, String> {
         let mut ran = Ran::default();
         for seed in 0..400 {

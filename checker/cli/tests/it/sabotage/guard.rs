@@ -1,5 +1,5 @@
-//! Checks that every message of the checker has a sample. The fixed text of each string literal in [`SCANNED`] must
-//! appear in a golden file or in [`UNREACHED`].
+//! Checks that a golden test covers every message of the checker. The fixed text of each string literal in [`SCANNED`]
+//! must appear in a golden file or in [`UNREACHED`].
 
 use std::path::{Path, PathBuf};
 
@@ -215,7 +215,7 @@ fn every_message_has_a_sample() {
     );
 }
 
-/// The fragments that no sample shows, each with the reason.
+/// The message fragments that appear in no golden file, each with the reason.
 const UNREACHED: &[(&str, &str)] = &[
     // Only a caller of the library can build such a record. The readers parse each response by its request type, and
     // have their own error for a return before the call.

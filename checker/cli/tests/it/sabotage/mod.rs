@@ -19,7 +19,7 @@ fn rows() -> impl Iterator<Item = (&'static Row, u64)> {
     without.chain(leases::ROWS.iter().map(|row| (row, 6)))
 }
 
-/// Each row is detected by its check, and each check detects a history that passes all other checks.
+/// Each mutation is detected by its expected check, and each check detects a history that passes all other checks.
 #[test(slow)]
 fn every_checker_is_needed() {
     let mut alone: BTreeMap<&str, usize> = BTreeMap::new();

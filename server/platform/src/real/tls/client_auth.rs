@@ -60,7 +60,7 @@ impl ClientAuth {
     }
 }
 
-/// Returns the certificate's common name. If there are several, Go uses the last, and so does a CA written in Go.
+/// Returns the certificate's common name. If there are several, returns the last, as Go's parser does.
 pub(super) fn common_name(certificate: &[u8]) -> Option<String> {
     let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
     let name = parsed.subject().iter_common_name().last()?;
@@ -69,7 +69,7 @@ pub(super) fn common_name(certificate: &[u8]) -> Option<String> {
 
 /// Builds the error for a certificate whose names are not allowed. As with etcd, the client gets `bad_certificate`.
 fn not_allowed(presented: Vec<String>) -> Error {
-    // rustls can hold only one expected name, but we have a list. Pass a placeholder; `explain` names the flag.
+    // rustls's error holds one expected name, but we allow a list. Pass a placeholder; `explain` names the flag.
     let expected = ServerName::from(Ipv4Addr::UNSPECIFIED);
     CertificateError::NotValidForNameContext { expected, presented }.into()
 }

@@ -45,7 +45,7 @@ struct CachedCrl {
 struct Stamp {
     file: (u64, u64),
     length: u64,
-    /// The ctime in seconds and nanoseconds. Unlike mtime, a copy cannot preserve it.
+    /// The ctime in seconds and nanoseconds. Unlike mtime, it cannot be preserved when a file is copied.
     changed: (i64, i64),
 }
 

@@ -1,4 +1,4 @@
-//! Accepts a CA certificate as an endpoint's own, if that very certificate is trusted.
+//! Lets a client or server present a CA certificate as its leaf certificate, if it is in the trusted CA file.
 //!
 //! `openssl req -x509` marks its self-signed certificates as CAs, and small clusters often share one. Go accepts it;
 //! webpki does not. No path is built here: the certificate must equal a trusted one byte for byte.
@@ -16,7 +16,7 @@ use rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
 use super::files::{certificates, roots};
 use super::provider;
 
-/// Returns whether webpki rejected a certificate with the error of this name, which rustls has no variant for.
+/// Returns whether `error` wraps the webpki error called `name`. For errors that have no rustls variant.
 pub(super) fn is_webpki(error: &CertificateError, name: &str) -> bool {
     matches!(error, CertificateError::Other(other) if format!("{other:?}").contains(name))
 }

@@ -26,7 +26,7 @@ fn remedy(error: &Error) -> Option<&'static str> {
             "renew the certificate, or correct the clock"
         }
         Cause::NotValidYet | Cause::NotValidYetContext { .. } => {
-            "the certificate's validity has not begun; compare the clocks of this host and of the CA"
+            "the certificate is not valid yet; compare the clocks of this host and of the CA"
         }
         Cause::UnknownIssuer | Cause::BadSignature => {
             "no trusted CA signed the certificate; add its CA to the trusted CA file, or append the intermediate \
@@ -44,7 +44,7 @@ fn remedy(error: &Error) -> Option<&'static str> {
             "reissue the certificate with SHA-256 or better, and an RSA (2048 bits or more), P-256, P-384 or Ed25519 key"
         }
         _ if is_webpki(cause, "CaUsedAsEndEntity") => {
-            "the certificate is marked as a CA; add this very certificate to the trusted CA file, or reissue it with \
+            "the certificate is marked as a CA; add this same certificate to the trusted CA file, or reissue it with \
              basicConstraints CA:FALSE"
         }
         _ if is_webpki(cause, "EndEntityUsedAsCa") => {

@@ -27,8 +27,8 @@ const X: (u8, u8) = (b'X', 0b1111_1100);
 
 /// Overwrites the value of `:authority` in place if it is invalid. Returns whether it did.
 ///
-/// `payload` and `flags` belong to a HEADERS frame. No length changes. A value that continues in the next frame is
-/// left unchanged.
+/// `payload` and `flags` belong to a HEADERS frame. All lengths are preserved. A value that continues in the next frame
+/// is left unchanged.
 pub(super) fn rewrite_authority(flags: u8, payload: &mut [u8]) -> bool {
     let Some((is_huffman, value)) = authority(flags, payload) else { return false };
     let mut first = [0; 8];

@@ -18,7 +18,7 @@ const END_STREAM: u8 = 0x1;
 const END_HEADERS: u8 = 0x4;
 const PADDED: u8 = 0x8;
 
-/// h2 charges a DATA frame with a shorter payload to its budget, unless the frame ends the stream.
+/// A DATA frame with a shorter payload counts against h2's limit on unread small frames, unless it ends the stream.
 ///
 /// # Source
 /// h2 `proto/mod.rs`, `DEFAULT_DATA_FRAME_OVERHEAD_THRESHOLD`.
@@ -87,7 +87,8 @@ pub(super) struct Frames {
     requests: BTreeMap<u32, Request>,
     /// Streams whose service is waiting while a payload is held back.
     starved: BTreeSet<u32>,
-    /// Payloads of dropped request bodies. h2 needs them for flow control, and charges even discarded small frames.
+    /// Payloads for dropped request bodies. h2 must still receive them for flow control, and they are merged too,
+    /// because even discarded small frames count against its budget.
     unwanted: BTreeMap<u32, Vec<u8>>,
     /// The sum of `small_frames` over `requests`.
     small_total: usize,
@@ -154,7 +155,8 @@ impl Frames {
         self.stage = Stage::PassThrough;
     }
 
-    /// Returns true if hyper still needs a chance to dispatch the newest stream. Otherwise h2 has refused the stream.
+    /// Gives hyper one chance to dispatch the newest stream: the first call returns true. If the stream is still
+    /// undispatched at the next call, h2 has refused it, so it is closed.
     pub(super) fn offer(&mut self) -> bool {
         if !replace(&mut self.is_offered, true) {
             return true;
@@ -227,7 +229,7 @@ impl Frames {
         }
         let Some(head) = Head::parse(&input[..]) else { return Some(Next::Read) };
         if head.length > FRAME_MAX_BYTES {
-            // h2 ends the connection at this frame.
+            // Pass the oversized frame through; h2 will close the connection when it reads it.
             self.stage = Stage::PassThrough;
             return None;
         }

@@ -34,7 +34,7 @@ impl Run {
             return;
         }
         let now = member.core.membership();
-        // A member that joined later has never applied a membership with an initial member removed by the first change.
+        // Count initial members explicitly: a leader that joined later may not know of one removed earlier.
         let was_in = |id: &NodeId| {
             *id <= self.initial_members
                 || member.memberships().any(|known| known.everyone().contains(id))

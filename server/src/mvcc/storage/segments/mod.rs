@@ -10,8 +10,8 @@
 //!
 //! New records are buffered in memory until they fill a segment, or until a commit. Startup reads the manifest and the
 //! outlines, but no values. Removing a record sets a bit. A segment is retired when all its records are removed, and
-//! partly live segments are rewritten when too much of the file is garbage ([`gc_policy`]). Blocks that the last commit or a
-//! reader still needs are never overwritten. Space that stays free is released to the file system ([`space`]).
+//! partly live segments are rewritten when too much of the file is garbage ([`gc_policy`]). Blocks that the last
+//! commit or a reader needs are never overwritten. Space that stays free is released to the file system ([`space`]).
 
 mod blob;
 mod gc_policy;

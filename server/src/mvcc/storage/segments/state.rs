@@ -32,11 +32,11 @@ pub(super) struct State {
     superblock: Option<Superblock>,
     leases: Option<Blob>,
     has_changed_leases: bool,
-    /// Segments retired since the last commit, whose manifest may still refer to them.
+    /// Segments dropped from the tables since the last commit. The manifest on disk may still refer to them.
     retired: Vec<Arc<Segment>>,
-    /// Segments retired before the last commit that a reader still held at the last check.
+    /// Segments that the manifest no longer refers to, but that a reader still held when last checked.
     read: Vec<Arc<Segment>>,
-    /// Whether a commit has happened since the last attempt to free `read`.
+    /// Whether a commit has happened since the last attempt to free the segments in `read`.
     has_committed: bool,
     /// The last revision removed by the last batch.
     removed: Option<Revision>,

@@ -66,7 +66,7 @@ impl Lessor {
             return;
         }
         let now = self.node.platform().clock.now();
-        // Also recheck the due leases: a replaced store's list of revoked leases is lost.
+        // Also recheck the due leases: if the store was replaced, revocations may be missing from `changed`.
         changed.extend(self.deadlines.due(now).take(2 * EXPIRIES_MAX).map(|(id, _)| id));
         for id in changed {
             let lease = store.lease(id);

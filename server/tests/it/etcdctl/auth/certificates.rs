@@ -61,7 +61,7 @@ fn a_common_name_is_a_user_but_not_at_the_gateway() {
     };
     assert_eq!(put("w"), "OK\n");
     assert!(put("r").contains(DENIED));
-    // CVE-2018-16886: gateway calls acted as a certificate's common name.
+    // CVE-2018-16886: etcd authenticated gateway calls as the user in a certificate's common name.
     let page = output(
         &cluster,
         "curl",
@@ -102,6 +102,6 @@ fn peers_may_share_one_self_signed_certificate_but_only_the_trusted_one() {
         Members(["shared", "shared", "other"].into_iter().enumerate().map(start).collect());
     wait_until_ready(&cluster, 0..2);
     let log = || std::fs::read_to_string(cluster.path("m0.log")).unwrap();
-    wait_until(|| log().contains("add this very certificate to the trusted CA file"))
+    wait_until(|| log().contains("add this same certificate to the trusted CA file"))
         .unwrap_or_else(|()| panic!("{}", log()));
 }

@@ -13,7 +13,7 @@ use crate::etcdctl::cluster::{Binary, on_path};
 
 const CALLS: usize = 10_000;
 
-/// Earlier releases lack checks that `mettled` has.
+/// Test prerequisite: a patched etcd. Earlier etcd releases lack permission checks that `mettled` has.
 const PATCHED_ETCD: Need = Need {
     what: "an etcd 3.5 of at least 3.5.30 on the PATH",
     is_met: || {
@@ -30,7 +30,7 @@ const PATCHED_ETCD: Need = Need {
 
 const USERS: [&str; 5] = ["root", "alice", "bob", "carol", ""];
 const ROLES: [&str; 5] = ["staff", "one", "two", "root", ""];
-/// The ranges of permissions. Their keys differ, because etcd mishandles two permissions with one key.
+/// The key ranges to grant. Each has its own start key, because etcd mishandles two permissions with the same one.
 const GRANTS: [(&str, &str); 7] =
     [("a", ""), ("b", "c"), ("c", "e"), ("d", ""), ("r", "s"), ("s", "\0"), ("z", "a")];
 const KEYS: [&str; 8] = ["a", "b", "c", "d", "e", "r", "s", "w"];
@@ -121,7 +121,7 @@ impl Dice {
     }
 }
 
-/// Removes what differs between any two clusters.
+/// Removes the parts of a response that always differ between clusters.
 fn normalize(response: &mut Value) {
     match response {
         Value::Object(fields) => {
@@ -180,7 +180,7 @@ fn random_calls_of_several_users_get_the_same_responses_as_from_etcd() {
         }
         denied += usize::from(ours["message"] == DENIED);
     }
-    // Later differences may only follow from the first.
+    // Report only the earliest differences, because later ones may be mere consequences.
     let first: std::collections::BTreeMap<_, _> = differences.into_values().collect();
     assert!(first.is_empty(), "{}", first.into_values().take(12).collect::<Vec<_>>().join("\n"));
     assert!((CALLS / 10..CALLS / 2).contains(&denied), "{denied} calls were denied");

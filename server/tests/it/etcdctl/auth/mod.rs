@@ -132,7 +132,7 @@ impl Lines {
     }
 }
 
-/// Flags for short elections and cheap passwords.
+/// Flags for short election timeouts and fast password hashing.
 const QUICK: [&str; 3] = ["--bcrypt-cost=4", "--heartbeat-interval=50", "--election-timeout=500"];
 
 fn restart(cluster: &mut Cluster, n: usize, flags: &[&str]) {
@@ -162,8 +162,8 @@ fn wait_until_ready(cluster: &Cluster, members: impl IntoIterator<Item = usize>)
     }
 }
 
-/// Enables authentication, and returns root. The user `alice` may read keys from `r`, write keys from `w`, and do both
-/// with keys from `b`.
+/// Enables authentication, and returns a client for root. The user `alice` may read keys with the prefix `r`, write
+/// keys with the prefix `w`, and do both with the prefix `b`.
 fn enable(cluster: &Cluster) -> User {
     let admin = User::anonymous(cluster, 0);
     admin.ok("auth/role/add", json!({ "name": "staff" }));

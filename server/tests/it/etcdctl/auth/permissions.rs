@@ -1,4 +1,4 @@
-//! Tests what each request needs. A comment names the bug that etcd had there.
+//! Tests the permissions that each request requires. Comments cite the etcd bugs that these cases guard against.
 
 use bytes::Bytes;
 use http_body_util::Full;
@@ -71,7 +71,7 @@ fn streams_are_checked_for_each_request() {
     let (cluster, root, alice) = single();
     let denied = format!("rpc error: code = PermissionDenied desc = {DENIED}");
     assert_eq!([alice.watch("r", "s"), alice.watch("w", "")], [OK, &denied]);
-    // GHSA-xg4h-6gfc-h4m8: a watch without an upper end was checked as its first key.
+    // GHSA-xg4h-6gfc-h4m8: for an open-ended watch range, etcd checked permission only for the first key.
     assert_eq!(alice.watch("r", "\0"), denied);
     let anonymous = User::anonymous(&cluster, 0);
     assert!(anonymous.watch("r", "").ends_with(ANONYMOUS));
@@ -116,7 +116,7 @@ fn a_lease_gives_no_access_to_its_keys() {
     assert_eq!(root.ok("kv/range", json!({ "key": b64("secret") }))["count"], "1");
 }
 
-/// etcd#22386: during a NOSPACE alarm, applying checked no permission.
+/// etcd#22386: during a NOSPACE alarm, etcd applied requests without checking permissions.
 #[test]
 fn an_alarm_changes_no_permission() {
     let (_cluster, root, alice) = single();

@@ -7,8 +7,8 @@ use super::{
 };
 use crate::etcdctl::cluster::{Binary, Cluster, EARLIER_BUILD, wait_until};
 
-/// etcd#14648, etcd#13205 and etcd#20874: permissions, tokens and lease expiry after a snapshot, and a promotion that a
-/// follower forwards.
+/// etcd#14648, etcd#13205 and etcd#20874: permissions, tokens and lease expiry must work after a snapshot install, and
+/// so must a learner promotion that a follower forwards.
 #[test]
 fn a_member_that_installs_a_snapshot_has_the_users_and_their_tokens() {
     let mut cluster = start(Binary::Mettled, 3, &[]);

@@ -1,4 +1,4 @@
-//! Tests the life of simple tokens and JWTs, and that secrets stay secret.
+//! Tests the validity and expiry of simple tokens and JWTs, and that passwords and tokens never leak.
 
 use super::*;
 
@@ -15,7 +15,7 @@ fn a_simple_token_ends_with_its_password_its_user_and_authentication() {
     assert_eq!([first.get("r"), second.get("r")], [INVALID, OK]);
     root.ok("auth/user/delete", json!({ "name": "alice" }));
     assert_eq!(second.get("r"), INVALID);
-    // etcd waits for this index until the deadline.
+    // A token ends in a log index. Given one this far ahead, etcd would wait for it until the request times out.
     assert_eq!(User { token: "abcdefghijklmnop.999999".into(), ..second }.get("r"), INVALID);
     root.ok("auth/disable", json!({}));
     root.ok("auth/enable", json!({}));

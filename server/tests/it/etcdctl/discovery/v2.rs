@@ -11,7 +11,7 @@ use super::{Member, WAITING};
 
 const DIRECTORY: &str = "/v2/keys/discovery/t";
 
-/// etcd 3.6 removed the v2 API.
+/// Test prerequisite: an etcd with the v2 API, which etcd 3.6 removed.
 const ETCD_V2: Need = Need {
     what: "an etcd with --enable-v2",
     is_met: || {

@@ -1,4 +1,4 @@
-//! Tests `--discovery-endpoints` and `--discovery-token`. The service is a `mettled`, or an etcd to test auth.
+//! Tests `--discovery-endpoints` and `--discovery-token`. The discovery service is `mettled`, or etcd in auth tests.
 
 use sha1::{Digest as _, Sha1};
 

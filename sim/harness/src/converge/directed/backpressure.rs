@@ -24,7 +24,7 @@ const FAULT: FaultId = FaultId(DirectedTest::WalBackpressure.id());
 /// Heartbeat intervals without WAL progress after which the leader applies backpressure.
 const STALLED_HEARTBEATS: u32 = 6;
 
-/// A value size for which a stalled WAL admits one write but not two.
+/// A value size at which one write, but not two, is accepted while the WAL is stalled.
 const LARGE_BYTES: usize = 34 << 10;
 
 /// Long enough for a few messages, and much shorter than an election timeout.

@@ -28,7 +28,7 @@ pub(super) async fn write(
 
 impl Ended {
     /// Returns how many milliseconds this write stayed pending after a `later` write at the same member completed, if
-    /// that exceeds the limit. Also counts a case for the check `rule`.
+    /// that exceeds the limit. Also records that the check `rule` was exercised.
     ///
     /// A write may fail for many reasons, but it must not stay pending while its member completes later writes.
     pub(super) fn left_waiting_ms(

@@ -24,7 +24,7 @@ const SILENT_ONE_IN: u64 = 2;
 
 const FAULT: FaultId = FaultId(DirectedTest::GracefulStop.id());
 
-/// Consecutive stops without a transfer that count as a violation. A single leader may have no suitable successor.
+/// This many consecutive stops without a transfer are a violation. A single leader may have no suitable successor.
 const LEADERS: u32 = 4;
 
 /// Upper limit on a stopping leader's wait for a successor, in election timeouts.

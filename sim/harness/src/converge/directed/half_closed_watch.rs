@@ -18,7 +18,7 @@ use crate::stream::Stream;
 /// The key that is watched.
 const KEY: &str = "converge.manners";
 
-/// Consecutive failures that count as a violation. A single stream may fail by chance.
+/// This many consecutive failures are a violation. A single stream may fail by chance.
 const TRIES: u32 = 3;
 
 /// Delay before the key is written, by which time the client has sent all its requests.

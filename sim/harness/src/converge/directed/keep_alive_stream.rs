@@ -7,7 +7,7 @@ use crate::client::Client;
 use crate::member::Member;
 use crate::run_context::RunContext;
 
-/// Consecutive failures that count as a violation. A single stream may fail by chance.
+/// This many consecutive failures are a violation. A single stream may fail by chance.
 const TRIES: u32 = 3;
 
 /// Number of keep-alives in a batch.
@@ -16,7 +16,7 @@ const BATCH: usize = 128;
 /// Maximum duration of a batch, as a multiple of the duration of a single keep-alive.
 const TIMES_AS_LONG: u64 = 16;
 
-/// Number of extra tail latencies allowed for a batch if the network splits writes into small segments.
+/// Extra time allowed for a batch, in multiples of the tail latency, if the network splits writes into small segments.
 const TAILS: u64 = 4;
 
 /// Checks that each keep-alive gets its response, in order. The one for `absent`, the id of a nonexistent lease, must

@@ -37,7 +37,7 @@ impl Script for LaggingLeaseReader {
         let run = attempt.run;
         let Some((leader, away)) = attempt.leader_and_follower() else { return Ok(()) };
         if attempt.members().len() <= run.plan.members as usize / 2 + 1 {
-            // The quorum needs that follower.
+            // Skip the test: freezing that follower would lose the quorum.
             return Ok(());
         }
         let id = attempt.granted(client, leader).await?;

@@ -50,7 +50,7 @@ impl Script for LastMomentRenewal {
         stream: &mut Stream,
     ) -> Result<(), String> {
         let (run, members) = (attempt.run, &attempt.members());
-        // etcd `server.go`, `minTTL`.
+        // The minimum TTL, computed like `minTTL` in etcd's `server.go`.
         let least = (run.plan.cluster.election_ms * 3 / 2).div_ceil(1000);
         if least > LONGEST_TTL / 2 || members.is_empty() {
             return Ok(());

@@ -35,7 +35,7 @@ const TIMEOUT_NS: u64 = 30_000 * MILLISECOND_NS;
 /// Election timeouts within which the leader accepts or rejects a pending change.
 const DECISION_ELECTIONS: u64 = 6;
 
-/// Status codes of rejections that a retry cannot change.
+/// Status codes of permanent rejections, which a retry would get again.
 const FINAL: [Code; 3] = [Code::NotFound, Code::FailedPrecondition, Code::InvalidArgument];
 
 pub(super) struct InvalidMemberChanges;

@@ -18,7 +18,7 @@ use crate::stream::{FaultId, Stream};
 
 const RESTART: FaultId = FaultId(DirectedTest::OverQuota.id());
 
-/// Consecutive failures that count as a violation. A single alarm proposal may be lost.
+/// This many consecutive failures are a violation. A single alarm proposal may be lost.
 const TRIES: u32 = 4;
 
 /// Client timeout. It exceeds the server's own proposal timeout.

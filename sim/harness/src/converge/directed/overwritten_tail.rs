@@ -19,7 +19,7 @@ use crate::stream::{FaultId, Stream};
 
 const DEPOSES: FaultId = FaultId(DirectedTest::OverwrittenTail.id());
 
-/// Number of unreplicated entries. It exceeds the entries added by an election, a restart and a put.
+/// Number of unreplicated entries. It exceeds the number that an election, a restart and a put add together.
 const WRITES: u32 = 10;
 
 /// Time for the writes to reach the leader's WAL.

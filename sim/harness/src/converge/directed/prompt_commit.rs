@@ -12,7 +12,7 @@ use crate::converge::{MILLISECOND_NS, put};
 use crate::member::Member;
 use crate::run_context::RunContext;
 
-/// Consecutive commits that no follower learns of in time that count as a violation.
+/// A violation is reported after this many consecutive commits that no follower learns of in time.
 const WRITES: u32 = 10;
 
 /// The check is skipped above this rate of slow messages, at which `WRITES` late commits could happen by chance.

@@ -73,7 +73,7 @@ pub(super) async fn run(
         run.sleep_until(next_ns.min(end_ns)).await;
     }
     for call in calls {
-        call.await.expect("a call is not cancelled");
+        call.await.expect("write tasks are never cancelled");
     }
     let (to_ns, least_ns) = (run.environment.now_ns(), run.plan.service.usual_latency_ns);
     for member in &resolved.group {

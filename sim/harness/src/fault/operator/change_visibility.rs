@@ -14,7 +14,7 @@ pub(super) enum Changed<'c> {
     Added(u64),
     /// The member with this id was removed. Ids are never reused.
     Removed(u64),
-    /// The member with this id has a new peer URL. A member moves at most once.
+    /// The member with this id has a new peer URL. A member's peer URL changes at most once.
     Moved(u64, &'c str),
 }
 
@@ -58,7 +58,7 @@ impl Operator<'_> {
                         (format!("the removal of {id:016x}"), "still has that member")
                     }
                     Changed::Moved(id, url) => {
-                        (format!("the move of {id:016x} to {url}"), "does not show that URL")
+                        (format!("{id:016x}'s new peer URL {url}"), "does not show that URL")
                     }
                 };
                 let reason = format!(

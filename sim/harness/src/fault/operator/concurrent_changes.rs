@@ -9,12 +9,12 @@ use super::replace::Replacement;
 use crate::member::Member;
 
 impl Operator<'_> {
-    /// Returns the two members to send a change to. The second is used only if there are two operators.
+    /// Returns the two members to send a change to. The second is used only if the change is sent twice.
     pub(super) fn asked(&self, place: &Replacement, attempt: usize) -> [Member; 2] {
         [attempt, attempt + 1].map(|attempt| self.helper(place.member, attempt))
     }
 
-    /// Awaits the first call, or both with two operators. Returns a member and its result, preferring a success.
+    /// Awaits the first call, or both if the change is sent twice. Returns a member and its result, preferring success.
     pub(super) async fn answer<T>(
         &self,
         place: &Replacement,

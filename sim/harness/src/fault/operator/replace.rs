@@ -22,7 +22,7 @@ const UNHEALTHY: &str = "etcdserver: unhealthy cluster";
 /// Timeout of a membership call (ns).
 pub(super) const CALL_TIMEOUT_NS: u64 = 3 * SECOND_NS;
 
-/// Start delay of a late replacement, in election timeouts.
+/// Delay before the new member starts if `comes_late` is set, in election timeouts.
 const LATE: u64 = 5;
 
 /// How long to wait for a removed member to exit by itself (ns).

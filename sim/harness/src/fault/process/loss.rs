@@ -14,7 +14,7 @@ pub(super) struct Loss {
     pub(super) has_data_to_lose: fn(&DiskHandle, Member) -> bool,
     /// What happens to the unsynced data.
     pub(super) policy: PowerLoss,
-    /// Returns the number of lost items that count as an effect of this kind.
+    /// Returns how many items this kind of power loss destroyed. The fault had an effect if there are any.
     pub(super) counts: fn(PowerLossEffect) -> u64,
 }
 

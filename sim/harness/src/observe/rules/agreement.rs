@@ -29,7 +29,7 @@ impl Rules {
         })
     }
 
-    /// Records the part checksums that belong to the next reported digest.
+    /// Stores the checksum of each part of a member's state, so that a digest mismatch can name the differing parts.
     pub fn state_parts(&mut self, parts: &[(&'static str, u32)]) {
         self.next_parts = parts.to_vec();
     }

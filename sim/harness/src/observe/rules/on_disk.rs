@@ -78,8 +78,8 @@ impl Rules {
         if log.last == 0 {
             return (!self.durable.is_damaged(member)).then_some(log.term);
         }
-        // Recovery also takes the term from the state file. Only an entry in the log gives an upper limit for that
-        // term.
+        // Recovery also reads a term from the state file. That term is at most the last WAL entry's term, so the result
+        // is unknown if the WAL has no entry.
         self.durable.last_entry(media, member).map(|last| last.term.max(log.term))
     }
 

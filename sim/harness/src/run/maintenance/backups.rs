@@ -49,7 +49,7 @@ impl Site {
         is_saved
     }
 
-    /// Salvages the directory of a stopped member, and restores that member alone.
+    /// Runs `--salvage` on a stopped member's data directory, and restores it as a single-member cluster.
     pub(super) async fn salvage(&mut self, member: Member) -> bool {
         self.backup = self.command(member, salvage_directory).await;
         self.backup.is_some() && self.restore(&[member], true, true).await

@@ -10,7 +10,7 @@ use super::workload::{Ack, DIGITS, PREFIX, key};
 use crate::member::Member;
 
 impl Site {
-    /// Returns the writes in the files that the member would open at a start.
+    /// Returns the writes found in the files that the member would open at startup.
     pub(super) fn held_by(&self, member: Member) -> BTreeSet<u32> {
         self.search(member, |path| path.matches('/').count() <= 1 && *path != *STATE_FILE_NEW)
     }

@@ -15,7 +15,7 @@ use super::site::Site;
 use super::workload::key;
 use crate::member::Member;
 
-/// Look-back before an action (ns). A witness must have acknowledged a write within it, and no fault may overlap it.
+/// Window before an action in which a witness must have acknowledged a write, and no fault may be active (ns).
 const BEFORE_NS: u64 = 3 * SECOND_NS;
 /// Time that a witness needs, after the affected members restart, to stop them or bring them up to date (ns).
 const AFTER_NS: u64 = 6 * SECOND_NS;
@@ -24,7 +24,7 @@ const AFTER_NS: u64 = 6 * SECOND_NS;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Amnesia {
     since_ns: u64,
-    /// The fewest voters that its directory may list. `None` for a new directory.
+    /// A lower bound on the number of voters in the directory's member list. `None` for a new directory.
     voters: Option<usize>,
 }
 
@@ -33,13 +33,13 @@ pub(super) struct Exposure {
     witnessed: Option<Witnessed>,
 }
 
-/// Additional writes that must survive an action, unless another fault occurs close to it.
+/// Writes that must survive an action because a witness holds them, unless another fault occurs at about that time.
 #[derive(Clone)]
 struct Witnessed {
     writes: Vec<Blob>,
     action: u32,
     until_ns: u64,
-    /// The members that run on old copies. They must catch up before `until_ns`.
+    /// The members that run on an old copy of their data directory. They must catch up before `until_ns`.
     copies: Vec<Member>,
 }
 
@@ -70,7 +70,7 @@ impl Site {
             self.sizes.iter().filter(|(_, at_ns)| **at_ns >= last_ns.saturating_sub(BEFORE_NS));
         let put_back = self.amnesia(member).and_then(|amnesia| amnesia.voters);
         let fewest = since.map(|(size, _)| *size).chain(put_back).fold(self.voters(), usize::min);
-        // After a reset, the member may belong to a different cluster than the one that the operator tracks.
+        // Once an action may have lost data, the member may be in a different cluster than the operator assumes.
         if self.exposures.is_empty() { fewest } else { 1 }
     }
 

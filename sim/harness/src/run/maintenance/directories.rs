@@ -81,7 +81,7 @@ impl Site {
         let mut repaired = Vec::new();
         for (&member, log) in group.iter().zip(&logs) {
             let before = disks.copy(member);
-            // A member that was repaired in the meantime has a new WAL, which the late mount hides.
+            // A member that was repaired while its WAL disk was unmounted has a new WAL, which the mount now hides.
             if self.run.observer.began_since(member, unmounted_ns).is_some() {
                 repaired.push(member);
             }

@@ -45,7 +45,7 @@ impl Site {
         }
         if let Some(member) = self.restored_quorum.iter().find(|it| silent.contains(it)) {
             let reason =
-                format!("{member} does not serve writes, although a quorum was restored with it");
+                format!("{member} does not serve writes, although it is in a restored quorum");
             return Convergence::Missed { reason };
         }
         if serving.is_empty() {

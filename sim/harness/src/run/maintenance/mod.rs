@@ -32,7 +32,7 @@ use crate::target::ClusterView;
 
 const SECOND_NS: u64 = 1_000_000_000;
 
-/// Runs the plan. Also returns the actions after which a new epoch may begin.
+/// Runs the plan. Also returns the actions that may legitimately lose acknowledged writes.
 pub(super) async fn run(run: &RunContext, node: &NodeHandle) -> (Convergence, Vec<Reset>) {
     let writes = Writes::default();
     let site = Arc::new(Mutex::new(Site::found(run, writes.clone())));
@@ -69,7 +69,7 @@ async fn perform(
     action: Maintenance,
 ) {
     let Some(planned) = fault::begin(&run, planned).await else { return };
-    // Let the steps that follow an action at time 0 start waiting before the action ends.
+    // Yield first, so that the follow-up steps of an action at time 0 are already waiting when it ends.
     run.sleep(Duration::from_millis(1)).await;
     let mut site = site.lock().await;
     let now_ns = run.environment.now_ns();

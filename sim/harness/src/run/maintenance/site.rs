@@ -28,7 +28,7 @@ pub(super) struct Machine {
     pub(super) flags: CommandLine,
     /// Whether the supervisor keeps the process running.
     pub(super) is_enabled: bool,
-    /// The latest copy of its data directory, and the fewest voters that the copy may list.
+    /// The latest copy of its data directory, and a lower bound on the number of voters in that copy.
     pub(super) copy: Option<(Image, usize)>,
     /// Set if the directory is new or was replaced. Applies until the member acknowledges a write.
     pub(super) amnesia: Option<Amnesia>,
@@ -56,11 +56,11 @@ pub(super) struct Site {
     /// The current action.
     pub(super) action: PlannedFault,
     pub(super) exposures: Vec<Exposure>,
-    /// The writes for which the operator has removed every copy that was known to be committed.
+    /// The writes that may be lost, because the operator removed every disk that held them as committed.
     pub(super) removed: BTreeSet<u32>,
     /// When the operator deleted files.
     pub(super) removals_ns: BTreeSet<u64>,
-    /// Whether no action has cost the cluster its quorum. If so, every member must serve without operator help.
+    /// True until an action costs the cluster its quorum. While true, every member must serve without operator help.
     pub(super) is_sound: bool,
     /// The members that the last action restored, if they form a quorum of a multi-member cluster. They must serve.
     pub(super) restored_quorum: Vec<Member>,
@@ -113,7 +113,7 @@ impl Site {
     }
 
     pub(super) fn machine(&mut self, member: Member) -> &mut Machine {
-        self.machines.get_mut(&member).expect("a machine of the plan")
+        self.machines.get_mut(&member).expect("every member has a machine")
     }
 
     pub(super) fn in_service(&self) -> Vec<Member> {

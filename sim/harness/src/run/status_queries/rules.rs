@@ -29,7 +29,7 @@ type Version = (i64, i64);
 /// The state accumulated from earlier responses.
 #[derive(Debug)]
 pub(super) struct Rules {
-    /// The member for each valid peer URL. A member that may move has two URLs.
+    /// The member for each valid peer URL. A member whose peer URL may be updated has two entries.
     peers: BTreeMap<String, Member>,
     members: u32,
     ids: BTreeMap<u64, Member>,
@@ -68,7 +68,7 @@ impl Rules {
         }
     }
 
-    /// Returns the checks for which this response counts as a case.
+    /// Returns the checks that this response exercises, for coverage counting.
     pub(super) fn checks_for(&self, response: &QueryResponse) -> Vec<&'static str> {
         match response {
             QueryResponse::Members(_) => vec![checks::STABLE_IDS, checks::MEMBER_LIST],

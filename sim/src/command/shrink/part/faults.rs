@@ -111,7 +111,8 @@ fn target(struck: &str, members: u32) -> Option<Target> {
     }
 }
 
-/// Removes the faults and directed tests with these ids. A step after a removed fault follows its predecessor instead.
+/// Removes the faults and directed tests with these ids. A step that followed a removed fault then follows that fault's
+/// predecessor.
 pub(in super::super::super) fn without(plan: &Plan, ids: &[u32]) -> Plan {
     let mut plan = plan.clone();
     let tests = directed_tests(&plan).into_iter().filter(|test| !ids.contains(&test.id()));

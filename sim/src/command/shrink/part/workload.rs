@@ -88,7 +88,7 @@ impl Part for Watches {
     }
 }
 
-/// The recorded arrivals of open-loop traffic at which no request was sent.
+/// The scheduled open-loop requests that were skipped in the recording, because too many were in flight.
 pub(in super::super) struct Skipped;
 
 impl Part for Skipped {

@@ -71,7 +71,7 @@ pub(super) fn time(ns: u64) -> String {
 }
 
 pub(super) fn value(of: &impl Serialize) -> Value {
-    serde_json::to_value(of).expect("settings have only string keys")
+    serde_json::to_value(of).expect("settings serialize to JSON")
 }
 
 /// Quotes a string for TOML. JSON string syntax is valid TOML, except for an unescaped DEL.

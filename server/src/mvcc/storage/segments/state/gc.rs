@@ -20,7 +20,7 @@ const SPARE_SEGMENTS: u64 = 2;
 const SPARE_PART: u64 = 64;
 /// The space released per step, in segments.
 const RETURNED_SEGMENTS: u64 = 4;
-/// The retired space pinned by readers, in segments, at which defragmentation and rewrites on a full disk pause.
+/// Defragmentation, and rewrites on a full disk, pause while readers pin this many segments' worth of retired data.
 const READ_SEGMENTS: u64 = 2;
 
 impl State {
@@ -34,8 +34,8 @@ impl State {
     }
 
     pub(crate) fn is_untidy(&self) -> bool {
-        // The committing caller still held the old tables during the commit, so try to free them again. Long-lived
-        // readers are rechecked after each commit.
+        // Retry freeing retired segments after each commit: the committer itself still pinned them during the commit,
+        // and long-lived readers may have finished since.
         let may_free = self.has_committed && !self.read.is_empty();
         let gc_reason =
             gc_policy::gc_reason(&self.tables.segments, self.segment_bytes, self.spared());
@@ -113,8 +113,8 @@ impl State {
         }
     }
 
-    /// Frees the originals of earlier rewrites and releases blocks, because the WAL and the next commit depend on the
-    /// same disk reserve. Returns false if readers pin too many originals to allow another rewrite.
+    /// Frees the segments that earlier rewrites replaced and releases blocks, because the WAL and the next commit need
+    /// the same free disk space. Returns false if readers pin too many of those segments to allow another rewrite.
     fn refill_reserve(&mut self) -> Result<bool, StoreError> {
         if !self.retired.is_empty() {
             self.rewrite(self.tables.segments.buffered())?;

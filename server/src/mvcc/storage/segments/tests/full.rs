@@ -10,7 +10,7 @@ use crate::mvcc::storage::{Copied, Parts as _, Storage as _};
 use crate::mvcc::tests::disk::Disk;
 use crate::platform::StateFile;
 
-/// The ballast size in blocks: four segments.
+/// The size of the ballast (space reserved for when the disk fills up) in blocks: four segments.
 const BALLAST: u64 = 4 * SEGMENT_BYTES as u64 / BLOCK;
 
 /// A file on a disk with a block quota. The first write that exceeds the quota releases the ballast.

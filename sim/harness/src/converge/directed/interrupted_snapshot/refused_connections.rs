@@ -15,7 +15,7 @@ use crate::net::LinkFault;
 use crate::observe::RunEvent;
 use crate::run_context::RunContext;
 
-/// Consecutive failed snapshots that count as a violation. A single one may fail for an unrelated reason.
+/// This many consecutive failed snapshots are a violation. A single one may fail for an unrelated reason.
 const SNAPSHOTS: u64 = 3;
 
 /// How long new connections are refused. This covers several attempts by the sender.
@@ -25,7 +25,7 @@ const REFUSED: Duration = Duration::from_millis(500);
 const SENT: &str = "snapshot sent";
 const FAILED: &str = "consensus snapshot failed";
 
-/// Refuses connections during the snapshot that has just started, and during its successors as long as they fail. The
+/// Refuses connections during the snapshot that has just started, and during each retry as long as they fail. The
 /// last snapshot is left undisturbed, to show that nothing else caused the failures.
 pub(super) async fn refuse(run: &RunContext, leader: Member, behind: Member) {
     let failures = || run.observer.times_reached(FAILED);
