@@ -65,7 +65,7 @@ pub(super) fn pair(events: &[Event]) -> Result<Paired<'_>, Refusal> {
             (Kind::Invoke, None) => {
                 let next = FIRST_NAMED_PROCESS + named.len() as u64;
                 let process = match &event.process {
-                    Edn::Number(number) => number.unsigned_abs(),
+                    Edn::Number(number @ 0..) => number.unsigned_abs(),
                     name => *named.entry(name).or_insert(next),
                 };
                 open.insert(&event.process, pairs.len());
@@ -82,7 +82,9 @@ pub(super) fn pair(events: &[Event]) -> Result<Paired<'_>, Refusal> {
                     output,
                 });
             }
-            (Kind::Invoke, Some(_)) => return wrong("an invocation before the process's previous one has completed"),
+            (Kind::Invoke, Some(_)) => {
+                return wrong("an invocation before the process's previous one has completed");
+            }
             (Kind::Info, None) => skipped += 1,
             (_, Some(place)) if pairs[place].call.name == event.name => {
                 let pair = &mut pairs[place];
@@ -143,11 +145,7 @@ impl<'a> Pair<'a> {
     fn split_key(&mut self) -> Result<(), Refusal> {
         let remedy = "either every value is [KEY VALUE], as in jepsen.independent, or none is";
         let Some((key, input)) = self.input.pair() else {
-            return Err(refusal(
-                self.call,
-                "an operation has no key, but others have one",
-                remedy,
-            ));
+            return Err(refusal(self.call, "an operation has no key, but others have one", remedy));
         };
         (self.key, self.input) = (key.to_string(), input);
         let Some(end) = self.end else { return Ok(()) };
@@ -161,7 +159,11 @@ impl<'a> Pair<'a> {
                 ));
             }
             None if end.kind == Kind::Ok => {
-                return Err(refusal(end, "a completion has no key, but its invocation has one", remedy));
+                return Err(refusal(
+                    end,
+                    "a completion has no key, but its invocation has one",
+                    remedy,
+                ));
             }
             // Older logs have the error in place of the value.
             None => {}
