@@ -3,10 +3,11 @@
 //! # Source
 //! etcd `server/auth/jwt.go` and `options.go`.
 
+use std::error::Error;
 use std::fmt;
 
 use aws_lc_rs::signature::{
-    ECDSA_P256_SHA256_FIXED_SIGNING, ECDSA_P384_SHA384_FIXED_SIGNING, EcdsaKeyPair,
+    ECDSA_P256_SHA256_FIXED_SIGNING, ECDSA_P384_SHA384_FIXED_SIGNING, EcdsaKeyPair, Ed25519KeyPair,
 };
 use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, EncodingKey, Header, Validation};
@@ -39,7 +40,7 @@ impl Jwt {
         })?;
         let unusable = |option, error| format!("{option} is not a key for {method:?}: {error}");
         let private = private.map(|file| private_key(method, file));
-        let private = private.transpose().map_err(|error| unusable("priv-key", error))?;
+        let private = private.transpose().map_err(|it| unusable("priv-key", it.to_string()))?;
         let is_symmetric = method.family() == AlgorithmFamily::Hmac;
         let public = match (public.filter(|_| !is_symmetric), &private) {
             (Some(file), _) => public_key(method, file).map_err(|it| unusable("pub-key", it))?,
@@ -66,28 +67,33 @@ impl Jwt {
     }
 }
 
-fn private_key(method: Algorithm, file: &[u8]) -> Result<EncodingKey, String> {
-    let key = match method.family() {
-        AlgorithmFamily::Hmac if file.is_empty() => return Err("the file is empty".to_owned()),
-        AlgorithmFamily::Hmac => EncodingKey::from_secret(file),
-        AlgorithmFamily::Rsa => EncodingKey::from_rsa_pem(file),
-        AlgorithmFamily::Ed => EncodingKey::from_ed_pem(file),
-        AlgorithmFamily::Ec => return elliptic_key(method, file),
-    };
-    key.map_err(|error| error.to_string())
-}
-
-/// Reads a key in PKCS #8 form, or in the SEC 1 form of `openssl ecparam -genkey`, which the JWT library does not read.
-fn elliptic_key(method: Algorithm, file: &[u8]) -> Result<EncodingKey, String> {
+/// Reads a private key.
+///
+/// Elliptic keys are converted to PKCS #8 v1 first. The JWT library reads neither v2 nor the SEC 1 form that
+/// `openssl ecparam -genkey` writes.
+fn private_key(method: Algorithm, file: &[u8]) -> Result<EncodingKey, Box<dyn Error>> {
     let curve = match method {
         Algorithm::ES256 => &ECDSA_P256_SHA256_FIXED_SIGNING,
         _ => &ECDSA_P384_SHA384_FIXED_SIGNING,
     };
-    let blocks = pem::parse_many(file).map_err(|error| error.to_string())?;
-    let block = blocks.iter().find(|block| block.tag().ends_with("PRIVATE KEY"));
-    let der = block.ok_or("the file has no PEM private key")?.contents();
-    let pair = EcdsaKeyPair::from_private_key_der(curve, der).map_err(|error| error.to_string())?;
-    Ok(EncodingKey::from_ec_der(pair.to_pkcs8v1().map_err(|error| error.to_string())?.as_ref()))
+    Ok(match method.family() {
+        AlgorithmFamily::Hmac if file.is_empty() => return Err("the file is empty".into()),
+        AlgorithmFamily::Hmac => EncodingKey::from_secret(file)?,
+        AlgorithmFamily::Rsa => EncodingKey::from_rsa_pem(file)?,
+        AlgorithmFamily::Ed => {
+            let pair = Ed25519KeyPair::from_pkcs8(&private_der(file)?)?;
+            EncodingKey::from_ed_der(pair.to_pkcs8v1()?.as_ref())
+        }
+        AlgorithmFamily::Ec => {
+            let pair = EcdsaKeyPair::from_private_key_der(curve, &private_der(file)?)?;
+            EncodingKey::from_ec_der(pair.to_pkcs8v1()?.as_ref())
+        }
+    })
+}
+
+fn private_der(file: &[u8]) -> Result<Vec<u8>, Box<dyn Error>> {
+    let block = pem::parse_many(file)?.into_iter().find(|it| it.tag().ends_with("PRIVATE KEY"));
+    Ok(block.ok_or("the file has no PEM private key")?.into_contents())
 }
 
 fn public_key(method: Algorithm, file: &[u8]) -> Result<DecodingKey, String> {
