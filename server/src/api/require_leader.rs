@@ -26,6 +26,15 @@ pub(super) fn asks(headers: &HeaderMap) -> bool {
     headers.get("hasleader").is_some_and(|value| value == "true")
 }
 
+/// Returns whether calls that require a leader are rejected.
+///
+/// The only voter is about to elect itself, so its calls wait for that. Clients treat the rejection as fatal for a
+/// watch, and with etcd they never see it after such a restart, because etcd serves only once it has a leader.
+fn lacks_leader(node: &Handle) -> bool {
+    let voters = || node.members().into_iter().filter(|it| !it.is_learner).map(|it| it.id);
+    node.status().leader == 0 && !voters().eq([node.identity().member_id])
+}
+
 /// Completes once [`LEADERLESS_CHECKS`] consecutive checks have found no leader.
 pub(super) async fn leader_lost(node: Handle) {
     let mut checks = 0;
@@ -66,7 +75,7 @@ where
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        if asks(request.headers()) && is_grpc(request.headers()) && self.node.status().leader == 0 {
+        if asks(request.headers()) && is_grpc(request.headers()) && lacks_leader(&self.node) {
             probe!("request refused without a leader");
             let refusal = Status::from(Refusal::NoLeader).into_http();
             return Either::Left(ready(Ok(refusal)));

@@ -1,4 +1,4 @@
-//! Tests gRPC behaviour that etcdctl does not exercise: size limits, health, streams and unimplemented services.
+//! Tests gRPC behaviour that etcdctl does not exercise: size limits, health and streams.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -15,7 +15,7 @@ use mettle_server::transport::Channel;
 use tokio_stream::StreamExt as _;
 use tonic::{Code, Request};
 
-use super::cluster::{Binary, Cluster};
+use super::cluster::{Binary, Cluster, wait_until};
 
 const MIB: usize = 1 << 20;
 
@@ -92,6 +92,20 @@ async fn a_keep_alive_stream_that_requires_a_leader_fails_without_one() {
     let ended = timeout(&*platform.clock, Duration::from_secs(20), responses.message()).await;
     let ended = ended.expect("the stream must fail without a leader").unwrap_err();
     assert_eq!((ended.code(), ended.message()), (Code::Unavailable, "etcdserver: no leader"));
+    drop(cluster);
+    let _ = std::fs::remove_dir_all(dir);
+}
+
+#[test(needs(ETCDCTL))]
+#[tokio::main(flavor = "current_thread")]
+async fn a_single_member_that_is_starting_serves_calls_that_require_a_leader() {
+    let (mut cluster, channel, dir) = start("starting");
+    cluster.kill(0);
+    cluster.start_member(0);
+    wait_until(|| std::net::TcpStream::connect(cluster.client_addr(0)).is_ok()).unwrap();
+    let mut range = Request::new(pb::RangeRequest { key: "k".into(), ..Default::default() });
+    range.metadata_mut().insert("hasleader", "true".parse().unwrap());
+    assert_eq!(KvClient::new(channel).range(range).await.unwrap().into_inner().count, 0);
     drop(cluster);
     let _ = std::fs::remove_dir_all(dir);
 }
