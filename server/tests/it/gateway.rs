@@ -61,15 +61,15 @@ fn check_responses(to: SocketAddr) {
         r#"{"key":"Zm9v","create_revision":"2","mod_revision":"2","version":"1","value":"YmFy"}"#;
     let expected = format!(r#"200 {header}"2","raft_term":"1"}},"kvs":[{kv}],"count":"1"}}"#);
     assert_eq!(range, expected);
-    let refused = r#"{"error":"etcdserver: key is not provided","message":"etcdserver: key is not provided","code":3}"#;
+    let refused = r#"{"error":"etcdserver: key is not provided","code":3,"message":"etcdserver: key is not provided"}"#;
     assert_eq!(ask(to, "/v3/kv/range", ""), format!("400 {refused}"));
     assert_eq!(ask(to, "/v3/kv/range", r#"{"unknown":1}"#), format!("400 {refused}"));
     assert!(ask(to, "/v3/kv/range", "{").starts_with("400"), "truncated JSON must be rejected");
     let missing = "etcdserver: requested lease not found";
-    let refused = format!(r#"404 {{"error":"{missing}","message":"{missing}","code":5}}"#);
+    let refused = format!(r#"404 {{"error":"{missing}","code":5,"message":"{missing}"}}"#);
     assert_eq!(ask(to, "/v3/kv/lease/revoke", r#"{"ID":"77"}"#), refused);
     let target = "etcdserver: invalid downgrade target version";
-    let refused = format!(r#"400 {{"error":"{target}","message":"{target}","code":3}}"#);
+    let refused = format!(r#"400 {{"error":"{target}","code":3,"message":"{target}"}}"#);
     let older = r#"{"action":"VALIDATE","version":"3.3.0"}"#;
     assert_eq!(ask(to, "/v3/maintenance/downgrade", older), refused);
     let unknown = ask(to, "/v3/maintenance/downgrade", r#"{"action":7}"#);

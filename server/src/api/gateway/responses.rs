@@ -65,7 +65,7 @@ fn json_response(code: StatusCode, body: Body) -> Response<Body> {
 /// Builds the JSON error response for a gRPC status.
 fn refused(status: &Status) -> Response<Body> {
     let (message, code) = (json!(status.message()), status.code() as i32);
-    let said = format!(r#"{{"error":{message},"message":{message},"code":{code}}}"#);
+    let said = format!(r#"{{"error":{message},"code":{code},"message":{message}}}"#);
     json_response(http_code(status.code()), Body::new(said))
 }
 
