@@ -4,6 +4,7 @@ import os
 import time
 
 import etcd3
+import grpc
 
 host, port = os.environ["ENDPOINT"].split(":")
 client = etcd3.client(host=host, port=int(port), timeout=5)
@@ -41,4 +42,23 @@ members = list(client.members)
 assert len(members) == 1 and members[0].name == "default", members
 assert client.status().leader.id == members[0].id
 assert client.delete_prefix("python/").deleted == 2
+
+auth, rpc = etcd3.etcdrpc.AuthStub(client.channel), etcd3.etcdrpc
+auth.UserAdd(rpc.AuthUserAddRequest(name="root", password="python"))
+auth.UserGrantRole(rpc.AuthUserGrantRoleRequest(user="root", role="root"))
+auth.AuthEnable(rpc.AuthEnableRequest())
+try:
+    client.put("python/a", "anonymous")
+    raise AssertionError("a put without credentials succeeded")
+except grpc.RpcError as error:
+    assert error.details() == "etcdserver: user name is empty", error
+root = etcd3.client(host=host, port=int(port), timeout=5, user="root", password="python")
+# grpcio refuses call credentials without TLS. The library also sends the token as metadata.
+root.call_credentials = None
+root.put("python/a", "root")
+# This library has its own lock recipe, and no elections.
+with root.lock("python-lock") as lock:
+    assert lock.is_acquired()
+auth.AuthDisable(rpc.AuthDisableRequest(), metadata=root.metadata)
+auth.UserDelete(rpc.AuthUserDeleteRequest(name="root"))
 print("python etcd3: ok")

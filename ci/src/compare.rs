@@ -25,6 +25,9 @@ pub(crate) struct CompareArgs {
     /// Numbers of concurrent clients [default: 1,16,64,256]
     #[arg(long, value_name = "A,B")]
     clients: Option<String>,
+    /// Measure the cost of authentication instead, and print the result
+    #[arg(long)]
+    auth: bool,
 }
 
 pub(crate) fn run(root: &Path, args: &CompareArgs) -> bool {
@@ -48,7 +51,9 @@ fn bench_args(root: &Path, args: &CompareArgs) -> Vec<String> {
         ("members", args.members.clone()),
         ("clients", args.clients.clone()),
     ];
-    if choices.iter().all(|(_, value)| value.is_none()) {
+    if args.auth {
+        bench_args.push("--auth".to_owned());
+    } else if choices.iter().all(|(_, value)| value.is_none()) {
         bench_args.push(format!("--write={}", root.join("docs/reference/benchmarks.md").display()));
     }
     for (name, value) in choices {
@@ -70,6 +75,7 @@ mod tests {
             work: None,
             members: None,
             clients: None,
+            auth: false,
         };
         let line = |args: &CompareArgs| bench_args(Path::new("/root"), args).join(" ");
         let both = "--seconds=2 --peer=/a/etcd --peer=/b/etcd";

@@ -10,10 +10,13 @@ use crate::tools::{directory, succeeds};
 /// The commit that a cluster upgrades from.
 const COMMIT: &str = "4ad87ed31cf1449e145b433794cd5e4e963f9a1a";
 
-/// The name of the upgrade test in `server/tests/it`.
-const TEST: &str = "etcdctl::upgrade::a_rolling_upgrade_and_a_rollback_under_load_lose_no_write";
+/// The names of the upgrade tests in `server/tests/it`.
+const TESTS: [&str; 2] = [
+    "etcdctl::upgrade::a_rolling_upgrade_and_a_rollback_under_load_lose_no_write",
+    "etcdctl::auth::replication::an_earlier_release_neither_gets_nor_ignores_users",
+];
 
-/// Runs the test against the cached binary. Returns whether the test ran and passed.
+/// Runs the tests against the cached binary. Returns whether they ran and passed.
 pub(crate) fn check(root: &Path) -> bool {
     let cache = directory(root, &format!("mettled-{COMMIT}"));
     let program = cache.join("mettled");
@@ -21,10 +24,14 @@ pub(crate) fn check(root: &Path) -> bool {
         anstream::eprintln!("ci: cannot build commit {COMMIT}; a shallow clone does not have it");
         return false;
     }
+    TESTS.iter().all(|name| passes(root, name, &program))
+}
+
+fn passes(root: &Path, name: &str, program: &Path) -> bool {
     // No `-p`: the features then match those of `cargo test`, so nothing is recompiled.
     let mut test = cargo(root);
-    test.args(["test", "--test", "it", "--", "--ignored", "--exact", TEST]);
-    let output = match test.env("METTLE_EARLIER", &program).stderr(Stdio::inherit()).output() {
+    test.args(["test", "--test", "it", "--", "--include-ignored", "--exact", name]);
+    let output = match test.env("METTLE_EARLIER", program).stderr(Stdio::inherit()).output() {
         Ok(output) => output,
         Err(error) => {
             anstream::eprintln!("ci: cannot run cargo: {error}");
@@ -36,7 +43,7 @@ pub(crate) fn check(root: &Path) -> bool {
     // Cargo also succeeds if the test is ignored, or if no test has this name.
     let passed = output.status.success() && report.contains(" 1 passed;");
     if !passed {
-        anstream::eprintln!("ci: upgrade FAILED: {TEST} failed or did not run");
+        anstream::eprintln!("ci: upgrade FAILED: {name} failed or did not run");
     }
     passed
 }

@@ -13,6 +13,7 @@ use mettle_server::platform::{Platform, real};
 use mettle_server::transport::{Channel, Settings};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::sleep;
+use tonic::metadata::AsciiMetadataValue;
 
 use super::calls::{self, expect_ok, within};
 use super::data;
@@ -42,6 +43,8 @@ pub(crate) struct Cluster {
     members: Vec<Member>,
     /// Number of initial members. Members from this index on join an existing cluster.
     initial_size: usize,
+    /// The token for puts and ranges, if authentication is enabled.
+    pub(crate) token: Option<AsciiMetadataValue>,
 }
 
 struct Member {
@@ -58,8 +61,15 @@ impl Cluster {
         std::fs::create_dir_all(&dir).unwrap();
         let platform = real::platform(&dir.join("client")).unwrap();
         let (setup, name) = (setup.clone(), name.to_owned());
-        let mut cluster =
-            Cluster { setup, name, dir, platform, members: vec![], initial_size: size };
+        let mut cluster = Cluster {
+            setup,
+            name,
+            dir,
+            platform,
+            members: vec![],
+            initial_size: size,
+            token: None,
+        };
         cluster.declare(size);
         for n in 0..size {
             cluster.start_member(n);
@@ -187,6 +197,10 @@ impl Cluster {
     }
 
     pub(crate) async fn leader(&self) -> usize {
+        // `Status` would need credentials in a cluster with authentication.
+        if self.members.len() == 1 {
+            return 0;
+        }
         for n in 0..self.members.len() {
             let status = calls::status(self.channel(n)).await.unwrap();
             if status.leader == status.header.unwrap().member_id {

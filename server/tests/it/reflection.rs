@@ -60,7 +60,8 @@ async fn a_client_without_protos_lists_describes_and_calls() {
     serve("reflection", async |channel| {
         let listed = exchange(&channel, vec![MessageRequest::ListServices(String::new())]).await;
         let MessageResponse::ListServicesResponse(list) = &listed[0] else { panic!("{listed:?}") };
-        let names: Vec<&str> = list.service.iter().map(|service| service.name.as_str()).collect();
+        let mut names: Vec<&str> = list.service.iter().map(|it| it.name.as_str()).collect();
+        names.sort_unstable();
         assert_eq!(names, SERVICES);
         let described = exchange(&channel, SERVICES.map(symbol).into()).await;
         assert_eq!(described.len(), SERVICES.len());
@@ -116,7 +117,8 @@ async fn v1alpha_is_served_too() {
         let Some(MessageResponse::ListServicesResponse(list)) = replies else {
             panic!("{replies:?}")
         };
-        let names: Vec<&str> = list.service.iter().map(|service| service.name.as_str()).collect();
+        let mut names: Vec<&str> = list.service.iter().map(|it| it.name.as_str()).collect();
+        names.sort_unstable();
         assert_eq!(names, SERVICES);
     })
     .await;

@@ -1,16 +1,16 @@
-//! Exercises KV, transactions, watches, leases and cluster status through the `etcd-client` crate.
+//! Exercises KV, watches, leases, cluster status, authentication, locks and elections through the `etcd-client` crate.
 
 use std::time::Duration;
 
 use etcd_client::{
-    Client, Compare, CompareOp, DeleteOptions, Error, EventType, PutOptions, Txn, TxnOp,
-    WatchOptions,
+    Client, Compare, CompareOp, ConnectOptions, DeleteOptions, Error, EventType, LockOptions,
+    PutOptions, Txn, TxnOp, WatchOptions,
 };
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Error> {
     let endpoint = std::env::var("ENDPOINT").expect("set ENDPOINT to the server's address");
-    let mut client = Client::connect([endpoint], None).await?;
+    let mut client = Client::connect([&endpoint], None).await?;
 
     client.put("rust/a", "1", None).await?;
     let read = client.get("rust/a", None).await?;
@@ -56,6 +56,30 @@ async fn main() -> Result<(), Error> {
     assert_eq!(client.status().await?.leader(), members.members()[0].id());
     let all = DeleteOptions::new().with_prefix();
     assert_eq!(client.delete("rust/", Some(all)).await?.deleted(), 1);
+    log_in_lock_and_elect(client, &endpoint).await?;
     println!("rust etcd-client: ok");
+    Ok(())
+}
+
+async fn log_in_lock_and_elect(mut anonymous: Client, endpoint: &str) -> Result<(), Error> {
+    anonymous.user_add("root", "rust", None).await?;
+    anonymous.user_grant_role("root", "root").await?;
+    anonymous.auth_enable().await?;
+    let denied = anonymous.put("rust/a", "1", None).await.expect_err("a put needs credentials");
+    assert!(denied.to_string().contains("user name is empty"), "{denied}");
+    let options = ConnectOptions::new().with_user("root", "rust");
+    let mut root = Client::connect([endpoint], Some(options)).await?;
+
+    let lease = root.lease_grant(60, None).await?.id();
+    let held = root.lock("rust/lock", Some(LockOptions::new().with_lease(lease))).await?;
+    assert_eq!(held.key(), format!("rust/lock/{lease:x}").as_bytes());
+    root.unlock(held.key()).await?;
+    root.campaign("rust/election", "first", lease).await?;
+    let leader = root.leader("rust/election").await?;
+    assert_eq!(leader.kv().expect("the election has a leader").value(), b"first");
+    root.lease_revoke(lease).await?;
+
+    root.auth_disable().await?;
+    anonymous.user_delete("root").await?;
     Ok(())
 }

@@ -91,6 +91,7 @@ impl Load {
                 leases: LeaseClient::new(connection.clone()),
                 maintenance: MaintenanceClient::new(connection.clone()),
                 key: data::key(number as u64),
+                token: cluster.token.clone(),
                 revision: 0,
                 lease: None,
                 watchers: None,
@@ -136,6 +137,7 @@ pub(crate) struct Client {
     leases: LeaseClient<Channel>,
     maintenance: MaintenanceClient<Channel>,
     key: Bytes,
+    token: Option<tonic::metadata::AsciiMetadataValue>,
     /// The revision of the last write to `key`.
     revision: i64,
     /// The lease of the keep-alive workload.
@@ -174,8 +176,16 @@ impl Client {
         pb::PutRequest { key: self.key.clone(), value, ..Default::default() }
     }
 
+    fn with_token<T>(&self, message: T) -> tonic::Request<T> {
+        let mut request = tonic::Request::new(message);
+        if let Some(token) = &self.token {
+            request.metadata_mut().insert("token", token.clone());
+        }
+        request
+    }
+
     async fn put(&mut self) {
-        let response = self.kv.put(self.request()).await.unwrap().into_inner();
+        let response = self.kv.put(self.with_token(self.request())).await.unwrap().into_inner();
         self.revision = response.header.unwrap().revision;
     }
 
@@ -201,7 +211,7 @@ impl Client {
 
     async fn range(&mut self) {
         let read = pb::RangeRequest { key: self.key.clone(), ..Default::default() };
-        let response = self.kv.range(read).await.unwrap().into_inner();
+        let response = self.kv.range(self.with_token(read)).await.unwrap().into_inner();
         assert_eq!(response.kvs[0].mod_revision, self.revision);
         assert_eq!(response.kvs[0].value.len(), VALUE_BYTES);
     }

@@ -1,5 +1,6 @@
 //! Runs the comparison: measures one table row at a time on a `mettled` cluster and one cluster per etcd binary.
 
+mod auth;
 mod lease;
 mod load;
 mod restore;
@@ -43,6 +44,9 @@ struct Arguments {
     /// Numbers of concurrent clients
     #[arg(long, value_delimiter = ',', default_value = "1,16,64,256")]
     clients: Vec<usize>,
+    /// Measure the cost of authentication instead, against the first peer
+    #[arg(long)]
+    auth: bool,
     /// Write the Markdown page to this file instead of standard output
     #[arg(long)]
     write: Option<PathBuf>,
@@ -61,6 +65,13 @@ pub(crate) fn compare_all() {
     let empty = |peer: &PathBuf| Table { version: version(peer), rows: Vec::new() };
     let mut tables: Vec<Table> = arguments.peer.iter().map(empty).collect();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
+    if arguments.auth {
+        let duration = Duration::from_secs(arguments.seconds);
+        return print!(
+            "{}",
+            runtime.block_on(auth::table(&arguments.server, &arguments.peer[0], duration))
+        );
+    }
     let (snapshots, calls): (Vec<Work>, Vec<Work>) =
         arguments.work.iter().partition(|work| work.needs_full_store());
     for &members in arguments.members.iter().filter(|_| !calls.is_empty()) {

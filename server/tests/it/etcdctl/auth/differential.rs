@@ -90,7 +90,7 @@ impl Dice {
     fn on_policy(&mut self) -> (&'static str, Value) {
         let (user, role, (key, end)) = (self.one(&USERS[1..]), self.one(&ROLES), self.one(&GRANTS));
         let perm = json!({ "permType": self.below(3), "key": b64(key), "range_end": b64(end) });
-        match self.below(22) {
+        match self.below(23) {
             0 | 1 => ("auth/user/add", json!({ "name": user, "password": PASSWORD })),
             2 => ("auth/user/delete", json!({ "name": self.one(&[user, "absent"]) })),
             3 => ("auth/user/changepw", json!({ "name": user, "password": PASSWORD })),
@@ -113,6 +113,8 @@ impl Dice {
             18 => ("auth/role/get", json!({ "role": role.replace("root", "absent") })),
             19 => (self.one(&["auth/user/list", "auth/role/list"]), json!({})),
             20 => ("auth/authenticate", json!({ "name": user, "password": "wrong" })),
+            // Deleting the role `root` revokes it, and authentication could then never be enabled again.
+            21 => ("auth/user/grant", json!({ "user": "root", "role": "root" })),
             _ => (
                 self.one(&["auth/enable", "auth/enable", "auth/enable", "auth/disable"]),
                 json!({}),
