@@ -48,34 +48,32 @@ impl AccessHistory {
     }
 }
 
-/// The results of the auth, lock and election checks.
-#[derive(Debug)]
-pub struct AccessReport {
-    /// The verdicts.
-    pub report: Report,
-    /// For each broken check, when the offending response arrived (ns), if that is known.
-    pub broken_at_ns: BTreeMap<&'static str, u64>,
+/// Returns a report without checks, for a run that has no other history.
+pub fn empty_report() -> Report {
+    Report {
+        verdict: Verdict::Legal,
+        checks: Vec::new(),
+        figures: Figures::default(),
+        placed: Vec::new(),
+    }
 }
 
-/// Runs the auth, lock and election checks.
-pub fn check(history: &AccessHistory) -> AccessReport {
-    let (mut checks, mut broken_at_ns) = (Vec::new(), BTreeMap::new());
+/// Adds all five checks to `report`. For each broken one, returns when the offending response arrived (ns), if known.
+pub fn check(history: &AccessHistory, report: &mut Report) -> BTreeMap<&'static str, u64> {
+    let mut broken_at_ns = BTreeMap::new();
     for (name, cases) in permissions::cases(history).into_iter().chain(locks::cases(history)) {
         let (examined, mut verdict) = (cases.len() as u64, Verdict::Legal);
         if let Some(Failure { at_ns, reason }) = cases.into_iter().flatten().next() {
             broken_at_ns.extend(at_ns.map(|at_ns| (name, at_ns)));
             verdict = Verdict::broken(name, reason, Vec::new());
+            if !matches!(report.verdict, Verdict::Broken(_)) {
+                report.verdict = verdict.clone();
+            }
         }
-        checks.push(Check { name, verdict, examined });
+        report.checks.push(Check { name, verdict, examined });
     }
-    let broken = checks.iter().map(|check| &check.verdict).find(|it| **it != Verdict::Legal);
-    let report = Report {
-        verdict: broken.cloned().unwrap_or(Verdict::Legal),
-        checks,
-        figures: Figures { ok: history.operations(), ..Figures::default() },
-        placed: Vec::new(),
-    };
-    AccessReport { report, broken_at_ns }
+    report.figures.ok += history.operations();
+    broken_at_ns
 }
 
 /// A check's name, and the result of each case that it examined.

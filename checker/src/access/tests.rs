@@ -3,7 +3,9 @@
 use super::*;
 
 fn broken(history: &AccessHistory) -> Vec<&'static str> {
-    let checks = check(history).report.checks.into_iter();
+    let mut report = empty_report();
+    check(history, &mut report);
+    let checks = report.checks.into_iter();
     checks.filter(|check| check.verdict != Verdict::Legal).map(|check| check.name).collect()
 }
 

@@ -11,10 +11,10 @@ macro_rules! checks {
     ($(#[doc = $meaning:literal] $name:ident: $id:literal, $anomaly:ident, $rule:literal;)*) => {
         $(#[doc = $meaning] pub const $name: &str = $rule;)*
 
-        pub(super) const ALL: &[super::Check] = &[$(super::Check {
+        pub(super) const ALL: &[$crate::checks::Check] = &[$($crate::checks::Check {
             id: $id,
             meaning: $meaning.trim_ascii(),
-            anomaly: super::Anomaly::$anomaly,
+            anomaly: $crate::checks::Anomaly::$anomaly,
             rule: $rule,
         }),*];
     };

@@ -3,7 +3,6 @@
 use super::Scenario;
 use crate::directed::Selection;
 use crate::error::{Diagnostic, LoadError};
-use crate::fault::{FaultRule, Maintenance};
 use crate::reader::Section;
 use crate::settings::Count;
 use crate::time::{MILLISECOND, written};
@@ -78,15 +77,10 @@ pub(super) fn access_run(root: &Section<'_>, scenario: &Scenario) -> Result<(), 
     else {
         return Ok(());
     };
-    let mut written =
-        scenario.faults.iter().flat_map(FaultRule::steps).map(|rule| rule.fault.word());
-    let mut drawn = scenario.swarm.iter().flat_map(|swarm| &swarm.only);
     let other = if scenario.tape.is_some() {
         "a scripted workload"
     } else if scenario.directed_tests != Selection::None {
         "directed tests"
-    } else if written.any(Maintenance::has_word) || drawn.any(|word| Maintenance::has_word(word)) {
-        "maintenance actions"
     } else {
         return Ok(());
     };

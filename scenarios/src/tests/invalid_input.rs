@@ -145,12 +145,8 @@ fn settings_that_no_run_could_pass_are_reported() {
                 "`heartbeat` is 1500us, which is not a whole number of milliseconds",
             ),
             (
-                "directed_tests = 'all'\n[traffic]\naccess = true",
+                "directed_tests = 'all'\n[cluster]\nmembers = 3\n[traffic]\naccess = true",
                 "an access run cannot have directed tests",
-            ),
-            (
-                "[traffic]\naccess = true\n[swarm]\nonly = ['wipe_data']",
-                "an access run cannot have maintenance actions",
             ),
             ("[cluster]\nconverge_within = '0s'", "`converge_within` is zero"),
             ("[cluster]\nmembers = []", "`members` is a list"),

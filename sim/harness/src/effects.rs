@@ -242,7 +242,7 @@ impl FaultLedger {
     #[cfg(madsim)]
     pub fn votes(&self, member: Member, now_ns: u64) {
         self.each_until(Until::Promoted(member), |it| {
-            it.interval.end = it.interval.end.min(now_ns)
+            it.interval.end = it.interval.end.min(now_ns);
         });
     }
 

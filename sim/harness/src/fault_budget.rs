@@ -91,7 +91,7 @@ impl FaultBudget {
 /// The error for a fault that would exceed the budget. Its text is part of the event hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{damaged} damaged copies and {without} members without one would be too many: at most {most} may be"
+    "{damaged} members would have damaged data and {without} no data; the fault budget allows {most} in total"
 )]
 pub struct BudgetExceeded {
     damaged: usize,
@@ -121,7 +121,7 @@ mod tests {
         let refused = atlas.damage(&members(&[2, 3]), &[]).unwrap_err().to_string();
         assert_eq!(
             refused,
-            "3 damaged copies and 0 members without one would be too many: at most 2 may be"
+            "3 members would have damaged data and 0 no data; the fault budget allows 2 in total"
         );
         assert_eq!(atlas.open_to(&members(&[1, 3, 5])), members(&[1]));
         assert!(!atlas.is_short(5));

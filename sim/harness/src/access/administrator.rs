@@ -16,6 +16,7 @@ use super::contenders::{LOCK_KEYS, LOCKER};
 use super::{Passwords, SLOTS, USERS, key, slot_end};
 use crate::host::ClientNumber;
 use crate::run_context::RunContext;
+use crate::system::ACCESS_HOSTS;
 
 pub(super) fn user_name(user: u8) -> String {
     format!("u{user}")
@@ -176,7 +177,7 @@ pub(super) async fn change_policy(mut root: Actor, passwords: Passwords) {
 
 /// Disables authentication and revokes all leases, so that the converge phase finds an ordinary, idle cluster.
 pub(crate) async fn finish(run: &RunContext, deadline_ns: u64) -> Result<(), String> {
-    let mut root = Actor::root(run, ClientNumber::traffic(1));
+    let mut root = Actor::root(run, ClientNumber::traffic(ACCESS_HOSTS.start));
     loop {
         root.next_turn(200).await;
         match disable(&mut root).await {

@@ -6,7 +6,6 @@
 
 mod actor;
 mod administrator;
-mod certificate;
 mod contenders;
 mod requests;
 mod users;
@@ -19,9 +18,9 @@ use mettle_server::platform::BoxFuture;
 
 use crate::host::ClientNumber;
 use crate::run_context::RunContext;
+use crate::system::ACCESS_HOSTS;
 use actor::Actor;
 pub(crate) use administrator::finish;
-pub(crate) use certificate::with_root_certificates;
 
 /// Number of users. User n always has role n, and sometimes also a shared role, whose number is [`USERS`].
 const USERS: u8 = 3;
@@ -37,8 +36,8 @@ type Passwords = Arc<[AtomicU32; USERS as usize]>;
 
 /// Runs the workload until the plan's duration has elapsed.
 pub(crate) async fn run(run: RunContext) {
-    let mut numbers = (1..).map(ClientNumber::traffic);
-    let mut actor = || Actor::root(&run, numbers.next().expect("`1..` never ends"));
+    let mut numbers = ACCESS_HOSTS.map(ClientNumber::traffic);
+    let mut actor = || Actor::root(&run, numbers.next().expect("each client has a host"));
     let (mut root, passwords) = (actor(), Passwords::default());
     if !administrator::set_up(&mut root).await {
         return;

@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use clap::{Args, Parser};
 use mettle_checker::ClusterSettings;
-use mettle_checker::access::AccessHistory;
+use mettle_checker::access::{self, AccessHistory};
 use mettle_checker::history::{History, Origin, Record};
 use mettle_reports::commands::Commands;
 use mettle_reports::verdict::Verdict;
@@ -211,24 +211,25 @@ fn check(
     // A run that ended early cannot be checked: its history may omit cluster resets or an in-flight auth change.
     let is_complete =
         !matches!(outcome.convergence, Convergence::NotReached | Convergence::CutShort);
-    let mut broken_at_ns = BTreeMap::new();
-    let judgement = if plan.traffic.access {
-        let none = AccessHistory::default();
-        let checked =
-            mettle_checker::access::check(if is_complete { &outcome.access } else { &none });
-        broken_at_ns = checked.broken_at_ns;
-        checked.report
-    } else if has_epochs {
+    let mut judgement = if has_epochs {
         mettle_checker::epochs::check(
             if is_complete { &history.records } else { &[] },
             &outcome.resets,
         )
+    } else if plan.traffic.access {
+        access::empty_report()
     } else {
         if is_shared {
             options.cluster = unknown_cluster();
         }
         mettle_checker::check(history, &options)
     };
+    let mut broken_at_ns = BTreeMap::new();
+    if plan.traffic.access {
+        let none = AccessHistory::default();
+        broken_at_ns =
+            access::check(if is_complete { &outcome.access } else { &none }, &mut judgement);
+    }
     let judged = findings::CheckResults {
         judgement: &judgement,
         service: &service,

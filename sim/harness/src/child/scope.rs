@@ -1,6 +1,6 @@
 //! Selects the checks that decide the verdict for a given system. Findings of other checks become notes.
 
-use mettle_checker::CHECKERS;
+use mettle_checker::{CHECKERS, access};
 use mettle_reports::checks::anomaly;
 use mettle_scenarios::checks::Anomaly;
 
@@ -29,7 +29,7 @@ impl Scope {
             Scope::All => true,
             Scope::Safety => !is_of_service,
             Scope::Etcd => {
-                check == "hashes_agree"
+                ["hashes_agree", access::ALLOWED, access::EXCLUSIVE].contains(&check)
                     || (CHECKERS.contains(&check) && !BEYOND_ETCD.contains(&check))
             }
         }
@@ -45,6 +45,8 @@ mod tests {
         let counted = |check| [Scope::All, Scope::Safety, Scope::Etcd].map(|it| it.counts(check));
         assert_eq!(counted("linearizability"), [true; 3]);
         assert_eq!(counted("watch.bookmarkable"), [true; 3]);
+        assert_eq!(counted("auth.allowed"), [true; 3]);
+        assert_eq!(counted("lock.lease_alive"), [true, true, false]);
         assert_eq!(counted("floor"), [true; 3]);
         assert_eq!(counted("observe.one_leader_per_term"), [true, true, false]);
         assert_eq!(counted("members_stay_up"), [true, true, false]);

@@ -2,8 +2,8 @@
 //! represent them.
 //!
 //! # Source
-//! etcd `rpctypes/error.go` and grpc-go's health service. Two errors are specific to Mettle: etcd accepts an unknown
-//! comparison, and has no error text for an alarm without a type.
+//! etcd `rpctypes/error.go` and grpc-go's health service. One error is specific to Mettle: etcd accepts an unknown
+//! comparison. Both servers ignore an alarm without a type.
 
 use std::time::Duration;
 
@@ -76,7 +76,7 @@ pub const WRONG: [(InvalidRequest, Code, &str); 11] = [
         "etcdserver: no inflight downgrade job",
     ),
     (InvalidRequest::DowngradeAction, Code::Unknown, "etcdserver: unknown method"),
-    (InvalidRequest::AlarmWithoutKind, Code::Unimplemented, "not implemented"),
+    (InvalidRequest::AlarmWithoutKind, Code::Ok, ""),
     (InvalidRequest::Login, Code::FailedPrecondition, "etcdserver: authentication is not enabled"),
     (InvalidRequest::Service, Code::NotFound, "unknown service"),
 ];

@@ -97,7 +97,7 @@ pub(super) fn rejects_request(code: Code) -> bool {
 
 /// Returns whether the response is the expected error, or `None` for an error that faults or overload can cause.
 fn is_refused(response: &Result<(), Status>, code: Code, text: &str) -> Option<bool> {
-    let Err(status) = response else { return Some(false) };
+    let Err(status) = response else { return Some(code == Code::Ok) };
     let has_text = match text.strip_suffix('…') {
         Some(beginning) => status.message().starts_with(beginning),
         None => status.message() == text,

@@ -70,8 +70,9 @@ struct Conclusion {
 pub fn run(plan: &Plan, options: RunOptions) -> Outcome {
     let log = server_log::hear(options.log.as_deref(), options.tape, options.trace.window());
     let collected = Collected::default();
-    let (trace, taping) =
-        (options.trace, WorkloadRecorder::new(options.tape && plan.tape.is_none()));
+    // Access and maintenance runs have workloads of their own, which are drawn again from the seed.
+    let is_recordable = plan.tape.is_none() && !plan.traffic.access && !plan.has_maintenance();
+    let (trace, taping) = (options.trace, WorkloadRecorder::new(options.tape && is_recordable));
     record_panics(collected.clone());
     #[allow(clippy::disallowed_methods, reason = "the one thread that all simulated tasks share")]
     let thread = {

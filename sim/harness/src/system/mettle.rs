@@ -58,7 +58,7 @@ impl System for Mettle {
         let auth = AuthConfig { bcrypt_cost: 4, trusts_common_name: true, ..AuthConfig::default() };
         let access = AccessConfig { auth, ..AccessConfig::default() };
         if seat.plan.traffic.access {
-            platform.net = crate::access::with_root_certificates(platform.net);
+            platform.net = super::certificate::with_root_certificates(platform.net);
         }
         Box::pin(async move {
             server::run_with_access(config, access, platform, stop, None).await.map_err(ended)

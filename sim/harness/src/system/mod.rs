@@ -3,9 +3,11 @@
 //! A [`System`] runs one member on a [`Platform`], and declares which checks it supports. [`Mettle`] is the built-in
 //! implementation. The server must implement the part of etcd's API that the scenario's workload uses.
 
+mod certificate;
 mod command_line;
 mod mettle;
 
+pub(crate) use certificate::ACCESS_HOSTS;
 pub use command_line::CommandLine;
 pub use mettle::{METTLE, Mettle, NOTE_AFTER, config};
 

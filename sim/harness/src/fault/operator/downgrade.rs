@@ -83,7 +83,7 @@ impl Operator<'_> {
                 format!("{at} validated a second downgrade while one is enabled"),
             ),
             Err(status) if status.code() == Code::FailedPrecondition => {
-                self.run.looked(checks::DOWNGRADE_KNOWN)
+                self.run.looked(checks::DOWNGRADE_KNOWN);
             }
             Err(_) => {}
         }

@@ -12,6 +12,7 @@ use tokio::sync::mpsc;
 
 use super::SECOND_NS;
 use super::site::Site;
+use super::workload::PREFIX;
 use crate::member::Member;
 use crate::system::{CommandLine, config};
 
@@ -145,11 +146,11 @@ fn reader(file: Vec<u8>) -> Option<Reader<Vec<u8>>> {
     Reader::open(file, bytes, SkippedChecks::default()).ok()
 }
 
-/// Returns the key of each write in a snapshot, in order, or `None` if the file is invalid.
+/// Returns the keys that the workload wrote to a snapshot, in order, or `None` if the file is invalid.
 fn keys(file: &[u8]) -> Option<Vec<Blob>> {
     let mut keys = Vec::new();
     let read = reader(file.to_vec())?.changes(&mut |_, kv| {
-        keys.push(Blob::from(&kv.key[..]));
+        keys.extend(kv.key.starts_with(PREFIX.as_bytes()).then(|| Blob::from(&kv.key[..])));
         Ok(())
     });
     read.ok().map(|()| keys)

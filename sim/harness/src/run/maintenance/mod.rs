@@ -39,6 +39,9 @@ pub(super) async fn run(run: &RunContext, node: &NodeHandle) -> (Convergence, Ve
     let clients = Member::all(run.plan.members)
         .map(|member| node.spawn(workload::client(run.clone(), writes.clone(), member)));
     let mut tasks: Vec<_> = clients.collect();
+    if run.plan.traffic.access {
+        tasks.push(node.spawn(crate::access::run(run.clone())));
+    }
     for planned in run.plan.faults.clone() {
         tasks.push(match planned.fault {
             Fault::Maintenance(action) => {
@@ -52,7 +55,19 @@ pub(super) async fn run(run: &RunContext, node: &NodeHandle) -> (Convergence, Ve
     }
     let mut site = site.lock().await;
     let convergence = site.conclude().await;
-    (convergence, site.resets())
+    let resets = site.resets();
+    if let Some(first) = resets.first() {
+        // A new epoch may have an older policy and older revisions, so the access checks end before it.
+        let mut earlier = std::mem::take(&mut site.access_before_actions);
+        earlier.retain(|(at_ns, _)| *at_ns <= first.at_ns);
+        let (_, mut kept) = earlier.pop().unwrap_or_default();
+        run.recorder.access(|all| {
+            // A change is recorded when it ends, but may take effect earlier.
+            kept.changes = std::mem::take(&mut all.changes);
+            *all = kept;
+        });
+    }
+    (convergence, resets)
 }
 
 /// Discards the observer's findings, because its checks assume a single Raft log and a fixed set of machines.
@@ -100,6 +115,7 @@ async fn perform(
     let span = run.fault_begins(&planned, &resolved);
     site.action = planned.clone();
     site.restored_quorum.clear();
+    site.access_before_actions.push((now_ns, run.recorder.access(|it| it.clone())));
     if site.perform(action, &resolved.group).await {
         run.ledger.effect(planned.id, Effect::Seen);
     }

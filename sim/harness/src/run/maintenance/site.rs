@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use mettle_checker::access::AccessHistory;
 use mettle_scenarios::fault::{Fault, Maintenance};
 use mettle_scenarios::plan::PlannedFault;
 
@@ -64,6 +65,8 @@ pub(super) struct Site {
     pub(super) is_sound: bool,
     /// The members that the last action restored, if they form a quorum of a multi-member cluster. They must serve.
     pub(super) restored_quorum: Vec<Member>,
+    /// The start time of each action (ns), with what the clients of an access run had recorded by then.
+    pub(super) access_before_actions: Vec<(u64, AccessHistory)>,
 }
 
 impl Site {
@@ -96,6 +99,7 @@ impl Site {
             removals_ns: BTreeSet::new(),
             is_sound: true,
             restored_quorum: Vec::new(),
+            access_before_actions: Vec::new(),
         };
         site.declare(&cluster);
         for member in Member::all(run.plan.members) {
