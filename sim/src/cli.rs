@@ -76,7 +76,7 @@ enum Command {
 
 /// Runs the `mettle-sim` command line and returns its exit code.
 pub fn main() -> ExitCode {
-    crate::register_build();
+    mettle_build::this_build!().set_current();
     invocation::set(typed());
     ExitCode::from(start(std::env::args_os()))
 }

@@ -23,11 +23,6 @@ pub use mettle_harness::{
 pub use mettle_harness::{cluster, environment};
 pub use simulation::{Failure, Simulation, Smallest, scenario};
 
-/// Registers this crate's commit and compiler as the build that reports and verdicts record.
-fn register_build() {
-    mettle_build::this_build!().set_current();
-}
-
 // Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::fault_budget as atlas;

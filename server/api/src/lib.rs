@@ -6,7 +6,8 @@
 mod codec;
 mod nested;
 
-pub use nested::TXN_DEPTH_MAX;
+/// Maximum number of nested transactions, including the outermost. etcd's default of `--max-txn-ops` allows no more.
+pub const TXN_DEPTH_MAX: usize = 129;
 
 include!(concat!(env!("OUT_DIR"), "/call.rs"));
 

@@ -7,13 +7,11 @@ use prost::Message;
 use prost::bytes::Bytes;
 use tonic::Status;
 
+use crate::TXN_DEPTH_MAX;
 use crate::etcdserverpb::request_op::Request;
 use crate::etcdserverpb::{
     Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
 };
-
-/// Maximum number of nested transactions, including the outermost. etcd's default of `--max-txn-ops` allows no more.
-pub const TXN_DEPTH_MAX: usize = 129;
 
 #[derive(Clone, PartialEq, Message)]
 struct Level {

@@ -253,7 +253,7 @@ mod tests {
     #[test]
     fn every_path_stands_for_a_method() {
         for (_, service, method) in PATHS {
-            let path = format!("/etcdserverpb.{service}/{method}");
+            let path = format!("/{service}/{method}");
             assert_eq!(Call::of(service, method).path(), path);
         }
     }

@@ -66,7 +66,9 @@ pub(super) fn accept(head: Head, own: Identity) -> Result<PeerHello, Status> {
     let speaker = speaker(head)?;
     let meant = Identity { cluster_id: head.cluster_id, member_id: head.to };
     if meant != own {
-        return Err(Status::failed_precondition(format!("addressed to {meant}, but this is {own}")));
+        return Err(Status::failed_precondition(format!(
+            "addressed to {meant}, but this is {own}"
+        )));
     }
     Ok(speaker)
 }

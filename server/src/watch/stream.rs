@@ -62,8 +62,8 @@ impl Stream {
         self.outbox.len() < limits.outbox_responses && self.outbox_bytes < limits.outbox_bytes
     }
 
-    /// Returns whether a watcher picked for catch-up may be served. Other watchers may have filled the hub since it was
-    /// picked; then only streams whose clients are waiting are served.
+    /// Returns whether a watcher picked for catch-up may be served. The bytes queued for all streams may have reached
+    /// their limit since it was picked; then only streams whose clients are waiting are served.
     pub(crate) fn may_be_fed(&self, limits: &WatchLimits) -> bool {
         self.wants_more || !self.is_hub_full(limits)
     }

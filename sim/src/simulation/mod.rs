@@ -129,7 +129,7 @@ impl Simulation {
     /// # Panics
     /// If no run can start (see [`Simulation::run`]), or if a run ends without a verdict.
     pub fn find(self) -> Option<Failure> {
-        crate::register_build();
+        mettle_build::this_build!().set_current();
         if let Some(words) = parent::test_child_args() {
             child::child_of_test(words, &self.custom);
         }

@@ -118,7 +118,11 @@ fn deep_nesting() {
     let edn = format!("{{:process 0, :type :invoke, :f :write, :value {}", times("["));
     bytes("deep-edn", edn.as_bytes(), ":1: nested too deeply");
     let out = format!("#_{}{}", times("["), times("]"));
-    bytes("out-edn", format!("{{:process 0 :type :ok :f :read}} {out}").as_bytes(), ":1: an end");
+    bytes(
+        "out-edn",
+        format!("{{:process 0 :type :ok :f :read}} {out}").as_bytes(),
+        ":1: a completion",
+    );
     report("deep-report", &format!("{{\"Input\":{}", times("[")), "operations.json:1: ");
     report("deep-output", &format!("{{\"Output\":{{\"x\":{}", times("[")), "operations.json:1: ");
 }

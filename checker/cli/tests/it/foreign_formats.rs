@@ -86,7 +86,12 @@ fn knossos_registers() {
     let deep = format!(":value {}", "[".repeat(100_000));
     for (name, from, to, expected) in [
         ("open.edn", "]\n", "\n", "the vector is not closed"),
-        ("twice.edn", ":type :ok, :f :write", ":type :invoke, :f :write", "while the last one"),
+        (
+            "twice.edn",
+            ":type :ok, :f :write",
+            ":type :invoke, :f :write",
+            "previous one has completed",
+        ),
         ("kind.edn", ":type :ok, :f :write", ":type :done, :f :write", ":type is not"),
         ("deep.edn", ":value nil", &deep, "nested too deeply"),
     ] {
@@ -384,7 +389,7 @@ fn recorded_by_etcd() {
     }
 }
 
-/// Lease grants, puts with a lease and revocations take part in the order of writes.
+/// Lease operations in an etcd report are checked for linearizability, like other writes.
 #[test]
 fn leases_in_etcd_reports() {
     let line = |id: u64, input: &str, output: &str, revision: i64| {

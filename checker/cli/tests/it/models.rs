@@ -72,7 +72,7 @@ fn a_register_can_start_at_a_value() {
         &sequential("add 1"),
         &["--model", "set", "--initial", "0"],
         4,
-        "only to registers",
+        "only to plain registers",
     );
 }
 

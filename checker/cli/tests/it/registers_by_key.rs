@@ -117,10 +117,14 @@ fn mixing_keyed_and_unkeyed_values_is_rejected() {
         (2, "{:process 1, :type :invoke, :f :write, :value 2}", "has no key, but others have"),
         (8, "{:process 1, :type :invoke, :f :read, :value 4}", "has no key, but others have"),
         (8, "{:process 1, :type :invoke, :f :read, :value nil}", "has no key, but others have"),
-        (9, "{:process 1, :type :ok, :f :read, :value 2}", "no key, and its call has one"),
-        (3, "{:process 0, :type :ok, :f :write, :value 1}", "no key, and its call has one"),
-        (9, "{:process 1, :type :ok, :f :read, :value [3 1]}", "whose key differs from its invocation's"),
-        (13, "{:process 4, :type :info, :f :write, :value [4 7]}", "on another key"),
+        (9, "{:process 1, :type :ok, :f :read, :value 2}", "no key, but its invocation"),
+        (3, "{:process 0, :type :ok, :f :write, :value 1}", "no key, but its invocation"),
+        (
+            9,
+            "{:process 1, :type :ok, :f :read, :value [3 1]}",
+            "whose key differs from its invocation's",
+        ),
+        (13, "{:process 4, :type :info, :f :write, :value [4 7]}", "whose key differs"),
         (6, "{:process 2, :type :invoke, :f :cas, :value [3 5]}", "lacks two values"),
         (
             2,
