@@ -235,7 +235,7 @@ pub(crate) struct LookArgs {
 #[command(next_help_heading = "Stop and show the state of every member and client")]
 #[group(multiple = false)]
 pub(crate) struct StopArgs {
-    /// Stop at this simulated time, such as 12.345s
+    /// Stop at the first event at or after this simulated time, such as 12.345s
     #[arg(long, value_name = "TIME", value_parser = moment)]
     pub(crate) at: Option<u64>,
     /// Stop after this event (a line number in trace.ndjson)

@@ -72,7 +72,9 @@ function legend() {
   const stroke = (colour) => (context) => { context.fillStyle = colour; context.fillRect(12, 0, 3, 14); };
   if (found.some(isInside)) entry("overview: violation in a member's internal state", stroke(ink.inside));
   if (!found.every(isInside)) entry("overview: violation visible to clients", stroke(ink.bad));
-  if (needed) entry("fault not required for the failure", (context) => { context.globalAlpha = 0.28; fill(ink.process)(context); });
+  const band = (alpha) => (context) => { context.globalAlpha = alpha; fill(ink.process)(context); };
+  if (faults.length) entry("fault", band(0.25));
+  if (needed) entry("fault not required for the failure", band(0.07));
   if (faults.length) entry("down or paused", (context) => { context.fillStyle = hatch(ink.down); context.fillRect(2, 2, 22, 10); });
   if (evidence.length) entry(RUN.verdict === "unknown" ? "inconclusive" : "evidence", (context) => { context.strokeStyle = marking(); context.lineWidth = 2; context.strokeRect(3, 3, 20, 8); });
 }

@@ -115,7 +115,7 @@ fn certain(answer: &Analysis) -> String {
 fn describe(fault: &AnalyzedFault) -> String {
     let AnalyzedFault { name, target, start_ns, decided, .. } = fault;
     let part = if *decided == Some(true) {
-        "cause: the run can pass without it"
+        "cause: removing it lets the run pass"
     } else {
         "not a cause: the run fails without it"
     };
