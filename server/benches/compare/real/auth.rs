@@ -26,7 +26,8 @@ pub(super) async fn table(mettled: &Path, etcd: &Path, duration: Duration) -> St
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("compare");
     std::fs::create_dir_all(&dir).unwrap();
     let key = dir.join("jwt.key");
-    std::fs::write(&key, rcgen::KeyPair::generate().unwrap().serialize_pem()).unwrap();
+    let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+    std::fs::write(&key, pair.serialize_pem()).unwrap();
     let jwt = format!("jwt,sign-method=ES256,ttl=1h,priv-key={}", key.display());
     let tokens = [("simple", "simple"), ("JWT", &jwt)];
     let setup = |server: &Path, flags| Setup { server: server.to_owned(), flags, dir: dir.clone() };
