@@ -97,7 +97,7 @@ fn c1_a_vote_is_forgotten() {
     assert_script_changes("vote_not_persisted", "restart_keeps_the_vote");
     let mut outcome = Ok(());
     with("vote_not_persisted", || {
-        outcome = std::panic::catch_unwind(paper::f2_a_vote_outlives_a_power_loss)
+        outcome = std::panic::catch_unwind(paper::f2_a_vote_outlives_a_power_loss);
     });
     assert!(outcome.is_err(), "two leaders in one term were not detected");
 }
