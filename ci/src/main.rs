@@ -49,6 +49,8 @@ enum Action {
     },
     /// Run saved plans, real processes, planted bugs and fresh seeds for a given time; see docs/nightly.md
     Nightly(nightly::NightlyArgs),
+    /// Combine the shards of a nightly run into one page and one test report
+    NightlyMerge(nightly::merge::MergeArgs),
     /// Benchmark `mettled` against etcd, and write docs/reference/benchmarks.md
     ///
     /// With `--server`, `--work`, `--members` or `--clients`, the results are only printed.
@@ -93,6 +95,7 @@ fn main() -> ExitCode {
                 && (item.is_some() || fresh_seeds::sweep(&root, fresh_seeds::MANY))
         }
         Action::Nightly(args) => nightly::run(&root, &args),
+        Action::NightlyMerge(args) => nightly::merge::run(&args),
         Action::Compare(args) => compare::run(&root, &args),
         Action::Scale { parts } => cargo::scale(&root, parts.as_deref()),
         Action::Clients { server } => clients::run(&root, &server),

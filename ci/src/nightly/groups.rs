@@ -117,6 +117,7 @@ pub(super) fn of(mut buckets: Vec<Bucket>) -> Vec<Group> {
 
 /// Converts a path relative to the workspace root into a link from the nightly page.
 fn link(path: &str) -> String {
-    path.strip_prefix(OUTPUT_DIR)
-        .map_or_else(|| format!("../../{path}"), |rest| rest[1..].to_owned())
+    // The link stays inside `target`, so that it also works in a copy of that directory.
+    let beside = || format!("../{}", path.strip_prefix("target/").unwrap_or(path));
+    path.strip_prefix(OUTPUT_DIR).map_or_else(beside, |rest| rest[1..].to_owned())
 }

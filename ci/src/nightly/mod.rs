@@ -15,6 +15,7 @@ mod clock;
 mod files;
 mod groups;
 mod junit;
+pub(crate) mod merge;
 mod page;
 mod plans;
 mod record;
@@ -108,7 +109,7 @@ fn make(root: &Path, args: &NightlyArgs) -> Result<NightlyRun, String> {
     nightly.error = parts(root, is_first && args.hours >= SLOW_TIER_HOURS, &mut nightly).err();
     nightly.is_unfinished = false;
     let written = files::write(&directory, &mut nightly);
-    terminal::summary(&nightly);
+    terminal::summary(&nightly, Path::new(OUTPUT_DIR));
     written.map(|()| nightly)
 }
 

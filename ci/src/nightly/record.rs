@@ -25,6 +25,8 @@ pub(super) struct NightlyRun {
     pub(super) seed_base: String,
     pub(super) first_seed: u64,
     pub(super) shard: Option<String>,
+    /// In a merged run, the shards that have published no results.
+    pub(super) missing_shards: Vec<u64>,
     /// The requested time limit.
     pub(super) hours: f64,
     /// The elapsed time.
@@ -162,8 +164,21 @@ impl NightlyRun {
     pub(super) fn incomplete_reason(&self) -> Option<String> {
         let error =
             self.error.as_ref().map(|error| format!("The nightly run ended early: {error}"));
-        let unfinished = "The nightly run is unfinished: it is still running or was killed.";
-        error.or_else(|| self.is_unfinished.then(|| unfinished.to_owned()))
+        let missing: Vec<_> = self.missing_shards.iter().map(ToString::to_string).collect();
+        let why = if missing.is_empty() {
+            "it is still running or was killed".to_owned()
+        } else {
+            format!("there are no results from shard {}", missing.join(", "))
+        };
+        error.or_else(|| {
+            self.is_unfinished.then(|| format!("The nightly run is unfinished: {why}."))
+        })
+    }
+
+    /// Returns this shard's number, and the number of shards.
+    pub(super) fn shard_of(&self) -> (u64, u64) {
+        let numbers = |(number, count): (&str, &str)| number.parse().ok().zip(count.parse().ok());
+        self.shard.as_ref().and_then(|it| it.split_once('/')).and_then(numbers).unwrap_or((1, 1))
     }
 
     pub(super) fn is_green(&self) -> bool {

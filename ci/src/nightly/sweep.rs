@@ -83,11 +83,10 @@ fn record(summary: Summary, nightly: &mut NightlyRun) {
     let (first, end) = summary.seeds.split_once("..").unwrap_or_default();
     nightly.first_seed = first.parse().unwrap_or(0);
     // Each shard performs only some of a seed's runs, so the seed count is divided by the number of shards.
-    let shards = nightly.shard.as_ref().and_then(|shard| shard.split_once('/')?.1.parse().ok());
+    let (_, shards) = nightly.shard_of();
     let core_seconds = summary.runs as f64 * 3600.0 / summary.runs_per_core_hour.max(0.001);
     nightly.sweep = Sweep {
-        seeds: end.parse::<u64>().unwrap_or(0).saturating_sub(nightly.first_seed)
-            / shards.unwrap_or(1),
+        seeds: end.parse::<u64>().unwrap_or(0).saturating_sub(nightly.first_seed) / shards,
         runs: summary.runs,
         pass: summary.pass,
         failed: summary.runs - summary.pass - summary.unknown,
@@ -136,7 +135,7 @@ mod tests {
         let small = group.small.as_ref().unwrap();
         assert_eq!(
             (&*small.report, small.size_text()),
-            ("../../target/shrunk/x", "1 fault, 2 operations".into())
+            ("../shrunk/x", "1 fault, 2 operations".into())
         );
     }
 }

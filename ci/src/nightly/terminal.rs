@@ -2,10 +2,10 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "command-line output")]
 
 use std::io::{IsTerminal as _, Write as _};
+use std::path::Path;
 
 use anstream::{eprintln, println};
 
-use super::OUTPUT_DIR;
 use super::record::{NightlyRun, Outcome, Part};
 
 /// The maximum number of failures in the summary. The HTML page lists all of them.
@@ -38,9 +38,9 @@ fn clear() {
 }
 
 /// Prints the final summary.
-pub(super) fn summary(nightly: &NightlyRun) {
+pub(super) fn summary(nightly: &NightlyRun, directory: &Path) {
     clear();
-    println!("{}", text(nightly));
+    println!("{}\n  page       {}", text(nightly), directory.join("index.html").display());
 }
 
 fn text(nightly: &NightlyRun) -> String {
@@ -94,7 +94,6 @@ fn text(nightly: &NightlyRun) -> String {
         lines.push(format!("  coverage   {gap}{more}"));
     }
     lines.extend(nightly.incomplete_reason().map(|why| format!("  {why}")));
-    lines.push(format!("  page       {OUTPUT_DIR}/index.html"));
     lines.join("\n")
 }
 
@@ -108,6 +107,6 @@ mod tests {
         let canary = Canary { bug: "R2".into(), repro: "again".into(), ..Canary::default() };
         let nightly = NightlyRun { canaries: vec![canary; 30], ..NightlyRun::default() };
         let text = text(&nightly);
-        assert!(text.lines().count() <= 24 && text.contains("and 26 more"), "{text}");
+        assert!(text.lines().count() < 24 && text.contains("and 26 more"), "{text}");
     }
 }

@@ -1,0 +1,64 @@
+# A sharded nightly run; see docs/nightly.md.
+name: nightly
+on:
+  schedule:
+    - cron: "17 1 * * *"
+  workflow_dispatch:
+permissions:
+  contents: read
+env:
+  CARGO_INCREMENTAL: "0"
+  CARGO_PROFILE_DEV_DEBUG: "false"
+jobs:
+  shard:
+    runs-on: ubuntu-latest
+    timeout-minutes: 360
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1, 2, 3, 4]
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the upgrade test builds an earlier commit
+      - run: rustup toolchain install # reads rust-toolchain.toml
+      - run: sudo apt-get update && sudo apt-get install -y etcd-server etcd-client
+      # The run id is the same for all shards and for a rerun, even across midnight.
+      - run: cargo ci nightly --hours 2 --seed-base ${{ github.run_id }} --shard ${{ matrix.shard }}/${{ strategy.job-total }}
+      - uses: actions/upload-artifact@v4
+        if: always()
+        with:
+          name: shard-${{ matrix.shard }}
+          overwrite: true
+          path: |
+            target/nightly/
+            target/shrunk/
+  merge:
+    needs: shard
+    if: ${{ !cancelled() }}
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install
+      # The records of earlier nights, for the trend.
+      - uses: actions/cache/restore@v4
+        with:
+          path: results/*.json
+          key: nightly-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: nightly-
+      - uses: actions/download-artifact@v4
+        with:
+          pattern: shard-*
+          path: results/shards
+      - run: cargo ci nightly-merge results shards
+      - uses: actions/cache/save@v4
+        if: always()
+        with:
+          path: results/*.json
+          key: nightly-${{ github.run_id }}-${{ github.run_attempt }}
+      - uses: actions/upload-artifact@v4
+        if: always()
+        with:
+          name: nightly
+          overwrite: true
+          path: results/

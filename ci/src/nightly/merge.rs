@@ -1,0 +1,234 @@
+//! `cargo ci nightly-merge`: combines the shards of a nightly run into one record, page and JUnit file.
+//!
+//! A shard is a directory with copies of the shard's `target/nightly` and `target/shrunk`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Component, Path, PathBuf};
+
+use clap::Args;
+
+use super::groups::Group;
+use super::record::{NightlyRun, Outcome, Sweep, Unreached};
+use super::{files, page, terminal};
+
+/// The arguments of `cargo ci nightly-merge`.
+#[derive(Args)]
+pub(crate) struct MergeArgs {
+    /// The output directory. Keep it between nights for the trend.
+    #[arg(value_name = "DIR")]
+    directory: PathBuf,
+    /// The subdirectory of DIR that has one directory per shard
+    #[arg(value_name = "RUN", value_parser = subdirectory)]
+    run: String,
+}
+
+fn subdirectory(text: &str) -> Result<String, String> {
+    let is_below = Path::new(text).components().all(|it| matches!(it, Component::Normal(_)));
+    is_below.then(|| text.to_owned()).ok_or_else(|| "expected a path relative to DIR".to_owned())
+}
+
+/// Merges the shards. Returns whether all of them have finished, and the verdict is green.
+pub(crate) fn run(args: &MergeArgs) -> bool {
+    let merged = load(args).and_then(merge).and_then(|mut nightly| {
+        files::write(&args.directory, &mut nightly)?;
+        Ok(nightly)
+    });
+    match &merged {
+        Ok(nightly) => terminal::summary(nightly, &args.directory),
+        Err(error) => terminal::warn(&format!("nightly-merge: {error}")),
+    }
+    merged.is_ok_and(|nightly| nightly.is_green())
+}
+
+/// Reads the latest record of each shard, with its links made relative to the output directory.
+fn load(args: &MergeArgs) -> Result<Vec<NightlyRun>, String> {
+    let run = args.directory.join(&args.run);
+    let entries = std::fs::read_dir(&run)
+        .map_err(|cause| format!("cannot read {}: {cause}", run.display()))?;
+    let mut shards = Vec::new();
+    for entry in entries.flatten() {
+        let Some(mut shard) = page::load_recent(&entry.path().join("nightly")).pop() else {
+            continue;
+        };
+        let prefix = format!("{}/{}/nightly/", args.run, entry.file_name().display());
+        for Group { report, small, .. } in &mut shard.groups {
+            let links = report.iter_mut().chain(small.iter_mut().map(|it| &mut it.report));
+            links.for_each(|link| link.insert_str(0, &prefix));
+        }
+        shards.push(shard);
+    }
+    if shards.is_empty() {
+        return Err(format!("{} has no SHARD/nightly/DATE.json", run.display()));
+    }
+    Ok(shards)
+}
+
+fn merge(shards: Vec<NightlyRun>) -> Result<NightlyRun, String> {
+    let identity = |it: &NightlyRun| (it.commit.clone(), it.seed_base.clone(), it.shard_of().1);
+    let (expected, count) = (identity(&shards[0]), shards[0].shard_of().1);
+    let mut by_number = BTreeMap::new();
+    for shard in shards {
+        let (number, found) = (shard.shard_of().0, identity(&shard));
+        if found != expected {
+            return Err(format!(
+                "the shards are from different runs: commit, seed base and shard count are {expected:?} and {found:?}"
+            ));
+        }
+        if by_number.insert(number, shard).is_some() {
+            return Err(format!("two directories hold shard {number}"));
+        }
+    }
+    let missing_shards = (1..=count).filter(|it| !by_number.contains_key(it)).collect();
+    let all = by_number.into_values().reduce(add).expect("there is a shard");
+    let all = NightlyRun { shard: None, missing_shards, ..all };
+    Ok(NightlyRun { is_unfinished: all.is_unfinished || !all.missing_shards.is_empty(), ..all })
+}
+
+fn add(mut all: NightlyRun, shard: NightlyRun) -> NightlyRun {
+    all.is_unfinished |= shard.is_unfinished;
+    all.error = all.error.or(shard.error);
+    all.date = all.date.min(shard.date);
+    all.seconds = all.seconds.max(shard.seconds);
+    all.sweep = add_sweeps(all.sweep, shard.sweep);
+    for group in shard.groups {
+        let is_same = |it: &&mut Group| {
+            (&it.verdict, &it.checker, &it.sentence)
+                == (&group.verdict, &group.checker, &group.sentence)
+        };
+        match all.groups.iter_mut().find(is_same) {
+            Some(known) if known.small.is_none() && group.small.is_some() => {
+                *known = Group { count: known.count + group.count, ..group };
+            }
+            Some(known) => known.count += group.count,
+            None => all.groups.push(group),
+        }
+    }
+    // Every shard runs these. A failure in any of them stands.
+    keep_worst(&mut all.canaries, shard.canaries, |it| &it.bug, |it| !it.caught);
+    keep_worst(&mut all.plans, shard.plans, |it| &it.name, |it| it.outcome == Outcome::Fail);
+    if all.processes.outcome == Outcome::Skipped || shard.processes.outcome == Outcome::Fail {
+        all.processes = shard.processes;
+    }
+    all.slow_tier.extend(shard.slow_tier);
+    all
+}
+
+/// Adds the results with new names, and replaces known ones by failures.
+fn keep_worst<T>(all: &mut Vec<T>, more: Vec<T>, name: fn(&T) -> &String, fails: fn(&T) -> bool) {
+    for result in more {
+        match all.iter_mut().find(|it| name(it) == name(&result)) {
+            Some(known) if fails(&result) => *known = result,
+            Some(_) => {}
+            None => all.push(result),
+        }
+    }
+}
+
+fn add_sweeps(a: Sweep, b: Sweep) -> Sweep {
+    // A shard that ended before its sweep lists no gaps, although it reached nothing.
+    if a.runs == 0 || b.runs == 0 {
+        return if a.runs == 0 { b } else { a };
+    }
+    Sweep {
+        seeds: a.seeds + b.seeds,
+        runs: a.runs + b.runs,
+        pass: a.pass + b.pass,
+        failed: a.failed + b.failed,
+        undecided: a.undecided + b.undecided,
+        repeated: a.repeated + b.repeated,
+        ok_operations: a.ok_operations + b.ok_operations,
+        core_seconds: a.core_seconds + b.core_seconds,
+        sim_seconds: a.sim_seconds + b.sim_seconds,
+        peak_mb: a.peak_mb.max(b.peak_mb),
+        unreached: common_gaps(&a.unreached, &b.unreached),
+    }
+}
+
+fn common_gaps(a: &Unreached, b: &Unreached) -> Unreached {
+    let both = |of: fn(&Unreached) -> &BTreeSet<String>| of(a) & of(b);
+    Unreached {
+        guarantees: both(|it| &it.guarantees),
+        rules: both(|it| &it.rules),
+        answers: both(|it| &it.answers),
+        probes: both(|it| &it.probes),
+        methods: both(|it| &it.methods),
+        demanded: both(|it| &it.demanded),
+        faults: both(|it| &it.faults),
+        // A shard lists a fault only after it has fired often, so absence from a list proves no effect.
+        faults_without_effect: &a.faults_without_effect | &b.faults_without_effect,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::nightly::groups::Shrunk;
+    use crate::nightly::record::{Canary, Part};
+
+    fn shard(name: &str, unreached: &[&str]) -> NightlyRun {
+        let mut sweep = Sweep { seeds: 150, runs: 10, pass: 10, ..Sweep::default() };
+        sweep.unreached.methods = unreached.iter().map(|it| (*it).to_owned()).collect();
+        let canaries = vec![Canary { bug: "R2".into(), caught: true, ..Canary::default() }];
+        let plans = vec![Part { name: "p".into(), outcome: Outcome::Pass, ..Part::default() }];
+        let (date, shard) = ("2026-12-18".into(), Some(name.into()));
+        NightlyRun { date, shard, sweep, canaries, plans, ..NightlyRun::default() }
+    }
+
+    #[test]
+    fn a_gap_counts_only_if_every_shard_has_it() {
+        let all = merge(vec![shard("2/2", &["Put"]), shard("1/2", &["Txn"])]).unwrap();
+        assert_eq!((all.compute_verdict(), all.sweep.runs, all.canaries.len()), ("green", 20, 1));
+        let all = merge(vec![shard("2/2", &["Put"]), shard("1/2", &["Put", "Txn"])]).unwrap();
+        assert_eq!(all.sweep.gaps(), ["none of 300 seeds called Put"]);
+    }
+
+    #[test]
+    fn a_failure_in_any_shard_makes_the_run_red() {
+        let failures: [fn(&mut NightlyRun); 6] = [
+            |it| it.sweep.failed = 1,
+            |it| it.canaries[0].caught = false,
+            |it| it.plans[0].outcome = Outcome::Fail,
+            |it| it.processes.outcome = Outcome::Fail,
+            |it| it.error = Some("no build".into()),
+            |it| it.slow_tier.push(Part { outcome: Outcome::Fail, ..Part::default() }),
+        ];
+        for (fail, failing) in failures.iter().flat_map(|fail| [(fail, 0), (fail, 1)]) {
+            let mut shards = vec![shard("1/2", &[]), shard("2/2", &[])];
+            fail(&mut shards[failing]);
+            assert_eq!(merge(shards).unwrap().compute_verdict(), "red");
+        }
+    }
+
+    #[test]
+    fn missing_repeated_and_foreign_shards_are_never_green() {
+        let all = merge(vec![shard("2/3", &[])]).unwrap();
+        assert_eq!(all.compute_verdict(), "unfinished");
+        assert!(all.incomplete_reason().unwrap().contains("no results from shard 1, 3"));
+        let twice = merge(vec![shard("1/2", &[]), shard("1/2", &[])]).unwrap_err();
+        assert_eq!(twice, "two directories hold shard 1");
+        let other = NightlyRun { commit: Some("abc".into()), ..shard("2/2", &[]) };
+        assert!(merge(vec![shard("1/2", &[]), other]).unwrap_err().contains("different runs"));
+    }
+
+    #[test]
+    fn the_merged_page_links_the_reports_of_a_shard() {
+        let directory = std::env::temp_dir().join(format!("mettle-merge-{}", std::process::id()));
+        for number in [1, 2] {
+            let mut nightly = shard(&format!("{number}/2"), &[]);
+            let small = Shrunk { report: "../shrunk/x".into(), ..Shrunk::default() };
+            let (report, small) = (Some("reports/x".into()), (number == 2).then_some(small));
+            nightly.groups.push(Group { count: number, report, small, ..Group::default() });
+            nightly.sweep.failed = number;
+            let own = directory.join(format!("run/s{number}/nightly"));
+            std::fs::create_dir_all(&own).unwrap();
+            files::write(&own, &mut nightly).unwrap();
+        }
+        assert!(!run(&MergeArgs { directory: directory.clone(), run: "run".into() }));
+        let page = std::fs::read_to_string(directory.join("index.html")).unwrap();
+        for wanted in ["3 × ", "\"run/s2/nightly/reports/x/", "\"run/s2/nightly/../shrunk/x/"] {
+            assert!(page.contains(wanted), "{wanted} is not in {page}");
+        }
+        assert!(directory.join("junit.xml").is_file());
+        std::fs::remove_dir_all(directory).unwrap();
+    }
+}
