@@ -47,8 +47,10 @@ impl Dice {
     }
 
     fn range(&mut self) -> Value {
-        let end = self.one(&KEYS);
-        json!({ "key": b64(self.one(&KEYS)), "range_end": b64(self.one(&["", "", end, end, "\0"])) })
+        // No range ends before its start, because etcd denies a few of those to a user who may read the start key.
+        let (a, b) = (self.one(&KEYS), self.one(&KEYS));
+        let (key, end) = (a.min(b), if a == b { "" } else { a.max(b) });
+        json!({ "key": b64(key), "range_end": b64(self.one(&["", "", end, end, "\0"])) })
     }
 
     fn put(&mut self) -> Value {
