@@ -84,11 +84,12 @@ fn typed(text: &str) -> Vec<Example<'_>> {
     commands.collect()
 }
 
-/// Runs a command and returns its stdout, which must not be empty. It must exit with 1, or 0 with `--before-violation`.
+/// Runs a command and returns its stdout, which must not be empty. It must exit with 1, or 0 if it stops early.
 fn says(words: &str) -> Result<String, Failed> {
     let mut command = Command::new(simulator()?);
     let output = output(command.args(words.split_whitespace()))?;
-    let expected = if words.contains("--before-violation") { 0 } else { BROKEN };
+    let stops_early = words.contains("--before-violation") || words.contains("--at ");
+    let expected = if stops_early { 0 } else { BROKEN };
     if output.status.code() != Some(expected) || output.stdout.is_empty() {
         return Err(describe(&command, &output).into());
     }
