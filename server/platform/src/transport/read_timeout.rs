@@ -63,14 +63,14 @@ pub(super) fn with_read_timeout(
     slow: Option<SlowClients>,
 ) -> Request<Body> {
     let slow = slow.filter(|slow| !slow.streams.contains(&request.uri().path()));
-    let patience = slow.map(|slow| (clock.clone(), slow.patience));
-    request.map(|body| Body::new(TimedBody { body, patience, timer: None, came_bytes: 0 }))
+    let timeout = slow.map(|slow| (clock.clone(), slow.patience));
+    request.map(|body| Body::new(TimedBody { body, timeout, timer: None, came_bytes: 0 }))
 }
 
 /// A request body that fails if the next [`PIECE_BYTES`] do not arrive in time.
 struct TimedBody {
     body: RequestBody,
-    patience: Option<(Arc<dyn Clock>, Duration)>,
+    timeout: Option<(Arc<dyn Clock>, Duration)>,
     /// Created lazily, because most requests are already complete when first read.
     timer: Option<Pin<Box<dyn Sleep>>>,
     /// Bytes received since the timeout last restarted.
@@ -85,7 +85,7 @@ impl http_body::Body for TimedBody {
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let TimedBody { body, patience, timer, came_bytes } = self.get_mut();
+        let TimedBody { body, timeout, timer, came_bytes } = self.get_mut();
         if let Poll::Ready(frame) = Pin::new(body).poll_frame(cx) {
             if let Some(Ok(frame)) = &frame {
                 *came_bytes += frame.data_ref().map_or(0, Bytes::len);
@@ -96,11 +96,11 @@ impl http_body::Body for TimedBody {
             }
             return Poll::Ready(frame.map(|frame| frame.map_err(|cause| error::status(&cause))));
         }
-        let Some((clock, patience)) = patience else { return Poll::Pending };
-        ready!(timer.get_or_insert_with(|| clock.sleep(*patience)).as_mut().poll(cx));
+        let Some((clock, timeout)) = timeout else { return Poll::Pending };
+        ready!(timer.get_or_insert_with(|| clock.sleep(*timeout)).as_mut().poll(cx));
         hook::reached(REFUSED);
         let text = format!(
-            "the request came too slowly and was not served: finish it, or send {} KiB within {patience:?}",
+            "the request came too slowly and was not served: finish it, or send {} KiB within {timeout:?}",
             PIECE_BYTES >> 10
         );
         Poll::Ready(Some(Err(Status::deadline_exceeded(text))))

@@ -26,7 +26,7 @@ const RESPONSE_BYTES: usize = 1 << 20;
 /// Repairs the first corrupt segment within `bytes` bytes after revision `after`. Returns the last repaired revision,
 /// or `None` if nothing was repaired.
 ///
-/// Corruption at or before revision `mended` is not repaired again, since it means that the disk loses writes.
+/// Corruption at or before revision `last_repaired` is not repaired again, since it means that the disk loses writes.
 ///
 /// # Errors
 /// When storage fails, or the corruption is not confined to records.
@@ -34,7 +34,7 @@ pub(crate) async fn segment(
     shared: &Shared,
     after: Option<Revision>,
     bytes: usize,
-    mended: Option<Revision>,
+    last_repaired: Option<Revision>,
 ) -> Result<Option<Revision>, Fatal> {
     let Shared { platform, metrics, identity, .. } = shared;
     let (disk, clock) = (&platform.disk, &platform.clock);
@@ -46,7 +46,7 @@ pub(crate) async fn segment(
         return Ok(None);
     }
     let (damage, store) = reading(disk, move || (store.damage(after, bytes), store)).await;
-    let Some(mut damage) = damage?.filter(|damage| mended < Some(damage.first)) else {
+    let Some(mut damage) = damage?.filter(|damage| last_repaired < Some(damage.first)) else {
         return Ok(None);
     };
     let (first, last) = (damage.first, damage.last);
@@ -66,13 +66,13 @@ pub(crate) async fn segment(
     Ok(Some(last))
 }
 
-/// Records and logs the completion of a record repair, if one is in progress. `mended` holds the first and last
+/// Records and logs the completion of a record repair, if one is in progress. `revisions` holds the first and last
 /// repaired revisions; it is `None` if the corrupt records were removed in the meantime.
-pub(crate) fn report_repaired(shared: &Shared, mended: Option<(Revision, Revision)>) {
+pub(crate) fn report_repaired(shared: &Shared, revisions: Option<(Revision, Revision)>) {
     let (repairs, clock) = (&shared.metrics.repairs, &shared.platform.clock);
     if let Some(took) = repairs.whole(RepairMethod::RecordsFromPeer, clock.now(), clock.wall()) {
         let (what, by) = RepairMethod::RecordsFromPeer.words();
-        let (first, last) = mended.map(|(first, last)| (display(first), display(last))).unzip();
+        let (first, last) = revisions.map(|(first, last)| (display(first), display(last))).unzip();
         tracing::warn!(what, by, ?took, first, last, "storage repair completed");
     }
 }
