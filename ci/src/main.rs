@@ -4,13 +4,17 @@ mod all;
 mod cargo;
 mod clients;
 mod compare;
+mod coverage;
 mod determinism;
 mod fresh_seeds;
 mod fuzz;
 mod install;
 mod manual;
+mod measured;
+mod mutants;
 mod nightly;
 mod python;
+mod shard;
 mod tidy;
 mod tools;
 mod tune;
@@ -20,7 +24,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use all::Part;
-use anstream::{eprintln, println};
+use anstream::eprintln;
 use clap::{Parser, Subcommand};
 
 /// Runs the project's checks, tests and benchmarks.
@@ -51,6 +55,10 @@ enum Action {
     Nightly(nightly::NightlyArgs),
     /// Combine the shards of a nightly run into one page and one test report
     NightlyMerge(nightly::merge::MergeArgs),
+    /// Measure which lines of the server the swarms reach, and write a page
+    Coverage(coverage::CoverageArgs),
+    /// Measure how many mechanical changes to the server the swarms catch; rerun the command to resume
+    Mutants(mutants::MutantsArgs),
     /// Benchmark `mettled` against etcd, and write docs/reference/benchmarks.md
     ///
     /// With `--server`, `--work`, `--members` or `--clients`, the results are only printed.
@@ -96,30 +104,24 @@ fn main() -> ExitCode {
         }
         Action::Nightly(args) => nightly::run(&root, &args),
         Action::NightlyMerge(args) => nightly::merge::run(&args),
+        Action::Coverage(args) => reported(coverage::run(&root, &args)),
+        Action::Mutants(args) => reported(mutants::run(&root, &args)),
         Action::Compare(args) => compare::run(&root, &args),
         Action::Scale { parts } => cargo::scale(&root, parts.as_deref()),
         Action::Clients { server } => clients::run(&root, &server),
         Action::Fuzz(args) => fuzz::run(&root, &args),
         Action::Example => cargo::example(&root),
         Action::Same => determinism::same(&root),
-        Action::Tune => tune(&root),
+        Action::Tune => reported(tune::run(&root)),
         Action::All { parts } => all::run(&root, &parts),
     };
     if ok { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-#[allow(clippy::print_stdout, clippy::print_stderr, reason = "command-line output")]
-fn tune(root: &std::path::Path) -> bool {
-    match tune::tune(root) {
-        Ok(program) => {
-            println!("built {}; it takes the same arguments as `cargo sim`", program.display());
-        }
-        Err(error) => {
-            eprintln!("ci: {error}");
-            return false;
-        }
-    }
-    true
+/// Prints the error, if any. Returns whether there is none.
+#[allow(clippy::print_stderr, reason = "command-line output")]
+fn reported(result: Result<(), String>) -> bool {
+    result.inspect_err(|error| eprintln!("ci: {error}")).is_ok()
 }
 
 fn workspace_root() -> PathBuf {
@@ -147,7 +149,7 @@ mod tests {
     /// Turns a usage token into a real argument: strips brackets and replaces placeholders with values.
     fn typed(word: &str) -> &str {
         match word.trim_matches(['[', ']']) {
-            "H" | "S" => "8",
+            "H" | "N" | "S" => "8",
             "I/N" => "1/2",
             "PART…" => "lint",
             word => word,

@@ -33,6 +33,26 @@ pub(crate) fn succeeds(command: &mut Command) -> bool {
     true
 }
 
+/// Locates an LLVM tool, in the toolchain or else on `PATH`. Profiles can be read only by the compiler's LLVM version.
+pub(crate) fn llvm(root: &Path, name: &str) -> Result<PathBuf, String> {
+    let printed = |program: &Path, args: &[&str]| {
+        let output = Command::new(program).current_dir(root).args(args).output();
+        output.map(|it| String::from_utf8_lossy(&it.stdout).trim().to_owned()).unwrap_or_default()
+    };
+    let compiler = printed(Path::new("rustc"), &["--version", "--verbose"]);
+    let version =
+        compiler.rsplit(' ').next().and_then(|it| it.split('.').next()).unwrap_or_default();
+    let libraries = printed(Path::new("rustc"), &["--print", "target-libdir"]);
+    let candidates = [Path::new(&libraries).with_file_name("bin").join(name), name.into()];
+    let matches =
+        |it: &PathBuf| printed(it, &["--version"]).contains(&format!("version {version}."));
+    candidates.into_iter().find(matches).ok_or_else(|| {
+        format!(
+            "{name} {version} not found: run `rustup component add llvm-tools`, or put it on PATH"
+        )
+    })
+}
+
 /// Installs packages from PyPI into `directory`, unless they are already installed there.
 pub(crate) fn pip_install(directory: &Path, packages: &[&str]) -> bool {
     let stamp = directory.join("installed");

@@ -15,9 +15,17 @@ const TARGET_DIR: &str = "target/tuned";
 const TRAINING_RUNS: [(&str, std::ops::Range<u64>); 2] =
     [("scenarios/faults/standard.toml", 1..4), ("scenarios/swarm/everything.toml", 11..16)];
 
+/// Builds the tuned simulator and prints its path.
+#[allow(clippy::print_stdout, reason = "command-line output")]
+pub(crate) fn run(root: &Path) -> Result<(), String> {
+    let program = tune(root)?;
+    anstream::println!("built {}; it takes the same arguments as `cargo sim`", program.display());
+    Ok(())
+}
+
 /// Builds the tuned simulator and returns its path.
 pub(crate) fn tune(root: &Path) -> Result<PathBuf, String> {
-    let profdata = profdata(root)?;
+    let profdata = crate::tools::llvm(root, "llvm-profdata")?;
     let directory = root.join(TARGET_DIR);
     let (raw_profiles, profile) = (directory.join("counts"), directory.join("profile"));
     let instrumented =
@@ -48,18 +56,6 @@ fn build(root: &Path, profile: &str, flag: &str) -> Result<PathBuf, String> {
     command.args(["--target-dir", TARGET_DIR]);
     succeeds(&mut command, &format!("the build with {flag}"))?;
     Ok(root.join(TARGET_DIR).join(profile).join("mettle-sim"))
-}
-
-/// Locates `llvm-profdata`, the toolchain component that merges raw profiles.
-fn profdata(root: &Path) -> Result<PathBuf, String> {
-    let printed =
-        Command::new("rustc").current_dir(root).args(["--print", "target-libdir"]).output();
-    let libraries =
-        printed.ok().map(|output| String::from_utf8_lossy(&output.stdout).trim().to_owned());
-    let program =
-        libraries.map(|path| Path::new(&path).with_file_name("bin").join("llvm-profdata"));
-    let missing = "llvm-profdata not found: install it with `rustup component add llvm-tools`";
-    program.filter(|program| program.is_file()).ok_or_else(|| missing.to_owned())
 }
 
 fn succeeds(command: &mut Command, what: &str) -> Result<(), String> {

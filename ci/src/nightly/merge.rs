@@ -103,6 +103,9 @@ fn add(mut all: NightlyRun, shard: NightlyRun) -> NightlyRun {
             None => all.groups.push(group),
         }
     }
+    if let Some(score) = shard.mutants {
+        all.mutants.get_or_insert_default().add(score);
+    }
     // Every shard runs these. A failure in any of them stands.
     keep_worst(&mut all.canaries, shard.canaries, |it| &it.bug, |it| !it.caught);
     keep_worst(&mut all.plans, shard.plans, |it| &it.name, |it| it.outcome == Outcome::Fail);

@@ -1,7 +1,7 @@
 //! `cargo ci nightly`: runs saved plans, real processes and planted bugs, then fresh seeds until the time limit.
 //!
-//! The fixed-length parts run first, so that the sweep can fill the remaining time. A long run spends at least 70 % of
-//! its time on fresh seeds. All binaries are built before the clock starts. If there are failures, shrinking them takes
+//! The fixed-length parts run first, so that the sweep can fill the remaining time. A long run also scores a fresh sample
+//! of mutants, which does not affect the verdict. All binaries are built before the clock starts. If there are failures, shrinking them takes
 //! the run past the time limit.
 //!
 //! The verdict is red if a check failed, a cluster did not converge, the harness failed, a planted bug was missed, a
@@ -25,6 +25,7 @@ mod terminal;
 
 use std::path::Path;
 
+use crate::mutants::{self, MutantsArgs};
 use clap::Args;
 use clock::Clock;
 use record::NightlyRun;
@@ -34,6 +35,12 @@ const OUTPUT_DIR: &str = "target/nightly";
 
 /// A run of at least this many hours starts with `cargo ci all`, outside its time limit and on shard 1 only.
 const SLOW_TIER_HOURS: f64 = 2.0;
+
+/// A run of at least [`SLOW_TIER_HOURS`] tests up to this many mutants per shard.
+const MUTANTS_PER_SHARD: u64 = 200;
+
+/// No mutant is started after this fraction of the time limit.
+const MUTANTS_UNTIL: f64 = 0.4;
 
 /// The arguments of `cargo ci nightly`.
 #[derive(Args)]
@@ -55,12 +62,7 @@ fn hours(text: &str) -> Result<f64, String> {
 }
 
 fn shard(text: &str) -> Result<String, String> {
-    let numbers =
-        text.split_once('/').and_then(|(it, of)| Some((it.parse().ok()?, of.parse().ok()?)));
-    let is_valid = numbers.is_some_and(|(number, of): (u32, u32)| (1..=of).contains(&number));
-    is_valid.then(|| text.to_owned()).ok_or_else(|| {
-        format!("invalid shard {text}: expected I/N with I from 1 to N, such as 1/4")
-    })
+    crate::shard::parse(text).map(|_| text.to_owned())
 }
 
 /// Returns this pod's shard in a Kubernetes Indexed Job. Completion indexes start at 0 and shards at 1.
@@ -116,6 +118,17 @@ fn make(root: &Path, args: &NightlyArgs) -> Result<NightlyRun, String> {
 /// Builds the binaries and runs the parts in order.
 fn parts(root: &Path, runs_slow_tier: bool, nightly: &mut NightlyRun) -> Result<(), String> {
     let (sweeper, with_processes) = steps::build(root, nightly.hours)?;
+    let (_, shards) = nightly.shard_of();
+    let sample = MutantsArgs {
+        sample: (MUTANTS_PER_SHARD * shards.min(50)) as u16,
+        seed: nightly.seed_base.clone(),
+        runs: mutants::RUNS,
+        pool: mutants::POOL,
+        shard: nightly.shard_of(),
+    };
+    let is_long = nightly.hours >= SLOW_TIER_HOURS;
+    let built =
+        is_long.then(|| mutants::build(root, sample.sample.into(), &sample.seed)).transpose()?;
     if runs_slow_tier {
         nightly.slow_tier = steps::slow_tier(root);
     }
@@ -124,6 +137,8 @@ fn parts(root: &Path, runs_slow_tier: bool, nightly: &mut NightlyRun) -> Result<
     nightly.plans = plans::run(root);
     nightly.processes = steps::processes(root, with_processes);
     nightly.canaries = canaries::run(root, &nightly.seed_base, &clock);
+    let goes_on = || clock.share() < MUTANTS_UNTIL;
+    nightly.mutants = built.map(|it| mutants::measure(root, &it, &sample, &goes_on)).transpose()?;
     nightly.seconds = clock.seconds();
     files::write(&root.join(OUTPUT_DIR), nightly)?;
     let swept = sweep::sweep(root, &sweeper, clock.left() / 3600.0, nightly);

@@ -8,6 +8,7 @@ use mettle_checker::display::xml as escaped;
 
 use super::groups::Group;
 use super::record::{NightlyRun, Outcome, Part};
+use crate::mutants::Score;
 
 /// The number of nightly runs in the trend charts.
 const TREND_LENGTH: usize = 30;
@@ -31,6 +32,7 @@ pub(super) fn text(nightly: &NightlyRun, nightlies: &[NightlyRun]) -> String {
         trends(nightlies),
         failures(nightly),
         unreached(nightly),
+        nightly.mutants.as_ref().map(mutants).unwrap_or_default(),
         canaries(nightly),
         parts(nightly),
         speed(nightly),
@@ -39,7 +41,7 @@ pub(super) fn text(nightly: &NightlyRun, nightlies: &[NightlyRun]) -> String {
         "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
          <title>{verdict}: nightly run {date}</title>\n<style>\n{}</style></head><body>\n{}</body></html>\n",
-        include_str!("page.css"),
+        include_str!("../page.css"),
         sections.concat(),
     )
 }
@@ -81,13 +83,17 @@ fn trends(nightlies: &[NightlyRun]) -> String {
     let failures = trend("failures", nightlies, |nightly| nightly.sweep.failed as f64);
     let speed =
         trend("runs per core-hour", nightlies, |nightly| nightly.sweep.runs_per_core_hour());
+    let scored: Vec<_> = nightlies.iter().filter(|it| it.mutants.is_some()).cloned().collect();
+    let caught = |nightly: &NightlyRun| nightly.mutants.as_ref().map_or(0.0, Score::percent_caught);
+    let mutants = (!scored.is_empty()).then(|| trend("% of mutants caught", &scored, caught));
     let count = nightlies.len();
     let nightlies =
         if count == 1 { "1 nightly run".to_owned() } else { format!("{count} nightly runs") };
     format!(
         "<section><h2>Trend <span class=\"quiet\">over {nightlies}; failed ones are red, \
          unfinished ones amber</span></h2>\
-         <div class=\"trends\">{runs}{failures}{speed}</div></section>\n"
+         <div class=\"trends\">{runs}{failures}{speed}{}</div></section>\n",
+        mutants.unwrap_or_default()
     )
 }
 
@@ -148,6 +154,17 @@ fn article(group: &Group) -> String {
         group.first_seed,
         escaped(&group.repro),
         escaped(&group.reason),
+    )
+}
+
+fn mutants(score: &Score) -> String {
+    let lists =
+        score.survivors.iter().map(|(class, it)| list(class.name(), &it.iter().cloned().collect()));
+    format!(
+        "<section><h2>Mutants <span class=\"quiet\">mechanical changes to the server</span></h2>\
+         <p>{}</p>{}</section>\n",
+        score.summary(),
+        lists.collect::<String>(),
     )
 }
 
@@ -253,6 +270,8 @@ mod tests {
             ..Group::default()
         });
         today.canaries.push(Canary { bug: "R2".into(), ..Canary::default() });
+        let survivors = [(crate::mutants::Class::NeverReached, vec!["a < b".to_owned()])].into();
+        today.mutants = Some(Score { caught: 3, survivors });
         let page = text(&today, &[nightly("2026-12-17", "green"), today.clone()]);
         for wanted in [
             "<span class=\"verdict red\">red</span>",
@@ -262,10 +281,12 @@ mod tests {
             "cargo sim run x --seed 7",
             "<a href=\"reports/x-7-small/index.html\">0 faults, 0 operations",
             "MISSED",
+            "<b>75</b> <span class=\"quiet\">% of mutants caught",
+            "never reached: 1</summary><ul><li>a &lt; b",
         ] {
             assert!(page.contains(wanted), "{wanted} is not in {page}");
         }
-        assert_eq!(page.matches("<rect").count(), 6);
+        assert_eq!(page.matches("<rect").count(), 7);
         assert!(!page.contains("http"), "the page must not load external resources");
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::groups::Group;
+use crate::mutants::Score;
 
 /// A sweep of at least this many seeds must reach every required situation, exercise every run-time check and call
 /// every gRPC method. The rarest check is exercised by one seed in 16.
@@ -34,6 +35,8 @@ pub(super) struct NightlyRun {
     pub(super) sweep: Sweep,
     pub(super) groups: Vec<Group>,
     pub(super) canaries: Vec<Canary>,
+    /// The score of a fresh sample of mutants. A short run has none.
+    pub(super) mutants: Option<Score>,
     pub(super) plans: Vec<Part>,
     pub(super) processes: Part,
     /// The results of the parts of `cargo ci all`. Empty for a short run, which skips them.
@@ -177,8 +180,7 @@ impl NightlyRun {
 
     /// Returns this shard's number, and the number of shards.
     pub(super) fn shard_of(&self) -> (u64, u64) {
-        let numbers = |(number, count): (&str, &str)| number.parse().ok().zip(count.parse().ok());
-        self.shard.as_ref().and_then(|it| it.split_once('/')).and_then(numbers).unwrap_or((1, 1))
+        self.shard.as_ref().and_then(|it| crate::shard::parse(it).ok()).unwrap_or((1, 1))
     }
 
     pub(super) fn is_green(&self) -> bool {

@@ -63,6 +63,7 @@ fn text(nightly: &NightlyRun) -> String {
         odd => format!(", {odd} of them not in the way that planted.toml expects"),
     };
     lines.push(format!("  canaries   {caught} of {} caught{odd}", nightly.canaries.len()));
+    lines.extend(nightly.mutants.iter().map(|score| format!("  mutants    {}", score.summary())));
     let passed = nightly.plans.iter().filter(|part| part.outcome == Outcome::Pass).count();
     lines.push(format!("  plans      {passed} of {} pass", nightly.plans.len()));
     let outcome = match nightly.processes.outcome {

@@ -22,6 +22,10 @@ pub trait Hook: Send + Sync {
     /// Returns whether the planted bug is enabled in the calling member.
     fn planted(&self, bug: &'static str) -> bool;
 
+    /// Returns whether the caller is a running member, and not a check that uses the server's code.
+    fn is_member(&self) -> bool {
+        false
+    }
     /// Returns whether this run is being traced, which enables [`Hook::said`].
     fn is_watching(&self) -> bool {
         false
@@ -199,6 +203,12 @@ pub fn state_parts(parts: &[(&'static str, u32)]) {
 #[cfg(planted)]
 pub fn planted(bug: &'static str) -> bool {
     HOOK.get().is_some_and(|hook| hook.planted(bug))
+}
+
+/// Returns whether the caller is a simulated member. Mutants (`cargo ci mutants`) act only there.
+#[cfg(planted)]
+pub fn is_member() -> bool {
+    HOOK.get().is_some_and(|hook| hook.is_member())
 }
 
 /// Returns whether `names` contains `name`. Macros use it to check a name at compile time.

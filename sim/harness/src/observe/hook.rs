@@ -214,6 +214,12 @@ impl Hook for Observer {
         })
     }
 
+    fn is_member(&self) -> bool {
+        // As in `planted`, a held lock means that the caller is the observer.
+        let is_free = self.0.state.try_lock().is_ok();
+        is_free && madsim::runtime::Handle::try_current().is_ok() && self.current_member().is_some()
+    }
+
     fn is_watching(&self) -> bool {
         self.0.environment.trace.is_watched()
     }

@@ -1,0 +1,298 @@
+//! Finds the mutation sites in a source file.
+//!
+//! Constants, tests, invariant checks, formatting code, planted bugs and reports to the simulator have no sites.
+//! Neither do macro arguments, which covers assertions and logs, but also the arms of `select!`.
+
+use std::ops::Range;
+
+use syn::spanned::Spanned;
+use syn::visit::{self, Visit};
+use syn::{Attribute, BinOp, Expr, Stmt};
+
+/// Stands for the mutant's number in the text of an edit.
+pub(super) const ID: &str = "MUTANT_ID";
+
+/// One possible mutant.
+#[derive(Clone, Debug)]
+pub(super) struct Site {
+    /// The path under the server's source directory.
+    pub(super) path: String,
+    pub(super) lines: Range<usize>,
+    /// What the mutant changes.
+    pub(super) change: String,
+    /// The bytes of the mutated expression or statement, and the texts to put before and after them.
+    pub(super) bytes: Range<usize>,
+    pub(super) around: [String; 2],
+    /// Bytes between two operands, and the text that replaces them.
+    pub(super) between: Option<(Range<usize>, &'static str)>,
+}
+
+pub(super) fn find(path: &str, text: &str) -> Result<Vec<Site>, String> {
+    let file = syn::parse_file(text).map_err(|cause| format!("cannot parse {path}: {cause}"))?;
+    let mut finder = Finder { path, text, sites: Vec::new() };
+    finder.visit_file(&file);
+    Ok(finder.sites)
+}
+
+struct Finder<'a> {
+    path: &'a str,
+    text: &'a str,
+    sites: Vec<Site>,
+}
+
+fn bytes(node: &impl Spanned) -> Range<usize> {
+    node.span().byte_range()
+}
+
+/// Returns whether an expression is a `let`, or a chain of conditions with one. It then cannot be wrapped.
+fn binds(expr: &Expr) -> bool {
+    match expr {
+        Expr::Let(_) => true,
+        Expr::Binary(it) => binds(&it.left) || binds(&it.right),
+        _ => false,
+    }
+}
+
+impl Finder<'_> {
+    fn source(&self, node: &impl Spanned) -> &str {
+        &self.text[bytes(node)]
+    }
+
+    /// Returns a node's source on one line, shortened.
+    fn quote(&self, node: &impl Spanned) -> String {
+        let line = self.source(node).split_whitespace().collect::<Vec<_>>().join(" ");
+        if line.len() > 70 { format!("`{line:.69}…`") } else { format!("`{line}`") }
+    }
+
+    fn is_for_simulator(&self, node: &impl Spanned) -> bool {
+        ["planted!", "probe::", "invariants"].iter().any(|word| self.source(node).contains(word))
+    }
+
+    /// Returns whether an item is missing from the simulated build, or from production.
+    fn is_conditional(&self, attributes: &[Attribute]) -> bool {
+        attributes.iter().any(|it| self.source(it).starts_with("#[cfg("))
+    }
+
+    fn is_skipped(&self, attributes: &[Attribute], signature: &syn::Signature) -> bool {
+        let name = signature.ident.to_string();
+        self.is_conditional(attributes)
+            || signature.constness.is_some()
+            || name == "fmt"
+            || name.contains("invariants")
+    }
+
+    fn add(&mut self, node: &impl Spanned, change: String, around: [String; 2]) -> &mut Site {
+        let lines = node.span().start().line..node.span().end().line + 1;
+        let path = self.path.to_owned();
+        self.sites.push(Site { path, lines, change, bytes: bytes(node), around, between: None });
+        self.sites.last_mut().expect("a site was just added")
+    }
+
+    /// Adds a site that replaces an expression's value. The expression is still evaluated.
+    fn replace(&mut self, expr: &Expr, value: &str, change: String) {
+        if !binds(expr) {
+            self.add(
+                expr,
+                change,
+                [format!("crate::mutant::choose({ID}, "), format!(", {value})")],
+            );
+        }
+    }
+
+    /// Adds a site that evaluates two operands once, as `l` and `r`, and then picks one of two results.
+    fn pick(&mut self, expr: &Expr, operands: Operands, results: [String; 2], change: String) {
+        // An operand that is kept across an `await` can make the future unusable.
+        if self.source(expr).contains(".await") {
+            return;
+        }
+        let (Operands { open, between, close }, [original, mutated]) = (operands, results);
+        let choice = format!("crate::mutant::choose({ID}, {original}, {mutated})");
+        let around = [format!("(match {open}"), format!("{close} {{ (l, r) => {choice} }})")];
+        self.add(expr, change, around).between = Some(between);
+    }
+
+    fn binary(&mut self, expr: &Expr, it: &syn::ExprBinary) {
+        let (operator, whole) = (self.source(&it.op).to_owned(), self.quote(expr));
+        let becomes = |other: &str| format!("`{operator}` becomes `{other}` in {whole}");
+        match it.op {
+            BinOp::Lt(_) | BinOp::Le(_) | BinOp::Gt(_) | BinOp::Ge(_) => {
+                let other = operator.strip_suffix('=').map_or(format!("{operator}="), Into::into);
+                let operands =
+                    Operands { open: "(&(", between: (bytes(&it.op), "), &("), close: "))" };
+                let results = [&operator, &other].map(|operator| format!("*l {operator} *r"));
+                self.pick(expr, operands, results, becomes(&other));
+            }
+            BinOp::Eq(_) | BinOp::Ne(_) => {
+                let around = [format!("crate::mutant::negate({ID}, "), ")".to_owned()];
+                self.add(expr, becomes(if operator == "==" { "!=" } else { "==" }), around);
+            }
+            BinOp::And(_) | BinOp::Or(_) => {
+                let neutral = if operator == "&&" { "true" } else { "false" };
+                for side in [&it.left, &it.right] {
+                    self.replace(side, neutral, format!("drops {}", self.quote(side)));
+                }
+            }
+            BinOp::Add(_) | BinOp::Sub(_) if self.source(&it.right) == "1" => {
+                self.replace(&it.right, "0", format!("drops `{operator} 1` from {whole}"));
+            }
+            _ => {}
+        }
+    }
+
+    fn min_or_max(&mut self, expr: &Expr, it: &syn::ExprMethodCall) {
+        let (name, other) = if it.method == "min" { ("min", "max") } else { ("max", "min") };
+        // The call's closing parenthesis becomes that of the tuple.
+        let call =
+            it.dot_token.span.byte_range().start..it.paren_token.span.open().byte_range().end;
+        let operands = Operands { open: "(", between: (call, ", "), close: "" };
+        let change = format!("`{name}` becomes `{other}` in {}", self.quote(expr));
+        self.pick(expr, operands, [name, other].map(|it| format!("l.{it}(r)")), change);
+    }
+
+    fn is_skippable(&self, expr: &Expr) -> bool {
+        match expr {
+            Expr::Try(it) => self.is_skippable(&it.expr),
+            Expr::Call(it) => self.source(&it.func) != "drop",
+            Expr::MethodCall(_) | Expr::Await(_) | Expr::Assign(_) | Expr::Binary(_) => true,
+            _ => false,
+        }
+    }
+}
+
+/// The texts that turn an expression's two operands into a tuple.
+struct Operands {
+    open: &'static str,
+    between: (Range<usize>, &'static str),
+    close: &'static str,
+}
+
+impl Visit<'_> for Finder<'_> {
+    fn visit_item(&mut self, item: &syn::Item) {
+        let is_searched = match item {
+            syn::Item::Fn(it) => !self.is_skipped(&it.attrs, &it.sig),
+            syn::Item::Impl(it) => !self.is_conditional(&it.attrs),
+            syn::Item::Mod(it) => !self.is_conditional(&it.attrs),
+            _ => false,
+        };
+        if is_searched {
+            visit::visit_item(self, item);
+        }
+    }
+
+    fn visit_impl_item(&mut self, item: &syn::ImplItem) {
+        if matches!(item, syn::ImplItem::Fn(it) if !self.is_skipped(&it.attrs, &it.sig)) {
+            visit::visit_impl_item(self, item);
+        }
+    }
+
+    fn visit_type(&mut self, _: &syn::Type) {}
+
+    fn visit_stmt(&mut self, statement: &Stmt) {
+        if self.source(statement).starts_with("#[cfg(") {
+            return;
+        }
+        if let Stmt::Expr(expr, Some(_)) = statement
+            && self.is_skippable(expr)
+        {
+            if self.is_for_simulator(expr) {
+                return;
+            }
+            let around = [format!("if !crate::mutant::is_on({ID}, true) {{ "), " }".to_owned()];
+            self.add(statement, format!("skips {}", self.quote(expr)), around);
+        }
+        visit::visit_stmt(self, statement);
+    }
+
+    fn visit_expr(&mut self, expr: &Expr) {
+        match expr {
+            Expr::If(it) if self.is_for_simulator(&it.cond) => {
+                return it.else_branch.iter().for_each(|(_, other)| self.visit_expr(other));
+            }
+            Expr::If(it) => {
+                for value in ["true", "false"] {
+                    let change = format!("{} is always {value}", self.quote(&it.cond));
+                    self.replace(&it.cond, value, change);
+                }
+            }
+            Expr::Binary(it) => self.binary(expr, it),
+            Expr::MethodCall(it)
+                if it.args.len() == 1 && (it.method == "min" || it.method == "max") =>
+            {
+                self.min_or_max(expr, it);
+            }
+            _ => {}
+        }
+        visit::visit_expr(self, expr);
+    }
+}
+
+/// Returns a file's text with the sites applied. `sites` has each site with its mutant's number.
+pub(super) fn apply(text: &str, sites: &[(usize, &Site)]) -> String {
+    // Edits at the same byte are ordered so that they nest: inner sites close first and open last.
+    let mut edits = Vec::new();
+    for (id, Site { bytes, around: [before, after], between, .. }) in sites {
+        // Of two sites on the same bytes, one that splits its operands must be the inner one.
+        let depth = (-(bytes.len() as i64), between.is_some(), *id as i64);
+        let reversed = (-depth.0, !depth.1, -depth.2);
+        let numbered = |text: &str| text.replace(ID, &id.to_string());
+        edits.push((bytes.end, 0, reversed, 0, numbered(after)));
+        edits.push((bytes.start, 1, depth, 0, numbered(before)));
+        edits.extend(between.iter().map(|(at, new)| (at.start, 2, depth, at.len(), numbered(new))));
+    }
+    edits.sort();
+    let (mut result, mut done) = (String::new(), 0);
+    for (at, _, _, removed, inserted) in edits {
+        result.extend([&text[done..at], &inserted]);
+        done = at + removed;
+    }
+    result + &text[done..]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TEXT: &str = r#"
+const LIMIT: u64 = 4 + 1;
+fn f(&mut self, é: u64) {
+    if é < self.last.min(9) - 1 && let Some(x) = g() { self.cut(x)?; }
+    if self.term == 0 { probe::fact(a < b); }
+    if planted!("bug") { self.term = 0; }
+    assert!(a < b);
+}
+#[cfg(test)]
+mod tests { fn t() { g(); } }
+"#;
+
+    #[test]
+    fn only_production_code_has_sites() {
+        let sites = find("a.rs", TEXT).unwrap();
+        let lines: Vec<_> =
+            sites.iter().map(|it| format!("{} {}\n", it.lines.start, it.change)).collect();
+        expect_test::expect![[r"
+            4 drops `é < self.last.min(9) - 1`
+            4 `<` becomes `<=` in `é < self.last.min(9) - 1`
+            4 drops `- 1` from `self.last.min(9) - 1`
+            4 `min` becomes `max` in `self.last.min(9)`
+            4 skips `self.cut(x)?`
+            5 `self.term == 0` is always true
+            5 `self.term == 0` is always false
+            5 `==` becomes `!=` in `self.term == 0`
+        "]]
+        .assert_eq(&lines.concat());
+    }
+
+    #[test]
+    fn nested_sites_keep_their_lines() {
+        let sites = find("a.rs", TEXT).unwrap();
+        let text = apply(TEXT, &sites.iter().enumerate().collect::<Vec<_>>())
+            .replace("crate::mutant::", "");
+        assert_eq!(
+            text.lines().nth(3).unwrap().trim(),
+            "if choose(0, (match (&(é ), &( (match (self.last, 9) { (l, r) => choose(3, l.min(r), l.max(r)) }) \
+             - choose(2, 1, 0))) { (l, r) => choose(1, *l < *r, *l <= *r) }), true) && let Some(x) = g() \
+             { if !is_on(4, true) { self.cut(x)?; } }"
+        );
+        assert!(text.contains("if choose(5, choose(6, negate(7, self.term == 0), false), true) {"));
+    }
+}
