@@ -84,7 +84,9 @@ fn unpack(root: &Path, prefix: &Path) -> Result<PathBuf, String> {
     std::fs::create_dir_all(&crates).map_err(|cause| cause.to_string())?;
     // `--no-verify` is safe because the crates are built when they are installed.
     let package = ["package", "--workspace", "--quiet", "--no-verify", "--allow-dirty"];
-    run(cargo(root).args(package).arg("--target-dir").arg(prefix))?;
+    // These crates are not published, and Cargo would refuse their dependencies without a version.
+    let private = ["mettle-ci", "mettle-testing"].map(|name| ["--exclude", name]);
+    run(cargo(root).args(package).args(private.as_flattened()).arg("--target-dir").arg(prefix))?;
     let mut patch = "[patch.crates-io]\n".to_owned();
     for archive in std::fs::read_dir(&archives).map_err(|cause| cause.to_string())?.flatten() {
         let file = archive.file_name().to_string_lossy().into_owned();
