@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair};
 
-use super::{DENIED, QUICK, enable, restart, wait_until_ready};
+use super::{ANONYMOUS, DENIED, QUICK, enable, restart, wait_until_ready};
 use crate::etcdctl::cluster::{Binary, Cluster, on_path, wait_until};
 use crate::etcdctl::tls::{Members, authority, certify, revoke};
 use crate::ports::free_addrs;
@@ -104,4 +104,35 @@ fn peers_may_share_one_self_signed_certificate_but_only_the_trusted_one() {
     let log = || std::fs::read_to_string(cluster.path("m0.log")).unwrap();
     wait_until(|| log().contains("add this same certificate to the trusted CA file"))
         .unwrap_or_else(|()| panic!("{}", log()));
+}
+
+/// CVE-2018-16886: etcd ran gateway calls as the user in the common name of its own certificate.
+#[test(needs(CURL))]
+fn the_gateway_does_not_act_as_the_members_common_name() {
+    let mut cluster = Cluster::start_some(Binary::Mettled, 1, 0);
+    let directory = cluster.path("");
+    let ca = authority(Path::new(&directory), "ca");
+    for (name, field) in [("member", DnType::CommonName), ("guest", DnType::OrganizationName)] {
+        let (key, mut params) =
+            (KeyPair::generate().unwrap(), CertificateParams::new(["127.0.0.1".into()]).unwrap());
+        params.distinguished_name = rcgen::DistinguishedName::new();
+        params.distinguished_name.push(field, "root");
+        write(&cluster, name, params.signed_by(&key, &ca).unwrap().pem(), &key);
+    }
+    let (grpc, http) = (free_addrs(1)[0], free_addrs(1)[0]);
+    let flags = [
+        format!("--listen-client-urls=https://{grpc}"),
+        format!("--listen-client-http-urls=https://{http},http://{}", cluster.client_addr(0)),
+        format!("--cert-file={directory}member.pem"),
+        format!("--key-file={directory}member.key"),
+        format!("--trusted-ca-file={directory}ca.pem"),
+        "--client-cert-auth".to_owned(),
+    ];
+    restart(&mut cluster, 0, &flags.each_ref().map(String::as_str));
+    wait_until_ready(&cluster, [0]);
+    enable(&cluster);
+    let tls = "--cacert ca.pem --cert guest.pem --key guest.key";
+    let put = format!("-sS {tls} https://{http}/v3/kv/put -d {{\"key\":\"dw==\"}}");
+    let page = output(&cluster, "curl", &put);
+    assert!(page.contains(ANONYMOUS), "{page}");
 }

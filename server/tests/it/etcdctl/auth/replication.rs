@@ -44,6 +44,8 @@ fn a_restart_changes_nothing() {
     for backend in ["--state-redb=false", "--state-redb=true"] {
         let mut cluster = start(Binary::Mettled, 1, &[backend]);
         let root = enable(&cluster);
+        // Unlike the anonymous changes in `enable`, this one would advance the revision if it were applied again.
+        root.grant("staff", "READ", "z", "");
         let alice = User::log_in(&cluster, 0, "alice");
         let revision = || root.ok("auth/status", json!({}))["authRevision"].clone();
         let before = revision();

@@ -83,6 +83,30 @@ fn passwords_and_tokens_reach_no_file_metric_or_error() {
     assert!(!outputs.iter().any(|it| it.contains(PASSWORD) || it.contains(&root.token[..16])));
 }
 
+/// CVE-2021-28235 and etcd#20941: etcd logged the passwords of gRPC calls, and the tokens that it rejected.
+#[test(needs(ETCDCTL))]
+fn grpc_calls_and_rejected_tokens_leave_no_secret_in_the_log() {
+    for kind in ["simple", "jwt,sign-method=HS256,priv-key=FILE"] {
+        let mut cluster = Cluster::start_some(Binary::Mettled, 1, 0);
+        std::fs::write(cluster.path("secret"), "a shared secret").unwrap();
+        let tokens = format!("--auth-token={}", kind.replace("FILE", &cluster.path("secret")));
+        let flags = [&tokens, "--log-level=debug", "--warning-unary-request-duration=1ns"];
+        restart(&mut cluster, 0, &flags);
+        wait_until_ready(&cluster, [0]);
+        let root = enable(&cluster);
+        let alice = User::log_in(&cluster, 0, "alice");
+        root.ok("auth/user/changepw", json!({ "name": "alice", "password": PASSWORD }));
+        assert_ne!(alice.get("r"), OK);
+        assert_eq!(User { token: format!("{}x", alice.token), ..root }.get("r"), INVALID);
+        let (user, bob) = (format!("--user=root:{PASSWORD}"), format!("bob:{PASSWORD}"));
+        assert_eq!(cluster.etcdctl(&[&user, "user", "add", &bob], ""), "User bob created\n");
+        cluster.stop(0);
+        let log = cluster.log(0);
+        assert!(log.contains("Auth/Authenticate") && log.contains("Auth/UserAdd"), "{log}");
+        assert!(!log.contains(PASSWORD) && !log.contains(&alice.token[..16]), "{log}");
+    }
+}
+
 #[test(slow)]
 fn a_flood_of_logins_deposes_no_leader() {
     let cluster = start(Binary::Mettled, 3, &["--bcrypt-cost=10"]);
