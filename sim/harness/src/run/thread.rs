@@ -1,7 +1,7 @@
 //! The simulation thread: creates the runtime, runs the phases of a plan, and collects the outcome.
 
-use std::panic::{AssertUnwindSafe, PanicHookInfo};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, mpsc};
 use std::time::Duration;
 
 use madsim::runtime::{Handle, NodeHandle, Runtime};
@@ -73,26 +73,32 @@ pub fn run(plan: &Plan, options: RunOptions) -> Outcome {
     // Access and maintenance runs have workloads of their own, which are drawn again from the seed.
     let is_recordable = plan.tape.is_none() && !plan.traffic.access && !plan.has_maintenance();
     let (trace, taping) = (options.trace, WorkloadRecorder::new(options.tape && is_recordable));
-    record_panics(collected.clone());
+    let (end, ended) = mpsc::channel();
+    record_panics(collected.clone(), end.clone());
     #[allow(clippy::disallowed_methods, reason = "the one thread that all simulated tasks share")]
     let thread = {
         let (plan, collected, trace) = (Arc::new(plan.clone()), collected.clone(), trace.clone());
         let (taping, custom) = (taping.clone(), options.custom);
         let streams = Streams::forked(plan.seed, options.fork);
-        std::thread::Builder::new()
-            .name(THREAD.to_owned())
-            .stack_size(16 << 20)
-            .spawn(move || simulate(Parts { plan, streams, trace, taping, custom }, &collected))
+        std::thread::Builder::new().name(THREAD.to_owned()).stack_size(16 << 20).spawn(move || {
+            let parts = Parts { plan, streams, trace, taping, custom };
+            let _ =
+                end.send(catch_unwind(AssertUnwindSafe(|| simulate(parts, &collected))).is_ok());
+        })
     };
-    let ended = thread.expect("cannot spawn the simulation thread").join();
-    drop(std::panic::take_hook());
+    thread.expect("cannot spawn the simulation thread");
+    let has_returned = ended.recv().unwrap_or(false);
+    if has_returned {
+        // Replacing the hook waits for a call in progress, which after a panic may never return.
+        drop(std::panic::take_hook());
+    }
     let mut outcome = if let (Some(run), true) = (collected.run.get(), trace.has_stopped()) {
         Outcome { still: Some(inspect::look_around(run)), ..Outcome::default() }
     } else {
         Outcome { tape: taping.take(), ..outcome(plan, &collected, &trace) }
     };
     outcome.timeline.log = log.take();
-    if ended.is_err() && outcome.panic.is_none() {
+    if !has_returned && outcome.panic.is_none() {
         outcome.harness = Some(HarnessError::PanicOutside);
     }
     outcome
@@ -113,17 +119,8 @@ fn simulate(parts: Parts, collected: &Collected) {
     let seed = parts.streams.open("runtime", 0, 0).next_u64();
     let runtime = Runtime::with_seed_and_config(seed, madsim::Config::default());
     // Leak the runtime: after a panic, its remaining tasks would be dropped outside their member's context.
-    let ended = std::panic::catch_unwind(AssertUnwindSafe(|| {
-        let stages = stages(parts, collected.clone());
-        runtime.block_on(inspect::until_stop(&trace, stages));
-    }));
-    std::mem::forget(runtime);
-    if ended.is_err() {
-        let mut end = collected.end.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(panic) = &*collected.panic.lock().unwrap_or_else(PoisonError::into_inner) {
-            end.sim_ns = panic.at_ns;
-        }
-    }
+    let runtime = std::mem::ManuallyDrop::new(runtime);
+    runtime.block_on(inspect::until_stop(&trace, stages(parts, collected.clone())));
 }
 
 async fn stages(parts: Parts, collected: Collected) {
@@ -216,7 +213,10 @@ async fn housekeeping(run: RunContext) {
 }
 
 /// Installs a hook that records the first panic on the simulation thread, and the member in which it occurred.
-fn record_panics(collected: Collected) {
+///
+/// A panic in a destructor causes a second one, which would abort the process. The hook then reports on `end` and never
+/// returns, so that the run still gets its verdict.
+fn record_panics(collected: Collected, end: mpsc::Sender<bool>) {
     let shown = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         // redb panics on some corrupt pages. The store converts that to an error, and the member exits.
@@ -225,9 +225,16 @@ fn record_panics(collected: Collected) {
         }
         shown(panic);
         if std::thread::current().name() == Some(THREAD) {
+            let first = || collected.panic.lock().unwrap_or_else(PoisonError::into_inner);
+            if first().is_some() {
+                let _ = end.send(false);
+                loop {
+                    std::thread::park();
+                }
+            }
             let described = describe_panic(panic, collected.run.get());
-            let mut first = collected.panic.lock().unwrap_or_else(PoisonError::into_inner);
-            first.get_or_insert(described);
+            collected.end.lock().unwrap_or_else(PoisonError::into_inner).sim_ns = described.at_ns;
+            *first() = Some(described);
         }
     }));
 }
