@@ -106,14 +106,17 @@ impl Plan {
         self.faults.iter().any(|planned| changes(&planned.fault))
     }
 
-    /// Returns whether a fault pauses or throttles a member, or makes its clock drift, so that its timers are off.
+    /// Returns whether a fault puts a member's timers off: it pauses, throttles or stalls it, or drifts its clock.
     pub fn holds_up_members(&self) -> bool {
         self.faults.iter().any(|planned| {
             matches!(
                 planned.fault,
                 Fault::Clock(ClockFault::ClockDrift { .. })
                     | Fault::Process(
-                        ProcessFault::Pause | ProcessFault::Suspend | ProcessFault::SlowCpu { .. }
+                        ProcessFault::Pause
+                            | ProcessFault::Suspend
+                            | ProcessFault::StallTask { .. }
+                            | ProcessFault::SlowCpu { .. }
                     )
             )
         })

@@ -3,6 +3,7 @@
 //!
 //! The omissions matter: a fault that is present in every run hides the bugs that appear only without it.
 
+mod aimed;
 mod fault_rules;
 mod leader_churn;
 mod maintenance;
@@ -40,6 +41,12 @@ settings! {
         /// Chance in 1000 of one more fault that repeatedly hits the current leader, since bugs between terms need
         /// many elections. With half that chance, a member's connections are also reset now and then.
         unrest_permille: u32 = permille(700),
+        /// Number of further faults, each of which waits for a state of a member or for a probe. Consecutive seeds
+        /// try every pair of a trigger and a kind of fault before they repeat one.
+        aimed: u64 = number(0..=32, 0),
+        /// Chance in 1000 that a run is short: at most 5 s, with faults and timeouts a quarter as long, frequent
+        /// snapshots, and no directed tests.
+        short_permille: u32 = permille(0),
     }
 }
 

@@ -1,4 +1,4 @@
-//! The `probe!` and `planted!` macros and the list of probe names, built on the [hook](mettle_platform::hook).
+//! The `probe!`, `planted!` and `threshold!` macros, built on the [hook](mettle_platform::hook), and the probe names.
 
 pub use mettle_platform::hook::*;
 
@@ -239,6 +239,25 @@ macro_rules! planted {
         #[cfg(not(planted))]
         {
             false
+        }
+    }};
+}
+
+/// Evaluates to a constant that selects a code path by size or count: `threshold!(SYNC_BYTES, 1024)`.
+///
+/// A simulated run is too small to reach most of these constants, so it may use 1 to 16 times `least` instead. The
+/// server must be correct with any such value. The value is the same for all members throughout a run.
+#[macro_export]
+macro_rules! threshold {
+    ($constant:ident, $least:expr) => {{
+        #[cfg(madsim)]
+        {
+            static DRAWN: std::sync::OnceLock<Option<u64>> = std::sync::OnceLock::new();
+            $crate::probe::threshold(&DRAWN, stringify!($constant), $least, $constant)
+        }
+        #[cfg(not(madsim))]
+        {
+            $constant
         }
     }};
 }

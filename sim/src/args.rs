@@ -39,6 +39,31 @@ pub(crate) struct RunArgs {
     pub(crate) log: LogArgs,
 }
 
+/// Arguments of `crashes`
+#[derive(Args, Debug)]
+pub(crate) struct CrashesArgs {
+    /// Scenario file, or scenario name such as crashes/vote
+    pub(crate) scenario: String,
+    /// Random seed
+    #[arg(long, value_name = "N", value_parser = seed, default_value = "1")]
+    pub(crate) seed: u64,
+    /// Enable a planted bug on one member or on all; can be repeated
+    #[arg(long, value_name = "BUG[@MEMBER]")]
+    pub(crate) plant: Vec<Plant>,
+    /// Do not crash again during the recovery
+    #[arg(long)]
+    pub(crate) once: bool,
+    /// Run at most N of the first crashes and N of the second, spread evenly [default: all]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) max_runs: Option<u64>,
+    /// Number of parallel runs [default: one per core]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    pub(crate) jobs: Option<u16>,
+    /// Print one JSON object on stdout, and all other output on stderr
+    #[arg(long)]
+    pub(crate) json: bool,
+}
+
 /// Arguments of `new`
 #[derive(Args, Debug)]
 pub(crate) struct NewArgs {

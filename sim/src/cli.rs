@@ -11,8 +11,8 @@ use mettle_checker::build::Build;
 use mettle_scenarios::invocation;
 
 use crate::args::{
-    FaultsArgs, ListArgs, MergeArgs, NewArgs, PlanArgs, PlantedArgs, RealArgs, ReplayArgs, RunArgs,
-    SameArgs, SaveArgs, SearchArgs, ShrinkArgs, SweepArgs, WhyArgs,
+    CrashesArgs, FaultsArgs, ListArgs, MergeArgs, NewArgs, PlanArgs, PlantedArgs, RealArgs,
+    ReplayArgs, RunArgs, SameArgs, SaveArgs, SearchArgs, ShrinkArgs, SweepArgs, WhyArgs,
 };
 use crate::console::{Console, warn};
 use crate::custom::Custom;
@@ -43,6 +43,8 @@ enum Command {
     Real(RealArgs),
     /// Run scenarios or plans over many seeds; report failures only
     Sweep(SweepArgs),
+    /// Cut the power at each disk operation of a scenario in turn, and again during the recovery
+    Crashes(CrashesArgs),
     /// Combine the checkpoint files of a sweep's shards
     Merge(MergeArgs),
     /// Check determinism: run each seed twice in different environments and compare event hashes
@@ -137,6 +139,7 @@ fn start(words: impl IntoIterator<Item = OsString>) -> u8 {
         Command::Run(args) => command::run(&args),
         Command::Real(args) => command::real(&args),
         Command::Sweep(args) => command::sweep(&args),
+        Command::Crashes(args) => command::crashes(&args),
         Command::Merge(args) => command::merge(&args),
         Command::Same(args) => command::same(&args),
         Command::Replay(args) => command::replay(&args),

@@ -27,6 +27,8 @@ checks! {
     STATES_EQUAL: "state.digests_equal", StateDivergence, "states equal after the same entry";
     /// Members with the same revision and compact revision have the same key-value hash.
     HASHES_EQUAL: "state.hashes_equal", StateDivergence, "hashes equal at equal revision";
+    /// A member whose state was altered beneath its checksums replaces it, without an operator.
+    ALTERED_REPLACED: "state.altered_replaced", StateDivergence, "an altered state is replaced";
     /// A starting member uses only those bytes of its state file that are durable.
     STATE_DURABLE: "state.opened_durable", Durability, "the state is opened as it is durable";
     /// A member does not count itself as stalled while it applies entries.

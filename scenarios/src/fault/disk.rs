@@ -52,6 +52,11 @@ pub enum DiskFault<T: Value = u64> {
         /// The free space when the fault starts.
         room_bytes: T::Number,
     },
+    /// The disk has no free block, and also needs one for operations that grow no file.
+    NoSpace {
+        /// The operations that fail in addition to those that grow a file.
+        also: Allocation,
+    },
     /// Flips one bit in each of several stored sectors.
     BitRot {
         /// The affected files.
@@ -99,6 +104,20 @@ pub enum DiskFault<T: Value = u64> {
     StalledDisk,
 }
 
+/// Operations that need a free block on some file systems, although they grow no file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Allocation {
+    /// Writes into blocks of zeros, as in a sparse file.
+    Holes,
+    /// All writes, as with copy-on-write.
+    Overwrites,
+    /// Syncs, as with delayed allocation.
+    Syncs,
+    /// Renames, and the creation of files.
+    Renames,
+}
+
 /// A class of a member's files that a fault can affect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -144,6 +163,7 @@ pub(super) static FAMILY: Family = Family {
         &kinds::WRITE_ERROR,
         &kinds::SYNC_ERROR,
         &kinds::DISK_FULL,
+        &kinds::NO_SPACE,
         &kinds::BIT_ROT,
         &kinds::BAD_SECTOR,
         &kinds::MISDIRECTED_WRITE,
@@ -163,6 +183,7 @@ impl<T: Value> DiskFault<T> {
             DiskFault::WriteError { .. } => &kinds::WRITE_ERROR,
             DiskFault::SyncError { .. } => &kinds::SYNC_ERROR,
             DiskFault::DiskFull { .. } => &kinds::DISK_FULL,
+            DiskFault::NoSpace { .. } => &kinds::NO_SPACE,
             DiskFault::BitRot { .. } => &kinds::BIT_ROT,
             DiskFault::BadSector { .. } => &kinds::BAD_SECTOR,
             DiskFault::MisdirectedWrite { .. } => &kinds::MISDIRECTED_WRITE,
@@ -186,6 +207,7 @@ impl DiskFault<Draw> {
             DiskFault::DiskFull { ref room_bytes } => {
                 DiskFault::DiskFull { room_bytes: room_bytes.draw("room", keyed) }
             }
+            DiskFault::NoSpace { also } => DiskFault::NoSpace { also },
             DiskFault::BitRot { files, ref sectors } => {
                 DiskFault::BitRot { files, sectors: sectors.draw("sectors", keyed) }
             }

@@ -26,12 +26,13 @@ mod process;
 mod rule;
 mod schema;
 mod start;
+mod state;
 mod target;
 
 pub use client::ClientFault;
 pub use clock::{ClockFault, Way};
 pub use cut::CutFault;
-pub use disk::{DiskFault, FailedSync, FileClass};
+pub use disk::{Allocation, DiskFault, FailedSync, FileClass};
 pub use image::ImageFault;
 pub use impact::FaultImpact;
 pub use kind::{Family, Kind, ProcessState, Targets};
@@ -40,11 +41,12 @@ pub use maintenance::{ClusterFlags, Maintenance};
 pub use network::{NetworkFault, Reset};
 pub use operator::OperatorAction;
 pub use page::page;
-pub use process::{Crash, ProcessFault};
+pub use process::{Crash, OPERATIONS_COUNTER, ProcessFault, RECOVERY_COUNTER, StatePart, Task};
 pub use rule::FaultRule;
 pub(crate) use rule::ScenarioContext;
 pub(crate) use schema::definitions;
 pub use start::{Start, Trigger, UnknownTrigger};
+pub use state::MemberState;
 pub use target::{Group, Link, Target, UnknownGroup};
 
 use crate::settings::{Keyed, Random, Value};
@@ -114,6 +116,11 @@ impl<T: Value> Fault<T> {
     pub fn damages(&self) -> bool {
         self.kind().damages
             || matches!(self, Fault::Disk(DiskFault::ReadError { sticky: true, .. }))
+    }
+
+    /// Returns whether the fault uses up a disk's free space.
+    pub fn fills_disk(&self) -> bool {
+        matches!(self, Fault::Disk(DiskFault::DiskFull { .. } | DiskFault::NoSpace { .. }))
     }
 
     /// Returns the fault's name, such as `power_loss`.

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::{Group, Kind, Trigger, all};
+use super::{Group, Kind, MemberState, Trigger, all};
 
 const HEAD: &str = "\
 # Faults
@@ -19,6 +19,7 @@ Every fault needs a `kind`, and accepts these keys:
 | `target` | The affected members: a group, two groups as `[\"struck\", \"leader\"]`, or a one-way link as `{ from = \"leader\", to = \"follower\" }`. |
 | `at` | The start time, or a range of times, from the start of the run. With `after`, the time at which the fault starts to wait. Default: a random time during the traffic, or 0 with `after`. |
 | `after`, `delay` | The trigger that the fault waits for, and the delay between the trigger and the fault. |
+| `nth` | Which occurrence of the trigger the fault waits for: a number, range or list. Default: 1. |
 | `for` | The duration. |
 | `every`, `times` | The interval between the starts of a repeating fault, and the maximum number of starts. |
 | `then` | Follow-up steps, each a `[[fault.then]]`. A step without `after` starts when the previous step ends. A step with `after` waits for its trigger from the start of the previous step. |
@@ -33,7 +34,8 @@ pub fn page() -> String {
     let triggers = Trigger::WORDS.map(code);
     write!(
         page,
-        "\nGroups: {}. `struck` means the members that the previous step, or the awaited fault, affected.\n\n\
+        "\nGroups: {}. `struck` means the members that the previous step, or the awaited fault, affected. \
+        In a fault that is no step, it also means the member that raised the trigger.\n\n\
         Triggers: {}.\n\n\
         A fault that corrupts or deletes durable data counts against the *fault budget*: at most a minority of the \
         members may have damaged data at a time. A fault that would exceed the budget is skipped and counted, unless \
@@ -43,6 +45,8 @@ pub fn page() -> String {
         triggers.join(", "),
     )
     .expect("writing to a String cannot fail");
+    page.push_str("\nA `state:` trigger fires when a member enters the state.\n\n| state | the member … |\n|---|---|\n");
+    page.extend(MemberState::ALL.map(|(_, word, about)| format!("| `{word}` | {about} |\n")));
     let mut family_before = "";
     for (family, kind) in all() {
         if family.name != family_before {

@@ -1,5 +1,8 @@
 //! Process and machine faults: crashes, power loss, graceful stops, pauses and CPU throttling.
 
+mod internal;
+
+pub use internal::{StatePart, Task};
 use serde::{Deserialize, Serialize};
 
 use super::FaultImpact;
@@ -16,8 +19,8 @@ use crate::time::{Draw, MILLISECOND, SECOND};
     rename_all = "snake_case",
     deny_unknown_fields,
     bound(
-        serialize = "T: Serialize, T::Count: Serialize, Unsynced<T>: Serialize",
-        deserialize = "T: Deserialize<'de>, T::Count: Deserialize<'de>, \
+        serialize = "T: Serialize, T::Count: Serialize, T::Number: Serialize, Unsynced<T>: Serialize",
+        deserialize = "T: Deserialize<'de>, T::Count: Deserialize<'de>, T::Number: Deserialize<'de>, \
                        Unsynced<T>: Deserialize<'de>"
     )
 )]
@@ -72,7 +75,37 @@ pub enum ProcessFault<T: Value = u64> {
         /// The time until the member restarts.
         down_ns: T,
     },
+    /// Cuts one member's power at a given disk operation, counting writes, syncs and directory changes. The fault is
+    /// armed from `at` until its duration ends.
+    CrashPoint {
+        /// The number of the operation, counted from 1; 0 for none.
+        operation: T::Number,
+        /// The number of an operation of the following start at which the power fails again; 0 for none.
+        again: T::Number,
+        /// What survives of the unsynced data.
+        unsynced: Unsynced<T>,
+        /// The time until the member restarts.
+        down_ns: T,
+    },
+    /// Stalls one task when it next runs on a target member. The fault is armed from `at` until its duration ends.
+    StallTask {
+        /// The task.
+        task: Task,
+        /// The time for which the task does not run.
+        stall_ns: T,
+    },
+    /// Changes one member's state in memory, so that it is stored with valid checksums.
+    AlterState {
+        /// The part of the state.
+        part: StatePart,
+    },
 }
+
+/// The counter in which a [`ProcessFault::CrashPoint`] that did not fire reports how many operations there were.
+pub const OPERATIONS_COUNTER: &str = "crash_point operations";
+
+/// Likewise for the operations of the recovery, if the power did not fail again.
+pub const RECOVERY_COUNTER: &str = "crash_point recovery_operations";
 
 /// The type of crash that [`ProcessFault::CrashAt`] injects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -99,6 +132,9 @@ pub(super) static FAMILY: Family = Family {
         &PAUSE,
         &SUSPEND,
         &CRASH_AT,
+        &CRASH_POINT,
+        &internal::STALL_TASK,
+        &internal::ALTER_STATE,
     ],
     parse: |json| serde_json::from_value(json).map(Fault::Process),
 };
@@ -238,6 +274,24 @@ static CRASH_AT: Kind = Kind {
     ..Kind::DEFAULTS
 };
 
+static CRASH_POINT: Kind = Kind {
+    word: "crash_point",
+    about: "One member loses power at its write, sync or directory change number `operation`, and restarts after \
+            `down`. It loses power again at operation `again` of its recovery. 0 means never.",
+    effect: "the operation was reached",
+    lasts: Lasts::UntilNext,
+    read: |keys| {
+        Ok(ProcessFault::CrashPoint {
+            operation: keys.choice("operation", 0..=1 << 30, 13, Spread::Wide)?,
+            again: keys.choice("again", 0..=1 << 30, 5, Spread::Wide)?,
+            unsynced: Unsynced::read(keys)?,
+            down_ns: keys.draw("down", Draw::between(SECOND / 10, 2 * SECOND))?,
+        }
+        .into())
+    },
+    ..POWER
+};
+
 impl<T: Value> ProcessFault<T> {
     pub(super) fn kind(&self) -> &'static Kind {
         match self {
@@ -253,6 +307,9 @@ impl<T: Value> ProcessFault<T> {
             ProcessFault::Pause => &PAUSE,
             ProcessFault::Suspend => &SUSPEND,
             ProcessFault::CrashAt { .. } => &CRASH_AT,
+            ProcessFault::CrashPoint { .. } => &CRASH_POINT,
+            ProcessFault::StallTask { .. } => &internal::STALL_TASK,
+            ProcessFault::AlterState { .. } => &internal::ALTER_STATE,
         }
     }
 
@@ -292,6 +349,18 @@ impl ProcessFault<Draw> {
                 by: *by,
                 down_ns: down_ns.draw(random),
             },
+            ProcessFault::CrashPoint { operation, again, unsynced, down_ns } => {
+                ProcessFault::CrashPoint {
+                    operation: operation.draw("operation", keyed),
+                    again: again.draw("again", keyed),
+                    unsynced: unsynced.draw(random, keyed),
+                    down_ns: down_ns.draw(random),
+                }
+            }
+            ProcessFault::StallTask { task, stall_ns } => {
+                ProcessFault::StallTask { task: *task, stall_ns: stall_ns.draw_wide(random) }
+            }
+            ProcessFault::AlterState { part } => ProcessFault::AlterState { part: *part },
         }
     }
 }

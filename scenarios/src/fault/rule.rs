@@ -7,6 +7,7 @@ mod order;
 use super::kind::Lasts;
 use super::{Fault, Group, Kind, ProcessFault, Target, Trigger, named, words};
 use crate::error::LoadError;
+use crate::number::{Number, Spread};
 use crate::reader::{Form, KeySpec, Keys, Section};
 use crate::time::Draw;
 
@@ -16,6 +17,8 @@ const MAX_REPEATS: u64 = 1000;
 const MAX_FAULTS: usize = 200;
 /// The valid range of an explicit `id`.
 const IDS: std::ops::RangeInclusive<u64> = 1..=1_000_000_000;
+/// The valid range of `nth`.
+const NTH: std::ops::RangeInclusive<u64> = 1..=1_000_000;
 /// The maximum number of follow-up steps of one fault.
 pub(super) const MAX_STEPS: usize = 16;
 
@@ -34,6 +37,8 @@ pub struct FaultRule {
     pub at: Draw,
     /// The event that the fault waits for.
     pub after: Option<Trigger>,
+    /// Which occurrence of that event the fault waits for, counted from 1.
+    pub nth: Number,
     /// The delay after the `after` event, or after the end of the previous step.
     pub delay: Draw,
     /// The fault's duration. For a crash, the time until the restart.
@@ -98,6 +103,7 @@ impl FaultRule {
             id: section.number("id", IDS)?.map(|id| id as u32),
             at: section.draw("at")?.unwrap_or(default_at),
             after,
+            nth: nth(section)?,
             delay: section.draw("delay")?.unwrap_or(Draw::exactly(0)),
             lasts: lasts(section, kind, every.map_or(duration_ns, |every| every.min_ns))?,
             every,
@@ -126,6 +132,7 @@ impl FaultRule {
             id: section.number("id", IDS)?.map(|id| id as u32),
             at: Draw::exactly(0),
             after: Trigger::read(section)?,
+            nth: nth(section)?,
             delay: section.draw("delay")?.unwrap_or(Draw::exactly(0)),
             lasts: lasts(section, kind, context.duration_ns)?,
             every: None,
@@ -153,6 +160,7 @@ impl FaultRule {
             id: None,
             at: Draw::between(duration_ns / 20, duration_ns * 8 / 10),
             after: waits.then_some(Trigger::LeaderElected),
+            nth: Number::One(1),
             delay: Draw::exactly(0),
             lasts: default_duration(kind, duration_ns),
             every: None,
@@ -175,6 +183,7 @@ impl FaultRule {
             id: None,
             at,
             after: None,
+            nth: Number::One(1),
             delay,
             lasts,
             every: None,
@@ -227,6 +236,7 @@ pub(super) fn keys(kind: &Kind, is_step: bool) -> Vec<KeySpec> {
     keys.extend((!is_step).then(|| KeySpec::of("at", Form::Times)));
     keys.push(KeySpec::of("after", Form::Defined("trigger")));
     keys.push(KeySpec::of("after_fault", Form::Text));
+    keys.push(KeySpec::of("nth", Form::Number(NTH)));
     keys.push(KeySpec::of("delay", Form::Times));
     if !is_step {
         keys.push(KeySpec::of("every", Form::Times));
@@ -244,9 +254,14 @@ fn fault(section: &Section<'_>, kind: &Kind, is_step: bool) -> Result<Fault<Draw
     let waits = is_step || section.has(Trigger::key(section));
     let mut allowed: Vec<&str> = keys(kind, is_step).iter().map(|spec| spec.key).collect();
     allowed.retain(|key| *key != "delay" || waits);
+    allowed.retain(|key| *key != "nth" || section.has(Trigger::key(section)));
     allowed.extend(Keys::names_read_by(kind.read));
     section.only(&allowed)?;
     (kind.read)(&mut Keys::of(Some(section)))
+}
+
+fn nth(section: &Section<'_>) -> Result<Number, LoadError> {
+    Ok(section.choice("nth", NTH, Spread::Wide)?.unwrap_or(Number::One(1)))
 }
 
 fn target(section: &Section<'_>, kind: &Kind) -> Result<Target, LoadError> {

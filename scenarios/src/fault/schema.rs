@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value as Json, json};
 
-use super::{Group, Kind, Trigger, all, rule, words};
+use super::{Group, Kind, MemberState, Trigger, all, rule, words};
 use crate::reader::{Keys, defined, table};
 
 /// Returns the schema definitions for faults, by name.
@@ -41,6 +41,9 @@ pub(crate) fn definitions() -> Map<String, Json> {
 fn trigger() -> Json {
     let words = Trigger::WORDS.map(|word| match word.split_once(':') {
         None => json!({ "enum": [word] }),
+        Some(("state", _)) => {
+            json!({ "enum": MemberState::ALL.map(|it| format!("state:{}", it.1)) })
+        }
         Some((before, "N")) => json!({ "type": "string", "pattern": format!("^{before}:[0-9]+$") }),
         Some((before, _)) => json!({ "type": "string", "pattern": format!("^{before}:.") }),
     });
@@ -62,7 +65,7 @@ fn keys(kind: &Kind, is_step: bool) -> Json {
     if !is_step {
         let waits =
             json!({ "anyOf": [{ "required": ["after"] }, { "required": ["after_fault"] }] });
-        schema["dependencies"] = json!({ "delay": waits, "times": ["every"] });
+        schema["dependencies"] = json!({ "delay": waits, "nth": waits, "times": ["every"] });
     }
     schema
 }

@@ -5,6 +5,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use super::MemberState;
 use crate::error::LoadError;
 use crate::reader::{Located, Section};
 
@@ -20,11 +21,13 @@ pub enum Trigger {
     Revision(u64),
     /// The fault with this name starts: `fault:NAME`.
     Fault(String),
+    /// A member enters this state: `state:NAME`.
+    State(MemberState),
 }
 
 impl Trigger {
     /// The syntax of every trigger.
-    pub const WORDS: [&'static str; 8] = [
+    pub const WORDS: [&'static str; 9] = [
         "leader_elected",
         "snapshot_sent",
         "compaction",
@@ -33,6 +36,7 @@ impl Trigger {
         "probe:NAME",
         "revision:N",
         "fault:NAME",
+        "state:NAME",
     ];
 
     /// Returns the key that holds the fault's trigger. `after_fault = "NAME"` is equivalent to `after = "fault:NAME"`.
@@ -53,7 +57,15 @@ impl Trigger {
         }
         let Some(found) = section.string("after")? else { return Ok(None) };
         let Ok(trigger) = found.value.parse::<Trigger>() else {
-            return Err(section.unknown_word("trigger", &found, &Trigger::WORDS));
+            let Some(value) = found.value.strip_prefix("state:") else {
+                return Err(section.unknown_word("trigger", &found, &Trigger::WORDS));
+            };
+            let states = MemberState::ALL.map(|(_, word, _)| word);
+            return Err(section.unknown_word(
+                "state",
+                &Located { value, span: found.span },
+                &states,
+            ));
         };
         if let Some(probe) = trigger.probe() {
             section.known_probe(&Located { value: probe, span: found.span })?;
@@ -65,7 +77,10 @@ impl Trigger {
     pub(crate) fn probe(&self) -> Option<&str> {
         match self {
             Trigger::Probe(probe) => Some(probe),
-            Trigger::LeaderElected | Trigger::Revision(_) | Trigger::Fault(_) => None,
+            Trigger::LeaderElected
+            | Trigger::Revision(_)
+            | Trigger::Fault(_)
+            | Trigger::State(_) => None,
         }
     }
 }
@@ -77,6 +92,7 @@ impl fmt::Display for Trigger {
             Trigger::Probe(probe) => write!(f, "probe:{probe}"),
             Trigger::Revision(revision) => write!(f, "revision:{revision}"),
             Trigger::Fault(name) => write!(f, "fault:{name}"),
+            Trigger::State(state) => write!(f, "state:{}", state.word()),
         }
     }
 }
@@ -103,6 +119,9 @@ impl FromStr for Trigger {
                 number.parse().map(Trigger::Revision).map_err(|_| unknown())
             }
             Some(("fault", name)) if !name.is_empty() => Ok(Trigger::Fault(name.to_owned())),
+            Some(("state", name)) => {
+                MemberState::named(name).map(Trigger::State).ok_or_else(unknown)
+            }
             _ => Err(unknown()),
         }
     }
@@ -133,8 +152,16 @@ pub struct Start {
     /// The event to wait for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<Trigger>,
+    /// The number of occurrences of `after` that the fault lets pass.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub skip: u64,
     /// The delay between the condition and the start of the fault.
     pub delay_ns: u64,
     /// The time at which the fault stops waiting and is skipped.
     pub until_ns: u64,
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn is_zero(count: &u64) -> bool {
+    *count == 0
 }

@@ -79,6 +79,13 @@ settings! {
         sync_watchers: T::Number = limit(1, 512),
         /// Size of the cache of recent events, for watchers that are slightly behind.
         recent_bytes: T::Number = limit(0, 16 << 20),
+        /// Interval in seconds between lease checkpoints. Only leases with more time left are checkpointed.
+        lease_checkpoint_s: T::Number = choice(1..=10, 10, Spread::Wide),
+        /// Interval in seconds between two scrub passes over the store and the WAL.
+        scrub_s: T::Number = choice(1..=3600, 10, Spread::Wide),
+        /// Chance in 1000 that the run lowers a size constant of the server that selects a code path. Each constant
+        /// is drawn separately.
+        thresholds_permille: T::Number = chance(0),
         /// 1: a member alternates between these limits and the defaults at each restart.
         alternate: T::Number = choice(0..=1, 0, Spread::Wide),
     }

@@ -405,7 +405,7 @@ fn a_start_that_never_comes_is_refused() {
             scenarios/x.toml:7:9: unknown trigger `leader_electd`
               7 | after = "leader_electd"
                 |         ^^^^^^^^^^^^^^^
-              allowed: leader_elected, snapshot_sent, compaction, member_added, defrag, probe:NAME, revision:N, fault:NAME
+              allowed: leader_elected, snapshot_sent, compaction, member_added, defrag, probe:NAME, revision:N, fault:NAME, state:NAME
               remedy: did you mean `leader_elected`?
         "#]],
     );
@@ -464,11 +464,11 @@ fn invalid_targets_are_refused() {
     refused_fault(
         "kind = \"kill\"\ntarget = \"struck\"",
         expect![[r#"
-        scenarios/x.toml:7:10: `struck` means the targets of an earlier fault, but this fault follows none
-          7 | target = "struck"
-            |          ^^^^^^^^
-          remedy: use `struck` in a step of `then`, or with `after = "fault:NAME"`
-    "#]],
+            scenarios/x.toml:7:10: `struck` means the members of an earlier step or of a trigger, but this fault has neither
+              7 | target = "struck"
+                |          ^^^^^^^^
+              remedy: use `struck` in a step of `then`, or with `after`
+        "#]],
     );
     refused_fault(
         "kind = \"kill\"\ntarget = [\"m1\"]",

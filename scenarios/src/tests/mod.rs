@@ -142,5 +142,5 @@ fn the_documented_examples_load() {
             .unwrap();
     let examples = page.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next());
     let read = examples.map(|example| parse("scenarios.md", "guide", example, &PROBES).unwrap());
-    assert_eq!(read.map(|scenario| scenario.faults.len()).collect::<Vec<_>>(), [0, 1, 1]);
+    assert_eq!(read.map(|scenario| scenario.faults.len()).collect::<Vec<_>>(), [0, 1, 2, 1]);
 }

@@ -88,14 +88,15 @@ fn target() -> impl Strategy<Value = Target> {
 
 prop_compose! {
     fn start()(follows in of(any::<u32>()), after in of(trigger()), delay_ns in ns(),
-        until_ns in ns()) -> Start {
-        Start { follows, after, delay_ns, until_ns }
+        until_ns in ns(), skip in 0..3u64) -> Start {
+        Start { follows, after, skip, delay_ns, until_ns }
     }
 }
 
 fn trigger() -> impl Strategy<Value = Trigger> {
     prop_oneof![
         Just(Trigger::LeaderElected),
+        (0..10usize).prop_map(|at| Trigger::State(crate::fault::MemberState::ALL[at].0)),
         ".*".prop_map(Trigger::Probe),
         any::<u64>().prop_map(Trigger::Revision),
         ".+".prop_map(Trigger::Fault),

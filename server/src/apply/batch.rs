@@ -39,8 +39,9 @@ impl Batch {
     /// Decodes entries if they are few and can be applied from memory alone, which avoids a switch to a blocking
     /// thread. Returns `None` otherwise.
     pub fn brief(store: &Store, entries: &[Entry]) -> Result<Option<Batch>, StoreError> {
-        if entries.len() > INLINE_ENTRIES_MAX
-            || entries.iter().map(Entry::size).sum::<usize>() > INLINE_BYTES_MAX
+        if entries.len() > crate::threshold!(INLINE_ENTRIES_MAX, 1)
+            || entries.iter().map(Entry::size).sum::<usize>()
+                > crate::threshold!(INLINE_BYTES_MAX, 64)
         {
             return Ok(None);
         }

@@ -122,6 +122,8 @@ fn apply_entry(
             }
         }
     }
+    #[cfg(madsim)]
+    writer.alter_for_simulator();
     writer.set_applied(mark);
     Ok(())
 }

@@ -55,7 +55,7 @@ impl Draft {
 
 /// Extends the checksum `start` over `body`, whose own checksum is `body_crc`.
 fn with_body(start: u32, body: &[u8], body_crc: u32) -> u32 {
-    if body.len() < COMBINED_BYTES_MIN {
+    if body.len() < crate::threshold!(COMBINED_BYTES_MIN, 16) {
         crc32c::crc32c_append(start, body)
     } else {
         crc32c::crc32c_combine(start, body_crc, body.len())

@@ -52,7 +52,7 @@ impl Memory {
     /// Each new record costs one unit of work to prune and another to remove, and the two phases do not overlap. So two
     /// extra units per new record keep up with any write rate, however often clients compact.
     pub(crate) fn step(&self, base_step: usize) -> usize {
-        let is_behind = self.awaiting_removal.len() >= LARGE_BACKLOG;
+        let is_behind = self.awaiting_removal.len() >= crate::threshold!(LARGE_BACKLOG, 4);
         if is_behind { base_step + 2 * self.records.recent().len() } else { base_step }
     }
 

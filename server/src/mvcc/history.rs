@@ -178,7 +178,7 @@ impl EventBuffer {
     }
 
     fn is_full(&self) -> bool {
-        self.bytes >= SCAN_BYTES_MAX
+        self.bytes >= crate::threshold!(SCAN_BYTES_MAX, 256)
     }
 
     fn add(&mut self, revision: i64, event: Event) {

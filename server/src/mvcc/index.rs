@@ -88,9 +88,13 @@ impl Index {
         if self.keys.last_create_or_delete() > revision || range.is_empty() {
             return false;
         }
-        let near: Vec<_> = self.keys.walk(&range.key, range.end()).take(INLINE_KEYS_MAX).collect();
+        let near: Vec<_> = self
+            .keys
+            .walk(&range.key, range.end())
+            .take(crate::threshold!(INLINE_KEYS_MAX, 1))
+            .collect();
         let alive = near.iter().filter(|changes| changes.alive_at(revision).is_some());
-        near.len() < INLINE_KEYS_MAX || alive.count() >= first
+        near.len() < crate::threshold!(INLINE_KEYS_MAX, 1) || alive.count() >= first
     }
 
     /// Returns the number of keys that currently exist.

@@ -43,7 +43,7 @@ impl Reader {
         portion.clear();
         let newest = self.state.revision;
         guarded(|| {
-            self.view.outlines(self.last, PORTION, &mut |outline| {
+            self.view.outlines(self.last, crate::threshold!(PORTION, 2), &mut |outline| {
                 let revision = outline.revision;
                 if revision.main > newest {
                     return Err(StoreError::Corrupt(format!(

@@ -130,7 +130,9 @@ impl Records {
             Bound::Excluded(from) => self.recent().partition_point(|(at, _)| *at <= from),
         };
         while place < self.count {
-            let piece = self.recent()[place..self.count.min(place + SCAN_BATCH)].to_vec();
+            let piece = self.recent()
+                [place..self.count.min(place + crate::threshold!(SCAN_BATCH, 1))]
+                .to_vec();
             place += piece.len();
             for (revision, sealed) in &piece {
                 if !range.contains(revision) {

@@ -107,7 +107,7 @@ fn open_intact(
 ) -> Result<Store, StoreError> {
     let store = Store::open(overlay(file)?, identity, limits)?;
     let (whole, mut walk) = (store.whole()?, ScanCursor::default());
-    while !whole.changes(&mut walk, STEP_BYTES)?.is_empty() {}
+    while !whole.changes(&mut walk, crate::threshold!(STEP_BYTES, 512))?.is_empty() {}
     drop(whole);
     Ok(store)
 }
@@ -201,7 +201,7 @@ fn copy_records(
             bytes += sealed.len();
             records.push((revision, sealed));
         }
-        if bytes >= STEP_BYTES {
+        if bytes >= crate::threshold!(STEP_BYTES, 512) {
             storage.write(&Batch { records: &records, ..Batch::default() }, false)?;
             records.clear();
             bytes = 0;

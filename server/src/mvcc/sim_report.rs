@@ -1,4 +1,4 @@
-//! Reports the applied index and a digest of the full state to the simulator.
+//! Reports the applied index and a digest of the full state to the simulator, and alters the state for it.
 //!
 //! The state at a given log index must be the same on every member and across restarts, so these reports immediately
 //! expose anything that a state file or a snapshot lost.
@@ -41,6 +41,27 @@ impl Store {
             index: state.applied.index,
             digest: crc32c::crc32c(&whole.0),
         });
+    }
+}
+
+#[cfg(madsim)]
+impl super::Writer<'_> {
+    /// Alters the state if the simulator asks for it. The change is stored like any other, with valid checksums.
+    pub(crate) fn alter_for_simulator(&mut self) {
+        use probe::{ALTERED_ID, StatePart};
+        match probe::alteration() {
+            Some(StatePart::Proposals) => {
+                self.admit(crate::command::ProposalId {
+                    member: ALTERED_ID.into(),
+                    boot: 1,
+                    sequence: 1,
+                });
+            }
+            Some(StatePart::Leases) => {
+                let _ = self.grant_lease(ALTERED_ID.into(), 1 << 30);
+            }
+            None => {}
+        }
     }
 }
 

@@ -28,6 +28,8 @@ impl Tasks {
         work: impl Future<Output = Result<(), Fatal>> + Send + 'static,
     ) {
         let mut watch = PanicGuard { name, ended: self.ended.clone(), is_over: false };
+        #[cfg(madsim)]
+        let work = crate::probe::stallable(name, work);
         tokio::spawn(async move {
             let ended = work.await;
             watch.is_over = true;

@@ -184,8 +184,12 @@ impl DataDir {
             self.disk.open(from, Open::Existing).await?,
             self.disk.open(to, Open::Truncate).await?,
         );
-        for offset in (0..old.len().await?).step_by(COPY_BYTES) {
-            new.write_at(offset, old.read_at(offset, COPY_BYTES).await?.into()).await?;
+        for offset in (0..old.len().await?).step_by(crate::threshold!(COPY_BYTES, 4096)) {
+            new.write_at(
+                offset,
+                old.read_at(offset, crate::threshold!(COPY_BYTES, 4096)).await?.into(),
+            )
+            .await?;
         }
         new.sync_data().await?;
         self.disk.sync_dir(log).await?;

@@ -12,6 +12,8 @@ use mettle_reports::timeline::FaultSpan;
 use mettle_reports::timeline::Leadership;
 use mettle_reports::verdict::FaultCount;
 use mettle_scenarios::directed::DirectedTest;
+#[cfg(madsim)]
+use mettle_scenarios::fault::MemberState;
 use mettle_scenarios::plan::PlannedFault;
 
 use crate::disk::{DiskEffect, DiskHandle};
@@ -35,6 +37,8 @@ struct State {
     skipped: BTreeSet<u32>,
     struck: BTreeMap<u32, Vec<Member>>,
     effects: BTreeMap<u32, Vec<Effect>>,
+    #[cfg(madsim)]
+    counters: BTreeMap<String, u64>,
 }
 
 /// The event that ends an open exemption.
@@ -249,6 +253,27 @@ impl FaultLedger {
     /// Adds a condition under which fault `id` counts as effective.
     pub fn effect(&self, id: u32, effect: Effect) {
         self.state().effects.entry(id).or_default().push(effect);
+    }
+
+    /// Adds to a counter that the verdict reports under `seen`.
+    #[cfg(madsim)]
+    pub(crate) fn count(&self, name: String, count: u64) {
+        *self.state().counters.entry(name).or_default() += count;
+    }
+
+    /// Counts the start of a fault once for each state that a member is in, and for each fault that is still active.
+    #[cfg(madsim)]
+    pub(crate) fn count_pairs(&self, fault: &str, states: &[MemberState], now_ns: u64) {
+        let active =
+            self.spans().into_iter().filter(|it| it.end_ns.is_none_or(|end_ns| end_ns > now_ns));
+        let active = active.map(|span| format!("{fault} during {}", span.name));
+        let states = states.iter().map(|state| format!("{fault} during state:{}", state.word()));
+        states.chain(active).for_each(|pair| self.count(pair, 1));
+    }
+
+    #[cfg(madsim)]
+    pub(crate) fn take_counters(&self) -> BTreeMap<String, u64> {
+        std::mem::take(&mut self.state().counters)
     }
 
     /// Returns the members whose files a fault replaced, each with the earliest time at which it could restart (ns).

@@ -12,7 +12,7 @@ use mettle_scenarios::fault::{Fault, NetworkFault, Reset, Trigger};
 use mettle_scenarios::plan::{Plan, PlannedFault};
 use tonic::Status;
 
-use crate::client::{self, Client, ClientEnv};
+use crate::client::{self, Client, ClientEnv, Transport};
 #[cfg(madsim)]
 use crate::cluster::Cluster;
 use crate::custom::Custom;
@@ -152,6 +152,16 @@ impl RunContext {
     pub fn fault_begins(&self, planned: &PlannedFault, resolved: &ResolvedTarget) -> Span {
         let (id, name) = (planned.id, planned.fault.word());
         self.note(Kind::Fault, format_args!("{id} {name} begins: {resolved}"));
+        #[cfg(madsim)]
+        {
+            // A crash has already stopped its targets.
+            let members = [&self.cluster.running()[..], &resolved.group].concat();
+            self.ledger.count_pairs(
+                name,
+                &self.observer.states_of(&members),
+                self.environment.now_ns(),
+            );
+        }
         let span = self.ledger.fired(planned, resolved, self.environment.now_ns());
         self.observer.happened(&RunEvent::Began(id));
         if let Some(name) = &planned.name {
@@ -185,6 +195,19 @@ impl RunContext {
     pub fn client_beside(&self, number: ClientNumber) -> Client {
         let mut shared = self.shared.lock().expect("no holder panics");
         shared.entry(number).or_insert_with(|| self.client(number)).beside()
+    }
+
+    /// Like [`RunContext::client`], for a client or watcher of the workload, which draws its transport.
+    pub(crate) fn workload_client(&self, number: ClientNumber) -> Client {
+        let calls = &self.plan.traffic.calls;
+        let mut stream = self.environment.streams.open("client transport", number.get().into(), 0);
+        let mut uses = |permille| cfg!(madsim) && stream.below(1000) < permille;
+        let transport = match (uses(calls.json_permille), uses(calls.gzip_permille)) {
+            (true, _) => Transport::Json,
+            (false, true) => Transport::Gzip,
+            (false, false) => Transport::Grpc,
+        };
+        self.client(number).using(transport)
     }
 
     /// Boots the host for the client `number`, and returns a client on it.

@@ -61,7 +61,7 @@ impl ClusterView {
     }
 
     /// Returns the target that separates `group` from all other members.
-    fn against_rest(&self, group: Vec<Member>) -> ResolvedTarget {
+    pub(crate) fn against_rest(&self, group: Vec<Member>) -> ResolvedTarget {
         let others = self.members.iter().copied().filter(|member| !group.contains(member));
         ResolvedTarget { rest: others.collect(), group, link: false }
     }

@@ -5,6 +5,7 @@
 //! | `run` | runs one scenario with one seed and writes a report |
 //! | `real` | does the same on real processes |
 //! | `sweep` | runs many seeds of many scenarios; `merge` combines its shards |
+//! | `crashes` | cuts the power at each disk operation of a scenario |
 //! | `same` | checks determinism by running each seed twice |
 //! | `replay` | repeats the run of a report |
 //! | `recorded` | checks that this build reproduces a report |
@@ -23,6 +24,7 @@
 
 mod ablate;
 mod bug_search;
+mod crashes;
 mod determinism;
 mod faults;
 mod list;
@@ -50,6 +52,7 @@ mod track_record;
 mod why;
 
 pub(crate) use ablate::ablate;
+pub(crate) use crashes::crashes;
 pub(crate) use faults::faults;
 pub(crate) use list::list;
 pub(crate) use new::new;

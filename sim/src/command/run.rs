@@ -115,7 +115,7 @@ fn shrunk(verdict: &Verdict, report: &Path, console: Console) {
 }
 
 /// Rejects a planted bug on a member that the cluster does not have.
-fn check_plants(plan: &Plan) -> Result<(), HarnessError> {
+pub(super) fn check_plants(plan: &Plan) -> Result<(), HarnessError> {
     let nowhere = |plant: &&Plant| plant.member.is_some_and(|member| member > plan.members);
     match plan.plants.iter().find(nowhere) {
         Some(plant) => Err(HarnessError::PlantedNowhere {

@@ -6,12 +6,13 @@ use super::session::Expect::{File, Json, Stderr, Stdout, That};
 use super::session::{Line, Session, value_at};
 
 /// The fast command sequences. Each is one test.
-pub(super) static SESSIONS: [Session; 6] = [
+pub(super) static SESSIONS: [Session; 7] = [
     Session { name: "without a run", lines: WITHOUT_A_RUN },
     Session { name: "run and replay", lines: RUN_AND_REPLAY },
     Session { name: "same", lines: SAME },
     Session { name: "shards of a sweep", lines: SHARDS },
     Session { name: "limits of a sweep", lines: BOUNDS },
+    Session { name: "crash points", lines: CRASHES },
     Session { name: "planted and ablate", lines: PLANTED },
 ];
 
@@ -225,6 +226,19 @@ const AFTER_A_FAILURE: &[Line] = &[
         words: "why failed --check linearizability --max-seconds 2 --json",
         code: 1,
         expected: &[Json("/checker", "\"linearizability\""), Json("/plants", "[\"R2\"]")],
+    },
+];
+
+const CRASHES: &[Line] = &[
+    Line {
+        words: "crashes crashes/compaction --seed 2 --max-runs 3 --json",
+        code: 0,
+        expected: &[Json("/runs", "7"), Stderr("crash points within recoveries: ")],
+    },
+    Line {
+        words: "crashes crashes/wal-recycling --plant M10 --once --max-runs 100",
+        code: 1,
+        expected: &[Stdout("m1 at operation "), Stdout("shrink target/reports/crashes-wal-")],
     },
 ];
 

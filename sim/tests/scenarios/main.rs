@@ -115,7 +115,7 @@ fn searches() -> Vec<Test> {
 
 /// Returns the paths of the shipped scenarios.
 fn shipped() -> Vec<PathBuf> {
-    ["smoke", "traffic", "faults", "swarm", "planted"]
+    ["smoke", "traffic", "faults", "crashes", "swarm", "planted"]
         .into_iter()
         .flat_map(|folder| files(folder, "toml"))
         .collect()

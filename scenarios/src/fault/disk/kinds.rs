@@ -1,6 +1,6 @@
 //! The definitions of the disk fault kinds: names, descriptions, parameters and default durations.
 
-use super::{DiskFault, FailedSync, FileClass};
+use super::{Allocation, DiskFault, FailedSync, FileClass};
 use crate::error::LoadError;
 use crate::fault::FaultImpact;
 use crate::fault::kind::{Kind, Lasts};
@@ -83,6 +83,22 @@ pub(super) static DISK_FULL: Kind = Kind {
     },
     lasts: DEFAULT_DURATION,
     ..ERRORS
+};
+
+pub(super) static NO_SPACE: Kind = Kind {
+    word: "no_space",
+    about: "Like `disk_full` without any room. Until space is freed, ENOSPC `also` hits writes into `holes`, all \
+            `overwrites`, `syncs`, or `renames` and new files.",
+    read: |keys| {
+        let words = [
+            ("holes", Allocation::Holes),
+            ("overwrites", Allocation::Overwrites),
+            ("syncs", Allocation::Syncs),
+            ("renames", Allocation::Renames),
+        ];
+        Ok(DiskFault::NoSpace { also: keys.word("also", &words, Allocation::Overwrites)? }.into())
+    },
+    ..DISK_FULL
 };
 
 pub(super) static BIT_ROT: Kind = Kind {

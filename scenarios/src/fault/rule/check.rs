@@ -4,7 +4,7 @@ use super::{FaultRule, MAX_REPEATS, ScenarioContext, is_single};
 use crate::error::LoadError;
 use crate::fault::{
     ClientFault, ClockFault, CutFault, Fault, Group, ImageFault, Link, ProcessFault, Target,
-    Targets, Trigger,
+    Targets,
 };
 use crate::reader::Section;
 use crate::time::{Draw, written};
@@ -37,11 +37,11 @@ pub(super) fn target(
                     "target m1, or raise `members` in [cluster]",
                 );
             }
-            Group::Struck if !is_step && !matches!(rule.after, Some(Trigger::Fault(_))) => {
+            Group::Struck if !is_step && rule.after.is_none() => {
                 return complain(
-                    "`struck` means the targets of an earlier fault, but this fault follows none"
+                    "`struck` means the members of an earlier step or of a trigger, but this fault has neither"
                         .to_owned(),
-                    "use `struck` in a step of `then`, or with `after = \"fault:NAME\"`",
+                    "use `struck` in a step of `then`, or with `after`",
                 );
             }
             _ => {}

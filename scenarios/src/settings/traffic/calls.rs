@@ -30,5 +30,9 @@ settings! {
         /// Chance in 1000 that a client only reads. A client that writes soon blocks at a member without a quorum,
         /// and never sees that member's reads.
         readers_permille: T::Number = chance(0),
+        /// Chance in 1000 that a client or watcher uses the JSON gateway. Real processes are always called by gRPC.
+        json_permille: T::Number = chance(0),
+        /// Chance in 1000 that any other client or watcher compresses its calls with gzip.
+        gzip_permille: T::Number = chance(0),
     }
 }

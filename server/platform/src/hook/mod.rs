@@ -3,11 +3,13 @@
 //! The hook is unset unless a simulator installs one with [`set`]. Without a hook, a probe costs a load and a branch,
 //! and a planted bug is always disabled (it is only compiled with `cfg(planted)`).
 
+mod faults;
 mod raft_events;
 mod status;
 
 use std::sync::OnceLock;
 
+pub use faults::{ALTERED_ID, StatePart, alteration, stallable, threshold};
 pub use raft_events::{MessageKind, MessageSummary, RaftEvent, RaftState, talk};
 pub use status::{Follower, MemberStatus, TracedMessage, is_watched, said, stands};
 
@@ -25,6 +27,18 @@ pub trait Hook: Send + Sync {
     /// Returns whether the caller is a running member, and not a check that uses the server's code.
     fn is_member(&self) -> bool {
         false
+    }
+    /// Returns a future that the member's task named `task` must await before it runs again, if it is to stall.
+    fn stall(&self, _task: &'static str) -> Option<crate::BoxFuture<'static, ()>> {
+        None
+    }
+    /// Returns the part of its state that the member must alter now, if any.
+    fn alteration(&self) -> Option<StatePart> {
+        None
+    }
+    /// Returns the multiple of its least value that a threshold has in this run, or `None` for its default.
+    fn threshold_factor(&self, _name: &'static str) -> Option<u64> {
+        None
     }
     /// Returns whether this run is being traced, which enables [`Hook::said`].
     fn is_watching(&self) -> bool {

@@ -24,7 +24,7 @@ impl<T: Send + 'static> Converter<T> {
     /// Starts converting a message of `bytes` bytes. [`Converter::poll_result`] returns the result.
     pub(super) fn start(&mut self, bytes: usize, convert: impl FnOnce() -> T + Send + 'static) {
         self.inline_bytes += bytes;
-        if self.inline_bytes <= JSON_INLINE_BYTES_MAX {
+        if self.inline_bytes <= crate::threshold!(JSON_INLINE_BYTES_MAX, 64) {
             self.running = Some(Box::pin(ready(convert())));
         } else {
             let disk = self.disk.clone();

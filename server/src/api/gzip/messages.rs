@@ -80,7 +80,7 @@ impl Messages {
             let (flag, length) = (prefix.get_u8(), prefix.get_u32() as usize);
             let is_changed = match self.direction {
                 Direction::In { .. } => flag == COMPRESSED,
-                Direction::Out => length <= GZIP_BYTES_MAX,
+                Direction::Out => length <= crate::threshold!(GZIP_BYTES_MAX, 128),
             };
             if is_changed {
                 return self.change(PREFIX_BYTES + length).await;
@@ -110,9 +110,9 @@ impl Messages {
 
 async fn compress(plain: &[u8]) -> Bytes {
     let mut encoder = GzEncoder::new(vec![0; PREFIX_BYTES], Compression::fast());
-    for step in plain.chunks(STEP_BYTES) {
+    for step in plain.chunks(crate::threshold!(STEP_BYTES, 256)) {
         encoder.write_all(step).expect("writing to a growable buffer cannot fail");
-        if step.len() == STEP_BYTES {
+        if step.len() == crate::threshold!(STEP_BYTES, 256) {
             tokio::task::yield_now().await;
         }
     }
@@ -132,10 +132,13 @@ async fn decompress(
     let mut decoder = MultiGzDecoder::new(compressed).take((bytes_max as u64).saturating_add(1));
     let mut message = vec![0; PREFIX_BYTES];
     loop {
-        let read = decoder.by_ref().take(STEP_BYTES as u64).read_to_end(&mut message);
+        let read = decoder
+            .by_ref()
+            .take(crate::threshold!(STEP_BYTES, 256) as u64)
+            .read_to_end(&mut message);
         let read = read.map_err(|error| ProtocolError::NoGzip(error.to_string()))?;
         share.fill_from(budget.take(read).ok_or(Refusal::TooManyRequests)?, budget.bytes_max());
-        if read < STEP_BYTES {
+        if read < crate::threshold!(STEP_BYTES, 256) {
             break;
         }
         tokio::task::yield_now().await;

@@ -196,7 +196,11 @@ impl<S: Stream<Item = Result<PendingResponse, Status>> + Unpin> http_body::Body 
                 this.first = Some(answer);
             }
             // Continuing a response that spans several chunks also requires a turn.
-            if this.first.as_ref().is_none_or(|first| first.waiting_bytes >= CROWDED_BYTES) {
+            if this
+                .first
+                .as_ref()
+                .is_none_or(|first| first.waiting_bytes >= crate::threshold!(CROWDED_BYTES, 256))
+            {
                 let is_proven = this.written_bytes >= PROVEN_BYTES;
                 this.turn = Some(Arc::clone(&this.writing).turn(is_proven));
             }

@@ -36,7 +36,9 @@ impl Ring {
 
     pub(super) fn part(&self, event: &SharedEvent) -> Part {
         let own = || Part::Own(event.to_event().into());
-        let Some(number) = event.number().filter(|_| event.wire_bytes() <= EVENT_BYTES_MAX) else {
+        let Some(number) =
+            event.number().filter(|_| event.wire_bytes() <= crate::threshold!(EVENT_BYTES_MAX, 32))
+        else {
             return own();
         };
         let mut place = self.0[number as usize % SLOTS].lock().expect("lock poisoned");

@@ -42,7 +42,7 @@ impl SnapshotBuilder {
         last_proposal: ProposalId,
     ) -> SnapshotBuilder {
         let StorePosition { applied, revision, compact_revision } = standing;
-        let mut writer = ChunkWriter::new(CHUNK_BYTES);
+        let mut writer = ChunkWriter::new(crate::threshold!(CHUNK_BYTES, 256));
         writer.head(&SnapshotHeader { format: SNAPSHOT_VERSION, cluster_id });
         let installed = applied.index;
         writer.frame(Section::State, &State { applied, revision, compact_revision, installed });

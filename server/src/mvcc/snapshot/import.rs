@@ -82,7 +82,7 @@ impl Import {
     /// Writes the next chunk.
     pub fn take(&mut self, chunk: &[u8]) -> Result<(), StoreError> {
         self.unsynced += chunk.len();
-        let is_durable = self.unsynced >= SYNC_BYTES;
+        let is_durable = self.unsynced >= crate::threshold!(SYNC_BYTES, 512);
         if is_durable {
             self.unsynced = 0;
         }

@@ -15,10 +15,10 @@ impl ImportedOutlines {
     /// Verifies the next record and keeps its outline.
     pub(super) fn add(&mut self, revision: Revision, sealed: &[u8]) -> Result<(), StoreError> {
         let outline = Outline::of(revision, sealed)?;
-        if self.count.is_multiple_of(PORTION) {
+        if self.count.is_multiple_of(crate::threshold!(PORTION, 2)) {
             self.portions.push(OutlineBatch::default());
         }
-        self.portions[self.count / PORTION].add(&outline);
+        self.portions[self.count / crate::threshold!(PORTION, 2)].add(&outline);
         self.count += 1;
         Ok(())
     }

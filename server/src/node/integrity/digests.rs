@@ -19,7 +19,7 @@ impl Integrity {
         let can_compare = status.leader != 0 && node.core.membership().voters.len() > 1;
         self.ticks_to_audit = self.ticks_to_audit.saturating_sub(1);
         if self.ticks_to_audit == 0 && leads {
-            self.ticks_to_audit = AUDIT_TICKS;
+            self.ticks_to_audit = crate::threshold!(AUDIT_TICKS, 4);
             if can_compare && let Some(statement) = self.audit.begin(newest) {
                 node.propose_untracked(&Body::Audit(statement));
             }
@@ -54,6 +54,9 @@ impl Integrity {
         let digest = node.shared.store().digest_after(said.entry());
         if digest.is_some_and(|own| own != said.digest) {
             node.shared.metrics.digests_differed.add(1);
+        }
+        if crate::planted!("digest_mismatch_ignored") {
+            return;
         }
         match self.audit.record(said, digest, &node.core.membership().voters) {
             Finding::Nothing => {

@@ -91,7 +91,9 @@ pub(crate) async fn fetch<Asked: Future<Output = Result<RecordCopies, Status>>>(
     let mut has_taken = true;
     while has_taken && !damage.has_all() {
         let (mut names, mut bytes) = (Vec::new(), 0);
-        for (Revision { main, sub }, len) in damage.lacking().take(RECORDS_MAX) {
+        for (Revision { main, sub }, len) in
+            damage.lacking().take(crate::threshold!(RECORDS_MAX, 2))
+        {
             names.push((main, sub));
             bytes += len as usize;
         }
@@ -134,6 +136,6 @@ pub(crate) fn read_for_peer(
     names: Vec<RecordName>,
 ) -> Result<RecordCopies, StoreError> {
     let wanted: Vec<_> = names.into_iter().map(|(main, sub)| Revision { main, sub }).collect();
-    let lent = store.lend(&wanted, RESPONSE_BYTES)?;
+    let lent = store.lend(&wanted, crate::threshold!(RESPONSE_BYTES, 1024))?;
     Ok(lent.into_iter().map(|(Revision { main, sub }, sealed)| ((main, sub), sealed)).collect())
 }

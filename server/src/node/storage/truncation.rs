@@ -63,7 +63,8 @@ impl TruncationPolicy {
     /// progress.
     pub(crate) fn is_due(&mut self, applied: Index, log_bytes: usize) -> bool {
         let is_long = applied.saturating_sub(self.durable) > self.every;
-        (is_long || log_bytes > self.bytes + FLUSH_BYTES) && self.begins_flush()
+        (is_long || log_bytes > self.bytes + crate::threshold!(FLUSH_BYTES, 8 << 10))
+            && self.begins_flush()
     }
 
     /// Marks a flush as started. Returns `false` if one is already in progress.
@@ -78,7 +79,11 @@ impl TruncationPolicy {
 
     /// Sets the cluster size, which determines how much of the log is always kept.
     pub(crate) fn set_cluster_size(&mut self, members: usize) {
-        self.spared_bytes = if members > 1 { RETAINED_BYTES_MAX } else { SINGLE_MEMBER_BYTES_MAX };
+        self.spared_bytes = if members > 1 {
+            RETAINED_BYTES_MAX
+        } else {
+            crate::threshold!(SINGLE_MEMBER_BYTES_MAX, 1024)
+        };
     }
 
     /// Records the start of a snapshot transfer, and raises the log size limit to suit a store of `state_bytes`.

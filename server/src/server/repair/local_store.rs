@@ -127,12 +127,17 @@ impl Repair<'_> {
         };
         loop {
             let (state, last) = (Arc::clone(store), progress.last);
-            match blocking(disk, move || state.scrub(last, STEP_BYTES)).await {
+            match blocking(disk, move || state.scrub(last, crate::threshold!(STEP_BYTES, 512)))
+                .await
+            {
                 Ok(None) => return Ok(progress.mended.is_some()),
                 Ok(upto) => progress.last = upto,
                 Err(error) if error.is_corruption() => {
                     let state = Arc::clone(store);
-                    let damage = blocking(disk, move || state.damage(last, STEP_BYTES)).await?;
+                    let damage = blocking(disk, move || {
+                        state.damage(last, crate::threshold!(STEP_BYTES, 512))
+                    })
+                    .await?;
                     // If a repaired record is corrupt again, the disk is losing writes.
                     let Some(mut damage) =
                         damage.filter(|damage| progress.mended < Some(damage.first))

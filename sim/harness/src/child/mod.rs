@@ -24,7 +24,7 @@ use mettle_checker::history::{History, Origin, Record};
 use mettle_reports::commands::Commands;
 use mettle_reports::verdict::Verdict;
 use mettle_scenarios::Plan;
-use mettle_scenarios::fault::{ClockFault, DiskFault, Fault, OperatorAction};
+use mettle_scenarios::fault::{ClockFault, Fault, OperatorAction};
 
 use crate::custom::Custom;
 use crate::error::{EXIT_HARNESS, HarnessError};
@@ -286,12 +286,8 @@ const STEPS_WHEN_BROKEN: u64 = 1_000_000;
 /// Returns the checker options for `plan`. The history is complete, because the cluster has no other clients. Quota
 /// errors are legal if the plan fills a disk or raises NOSPACE, and corruption errors if it raises CORRUPT.
 fn options(plan: &Plan, steps: u64) -> mettle_checker::Options {
-    let is_full = |fault: &Fault| {
-        matches!(
-            fault,
-            Fault::Disk(DiskFault::DiskFull { .. }) | Fault::Operator(OperatorAction::AlarmNospace)
-        )
-    };
+    let is_full =
+        |fault: &Fault| fault.fills_disk() || *fault == OperatorAction::AlarmNospace.into();
     let quota = plan.faults.iter().any(|planned| is_full(&planned.fault));
     let corrupt = plan.faults.iter().any(|it| it.fault == OperatorAction::AlarmCorrupt.into());
     let replaced = plan.replaces_members();

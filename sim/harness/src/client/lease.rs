@@ -8,15 +8,16 @@ use mettle_checker::history::{
     Blob, LeaseGrantResponse, LeaseKeepAliveResponse, LeaseLeasesResponse, LeaseRevokeResponse,
     LeaseStatus, LeaseTimeToLiveResponse, Request, Response,
 };
-use mettle_platform::transport::{Channel, Dial};
+use mettle_platform::hook::ALTERED_ID;
+use mettle_platform::transport::Dial;
 use tonic::Status;
 
 use super::from_wire::header;
-use super::{opened, timed};
+use super::{Converted, opened, timed};
 
 /// Sends a lease request, and returns the response and the connection that it arrived on.
 pub(super) async fn send(
-    channel: Channel,
+    channel: Converted,
     request: &Request,
     deadline: Duration,
 ) -> Result<(Response, Dial), Status> {
@@ -56,7 +57,13 @@ pub(super) async fn send(
         Request::LeaseLeases(_) => {
             let asked = pb::LeaseLeasesRequest {};
             let (answer, dial) = opened(leases.lease_leases(timed(asked, deadline)).await?);
-            let leases = answer.leases.iter().map(|lease| LeaseStatus { id: lease.id }).collect();
+            // The fault `alter_state` adds this lease, and checks for itself that it disappears.
+            let ids = answer
+                .leases
+                .iter()
+                .map(|lease| lease.id)
+                .filter(|id| *id != i64::from(ALTERED_ID));
+            let leases = ids.map(|id| LeaseStatus { id }).collect();
             let header = answer.header.map(header);
             (Response::LeaseLeases(LeaseLeasesResponse { header, leases }), dial)
         }

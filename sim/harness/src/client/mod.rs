@@ -23,6 +23,7 @@ mod raw;
 #[cfg(test)]
 mod tests;
 mod to_wire;
+mod transport;
 #[cfg(madsim)]
 mod unrecorded;
 mod watch;
@@ -35,6 +36,8 @@ pub use invalid_arguments::{Refusal, WRONG};
 pub use malformed::{MalformedRequest, UNBUILT, UNFIT};
 #[cfg(madsim)]
 pub use other_protocols::{Form, REFLECTION};
+use transport::Converted;
+pub(crate) use transport::Transport;
 pub use watch::{Act, TimedAct, WatchSession};
 pub use watch_progress::{WatchOver, WatcherProgress};
 
@@ -80,6 +83,8 @@ pub struct Client {
     channels: Vec<Channel>,
     /// Channels to each member's JSON gateway. Same as `channels` unless the gateway has its own port.
     gateways: Vec<Channel>,
+    /// The transport of the calls and watches in the history.
+    transport: Transport,
 }
 
 impl Client {
@@ -98,17 +103,29 @@ impl Client {
         let channels = to_each(CLIENT_PORT);
         let gateways = if place.is_http_apart { to_each(HTTP_PORT) } else { channels.clone() };
         let process = recorder.process();
-        Client { place, number, recorder, process, channels, gateways }
+        Client { place, number, recorder, process, channels, gateways, transport: Transport::Grpc }
+    }
+
+    pub(crate) fn using(self, transport: Transport) -> Client {
+        Client { transport, ..self }
     }
 
     /// Returns a new logical process on the same host, which shares this client's connections.
     #[must_use]
     pub fn beside(&self) -> Client {
-        let Client { place, number, recorder, process: _, channels, gateways } = self;
+        let Client { place, number, recorder, process: _, channels, gateways, transport } = self;
         let (place, recorder) = (place.clone(), recorder.clone());
         let process = recorder.process();
         let (channels, gateways) = (channels.clone(), gateways.clone());
-        Client { place, number: *number, recorder, process, channels, gateways }
+        Client {
+            place,
+            number: *number,
+            recorder,
+            process,
+            channels,
+            gateways,
+            transport: *transport,
+        }
     }
 
     /// Returns the reference time used for history timestamps (ns).
@@ -134,6 +151,13 @@ impl Client {
     /// Returns the connection to `member`, for calls that the history does not record.
     pub(crate) fn channel(&self, member: Member) -> Channel {
         self.channels[member.index()].clone()
+    }
+
+    /// Returns the connection to `member` in this client's transport.
+    fn converted(&self, member: Member) -> Converted {
+        let channels =
+            if self.transport == Transport::Json { &self.gateways } else { &self.channels };
+        Converted(channels[member.index()].clone(), self.transport)
     }
 
     /// Sends `request` to `member` once, records it in the history and returns the outcome.
@@ -214,7 +238,7 @@ impl Client {
         in_pieces: bool,
     ) -> Result<(Response, Dial), Status> {
         let values = self.recorder.values();
-        let mut kv = KvClient::new(self.channel(member)).max_decoding_message_size(usize::MAX);
+        let mut kv = KvClient::new(self.converted(member)).max_decoding_message_size(usize::MAX);
         Ok(match request {
             Request::Range(range) if in_pieces && range_stream::may_be(range) => {
                 let asked = to_wire::range(range);
@@ -263,7 +287,7 @@ impl Client {
             | Request::LeaseKeepAlive(_)
             | Request::LeaseTimeToLive(_)
             | Request::LeaseLeases(_) => {
-                lease::send(self.channel(member), request, deadline).await?
+                lease::send(self.converted(member), request, deadline).await?
             }
         })
     }

@@ -5,10 +5,10 @@ use std::time::Duration;
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_checker::history::{RangeRequest, SortOrder};
-use mettle_platform::transport::{Channel, Dial};
+use mettle_platform::transport::Dial;
 use tonic::{Code, Status};
 
-use super::{opened, timed};
+use super::{Converted, opened, timed};
 
 /// Returns whether `RangeStream` supports the request: a key range with no sort order and no revision filters.
 pub(super) fn may_be(request: &RangeRequest) -> bool {
@@ -25,7 +25,7 @@ pub(super) fn may_be(request: &RangeRequest) -> bool {
 /// Reads all chunks. Falls back to `Range` if the server lacks `RangeStream` (before etcd 3.7), or if the revision is
 /// compacted mid-stream.
 pub(super) async fn read(
-    kv: &mut KvClient<Channel>,
+    kv: &mut KvClient<Converted>,
     asked: &pb::RangeRequest,
     deadline: Duration,
 ) -> Result<(pb::RangeResponse, Dial), Status> {
@@ -38,7 +38,7 @@ pub(super) async fn read(
 }
 
 async fn gather(
-    kv: &mut KvClient<Channel>,
+    kv: &mut KvClient<Converted>,
     asked: &pb::RangeRequest,
     deadline: Duration,
 ) -> Result<(pb::RangeResponse, Dial), Status> {

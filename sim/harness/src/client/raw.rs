@@ -1,12 +1,9 @@
 //! Builds raw HTTP/2 requests that a generated gRPC client could not send.
 
 use std::convert::Infallible;
-use std::io::Write as _;
 use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes};
-use flate2::Compression;
-use flate2::write::GzEncoder;
 use futures_util::stream::{self, StreamExt as _};
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, Request};
@@ -19,6 +16,7 @@ use tonic::codegen::Service as _;
 use tonic::{Code, Status};
 
 use super::Client;
+pub(super) use super::transport::gzip;
 use crate::member::Member;
 
 /// Path of the gRPC `Range` method.
@@ -55,11 +53,6 @@ pub(super) fn message(is_compressed: bool, told_bytes: usize, bytes: &[u8]) -> B
 pub(super) fn endless() -> Body {
     let first = Ok::<_, Infallible>(Frame::data(Bytes::from_static(&[0])));
     Body::new(StreamBody::new(stream::iter([first]).chain(stream::pending())))
-}
-
-pub(super) fn gzip(plain: &[u8]) -> Vec<u8> {
-    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-    encoder.write_all(plain).and_then(|()| encoder.finish()).expect("writing to a Vec cannot fail")
 }
 
 impl Client {

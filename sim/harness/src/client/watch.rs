@@ -256,7 +256,7 @@ impl OpenStream<'_> {
         asked: mpsc::Receiver<pb::WatchRequest>,
         limit: Duration,
     ) -> Result<Streaming<pb::WatchResponse>, Option<RpcError>> {
-        let channel = self.client.channel(self.member);
+        let channel = self.client.converted(self.member);
         let mut client = WatchClient::new(channel).max_decoding_message_size(usize::MAX);
         let mut requests = tonic::Request::new(ReceiverStream::new(asked));
         if self.needs_leader {

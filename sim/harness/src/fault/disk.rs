@@ -1,6 +1,6 @@
 //! Disk faults that affect individual operations: I/O errors, ignored fsyncs, corruption and latency.
 
-use mettle_scenarios::fault::{DiskFault, FailedSync, FileClass};
+use mettle_scenarios::fault::{Allocation, DiskFault, FailedSync, FileClass};
 use mettle_scenarios::plan::PlannedFault;
 
 use crate::disk::{self, DiskEffect};
@@ -28,7 +28,8 @@ pub(super) async fn run(
         DiskFault::ReadError { .. }
         | DiskFault::WriteError { .. }
         | DiskFault::SyncError { .. }
-        | DiskFault::DiskFull { .. } => errors,
+        | DiskFault::DiskFull { .. }
+        | DiskFault::NoSpace { .. } => errors,
         DiskFault::MisdirectedWrite { .. } | DiskFault::StaleSector { .. } => read_damaged,
         DiskFault::LyingSync { .. } => |effect| effect.syncs_ignored > 0,
         DiskFault::SlowDisk { .. } | DiskFault::SlowSync { .. } => slowed,
@@ -64,6 +65,14 @@ fn simulated(fault: &DiskFault, used_bytes: u64) -> Option<disk::DiskFault> {
         DiskFault::DiskFull { room_bytes } => {
             disk::DiskFault::Full { quota_bytes: used_bytes + room_bytes }
         }
+        DiskFault::NoSpace { also } => disk::DiskFault::Allocates {
+            kind: match also {
+                Allocation::Holes => disk::Allocation::Hole,
+                Allocation::Overwrites => disk::Allocation::Overwrite,
+                Allocation::Syncs => disk::Allocation::Sync,
+                Allocation::Renames => disk::Allocation::Name,
+            },
+        },
         DiskFault::MisdirectedWrite { files, permille } => {
             disk::DiskFault::MisdirectedWrite { class: class(files), ppm: permille * 1000 }
         }
@@ -89,7 +98,11 @@ async fn hold(
     let disks = &run.environment.disk;
     for member in &resolved.group {
         distrust(run, *member, fault);
-        if let Some(fault) = simulated(fault, disks.used_bytes(*member)) {
+        let used_bytes = disks.used_bytes(*member);
+        if let DiskFault::NoSpace { .. } = fault {
+            disks.inject(id, *member, disk::DiskFault::Full { quota_bytes: used_bytes });
+        }
+        if let Some(fault) = simulated(fault, used_bytes) {
             disks.inject(id, *member, fault);
         }
         run.cluster.disk_fault(*member, id, files(fault));
@@ -120,6 +133,7 @@ fn damages_log(fault: &DiskFault) -> bool {
         DiskFault::WriteError { .. }
         | DiskFault::SyncError { .. }
         | DiskFault::DiskFull { .. }
+        | DiskFault::NoSpace { .. }
         | DiskFault::SlowDisk { .. }
         | DiskFault::SlowSync { .. }
         | DiskFault::StalledDisk => false,
@@ -139,6 +153,7 @@ fn files(fault: &DiskFault) -> disk::FileClass {
         | DiskFault::StaleSector { files, .. }
         | DiskFault::LyingSync { files } => class(files),
         DiskFault::DiskFull { .. }
+        | DiskFault::NoSpace { .. }
         | DiskFault::SlowDisk { .. }
         | DiskFault::SlowSync { .. }
         | DiskFault::StalledDisk => disk::FileClass::Any,

@@ -119,10 +119,14 @@ fn resolve(run: &RunContext, planned: &PlannedFault) -> Result<ResolvedTarget, S
     Ok(resolved)
 }
 
-/// Returns the members affected by the fault's earlier steps and by the fault that triggered it.
+/// Returns the members affected by the fault's earlier steps and by the fault that triggered it. For a fault that is
+/// no step, that includes the member that raised its trigger.
 pub(crate) fn struck(run: &RunContext, planned: &PlannedFault) -> Vec<Member> {
     let mut struck = Vec::new();
     let mut follows = planned.start.as_ref().and_then(|start| start.follows);
+    if follows.is_none() {
+        struck.extend(run.observer.raised_by(planned.id));
+    }
     while let Some(id) = follows {
         struck.extend(run.ledger.struck(id));
         let before = run.plan.faults.iter().find(|other| other.id == id);

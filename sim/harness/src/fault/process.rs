@@ -1,5 +1,9 @@
 //! Process and machine faults: kill, graceful stop, pause, CPU throttling, crash loop and power loss.
 
+#[cfg(madsim)]
+mod crash_point;
+#[cfg(madsim)]
+mod internal;
 mod lifecycle;
 #[cfg(madsim)]
 mod loss;
@@ -62,6 +66,18 @@ pub(super) async fn run(
         ProcessFault::CrashAt { probe, by, down_ns } => {
             power::crash_at(run, planned, resolved, probe, *by, *down_ns);
         }
+        #[cfg(madsim)]
+        &ProcessFault::CrashPoint { operation, again, unsynced, down_ns } => {
+            let member = resolved.group[0];
+            let point = crash_point::CrashPoint { run, planned, member, unsynced, down_ns };
+            point.inject(operation, again).await;
+        }
+        #[cfg(madsim)]
+        ProcessFault::StallTask { task, stall_ns } => {
+            internal::stall(run, planned, resolved, *task, *stall_ns).await;
+        }
+        #[cfg(madsim)]
+        ProcessFault::AlterState { part } => internal::alter(run, planned, resolved, *part).await,
         #[cfg(not(madsim))]
         ProcessFault::PowerLoss { .. }
         | ProcessFault::PowerLossMany { .. }
@@ -69,7 +85,10 @@ pub(super) async fn run(
         | ProcessFault::TornWrite
         | ProcessFault::LostRename
         | ProcessFault::Suspend
-        | ProcessFault::CrashAt { .. } => {
+        | ProcessFault::CrashAt { .. }
+        | ProcessFault::CrashPoint { .. }
+        | ProcessFault::StallTask { .. }
+        | ProcessFault::AlterState { .. } => {
             unreachable!("`can_do` rejects this fault for real processes")
         }
     }

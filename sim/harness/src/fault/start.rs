@@ -27,7 +27,7 @@ pub(crate) async fn begin(run: &RunContext, planned: PlannedFault) -> Option<Pla
 
 /// Waits for the previous step, then for the trigger, then for the delay.
 async fn waited(run: &RunContext, planned: &PlannedFault, start: &Start) -> Option<()> {
-    let Start { follows, after, delay_ns, until_ns } = start;
+    let Start { follows, after, skip, delay_ns, until_ns } = start;
     let before = follows.map(|id| match after {
         Some(_) => RunEvent::Began(id),
         None => RunEvent::Ended(id),
@@ -38,7 +38,7 @@ async fn waited(run: &RunContext, planned: &PlannedFault, start: &Start) -> Opti
         None => run.sleep_until(planned.at_ns).await,
     }
     if let Some(trigger) = after {
-        let happens = run.observer.wait_for(RunEvent::Trigger(trigger.clone()));
+        let happens = run.observer.wait_for_trigger(planned.id, trigger.clone(), *skip);
         notified(run, happens, *until_ns).await?;
     }
     if *delay_ns > 0 {

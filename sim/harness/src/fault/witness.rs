@@ -2,11 +2,12 @@
 //!
 //! After a rollback, or a power loss that follows an ignored fsync, a disk is consistent but out of date. Only a peer
 //! that has kept running can detect that (`docs/design/recovery.md`). So these faults are injected only while no other
-//! fault is active, unless the plan is unrestricted.
+//! fault is active, unless the plan is unrestricted. The same holds for an altered state, which needs a quorum of peers
+//! to outvote it, and which a snapshot would spread.
 
 use std::ops::Range;
 
-use mettle_scenarios::fault::{DiskFault, Fault, ImageFault};
+use mettle_scenarios::fault::{DiskFault, Fault, ImageFault, ProcessFault};
 use mettle_scenarios::plan::PlannedFault;
 
 #[cfg(madsim)]
@@ -16,11 +17,20 @@ use crate::run_context::RunContext;
 /// Time that a restarted member needs to reconnect to its peers (ns).
 const RECONNECT_NS: u64 = 2_000_000_000;
 
-/// Returns the reason to skip a disk rollback now, if there is one. Returns `None` for all other faults.
+/// Time that the members are given to compare their digests without another fault (ns).
+const COMPARISON_NS: u64 = 30_000_000_000;
+
+/// Returns the reason to skip a disk rollback or an alteration now, if there is one. `None` for all other faults.
 pub(super) fn missing(run: &RunContext, planned: &PlannedFault) -> Option<&'static str> {
-    let Fault::Image(ImageFault::Rollback { age_ns }) = planned.fault else { return None };
+    let needed_ns = match planned.fault {
+        Fault::Image(ImageFault::Rollback { age_ns }) => {
+            age_ns + planned.duration_ns + RECONNECT_NS
+        }
+        Fault::Process(ProcessFault::AlterState { .. }) => COMPARISON_NS,
+        _ => return None,
+    };
     let now_ns = run.environment.now_ns();
-    missing_within(run, planned, now_ns..now_ns + age_ns + planned.duration_ns + RECONNECT_NS)
+    missing_within(run, planned, now_ns..now_ns + needed_ns)
 }
 
 /// Returns the reason to skip a power loss that would keep `member` down for `down_ns`, if there is one.
@@ -70,7 +80,7 @@ fn may_interfere(faults: &[PlannedFault], this: u32, time: Range<u64>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use mettle_scenarios::fault::{Group, ProcessFault, Target};
+    use mettle_scenarios::fault::{Group, Target};
 
     use super::*;
 

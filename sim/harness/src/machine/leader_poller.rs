@@ -53,7 +53,7 @@ impl Observer {
             let (term, member) = (status.raft_term, member.into());
             state.leaders.push(Leadership { at_ns: now_ns, term, member });
         }
-        let due = state.waits.due(|waited| match waited {
+        let due = state.waits.due(Some(member), |waited| match waited {
             RunEvent::Trigger(Trigger::LeaderElected) => elected,
             RunEvent::Trigger(Trigger::Revision(least)) => {
                 u64::try_from(revision).is_ok_and(|revision| revision >= *least)
@@ -69,9 +69,24 @@ impl Observer {
         self.state().waits.add(happening)
     }
 
+    /// Returns a receiver that completes when a fault's trigger occurs, after `skip` earlier occurrences.
+    pub(crate) fn wait_for_trigger(
+        &self,
+        fault: u32,
+        trigger: Trigger,
+        skip: u64,
+    ) -> oneshot::Receiver<()> {
+        self.state().waits.add_trigger(fault, trigger, skip)
+    }
+
+    /// Returns the member that raised a fault's trigger, if one did.
+    pub(crate) fn raised_by(&self, fault: u32) -> Option<Member> {
+        self.state().waits.raised_by(fault)
+    }
+
     /// Wakes the tasks that wait for `happening`.
     pub fn happened(&self, happening: &RunEvent) {
-        let due = self.state().waits.due(|waited| waited == happening);
+        let due = self.state().waits.due(None, |waited| waited == happening);
         tell(due);
     }
 

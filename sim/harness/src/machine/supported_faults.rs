@@ -5,8 +5,8 @@ use mettle_scenarios::plan::PlannedFault;
 
 /// Returns an error with the reason if a fault cannot be injected into real processes.
 pub fn can_do(planned: &PlannedFault) -> Result<(), &'static str> {
-    if let Some(Trigger::Probe(_)) = planned.trigger() {
-        return Err("real processes do not report probes");
+    if let Some(Trigger::Probe(_) | Trigger::State(_)) = planned.trigger() {
+        return Err("real processes do not report probes or states");
     }
     planned.fault.kind().only_simulated.map_or(Ok(()), Err)
 }

@@ -1,5 +1,6 @@
 //! Implements the server's hook: identifies the reporting member and passes its events to the checks.
 
+mod internal;
 mod queries;
 
 use std::collections::BTreeMap;
@@ -7,13 +8,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use madsim::task::NodeId;
+use mettle_platform::BoxFuture;
 use mettle_scenarios::Plan;
-use mettle_scenarios::fault::Trigger;
+use mettle_scenarios::fault::{MemberState, Trigger};
 use mettle_scenarios::planted::Plant;
-use mettle_server::probe::{self, Fact, Hook, MemberStatus, RaftEvent, TracedMessage};
+use mettle_server::probe::{self, Fact, Hook, MemberStatus, RaftEvent, StatePart, TracedMessage};
 
 use super::messages::{Link, Messages};
-use super::replaced::Replacements;
+use super::replaced::{NEW_STATE, Replacements};
+use super::states::{StateSet, States};
 use super::wait::{self, Waits};
 use super::{Leftovers, Rules, RunEvent, StatusTracker};
 use crate::environment::Environment;
@@ -34,6 +37,11 @@ struct Inner {
     charges: bool,
     /// Whether members report their status even in an untraced run, for the leak check.
     reports_status: AtomicBool,
+    /// Whether the plan has faults, which need the members' states.
+    has_faults: bool,
+    /// Whether a stall or an alteration was ever armed.
+    has_internal: AtomicBool,
+    thresholds_permille: u64,
     state: Mutex<State>,
 }
 
@@ -48,6 +56,8 @@ struct State {
     members: BTreeMap<NodeId, Member>,
     traps: Vec<Trap>,
     waits: Waits,
+    states: States,
+    internal: internal::Internal,
     /// The times at which each member finished WAL recovery (ns).
     read: BTreeMap<Member, Vec<u64>>,
     /// The times at which each member recovered a non-empty WAL or started a new one (ns).
@@ -83,10 +93,16 @@ impl Observer {
     /// Creates the observer and installs it as the servers' hook, which can be done only once per process.
     pub fn new(environment: Environment, plan: &Plan, reader: Option<LogReader>) -> Observer {
         let state = Mutex::new(State { rules: Rules::of(plan, reader), ..State::default() });
-        let (plants, charges) = (plan.plants.clone(), plan.disk.record_ns > 0);
-        let reports_status = AtomicBool::new(false);
-        let observer =
-            Observer(Arc::new(Inner { environment, plants, charges, reports_status, state }));
+        let observer = Observer(Arc::new(Inner {
+            environment,
+            plants: plan.plants.clone(),
+            charges: plan.disk.record_ns > 0,
+            reports_status: AtomicBool::new(false),
+            has_faults: !plan.faults.is_empty(),
+            has_internal: AtomicBool::new(false),
+            thresholds_permille: plan.limits.thresholds_permille,
+            state,
+        }));
         probe::set(Box::new(observer.clone()));
         observer
     }
@@ -130,6 +146,11 @@ impl Observer {
     }
 }
 
+/// Returns whether `waited` is the entry into one of these states.
+fn enters(waited: &RunEvent, entered: StateSet) -> bool {
+    matches!(waited, RunEvent::Trigger(Trigger::State(state)) if entered.has(*state))
+}
+
 impl Hook for Observer {
     fn probe(&self, name: &'static str) {
         let Some(member) = self.current_member() else { return };
@@ -140,7 +161,10 @@ impl Hook for Observer {
             *state.probes.entry(name).or_default() += 1;
             state.rules.reached(now_ns, member, name);
             state.replacements.reached(member, name);
-            state.waits.due(|waited| match waited {
+            if NEW_STATE.contains(&name) || name == "snapshot in place" {
+                state.internal.altered.remove(&member);
+            }
+            state.waits.due(Some(member), |waited| match waited {
                 RunEvent::Trigger(Trigger::Probe(probe)) => probe == name,
                 _ => false,
             })
@@ -174,6 +198,9 @@ impl Hook for Observer {
             if let Some(facts) = &mut state.facts {
                 facts.push(ReportedFact { at_ns: now_ns, member, fact });
             }
+            if matches!(fact, Fact::Digested { .. }) && state.internal.altered.contains(&member) {
+                return;
+            }
             if let Fact::Recovered { .. } = fact {
                 state.read.entry(member).or_default().push(now_ns);
             }
@@ -186,7 +213,7 @@ impl Hook for Observer {
                 state.replacements.begins_new_log(member);
             }
             state.rules.hear(now_ns, member, fact, &self.0.environment.disk);
-            state.waits.due(|waited| wait::is_fact(waited, &fact))
+            state.waits.due(Some(member), |waited| wait::is_fact(waited, &fact))
         };
         wait::tell(due);
     }
@@ -220,12 +247,25 @@ impl Hook for Observer {
         is_free && madsim::runtime::Handle::try_current().is_ok() && self.current_member().is_some()
     }
 
+    fn stall(&self, task: &'static str) -> Option<BoxFuture<'static, ()>> {
+        self.take_stall(task)
+    }
+
+    fn alteration(&self) -> Option<StatePart> {
+        self.take_alteration()
+    }
+
+    fn threshold_factor(&self, name: &'static str) -> Option<u64> {
+        let mut stream = self.0.environment.streams.open(&format!("threshold {name}"), 0, 0);
+        (stream.below(1000) < self.0.thresholds_permille).then(|| 1 << stream.below(5))
+    }
+
     fn is_watching(&self) -> bool {
         self.0.environment.trace.is_watched()
     }
 
     fn is_asking(&self) -> bool {
-        self.0.reports_status.load(Ordering::Relaxed) || self.is_watching()
+        self.0.has_faults || self.0.reports_status.load(Ordering::Relaxed) || self.is_watching()
     }
 
     fn said(&self, said: &TracedMessage<'_>) {
@@ -249,6 +289,15 @@ impl Hook for Observer {
 
     fn stands(&self, standing: MemberStatus) {
         let Some(member) = self.current_member() else { return };
+        let mut state = self.state();
+        let was_starting = state.states.of(member).has(MemberState::Starting);
+        let entered = state.states.report(member, &standing);
+        let happens =
+            |it: &RunEvent| enters(it, entered) || was_starting && *it == RunEvent::Running(member);
+        let due =
+            (was_starting || !entered.is_empty()).then(|| state.waits.due(Some(member), happens));
+        drop(state);
+        wait::tell(due.unwrap_or_default());
         if self.0.reports_status.load(Ordering::Relaxed) {
             self.state().leftovers.stands(member, &standing);
         }

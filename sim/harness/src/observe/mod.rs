@@ -33,6 +33,8 @@ mod replaced;
 mod rules;
 #[cfg(madsim)]
 mod simulated_disks;
+#[cfg(any(madsim, test))]
+mod states;
 mod timeouts;
 mod wait;
 #[cfg(any(madsim, test))]

@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use crate::member::Member;
 
 /// Probes that show that a starting member discarded its old state. Defragmentation only copies it, so is not listed.
-const NEW_STATE: [&str; 2] = ["member takes the state of another", "state made anew from the log"];
+pub(super) const NEW_STATE: [&str; 2] =
+    ["member takes the state of another", "state made anew from the log"];
 
 /// Whether a member has replaced its WAL and its state file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,9 +1,13 @@
 //! Lets tasks wait for an event of the run: an election, a probe, a revision, or the start or end of a fault.
 
+use std::collections::BTreeMap;
+
 use mettle_scenarios::fault::Trigger;
 #[cfg(madsim)]
 use mettle_server::probe::Fact;
 use tokio::sync::oneshot;
+
+use crate::member::Member;
 
 /// An event that a task can wait for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,26 +18,70 @@ pub enum RunEvent {
     Began(u32),
     /// The fault with this id ends.
     Ended(u32),
+    /// A member has finished its start: its event loop runs.
+    Running(Member),
 }
 
-/// The pending waiters, each with its event.
+/// The pending waiters.
 #[derive(Debug, Default)]
-pub(crate) struct Waits(Vec<(RunEvent, oneshot::Sender<()>)>);
+pub(crate) struct Waits {
+    waiters: Vec<Waiter>,
+    /// The member that raised each fault's trigger, by the fault's id.
+    raised_by: BTreeMap<u32, Member>,
+}
+
+#[derive(Debug)]
+struct Waiter {
+    event: RunEvent,
+    /// The number of occurrences still to let pass.
+    skip: u64,
+    fault: Option<u32>,
+    tell: oneshot::Sender<()>,
+}
 
 impl Waits {
     /// Returns a receiver that completes at the next occurrence of the event.
-    pub(crate) fn add(&mut self, happening: RunEvent) -> oneshot::Receiver<()> {
+    pub(crate) fn add(&mut self, event: RunEvent) -> oneshot::Receiver<()> {
+        self.push(event, 0, None)
+    }
+
+    /// Returns a receiver that completes when a fault's trigger occurs, after `skip` earlier occurrences.
+    pub(crate) fn add_trigger(
+        &mut self,
+        fault: u32,
+        trigger: Trigger,
+        skip: u64,
+    ) -> oneshot::Receiver<()> {
+        self.push(RunEvent::Trigger(trigger), skip, Some(fault))
+    }
+
+    fn push(&mut self, event: RunEvent, skip: u64, fault: Option<u32>) -> oneshot::Receiver<()> {
         let (tell, receiver) = oneshot::channel();
-        self.0.push((happening, tell));
+        self.waiters.push(Waiter { event, skip, fault, tell });
         receiver
     }
 
-    /// Removes and returns the waiters whose event matches. The caller wakes them after releasing its locks.
-    pub(crate) fn due(&mut self, happens: impl Fn(&RunEvent) -> bool) -> Vec<oneshot::Sender<()>> {
-        let (due, left): (Vec<_>, Vec<_>) =
-            std::mem::take(&mut self.0).into_iter().partition(|(waited, _)| happens(waited));
-        self.0 = left;
-        due.into_iter().map(|(_, tell)| tell).collect()
+    /// Returns the member that raised a fault's trigger, if one did.
+    pub(crate) fn raised_by(&self, fault: u32) -> Option<Member> {
+        self.raised_by.get(&fault).copied()
+    }
+
+    /// Removes and returns the waiters that an event of the member `by` completes. The caller wakes them after
+    /// releasing its locks.
+    pub(crate) fn due(
+        &mut self,
+        by: Option<Member>,
+        happens: impl Fn(&RunEvent) -> bool,
+    ) -> Vec<oneshot::Sender<()>> {
+        let is_due = |waiter: &mut Waiter| {
+            happens(&waiter.event)
+                && waiter.skip.checked_sub(1).map(|left| waiter.skip = left).is_none()
+        };
+        let due = self.waiters.extract_if(.., is_due).map(|waiter| {
+            self.raised_by.extend(waiter.fault.zip(by));
+            waiter.tell
+        });
+        due.collect()
     }
 }
 
@@ -53,5 +101,19 @@ pub(super) fn is_fact(waited: &RunEvent, fact: &Fact) -> bool {
 pub(crate) fn tell(due: Vec<oneshot::Sender<()>>) {
     for tell in due {
         let _ = tell.send(());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fault_waits_for_the_nth_occurrence_and_learns_its_member() {
+        let mut waits = Waits::default();
+        let _receiver = waits.add_trigger(7, Trigger::LeaderElected, 1);
+        let mut due = |number, happens| waits.due(Some(Member::new(number)), |_| happens).len();
+        assert_eq!([due(1, true), due(2, false), due(3, true), due(1, true)], [0, 0, 1, 0]);
+        assert_eq!(waits.raised_by(7), Some(Member::new(3)));
     }
 }

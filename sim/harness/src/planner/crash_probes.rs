@@ -1,4 +1,4 @@
-//! The probes (named points in the server's code) at which a randomly drawn fault may crash a member.
+//! The probes (named points in the server's code) at which a randomly drawn fault may begin.
 //!
 //! A crash between two steps of an operation tests whether the first step is safe without the second. A scenario may
 //! name any probe, but most probes are rarely reached, and a fault that waits for one of those is wasted.

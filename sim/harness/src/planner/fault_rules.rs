@@ -1,7 +1,7 @@
 //! Selects the fault rules of a run, and lists the randomly drawn faults that had to be dropped.
 
 use mettle_scenarios::Scenario;
-use mettle_scenarios::fault::{Fault, FaultRule, ImageFault};
+use mettle_scenarios::fault::{Fault, FaultRule, Group, ImageFault, ProcessFault, Target};
 
 use super::crash_probes::CRASH_PROBES;
 use crate::stream::Streams;
@@ -21,14 +21,29 @@ pub(super) fn dropped(scenario: &Scenario, members: u32, streams: Streams) -> Ve
 
 fn drawn(scenario: &Scenario, members: u32, streams: Streams) -> Vec<FaultRule> {
     let Some(swarm) = &scenario.swarm else { return Vec::new() };
-    swarm.faults(members, scenario.duration_ns, CRASH_PROBES, &streams)
+    let mut rules = swarm.faults(members, scenario.duration_ns, CRASH_PROBES, &streams);
+    let offset = Streams::new(0).open(&scenario.name, 0, 0).below(1 << 20);
+    let position = streams.seed().wrapping_add(offset);
+    rules.extend(swarm.aimed_faults(
+        members,
+        scenario.duration_ns,
+        CRASH_PROBES,
+        &streams,
+        position,
+    ));
+    rules
 }
 
-/// Splits the drawn rules into kept and dropped ones. Detecting a disk rollback needs undisturbed peers
-/// (`fault::witness`). So a rollback that is drawn first becomes the only fault, and any other rollback is dropped.
+/// Splits the drawn rules into kept and dropped ones. Detecting a disk rollback or an altered state needs undisturbed
+/// peers (`fault::witness`). So such a fault becomes the only one if it is drawn first, and is dropped otherwise.
 fn with_witnesses(mut drawn: Vec<FaultRule>) -> (Vec<FaultRule>, Vec<FaultRule>) {
-    let sets_back =
-        |rule: &FaultRule| matches!(rule.fault, Fault::Image(ImageFault::Rollback { .. }));
+    let sets_back = |rule: &FaultRule| {
+        matches!(
+            rule.fault,
+            Fault::Image(ImageFault::Rollback { .. })
+                | Fault::Process(ProcessFault::AlterState { .. })
+        )
+    };
     let (mut kept, left_out) = if drawn.first().is_some_and(sets_back) {
         let others = drawn.split_off(1);
         (drawn, others)
@@ -36,7 +51,7 @@ fn with_witnesses(mut drawn: Vec<FaultRule>) -> (Vec<FaultRule>, Vec<FaultRule>)
         drawn.into_iter().partition(|rule| !sets_back(rule))
     };
     // Triggers may never fire, so make the first fault unconditional.
-    if let Some(first) = kept.first_mut() {
+    if let Some(first) = kept.first_mut().filter(|it| it.target != Target::Group(Group::Struck)) {
         first.after = None;
     }
     (kept, left_out)

@@ -9,6 +9,7 @@ mod crash_probes;
 mod directed;
 mod fault_rules;
 mod scripted;
+mod short;
 
 use std::collections::BTreeMap;
 
@@ -35,6 +36,15 @@ const IDS_PER_STEP: u32 = 10_000_000;
 
 /// Draws the plan of a run.
 pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
+    let Some(short) = short::scenario(scenario, Streams::new(seed)) else {
+        return uncompressed(scenario, seed, plants);
+    };
+    let mut plan = uncompressed(&short, seed, plants);
+    short::compress(&mut plan);
+    plan
+}
+
+fn uncompressed(scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
     let streams = Streams::new(seed);
     let Numbers { members, cluster, limits, network, disk, mut traffic, open: _ } =
         numbers(scenario, streams);
@@ -109,6 +119,7 @@ pub fn drawn(scenario: &Scenario, seed: u64) -> Option<String> {
     words.extend(without.map(|rule| format!("no {}, which needs more members", rule.fault.word())));
     if scenario.swarm.is_some() {
         let plan = plan(scenario, seed, &[]);
+        words.extend((plan.duration_ns < scenario.duration_ns).then(|| "a short run".to_owned()));
         let mut kinds: BTreeMap<&str, usize> = BTreeMap::new();
         for planned in &plan.faults {
             *kinds.entry(planned.fault.word()).or_default() += 1;
@@ -247,6 +258,7 @@ fn expand(
             let start = waits.then(|| Start {
                 follows,
                 after: rule.after.clone(),
+                skip: rule.nth.draw("nth", &mut Open { streams, fault: id, drawn: Vec::new() }) - 1,
                 delay_ns: rule.delay.draw(stream),
                 until_ns,
             });

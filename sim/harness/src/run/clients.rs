@@ -56,7 +56,7 @@ pub(super) fn start(run: &RunContext, spawn: Spawn<'_>) -> Vec<JoinHandle<()>> {
 
 /// Watches all keys on one member until the run ends. The events show the checker which writes took effect.
 async fn evidence(run: RunContext, member: Member) {
-    let mut client = run.client(ClientNumber::evidence(member));
+    let mut client = run.workload_client(ClientNumber::evidence(member));
     let until_ns = run.listens_until_ns();
     let mut next = 1;
     while run.environment.now_ns() < until_ns {
@@ -92,7 +92,7 @@ async fn evidence(run: RunContext, member: Member) {
 
 /// Compacts at random intervals, up to the revision that the plan allows.
 async fn compact(run: RunContext) {
-    let mut client = run.client(ClientNumber::COMPACTOR);
+    let mut client = run.workload_client(ClientNumber::COMPACTOR);
     let traffic = &run.plan.traffic;
     for ordinal in 0.. {
         let mut stream = run.environment.streams.open("traffic-compact", 0, ordinal);

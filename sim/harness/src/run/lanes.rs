@@ -32,7 +32,7 @@ const SECOND_NS: u64 = 1000 * MILLISECOND_NS;
 
 /// Runs a client until the workload ends and all its calls have completed.
 pub(super) async fn operate(run: RunContext, number: ClientNumber) {
-    let client = run.client(number);
+    let client = run.workload_client(number);
     let mut first = run.environment.streams.open("traffic-member", number.get().into(), 0);
     let member = drawn(run.plan.members, &mut first);
     let shared = Shared { member, seen: ClientView::default() };

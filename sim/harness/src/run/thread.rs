@@ -304,6 +304,7 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
         (outcome.exemptions, outcome.strikes) = (run.ledger.exemptions(), run.ledger.strikes());
         let net = &run.environment.net;
         outcome.consequences = consequences(&plan.faults, &|id| net.effect(id), disks);
+        outcome.consequences.extend(run.ledger.take_counters());
         outcome.operations = run.recorder.operations();
         outcome.traffic = run.recorder.traffic();
         let breaches = run.recorder.take_breaches().into_iter();

@@ -12,7 +12,7 @@ const PAUSE_NS: u64 = 50_000_000;
 
 /// Runs one watch client until the workload ends, and then keeps it watching in the background.
 pub(super) async fn watch(run: RunContext, number: u16) {
-    let mut client = run.client(ClientNumber::watcher(number));
+    let mut client = run.workload_client(ClientNumber::watcher(number));
     let (plan, streams) = (&run.plan, run.environment.streams);
     let mut watches = if let Some(tape) = &plan.tape {
         Watches::taped(tape, number)

@@ -21,7 +21,7 @@ use crate::disk::FileClass;
 use crate::host::{CLIENT_PORT, HTTP_PORT, Host, PEER_PORT, client_url};
 use crate::member::Member;
 
-/// Interval between lease checkpoints. The default of five minutes is longer than a run.
+/// The longest interval between lease checkpoints. The default of five minutes is longer than a run.
 pub const NOTE_AFTER: Duration = Duration::from_secs(10);
 
 /// The name of [`Mettle`] in reports.
@@ -246,10 +246,10 @@ fn limits(drawn: &LimitSettings) -> Limits {
         wal_buffer_bytes: count(drawn.wal_buffer_bytes),
         wal_spare_segments: count(drawn.wal_spare_segments),
         wal_reads_back: drawn.wal_read_back == 1,
-        scrub_after: Duration::from_secs(10),
+        scrub_after: Duration::from_secs(drawn.scrub_s),
         // Keep this short, so that a member that returns after a longer absence needs a snapshot.
         absence_max: Duration::from_secs(2),
-        note_after: NOTE_AFTER,
+        note_after: Duration::from_secs(drawn.lease_checkpoint_s),
         checks: CorruptionChecks {
             at_start: has_checks,
             every: has_checks.then_some(Duration::from_secs(3)),

@@ -104,6 +104,9 @@ fn what(planned: &PlannedFault, follows: Option<&PlannedFault>) -> String {
     if let Some(trigger) = planned.trigger() {
         let _ = write!(line, ", after {trigger}");
     }
+    if let Some(start) = planned.start.as_ref().filter(|start| start.skip > 0) {
+        let _ = write!(line, ", occurrence {}", start.skip + 1);
+    }
     if let Some(start) = planned.start.as_ref().filter(|start| start.delay_ns > 0) {
         let _ = write!(line, ", delay {}", rounded(start.delay_ns));
     }

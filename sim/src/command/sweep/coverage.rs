@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use mettle_checker::history::REFUSALS;
 use mettle_scenarios::checks;
+use mettle_scenarios::fault::MemberState;
 use mettle_server::api::{method_probes, refusal_probes};
 use mettle_server::probe::NAMES;
 use serde::Serialize;
@@ -119,6 +120,37 @@ impl Unreached {
     }
 }
 
+/// The distinct pairs of a kind of fault and what was under way when it began. `seen` lists each.
+#[derive(Debug, Serialize)]
+pub(super) struct Pairs {
+    /// Pairs with a state of a member, and how many the sweep's kinds of fault could form.
+    states: usize,
+    possible_states: usize,
+    /// Pairs with another kind of fault.
+    faults: usize,
+}
+
+impl Pairs {
+    pub(super) fn of(seen: &BTreeMap<String, u64>, kinds: usize) -> Pairs {
+        let count = |words: &str| {
+            seen.keys().filter(|it| it.starts_with("fault ") && it.contains(words)).count()
+        };
+        let states = count(" during state:");
+        Pairs {
+            states,
+            possible_states: kinds * MemberState::ALL.len(),
+            faults: count(" during ") - states,
+        }
+    }
+
+    pub(super) fn line(&self) -> Option<String> {
+        let Pairs { states, possible_states, faults } = self;
+        (states + faults > 0).then(|| {
+            format!("pairs: {states} of {possible_states} of a fault and a member's state, {faults} of two faults")
+        })
+    }
+}
+
 /// Describes the gaps in the basic coverage that a long sweep requires. `idle` lists the unexercised guarantees.
 fn demanded(
     idle: &[String],
@@ -177,6 +209,14 @@ mod tests {
         let both =
             ["a case for the check wal.truncated", "a call of /etcdserverpb.Maintenance/Hash"];
         assert_eq!(missing, both);
+    }
+
+    #[test]
+    fn pairs_are_counted_once() {
+        let seen = ["kill during state:candidate", "kill during pause", "kill bytes"]
+            .map(|it| (format!("fault {it}"), 9));
+        let line = Pairs::of(&seen.into(), 2).line().unwrap();
+        assert_eq!(line, "pairs: 1 of 20 of a fault and a member's state, 1 of two faults");
     }
 
     #[test]

@@ -10,7 +10,7 @@ use mettle_checker::build::Build;
 use mettle_reports::verdict::{FaultCount, Status, Verdict};
 
 use super::buckets::{Buckets, Kind, Placement, ShrinkOutcome};
-use super::coverage::{EVERYTHING, Unreached};
+use super::coverage::{EVERYTHING, Pairs, Unreached};
 use super::junit::Junit;
 use super::limits::Stopped;
 use super::run_result::{Ended, Judged};
@@ -236,6 +236,7 @@ impl Tally {
             probes: self.probes.clone(),
             examined: self.examined.clone(),
             seen: self.seen.clone(),
+            pairs: Pairs::of(&self.seen, self.faults.len()),
             unreached: self.unreached(),
             missing: self.missing(),
             build: Build::current(),

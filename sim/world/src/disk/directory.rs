@@ -7,6 +7,7 @@ use mettle_platform::Open;
 use super::contents::{Change, FileContents};
 use super::file::{FileClass, FileId};
 use super::operation::{Caller, Completion, Operation};
+use super::space::Allocation;
 use super::tree::{NameChange, normal, parent};
 use super::volume::{Barrier, Target, UnsyncedName, Volume};
 
@@ -52,7 +53,7 @@ impl Volume {
             .and_then(|()| self.check_faults(FileClass::of(path), Operation::Open));
         let result = permitted.and_then(|()| match self.names.files.get(path) {
             Some(&file) => Ok(file),
-            None if how != Open::Existing => self.create(path),
+            None if how != Open::Existing => self.create(caller, path),
             None => Err(ErrorKind::NotFound.into()),
         });
         if let (Ok(file), Open::Truncate) = (&result, how) {
@@ -79,9 +80,11 @@ impl Volume {
         }
     }
 
-    fn create(&mut self, path: &str) -> Result<FileId> {
+    fn create(&mut self, caller: Caller, path: &str) -> Result<FileId> {
         self.names.require_directory(parent(path))?;
         self.check_faults(FileClass::of(path), Operation::ChangeName)?;
+        self.allocate(caller.now_ns, Allocation::Name)?;
+        self.count_operation(caller);
         let file = FileId(self.next_file);
         self.next_file += 1;
         self.files.insert(file, FileContents::new(FileClass::of(path)));
@@ -97,7 +100,8 @@ impl Volume {
             .and_then(|()| self.names.require_directory(parent(to)))
             .and_then(|()| self.names.require_file(from))
             .and_then(|file| {
-                self.check_faults(FileClass::of(from), Operation::ChangeName).map(|()| file)
+                self.check_faults(FileClass::of(from), Operation::ChangeName)?;
+                self.allocate(caller.now_ns, Allocation::Name).map(|()| file)
             })
             .map(|file| {
                 if let Some(contents) = self.files.get_mut(&file) {
@@ -137,7 +141,8 @@ impl Volume {
         let result = self
             .check(caller.incarnation)
             .and_then(|()| self.names.require_directory(directory))
-            .and_then(|()| self.check_faults(class, Operation::Sync));
+            .and_then(|()| self.check_faults(class, Operation::Sync))
+            .and_then(|()| self.allocate(caller.now_ns, Allocation::Sync));
         if result.is_ok() && !self.sync_lies(class) {
             let target = Target::Directory(directory.to_owned());
             let up_to = self.ordinal();

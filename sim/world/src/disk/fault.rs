@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::file::FileClass;
+use super::space::Allocation;
 use crate::stream::{FaultId, Stream};
 
 /// What happens to dirty pages when a sync fails.
@@ -45,6 +46,11 @@ pub enum DiskFault {
     Full {
         /// Maximum total size of all files, in bytes.
         quota_bytes: u64,
+    },
+    /// Operations of this kind fail with ENOSPC while [`DiskFault::Full`] leaves no free block.
+    Allocates {
+        /// The kind of operation.
+        kind: Allocation,
     },
     /// No operation completes until the fault is healed.
     Stall,

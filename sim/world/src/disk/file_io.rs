@@ -9,6 +9,7 @@ use super::contents::{Change, FileContents, sectors};
 use super::fault::{FailedSync, Landing};
 use super::file::{FileClass, FileId};
 use super::operation::{Caller, Completion, Operation};
+use super::space::Allocation;
 use super::volume::{Barrier, Target, Volume, eio};
 use crate::sabotaged;
 use crate::stream::FaultId;
@@ -80,6 +81,9 @@ impl Volume {
         if permitted.as_ref().is_err_and(|error| error.kind() == ErrorKind::StorageFull) {
             self.fill(file, at_ns, offset, &bytes);
         }
+        let permitted = permitted.and_then(|class| {
+            self.allocate_within(caller.now_ns, file, offset, end).map(|()| class)
+        });
         let result = permitted.map(|class| match self.landing(class) {
             Landing::Right => self.change(file, at_ns, Change::Write { offset, bytes }),
             Landing::Nowhere(id) => {
@@ -153,7 +157,9 @@ impl Volume {
         self.note(caller.now_ns, "sync", [u64::from(file.0), due_ns - caller.now_ns, 0], &[]);
         let result = self.check(caller.incarnation).and_then(|()| {
             let class = self.files.get(&file).ok_or_else(eio)?.class;
-            let checked = self.check_faults(class, Operation::Sync);
+            let checked = self
+                .check_faults(class, Operation::Sync)
+                .and_then(|()| self.allocate(caller.now_ns, Allocation::Sync));
             if checked.is_err() {
                 self.fail_sync(file, class);
             } else if !self.sync_lies(class) {

@@ -48,6 +48,11 @@ impl Volume {
         self.effects.get(&id).copied().unwrap_or_default()
     }
 
+    /// Records the effect of a fault that acts within the process, but like a disk fault.
+    pub fn add_effect(&mut self, id: FaultId, effect: DiskEffect) {
+        self.effects.insert(id, self.effect(id).plus(effect));
+    }
+
     pub(super) fn stalled_by(&self) -> Option<FaultId> {
         let stall = |fault: &&Injected| fault.fault == DiskFault::Stall;
         self.faults.iter().find(stall).map(|fault| fault.id)

@@ -27,6 +27,7 @@
 #[cfg(madsim)]
 mod adapter;
 mod contents;
+mod crash_point;
 mod directory;
 mod fault;
 mod file;
@@ -37,6 +38,7 @@ mod injection;
 mod invariants;
 mod operation;
 mod power;
+mod space;
 mod speed;
 mod state_file;
 mod status;
@@ -54,6 +56,7 @@ pub use handle::DiskHandle;
 pub use image::Image;
 pub use operation::{Caller, Completion, DiskConfig, IoMode, Wait};
 pub use power::{Keep, PowerLoss, PowerLossEffect};
+pub use space::Allocation;
 pub use speed::Due;
 pub use state_file::StateFile;
 pub use status::DiskStatus;

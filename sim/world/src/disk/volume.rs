@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::task::Waker;
 
 use super::contents::FileContents;
+use super::crash_point::Counter;
 use super::fault::{DiskEffect, Injected};
 use super::file::FileClass;
 use super::file::FileId;
@@ -69,6 +70,7 @@ pub struct Volume {
     latency: [TimeKeyedRng; 2],
     pub(super) faults: Vec<Injected>,
     pub(super) effects: BTreeMap<FaultId, DiskEffect>,
+    pub(super) counters: BTreeMap<FaultId, Counter>,
     /// Faults whose corrupted sectors fail every read with EIO.
     pub(super) unreadable: BTreeSet<FaultId>,
     pub(super) power_losses: Vec<(FaultId, PowerLossEffect)>,
@@ -118,6 +120,7 @@ impl Volume {
             latency: [0, 1].map(|mode| streams.dice("disk latency", u64::from(member), mode)),
             faults: Vec::new(),
             effects: BTreeMap::new(),
+            counters: BTreeMap::new(),
             unreadable: BTreeSet::new(),
             power_losses: Vec::new(),
             waiting: Vec::new(),
@@ -304,6 +307,9 @@ impl Volume {
 
     /// Draws and charges the latency of `operation`, and returns its completion time.
     pub(super) fn spend(&mut self, caller: Caller, operation: Operation, bytes: usize) -> u64 {
+        if !matches!(operation, Operation::Read | Operation::Open) {
+            self.count_operation(caller);
+        }
         let mode = caller.mode;
         let latency = match (operation, mode) {
             (Operation::Sync, _) => self.config.sync,

@@ -121,7 +121,7 @@ impl List {
             self.bytes -= alive.bytes;
             self.removed_bytes -= alive.removed_bytes;
         }
-        let each = all.len().div_ceil(all.len().div_ceil(RUN).max(1)).max(1);
+        let each = all.len().div_ceil(all.len().div_ceil(crate::threshold!(RUN, 2)).max(1)).max(1);
         let start = runs.start;
         self.runs.splice(runs, all.chunks(each).map(|held| Run { first, held: held.into() }));
         for run in &mut self.runs[start..] {

@@ -124,7 +124,8 @@ impl Segment {
         let Some(places) = places.get() else { return false };
         places.find(revision).is_some_and(|number| {
             let (begin, len) = (places.bytes(number).start, places.bytes_of(number));
-            len <= SMALL_BYTES && file.is_cached(label.begin + u64::from(begin), len as usize)
+            len <= crate::threshold!(SMALL_BYTES, 32)
+                && file.is_cached(label.begin + u64::from(begin), len as usize)
         })
     }
 
@@ -164,7 +165,9 @@ impl Segment {
 /// Extends a record's byte range over the following records that are close enough to fetch in the same read.
 fn coalesce(mut bytes: Range<u32>, next: impl Iterator<Item = Range<u32>>) -> Range<u32> {
     for next in next {
-        if next.start - bytes.end > GAP_BYTES || next.end - bytes.start > READ_BYTES {
+        if next.start - bytes.end > crate::threshold!(GAP_BYTES, 8)
+            || next.end - bytes.start > crate::threshold!(READ_BYTES, 256)
+        {
             break;
         }
         bytes.end = next.end;

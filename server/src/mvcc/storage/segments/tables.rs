@@ -147,7 +147,7 @@ impl Tables {
             let before = self.segments.last().map(|held| held.last);
             assert!(before < Some(*first), "revision {first} is not above {before:?}");
             let (mut count, mut bytes) = (0, 0);
-            while count < rest.len() && bytes < BUFFERED_BYTES_MAX {
+            while count < rest.len() && bytes < crate::threshold!(BUFFERED_BYTES_MAX, 1024) {
                 bytes += rest[count].1.len() as u64;
                 count += 1;
             }

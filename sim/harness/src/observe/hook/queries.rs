@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 
 use madsim::task::NodeId;
 use mettle_reports::timeline::Message;
+use mettle_scenarios::fault::{MemberState, Trigger};
 use tokio::sync::oneshot;
 
 use super::{Observer, Trap};
@@ -60,9 +61,31 @@ impl Observer {
         self.state().waits.add(happening)
     }
 
+    /// Returns a receiver that completes when a fault's trigger occurs, after `skip` earlier occurrences.
+    pub(crate) fn wait_for_trigger(
+        &self,
+        fault: u32,
+        trigger: Trigger,
+        skip: u64,
+    ) -> oneshot::Receiver<()> {
+        self.state().waits.add_trigger(fault, trigger, skip)
+    }
+
+    /// Returns the member that raised a fault's trigger, if one did.
+    pub(crate) fn raised_by(&self, fault: u32) -> Option<Member> {
+        self.state().waits.raised_by(fault)
+    }
+
+    /// Returns the states that at least one of these members is in.
+    pub(crate) fn states_of(&self, members: &[Member]) -> Vec<MemberState> {
+        let known = self.state();
+        let holds = |state: &MemberState| members.iter().any(|it| known.states.of(*it).has(*state));
+        MemberState::ALL.into_iter().map(|(state, ..)| state).filter(holds).collect()
+    }
+
     /// Wakes the tasks that wait for this event.
     pub fn happened(&self, happening: &RunEvent) {
-        let due = self.state().waits.due(|waited| waited == happening);
+        let due = self.state().waits.due(None, |waited| waited == happening);
         wait::tell(due);
     }
 
@@ -135,6 +158,10 @@ impl Observer {
         state.rules.starts(member, &self.0.environment.disk);
         state.standings.starts(member);
         state.replacements.starts(member, self.0.environment.now_ns());
+        let entered = state.states.starts(member);
+        let due = state.waits.due(Some(member), |waited| super::enters(waited, entered));
+        drop(state);
+        wait::tell(due);
     }
 
     /// Returns the first time at or after `since_ns` at which a member finished WAL recovery.

@@ -27,7 +27,7 @@ pub(in super::super) struct Settings {
 }
 
 /// Each function copies one setting or group of settings from the second plan to the first.
-const SETTINGS: [fn(&mut Plan, &Plan); 19] = [
+const SETTINGS: [fn(&mut Plan, &Plan); 22] = [
     |plan, defaults| plan.cluster.clone_from(&defaults.cluster),
     |plan, defaults| plan.limits.clone_from(&defaults.limits),
     |plan, defaults| plan.network.clone_from(&defaults.network),
@@ -45,6 +45,9 @@ const SETTINGS: [fn(&mut Plan, &Plan); 19] = [
         plan.traffic.calls.abandoned_permille = defaults.traffic.calls.abandoned_permille;
     },
     |plan, defaults| plan.traffic.calls.readers_permille = defaults.traffic.calls.readers_permille,
+    |plan, defaults| plan.traffic.calls.json_permille = defaults.traffic.calls.json_permille,
+    |plan, defaults| plan.traffic.calls.gzip_permille = defaults.traffic.calls.gzip_permille,
+    |plan, defaults| plan.limits.thresholds_permille = defaults.limits.thresholds_permille,
     // With a recorded workload, resetting the following settings would change when its operations start.
     |plan, defaults| {
         if plan.tape.is_none() {

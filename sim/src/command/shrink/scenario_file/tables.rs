@@ -95,6 +95,8 @@ fn fault(planned: &PlannedFault, duration_ns: u64) -> Vec<Key> {
     }
     if let Some(start) = &planned.start {
         keys.extend(start.after.as_ref().map(|after| key("after", json(&after.to_string()))));
+        let has_nth = start.after.is_some() && start.skip > 0;
+        keys.extend(has_nth.then(|| key("nth", (start.skip + 1).to_string())));
         keys.extend((start.delay_ns > 0).then(|| key("delay", time(start.delay_ns))));
     }
     keys.push(key("id", planned.id.to_string()));

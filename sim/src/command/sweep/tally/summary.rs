@@ -7,7 +7,7 @@ use mettle_reports::verdict::FaultCount;
 use serde::Serialize;
 
 use super::super::buckets::{Failure, Group, unreported};
-use super::super::coverage::Unreached;
+use super::super::coverage::{Pairs, Unreached};
 use super::super::limits::Stopped;
 use super::count;
 
@@ -42,6 +42,7 @@ pub(in super::super) struct Summary {
     pub(super) examined: BTreeMap<String, u64>,
     /// Counts of the operations and responses that clients saw, and of the faults' effects on network and disks.
     pub(super) seen: BTreeMap<String, u64>,
+    pub(super) pairs: Pairs,
     /// The coverage gaps.
     pub(super) unreached: Unreached,
     /// The coverage that a sweep of this size requires but lacks. If there is any, the sweep's result is unknown.
@@ -82,6 +83,7 @@ impl Summary {
             };
             lines.push(format!("  {name}: armed {armed}, fired {fired}, effect {effect}{skipped}"));
         }
+        lines.extend(self.pairs.line().map(|line| format!("  {line}")));
         if !self.faults_without_effect.is_empty() {
             let names = self.faults_without_effect.join(", ");
             lines.push(format!("harness error: faults that never had an effect: {names}"));

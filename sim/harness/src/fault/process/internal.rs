@@ -1,0 +1,99 @@
+//! Faults inside a member's process: a stalled task, and a state that is altered beneath its checksums.
+
+use std::time::Duration;
+
+use mettle_checker::history::{PutRequest, Request};
+use mettle_scenarios::checks;
+use mettle_scenarios::fault::{StatePart, Task};
+use mettle_scenarios::plan::PlannedFault;
+use mettle_server::probe;
+
+use crate::disk::{DiskEffect, FileClass};
+use crate::effects::Effect;
+use crate::host::ClientNumber;
+use crate::member::Member;
+use crate::run_context::RunContext;
+use crate::stream::FaultId;
+use crate::target::ResolvedTarget;
+
+/// Heartbeat intervals within which an altered state must be replaced. Digests are compared every 100.
+const REPLACED_WITHIN_HEARTBEATS: u64 = 500;
+
+/// Returns the name under which the server spawns a task.
+fn name(task: Task) -> &'static str {
+    match task {
+        Task::WalWriter => "log writer",
+        Task::Applier => "applier",
+        Task::Compactor => "compactor",
+        Task::SnapshotSender => "snapshot sender",
+        Task::SnapshotReceiver => "snapshot receiver",
+        Task::WatchHub => "watch sync",
+        Task::PeerLink => "peer connection",
+        Task::Lessor => "lessor",
+    }
+}
+
+/// Lets the fault explain the same exits of a member as a disk fault with this effect.
+fn explains_exit(run: &RunContext, planned: &PlannedFault, member: Member, effect: DiskEffect) {
+    run.cluster.disk_fault(member, FaultId(planned.id), FileClass::State);
+    run.environment.disk.with(member, |volume, _| volume.add_effect(FaultId(planned.id), effect));
+}
+
+pub(super) async fn stall(
+    run: &RunContext,
+    planned: &PlannedFault,
+    resolved: &ResolvedTarget,
+    task: Task,
+    stall_ns: u64,
+) {
+    let stalled = tokio::select! {
+        biased;
+        Ok(stalled) = run.observer.stall_next(name(task), resolved.group.clone()) => stalled,
+        () = run.sleep_until(planned.at_ns + planned.duration_ns) => return,
+    };
+    let span = run.fault_begins(planned, &run.view().against_rest(vec![stalled.member]));
+    run.ledger.effect(planned.id, Effect::Seen);
+    explains_exit(run, planned, stalled.member, DiskEffect { stalled: 1, ..DiskEffect::default() });
+    run.sleep_until(run.environment.now_ns() + stall_ns).await;
+    drop(stalled);
+    run.fault_ends(planned, span);
+}
+
+/// Alters a member's state, and waits until the member has replaced it, if necessary beyond the end of the traffic.
+/// The fault explains an exit of this member only, so `members_stay_up` fails if another one gives up its state.
+pub(super) async fn alter(
+    run: &RunContext,
+    planned: &PlannedFault,
+    resolved: &ResolvedTarget,
+    part: StatePart,
+) {
+    let member = resolved.group[0];
+    let part = match part {
+        StatePart::Proposals => probe::StatePart::Proposals,
+        StatePart::Leases => probe::StatePart::Leases,
+    };
+    explains_exit(run, planned, member, DiskEffect { damaged_reads: 1, ..DiskEffect::default() });
+    run.observer.alter(member, part);
+    let span = run.fault_begins(planned, &run.view().against_rest(vec![member]));
+    let heartbeat = Duration::from_millis(run.plan.cluster.heartbeat_ms);
+    let mut client = run.client_beside(ClientNumber::OPERATOR);
+    let deadline_ns = planned.at_ns + REPLACED_WITHIN_HEARTBEATS * heartbeat.as_nanos() as u64;
+    // Members compare digests only while the log grows.
+    while run.observer.is_altered(member) && run.environment.now_ns() < deadline_ns {
+        let value = format!("altered.{}.{}", planned.id, run.environment.now_ns()).into();
+        let put = PutRequest { key: "altered".into(), value, ..PutRequest::default() };
+        let through = run.observer.leader().unwrap_or(member);
+        client.call(through, Request::Put(put), run.plan.traffic.deadline_ns).await;
+        run.sleep(heartbeat).await;
+    }
+    run.looked(checks::ALTERED_REPLACED);
+    if run.observer.is_altered(member) {
+        let reason = format!(
+            "{member} still has its altered state after {REPLACED_WITHIN_HEARTBEATS} heartbeat intervals"
+        );
+        run.broken(checks::ALTERED_REPLACED, reason);
+    } else {
+        run.ledger.effect(planned.id, Effect::Seen);
+    }
+    run.fault_ends(planned, span);
+}

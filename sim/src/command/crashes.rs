@@ -1,0 +1,222 @@
+//! `crashes`: cuts the power at each disk operation of a scenario in turn, and again at each operation of the recovery.
+//!
+//! Every run is the scenario's plan with one more fault, `crash_point`. A run that does not reach its operation reports
+//! how many there were, which gives the points of the next round.
+
+use std::fmt;
+
+use mettle_reports::verdict::{Status, Verdict};
+use mettle_scenarios::Plan;
+use mettle_scenarios::fault::{Group, OPERATIONS_COUNTER, ProcessFault, RECOVERY_COUNTER, Target};
+use mettle_scenarios::plan::PlannedFault;
+use mettle_scenarios::settings::{Floor, Keep, TornFiles, Unsynced};
+use serde::Serialize;
+
+use super::load::one_scenario;
+use super::report_dir::{absolute, report_folder};
+use super::repro;
+use super::sweep::count;
+use crate::args::CrashesArgs;
+use crate::console::{self, Console};
+use crate::error::{EXIT_HARNESS, HarnessError};
+use crate::parent::{self, RunJob};
+use crate::planner;
+
+/// What survives of the unsynced data: the policy's name, the sectors kept, and the chance in 1000 that one is torn.
+const POLICIES: [(&str, Keep, u32); 5] = [
+    ("none", Keep::None, 0),
+    ("all", Keep::All, 0),
+    ("prefix", Keep::Prefix, 0),
+    ("subset", Keep::Subset, 0),
+    ("torn", Keep::Prefix, 600),
+];
+
+/// The time until a crashed member restarts.
+const DOWN_NS: u64 = 100_000_000;
+
+/// The search stops after this many failures. Each gets a report.
+const FAILURES_MAX: usize = 3;
+
+#[derive(Clone, Copy, Debug, Serialize)]
+struct Point {
+    member: u32,
+    /// The operation of the first crash, and that of the second, within the recovery. 0 means no crash.
+    operation: u64,
+    again: u64,
+    #[serde(skip)]
+    policy: usize,
+}
+
+impl fmt::Display for Point {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Point { member, operation, again, policy } = *self;
+        match (operation, again, POLICIES[policy].0) {
+            (0, ..) => f.write_str("no crash"),
+            (_, 0, policy) => write!(f, "m{member} at operation {operation}, policy {policy}"),
+            (.., policy) => write!(
+                f,
+                "m{member} at operation {operation} and {again} of the recovery, policy {policy}"
+            ),
+        }
+    }
+}
+
+#[derive(Debug, Serialize)]
+struct Failure {
+    #[serde(flatten)]
+    point: Point,
+    policy: &'static str,
+    reason: String,
+    report: String,
+    #[serde(skip)]
+    exit_code: u8,
+}
+
+/// The output of `--json`.
+#[derive(Debug, Default, Serialize)]
+struct Summary {
+    /// The disk operations of the members in a run without a crash.
+    operations: u64,
+    /// The runs that `--max-runs` left out. The recoveries of those runs are not counted.
+    left_out: usize,
+    runs: u64,
+    failures: Vec<Failure>,
+}
+
+struct Search<'a> {
+    args: &'a CrashesArgs,
+    base: Plan,
+    console: Console,
+    summary: Summary,
+}
+
+pub(crate) fn crashes(args: &CrashesArgs) -> Result<u8, HarnessError> {
+    let (console, (_, scenario)) = (Console::new(args.json), one_scenario(&args.scenario)?);
+    let mut base = planner::plan(&scenario, args.seed, &args.plant);
+    super::run::check_plants(&base)?;
+    // A crash may keep a short scenario from reaching its minimum activity.
+    base.floor = Floor { not_examined: base.floor.not_examined, ..Floor::default() };
+    let members =
+        (1..=base.members).map(|member| Point { member, operation: 0, again: 0, policy: 0 });
+    let members: Vec<Point> = members.collect();
+    let mut search = Search { args, base, console, summary: Summary::default() };
+    let counted = search.round(members, OPERATIONS_COUNTER)?;
+    search.summary.operations = counted.iter().map(|(_, count)| count).sum();
+    let each = counted.iter().map(|(point, count)| format!("m{} {count}", point.member));
+    console.text(&format!("disk operations: {}", each.collect::<Vec<_>>().join(", ")));
+    let first = counted.into_iter().flat_map(|(point, count)| {
+        let policies = move |operation| {
+            (0..POLICIES.len()).map(move |policy| Point { operation, policy, ..point })
+        };
+        (1..=count).flat_map(policies)
+    });
+    let first = search.sample("crash points", first.collect());
+    let recoveries = search.round(first, RECOVERY_COUNTER)?;
+    if !args.once {
+        let second = recoveries
+            .into_iter()
+            .flat_map(|(point, count)| (1..=count).map(move |again| Point { again, ..point }));
+        let second = search.sample("crash points within recoveries", second.collect());
+        search.round(second, RECOVERY_COUNTER)?;
+    }
+    let Summary { runs, left_out, failures, .. } = &search.summary;
+    let left_out =
+        if *left_out > 0 { format!("; --max-runs left out {left_out}") } else { String::new() };
+    console.text(&format!("{}: {} failed{left_out}", count(*runs, "run"), failures.len()));
+    console.object(&search.summary)?;
+    Ok(failures.iter().map(|failure| failure.exit_code).min().unwrap_or(0))
+}
+
+impl Search<'_> {
+    fn plan(&self, Point { member, operation, again, policy }: Point) -> Plan {
+        let (_, keep, torn_permille) = POLICIES[policy];
+        let unsynced =
+            Unsynced { keep, torn_permille, sector_bytes: 512, torn_files: TornFiles::Any };
+        let mut plan = self.base.clone();
+        let fault = PlannedFault {
+            id: plan.faults.iter().map(|fault| fault.id).max().unwrap_or(0) + 1000,
+            fault: ProcessFault::CrashPoint { operation, again, unsynced, down_ns: DOWN_NS }.into(),
+            target: Target::Group(Group::Member(member)),
+            at_ns: 0,
+            duration_ns: plan.duration_ns,
+            name: None,
+            start: None,
+        };
+        plan.faults.push(fault);
+        plan.faults.sort_by_key(|fault| (fault.at_ns, fault.id));
+        plan
+    }
+
+    /// Returns the points of a round: all of them, or `--max-runs` that are spread over all.
+    fn sample(&mut self, what: &str, all: Vec<Point>) -> Vec<Point> {
+        if !self.summary.failures.is_empty() {
+            return Vec::new();
+        }
+        let runs = self.args.max_runs.map_or(all.len(), |most| all.len().min(most as usize));
+        self.summary.left_out += all.len() - runs;
+        self.console.text(&format!("{what}: {}; running {runs}", all.len()));
+        // The offset within each stretch varies, or a stretch of five points would always give the same policy.
+        let index = |run: usize| run * all.len() / runs + run % (all.len() / runs);
+        (0..runs).map(|run| all[index(run)]).collect()
+    }
+
+    /// Runs the points. Returns each that passed, with the value of `counter` in its verdict.
+    fn round(
+        &mut self,
+        points: Vec<Point>,
+        counter: &str,
+    ) -> Result<Vec<(Point, u64)>, HarnessError> {
+        let jobs = self.args.jobs.map_or_else(parent::cores, usize::from);
+        let (mut passed, mut failed) = (Vec::new(), Vec::new());
+        let bar = console::spinner("{spinner} {pos}/{len}");
+        bar.set_length(points.len() as u64);
+        let run = |point| (point, parent::run(&RunJob::new(self.plan(point))).verdict);
+        parent::in_order(
+            points,
+            jobs,
+            run,
+            |_| false,
+            |(point, verdict)| {
+                bar.inc(1);
+                match verdict {
+                    Ok(Verdict { verdict: Status::Pass, seen, .. }) => {
+                        passed.push((
+                            point,
+                            seen.get(&format!("fault {counter}")).copied().unwrap_or(0),
+                        ));
+                    }
+                    _ => failed.push(point),
+                }
+                // Without a crash, the runs of all members fail alike.
+                failed.len() < FAILURES_MAX && failed.last().is_none_or(|point| point.operation > 0)
+            },
+        );
+        bar.finish_and_clear();
+        self.summary.runs += (passed.len() + failed.len()) as u64;
+        failed.into_iter().try_for_each(|point| self.report(point))?;
+        Ok(passed)
+    }
+
+    /// Repeats a failed run to write its report.
+    fn report(&mut self, point: Point) -> Result<(), HarnessError> {
+        let mut job = RunJob::new(self.plan(point));
+        let (Point { member, operation, again, .. }, policy) = (point, POLICIES[point.policy].0);
+        let mut report = report_folder(&job.plan);
+        report.as_mut_os_string().push(format!("-m{member}-{operation}-{again}-{policy}"));
+        job.report = Some(absolute(&report)?);
+        job.commands = Some(repro::commands(&report, &repro::kept(&report.join("plan.json"))));
+        let (reason, exit_code) = match parent::run(&job).verdict {
+            Ok(Verdict { verdict, check, reason, .. }) => {
+                let reason =
+                    format!("{}: {}", check.unwrap_or_default(), reason.unwrap_or_default());
+                (format!("{}: {reason}", verdict.name()), verdict.exit_code())
+            }
+            Err(error) => (format!("error: {error}"), EXIT_HARNESS),
+        };
+        let brief = reason.lines().next().unwrap_or_default();
+        self.console.text(&format!("{point}\n  {brief}\n  {}", repro::shrink(&report)));
+        let report = report.display().to_string();
+        self.summary.failures.push(Failure { point, policy, reason, report, exit_code });
+        Ok(())
+    }
+}
