@@ -11,6 +11,9 @@ use super::sites::{self, Site};
 use crate::cargo::target;
 use crate::measured::{self, SOURCE};
 
+/// Parts of the paths of files that have no mutants: tests and checks, and what the simulated build lacks.
+const SKIPPED: [&str; 4] = ["tests", "invariants", "sim_report", "auth/jwt"];
+
 /// A simulator binary, and its mutants by number.
 pub(crate) struct Sample {
     pub(super) program: PathBuf,
@@ -26,8 +29,8 @@ pub(crate) fn build(root: &Path, count: usize, seed: &str) -> Result<Sample, Str
         let text = std::fs::read_to_string(source.join(&path))
             .map_err(|cause| format!("cannot read {}: {cause}", path.display()))?;
         let path = path.to_string_lossy().into_owned();
-        let is_for_tests = ["tests", "invariants", "sim_report"].iter().any(|it| path.contains(it));
-        if measured::core_module(&path).is_some() && !is_for_tests {
+        let is_skipped = SKIPPED.iter().any(|it| path.contains(it));
+        if measured::core_module(&path).is_some() && !is_skipped {
             all.extend(sites::find(&path, &text)?);
         }
         files.insert(path, text);

@@ -1,6 +1,6 @@
 //! Runs plans with and without a mutant, and classifies each mutant by the results.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -22,9 +22,11 @@ pub(super) struct Plan {
 /// The result of one run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Run {
-    /// The failed check, or the harness error. `None` for a pass.
+    /// The failed check, or the harness error. `None` for a pass, and for an unknown verdict.
     pub(super) failure: Option<String>,
     hash: String,
+    /// Whether the mutant changed only an operand, and never the value of its condition.
+    is_masked: bool,
     /// The sites that the run reached, each with whether its mutant would have had a different value.
     sites: BTreeMap<usize, bool>,
 }
@@ -76,8 +78,13 @@ pub(super) fn plans(root: &Path, program: &Path, seeds: u64) -> Result<Vec<Plan>
     Ok(plans)
 }
 
-/// Runs a plan. A run that hangs or aborts has failed.
+/// Runs a plan. A run that hangs or aborts twice has failed; once may be the fault of a busy machine.
 pub(super) fn run(program: &Path, plan: &Plan, mutant: Option<usize>) -> Result<Run, String> {
+    let first = run_once(program, plan, mutant)?;
+    if first.hash.is_empty() { run_once(program, plan, mutant) } else { Ok(first) }
+}
+
+fn run_once(program: &Path, plan: &Plan, mutant: Option<usize>) -> Result<Run, String> {
     let mut command = Command::new("sh");
     command.args(["-c", &format!("ulimit -v {MEMORY_KIB_MAX}; exec \"$0\" \"$@\"")]).arg(program);
     command.args(["child", "--seconds", SECONDS_MAX]);
@@ -95,6 +102,7 @@ fn parse(result: &Value) -> Run {
     let verdict = &result["judged"]["verdict"];
     let failure = [&verdict["check"], &verdict["checker"], &result["harness"]["reason"]];
     let failure = failure.iter().find_map(|it| it.as_str()).unwrap_or("the run aborted");
+    let has = |probe: &str| !verdict["probes"][probe].is_null();
     let mut sites = BTreeMap::new();
     for probe in verdict["probes"].as_object().into_iter().flat_map(|it| it.keys()) {
         if let ["mutant", id, level] = probe.split(' ').collect::<Vec<_>>()[..]
@@ -104,7 +112,9 @@ fn parse(result: &Value) -> Run {
         }
     }
     Run {
-        failure: (verdict["verdict"] != "pass").then(|| failure.to_owned()),
+        failure: (verdict["verdict"] != "pass" && verdict["verdict"] != "unknown")
+            .then(|| failure.to_owned()),
+        is_masked: has("mutant masked") && !has("mutant decided"),
         hash: verdict["trace_hash"].as_str().unwrap_or_default().to_owned(),
         sites,
     }
@@ -119,18 +129,13 @@ pub(super) fn test(
     run: impl Fn(&Plan) -> Result<Run, String>,
 ) -> Result<Outcome, String> {
     let passing = || clean.iter().filter(|(_, run)| run.failure.is_none());
-    let levels: BTreeSet<bool> =
-        passing().filter_map(|(_, run)| run.sites.get(&id).copied()).collect();
-    let class = match levels.last() {
-        None => Class::NeverReached,
-        Some(false) => Class::NeverDifferent,
-        Some(true) => Class::SameHash,
-    };
+    let is_reached = passing().any(|(_, run)| run.sites.contains_key(&id));
+    let class = if is_reached { Class::NeverDifferent } else { Class::NeverReached };
     let mut outcome = Outcome { class, runs: 0, plan: None, failure: None };
     for (plan, clean) in
         passing().filter(|(_, run)| run.sites.get(&id) == Some(&true)).take(runs_max)
     {
-        let Run { failure, hash, .. } = run(plan)?;
+        let Run { failure, hash, is_masked, .. } = run(plan)?;
         outcome.runs += 1;
         if failure.is_some() {
             let plan = Some(plan.name.clone());
@@ -139,6 +144,8 @@ pub(super) fn test(
         if hash != clean.hash {
             outcome.class = Class::DifferentAndPassed;
             outcome.plan.get_or_insert_with(|| plan.name.clone());
+        } else if !is_masked {
+            outcome.class = outcome.class.max(Class::SameHash);
         }
     }
     Ok(outcome)
@@ -187,6 +194,9 @@ mod tests {
         assert_eq!(tested(2, 9, "pass", "x"), (Class::DifferentAndPassed, 2, "d".into()));
         assert_eq!(tested(2, 9, "broken", "h"), (Class::Caught, 2, "d".into()));
         assert_eq!(tested(2, 1, "broken", "h"), (Class::SameHash, 1, String::new()));
+        assert_eq!(tested(2, 9, "unknown", "x").0, Class::DifferentAndPassed);
+        let masked = |_: &Plan| Ok(result("pass", "h", json!({ "mutant masked": 4 })));
+        assert_eq!(test(2, &clean, 9, masked).unwrap().class, Class::NeverDifferent);
     }
 
     #[test]

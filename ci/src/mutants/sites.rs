@@ -53,6 +53,17 @@ fn binds(expr: &Expr) -> bool {
     }
 }
 
+/// Returns whether a block holds nothing but macro calls, which are probes, logs and assertions.
+fn only_reports(block: &syn::Block) -> bool {
+    let is_report =
+        |call: &syn::Macro| call.path.segments.last().is_some_and(|it| it.ident != "select");
+    block.stmts.iter().all(|statement| match statement {
+        Stmt::Macro(it) => is_report(&it.mac),
+        Stmt::Expr(Expr::Macro(it), _) => is_report(&it.mac),
+        _ => false,
+    })
+}
+
 impl Finder<'_> {
     fn source(&self, node: &impl Spanned) -> &str {
         &self.text[bytes(node)]
@@ -127,10 +138,20 @@ impl Finder<'_> {
                 self.add(expr, becomes(if operator == "==" { "!=" } else { "==" }), around);
             }
             BinOp::And(_) | BinOp::Or(_) => {
-                let neutral = if operator == "&&" { "true" } else { "false" };
-                for side in [&it.left, &it.right] {
-                    self.replace(side, neutral, format!("drops {}", self.quote(side)));
+                let (neutral, between) = if operator == "&&" {
+                    ("true", ", true) &&")
+                } else {
+                    ("false", ", false) ||")
+                };
+                let change = format!("drops {}", self.quote(&it.left));
+                if binds(expr) {
+                    self.replace(&it.left, neutral, change);
+                } else {
+                    let before = format!("crate::mutant::whole({ID}, crate::mutant::left({ID}, ");
+                    let site = self.add(expr, change, [before, format!(", {neutral})")]);
+                    site.between = Some((bytes(&it.op), between));
                 }
+                self.replace(&it.right, neutral, format!("drops {}", self.quote(&it.right)));
             }
             BinOp::Add(_) | BinOp::Sub(_) if self.source(&it.right) == "1" => {
                 self.replace(&it.right, "0", format!("drops `{operator} 1` from {whole}"));
@@ -208,6 +229,7 @@ impl Visit<'_> for Finder<'_> {
             Expr::If(it) if self.is_for_simulator(&it.cond) => {
                 return it.else_branch.iter().for_each(|(_, other)| self.visit_expr(other));
             }
+            Expr::If(it) if it.else_branch.is_none() && only_reports(&it.then_branch) => return,
             Expr::If(it) => {
                 for value in ["true", "false"] {
                     let change = format!("{} is always {value}", self.quote(&it.cond));
@@ -258,7 +280,8 @@ fn f(&mut self, é: u64) {
     if é < self.last.min(9) - 1 && let Some(x) = g() { self.cut(x)?; }
     if self.term == 0 { probe::fact(a < b); }
     if planted!("bug") { self.term = 0; }
-    assert!(a < b);
+    if a < b { probe!("a"); }
+    a || b
 }
 #[cfg(test)]
 mod tests { fn t() { g(); } }
@@ -278,6 +301,8 @@ mod tests { fn t() { g(); } }
             5 `self.term == 0` is always true
             5 `self.term == 0` is always false
             5 `==` becomes `!=` in `self.term == 0`
+            8 drops `a`
+            8 drops `b`
         "]]
         .assert_eq(&lines.concat());
     }
@@ -294,5 +319,6 @@ mod tests { fn t() { g(); } }
              { if !is_on(4, true) { self.cut(x)?; } }"
         );
         assert!(text.contains("if choose(5, choose(6, negate(7, self.term == 0), false), true) {"));
+        assert!(text.contains("whole(8, left(8, a , false) || choose(9, b, false), false)"));
     }
 }

@@ -24,8 +24,8 @@ pub trait Hook: Send + Sync {
     /// Returns whether the planted bug is enabled in the calling member.
     fn planted(&self, bug: &'static str) -> bool;
 
-    /// Returns whether the caller is a running member, and not a check that uses the server's code.
-    fn is_member(&self) -> bool {
+    /// Counts `probe`, if any, and returns true, unless the caller is a check that uses the server's code.
+    fn mutation(&self, _probe: Option<&'static str>) -> bool {
         false
     }
     /// Returns a future that the member's task named `task` must await before it runs again, if it is to stall.
@@ -219,10 +219,10 @@ pub fn planted(bug: &'static str) -> bool {
     HOOK.get().is_some_and(|hook| hook.planted(bug))
 }
 
-/// Returns whether the caller is a simulated member. Mutants (`cargo ci mutants`) act only there.
+/// Reports a site of `cargo ci mutants`, and returns whether a mutant may act here. See [`Hook::mutation`].
 #[cfg(planted)]
-pub fn is_member() -> bool {
-    HOOK.get().is_some_and(|hook| hook.is_member())
+pub fn mutation(probe: Option<&'static str>) -> bool {
+    HOOK.get().is_some_and(|hook| hook.mutation(probe))
 }
 
 /// Returns whether `names` contains `name`. Macros use it to check a name at compile time.
