@@ -11,7 +11,7 @@ use super::identity_lookup::{self, Known};
 use super::listeners::PeerPort;
 use super::repair::{Rejoining, Repair};
 use super::rival_cluster::{Rival, RivalSearch};
-use super::storage::Opened;
+use super::storage::{Opened, open_log};
 use crate::command::MemberRecord;
 use crate::config::Config;
 use crate::consensus::types::NodeId;
@@ -88,15 +88,27 @@ impl<'a> Startup<'a> {
         let is_suspect =
             [Marker::LogUnread, Marker::LogLost].iter().any(|marker| self.dir.has(*marker));
         let differs = self.dir.has(Marker::StateDiffers);
+        let mut is_kept = false;
         if !is_suspect && (differs || self.dir.has(Marker::StateLost)) {
             let (began, members) = (self.platform.clock.now(), self.members(&mut known).await?);
             let mut repair = self.repair(&known);
             repair.set_members(&members);
             let means = repair.state(&self.dir, differs && !is_forced, is_forced).await?;
+            is_kept = matches!(means, RepairMethod::StateKept);
             self.repairs.found(means, began);
             self.dir.clear(&[Marker::StateLost, Marker::StateDiffers]).await?;
         }
-        let opened = self.open(&config, &mut known, is_suspect).await?;
+        let opened = match self.open(&config, &mut known, is_suspect).await {
+            // An empty WAL cannot rebuild the store, so only a rejoin repairs this member.
+            Err(fatal)
+                if is_kept
+                    && fatal.loss() == Some(Loss::State)
+                    && self.is_log_empty(&known).await =>
+            {
+                None
+            }
+            opened => opened?,
+        };
         let stored = self.classify(opened.as_ref());
         let members = match &opened {
             Some(_) => known.members(self.config, self.platform, Some(self.port)).await?.to_vec(),
@@ -142,6 +154,15 @@ impl<'a> Startup<'a> {
                 _ => Err(fatal),
             },
         }
+    }
+
+    async fn is_log_empty(&self, known: &Known) -> bool {
+        if planted!("damaged_state_kept_with_empty_wal") {
+            return false;
+        }
+        open_log(self.config, self.platform, known.identity)
+            .await
+            .is_ok_and(|(_, log)| log.is_fresh())
     }
 
     fn classify(&self, opened: Option<&Opened>) -> Stored {
