@@ -20,7 +20,7 @@ use serde_json::Value;
 use crate::LoadError;
 use crate::directed::DirectedTest;
 use crate::error::{Diagnostic, excerpt};
-use crate::fault::{ClockFault, Fault, Group, ProcessFault, Start, Target, Trigger};
+use crate::fault::{ClockFault, Fault, Group, ProcessFault, Start, Target, Task, Trigger};
 use crate::planted::Plant;
 use crate::retired;
 use crate::settings::{
@@ -106,7 +106,8 @@ impl Plan {
         self.faults.iter().any(|planned| changes(&planned.fault))
     }
 
-    /// Returns whether a fault puts a member's timers off: it pauses, throttles or stalls it, or drifts its clock.
+    /// Returns whether a fault puts a member's timers off: it pauses or throttles it, stalls its replication, or
+    /// drifts its clock.
     pub fn holds_up_members(&self) -> bool {
         self.faults.iter().any(|planned| {
             matches!(
@@ -115,7 +116,14 @@ impl Plan {
                     | Fault::Process(
                         ProcessFault::Pause
                             | ProcessFault::Suspend
-                            | ProcessFault::StallTask { .. }
+                            | ProcessFault::StallTask {
+                                task: Task::WalWriter
+                                    | Task::Applier
+                                    | Task::PeerLink
+                                    | Task::SnapshotSender
+                                    | Task::SnapshotReceiver,
+                                ..
+                            }
                             | ProcessFault::SlowCpu { .. }
                     )
             )

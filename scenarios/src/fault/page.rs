@@ -35,7 +35,7 @@ pub fn page() -> String {
     write!(
         page,
         "\nGroups: {}. `struck` means the members that the previous step, or the awaited fault, affected. \
-        In a fault that is no step, it also means the member that raised the trigger.\n\n\
+        Outside `[[fault.then]]`, it also means the member that raised the trigger.\n\n\
         Triggers: {}.\n\n\
         A fault that corrupts or deletes durable data counts against the *fault budget*: at most a minority of the \
         members may have damaged data at a time. A fault that would exceed the budget is skipped and counted, unless \

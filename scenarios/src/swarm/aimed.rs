@@ -33,9 +33,8 @@ impl Swarm {
         let triggers: Vec<_> =
             states.chain(probes.iter().map(|it| Trigger::Probe((*it).into()))).collect();
         let kinds = fault::all().map(|(_, kind)| kind);
-        let kinds: Vec<&Kind> = kinds
-            .filter(|kind| self.fits(kind, members) && kind.word != maintenance::FOUND)
-            .collect();
+        let kinds: Vec<&Kind> =
+            kinds.filter(|kind| self.draws(kind.word) && kind.word != maintenance::FOUND).collect();
         let aimed = |ordinal: u64| {
             let step = u128::from(position) * u128::from(self.aimed) + u128::from(ordinal);
             let pair =

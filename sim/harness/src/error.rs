@@ -22,6 +22,11 @@ pub const EXIT_HARNESS: u8 = 4;
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs, reason = "each variant's message explains its fields")]
 pub enum HarnessError {
+    /// `crashes` was given a scenario that has a crash point already.
+    #[error(
+        "the scenario has a `crash_point` fault of its own\n  remedy: remove it, or choose another seed"
+    )]
+    OwnCrashPoint,
     /// This build uses the real clock, network and disk.
     #[error(
         "sim=off: this binary was built without cfg(madsim), so it cannot simulate\n  {}",

@@ -7,7 +7,9 @@ use std::fmt;
 
 use mettle_reports::verdict::{Status, Verdict};
 use mettle_scenarios::Plan;
-use mettle_scenarios::fault::{Group, OPERATIONS_COUNTER, ProcessFault, RECOVERY_COUNTER, Target};
+use mettle_scenarios::fault::{
+    Fault, Group, OPERATIONS_COUNTER, ProcessFault, RECOVERY_COUNTER, Target,
+};
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::settings::{Floor, Keep, TornFiles, Unsynced};
 use serde::Serialize;
@@ -80,6 +82,8 @@ struct Summary {
     /// The runs that `--max-runs` left out. The recoveries of those runs are not counted.
     left_out: usize,
     runs: u64,
+    /// The runs that passed, but whose crash did not happen.
+    not_reached: u64,
     failures: Vec<Failure>,
 }
 
@@ -92,10 +96,15 @@ struct Search<'a> {
 
 pub(crate) fn crashes(args: &CrashesArgs) -> Result<u8, HarnessError> {
     let (console, (_, scenario)) = (Console::new(args.json), one_scenario(&args.scenario)?);
-    let mut base = planner::plan(&scenario, args.seed, &args.plant);
+    let base = planner::plan(&scenario, args.seed, &args.plant);
     super::run::check_plants(&base)?;
-    // A crash may keep a short scenario from reaching its minimum activity.
-    base.floor = Floor { not_examined: base.floor.not_examined, ..Floor::default() };
+    if base
+        .faults
+        .iter()
+        .any(|it| matches!(it.fault, Fault::Process(ProcessFault::CrashPoint { .. })))
+    {
+        return Err(HarnessError::OwnCrashPoint);
+    }
     let members =
         (1..=base.members).map(|member| Point { member, operation: 0, again: 0, policy: 0 });
     let members: Vec<Point> = members.collect();
@@ -119,12 +128,18 @@ pub(crate) fn crashes(args: &CrashesArgs) -> Result<u8, HarnessError> {
         let second = search.sample("crash points within recoveries", second.collect());
         search.round(second, RECOVERY_COUNTER)?;
     }
-    let Summary { runs, left_out, failures, .. } = &search.summary;
+    let Summary { runs, left_out, not_reached, failures, .. } = &search.summary;
     let left_out =
         if *left_out > 0 { format!("; --max-runs left out {left_out}") } else { String::new() };
-    console.text(&format!("{}: {} failed{left_out}", count(*runs, "run"), failures.len()));
+    console.text(&format!(
+        "{}: {} failed, {not_reached} did not reach their crash{left_out}",
+        count(*runs, "run"),
+        failures.len()
+    ));
     console.object(&search.summary)?;
-    Ok(failures.iter().map(|failure| failure.exit_code).min().unwrap_or(0))
+    // The last operations of a storage job can lie beyond the end of the traffic, but only few.
+    let otherwise = if *not_reached > runs / 10 { Status::Unknown.exit_code() } else { 0 };
+    Ok(failures.iter().map(|failure| failure.exit_code).min().unwrap_or(otherwise))
 }
 
 impl Search<'_> {
@@ -142,6 +157,10 @@ impl Search<'_> {
             name: None,
             start: None,
         };
+        if operation > 0 {
+            // A crash may keep a short scenario from reaching its minimum activity.
+            plan.floor = Floor { not_examined: plan.floor.not_examined, ..Floor::default() };
+        }
         plan.faults.push(fault);
         plan.faults.sort_by_key(|fault| (fault.at_ns, fault.id));
         plan
@@ -155,8 +174,14 @@ impl Search<'_> {
         let runs = self.args.max_runs.map_or(all.len(), |most| all.len().min(most as usize));
         self.summary.left_out += all.len() - runs;
         self.console.text(&format!("{what}: {}; running {runs}", all.len()));
-        // The offset within each stretch varies, or a stretch of five points would always give the same policy.
-        let index = |run: usize| run * all.len() / runs + run % (all.len() / runs);
+        // Each run takes one point from its stretch. The policy cycles with the points, and so must not with the start.
+        let index = |run: usize| {
+            let start = run * all.len() / runs;
+            start
+                + (run + POLICIES.len() - start % POLICIES.len())
+                    % POLICIES.len()
+                    % (all.len() / runs)
+        };
         (0..runs).map(|run| all[index(run)]).collect()
     }
 
@@ -167,7 +192,7 @@ impl Search<'_> {
         counter: &str,
     ) -> Result<Vec<(Point, u64)>, HarnessError> {
         let jobs = self.args.jobs.map_or_else(parent::cores, usize::from);
-        let (mut passed, mut failed) = (Vec::new(), Vec::new());
+        let (mut passed, mut failed, mut not_reached) = (Vec::new(), Vec::new(), 0);
         let bar = console::spinner("{spinner} {pos}/{len}");
         bar.set_length(points.len() as u64);
         let run = |point| (point, parent::run(&RunJob::new(self.plan(point))).verdict);
@@ -179,7 +204,13 @@ impl Search<'_> {
             |(point, verdict)| {
                 bar.inc(1);
                 match verdict {
-                    Ok(Verdict { verdict: Status::Pass, seen, .. }) => {
+                    Ok(Verdict { verdict: Status::Pass, seen, faults, .. }) => {
+                        let fired = faults
+                            .iter()
+                            .find(|it| it.name == "crash_point")
+                            .map_or(0, |it| it.fired);
+                        not_reached +=
+                            u64::from(fired < point.operation.min(1) + point.again.min(1));
                         passed.push((
                             point,
                             seen.get(&format!("fault {counter}")).copied().unwrap_or(0),
@@ -192,6 +223,7 @@ impl Search<'_> {
             },
         );
         bar.finish_and_clear();
+        self.summary.not_reached += not_reached;
         self.summary.runs += (passed.len() + failed.len()) as u64;
         failed.into_iter().try_for_each(|point| self.report(point))?;
         Ok(passed)
@@ -206,6 +238,9 @@ impl Search<'_> {
         job.report = Some(absolute(&report)?);
         job.commands = Some(repro::commands(&report, &repro::kept(&report.join("plan.json"))));
         let (reason, exit_code) = match parent::run(&job).verdict {
+            Ok(Verdict { verdict: Status::Pass, .. }) => {
+                ("error: the run failed, and passed when repeated".to_owned(), EXIT_HARNESS)
+            }
             Ok(Verdict { verdict, check, reason, .. }) => {
                 let reason =
                     format!("{}: {}", check.unwrap_or_default(), reason.unwrap_or_default());

@@ -76,7 +76,8 @@ pub(super) static STALL_TASK: Kind = Kind {
 pub(super) static ALTER_STATE: Kind = Kind {
     word: "alter_state",
     about: "Adds an entry to the `proposals` or `leases` of one member's state, with valid checksums. That member, and \
-            no other, must replace its state. Skipped if another fault may be active in the next 30 s.",
+            no other, must replace its state. Unless `unrestricted`, it is skipped if another fault may disturb a \
+            member from 5 s before it until 500 heartbeat intervals after it.",
     effect: "the member replaced its state",
     damages: true,
     targets: Targets { needs_peers: true, ..Targets::RUNNING },

@@ -121,7 +121,7 @@ async fn track_deadlines(node: Handle, mut messages: mpsc::Receiver<LessorMessag
             }
             () = &mut scan => {
                 // Drain the queue first: a renewal that has already arrived must prevent the expiry.
-                while heard.len() < crate::threshold!(BATCH_MAX, 1) && let Ok(message) = messages.try_recv() {
+                while heard.len() < crate::threshold!(BATCH_MAX, 32) && let Ok(message) = messages.try_recv() {
                     heard.push(message);
                 }
                 lessor.scan();
@@ -132,7 +132,7 @@ async fn track_deadlines(node: Handle, mut messages: mpsc::Receiver<LessorMessag
                 scan.as_mut().reset(clock.now() + SCAN_INTERVAL);
             }
             // Requests that arrive during a `ReadIndex` round are batched into the next one.
-            taken = messages.recv_many(&mut heard, crate::threshold!(BATCH_MAX, 1)), if lessor.confirmed.is_empty() => {
+            taken = messages.recv_many(&mut heard, crate::threshold!(BATCH_MAX, 32)), if lessor.confirmed.is_empty() => {
                 if taken == 0 {
                     return;
                 }

@@ -68,7 +68,7 @@ pub(super) async fn run(
         }
         #[cfg(madsim)]
         &ProcessFault::CrashPoint { operation, again, unsynced, down_ns } => {
-            let member = resolved.group[0];
+            let member = one_of(run, planned, resolved);
             let point = crash_point::CrashPoint { run, planned, member, unsynced, down_ns };
             point.inject(operation, again).await;
         }
@@ -77,7 +77,9 @@ pub(super) async fn run(
             internal::stall(run, planned, resolved, *task, *stall_ns).await;
         }
         #[cfg(madsim)]
-        ProcessFault::AlterState { part } => internal::alter(run, planned, resolved, *part).await,
+        ProcessFault::AlterState { part } => {
+            internal::alter(run, planned, one_of(run, planned, resolved), *part).await
+        }
         #[cfg(not(madsim))]
         ProcessFault::PowerLoss { .. }
         | ProcessFault::PowerLossMany { .. }
@@ -92,6 +94,13 @@ pub(super) async fn run(
             unreachable!("`can_do` rejects this fault for real processes")
         }
     }
+}
+
+/// Draws the member for a fault that affects only one of its targets.
+#[cfg(madsim)]
+fn one_of(run: &RunContext, planned: &PlannedFault, resolved: &ResolvedTarget) -> Member {
+    let mut stream = run.environment.streams.open("one of the targets", planned.id.into(), 0);
+    resolved.group[stream.below(resolved.group.len() as u64) as usize]
 }
 
 async fn kill(run: &RunContext, planned: &PlannedFault, resolved: &ResolvedTarget) {

@@ -12,7 +12,7 @@
 //! Only replacing a file proves that its corruption is gone: a partial write or a copied page can hide a corrupt
 //! sector. So an undetected rollback, and a state file that was repaired in place, count as damaged until the run ends.
 
-use mettle_scenarios::fault::Fault;
+use mettle_scenarios::fault::{Fault, ProcessFault};
 use mettle_scenarios::plan::PlannedFault;
 
 use crate::disk::{DiskEffect, FileClass};
@@ -47,8 +47,10 @@ pub(super) async fn watch(
         return;
     }
     let is_by_operator = matches!(planned.fault, Fault::Operator(_));
-    // An operator action ends only after the new member has started, so count from its beginning.
-    let since_ns = if is_by_operator { began_ns } else { run.environment.now_ns() };
+    // These faults end only after the files were replaced, so count from their beginning.
+    let ends_late =
+        is_by_operator || matches!(planned.fault, Fault::Process(ProcessFault::AlterState { .. }));
+    let since_ns = if ends_late { began_ns } else { run.environment.now_ns() };
     let damage = Damage { id: FaultId(planned.id), is_by_operator, since_ns };
     let mut waiting: Vec<(Member, Option<u64>)> =
         group.iter().map(|member| (*member, None)).collect();

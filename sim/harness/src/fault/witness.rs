@@ -17,20 +17,25 @@ use crate::run_context::RunContext;
 /// Time that a restarted member needs to reconnect to its peers (ns).
 const RECONNECT_NS: u64 = 2_000_000_000;
 
-/// Time that the members are given to compare their digests without another fault (ns).
-const COMPARISON_NS: u64 = 30_000_000_000;
+/// Time that a member needs to catch up after a fault, possibly by a snapshot (ns).
+const CATCH_UP_NS: u64 = 5_000_000_000;
+
+/// Heartbeat intervals within which an altered state must be replaced. Digests are compared every 100.
+pub(super) const REPLACED_WITHIN_HEARTBEATS: u64 = 500;
 
 /// Returns the reason to skip a disk rollback or an alteration now, if there is one. `None` for all other faults.
 pub(super) fn missing(run: &RunContext, planned: &PlannedFault) -> Option<&'static str> {
-    let needed_ns = match planned.fault {
+    let (before_ns, after_ns) = match planned.fault {
         Fault::Image(ImageFault::Rollback { age_ns }) => {
-            age_ns + planned.duration_ns + RECONNECT_NS
+            (0, age_ns + planned.duration_ns + RECONNECT_NS)
         }
-        Fault::Process(ProcessFault::AlterState { .. }) => COMPARISON_NS,
+        Fault::Process(ProcessFault::AlterState { .. }) => {
+            (CATCH_UP_NS, REPLACED_WITHIN_HEARTBEATS * run.plan.cluster.heartbeat_ms * 1_000_000)
+        }
         _ => return None,
     };
     let now_ns = run.environment.now_ns();
-    missing_within(run, planned, now_ns..now_ns + needed_ns)
+    missing_within(run, planned, now_ns.saturating_sub(before_ns)..now_ns + after_ns)
 }
 
 /// Returns the reason to skip a power loss that would keep `member` down for `down_ns`, if there is one.

@@ -19,7 +19,8 @@ const ELECTION_MS_MIN: u64 = 150;
 pub(super) fn scenario(scenario: &Scenario, streams: Streams) -> Option<Scenario> {
     let permille = scenario.swarm.as_ref()?.short_permille;
     let is_short = streams.open("swarm short", 0, 0).between(0, 999) < u64::from(permille);
-    is_short
+    let fits = scenario.faults.iter().all(|rule| rule.at.max_ns < DRAWN_NS);
+    (is_short && fits)
         .then(|| Scenario { duration_ns: scenario.duration_ns.min(DRAWN_NS), ..scenario.clone() })
 }
 
@@ -34,13 +35,27 @@ pub(super) fn compress(plan: &mut Plan) {
     cluster.election_ms = shorter(cluster.election_ms, ELECTION_MS_MIN);
     cluster.heartbeat_ms =
         shorter(cluster.heartbeat_ms, HEARTBEAT_MS_MIN).min(cluster.election_ms / 5);
+    // Startup does not get faster, and most faults need a cluster that has formed.
+    let startup_ns = 2 * cluster.election_ms * 1_000_000;
+    plan.duration_ns += startup_ns;
+    for fault in &mut plan.faults {
+        fault.at_ns += startup_ns;
+        if let Some(start) = &mut fault.start {
+            start.until_ns += startup_ns;
+        }
+    }
     // A short run has about a tenth of the writes.
     cluster.snapshot_count = cluster.snapshot_count.div_ceil(10);
     cluster.catch_up_entries /= 10;
     plan.traffic.compact_every_ns /= FACTOR;
     plan.traffic.progress_every_ns /= FACTOR;
     plan.traffic.deadline_ns /= 2;
-    plan.floor.ok_operations = plan.floor.ok_operations.div_ceil(10);
+    let floor = &mut plan.floor;
+    for least in
+        floor.traffic.values_mut().chain([&mut floor.ok_operations, &mut floor.watch_events])
+    {
+        *least = least.div_ceil(10);
+    }
     // A directed test takes longer than the whole run.
     plan.directed_tests = Some(Vec::new());
 }
@@ -69,7 +84,7 @@ mod tests {
         let text = "title = 't'\nwhy = 'w'\n[cluster]\n[swarm]\nshort_permille = 750\n[traffic]\nduration = '60s'";
         let swarm = mettle_scenarios::parse("x", "x", text, &[]).unwrap();
         let plans = (0..100).map(|seed| crate::planner::plan(&swarm, seed, &[]));
-        let short: Vec<Plan> = plans.filter(|plan| plan.duration_ns == DRAWN_NS / FACTOR).collect();
+        let short: Vec<Plan> = plans.filter(|plan| plan.duration_ns == 5_500_000_000).collect();
         assert!((60..90).contains(&short.len()), "{}", short.len());
         assert!(short.iter().map(|plan| plan.faults.len()).sum::<usize>() > 4 * short.len());
         for plan in short {

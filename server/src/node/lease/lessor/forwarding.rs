@@ -25,7 +25,7 @@ async fn relay<F: Future<Output = usize>>(
         tokio::select! {
             biased;
             Some(count) = calls.next() => under_way -= count,
-            count = asked.recv_many(&mut asks, crate::threshold!(LEASE_QUESTIONS_MAX, 1)), if under_way < RELAYED_MAX => {
+            count = asked.recv_many(&mut asks, crate::threshold!(LEASE_QUESTIONS_MAX, 32)), if under_way < RELAYED_MAX => {
                 if count == 0 {
                     return;
                 }

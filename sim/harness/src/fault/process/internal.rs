@@ -10,14 +10,12 @@ use mettle_server::probe;
 
 use crate::disk::{DiskEffect, FileClass};
 use crate::effects::Effect;
+use crate::fault::witness::REPLACED_WITHIN_HEARTBEATS;
 use crate::host::ClientNumber;
 use crate::member::Member;
 use crate::run_context::RunContext;
 use crate::stream::FaultId;
 use crate::target::ResolvedTarget;
-
-/// Heartbeat intervals within which an altered state must be replaced. Digests are compared every 100.
-const REPLACED_WITHIN_HEARTBEATS: u64 = 500;
 
 /// Returns the name under which the server spawns a task.
 fn name(task: Task) -> &'static str {
@@ -64,10 +62,9 @@ pub(super) async fn stall(
 pub(super) async fn alter(
     run: &RunContext,
     planned: &PlannedFault,
-    resolved: &ResolvedTarget,
+    member: Member,
     part: StatePart,
 ) {
-    let member = resolved.group[0];
     let part = match part {
         StatePart::Proposals => probe::StatePart::Proposals,
         StatePart::Leases => probe::StatePart::Leases,
