@@ -7,6 +7,7 @@ use crate::node::Fatal;
 use crate::node::context::Context;
 use crate::node::integrity::corruption_check::{CheckInput, Step};
 use crate::node::integrity::digest_audit::Finding;
+use crate::planted;
 
 /// Heartbeat intervals between two publications of the leader's state digest.
 pub(crate) const AUDIT_TICKS: u32 = 100;
@@ -55,7 +56,7 @@ impl Integrity {
         if digest.is_some_and(|own| own != said.digest) {
             node.shared.metrics.digests_differed.add(1);
         }
-        if crate::planted!("digest_mismatch_ignored") {
+        if planted!("digest_mismatch_ignored") {
             return;
         }
         match self.audit.record(said, digest, &node.core.membership().voters) {
