@@ -78,7 +78,7 @@ pub(super) async fn run(
         }
         #[cfg(madsim)]
         ProcessFault::AlterState { part } => {
-            internal::alter(run, planned, one_of(run, planned, resolved), *part).await
+            internal::alter(run, planned, one_of(run, planned, resolved), *part).await;
         }
         #[cfg(not(madsim))]
         ProcessFault::PowerLoss { .. }
