@@ -39,7 +39,7 @@ pub(crate) fn definitions() -> Map<String, Json> {
 
 /// Returns the schema of a trigger. Fixed names are enums, so that editors can complete them; the rest are patterns.
 fn trigger() -> Json {
-    let words = Trigger::WORDS.map(|word| match word.split_once(':') {
+    let words = Trigger::words().into_iter().map(|word| match word.split_once(':') {
         None => json!({ "enum": [word] }),
         Some(("state", _)) => {
             json!({ "enum": MemberState::ALL.map(|it| format!("state:{}", it.1)) })
@@ -47,7 +47,7 @@ fn trigger() -> Json {
         Some((before, "N")) => json!({ "type": "string", "pattern": format!("^{before}:[0-9]+$") }),
         Some((before, _)) => json!({ "type": "string", "pattern": format!("^{before}:.") }),
     });
-    json!({ "anyOf": words })
+    json!({ "anyOf": words.collect::<Vec<_>>() })
 }
 
 /// Returns the name of a fault kind's schema definition, such as `step:kill`.
