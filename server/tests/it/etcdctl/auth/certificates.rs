@@ -1,5 +1,6 @@
 //! Tests authentication by client certificate, and a cluster that shares one self-signed certificate.
 
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -27,6 +28,23 @@ fn output(cluster: &Cluster, program: &str, arguments: &str) -> String {
     String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
 }
 
+/// Restarts the only member with client certificates and authentication. Returns its gRPC and HTTPS addresses.
+fn require_certificates(cluster: &mut Cluster, more: &[&str]) -> (SocketAddr, SocketAddr) {
+    let (directory, grpc, http) = (cluster.path(""), free_addrs(1)[0], free_addrs(1)[0]);
+    let flags = [
+        format!("--listen-client-urls=https://{grpc}"),
+        format!("--listen-client-http-urls=https://{http},http://{}", cluster.client_addr(0)),
+        format!("--cert-file={directory}member.pem"),
+        format!("--key-file={directory}member.key"),
+        format!("--trusted-ca-file={directory}ca.pem"),
+        "--client-cert-auth".to_owned(),
+    ];
+    restart(cluster, 0, &[&flags.each_ref().map(String::as_str), more].concat());
+    wait_until_ready(cluster, [0]);
+    enable(cluster);
+    (grpc, http)
+}
+
 #[test(needs(ETCDCTL, CURL))]
 fn a_common_name_is_a_user_but_not_at_the_gateway() {
     let mut cluster = Cluster::start_some(Binary::Mettled, 1, 0);
@@ -38,19 +56,8 @@ fn a_common_name_is_a_user_but_not_at_the_gateway() {
     params.distinguished_name.push(DnType::CommonName, "alice");
     params.serial_number = Some(5.into());
     write(&cluster, "alice", params.signed_by(&key, &ca).unwrap().pem(), &key);
-    let (grpc, http) = (free_addrs(1)[0], free_addrs(1)[0]);
-    let flags = [
-        format!("--listen-client-urls=https://{grpc}"),
-        format!("--listen-client-http-urls=https://{http},http://{}", cluster.client_addr(0)),
-        format!("--cert-file={directory}member.pem"),
-        format!("--key-file={directory}member.key"),
-        format!("--trusted-ca-file={directory}ca.pem"),
-        format!("--client-crl-file={directory}crl.pem"),
-        "--client-cert-auth".to_owned(),
-    ];
-    restart(&mut cluster, 0, &flags.each_ref().map(String::as_str));
-    wait_until_ready(&cluster, [0]);
-    enable(&cluster);
+    let crl = format!("--client-crl-file={directory}crl.pem");
+    let (grpc, http) = require_certificates(&mut cluster, &[&crl]);
     let tls = "--cacert ca.pem --cert alice.pem --key alice.key";
     let put = |key| {
         output(
@@ -119,18 +126,7 @@ fn the_gateway_does_not_act_as_the_members_common_name() {
         params.distinguished_name.push(field, "root");
         write(&cluster, name, params.signed_by(&key, &ca).unwrap().pem(), &key);
     }
-    let (grpc, http) = (free_addrs(1)[0], free_addrs(1)[0]);
-    let flags = [
-        format!("--listen-client-urls=https://{grpc}"),
-        format!("--listen-client-http-urls=https://{http},http://{}", cluster.client_addr(0)),
-        format!("--cert-file={directory}member.pem"),
-        format!("--key-file={directory}member.key"),
-        format!("--trusted-ca-file={directory}ca.pem"),
-        "--client-cert-auth".to_owned(),
-    ];
-    restart(&mut cluster, 0, &flags.each_ref().map(String::as_str));
-    wait_until_ready(&cluster, [0]);
-    enable(&cluster);
+    let (_, http) = require_certificates(&mut cluster, &[]);
     let tls = "--cacert ca.pem --cert guest.pem --key guest.key";
     let put = format!("-sS {tls} https://{http}/v3/kv/put -d {{\"key\":\"dw==\"}}");
     let page = output(&cluster, "curl", &put);
