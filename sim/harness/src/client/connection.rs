@@ -11,8 +11,9 @@ use mettle_platform::transport::Settings;
 /// applies backpressure to the server after this much data.
 const STREAM_WINDOW_BYTES: u32 = 65_535;
 
-/// Election timeout below which client timeouts are scaled down proportionally (ms).
-const ELECTION_BASELINE_MS: u32 = 500;
+/// Election timeout below which client timeouts are scaled down proportionally (ms). A client then detects a dead
+/// connection within four election timeouts, and the cluster has five to recover.
+const ELECTION_BASELINE_MS: u32 = 1000;
 
 /// TCP's initial SYN retransmission timeout.
 const DIAL_REPEATED_AFTER: Duration = Duration::from_secs(1);
