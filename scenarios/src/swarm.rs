@@ -44,8 +44,8 @@ settings! {
         /// Number of further faults, each of which waits for a state of a member or for a probe. Consecutive seeds
         /// try every pair of a trigger and a kind of fault before they repeat one.
         aimed: u64 = number(0..=32, 0),
-        /// Chance in 1000 that a run is short: about 5 s, with faults and timeouts a quarter as long, frequent
-        /// snapshots, and no directed tests. No run is short if a `[[fault]]` may start after 20 s.
+        /// Chance in 1000 that a run is short: about 5 s, with faults and timeouts a quarter as long, and
+        /// frequent snapshots. No run is short if a `[[fault]]` may start after 20 s.
         short_permille: u32 = permille(0),
     }
 }

@@ -7,8 +7,8 @@ use super::fault_rules::{rule, with_restart};
 use super::{Swarm, draw, maintenance};
 use crate::fault::{self, Fault, FaultRule, Group, Kind, MemberState, Target, Trigger};
 use crate::number::Number;
-use crate::settings::Sources;
-use crate::time::Draw;
+use crate::settings::{Random as _, Sources};
+use crate::time::{Draw, SECOND};
 
 /// The step between the pairs of consecutive faults. It is a prime above the number of pairs, so it visits all.
 const STRIDE: u128 = 1_000_003;
@@ -19,8 +19,40 @@ const OCCURRENCES: [u64; 6] = [1, 1, 1, 2, 3, 8];
 /// Keeps the random streams of these faults apart from those of the swarm's other faults.
 const FIRST_ORDINAL: u64 = 1000;
 
+/// The kinds of fault that act at once, so that their exact start matters. Most aimed faults are of these kinds.
+const ABRUPT: [&str; 22] = [
+    "compact",
+    "crash_loop",
+    "defragment",
+    "disk_full",
+    "isolate",
+    "kill",
+    "move_leader",
+    "partition",
+    "partition_one_way",
+    "pause",
+    "power_loss",
+    "power_loss_many",
+    "replace_member",
+    "reset",
+    "retire_member",
+    "snapshot_save",
+    "stall_task",
+    "stalled_disk",
+    "stop",
+    "suspend",
+    "sync_error",
+    "write_error",
+];
+
+/// The possible delays of a fault that accompanies an aimed one: within its first round trip, or within an election.
+const SOON: [Draw; 2] = [Draw::between(0, SECOND / 50), Draw::between(0, 2 * SECOND)];
+
 impl Swarm {
     /// Draws the aimed faults of one seed. `position` is the seed, plus an offset that tells swarms apart.
+    ///
+    /// The first fault is of any kind, and the others are abrupt. Each of those may get a second abrupt fault, which
+    /// starts while it is under way.
     pub fn aimed_faults(
         &self,
         members: u32,
@@ -33,14 +65,12 @@ impl Swarm {
         let triggers: Vec<_> =
             states.chain(probes.iter().map(|it| Trigger::Probe((*it).into()))).collect();
         let kinds = fault::all().map(|(_, kind)| kind);
-        let kinds: Vec<&Kind> =
+        let all: Vec<&Kind> =
             kinds.filter(|kind| self.draws(kind.word) && kind.word != maintenance::FOUND).collect();
-        let aimed = |ordinal: u64| {
-            let step = u128::from(position) * u128::from(self.aimed) + u128::from(ordinal);
-            let pair =
-                (step * STRIDE).checked_rem((triggers.len() * kinds.len()) as u128)? as usize;
-            let (trigger, kind) = (&triggers[pair % triggers.len()], kinds[pair / triggers.len()]);
-            let draw = |what: &str, most| draw(sources, kind, what, FIRST_ORDINAL + ordinal, most);
+        let abrupt: Vec<&Kind> =
+            all.iter().copied().filter(|kind| ABRUPT.contains(&kind.word)).collect();
+        let waiting = |kind: &'static Kind, ordinal: u64, trigger: Trigger| {
+            let draw = |what: &str, most| draw(sources, kind, what, ordinal, most);
             let rule = rule(kind, members, duration_ns, probes, draw)?;
             let takes_any =
                 kind.usual_target == Group::Any && !matches!(rule.fault, Fault::Operator(_));
@@ -48,12 +78,47 @@ impl Swarm {
             let rule = FaultRule {
                 target: if is_at_source { Target::Group(Group::Struck) } else { rule.target },
                 at: Draw::between(duration_ns / 20, duration_ns / 2),
-                after: Some(trigger.clone()),
+                after: Some(trigger),
                 nth: Number::One(OCCURRENCES[draw("nth", OCCURRENCES.len() as u64 - 1) as usize]),
                 ..rule
             };
             Some(if kind.damages { with_restart(rule, draw) } else { rule })
         };
-        (0..self.aimed).filter_map(aimed).collect()
+        let mut rules = Vec::new();
+        for ordinal in 0..self.aimed {
+            let (kinds, per_seed) =
+                if ordinal == 0 { (&all, 1) } else { (&abrupt, self.aimed - 1) };
+            let step = u128::from(position) * u128::from(per_seed) + u128::from(ordinal);
+            let pairs = (triggers.len() * kinds.len()) as u128;
+            let Some(pair) = (step * STRIDE).checked_rem(pairs).map(|it| it as usize) else {
+                continue;
+            };
+            let (trigger, kind) = (&triggers[pair % triggers.len()], kinds[pair / triggers.len()]);
+            let Some(first) = waiting(kind, FIRST_ORDINAL + ordinal, trigger.clone()) else {
+                continue;
+            };
+            let mut random = sources.source("swarm companion", ordinal);
+            if ordinal == 0 || random.between(0, 1) == 0 {
+                rules.push(first);
+                continue;
+            }
+            let name = format!("aimed-{ordinal}");
+            let kind = abrupt[random.between(0, abrupt.len() as u64 - 1) as usize];
+            let second = waiting(kind, 2 * FIRST_ORDINAL + ordinal, Trigger::Fault(name.clone()));
+            let (at, delay) = (Draw::exactly(0), SOON[random.between(0, 1) as usize]);
+            rules.push(FaultRule { name: Some(name), ..first });
+            rules.extend(second.map(|it| FaultRule { at, delay, nth: Number::One(1), ..it }));
+        }
+        rules
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_abrupt_kind_exists() {
+        assert!(ABRUPT.iter().all(|word| fault::words().contains(word)));
     }
 }

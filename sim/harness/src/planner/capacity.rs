@@ -22,7 +22,7 @@ const LONGEST_QUEUE_NS: u64 = SECOND_NS / 10;
 
 /// Approximate maximum number of operations per run. Ten short runs find more bugs than one run that is ten times as
 /// long. The cap lowers the request rate, but not the size of a burst.
-const MOST_OPERATIONS: u64 = 10_000;
+const MOST_OPERATIONS: u64 = 4_000;
 
 /// Approximate maximum total size of the very large values in a run, which also keeps runs short.
 const MOST_BYTES: u64 = 8 << 20;
@@ -101,7 +101,7 @@ mod tests {
         let values = Values { most: 16 << 10, ..Values::default() };
         let mut traffic =
             Traffic { clients, depth: 1, pace_ns: 50_000_000, values, ..Traffic::default() };
-        cap_load(&mut traffic, 60 * SECOND_NS, limits, &disk, &network);
+        cap_load(&mut traffic, 20 * SECOND_NS, limits, &disk, &network);
         traffic.pace_ns / 1_000_000
     }
 
@@ -114,6 +114,6 @@ mod tests {
         assert!((800..1200).contains(&pace(&small, 88)), "{}", pace(&small, 88));
         let narrow = LimitSettings { inflight_appends: 1, append_bytes: 1024, ..defaults };
         assert_eq!(pace(&narrow, 10), 200, "10 ms for each append");
-        assert_eq!(pace(&LimitSettings::default(), 100), 600, "10,000 operations in a minute");
+        assert_eq!(pace(&LimitSettings::default(), 100), 500, "4,000 operations in 20 s");
     }
 }

@@ -13,12 +13,12 @@ pub fn directed_tests(plan: &Plan) -> Vec<DirectedTest> {
         None if plan.service.trials => Selection::All,
         None => Selection::Basic,
     };
-    draw(plan, &selection)
+    draw(plan, &selection, Streams::new(plan.seed))
 }
 
-pub(super) fn draw(plan: &Plan, selection: &Selection) -> Vec<DirectedTest> {
+pub(super) fn draw(plan: &Plan, selection: &Selection, streams: Streams) -> Vec<DirectedTest> {
     let is_drawn = |test: DirectedTest| {
-        let mut stream = Streams::new(plan.seed).open(test.stream(), 0, 0);
+        let mut stream = streams.open(test.stream(), 0, 0);
         can_run(plan, test) && test.is_drawn(plan.members, &mut stream)
     };
     let is_selected = |test: &DirectedTest| match selection {

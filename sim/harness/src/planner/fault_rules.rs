@@ -22,14 +22,12 @@ pub(super) fn dropped(scenario: &Scenario, members: u32, streams: Streams) -> Ve
 fn drawn(scenario: &Scenario, members: u32, streams: Streams) -> Vec<FaultRule> {
     let Some(swarm) = &scenario.swarm else { return Vec::new() };
     let mut rules = swarm.faults(members, scenario.duration_ns, CRASH_PROBES, &streams);
-    let offset = Streams::new(0).open(&scenario.name, 0, 0).below(1 << 20);
-    let position = streams.seed().wrapping_add(offset);
     rules.extend(swarm.aimed_faults(
         members,
         scenario.duration_ns,
         CRASH_PROBES,
         &streams,
-        position,
+        streams.seed(),
     ));
     rules
 }

@@ -36,16 +36,28 @@ const IDS_PER_STEP: u32 = 10_000_000;
 
 /// Draws the plan of a run.
 pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
-    let Some(short) = short::scenario(scenario, Streams::new(seed)) else {
-        return uncompressed(scenario, seed, plants);
+    let streams = streams(scenario, seed);
+    let short = short::scenario(scenario, streams);
+    let mut plan = uncompressed(short.as_ref().unwrap_or(scenario), seed, streams, plants);
+    if short.is_some() {
+        short::compress(&mut plan);
+    }
+    // `service.trials` also enables all directed tests, and a library user may set it after loading the scenario.
+    let selection = match &scenario.directed_tests {
+        Selection::None if scenario.service.trials => &Selection::All,
+        selection => selection,
     };
-    let mut plan = uncompressed(&short, seed, plants);
-    short::compress(&mut plan);
-    plan
+    Plan { directed_tests: Some(directed::draw(&plan, selection, streams)), ..plan }
 }
 
-fn uncompressed(scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
-    let streams = Streams::new(seed);
+/// Returns the streams that a plan is drawn from. Each swarm shifts the seed by its title. Otherwise a sweep of many
+/// swarms with few seeds would repeat the same choices in each.
+fn streams(scenario: &Scenario, seed: u64) -> Streams {
+    let shift = |_| Streams::new(0).open(&scenario.title, 0, 0).below(1 << 40);
+    Streams::new(seed.wrapping_add(scenario.swarm.as_ref().map_or(0, shift)))
+}
+
+fn uncompressed(scenario: &Scenario, seed: u64, streams: Streams, plants: &[Plant]) -> Plan {
     let Numbers { members, cluster, limits, network, disk, mut traffic, open: _ } =
         numbers(scenario, streams);
     if scenario.swarm.is_some() {
@@ -71,7 +83,7 @@ fn uncompressed(scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
     let mut plants = plants.to_vec();
     plants.sort_unstable();
     plants.dedup();
-    let plan = Plan {
+    Plan {
         version: plan::VERSION,
         scenario: scenario.name.clone(),
         title: scenario.title.clone(),
@@ -92,13 +104,7 @@ fn uncompressed(scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
         dropped: dropped(scenario, members, streams),
         directed_tests: None,
         tape: scenario.tape.clone(),
-    };
-    // `service.trials` also enables all directed tests, and a library user may set it after loading the scenario.
-    let selection = match &scenario.directed_tests {
-        Selection::None if scenario.service.trials => &Selection::All,
-        selection => selection,
-    };
-    Plan { directed_tests: Some(directed::draw(&plan, selection)), ..plan }
+    }
 }
 
 /// If more settings than this were drawn, the summary shows only `members` and `clients`.
@@ -106,7 +112,8 @@ const DRAWN_MOST: usize = 6;
 
 /// Summarizes the values that `seed` draws for the scenario's ranges. Returns `None` if the scenario has no ranges.
 pub fn drawn(scenario: &Scenario, seed: u64) -> Option<String> {
-    let Numbers { members, open, .. } = numbers(scenario, Streams::new(seed));
+    let streams = streams(scenario, seed);
+    let Numbers { members, open, .. } = numbers(scenario, streams);
     let is_shown =
         |key: &str| open.drawn.len() <= DRAWN_MOST || ["members", "clients"].contains(&key);
     let shown = open.drawn.iter().filter(|(key, _)| is_shown(key));
@@ -114,7 +121,7 @@ pub fn drawn(scenario: &Scenario, seed: u64) -> Option<String> {
     if words.len() < open.drawn.len() {
         words.push(format!("{} more in plan.json", open.drawn.len() - words.len()));
     }
-    let rules = rules(scenario, members, Streams::new(seed));
+    let rules = rules(scenario, members, streams);
     let without = rules.iter().filter(|rule| !rule.fits(members));
     words.extend(without.map(|rule| format!("no {}, which needs more members", rule.fault.word())));
     if scenario.swarm.is_some() {

@@ -56,8 +56,6 @@ pub(super) fn compress(plan: &mut Plan) {
     {
         *least = least.div_ceil(10);
     }
-    // A directed test takes longer than the whole run.
-    plan.directed_tests = Some(Vec::new());
 }
 
 fn divide_times(value: &mut Value) {
