@@ -31,6 +31,8 @@ checks! {
     BACKUP_RESTORED: "backup.restored", Response, "a restored backup is served";
     /// The snapshot reader rejects a backup with a flipped bit.
     BACKUP_CORRUPT: "backup.corrupt_rejected", Response, "a backup that has rotted is refused";
+    /// Salvage recovers an intact directory whole. From a damaged one it invents no value, and reports any loss.
+    BACKUP_SALVAGED: "backup.salvaged", Response, "salvage reports every loss";
     /// Once a downgrade is enabled, members reject a request to validate another.
     DOWNGRADE_KNOWN: "downgrade.known", Response, "a downgrade is known once it is enabled";
     /// After a downgrade, the WAL has the format of the earlier version.

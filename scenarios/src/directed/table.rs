@@ -90,4 +90,6 @@ tests! {
     Defragment: "defragment_twice", Basic, OneIn(4) from "converge defragment", [];
     /// A member loses its leader briefly, several times. A watch that has `hasleader` must continue.
     BriefLeaderLoss: "brief_leader_loss", Basic, OneIn(4) from "converge moments", [ThreeMembers];
+    /// Copies of a member's disk are damaged and salvaged. Any loss must be reported, and no value invented.
+    Salvage: "salvage", Full, OneIn(5) from "converge salvage", [];
 }

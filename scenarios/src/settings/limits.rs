@@ -86,6 +86,10 @@ settings! {
         /// Chance in 1000 that the run lowers a size constant of the server that selects a code path. Each constant
         /// is drawn separately.
         thresholds_permille: T::Number = chance(0),
+        /// 1: members issue signed tokens, as with `--auth-token jwt`.
+        signed_tokens: T::Number = choice(0..=1, 0, Spread::Wide),
+        /// Lifetime of a token, in seconds.
+        token_ttl_s: T::Number = choice(1..=3600, 300, Spread::Wide),
         /// 1: a member alternates between these limits and the defaults at each restart.
         alternate: T::Number = choice(0..=1, 0, Spread::Wide),
     }

@@ -1,5 +1,6 @@
 //! The auth workload's administrator: creates users and roles, changes them, and disables authentication at the end.
 
+use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 
 use mettle_api::authpb::Permission;
@@ -26,14 +27,54 @@ fn role_name(role: u8) -> String {
     format!("r{role}")
 }
 
-/// A step of the setup. Each is safe to retry.
+/// The value of [`Setting::Password`] while its user does not exist.
+const NO_PASSWORD: u32 = u32::MAX;
+
+/// A change of the policy. Each is safe to retry.
 enum Step {
     AddUser(String),
     AddRole(String),
+    DeleteUser(u8),
+    DeleteRole(u8),
+    /// Adds a deleted user again, with this password.
+    AddUserAgain(u8, u32),
     /// Grants a user the role of the same name.
     GrantOwnRole(&'static str),
     GrantLockKeys,
     Set(Setting, u32),
+}
+
+impl Step {
+    /// Returns the settings that the step changes, with their new values.
+    fn changes(&self) -> Vec<(Setting, u32)> {
+        match *self {
+            Step::Set(setting, value) => vec![(setting, value)],
+            Step::AddUserAgain(user, password) => vec![(Setting::Password { user }, password)],
+            Step::DeleteUser(user) => {
+                let roles = (0..=USERS).map(|role| (Setting::Role { user, role }, 0));
+                roles.chain([(Setting::Password { user }, NO_PASSWORD)]).collect()
+            }
+            Step::DeleteRole(role) => {
+                let holders = (0..USERS).map(|user| (Setting::Role { user, role }, 0));
+                let slots = (0..SLOTS).map(|slot| (Setting::Permission { role, slot }, 0));
+                holders.chain(slots).collect()
+            }
+            Step::AddUser(_) | Step::AddRole(_) | Step::GrantOwnRole(_) | Step::GrantLockKeys => {
+                Vec::new()
+            }
+        }
+    }
+
+    /// Returns whether the step succeeded, or failed only because the requested state already held.
+    fn has_taken_effect(&self, result: &Result<(), Status>) -> bool {
+        let deletes = matches!(self, Step::DeleteUser(_) | Step::DeleteRole(_));
+        let is_done = |text: &str| {
+            text.ends_with("already exists")
+                || text.contains("is not granted")
+                || deletes && text.ends_with("not found")
+        };
+        result.as_ref().err().is_none_or(|status| is_done(status.message()))
+    }
 }
 
 /// Creates the users and roles, and enables authentication. Returns `false` if the workload ended first.
@@ -50,7 +91,7 @@ pub(super) async fn set_up(root: &mut Actor) -> bool {
     }
     steps.push(Step::Set(Setting::Enabled, 1));
     for step in steps {
-        while !has_taken_effect(&perform(root, &step).await) {
+        while !perform(root, &step).await {
             // The member may have applied `Enabled` although the call failed.
             let _ = root.ensure_token().await;
             if !root.next_turn(200).await {
@@ -61,18 +102,44 @@ pub(super) async fn set_up(root: &mut Actor) -> bool {
     true
 }
 
-/// Returns whether a change succeeded, or failed only because the requested state already held.
-fn has_taken_effect(result: &Result<(), Status>) -> bool {
-    let is_done = |text: &str| text.ends_with("already exists") || text.contains("is not granted");
-    result.as_ref().err().is_none_or(|status| is_done(status.message()))
+/// Sends a step, and records its changes unless it certainly had no effect. Returns whether it has taken effect.
+async fn perform(root: &mut Actor, step: &Step) -> bool {
+    let (call_ns, changes) = (root.now_ns(), step.changes());
+    for (setting, value) in &changes {
+        root.client.list(root.member, format_args!("root sets {setting:?} to {value}"));
+    }
+    let result = send(root, step).await;
+    let has_failed = |status: &Status| {
+        never_sent(status)
+            || status.code() == Code::Unauthenticated
+            || status.message().ends_with("auth store is old")
+    };
+    let return_ns = step.has_taken_effect(&result).then(|| root.now_ns());
+    if !result.as_ref().is_err_and(has_failed) {
+        let changes = changes.into_iter().map(|(setting, value)| Change {
+            setting,
+            value,
+            call_ns,
+            return_ns,
+        });
+        root.run.recorder.access(|it| it.changes.extend(changes));
+    }
+    return_ns.is_some()
 }
 
-async fn perform(root: &mut Actor, step: &Step) -> Result<(), Status> {
+async fn send(root: &mut Actor, step: &Step) -> Result<(), Status> {
     match step {
-        Step::AddUser(name) => {
-            let (name, password) = (name.clone(), password(0));
-            let request = pb::AuthUserAddRequest { name, password, ..Default::default() };
-            call!(root, AuthClient.user_add, request).map(drop)
+        Step::AddUser(name) => add_user(root, name.clone(), password(0)).await,
+        Step::AddUserAgain(user, number) => {
+            add_user(root, user_name(*user), password(*number)).await
+        }
+        Step::DeleteUser(user) => {
+            let request = pb::AuthUserDeleteRequest { name: user_name(*user) };
+            call!(root, AuthClient.user_delete, request).map(drop)
+        }
+        Step::DeleteRole(role) => {
+            let request = pb::AuthRoleDeleteRequest { role: role_name(*role) };
+            call!(root, AuthClient.role_delete, request).map(drop)
         }
         Step::AddRole(name) => {
             call!(root, AuthClient.role_add, pb::AuthRoleAddRequest { name: name.clone() })
@@ -88,6 +155,11 @@ async fn perform(root: &mut Actor, step: &Step) -> Result<(), Status> {
     }
 }
 
+async fn add_user(root: &mut Actor, name: String, password: String) -> Result<(), Status> {
+    let request = pb::AuthUserAddRequest { name, password, ..Default::default() };
+    call!(root, AuthClient.user_add, request).map(drop)
+}
+
 async fn grant_role(root: &mut Actor, user: String, role: String) -> Result<(), Status> {
     call!(root, AuthClient.user_grant_role, pb::AuthUserGrantRoleRequest { user, role }).map(drop)
 }
@@ -97,22 +169,7 @@ async fn grant_permission(root: &mut Actor, name: String, perm: Permission) -> R
     call!(root, AuthClient.role_grant_permission, request).map(drop)
 }
 
-/// Changes a setting, and records the change unless it certainly had no effect.
 async fn set(root: &mut Actor, setting: Setting, value: u32) -> Result<(), Status> {
-    let call_ns = root.now_ns();
-    root.client.list(root.member, format_args!("root sets {setting:?} to {value}"));
-    let result = send(root, setting, value).await;
-    let has_failed = |status: &Status| never_sent(status) || status.code() == Code::Unauthenticated;
-    if !result.as_ref().is_err_and(has_failed) {
-        let return_ns = has_taken_effect(&result).then(|| root.now_ns());
-        root.run
-            .recorder
-            .access(|it| it.changes.push(Change { setting, value, call_ns, return_ns }));
-    }
-    result
-}
-
-async fn send(root: &mut Actor, setting: Setting, value: u32) -> Result<(), Status> {
     match (setting, value) {
         (Setting::Enabled, _) => {
             call!(root, AuthClient.auth_enable, pb::AuthEnableRequest {}).map(drop)
@@ -154,24 +211,45 @@ async fn send(root: &mut Actor, setting: Setting, value: u32) -> Result<(), Stat
 
 /// Changes permissions, roles and passwords until the workload ends.
 pub(super) async fn change_policy(mut root: Actor, passwords: Passwords) {
-    let mut unacknowledged = None;
-    while root.next_turn(500).await {
+    let mut steps = VecDeque::new();
+    while root.next_turn(if steps.is_empty() { 500 } else { 150 }).await {
         // After a timeout the setting's value is unknown, so send changes only to a member that has just responded.
         if root.catch_up().await.is_none() {
             continue;
         }
-        let (user, role, slot) = (root.below(USERS), root.below(USERS + 1), root.below(SLOTS));
-        let password = |user: u8| &passwords[usize::from(user)];
-        let (setting, value) = unacknowledged.take().unwrap_or_else(|| match root.below(10) {
-            0 => (Setting::Password { user }, password(user).load(Ordering::Relaxed) + 1),
-            1 | 2 => (Setting::Role { user, role: USERS }, root.below(2).into()),
-            _ => (Setting::Permission { role, slot }, root.below(4).into()),
-        });
-        if !has_taken_effect(&set(&mut root, setting, value).await) {
-            unacknowledged = Some((setting, value));
-        } else if let Setting::Password { user } = setting {
-            password(user).store(value, Ordering::Relaxed);
+        if steps.is_empty() {
+            steps.extend(draw(&mut root, &passwords));
         }
+        if perform(&mut root, &steps[0]).await
+            && let Some(
+                Step::Set(Setting::Password { user }, number) | Step::AddUserAgain(user, number),
+            ) = steps.pop_front()
+        {
+            passwords[usize::from(user)].store(number, Ordering::Relaxed);
+        }
+    }
+}
+
+/// Draws a change. A deleted user or role is added again, and must have lost all that it had.
+fn draw(root: &mut Actor, passwords: &Passwords) -> Vec<Step> {
+    let (user, role, slot) = (root.below(USERS), root.below(USERS + 1), root.below(SLOTS));
+    let password = passwords[usize::from(user)].load(Ordering::Relaxed) + 1;
+    let grant = |user, role| Step::Set(Setting::Role { user, role }, 1);
+    let permit = Step::Set(Setting::Permission { role, slot }, root.below(4).into());
+    match root.below(12) {
+        0 => vec![Step::Set(Setting::Password { user }, password)],
+        1 | 2 => vec![Step::Set(Setting::Role { user, role: USERS }, root.below(2).into())],
+        3 => vec![Step::DeleteUser(user), Step::AddUserAgain(user, password), grant(user, user)],
+        4 => {
+            let holder = if role == USERS { user } else { role };
+            vec![
+                Step::DeleteRole(role),
+                Step::AddRole(role_name(role)),
+                permit,
+                grant(holder, role),
+            ]
+        }
+        _ => vec![permit],
     }
 }
 

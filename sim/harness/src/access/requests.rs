@@ -2,17 +2,20 @@
 
 use futures_util::{StreamExt as _, stream};
 use mettle_api::etcdserverpb::auth_client::AuthClient;
+use mettle_api::etcdserverpb::cluster_client::ClusterClient;
 use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_api::etcdserverpb::lease_client::LeaseClient;
 use mettle_api::etcdserverpb::maintenance_client::MaintenanceClient;
-use mettle_api::etcdserverpb::request_op::Request::{RequestPut, RequestRange, RequestTxn};
+use mettle_api::etcdserverpb::request_op::Request::{
+    RequestDeleteRange, RequestPut, RequestRange, RequestTxn,
+};
 use mettle_api::etcdserverpb::watch_client::WatchClient;
 use mettle_api::etcdserverpb::watch_request::RequestUnion;
 use mettle_api::etcdserverpb::{self as pb};
 use mettle_checker::access::Need::{self, Admin, Read, Write};
 use tonic::Status;
 
-use super::actor::{Actor, call};
+use super::actor::{Actor, ROOT, call, password};
 use super::{SLOTS, key, slot_end};
 
 /// A request. Its numbers identify key ranges (slots). `leased` is the slot of a key that root attached to its lease.
@@ -34,7 +37,8 @@ pub(super) enum Request {
     /// The comparison always holds, so the branch with the nested transaction never runs.
     Txn {
         compare: u8,
-        put: u8,
+        write: u8,
+        deletes: bool,
         nested_read: u8,
     },
     Watch {
@@ -54,6 +58,10 @@ pub(super) enum Request {
     LeaseKeys {
         leased: u8,
     },
+    /// Reads the member list, which needs a login but no permission.
+    MemberList {
+        linearizable: bool,
+    },
     Admin(AdminCall),
 }
 
@@ -67,24 +75,48 @@ pub(super) enum AdminCall {
     RoleGet,
     RoleList,
     RoleDelete,
+    HashKv,
+    Compact,
+    MemberRemove,
+    GrantRole,
+    ChangePassword,
 }
 
 impl Request {
     pub(super) fn draw(actor: &mut Actor) -> Request {
-        use AdminCall::{Hash, RoleDelete, RoleGet, RoleList, UserDelete, UserGet, UserList};
+        use AdminCall::{
+            ChangePassword, Compact, GrantRole, Hash, HashKv, MemberRemove, RoleDelete, RoleGet,
+            RoleList, UserDelete, UserGet, UserList,
+        };
         let [slot, other, leased] = [(); 3].map(|()| actor.below(SLOTS));
         let (from, to, flag) = (slot.min(other), slot.max(other), actor.below(2) == 0);
-        let calls = [Hash, Hash, UserGet, UserList, UserDelete, RoleGet, RoleList, RoleDelete];
-        match actor.below(12) {
+        let calls = [
+            Hash,
+            HashKv,
+            UserGet,
+            UserList,
+            UserDelete,
+            RoleGet,
+            RoleList,
+            RoleDelete,
+            Compact,
+            MemberRemove,
+            GrantRole,
+            ChangePassword,
+        ];
+        match actor.below(15) {
             0 | 1 => Request::Range { from, to, serializable: flag },
             2 | 3 => Request::Put { slot, prev_kv: flag },
             4 => Request::DeleteRange { slot, prev_kv: flag },
-            5 => Request::Txn { compare: slot, put: other, nested_read: leased },
+            5 | 11 => {
+                Request::Txn { compare: slot, write: other, deletes: flag, nested_read: leased }
+            }
             6 => Request::Watch { from, to },
             7 => Request::PutWithLease { slot, leased },
             8 => Request::LeaseRevoke { leased },
             9 => Request::LeaseKeepAlive { leased },
             10 => Request::LeaseKeys { leased },
+            12 => Request::MemberList { linearizable: flag },
             _ => Request::Admin(calls[usize::from(actor.below(calls.len() as u8))]),
         }
     }
@@ -97,14 +129,15 @@ impl Request {
             Request::Put { slot, prev_kv } | Request::DeleteRange { slot, prev_kv } => {
                 [Write(slot)].into_iter().chain(prev_kv.then_some(Read(slot))).collect()
             }
-            Request::Txn { compare, put, nested_read } => {
-                vec![Read(compare), Write(put), Read(nested_read)]
+            Request::Txn { compare, write, nested_read, .. } => {
+                vec![Read(compare), Write(write), Read(nested_read)]
             }
             Request::PutWithLease { slot, leased } => vec![Write(slot), Write(leased)],
             Request::LeaseRevoke { leased } | Request::LeaseKeepAlive { leased } => {
                 vec![Write(leased)]
             }
             Request::LeaseKeys { leased } => vec![Read(leased)],
+            Request::MemberList { .. } => Vec::new(),
             Request::Admin(_) => vec![Admin],
         }
     }
@@ -113,6 +146,7 @@ impl Request {
     pub(super) fn is_local(self) -> bool {
         match self {
             Request::Range { serializable, .. } => serializable,
+            Request::MemberList { linearizable } => !linearizable,
             Request::Watch { .. }
             | Request::Admin(_)
             | Request::LeaseKeepAlive { .. }
@@ -154,13 +188,6 @@ impl Request {
             lease,
             ..Default::default()
         };
-        let range = |from, to, serializable| pb::RangeRequest {
-            key: key(from, ""),
-            range_end: slot_end(to),
-            count_only: true,
-            serializable,
-            ..Default::default()
-        };
         let ops = |request| vec![pb::RequestOp { request: Some(request) }];
         match self {
             Request::Range { from, to, serializable } => {
@@ -173,21 +200,20 @@ impl Request {
                 call!(actor, KvClient.put, put(slot, false)).map(drop)
             }
             Request::DeleteRange { slot, prev_kv } => {
-                let request = pb::DeleteRangeRequest {
-                    key: key(slot, "/k"),
-                    range_end: key(slot, "/l"),
-                    prev_kv,
-                };
-                call!(actor, KvClient.delete_range, request).map(drop)
+                call!(actor, KvClient.delete_range, delete(slot, prev_kv)).map(drop)
             }
-            Request::Txn { compare, put: slot, nested_read } => {
+            Request::Txn { compare, write, deletes, nested_read } => {
                 let success = ops(RequestRange(range(nested_read, nested_read, false)));
                 let request = pb::TxnRequest {
                     compare: vec![pb::Compare {
                         key: key(compare, "/absent"),
                         ..Default::default()
                     }],
-                    success: ops(RequestPut(put(slot, false))),
+                    success: ops(if deletes {
+                        RequestDeleteRange(delete(write, false))
+                    } else {
+                        RequestPut(put(write, false))
+                    }),
                     failure: ops(RequestTxn(pb::TxnRequest { success, ..Default::default() })),
                 };
                 call!(actor, KvClient.txn, request).map(drop)
@@ -213,9 +239,22 @@ impl Request {
                     Ok(())
                 }
             }
+            Request::MemberList { linearizable } => {
+                let request = pb::MemberListRequest { linearizable };
+                call!(actor, ClusterClient.member_list, request).map(drop)
+            }
             Request::Admin(call) => call.send(actor).await,
         }
     }
+}
+
+fn range(from: u8, to: u8, serializable: bool) -> pb::RangeRequest {
+    let (key, range_end) = (key(from, ""), slot_end(to));
+    pb::RangeRequest { key, range_end, count_only: true, serializable, ..Default::default() }
+}
+
+fn delete(slot: u8, prev_kv: bool) -> pb::DeleteRangeRequest {
+    pb::DeleteRangeRequest { key: key(slot, "/k"), range_end: key(slot, "/l"), prev_kv }
 }
 
 async fn watch(actor: &Actor, from: u8, to: u8) -> Result<(), Status> {
@@ -242,9 +281,33 @@ async fn keep_alive(actor: &Actor, id: i64) -> Result<(), Status> {
 
 impl AdminCall {
     async fn send(self, actor: &mut Actor) -> Result<(), Status> {
-        let (name, role) = ("absent".to_owned(), "absent".to_owned());
+        // The user exists, because "user name not found" is also how a deleted caller is denied.
+        let (name, role) = (ROOT.to_owned(), "absent".to_owned());
         match self {
             AdminCall::Hash => call!(actor, MaintenanceClient.hash, pb::HashRequest {}).map(drop),
+            AdminCall::HashKv => {
+                call!(actor, MaintenanceClient.hash_kv, pb::HashKvRequest::default()).map(drop)
+            }
+            AdminCall::Compact => {
+                let request = pb::CompactionRequest { revision: i64::MAX, physical: false };
+                call!(actor, KvClient.compact, request).map(drop)
+            }
+            AdminCall::MemberRemove => {
+                call!(actor, ClusterClient.member_remove, pb::MemberRemoveRequest { id: 1 })
+                    .map(drop)
+            }
+            AdminCall::GrantRole => {
+                let request = pb::AuthUserGrantRoleRequest { user: name, role };
+                call!(actor, AuthClient.user_grant_role, request).map(drop)
+            }
+            AdminCall::ChangePassword => {
+                let request = pb::AuthUserChangePasswordRequest {
+                    name,
+                    password: password(0),
+                    ..Default::default()
+                };
+                call!(actor, AuthClient.user_change_password, request).map(drop)
+            }
             AdminCall::UserGet => {
                 call!(actor, AuthClient.user_get, pb::AuthUserGetRequest { name }).map(drop)
             }

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use mettle_checker::access::{Attempt, Need};
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::Passwords;
 use super::actor::Actor;
@@ -26,7 +26,13 @@ pub(super) async fn act(mut root: Actor, user: Option<u8>, passwords: Passwords)
             continue;
         }
         let request = Request::draw(&mut actor);
-        if let Some(response) = send(&mut root, &mut actor, request).await {
+        // As in etcd, a signed token outlives its user and password for requests that need no permission.
+        let is_irrevocable = actor.has_token()
+            && actor.run.plan.limits.signed_tokens == 1
+            && request.needs().is_empty();
+        if let Some(response) = send(&mut root, &mut actor, request).await
+            && !is_irrevocable
+        {
             record(&actor, &format!("{request:?}"), identity, request.needs(), response);
         }
     }
@@ -62,14 +68,22 @@ fn record(
     needs: Vec<Need>,
     response: Response,
 ) {
-    const DENIALS: [&str; 3] =
-        ["permission denied", "user name is empty", "invalid user ID or password"];
+    const DENIALS: [&str; 4] = [
+        "permission denied",
+        "user name is empty",
+        "user name not found",
+        "invalid user ID or password",
+    ];
+    // Why an administrative request fails once it is authorized.
+    const FUTILE: [&str; 4] =
+        ["role name not found", "member not found", "future revision", "invalid auth management"];
     let Response { result, since_ns, return_ns } = response;
+    let is_among =
+        |texts: &[&str], status: &Status| texts.iter().any(|it| status.message().ends_with(it));
     let is_allowed = match result {
         Ok(()) => true,
-        Err(status) if DENIALS.iter().any(|text| status.message().ends_with(text)) => false,
-        // The administrative requests name a user or role that does not exist, which only an admin may learn.
-        Err(status) if needs == [Need::Admin] && status.code() == Code::FailedPrecondition => true,
+        Err(status) if is_among(&DENIALS, &status) => false,
+        Err(status) if needs == [Need::Admin] && is_among(&FUTILE, &status) => true,
         Err(_) => return,
     };
     let attempt =

@@ -35,8 +35,6 @@ struct Inner {
     plants: Vec<Plant>,
     /// Whether reading records costs simulated CPU time.
     charges: bool,
-    /// Whether the server's commands, such as `snapshot restore`, may run outside a member.
-    has_offline_commands: bool,
     /// Whether members report their status even in an untraced run, for the leak check.
     reports_status: AtomicBool,
     /// Whether the plan has faults, which need the members' states.
@@ -99,7 +97,6 @@ impl Observer {
             environment,
             plants: plan.plants.clone(),
             charges: plan.disk.record_ns > 0,
-            has_offline_commands: plan.has_maintenance(),
             reports_status: AtomicBool::new(false),
             has_faults: !plan.faults.is_empty(),
             has_internal: AtomicBool::new(false),
@@ -245,11 +242,10 @@ impl Hook for Observer {
     }
 
     fn mutation(&self, probe: Option<&'static str>) -> bool {
-        // As in `planted`, a held lock means that the caller is the observer.
-        let is_in_task =
-            self.0.state.try_lock().is_ok() && madsim::runtime::Handle::try_current().is_ok();
+        // As in `planted`, a held lock means that the caller is the observer. Any other task runs the server's code as a
+        // member, or as a command such as `snapshot restore`.
         let is_server =
-            is_in_task && (self.0.has_offline_commands || self.current_member().is_some());
+            self.0.state.try_lock().is_ok() && madsim::runtime::Handle::try_current().is_ok();
         if let Some(probe) = probe.filter(|_| is_server) {
             *self.state().probes.entry(probe).or_default() += 1;
         }

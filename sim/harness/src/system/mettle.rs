@@ -1,13 +1,14 @@
 //! The [`System`] for Mettle's server: derives its configuration from the plan, and classifies its exits.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use mettle_platform::{BoxFuture, Platform};
 use mettle_scenarios::plan::Plan;
 use mettle_scenarios::settings::LimitSettings;
 use mettle_server::api::AccessConfig;
-use mettle_server::auth::AuthConfig;
+use mettle_server::auth::{AuthConfig, TokenKind};
 use mettle_server::config::{Config, InitialMember, Retention};
 use mettle_server::limits::{CorruptionChecks, Limits, StoreLimits, WatchLimits};
 use mettle_server::mvcc::StoreError;
@@ -16,6 +17,7 @@ use mettle_server::probe::NAMES;
 use mettle_server::server;
 use mettle_server::wal::{Scan, WalError};
 
+use super::signer::HashSigner;
 use super::{Cause, CommandLine, DurableLog, Ended, LogReader, MemberSpec, Process, System};
 use crate::disk::FileClass;
 use crate::host::{CLIENT_PORT, HTTP_PORT, Host, PEER_PORT, client_url};
@@ -54,9 +56,7 @@ impl System for Mettle {
         if seat.is_downgraded {
             config.limits.wal_spare_segments = 0;
         }
-        // The lowest bcrypt cost, because hashing takes real time.
-        let auth = AuthConfig { bcrypt_cost: 4, trusts_common_name: true, ..AuthConfig::default() };
-        let access = AccessConfig { auth, ..AccessConfig::default() };
+        let access = AccessConfig { auth: auth(&seat.plan.limits), ..AccessConfig::default() };
         if seat.plan.traffic.access {
             platform.net = super::certificate::with_root_certificates(platform.net);
         }
@@ -224,6 +224,17 @@ pub fn config(plan: &Plan, number: Member, life: u64) -> Config {
             healthy_after: Duration::from_millis(plan.cluster.election_ms),
             ..limits(&drawn)
         },
+    }
+}
+
+fn auth(drawn: &LimitSettings) -> AuthConfig {
+    let is_signed = drawn.signed_tokens == 1;
+    AuthConfig {
+        tokens: if is_signed { TokenKind::Signed(Arc::new(HashSigner)) } else { TokenKind::Simple },
+        token_ttl: Duration::from_secs(drawn.token_ttl_s),
+        // The lowest cost, because hashing takes real time.
+        bcrypt_cost: 4,
+        trusts_common_name: true,
     }
 }
 

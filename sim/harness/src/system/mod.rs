@@ -6,6 +6,7 @@
 mod certificate;
 mod command_line;
 mod mettle;
+mod signer;
 
 pub(crate) use certificate::ACCESS_HOSTS;
 pub use command_line::CommandLine;

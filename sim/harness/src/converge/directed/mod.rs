@@ -28,6 +28,7 @@ mod over_quota;
 mod overwritten_tail;
 mod prompt_commit;
 mod reelected_leader;
+mod salvage;
 mod suspended_leader;
 
 pub use isolated_member::Isolation;
@@ -70,6 +71,7 @@ pub(super) fn script(test: DirectedTest) -> Option<Runner> {
         DirectedTest::LaggingLeaseReader => runner::<lagging_lease_reader::LaggingLeaseReader>,
         DirectedTest::LastMomentRenewal => runner::<last_moment_renewal::LastMomentRenewal>,
         DirectedTest::BriefLeaderLoss => runner::<brief_leader_loss::BriefLeaderLoss>,
+        DirectedTest::Salvage => runner::<salvage::Salvage>,
         DirectedTest::BareQuorum | DirectedTest::LeaderTransfer | DirectedTest::Defragment => {
             return None;
         }

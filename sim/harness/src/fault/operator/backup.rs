@@ -3,14 +3,11 @@
 use mettle_api::etcdserverpb::SnapshotResponse;
 use mettle_checker::history::{Blob, RangeRequest, Request, Response};
 use mettle_scenarios::checks;
-use mettle_server::etcd_file::{Reader, SkippedChecks};
 use tonic::{Status, Streaming};
 
 use super::Operator;
+use crate::backup_file::{self, read};
 use crate::member::Member;
-
-/// Key, value, and `[create_revision, mod_revision, version, lease]`.
-pub(super) type Held = (Blob, Blob, [i64; 4]);
 
 impl Operator<'_> {
     /// Downloads a snapshot from a member and compares it with a range read. Returns the file if it is complete.
@@ -34,10 +31,7 @@ impl Operator<'_> {
             RangeRequest { key: all.clone(), range_end: all, revision, ..RangeRequest::default() };
         let answer = self.client.call(from, Request::Range(request), deadline_ns).await;
         if let Some(Response::Range(answer)) = answer.response() {
-            let read_keys = answer.kvs.iter().map(|kv| {
-                let numbers = [kv.create_revision, kv.mod_revision, kv.version, kv.lease];
-                (kv.key.clone(), kv.value.clone(), numbers)
-            });
+            let read_keys = answer.kvs.iter().map(backup_file::held);
             self.run.looked(checks::BACKUP_CONTENT);
             if !read_keys.eq(held.iter().cloned()) {
                 let (read_keys, held) = (answer.kvs.len(), held.len());
@@ -59,25 +53,4 @@ async fn all(mut pieces: Streaming<SnapshotResponse>) -> Result<Vec<u8>, Status>
         left = remaining_bytes;
     }
     if left == 0 { Ok(saved) } else { Err(Status::unavailable("the snapshot stream ended early")) }
-}
-
-/// Parses a snapshot file. Returns its revision and its live keys in key order.
-pub(super) fn read(saved: Vec<u8>) -> Result<(i64, Vec<Held>), String> {
-    let bytes = saved.len() as u64;
-    let reader =
-        Reader::open(saved, bytes, SkippedChecks::default()).map_err(|error| error.to_string())?;
-    let mut held = std::collections::BTreeMap::new();
-    let read = reader.changes(&mut |_, kv| {
-        let key = Blob::from(&kv.key[..]);
-        if kv.version == 0 {
-            held.remove(&key);
-        } else {
-            let numbers = [kv.create_revision, kv.mod_revision, kv.version, kv.lease];
-            held.insert(key, (Blob::from(&kv.value[..]), numbers));
-        }
-        Ok(())
-    });
-    read.map_err(|error| error.to_string())?;
-    let held = held.into_iter().map(|(key, (value, numbers))| (key, value, numbers));
-    Ok((reader.summary().revision, held.collect()))
 }

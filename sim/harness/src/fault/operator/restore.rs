@@ -19,7 +19,7 @@ use mettle_server::server;
 use tokio::sync::{mpsc, oneshot};
 use tonic::Status;
 
-use super::backup::{Held, read};
+use crate::backup_file::{Held, read};
 use crate::disk::{Keep, PowerLoss};
 use crate::effects::Effect;
 use crate::host::{PEER_PORT, peer_url};

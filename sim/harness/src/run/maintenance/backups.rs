@@ -13,6 +13,7 @@ use tokio::sync::mpsc;
 use super::SECOND_NS;
 use super::site::Site;
 use super::workload::PREFIX;
+use crate::backup_file::write;
 use crate::member::Member;
 use crate::system::{CommandLine, config};
 
@@ -119,26 +120,12 @@ impl Site {
 
 async fn save_directory(config: Config, platform: &Platform) -> Option<Vec<u8>> {
     let store = server::open_stopped(&config, platform).await.ok()?.store;
-    write(platform, move || Writer::begin(Arc::new(store)).ok()).await
+    blocking(&platform.disk, move || write(Writer::begin(Arc::new(store)))).await.ok()
 }
 
 async fn salvage_directory(config: Config, platform: &Platform) -> Option<Vec<u8>> {
     let server::Salvaged { store, damaged, .. } = server::salvage(&config, platform).await.ok()?;
-    write(platform, move || Writer::omitting(Arc::new(store), damaged).ok()).await
-}
-
-async fn write(
-    platform: &Platform,
-    begin: impl FnOnce() -> Option<Writer> + Send + 'static,
-) -> Option<Vec<u8>> {
-    let write = move || {
-        let (mut writer, mut file) = (begin()?, Vec::new());
-        while let Some((piece, _)) = writer.next_piece().ok()? {
-            file.extend(piece);
-        }
-        Some(file)
-    };
-    blocking(&platform.disk, write).await
+    blocking(&platform.disk, move || write(Writer::omitting(Arc::new(store), damaged))).await.ok()
 }
 
 fn reader(file: Vec<u8>) -> Option<Reader<Vec<u8>>> {

@@ -1,0 +1,161 @@
+//! Directed test: copies of a member's disk are damaged in several ways, and salvaged on a spare machine.
+//!
+//! Salvage may lose data, but it must report the loss, and must never return a value that the cluster did not hold.
+
+use std::sync::Arc;
+
+use mettle_checker::history::{Blob, PutResponse, RangeRequest, Request, Response};
+use mettle_platform::blocking;
+use mettle_scenarios::checks;
+use mettle_scenarios::directed::DirectedTest;
+use mettle_server::etcd_file::Writer;
+use mettle_server::server::{Salvaged, salvage};
+
+use crate::backup_file::{self, Held};
+use crate::client::Client;
+use crate::converge::{Attempt, Script, put};
+use crate::disk::{FileClass, Image};
+use crate::member::Member;
+use crate::run_context::RunContext;
+use crate::stream::{FaultId, Stream};
+use crate::system::config;
+
+const FAULT: FaultId = FaultId(DirectedTest::Salvage.id());
+
+/// The first spare machine. Each copy uses its own, below those of `snapshot_restore`.
+const FIRST_SPARE: u32 = 40;
+
+/// The number of copies. The first is left intact.
+const COPIES: u32 = 4;
+
+pub(super) struct Salvage;
+
+impl Script for Salvage {
+    async fn run(
+        attempt: &mut Attempt<'_>,
+        client: &mut Client,
+        stream: &mut Stream,
+    ) -> Result<(), String> {
+        let (run, mut members) = (attempt.run, attempt.members());
+        members.retain(|member| !run.atlas.was_damaged(*member));
+        let Some(&member) = members.get(stream.below(members.len() as u64) as usize) else {
+            return Ok(());
+        };
+        let called = client.call(member, put("salvage", "1".to_owned()), attempt.call_ns()).await;
+        let Some(Response::Put(PutResponse { header: Some(header), .. })) = called.response()
+        else {
+            return Ok(());
+        };
+        let acknowledged = header.revision;
+        let image = run.environment.disk.copy(member);
+        for copy in 0..COPIES {
+            let spare = Member::of(FIRST_SPARE + copy);
+            let damage = prepare(run, spare, &image, (copy > 0).then_some(&mut *stream));
+            let result = recover(run, spare).await;
+            run.environment.kill(spare);
+            run.environment.disk.discard(spare);
+            let flaw = match result {
+                Ok(Some(found))
+                    if copy == 0 && found.revision < acknowledged && found.writes_left == 0 =>
+                {
+                    Some(format!(
+                        "silently omits the acknowledged write of revision {acknowledged}"
+                    ))
+                }
+                Ok(Some(found)) => {
+                    let Some(truth) = read_all(attempt, client, member, found.revision).await
+                    else {
+                        continue;
+                    };
+                    found.differs_from(&truth, copy == 0)
+                }
+                Ok(None) => (copy == 0).then(|| "recovered nothing".to_owned()),
+                Err(why) => Some(format!("gives no valid snapshot: {why}")),
+            };
+            run.looked(checks::BACKUP_SALVAGED);
+            if let Some(flaw) = flaw {
+                let reason = format!("salvaging a copy of {member}'s disk with {damage} {flaw}");
+                run.broken(checks::BACKUP_SALVAGED, reason);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Puts the image on a spare machine, and damages it if there is a stream to draw from. Describes the damage.
+fn prepare(run: &RunContext, spare: Member, image: &Image, stream: Option<&mut Stream>) -> String {
+    let disks = &run.environment.disk;
+    disks.roll_back(FAULT, spare, image);
+    let Some(stream) = stream else { return "no damage".to_owned() };
+    let class = [FileClass::State, FileClass::State, FileClass::Wal, FileClass::Any]
+        [stream.below(4) as usize];
+    let count = 1 << stream.below(6);
+    match stream.below(6) {
+        0 => {
+            disks.lose(FAULT, spare, class);
+            format!("lost files ({class:?})")
+        }
+        1 => {
+            disks.break_sectors(FAULT, spare, class, count);
+            format!("{count} bad sectors ({class:?})")
+        }
+        _ => {
+            disks.rot(FAULT, spare, class, count);
+            format!("{count} flipped bits ({class:?})")
+        }
+    }
+}
+
+/// The content of a salvaged snapshot.
+struct Found {
+    revision: i64,
+    writes_left: usize,
+    held: Vec<Held>,
+    reports_loss: bool,
+}
+
+/// Runs `mettled snapshot save --salvage`. Returns `None` if it refuses, and an error if it writes an invalid file.
+async fn recover(run: &RunContext, spare: Member) -> Result<Option<Found>, String> {
+    let (config, platform) = (config(&run.plan, Member::new(1), 1), run.environment.boot(spare));
+    let Ok(salvaged) = Box::pin(salvage(&config, &platform)).await else { return Ok(None) };
+    let Salvaged { store, damaged, writes_left, warnings, .. } = salvaged;
+    let reports_loss = !damaged.is_empty() || !warnings.is_empty();
+    let write = move || backup_file::write(Writer::omitting(Arc::new(store), damaged));
+    let (revision, held) = backup_file::read(blocking(&platform.disk, write).await?)?;
+    Ok(Some(Found { revision, writes_left, held, reports_loss }))
+}
+
+impl Found {
+    /// Compares the snapshot with the cluster's keys at its revision. After a reported loss, a key may be missing or
+    /// have an older version.
+    fn differs_from(&self, truth: &[Held], is_intact: bool) -> Option<String> {
+        let revision = self.revision;
+        if is_intact || !self.reports_loss {
+            return (self.held != truth)
+                .then(|| format!("silently differs from the cluster at revision {revision}"));
+        }
+        let is_invented = |(key, value, [_, modified, ..]): &&Held| {
+            let Ok(at) = truth.binary_search_by(|it| it.0.cmp(key)) else { return false };
+            let (_, true_value, [_, true_modified, ..]) = &truth[at];
+            modified > true_modified || modified == true_modified && value != true_value
+        };
+        let (key, ..) = self.held.iter().find(is_invented)?;
+        Some(format!(
+            "holds a version of {key:?} that the cluster did not have at revision {revision}"
+        ))
+    }
+}
+
+async fn read_all(
+    attempt: &Attempt<'_>,
+    client: &mut Client,
+    member: Member,
+    revision: i64,
+) -> Option<Vec<Held>> {
+    let all = Blob::from(b"\0");
+    let request =
+        RangeRequest { key: all.clone(), range_end: all, revision, ..RangeRequest::default() };
+    let called = client.call(member, Request::Range(request), attempt.call_ns()).await;
+    let Response::Range(range) = called.response()? else { return None };
+    Some(range.kvs.iter().map(backup_file::held).collect())
+}
