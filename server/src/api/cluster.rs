@@ -14,6 +14,7 @@ use super::response::header;
 use crate::command::{MemberChangeKind, MemberRecord};
 use crate::config::{Config, peer_addr};
 use crate::node::Handle;
+use crate::planted;
 
 /// The Cluster service of a member.
 pub(super) struct Cluster {
@@ -67,14 +68,21 @@ impl cluster_server::Cluster for Cluster {
         request: Request<pb::MemberListRequest>,
     ) -> Result<Response<pb::MemberListResponse>, Status> {
         let (credentials, request) = open(request);
-        authorize(&self.node, &credentials, Call::MemberList(&request)).await?;
+        let permit = authorize(&self.node, &credentials, Call::MemberList(&request)).await?;
         if request.linearizable {
             self.node.read_index().await.map_err(Refusal::from)?;
         }
-        Ok(Response::new(pb::MemberListResponse {
-            header: Some(self.header()),
-            members: self.members(),
-        }))
+        let list = || {
+            Response::new(pb::MemberListResponse {
+                header: Some(self.header()),
+                members: self.members(),
+            })
+        };
+        if planted!("member_list_trusts_stale_policy") {
+            return Ok(list());
+        }
+        permit.confirm(Call::MemberList(&request)).await?;
+        Ok(list())
     }
 
     async fn member_add(
