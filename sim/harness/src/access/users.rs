@@ -17,8 +17,14 @@ pub(super) async fn act(mut root: Actor, user: Option<u8>, passwords: Passwords)
     while actor.next_turn(if user.is_some() { 150 } else { 600 }).await {
         root.member = actor.member;
         let call_ns = actor.now_ns();
-        if let Some(user) = user.filter(|_| !actor.has_token()) {
-            let password = passwords[usize::from(user)].load(Ordering::Relaxed);
+        if let Some(user) = user.filter(|_| !actor.has_token() || actor.below(16) == 0) {
+            let current = passwords[usize::from(user)].load(Ordering::Relaxed);
+            // Some logins use the previous password, or one that is not set yet.
+            let password = match actor.below(8) {
+                0 => current.saturating_sub(1),
+                1 => current + 1,
+                _ => current,
+            };
             identity = Some((user, password));
             let result = actor.log_in(password).await;
             let response = Response { result, since_ns: call_ns, return_ns: actor.now_ns() };
