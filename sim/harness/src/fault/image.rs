@@ -64,9 +64,14 @@ async fn swap(run: &RunContext, planned: &PlannedFault, resolved: &ResolvedTarge
     let [first, second, ..] = resolved.group[..] else { return };
     let pair = ResolvedTarget { group: vec![first, second], ..resolved.clone() };
     let mut exchanged = false;
-    replace(run, planned, &pair, |_| {
+    replace(run, planned, &pair, |member| {
+        let disks = &run.environment.disk;
         if !std::mem::replace(&mut exchanged, true) {
-            run.environment.disk.swap(id(planned), first, second);
+            disks.swap(id(planned), first, second);
+        }
+        // Corrupt sectors move with their disk, and so does the fault that explains them.
+        for fault in run.plan.faults.iter().map(id).filter(|it| disks.is_damaged(member, *it)) {
+            run.cluster.disk_fault(member, fault, FileClass::Any);
         }
     })
     .await;
