@@ -56,6 +56,9 @@ pub struct Attempt {
     pub what: String,
     /// The user and the password (by number) that it logged in with; `None` without credentials.
     pub user: Option<(u8, u32)>,
+    /// Whether it carried a signed token. As in etcd, such a token outlives its user and password for requests that
+    /// need no permission.
+    pub is_signed: bool,
     /// What the request needs according to etcd's documentation.
     pub needs: Vec<Need>,
     /// Whether it was allowed.
@@ -117,7 +120,10 @@ impl Window<'_> {
         let Some((user, password)) = self.attempt.user else {
             return Some("credentials".to_owned());
         };
-        if !self.values(Setting::Password { user }).any(|value| value == password) {
+        let is_irrevocable = self.attempt.is_signed && self.attempt.needs.is_empty();
+        if !is_irrevocable
+            && !self.values(Setting::Password { user }).any(|value| value == password)
+        {
             return Some("the current password".to_owned());
         }
         Some(match self.attempt.needs.iter().find(|need| !self.meets(user, **need, false))? {

@@ -25,7 +25,7 @@ fn policy(revoked_ns: Option<u64>) -> AccessHistory {
 
 fn attempt(needs: &[Need], is_allowed: bool, since_ns: u64) -> Attempt {
     let (what, user, needs) = (String::new(), Some((0, 0)), needs.to_vec());
-    Attempt { what, user, needs, is_allowed, since_ns, return_ns: since_ns + 2 }
+    Attempt { what, user, is_signed: false, needs, is_allowed, since_ns, return_ns: since_ns + 2 }
 }
 
 fn verdicts(revoked_ns: Option<u64>, attempt: Attempt) -> Vec<&'static str> {
@@ -52,6 +52,13 @@ fn a_change_of_unknown_outcome_allows_both_results_for_ever() {
     for is_allowed in [true, false] {
         assert_eq!(verdicts(None, attempt(&[Need::Read(0)], is_allowed, 40)), NONE);
     }
+}
+
+#[test]
+fn a_signed_token_outlives_its_password_only_where_no_permission_is_needed() {
+    let signed = |needs| verdicts(None, Attempt { is_signed: true, ..attempt(needs, true, 60) });
+    assert_eq!(signed(&[]), NONE);
+    assert_eq!(signed(&[Need::Read(0)]), [ALLOWED]);
 }
 
 #[test]

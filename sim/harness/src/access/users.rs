@@ -27,18 +27,15 @@ pub(super) async fn act(mut root: Actor, user: Option<u8>, passwords: Passwords)
             };
             identity = Some((user, password));
             let result = actor.log_in(password).await;
-            let response = Response { result, since_ns: call_ns, return_ns: actor.now_ns() };
+            let response =
+                Response { result, since_ns: call_ns, return_ns: actor.now_ns(), is_signed: false };
             record(&actor, "Authenticate", identity, Vec::new(), response);
             continue;
         }
         let request = Request::draw(&mut actor);
-        // As in etcd, a signed token outlives its user and password for requests that need no permission.
-        let is_irrevocable = actor.has_token()
-            && actor.run.plan.limits.signed_tokens == 1
-            && request.needs().is_empty();
-        if let Some(response) = send(&mut root, &mut actor, request).await
-            && !is_irrevocable
-        {
+        let is_signed = actor.has_token() && actor.run.plan.limits.signed_tokens == 1;
+        if let Some(response) = send(&mut root, &mut actor, request).await {
+            let response = Response { is_signed, ..response };
             record(&actor, &format!("{request:?}"), identity, request.needs(), response);
         }
     }
@@ -49,6 +46,7 @@ struct Response {
     result: Result<(), Status>,
     since_ns: u64,
     return_ns: u64,
+    is_signed: bool,
 }
 
 async fn send(root: &mut Actor, actor: &mut Actor, request: Request) -> Option<Response> {
@@ -64,7 +62,12 @@ async fn send(root: &mut Actor, actor: &mut Actor, request: Request) -> Option<R
         Some(before) => before.is_some() && before == root.catch_up().await,
     };
     Request::clean_up(root, lease).await;
-    Some(Response { result, since_ns: if is_current { call_ns } else { 0 }, return_ns })
+    Some(Response {
+        result,
+        since_ns: if is_current { call_ns } else { 0 },
+        return_ns,
+        is_signed: false,
+    })
 }
 
 fn record(
@@ -83,7 +86,7 @@ fn record(
     // Why an administrative request fails once it is authorized.
     const FUTILE: [&str; 4] =
         ["role name not found", "member not found", "future revision", "invalid auth management"];
-    let Response { result, since_ns, return_ns } = response;
+    let Response { result, since_ns, return_ns, is_signed } = response;
     let is_among =
         |texts: &[&str], status: &Status| texts.iter().any(|it| status.message().ends_with(it));
     let is_allowed = match result {
@@ -92,7 +95,14 @@ fn record(
         Err(status) if needs == [Need::Admin] && is_among(&FUTILE, &status) => true,
         Err(_) => return,
     };
-    let attempt =
-        Attempt { what: actor.describe(request), user, needs, is_allowed, since_ns, return_ns };
+    let attempt = Attempt {
+        what: actor.describe(request),
+        user,
+        is_signed,
+        needs,
+        is_allowed,
+        since_ns,
+        return_ns,
+    };
     actor.run.recorder.access(|history| history.attempts.push(attempt));
 }
