@@ -37,6 +37,8 @@ pub struct Kind {
     pub hinders: FaultImpact,
     /// The reason why the fault cannot be injected into real processes, or `None` if it can.
     pub only_simulated: Option<&'static str>,
+    /// Whether the fault acts at once, so that its exact start matters. A swarm aims most of its faults from these.
+    pub(crate) is_abrupt: bool,
     /// The default for `for`, the fault's duration.
     pub(crate) lasts: Lasts,
     /// Reads the fault's parameters. The keys that this function reads are the only valid ones.
@@ -70,6 +72,7 @@ impl Kind {
         meanwhile: ProcessState::Running,
         hinders: FaultImpact::Group,
         only_simulated: None,
+        is_abrupt: false,
         lasts: Lasts::Instant,
         read: |_| unreachable!("every fault kind sets `read`"),
     };

@@ -73,6 +73,7 @@ const PARTITIONED: Targets =
 
 static PARTITION: Kind = Kind {
     word: "partition",
+    is_abrupt: true,
     about: "Blocks both directions between the target and the other members, or between the two ends of a link.",
     effect: "traffic was blocked",
     targets: PARTITIONED,
@@ -84,6 +85,7 @@ static PARTITION: Kind = Kind {
 
 static PARTITION_ONE_WAY: Kind = Kind {
     word: "partition_one_way",
+    is_abrupt: true,
     about: "Blocks traffic from the target to the other members, or along a link. The other direction still works.",
     effect: "traffic was blocked in one direction",
     targets: PARTITIONED,
@@ -95,6 +97,7 @@ static PARTITION_ONE_WAY: Kind = Kind {
 
 static ISOLATE: Kind = Kind {
     word: "isolate",
+    is_abrupt: true,
     about: "Disconnects each target member from all its peers. Clients can still reach it.",
     effect: "traffic was blocked",
     targets: Targets { needs_peers: true, ..Targets::RUNNING },
@@ -126,6 +129,7 @@ static SLOW_LINK: Kind = Kind {
 
 static RESET: Kind = Kind {
     word: "reset",
+    is_abrupt: true,
     about: "Resets all connections of the target, or those of a link. `how` selects which ends see the reset: `both`, \
             only the target (`half_open`), or neither (`silent`).",
     effect: "a connection was reset",

@@ -57,6 +57,7 @@ pub(super) static FAMILY: Family = Family {
 
 static MOVE_LEADER: Kind = Kind {
     word: "move_leader",
+    is_abrupt: true,
     about: "Transfers leadership to another member, like `etcdctl move-leader`.",
     effect: "the leader confirmed the transfer",
     targets: Targets { needs_peers: true, ..Targets::RUNNING },
@@ -69,6 +70,7 @@ static MOVE_LEADER: Kind = Kind {
 
 static COMPACT: Kind = Kind {
     word: "compact",
+    is_abrupt: true,
     about: "Compacts all history that the checker no longer needs, like `etcdctl compact --physical`.",
     effect: "the member confirmed the compaction",
     lasts: Lasts::Instant,
@@ -79,6 +81,7 @@ static COMPACT: Kind = Kind {
 
 static DEFRAGMENT: Kind = Kind {
     word: "defragment",
+    is_abrupt: true,
     about: "Rewrites the members' state files to reclaim unused space, like `etcdctl defrag`.",
     effect: "a member confirmed the defragmentation",
     lasts: Lasts::Instant,
@@ -111,6 +114,7 @@ static ALARM_CORRUPT: Kind = Kind {
 
 static SNAPSHOT_SAVE: Kind = Kind {
     word: "snapshot_save",
+    is_abrupt: true,
     about: "Saves a snapshot from a member, and compares it with what clients read from that member.",
     effect: "a complete snapshot was received",
     lasts: Lasts::Instant,
@@ -144,6 +148,7 @@ const REPLACEMENT: Kind = Kind {
 
 static REPLACE_MEMBER: Kind = Kind {
     word: "replace_member",
+    is_abrupt: true,
     about: "Destroys a machine and its disk, removes its member, and adds a replacement.",
     read: |_| Ok(OperatorAction::ReplaceMember.into()),
     ..REPLACEMENT
@@ -151,6 +156,7 @@ static REPLACE_MEMBER: Kind = Kind {
 
 static RETIRE_MEMBER: Kind = Kind {
     word: "retire_member",
+    is_abrupt: true,
     about: "Removes a running member, waits for it to exit, and adds a replacement with an empty disk.",
     read: |_| Ok(OperatorAction::RetireMember.into()),
     ..REPLACEMENT

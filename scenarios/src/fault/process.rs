@@ -141,6 +141,7 @@ pub(super) static FAMILY: Family = Family {
 
 static KILL: Kind = Kind {
     word: "kill",
+    is_abrupt: true,
     about: "Kills the processes and restarts them when the fault ends. The page cache survives; connections reset.",
     effect: "the member served requests again",
     meanwhile: ProcessState::Down,
@@ -161,6 +162,7 @@ const POWER: Kind = Kind {
 
 static POWER_LOSS: Kind = Kind {
     word: "power_loss",
+    is_abrupt: true,
     about: "Machines lose power. `keep` selects which unsynced sectors survive. Connections go silent without a reset.",
     read: |keys| Ok(ProcessFault::PowerLoss { unsynced: Unsynced::read(keys)? }.into()),
     ..POWER
@@ -168,6 +170,7 @@ static POWER_LOSS: Kind = Kind {
 
 static POWER_LOSS_MANY: Kind = Kind {
     word: "power_loss_many",
+    is_abrupt: true,
     about: "Like `power_loss`, but for any number of machines at the same instant, possibly a majority.",
     usual_target: Group::Some,
     read: |keys| Ok(ProcessFault::PowerLossMany { unsynced: Unsynced::read(keys)? }.into()),
@@ -200,6 +203,7 @@ static LOST_RENAME: Kind = Kind {
 
 static CRASH_LOOP: Kind = Kind {
     word: "crash_loop",
+    is_abrupt: true,
     about: "Kills the processes repeatedly, at most `up` after each start, and restarts them after `down`.",
     effect: "a restarted process was killed again",
     meanwhile: ProcessState::Down,
@@ -214,6 +218,7 @@ static CRASH_LOOP: Kind = Kind {
 
 static STOP: Kind = Kind {
     word: "stop",
+    is_abrupt: true,
     about: "Stops the processes gracefully, and restarts them when the fault ends.",
     effect: "the member stopped and later served requests again",
     meanwhile: ProcessState::Down,
@@ -239,6 +244,7 @@ static SLOW_CPU: Kind = Kind {
 
 static PAUSE: Kind = Kind {
     word: "pause",
+    is_abrupt: true,
     about: "Pauses the processes, like SIGSTOP.",
     effect: "a timer expired on another member or on a client",
     meanwhile: ProcessState::Frozen,
@@ -249,6 +255,7 @@ static PAUSE: Kind = Kind {
 
 static SUSPEND: Kind = Kind {
     word: "suspend",
+    is_abrupt: true,
     about: "Pauses the processes and their monotonic clocks, as in a suspended virtual machine.",
     read: |_| Ok(ProcessFault::Suspend.into()),
     only_simulated: Some("the host's monotonic clock cannot be stopped"),

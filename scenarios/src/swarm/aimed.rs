@@ -19,37 +19,11 @@ const OCCURRENCES: [u64; 6] = [1, 1, 1, 2, 3, 8];
 /// Keeps the random streams of these faults apart from those of the swarm's other faults.
 const FIRST_ORDINAL: u64 = 1000;
 
-/// The kinds of fault that act at once, so that their exact start matters. Most aimed faults are of these kinds.
-const ABRUPT: [&str; 22] = [
-    "compact",
-    "crash_loop",
-    "defragment",
-    "disk_full",
-    "isolate",
-    "kill",
-    "move_leader",
-    "partition",
-    "partition_one_way",
-    "pause",
-    "power_loss",
-    "power_loss_many",
-    "replace_member",
-    "reset",
-    "retire_member",
-    "snapshot_save",
-    "stall_task",
-    "stalled_disk",
-    "stop",
-    "suspend",
-    "sync_error",
-    "write_error",
-];
-
 /// The possible delays of a fault that accompanies an aimed one: within its first round trip, or within an election.
 const SOON: [Draw; 2] = [Draw::between(0, SECOND / 50), Draw::between(0, 2 * SECOND)];
 
 impl Swarm {
-    /// Draws the aimed faults of one seed. `position` is the seed, plus an offset that tells swarms apart.
+    /// Draws the aimed faults of one seed. `seed` is that of `sources`.
     ///
     /// The first fault is of any kind, and the others are abrupt. Each of those may get a second abrupt fault, which
     /// starts while it is under way.
@@ -59,7 +33,7 @@ impl Swarm {
         duration_ns: u64,
         probes: &[&str],
         sources: &impl Sources,
-        position: u64,
+        seed: u64,
     ) -> Vec<FaultRule> {
         let states = MemberState::ALL.iter().map(|(state, ..)| Trigger::State(*state));
         let triggers: Vec<_> =
@@ -67,8 +41,7 @@ impl Swarm {
         let kinds = fault::all().map(|(_, kind)| kind);
         let all: Vec<&Kind> =
             kinds.filter(|kind| self.draws(kind.word) && kind.word != maintenance::FOUND).collect();
-        let abrupt: Vec<&Kind> =
-            all.iter().copied().filter(|kind| ABRUPT.contains(&kind.word)).collect();
+        let abrupt: Vec<&Kind> = all.iter().copied().filter(|kind| kind.is_abrupt).collect();
         let waiting = |kind: &'static Kind, ordinal: u64, trigger: Trigger| {
             let draw = |what: &str, most| draw(sources, kind, what, ordinal, most);
             let rule = rule(kind, members, duration_ns, probes, draw)?;
@@ -88,7 +61,7 @@ impl Swarm {
         for ordinal in 0..self.aimed {
             let (kinds, per_seed) =
                 if ordinal == 0 { (&all, 1) } else { (&abrupt, self.aimed - 1) };
-            let step = u128::from(position) * u128::from(per_seed) + u128::from(ordinal);
+            let step = u128::from(seed) * u128::from(per_seed) + u128::from(ordinal);
             let pairs = (triggers.len() * kinds.len()) as u128;
             let Some(pair) = (step * STRIDE).checked_rem(pairs).map(|it| it as usize) else {
                 continue;
@@ -110,15 +83,5 @@ impl Swarm {
             rules.extend(second.map(|it| FaultRule { at, delay, nth: Number::One(1), ..it }));
         }
         rules
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_abrupt_kind_exists() {
-        assert!(ABRUPT.iter().all(|word| fault::words().contains(word)));
     }
 }

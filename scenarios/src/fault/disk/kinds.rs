@@ -51,6 +51,7 @@ pub(super) static READ_ERROR: Kind = Kind {
 
 pub(super) static WRITE_ERROR: Kind = Kind {
     word: "write_error",
+    is_abrupt: true,
     about: "The next write, create, rename or remove fails with EIO and changes nothing. With `sticky`, all do.",
     read: |keys| {
         let files = FileClass::read(keys, FileClass::Wal)?;
@@ -61,6 +62,7 @@ pub(super) static WRITE_ERROR: Kind = Kind {
 
 pub(super) static SYNC_ERROR: Kind = Kind {
     word: "sync_error",
+    is_abrupt: true,
     about: "The next fdatasync fails with EIO, and the dirty pages are marked clean. With `sticky`, every one fails.",
     read: |keys| {
         let words = [("kept", FailedSync::Kept), ("dropped", FailedSync::Dropped)];
@@ -76,6 +78,7 @@ pub(super) static SYNC_ERROR: Kind = Kind {
 
 pub(super) static DISK_FULL: Kind = Kind {
     word: "disk_full",
+    is_abrupt: true,
     about: "Writes that would grow the files by more than `room` bytes fail with ENOSPC.",
     read: |keys| {
         let room_bytes = keys.choice("room", 0..=1 << 30, 16 << 10, Spread::Wide)?;
@@ -87,6 +90,7 @@ pub(super) static DISK_FULL: Kind = Kind {
 
 pub(super) static NO_SPACE: Kind = Kind {
     word: "no_space",
+    is_abrupt: false,
     about: "Like `disk_full` without any room. Until space is freed, ENOSPC `also` hits writes into `holes`, all \
             `overwrites`, `syncs`, or `renames` and new files.",
     read: |keys| {
@@ -171,6 +175,7 @@ pub(super) static SLOW_SYNC: Kind = Kind {
 
 pub(super) static STALLED_DISK: Kind = Kind {
     word: "stalled_disk",
+    is_abrupt: true,
     about: "Every disk operation hangs until the fault ends.",
     effect: "an operation hung",
     lasts: Lasts::Range(Draw::between(SECOND / 2, 8 * SECOND)),

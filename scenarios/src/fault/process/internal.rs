@@ -48,6 +48,7 @@ const INTERNAL: Kind = Kind {
 
 pub(super) static STALL_TASK: Kind = Kind {
     word: "stall_task",
+    is_abrupt: true,
     about: "Stalls one task for `stall` when it next runs on a target member, while the rest of the process goes on. \
             `task` is `wal_writer`, `applier`, `compactor`, `snapshot_sender`, `snapshot_receiver`, `watch_hub`, \
             `peer_link` or `lessor`.",
