@@ -147,6 +147,11 @@ impl DirectedTest {
         self.row().group == Group::Basic
     }
 
+    /// Returns whether a plan that has no list of directed tests may draw this one. Later tests must be listed.
+    pub fn is_implied_by_old_plans(self) -> bool {
+        self.id() <= DirectedTest::BriefLeaderLoss.id()
+    }
+
     /// Returns the test's preconditions. The test is skipped if the plan does not meet them.
     pub fn needs(self) -> &'static [Need] {
         self.row().needs

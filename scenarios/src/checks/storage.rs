@@ -35,6 +35,8 @@ checks! {
     PROGRESS_SEEN: "state.no_false_stall", Unavailability, "a state machine that advances does not hang";
     /// An idle member holds no message, proposal, entry or watcher of finished work.
     NOTHING_LEFT: "state.no_leaks", Leak, "nothing is left over at rest";
+    /// Compaction and defragmentation free at least half of the space of the overwritten values.
+    SPACE_RECLAIMED: "state.space_reclaimed", Leak, "compaction frees space";
     /// A member whose disk is busy but makes progress reports that it is healthy.
     BUSY_DISK: "disk.busy_is_healthy", Response, "a busy disk is not taken for one that hangs";
     /// A member whose disk is stalled does not report that it is healthy.

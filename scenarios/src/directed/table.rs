@@ -92,4 +92,6 @@ tests! {
     BriefLeaderLoss: "brief_leader_loss", Basic, OneIn(4) from "converge moments", [ThreeMembers];
     /// Copies of a member's disk are damaged and salvaged. Any loss must be reported, and no value invented.
     Salvage: "salvage", Full, OneIn(5) from "converge salvage", [];
+    /// A key is overwritten many times. Compaction and defragmentation must free the space of its old versions.
+    ReclaimedSpace: "reclaimed_space", Full, OneIn(4) from "converge reclaimed space", [];
 }

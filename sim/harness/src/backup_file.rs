@@ -2,14 +2,57 @@
 
 use std::collections::BTreeMap;
 
-use mettle_checker::history::{Blob, KeyValue};
+use mettle_checker::history::{Blob, KeyValue, RangeRequest, Request, Response};
 use mettle_server::etcd_file::{Reader, SkippedChecks};
+
+use crate::client::Client;
+use crate::member::Member;
 
 /// Key, value, and `[create_revision, mod_revision, version, lease]`.
 pub(crate) type Held = (Blob, Blob, [i64; 4]);
 
-pub(crate) fn held(kv: &KeyValue) -> Held {
+fn held(kv: &KeyValue) -> Held {
     (kv.key.clone(), kv.value.clone(), [kv.create_revision, kv.mod_revision, kv.version, kv.lease])
+}
+
+/// Reads all keys at `revision` from a member, which is what a snapshot of that revision must hold.
+pub(crate) async fn expected(
+    client: &mut Client,
+    member: Member,
+    revision: i64,
+    deadline_ns: u64,
+) -> Option<Vec<Held>> {
+    let all = Blob::from(b"\0");
+    let request =
+        RangeRequest { key: all.clone(), range_end: all, revision, ..RangeRequest::default() };
+    let called = client.call(member, Request::Range(request), deadline_ns).await;
+    let Response::Range(range) = called.response()? else { return None };
+    Some(range.kvs.iter().map(held).collect())
+}
+
+/// The outcome of `mettled snapshot save --salvage`.
+#[cfg(madsim)]
+pub(crate) struct Salvage {
+    pub(crate) file: Result<Vec<u8>, String>,
+    /// Writes in the WAL that the file omits.
+    pub(crate) writes_left: usize,
+    pub(crate) reports_loss: bool,
+}
+
+/// Salvages the data directory of a stopped member. Returns `None` if the command refuses.
+#[cfg(madsim)]
+pub(crate) async fn salvage(
+    config: &mettle_server::config::Config,
+    platform: &mettle_platform::Platform,
+) -> Option<Salvage> {
+    use mettle_server::{etcd_file::Writer, server};
+
+    let server::Salvaged { store, damaged, writes_left, warnings, .. } =
+        Box::pin(server::salvage(config, platform)).await.ok()?;
+    let reports_loss = !damaged.is_empty() || !warnings.is_empty();
+    let save = move || write(Writer::omitting(store.into(), damaged));
+    let file = mettle_platform::blocking(&platform.disk, save).await;
+    Some(Salvage { file, writes_left, reports_loss })
 }
 
 /// Returns the whole file of a writer.

@@ -13,7 +13,7 @@ const ELECTIONS: u64 = 2;
 const ROUND_TRIPS: u64 = 3;
 
 /// Timeout of a `Defragment` call, which rewrites the state file and takes seconds on a slow disk.
-const TIMEOUT_NS: u64 = 30_000_000_000;
+pub(super) const TIMEOUT_NS: u64 = 30_000_000_000;
 
 pub(super) struct LeaderTransfer;
 

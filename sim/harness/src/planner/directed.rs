@@ -13,7 +13,10 @@ pub fn directed_tests(plan: &Plan) -> Vec<DirectedTest> {
         None if plan.service.trials => Selection::All,
         None => Selection::Basic,
     };
-    draw(plan, &selection, Streams::new(plan.seed))
+    let mut tests = draw(plan, &selection, Streams::new(plan.seed));
+    // A plan without a list must keep its meaning when tests are added.
+    tests.retain(|test| plan.directed_tests.is_some() || test.is_implied_by_old_plans());
+    tests
 }
 
 pub(super) fn draw(plan: &Plan, selection: &Selection, streams: Streams) -> Vec<DirectedTest> {
@@ -82,8 +85,14 @@ mod tests {
 
     #[test]
     fn an_older_plan_draws_its_tests_from_its_seed() {
-        let new = plan("[service]\ntrials = true", 3);
-        let old = Plan { directed_tests: None, ..new.clone() };
-        assert_eq!(Some(directed_tests(&old)), new.directed_tests);
+        let mut later = 0;
+        for seed in 0..50 {
+            let new = plan("[service]\ntrials = true", seed);
+            let old = Plan { directed_tests: None, ..new.clone() };
+            let mut listed = new.directed_tests.unwrap();
+            later += listed.extract_if(.., |test| !test.is_implied_by_old_plans()).count();
+            assert_eq!(directed_tests(&old), listed);
+        }
+        assert!(later > 0);
     }
 }

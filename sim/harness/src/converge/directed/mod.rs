@@ -27,6 +27,7 @@ mod member_changes;
 mod over_quota;
 mod overwritten_tail;
 mod prompt_commit;
+mod reclaimed_space;
 mod reelected_leader;
 mod salvage;
 mod suspended_leader;
@@ -72,6 +73,7 @@ pub(super) fn script(test: DirectedTest) -> Option<Runner> {
         DirectedTest::LastMomentRenewal => runner::<last_moment_renewal::LastMomentRenewal>,
         DirectedTest::BriefLeaderLoss => runner::<brief_leader_loss::BriefLeaderLoss>,
         DirectedTest::Salvage => runner::<salvage::Salvage>,
+        DirectedTest::ReclaimedSpace => runner::<reclaimed_space::ReclaimedSpace>,
         DirectedTest::BareQuorum | DirectedTest::LeaderTransfer | DirectedTest::Defragment => {
             return None;
         }

@@ -2,14 +2,9 @@
 //!
 //! Salvage may lose data, but it must report the loss, and must never return a value that the cluster did not hold.
 
-use std::sync::Arc;
-
-use mettle_checker::history::{Blob, PutResponse, RangeRequest, Request, Response};
-use mettle_platform::blocking;
+use mettle_checker::history::{PutResponse, Response};
 use mettle_scenarios::checks;
 use mettle_scenarios::directed::DirectedTest;
-use mettle_server::etcd_file::Writer;
-use mettle_server::server::{Salvaged, salvage};
 
 use crate::backup_file::{self, Held};
 use crate::client::Client;
@@ -63,8 +58,9 @@ impl Script for Salvage {
                     ))
                 }
                 Ok(Some(found)) => {
-                    let Some(truth) = read_all(attempt, client, member, found.revision).await
-                    else {
+                    let read =
+                        backup_file::expected(client, member, found.revision, attempt.call_ns());
+                    let Some(truth) = read.await else {
                         continue;
                     };
                     found.differs_from(&truth, copy == 0)
@@ -117,11 +113,12 @@ struct Found {
 /// Runs `mettled snapshot save --salvage`. Returns `None` if it refuses, and an error if it writes an invalid file.
 async fn recover(run: &RunContext, spare: Member) -> Result<Option<Found>, String> {
     let (config, platform) = (config(&run.plan, Member::new(1), 1), run.environment.boot(spare));
-    let Ok(salvaged) = Box::pin(salvage(&config, &platform)).await else { return Ok(None) };
-    let Salvaged { store, damaged, writes_left, warnings, .. } = salvaged;
-    let reports_loss = !damaged.is_empty() || !warnings.is_empty();
-    let write = move || backup_file::write(Writer::omitting(Arc::new(store), damaged));
-    let (revision, held) = backup_file::read(blocking(&platform.disk, write).await?)?;
+    let Some(backup_file::Salvage { file, writes_left, reports_loss }) =
+        backup_file::salvage(&config, &platform).await
+    else {
+        return Ok(None);
+    };
+    let (revision, held) = backup_file::read(file?)?;
     Ok(Some(Found { revision, writes_left, held, reports_loss }))
 }
 
@@ -144,18 +141,4 @@ impl Found {
             "holds a version of {key:?} that the cluster did not have at revision {revision}"
         ))
     }
-}
-
-async fn read_all(
-    attempt: &Attempt<'_>,
-    client: &mut Client,
-    member: Member,
-    revision: i64,
-) -> Option<Vec<Held>> {
-    let all = Blob::from(b"\0");
-    let request =
-        RangeRequest { key: all.clone(), range_end: all, revision, ..RangeRequest::default() };
-    let called = client.call(member, Request::Range(request), attempt.call_ns()).await;
-    let Response::Range(range) = called.response()? else { return None };
-    Some(range.kvs.iter().map(backup_file::held).collect())
 }

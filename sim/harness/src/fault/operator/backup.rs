@@ -1,7 +1,6 @@
 //! Saves a snapshot, and checks that it is valid and matches a range read at its revision.
 
 use mettle_api::etcdserverpb::SnapshotResponse;
-use mettle_checker::history::{Blob, RangeRequest, Request, Response};
 use mettle_scenarios::checks;
 use tonic::{Status, Streaming};
 
@@ -26,15 +25,12 @@ impl Operator<'_> {
                 return Some(saved);
             }
         };
-        let all = Blob::from(b"\0");
-        let request =
-            RangeRequest { key: all.clone(), range_end: all, revision, ..RangeRequest::default() };
-        let answer = self.client.call(from, Request::Range(request), deadline_ns).await;
-        if let Some(Response::Range(answer)) = answer.response() {
-            let read_keys = answer.kvs.iter().map(backup_file::held);
+        if let Some(keys) =
+            backup_file::expected(&mut self.client, from, revision, deadline_ns).await
+        {
             self.run.looked(checks::BACKUP_CONTENT);
-            if !read_keys.eq(held.iter().cloned()) {
-                let (read_keys, held) = (answer.kvs.len(), held.len());
+            if keys != held {
+                let (read_keys, held) = (keys.len(), held.len());
                 let reason = format!(
                     "the snapshot from {from} ({held} keys) differs from a range read at its revision {revision} \
                      ({read_keys} keys)"

@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use super::SECOND_NS;
 use super::site::Site;
 use super::workload::PREFIX;
-use crate::backup_file::write;
+use crate::backup_file::{self, write};
 use crate::member::Member;
 use crate::system::{CommandLine, config};
 
@@ -124,8 +124,7 @@ async fn save_directory(config: Config, platform: &Platform) -> Option<Vec<u8>> 
 }
 
 async fn salvage_directory(config: Config, platform: &Platform) -> Option<Vec<u8>> {
-    let server::Salvaged { store, damaged, .. } = server::salvage(&config, platform).await.ok()?;
-    blocking(&platform.disk, move || write(Writer::omitting(Arc::new(store), damaged))).await.ok()
+    backup_file::salvage(&config, platform).await?.file.ok()
 }
 
 fn reader(file: Vec<u8>) -> Option<Reader<Vec<u8>>> {

@@ -1,5 +1,6 @@
 //! Operator actions that change the membership or the members' cluster flags.
 
+use mettle_scenarios::checks;
 use mettle_scenarios::fault::ClusterFlags;
 
 use super::SECOND_NS;
@@ -177,6 +178,18 @@ impl Site {
         while !is_served && self.now_ns() < until_ns {
             self.run.sleep(4 * POLL).await;
             is_served = self.writes.write(&mut client, member, SECOND_NS).await.is_some();
+        }
+        // The flag acts once: a later start with it depends on the marker in the data directory.
+        if self.forced.insert(member)
+            && is_served
+            && let Some(listed) = self.list_at(member).await
+        {
+            self.run.looked(checks::FORCED_ALONE);
+            if listed.len() > 1 {
+                let reason =
+                    format!("{member} lists {} members after --force-new-cluster", listed.len());
+                self.run.broken(checks::FORCED_ALONE, reason);
+            }
         }
         if is_served || stop_others {
             self.declare(&[(member, self.machines[&member].flags.peer_url.clone())]);

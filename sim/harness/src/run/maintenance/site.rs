@@ -65,6 +65,8 @@ pub(super) struct Site {
     pub(super) is_sound: bool,
     /// The members that the last action restored, if they form a quorum of a multi-member cluster. They must serve.
     pub(super) restored_quorum: Vec<Member>,
+    /// The machines that have been started with `--force-new-cluster`.
+    pub(super) forced: BTreeSet<Member>,
     /// The start time of each action (ns), with what the clients of an access run had recorded by then.
     pub(super) access_before_actions: Vec<(u64, AccessHistory)>,
 }
@@ -99,6 +101,7 @@ impl Site {
             removals_ns: BTreeSet::new(),
             is_sound: true,
             restored_quorum: Vec::new(),
+            forced: BTreeSet::new(),
             access_before_actions: Vec::new(),
         };
         site.declare(&cluster);
