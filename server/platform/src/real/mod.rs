@@ -31,6 +31,14 @@ pub fn clock() -> Arc<dyn crate::Clock> {
     Arc::new(clock::RealClock)
 }
 
+/// Returns the production network, for a process without a data directory.
+///
+/// # Errors
+/// Fails if a certificate cannot be loaded.
+pub fn net(security: Security) -> io::Result<Arc<dyn crate::Net>> {
+    Ok(Arc::new(net::RealNet::new(tls::Tls::new(security)?)))
+}
+
 /// Builds the production platform on `data_dir`, creating the directory if it is missing.
 ///
 /// # Errors
@@ -49,7 +57,7 @@ pub fn secure_platform(data_dir: &Path, security: Security, syncs: Syncs) -> io:
             let what = format!("data directory {}: {error}", data_dir.display());
             io::Error::new(error.kind(), what)
         })?),
-        net: Arc::new(net::RealNet::new(tls::Tls::new(security)?)),
+        net: net(security)?,
         clock: Arc::new(clock::RealClock),
         entropy: Arc::new(entropy::RealEntropy),
     })

@@ -35,6 +35,7 @@ struct Inner {
     to: SocketAddr,
     authority: Authority,
     settings: Settings,
+    pings_when_idle: bool,
     state: Mutex<State>,
     dial: tokio::sync::Mutex<()>,
 }
@@ -55,10 +56,45 @@ impl Channel {
         to: SocketAddr,
         settings: Settings,
     ) -> Channel {
+        Channel::create(net, clock, to, settings, true)
+    }
+
+    /// Like [`Channel::new`], but sends keepalive pings only while a call is open. grpc-go disconnects a client that
+    /// pings on an idle connection.
+    pub fn quiet_when_idle(
+        net: Arc<dyn Net>,
+        clock: Arc<dyn Clock>,
+        to: SocketAddr,
+        settings: Settings,
+    ) -> Channel {
+        Channel::create(net, clock, to, settings, false)
+    }
+
+    fn create(
+        net: Arc<dyn Net>,
+        clock: Arc<dyn Clock>,
+        to: SocketAddr,
+        settings: Settings,
+        pings_when_idle: bool,
+    ) -> Channel {
         let authority = to.to_string().parse().expect("a socket address is a valid URI authority");
         let state = Mutex::new(State::default());
         let dial = tokio::sync::Mutex::new(());
-        Channel(Arc::new(Inner { net, clock, to, authority, settings, state, dial }))
+        Channel(Arc::new(Inner {
+            net,
+            clock,
+            to,
+            authority,
+            settings,
+            pings_when_idle,
+            state,
+            dial,
+        }))
+    }
+
+    /// Opens the connection, unless it is open. A caller with several channels can so pick one before it sends.
+    pub async fn open(&self) -> Result<(), Status> {
+        self.0.connection().await.map(drop)
     }
 
     /// Returns the remote address.
@@ -185,7 +221,7 @@ impl Inner {
             .timer(Timer::new(self.clock.clone()))
             .keep_alive_interval(self.settings.keepalive_interval)
             .keep_alive_timeout(self.settings.keepalive_timeout)
-            .keep_alive_while_idle(true)
+            .keep_alive_while_idle(self.pings_when_idle)
             .initial_stream_window_size(self.settings.stream_window_bytes)
             .initial_connection_window_size(self.settings.connection_window_bytes)
             .handshake(TokioIo::new(stream))

@@ -1,0 +1,189 @@
+//! The task that keeps a cache current: it lists the keys, watches them, and resumes or lists again after a failure.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use mettle_api::etcdserverpb as pb;
+use mettle_api::etcdserverpb::maintenance_client::MaintenanceClient;
+use mettle_api::etcdserverpb::watch_client::WatchClient;
+use mettle_api::etcdserverpb::watch_request::RequestUnion;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Status, Streaming};
+
+use super::Shared;
+use super::store::Link;
+use super::version::orders_progress;
+use crate::backoff::retry_delay;
+use crate::error::{is_denial, is_transient, needs_login};
+use crate::kv::{kv, request};
+use crate::{Endpoint, Error, KeyRange};
+
+/// Delay before keys that were too large are listed again.
+const TOO_LARGE_DELAY: Duration = Duration::from_mins(1);
+
+pub(super) async fn run(cache: Arc<Shared>) {
+    let (mut failures, mut needs_list) = (0, true);
+    loop {
+        let Err(error) = follow(&cache, &mut needs_list).await;
+        let was_connected =
+            cache.update(|store| std::mem::replace(&mut store.link, Link::Down)) != Link::Down;
+        failures = if was_connected { 1 } else { failures + 1 };
+        if failures == 1 {
+            tracing::warn!(%error, "the watch cache is not following the cluster; retrying");
+        }
+        let can_log_in = cache.client.options.login.is_some();
+        // `None` if the cached keys stay valid, though stale.
+        let discard_for = match &error {
+            Error::TooLarge(_) => Some(TOO_LARGE_DELAY),
+            Error::Failed(status) if is_denial(status) && !(needs_login(status) && can_log_in) => {
+                Some(cache.options.probe_interval)
+            }
+            _ => None,
+        };
+        needs_list |= discard_for.is_some() || matches!(error, Error::Compacted);
+        if discard_for.is_some() {
+            cache.update(|store| store.invalidate(error));
+        }
+        cache.client.clock.sleep(discard_for.unwrap_or(retry_delay(failures))).await;
+    }
+}
+
+/// Follows one member until something fails. [`Error::Compacted`] means that the keys must be listed again.
+async fn follow(cache: &Shared, needs_list: &mut bool) -> Result<Infallible, Error> {
+    if *needs_list {
+        let listing =
+            cache.client.list_within(cache.range.clone(), cache.options.bytes_max).await?;
+        cache.update(|store| store.load(listing));
+        *needs_list = false;
+    }
+    let endpoint = cache.client.endpoint().await?;
+    let Err(error) = watch(cache, &endpoint).await;
+    if let Error::Failed(status) = &error {
+        cache.client.report(&endpoint, status).await;
+    }
+    Err(error)
+}
+
+async fn watch(cache: &Shared, endpoint: &Endpoint) -> Result<Infallible, Error> {
+    probe(cache, endpoint).await?;
+    let has_progress = has_ordered_progress(cache, endpoint).await?;
+    let (requests, responses) = cache.client.timed(open(cache, endpoint.clone())).await?;
+    cache.update(|store| {
+        store.link = if has_progress { Link::EventsAndProgress } else { Link::Events }
+    });
+    let probes = async {
+        loop {
+            cache.client.clock.sleep(cache.options.probe_interval).await;
+            if let Err(error) = probe(cache, endpoint).await {
+                return error;
+            }
+            // Keep the revision recent even if the cached keys do not change, so that a compaction forces no list.
+            cache.wants_progress.notify_one();
+        }
+    };
+    let progress_requests = async {
+        loop {
+            cache.wants_progress.notified().await;
+            let request_union = Some(RequestUnion::ProgressRequest(pb::WatchProgressRequest {}));
+            let _ = requests.try_send(pb::WatchRequest { request_union });
+        }
+    };
+    tokio::select! {
+        biased;
+        error = probes => Err(error),
+        never = progress_requests, if has_progress => never,
+        ended = receive(cache, responses, has_progress) => ended,
+    }
+}
+
+/// Checks that the member has a quorum, that access is still granted, and that the cluster has not gone back in time.
+async fn probe(cache: &Shared, endpoint: &Endpoint) -> Result<(), Error> {
+    let known = cache.store().header;
+    let read =
+        pb::RangeRequest { count_only: true, ..request(KeyRange::key(cache.range.key.clone())) };
+    let header = cache
+        .client
+        .timed(kv(endpoint.clone()).range(read))
+        .await?
+        .into_inner()
+        .header
+        .unwrap_or_default();
+    if header.revision < known.revision || ![0, header.cluster_id].contains(&known.cluster_id) {
+        tracing::warn!("the cluster was restored or replaced: listing the cached keys again");
+        cache.update(|store| store.invalidate(Error::NotLoaded));
+        return Err(Error::Compacted);
+    }
+    cache.update(|store| {
+        store.header = pb::ResponseHeader { revision: store.header.revision, ..header }
+    });
+    Ok(())
+}
+
+/// Returns whether the member's progress notifications can be trusted. Not if it does not reveal its version.
+async fn has_ordered_progress(cache: &Shared, endpoint: &Endpoint) -> Result<bool, Status> {
+    match cache
+        .client
+        .timed(MaintenanceClient::new(endpoint.clone()).status(pb::StatusRequest {}))
+        .await
+    {
+        Ok(status) => Ok(orders_progress(&status.into_inner().version)),
+        Err(status)
+            if is_transient(&status) && !status.message().ends_with("permission denied") =>
+        {
+            Err(status)
+        }
+        Err(_) => Ok(false),
+    }
+}
+
+async fn open(
+    cache: &Shared,
+    endpoint: Endpoint,
+) -> Result<(mpsc::Sender<pb::WatchRequest>, Streaming<pb::WatchResponse>), Status> {
+    let KeyRange { key, range_end } = cache.range.clone();
+    // Start at the last applied revision, and not after it: some releases of etcd omit a deletion that was made at
+    // exactly the compact revision.
+    let start_revision = cache.store().header.revision;
+    let create = pb::WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
+    let (requests, queue) = mpsc::channel(1);
+    let _ = requests
+        .try_send(pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) });
+    let mut client = WatchClient::new(endpoint).max_decoding_message_size(usize::MAX);
+    let mut responses = client.watch(ReceiverStream::new(queue)).await?.into_inner();
+    let created = next(&mut responses).await?;
+    if created.canceled {
+        // etcd gives the cause only as text. A stale token is recognized by that text, and the probe finds the others.
+        let is_denied = created.cancel_reason.ends_with("permission denied");
+        let status = if is_denied { Status::permission_denied } else { Status::aborted };
+        return Err(status(created.cancel_reason));
+    }
+    Ok((requests, responses))
+}
+
+async fn next(responses: &mut Streaming<pb::WatchResponse>) -> Result<pb::WatchResponse, Status> {
+    responses.message().await?.ok_or_else(|| Status::unavailable("the server ended the watch"))
+}
+
+async fn receive(
+    cache: &Shared,
+    mut responses: Streaming<pb::WatchResponse>,
+    has_progress: bool,
+) -> Result<Infallible, Error> {
+    loop {
+        let response = next(&mut responses).await?;
+        if response.compact_revision > 0 {
+            return Err(Error::Compacted);
+        } else if response.canceled {
+            return Err(Status::aborted(response.cancel_reason).into());
+        } else if !response.events.is_empty() {
+            cache.update(|store| store.apply(&response.events))?;
+        } else if let Some(header) = response.header.filter(|_| has_progress) {
+            cache.update(|store| {
+                store.header.revision = store.header.revision.max(header.revision);
+                store.progress_count += 1;
+            });
+        }
+    }
+}
