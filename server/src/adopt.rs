@@ -36,6 +36,10 @@ pub fn adopt(flags: &Flags) -> Result<String, String> {
     let failed = |error: io::Error| format!("cannot take over {}: {error}", data_dir.display());
     let unreadable = |error: io::Error| refused(format!("cannot be read: {error}"));
     let config = flags.config().map_err(|error| error.to_string())?;
+    if config.limits.store.is_keyless {
+        return Err("--arbiter is set, but the data directory holds etcd's data: use an empty one"
+            .to_owned());
+    }
     // The lock keeps etcd from starting until its directory is renamed.
     let database = File::open(data_dir.join(MEMBER).join("snap/db")).map_err(unreadable)?;
     if database.try_lock_shared().is_err() {

@@ -116,6 +116,21 @@ pub enum Body {
 }
 
 impl Body {
+    /// Returns whether the command changes only keys and leases.
+    pub(crate) fn concerns_keys(&self) -> bool {
+        matches!(
+            self,
+            Body::Put(_)
+                | Body::DeleteRange(_)
+                | Body::Txn(_)
+                | Body::Compact(_)
+                | Body::LeaseGrant(_)
+                | Body::LeaseRevoke(_)
+                | Body::LeaseExpire(_)
+                | Body::LeaseNote(_)
+        )
+    }
+
     /// Returns whether this is a client write, which is rejected while a CORRUPT alarm is raised.
     ///
     /// # Source

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use sha1::{Digest, Sha1};
 
+use crate::consensus::types::MemberKind;
 use crate::identity::Identity;
 use crate::limits::Limits;
 
@@ -110,9 +111,35 @@ pub enum ConfigError {
         /// The configured heartbeat interval.
         heartbeat: Duration,
     },
+    /// A read replica is a voter.
+    #[error(
+        "--read-replica is set, but this member is a voter: add a read replica with `etcdctl member add --learner`"
+    )]
+    ReplicaVotes,
+    /// An arbiter is the only voter.
+    #[error("--arbiter is set, but this member is the only voter: an arbiter needs data members")]
+    ArbiterAlone,
 }
 
 impl Config {
+    /// Returns what this member stores and serves.
+    pub fn kind(&self) -> MemberKind {
+        match (self.limits.store.is_keyless, self.limits.is_read_replica) {
+            (true, _) => MemberKind::Arbiter,
+            (false, true) => MemberKind::ReadReplica,
+            (false, false) => MemberKind::Data,
+        }
+    }
+
+    /// Checks that the member's kind fits its place among `voters`.
+    pub(crate) fn check_kind(&self, own: u64, voters: &[u64]) -> Result<(), ConfigError> {
+        match self.kind() {
+            MemberKind::ReadReplica if voters.contains(&own) => Err(ConfigError::ReplicaVotes),
+            MemberKind::Arbiter if voters == [own] => Err(ConfigError::ArbiterAlone),
+            _ => Ok(()),
+        }
+    }
+
     /// Returns the number of listen addresses that share the client connection limit.
     pub fn addresses_for_clients(&self) -> usize {
         self.listen_client.len() + self.listen_client_http.len() + self.listen_metrics.len()

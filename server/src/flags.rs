@@ -25,7 +25,7 @@ mod security;
 #[cfg(not(madsim))]
 pub(crate) use command_line::takes_value;
 pub use command_line::{ParsedFlags, StartError, read};
-use go_duration::time;
+pub(crate) use go_duration::time;
 
 /// The default of `--snapshot-count`, as in etcd 3.6.
 const SNAPSHOT_COUNT: u64 = 10_000;
@@ -35,7 +35,8 @@ const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "\netcd Version: ", etc
 
 /// The footer of `--help`. Written out because `main` dispatches these subcommands before clap parses the flags.
 const COMMANDS: &str = "\
-Commands (run `mettled snapshot` for details):
+Commands (run `mettled snapshot` or `mettled proxy --help` for details):
+  mettled proxy --endpoints URL,…                    Run a caching gRPC proxy
   mettled snapshot save FILE --data-dir DIR          Save a snapshot of a stopped member
   mettled snapshot save FILE … --salvage             Save the intact data of a corrupt member
   mettled snapshot restore FILE [OPTIONS]            Create a data directory from a snapshot
@@ -109,6 +110,21 @@ pub struct Flags {
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     #[arg(value_parser = BoolishValueParser::new(), value_name = "BOOL")]
     promote_learners: bool,
+    /// Vote and keep the log, but store no keys and serve no clients (not in etcd)
+    #[arg(long, env = "ETCD_ARBITER", action = ArgAction::Set, default_value = "false")]
+    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(value_parser = BoolishValueParser::new(), value_name = "BOOL")]
+    arbiter: bool,
+    /// Stay a learner that serves reads and watches, and is never promoted (not in etcd)
+    #[arg(long, env = "ETCD_READ_REPLICA", action = ArgAction::Set, default_value = "false")]
+    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(value_parser = BoolishValueParser::new(), value_name = "BOOL")]
+    read_replica: bool,
+    /// As the leader of three voters, let a follower commit what is durable on both (not in etcd)
+    #[arg(long, env = "ETCD_FOLLOWER_COMMIT", action = ArgAction::Set, default_value = "true")]
+    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(value_parser = BoolishValueParser::new(), value_name = "BOOL")]
+    follower_commit: bool,
     /// Use the redb B-tree backend instead of the segment backend when creating the state file (not in etcd)
     #[arg(long, env = "ETCD_STATE_REDB", action = ArgAction::Set, default_value = "false")]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]

@@ -115,7 +115,13 @@ fn stage(dir: &Path, flags: &Flags) -> Result<String, String> {
     swap::discard(dir)
         .map_err(|error| format!("cannot remove an unfinished conversion: {error}"))?;
     let disk = real::platform(dir).map_err(|error| error.to_string())?.disk;
-    write_state(&*disk, &state, identity, config.limits.store)?;
+    // Keep the keys even with `--arbiter`. The member then refuses to start, and nothing is lost.
+    write_state(
+        &*disk,
+        &state,
+        identity,
+        StoreLimits { is_keyless: false, ..config.limits.store },
+    )?;
     let runtime = tokio::runtime::Builder::new_current_thread().build();
     let runtime = runtime.map_err(|error| format!("cannot start the runtime: {error}"))?;
     runtime.block_on(write_log(&disk, identity, stored)).map_err(|error| error.to_string())?;

@@ -33,6 +33,7 @@ pub mod platform;
 pub mod probe;
 #[cfg(not(madsim))]
 pub mod process;
+pub mod proxy;
 pub mod server;
 #[cfg(not(madsim))]
 pub mod snapshot_command;

@@ -145,6 +145,12 @@ pub struct Limits {
     pub note_after: Duration,
     /// When members compare their state digests even without write load.
     pub checks: CorruptionChecks,
+    /// Whether this member, as the leader of three voters, lets a follower commit an entry that is durable on both.
+    pub follower_commit: bool,
+    /// Whether this member is a learner that is never promoted.
+    pub is_read_replica: bool,
+    /// Maximum bytes of log that an arbiter keeps for a data member that lags.
+    pub arbiter_log_bytes: usize,
     /// The store's limits.
     pub store: StoreLimits,
     /// The watch hub's limits.
@@ -180,6 +186,9 @@ impl Default for Limits {
             healthy_after: Duration::from_secs(5),
             note_after: Duration::from_mins(5),
             checks: CorruptionChecks::default(),
+            follower_commit: true,
+            is_read_replica: false,
+            arbiter_log_bytes: 16 << 20,
             store: StoreLimits::default(),
             watch: WatchLimits::default(),
         }
@@ -221,6 +230,8 @@ pub struct StoreLimits {
     pub segment_bytes: usize,
     /// Whether a new store uses the redb backend instead of segments. An existing store keeps its backend.
     pub is_redb: bool,
+    /// Whether this is an arbiter's store, which has the members and users but no keys or leases.
+    pub is_keyless: bool,
 }
 
 impl StoreLimits {
@@ -233,6 +244,7 @@ impl StoreLimits {
         cache_bytes: 1 << 20,
         segment_bytes: 4 << 20,
         is_redb: false,
+        is_keyless: false,
     };
 }
 

@@ -29,6 +29,7 @@ mod real {
     use mettle_server::process::panics::end_on_panic;
     use mettle_server::process::signals::Stop;
     use mettle_server::process::{descriptors, file_size, log, memory, runtime, systemd};
+    use mettle_server::proxy::command::ProxyFlags;
     use mettle_server::server::ReadyNotifier;
     use mettle_server::{adopt, discovery, format1, server, snapshot_command, wal_dir};
 
@@ -63,6 +64,9 @@ mod real {
         if args.next_if(|arg| arg == "export").is_some() {
             return print_result(snapshot_command::export(args.collect(), environment()));
         }
+        if args.next_if(|arg| arg == "proxy" || arg == "grpc-proxy").is_some() {
+            return proxy(args);
+        }
         let ParsedFlags { flags, warnings } = match flags::read(args, environment()) {
             Ok(started) => started,
             Err(why) => return refuse(why),
@@ -76,6 +80,15 @@ mod real {
             tracing::warn!("{warning}");
         }
         begin(&flags).unwrap_or_else(|why| fail(&why))
+    }
+
+    fn proxy(args: impl Iterator<Item = String>) -> ExitCode {
+        let flags = match ProxyFlags::read(args) {
+            Ok(flags) => flags,
+            Err(error) => return refuse(error.into()),
+        };
+        end_on_panic();
+        flags.run().map_or_else(|why| fail(&why), |()| ExitCode::SUCCESS)
     }
 
     /// Runs the member until it exits. An error is a message for the operator.
@@ -122,7 +135,7 @@ mod real {
         let _lock = platform.disk.clone();
         let runtime = runtime::start().map_err(|error| format!("start the runtime: {error}"))?;
         let version = env!("CARGO_PKG_VERSION");
-        tracing::info!(version, name = config.name, data_dir = %data_dir.display(), "starting");
+        tracing::info!(version, name = config.name, kind = ?config.kind(), data_dir = %data_dir.display(), "starting");
         // Run on a worker thread, where other tasks can wake the event loop without a thread switch.
         let member =
             server::run_with_access(config, access, platform, stop.clone().wait(), Some(listening));

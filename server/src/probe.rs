@@ -5,6 +5,7 @@ pub use mettle_platform::hook::*;
 /// All probe names, sorted. `probe!` rejects any other name at compile time.
 pub const NAMES: &[&str] = &[
     "append left out, storage is behind",
+    "arbiter discards entries that a data member lacks",
     "batch leaves too much unstored",
     "block of the state file is not what it was",
     "bytes damaged between members",
@@ -19,10 +20,12 @@ pub const NAMES: &[&str] = &[
     "compaction takes another step",
     "consensus append from before the commit index",
     "consensus append rejected",
+    "consensus arbiter hands over",
     "consensus commit notice for a missing entry",
     "consensus commit notice out of date",
     "consensus conflicting entries cut",
     "consensus election without a winner",
+    "consensus follower commits first",
     "consensus follower forgotten",
     "consensus follower has lost entries",
     "consensus follower is back from a snapshot",

@@ -215,9 +215,10 @@ async fn begin(
     let identity = known.identity;
     config.joins = known.joins;
     let members = known.members(&config, &platform, None).await?.to_vec();
+    config.check_kind(identity.member_id, &opened.voters(&members))?;
     let others = others(&*platform.net, &members, identity.member_id);
     let (sender, inbox) = mpsc::channel(config.limits.inbox_events);
-    let register = load_register(&opened, &platform, identity, &members, &tasks).await;
+    let register = load_register(&opened, &config, &platform, identity, &members, &tasks).await;
     let allowance = ByteBudget::new(config.limits.unapplied_bytes);
     let service = PeerService::new(
         identity,
@@ -259,14 +260,15 @@ async fn begin(
 /// Loads the known peers from disk, and spawns the task that persists newly seen ones.
 async fn load_register(
     opened: &Opened,
+    config: &Config,
     platform: &Platform,
     identity: Identity,
     members: &[MemberRecord],
     tasks: &Tasks,
 ) -> Arc<PeerRegistry> {
     let met = known_peers_file::read(&*platform.disk, identity).await;
-    let register =
-        Arc::new(opened.register(identity.member_id, met, members, platform.entropy.next_u64()));
+    let (own, random) = (identity.member_id, platform.entropy.next_u64());
+    let register = Arc::new(opened.register(own, config.kind(), met, members, random));
     let writes = known_peers_file::keep(platform.clone(), identity, register.clone());
     tasks.spawn_lasting("known-peers writer", ok(writes));
     register

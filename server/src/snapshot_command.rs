@@ -80,7 +80,15 @@ pub fn run(
     let waived = SkippedChecks { hash: arguments.skip_hash_check, auth: arguments.drop_auth };
     let has_restore_flags = waived.hash || waived.auth || *bump_revision > 0;
     match command.as_str() {
-        "save" if !has_restore_flags => save::save(path, &read(flags, environment)?, *salvage),
+        "save" if !has_restore_flags => {
+            let flags = read(flags, environment)?;
+            if flags.config().is_ok_and(|config| config.limits.store.is_keyless) {
+                return Err(
+                    "an arbiter stores no keys: save a snapshot of a data member".to_owned()
+                );
+            }
+            save::save(path, &flags, *salvage)
+        }
         "status" if flags.is_empty() && !salvage => {
             let Summary { revision, compact_revision, changes, leases } =
                 open(path, SkippedChecks { auth: true, ..waived })?.summary();

@@ -43,6 +43,7 @@ pub(crate) struct Cluster {
     members: Vec<Member>,
     /// Number of initial members. Members from this index on join an existing cluster.
     initial_size: usize,
+    arbiter: Option<usize>,
     /// The token for puts and ranges, if authentication is enabled.
     pub(crate) token: Option<AsciiMetadataValue>,
 }
@@ -57,6 +58,15 @@ struct Member {
 impl Cluster {
     /// Starts `size` members and waits until all of them serve.
     pub(crate) async fn start(setup: &Setup, name: &str, size: usize) -> Cluster {
+        Cluster::start_data_members(setup, name, size, size).await
+    }
+
+    /// Starts two data members and an arbiter, which is the last member.
+    pub(crate) async fn start_with_arbiter(setup: &Setup, name: &str) -> Cluster {
+        Cluster::start_data_members(setup, name, 3, 2).await
+    }
+
+    async fn start_data_members(setup: &Setup, name: &str, size: usize, data: usize) -> Cluster {
         let dir = setup.dir.join(format!("{name}-{}", std::process::id()));
         std::fs::create_dir_all(&dir).unwrap();
         let platform = real::platform(&dir.join("client")).unwrap();
@@ -68,13 +78,14 @@ impl Cluster {
             platform,
             members: vec![],
             initial_size: size,
+            arbiter: (data < size).then_some(data),
             token: None,
         };
         cluster.declare(size);
         for n in 0..size {
             cluster.start_member(n);
         }
-        for n in 0..size {
+        for n in 0..data {
             cluster.wait_until_serving(n).await;
         }
         cluster
@@ -129,6 +140,7 @@ impl Cluster {
             .arg(format!("--advertise-client-urls=http://{client}"))
             .arg(format!("--listen-peer-urls=http://{peer}"))
             .arg(format!("--initial-cluster-state={state}"))
+            .args((self.arbiter == Some(n)).then_some("--arbiter"))
             .args(&self.setup.flags)
             .stdin(Stdio::null())
             .stdout(log.try_clone().unwrap())
@@ -226,8 +238,12 @@ impl Cluster {
 
     /// Returns a new connection to member `n`. It runs on the runtime that uses it first.
     pub(crate) fn channel(&self, n: usize) -> Channel {
+        self.channel_to(self.members[n].client)
+    }
+
+    pub(crate) fn channel_to(&self, addr: SocketAddr) -> Channel {
         let (net, clock) = (self.platform.net.clone(), self.platform.clock.clone());
-        Channel::new(net, clock, self.members[n].client, Settings::client_api())
+        Channel::new(net, clock, addr, Settings::client_api())
     }
 
     pub(crate) fn client_addr(&self, n: usize) -> SocketAddr {

@@ -7,6 +7,6 @@ pub(crate) mod cluster;
 pub(crate) mod data;
 pub(crate) mod latencies;
 #[path = "../../tests/it/ports.rs"]
-mod ports;
+pub(crate) mod ports;
 pub(crate) mod process;
 pub(crate) mod watching;

@@ -83,6 +83,9 @@ pub(super) async fn authorize<'a>(
     credentials: &'a Credentials,
     call: Call<'_>,
 ) -> Result<Permit<'a>, Refusal> {
+    if node.is_arbiter() && !rules::is_served_by_arbiters(call) {
+        return Err(Refusal::Arbiter);
+    }
     let policy = Arc::clone(node.store().auth().policy());
     if !policy.is_enabled && !node.is_replaying_history() {
         return Ok(Permit { node, credentials, caller: Caller::default(), policy });

@@ -38,7 +38,7 @@ pub struct Gzip<S> {
 
 impl<S> Gzip<S> {
     /// Wraps `inner`, limiting each decompressed message to `request_bytes`. The caller limits the compressed size.
-    pub(super) fn new(inner: S, request_bytes: usize) -> Self {
+    pub(crate) fn new(inner: S, request_bytes: usize) -> Self {
         let budget = ByteBudget::new(INFLATED_BYTES_MAX.max(request_bytes.saturating_add(1)));
         Gzip { inner, inbound: Direction::In { bytes_max: request_bytes, budget } }
     }

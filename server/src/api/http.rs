@@ -159,7 +159,10 @@ impl Check {
             Check::DataCorruption => {
                 (!node.corrupt_members().is_empty()).then_some("alarm activated: CORRUPT")
             }
-            Check::NonLearner => node.is_learner().then_some("not supported for learner"),
+            Check::NonLearner => {
+                let is_transient = node.is_learner() && !node.config().limits.is_read_replica;
+                is_transient.then_some("not supported for learner")
+            }
         }
     }
 }

@@ -96,7 +96,7 @@ pub struct AccessConfig {
 /// etcd `grpcOverheadBytes`.
 ///
 /// [`Config::max_request_bytes`]: crate::config::Config::max_request_bytes
-const OVERHEAD_BYTES: usize = 512 << 10;
+pub(crate) const OVERHEAD_BYTES: usize = 512 << 10;
 
 /// The paths with client-streaming requests, on which a client may stay idle indefinitely.
 pub(crate) const STREAMS: &[&str] = &[

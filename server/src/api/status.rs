@@ -10,6 +10,7 @@ use crate::command::{AuthError, Rejected};
 use crate::node::NodeError;
 use crate::probe;
 
+const IS_ARBITER: &str = "etcdserver: this member is an arbiter and serves no clients";
 const NOT_IN_STEP: &str =
     "etcdserver: can only promote a learner member which is in sync with leader";
 const NOT_ENOUGH_STARTED: &str =
@@ -109,10 +110,12 @@ pub enum Refusal {
     Unimplemented,
     /// Authentication or authorization failed, or a change to users or roles is invalid.
     Auth(AuthError),
+    /// The member is an arbiter. Not in etcd.
+    Arbiter,
 }
 
 impl Refusal {
-    /// All variants but `Auth`. Clients match on their codes and texts, so change one only when etcd does.
+    /// All variants but `Auth` and `Arbiter`. Clients match on their codes and texts, so change one only when etcd does.
     pub const ALL: [Refusal; 42] = [
         Refusal::EmptyKey,
         Refusal::KeyNotFound,
@@ -229,6 +232,8 @@ impl Refusal {
             }
             Refusal::UnknownService => (NotFound, "unknown service"),
             Refusal::Unimplemented => (Code::Unimplemented, "not implemented"),
+            // `Unavailable` makes etcd's clients turn to another endpoint.
+            Refusal::Arbiter => (Unavailable, IS_ARBITER),
             Refusal::Auth(error) => (auth_code(error), error.text()),
         }
     }
@@ -271,7 +276,7 @@ impl From<Refusal> for Status {
     /// Also hits a coverage probe named after the text, so that a simulator sweep can report errors never returned.
     fn from(refusal: Refusal) -> Status {
         let (code, text) = refusal.code_and_text();
-        if !matches!(refusal, Refusal::Auth(_)) {
+        if !matches!(refusal, Refusal::Auth(_) | Refusal::Arbiter) {
             probe::reached(text);
         }
         Status::new(code, text)

@@ -1,6 +1,6 @@
 //! Decodes committed entries into a batch, and decides whether it can be applied without disk I/O.
 
-use crate::command::Command;
+use crate::command::{Command, ProposalId};
 use crate::consensus::types::{Entry, Membership, Payload};
 use crate::mvcc::{AppliedMark, Store, StoreError};
 
@@ -21,6 +21,8 @@ pub(super) enum DecodedEntry {
     Nothing,
     /// A command, possibly a duplicate of an earlier proposal.
     Command(Command),
+    /// A command on keys or leases, which an arbiter only records as applied.
+    Skipped(ProposalId),
     /// A membership change: the resulting Raft configuration and the command that caused it.
     Members(Membership, Command),
 }
@@ -31,8 +33,10 @@ impl Batch {
         let applied = store.applied().index;
         let news = &entries[entries.partition_point(|entry| entry.index <= applied)..];
         let mark = |entry: &Entry| AppliedMark { index: entry.index, term: entry.term };
-        let decoded =
-            news.iter().map(|entry| Ok::<_, StoreError>((mark(entry), DecodedEntry::read(entry)?)));
+        let is_keyless = store.limits().is_keyless;
+        let decoded = news.iter().map(|entry| {
+            Ok::<_, StoreError>((mark(entry), DecodedEntry::read(entry, is_keyless)?))
+        });
         Ok(Batch { decoded: decoded.collect::<Result<_, StoreError>>()?, is_brief: false })
     }
 
@@ -47,7 +51,7 @@ impl Batch {
         }
         let batch = Batch::read(store, entries)?;
         let bodies = batch.decoded.iter().filter_map(|(_, decoded)| match decoded {
-            DecodedEntry::Nothing => None,
+            DecodedEntry::Nothing | DecodedEntry::Skipped(_) => None,
             DecodedEntry::Command(command) | DecodedEntry::Members(_, command) => {
                 Some(&command.body)
             }
@@ -58,11 +62,16 @@ impl Batch {
 }
 
 impl DecodedEntry {
-    fn read(entry: &Entry) -> Result<DecodedEntry, StoreError> {
+    fn read(entry: &Entry, is_keyless: bool) -> Result<DecodedEntry, StoreError> {
         let decode = |bytes| decode(entry.index, bytes);
         Ok(match &entry.payload {
             Payload::Empty => DecodedEntry::Nothing,
-            Payload::Command(bytes) => DecodedEntry::Command(decode(bytes)?),
+            Payload::Command(bytes) => match decode(bytes)? {
+                Command { header, body } if is_keyless && body.concerns_keys() => {
+                    DecodedEntry::Skipped(header.id)
+                }
+                command => DecodedEntry::Command(command),
+            },
             Payload::Membership { membership, command } => {
                 DecodedEntry::Members(Membership::clone(membership), decode(command)?)
             }

@@ -101,6 +101,9 @@ fn apply_entry(
     }
     match decoded {
         DecodedEntry::Nothing => {}
+        DecodedEntry::Skipped(id) => {
+            writer.admit(*id);
+        }
         DecodedEntry::Members(membership, command) => {
             let answer = change_membership(writer, mark.index, membership, command)?;
             outcome.answers.push(answer);

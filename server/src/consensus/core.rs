@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use super::log::Log;
+use super::arbiter::Arbiter;
+use super::log::{EntryId, Log};
 use super::message_trace::trace_sent;
 use super::progress::Progress;
 use super::random::Random;
@@ -13,7 +14,7 @@ use super::ready::Outbox;
 use super::stall::Stall;
 use super::transfer::Transfer;
 use super::types::{
-    Config, Index, Membership, Message, MessageBody, NodeId, Role, Status, Stored, Term,
+    Config, Index, MemberKind, Membership, Message, MessageBody, NodeId, Role, Status, Stored, Term,
 };
 use crate::planted;
 use crate::probe::{RaftEvent, talk};
@@ -57,6 +58,8 @@ pub(super) struct Leader {
     pub(super) reads: Reads,
     /// Index of the first entry of this leader's term. Committing it commits all earlier entries.
     pub(super) first_index: Index,
+    /// Highest index that this leader has announced as durable, and that a follower may therefore have committed.
+    pub(super) announced: Index,
     /// Whether there are new entries or a higher commit index to send to followers.
     pub(super) needs_broadcast: bool,
     /// The leadership transfer in progress, if any.
@@ -109,6 +112,12 @@ pub struct Core {
     pub(super) yielded_in_term: Option<Term>,
     /// State for detecting a stalled disk or a stalled apply loop.
     pub(super) stall: Stall,
+    /// The kinds of this member and of the peers that have announced theirs.
+    pub(super) kinds: BTreeMap<NodeId, MemberKind>,
+    pub(super) arbiter: Arbiter,
+    pub(super) allows_follower_commit: bool,
+    /// The index up to which a leader has announced its log as durable, with that leader's term.
+    pub(super) leader_durable: Option<EntryId>,
     /// Number of invariant checks so far, used to schedule the expensive ones.
     pub(super) events_checked: u32,
 }
@@ -142,6 +151,10 @@ impl Core {
             random: Random::new(config.seed, config.id),
             yielded_in_term: None,
             stall: Stall::default(),
+            kinds: BTreeMap::new(),
+            arbiter: Arbiter::default(),
+            allows_follower_commit: false,
+            leader_durable: None,
             events_checked: 0,
             config,
         };
@@ -174,12 +187,14 @@ impl Core {
             self.age_transfer();
             self.retire();
             self.leave_joint();
+            self.hand_over_as_arbiter();
             if is_heartbeat_due {
                 self.send_heartbeats();
+                self.send_held();
                 self.send_timeout_now();
             }
         } else if self.election_elapsed_ticks
-            >= self.randomized_timeout_ticks + self.stall.extension_ticks
+            >= self.randomized_timeout_ticks + self.stall.extension_ticks + self.deferral_ticks()
             && !self.storage_hangs()
             && !self.is_vote_in_flight()
         {

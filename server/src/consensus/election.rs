@@ -53,7 +53,7 @@ impl Core {
 
     /// Handles `TimeoutNow`: starts a leadership transfer election, without a pre-vote (Raft thesis §3.10).
     pub(super) fn on_timeout_now(&mut self, from: NodeId) {
-        if from == self.leader && self.may_campaign() && self.applies() {
+        if from == self.leader && self.may_campaign() && self.applies() && !self.is_arbiter() {
             probe!("consensus leadership handed over");
             self.become_candidate(true);
         }
@@ -126,6 +126,7 @@ impl Core {
             self.send_in_term(from, term, MessageBody::PreVoteResponse { granted: true });
             self.yield_election(from, last_index, last_term);
         } else {
+            self.arbiter.is_needed |= is_free;
             self.send(from, MessageBody::PreVoteResponse { granted: false });
         }
     }
@@ -235,6 +236,7 @@ impl Core {
             progress,
             reads: Reads::default(),
             first_index: last + 1,
+            announced: 0,
             needs_broadcast: true,
             transfer: None,
             changes_after: last + 1,
@@ -242,6 +244,7 @@ impl Core {
             is_retiring: false,
         });
         self.leader = self.config.id;
+        self.arbiter.is_needed = false;
         self.reset_election_timer();
         self.log.push(Entry { term: self.term, index: last + 1, payload: Payload::Empty });
         fact(Fact::BecameLeader { term: self.term });

@@ -5,7 +5,7 @@ use std::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::types::{Entry, Index, NodeId, SnapshotMark, Term};
+use super::types::{Entry, Held, Index, NodeId, SnapshotMark, Term};
 
 /// A Raft message from one member to another.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -120,6 +120,19 @@ pub enum MessageBody {
     },
     /// Instructs the target of a leadership transfer to start an election immediately (Raft thesis §3.10).
     TimeoutNow,
+    /// Like `Committed`, and also lets the follower commit entries up to `durable` once they are durable on its disk.
+    Durable {
+        /// Index of the last entry that the leader has sent to this follower.
+        last_index: Index,
+        /// Term of the entry at `last_index`.
+        last_term: Term,
+        /// The leader's commit index.
+        commit: Index,
+        /// Index up to which the leader's log is durable. At most `last_index`.
+        durable: Index,
+    },
+    /// Tells an arbiter which entries it must keep.
+    Held(Held),
 }
 
 /// Formats a message for logs. `Append 41@7..+3 commit 40` carries three entries that follow entry 41 of term 7.
@@ -161,6 +174,12 @@ impl fmt::Display for MessageBody {
             Self::ReadIndex { .. } => f.write_str("ReadIndex"),
             Self::ReadIndexResponse { index, .. } => write!(f, "ReadIndexResponse {index}"),
             Self::TimeoutNow => f.write_str("TimeoutNow"),
+            Self::Durable { last_index, last_term, commit, durable } => {
+                write!(f, "Committed {commit} durable {durable} log {last_index}@{last_term}")
+            }
+            Self::Held(Held { by_all, by_any }) => {
+                write!(f, "Held by all {by_all} by any {by_any}")
+            }
         }
     }
 }

@@ -54,7 +54,9 @@ pub(super) fn note(peer: NodeId, message: &Message) -> MessageSummary {
         MessageBody::Append { prev_index: prev, ref entries, .. } => {
             MessageKind::Append { prev, last: prev.saturating_add(entries.len() as Index) }
         }
-        MessageBody::Committed { last_index, .. } => MessageKind::Committed(last_index),
+        MessageBody::Committed { last_index, .. } | MessageBody::Durable { last_index, .. } => {
+            MessageKind::Committed(last_index)
+        }
         MessageBody::AppendAccepted { index } => MessageKind::Accepted(index),
         MessageBody::AppendRejected { hint_index, .. } => MessageKind::Rejected(hint_index),
         MessageBody::Heartbeat { commit, ref context } => {
@@ -66,6 +68,7 @@ pub(super) fn note(peer: NodeId, message: &Message) -> MessageSummary {
         MessageBody::TimeoutNow => MessageKind::TimeoutNow,
         MessageBody::Snapshot { .. } => MessageKind::Snapshot,
         MessageBody::Propose { .. }
+        | MessageBody::Held(_)
         | MessageBody::ReadIndex { .. }
         | MessageBody::ReadIndexResponse { .. } => MessageKind::Other,
     };

@@ -31,6 +31,9 @@
 //! **Membership** (thesis §4.1). A log entry adds, promotes or removes one member at a time (`membership`). A change
 //! of several voters uses joint consensus (paper §6), which requires both the old and the new majority (`joint`).
 //!
+//! **Extensions.** Among three voters, a follower commits an entry that is durable on its own disk and the leader's
+//! (`follower_commit`). A voter without keys leads only to hand its log to a data member (`arbiter`).
+//!
 //! # Contract with the event loop
 //!
 //! Call [`Core::tick`], [`Core::step`], [`Core::propose`] and [`Core::read_index`] as events occur. While
@@ -40,7 +43,8 @@
 //! 2. Submit `append` to storage, in order; several batches may be in flight. When one is durable, call
 //!    [`Core::persisted`], which releases the messages that were waiting for it.
 //! 3. Apply `committed` in order, and report progress with [`Core::applied`].
-//! 4. Serve each of `reads` once its index is applied. Retry `dropped_reads` with a new context.
+//! 4. Serve each of `reads` once its index is applied. Retry `dropped_reads` with a new context, and also a read
+//!    whose index is still uncommitted when the leader changes.
 //! 5. Send a snapshot to each of `snapshots_to`, and report the result with [`Core::snapshot_sent`]. Install a
 //!    received snapshot and make it durable before stepping its message.
 //! 6. Stop the member if `broken` is set.
@@ -77,6 +81,8 @@ mod election;
 mod quorum;
 mod random;
 
+mod arbiter;
+mod follower_commit;
 mod joint;
 mod log;
 mod membership;

@@ -54,6 +54,8 @@ pub(super) struct Progress {
     pub(super) active: bool,
     /// Highest commit index sent to the follower.
     pub(super) sent_commit: Index,
+    /// Highest index announced to the follower as durable on the leader.
+    pub(super) sent_durable: Index,
 }
 
 impl Progress {
@@ -65,6 +67,7 @@ impl Progress {
             state: ProgressState::Probe { paused: false },
             active: false,
             sent_commit: 0,
+            sent_durable: 0,
         }
     }
 

@@ -9,6 +9,9 @@
 //! by a member that had not voted for a later leader. In a three-member cluster, leader and follower form a quorum, so
 //! no round is needed.
 //!
+//! If followers may commit first, the leader records the highest index that they can have committed
+//! (`follower_commit`).
+//!
 //! A new leader does not know the true commit index until it has committed an entry of its own term, and holds reads
 //! until then (Raft paper §8).
 
@@ -118,7 +121,7 @@ impl Core {
     /// Handles a read index request from this member or from a follower.
     pub(super) fn on_read_index(&mut self, from: NodeId, context: Bytes) {
         talk(|| RaftEvent::Asked(self.own(), (from, &context[..])));
-        let commit = self.log.commit();
+        let (commit, index) = (self.log.commit(), self.visible_index());
         // This member may have stepped down within the same term since the follower sent its request. The follower
         // retries when it learns of a new leader, or after an election timeout.
         let RoleState::Leader(leader) = &mut self.role_state else { return };
@@ -133,19 +136,19 @@ impl Core {
             .deciding(&self.log)
             .quorum_is(|id| id == self.config.id || id == from)
         {
-            self.respond_to_read(from, context, commit);
+            self.respond_to_read(from, context, index);
         } else {
-            leader.reads.enqueue((from, context), commit);
+            leader.reads.enqueue((from, context), index);
         }
     }
 
     /// Queues the held reads for confirmation once the first entry of the term is committed.
     pub(super) fn release_held_reads(&mut self) {
-        let commit = self.log.commit();
+        let (commit, index) = (self.log.commit(), self.visible_index());
         let leader = self.role_state.expect_leader();
         if commit >= leader.first_index {
             for request in std::mem::take(&mut leader.reads.held) {
-                leader.reads.enqueue(request, commit);
+                leader.reads.enqueue(request, index);
             }
         }
     }

@@ -159,11 +159,13 @@ impl Core {
         while let Some((_, state)) = self.outbox.new_states.pop_front_if(|given| given.0 <= token) {
             self.outbox.durable = state;
         }
-        let has_advanced = told < self.advertised_commit();
+        let may_announce = self.allows_follower_commit && self.log.stable() > self.log.commit();
+        let has_advanced = told < self.advertised_commit() || may_announce;
         if let RoleState::Leader(leader) = &mut self.role_state {
             leader.needs_broadcast |= has_advanced;
         }
         self.advance_commit();
+        self.commit_as_follower();
         self.check_after_event();
     }
 

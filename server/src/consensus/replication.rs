@@ -71,17 +71,19 @@ impl Core {
     }
 
     /// Handles a `Committed` message. It is rejected like an append if this log does not contain `last`, since earlier
-    /// appends may have been lost.
-    pub(super) fn on_committed(&mut self, last: EntryId, commit: Index) {
+    /// appends may have been lost. Returns whether the message was accepted.
+    pub(super) fn on_committed(&mut self, last: EntryId, commit: Index) -> bool {
         if last.index < self.log.commit() {
             probe!("consensus commit notice out of date");
-            return;
+            return false;
         }
         if self.log.term_at(last.index) != Some(last.term) {
             probe!("consensus commit notice for a missing entry");
-            return self.reject(last);
+            self.reject(last);
+            return false;
         }
         self.commit_held(commit, last.index);
+        true
     }
 
     /// Advances to the leader's commit index, but not past `held`, the last index known to match the leader's log.
@@ -131,6 +133,7 @@ impl Core {
         }
         self.replicate_to(from, false);
         if has_advanced {
+            self.hand_over_as_arbiter();
             self.send_timeout_now();
         }
     }
@@ -207,16 +210,17 @@ impl Core {
         self.drop_notified_members();
     }
 
-    /// Sends follower `to` the entries it lacks or, if there are none, just a new commit index. With `force`, sends an
-    /// append even if it is empty, to elicit a response.
+    /// Sends follower `to` the entries it lacks or, if there are none, just a new commit or durable index. With `force`,
+    /// sends an append even if it is empty, to elicit a response.
     pub(super) fn replicate_to(&mut self, to: NodeId, mut force: bool) {
         let (commit, remembers) = (self.advertised_commit(), self.is_membership_durable());
+        let (announceable, has_state) = (self.announceable(to), !self.is_arbiter());
         let leader = self.role_state.expect_leader();
         let Some(follower) = leader.progress.get_mut(&to) else { return };
         while !follower.is_paused(&self.config) {
             let prev_index = follower.next - 1;
             let Some(prev_term) = self.log.term_at(prev_index) else {
-                if follower.active {
+                if follower.active && has_state {
                     probe!("consensus follower needs a snapshot");
                     follower.state = ProgressState::Snapshot { after: self.log.applied_index() };
                     self.outbox.snapshots_to.push(to);
@@ -230,7 +234,12 @@ impl Core {
                 // elected. So send only locally durable entries until the membership's commit is durable.
                 entries.retain(|entry| entry.index <= self.log.stable());
             }
-            if entries.is_empty() && !force && follower.sent_commit >= commit {
+            // A follower that was told of a durable index commits up to there by itself.
+            let durable = announceable.min(prev_index);
+            let has_news = follower.sent_commit.max(follower.sent_durable) < commit;
+            let announces =
+                follower.is_replicating() && follower.sent_durable.max(commit) < durable;
+            if entries.is_empty() && !force && !has_news && !announces {
                 return;
             }
             let is_answered = force || !entries.is_empty() || !follower.is_replicating();
@@ -240,6 +249,15 @@ impl Core {
             follower.sent_commit = commit;
             let body = if is_answered {
                 MessageBody::Append { prev_index, prev_term, entries, commit }
+            } else if announces {
+                follower.sent_durable = durable;
+                leader.announced = leader.announced.max(durable);
+                MessageBody::Durable {
+                    last_index: prev_index,
+                    last_term: prev_term,
+                    commit,
+                    durable,
+                }
             } else {
                 MessageBody::Committed { last_index: prev_index, last_term: prev_term, commit }
             };

@@ -59,6 +59,7 @@ impl Core {
             }
             MessageBody::Append { .. }
             | MessageBody::Committed { .. }
+            | MessageBody::Durable { .. }
             | MessageBody::Heartbeat { .. } => message.from,
             _ => 0,
         };
@@ -90,6 +91,7 @@ impl Core {
             // makes the leader step down, and the next election brings both to the same term.
             MessageBody::Append { .. }
             | MessageBody::Committed { .. }
+            | MessageBody::Durable { .. }
             | MessageBody::Heartbeat { .. } => {
                 probe!("consensus leader of an old term answered");
                 let body = MessageBody::HeartbeatResponse { context: Bytes::new() };
@@ -126,6 +128,13 @@ impl Core {
                     self.on_committed(EntryId { index: last_index, term: last_term }, commit);
                 }
             }
+            MessageBody::Durable { last_index, last_term, commit, durable } => {
+                let last = EntryId { index: last_index, term: last_term };
+                if self.follow(from) && self.on_committed(last, commit) {
+                    self.on_leader_durable(durable.min(last_index));
+                }
+            }
+            MessageBody::Held(held) => self.arbiter.held = held,
             MessageBody::Heartbeat { commit, context } => {
                 if self.follow(from) {
                     self.on_heartbeat(commit, context);
@@ -161,6 +170,7 @@ impl Core {
             self.become_follower(self.term, leader);
         }
         self.election_elapsed_ticks = 0;
+        self.arbiter.is_needed = false;
         true
     }
 }
@@ -171,7 +181,8 @@ fn commit_limit(body: &MessageBody) -> Option<Index> {
         MessageBody::Append { prev_index, entries, commit, .. } => {
             Some(prev_index.saturating_add(entries.len() as Index).min(*commit))
         }
-        MessageBody::Committed { last_index, commit, .. } => Some((*last_index).min(*commit)),
+        MessageBody::Committed { last_index, commit, .. }
+        | MessageBody::Durable { last_index, commit, .. } => Some((*last_index).min(*commit)),
         MessageBody::Heartbeat { commit, .. } => Some(*commit),
         MessageBody::Snapshot { mark } => Some(mark.index),
         _ => None,

@@ -5,7 +5,7 @@
 //! transfer and resumes normal operation.
 
 use super::core::{Core, RoleState};
-use super::types::{MessageBody, NodeId};
+use super::types::{MemberKind, MessageBody, NodeId};
 use crate::probe;
 
 /// A leadership transfer in progress.
@@ -21,7 +21,7 @@ pub enum TransferError {
     /// This member is not the leader.
     #[error("not the leader")]
     NotLeader,
-    /// The transfer target is not a voter.
+    /// The transfer target is not a voter, or is an arbiter.
     #[error("the transfer target is not a voter")]
     NotVoter,
 }
@@ -31,12 +31,14 @@ impl Core {
     /// whether it succeeded.
     ///
     /// # Errors
-    /// If this member is not the leader, or `to` is not a voter.
+    /// If this member is not the leader, or `to` is not a voter or is an arbiter.
     pub fn transfer(&mut self, to: NodeId) -> Result<(), TransferError> {
         if !matches!(self.role_state, RoleState::Leader(_)) {
             return Err(TransferError::NotLeader);
         }
-        if !self.membership.deciding(&self.log).is_voter(to) {
+        if !self.membership.deciding(&self.log).is_voter(to)
+            || self.kind_of(to) == MemberKind::Arbiter
+        {
             return Err(TransferError::NotVoter);
         }
         if to != self.config.id {
@@ -59,12 +61,13 @@ impl Core {
 
     /// Returns the best transfer target, if this member is the leader: the active voter with the highest match index.
     ///
-    /// Ties rotate, so that a retry picks a different target. Voters that joint consensus is removing are excluded,
-    /// because they would soon have to transfer leadership again.
+    /// Ties rotate, so that a retry picks a different target. Arbiters, and voters that joint consensus is removing, are
+    /// excluded, because they would soon have to transfer leadership again.
     pub fn successor(&self) -> Option<NodeId> {
         let RoleState::Leader(leader) = &self.role_state else { return None };
         let voters = leader.progress.iter().filter(|(id, _)| self.membership.voters.contains(id));
-        let alive = voters.filter(|(_, follower)| follower.active);
+        let alive = voters
+            .filter(|(id, follower)| follower.active && self.kind_of(**id) != MemberKind::Arbiter);
         let turn = |id: NodeId| (id < self.stall.last_target, id);
         alive.max_by_key(|(id, follower)| (follower.matched, turn(**id))).map(|(id, _)| *id)
     }

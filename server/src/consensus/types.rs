@@ -170,6 +170,27 @@ pub enum Role {
     Leader,
 }
 
+/// What a member stores and serves, apart from whether it votes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum MemberKind {
+    /// Stores the keys and serves clients.
+    #[default]
+    Data,
+    /// A voter that keeps the log, but stores no keys and serves no clients.
+    Arbiter,
+    /// A learner that is never promoted.
+    ReadReplica,
+}
+
+/// How much of the committed log is durable on the data members.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Held {
+    /// The index up to which every data member holds the log.
+    pub by_all: Index,
+    /// The index up to which at least one voting data member holds it.
+    pub by_any: Index,
+}
+
 /// A member's role, term, leader and commit index at one point in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Status {

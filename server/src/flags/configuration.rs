@@ -29,6 +29,7 @@ impl Flags {
     /// Validates the flags and builds the member's configuration.
     pub fn config(&self) -> Result<Config, FlagError> {
         let initial_cluster = members(&self.cluster())?;
+        self.check_arbiter()?;
         self.check_own_urls(&initial_cluster)?;
         let listen_client = addresses("listen-client-urls", &self.listen_client_urls)?;
         let mut config = Config {
@@ -68,12 +69,29 @@ impl Flags {
                 client_streams: or_default(self.max_concurrent_streams, u32::MAX),
                 wal_reads_back: self.wal_read_back,
                 checks: self.checks.asked(),
-                store: StoreLimits { is_redb: self.state_redb, ..StoreLimits::default() },
+                follower_commit: self.follower_commit,
+                is_read_replica: self.read_replica,
+                store: StoreLimits {
+                    is_redb: self.state_redb,
+                    is_keyless: self.arbiter,
+                    ..StoreLimits::default()
+                },
                 ..Limits::default()
             },
         };
         self.bounds.set(&mut config)?;
         Ok(config)
+    }
+
+    fn check_arbiter(&self) -> Result<(), FlagError> {
+        let why = match (self.arbiter, self.read_replica, self.force_new_cluster) {
+            (true, true, _) => "an arbiter stores no keys, so it cannot be a --read-replica",
+            (true, _, true) => {
+                "an arbiter stores no keys: use --force-new-cluster on a data member"
+            }
+            _ => return Ok(()),
+        };
+        Err(FlagError { flag: "arbiter", value: "true".to_owned(), why: why.to_owned() })
     }
 
     /// Resolves `--listen-client-http-urls`, which must not share an address with `--listen-client-urls`.

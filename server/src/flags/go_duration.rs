@@ -5,7 +5,7 @@ use std::time::Duration;
 const NO_TIME: &str = "expected a duration such as 10m, 5s or 500ms";
 
 /// Parses a Go duration, such as `1m30s`, `1.5h`, `0s` or `0`.
-pub(super) fn time(text: &str) -> Result<Duration, String> {
+pub(crate) fn time(text: &str) -> Result<Duration, String> {
     let wanted = NO_TIME;
     let mut rest = if text == "0" { "" } else { text };
     let mut sum = Duration::ZERO;

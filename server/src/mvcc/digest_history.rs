@@ -70,7 +70,9 @@ impl Store {
         let cluster = self.cluster();
         Lineage::among(&cluster.published).unwrap_or_else(|| {
             // Members publish their attributes at startup. If none has yet, the store is in its initial state.
-            let memory = self.memory().ok().filter(|_| cluster.published.is_empty());
+            // A restored arbiter lacks the keys that identify the snapshot.
+            let is_known = !self.limits().is_keyless || self.applied().index == 0;
+            let memory = self.memory().ok().filter(|_| is_known && cluster.published.is_empty());
             Lineage { origin: memory.map_or(0, |memory| memory.origin()), ..Lineage::default() }
         })
     }

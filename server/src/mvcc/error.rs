@@ -31,6 +31,18 @@ pub enum StoreError {
         /// The identity stored in the file.
         found: Identity,
     },
+    /// The file is an arbiter's, but the keys are needed.
+    #[error(
+        "the state file belongs to an arbiter, which stores no keys: start this member with --arbiter, and take \
+         snapshots from a data member"
+    )]
+    OfArbiter,
+    /// The file is a data member's, but this member is an arbiter.
+    #[error(
+        "--arbiter is set, but the state file belongs to a data member: start without the flag, or replace the \
+         member by a new one with an empty data directory"
+    )]
+    OfDataMember,
     /// The snapshot comes from another cluster.
     #[error("the snapshot belongs to cluster {found:x}, but this member to cluster {expected:x}")]
     Cluster {
@@ -109,6 +121,8 @@ impl StoreError {
     pub fn is_corruption(&self) -> bool {
         match self {
             StoreError::Failed
+            | StoreError::OfArbiter
+            | StoreError::OfDataMember
             | StoreError::Storage(_)
             | StoreError::Snapshot(_)
             | StoreError::Section { .. } => false,

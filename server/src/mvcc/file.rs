@@ -31,7 +31,9 @@ pub(crate) const FORMAT_VERSION: u32 = 3;
 pub(crate) const WITHOUT_DIGEST: u32 = 2;
 /// The format version of a file that has an [`AuthState`]. Releases that would ignore the users reject it.
 pub(crate) const WITH_AUTH: u32 = 4;
-/// The format versions that this binary reads.
+/// The format version of an arbiter's file. It has no keys, so a release without arbiters must reject it.
+pub(crate) const KEYLESS: u32 = 5;
+/// The format versions of a data member's file that this binary reads.
 pub(crate) const READABLE: [u32; 3] = [WITHOUT_DIGEST, FORMAT_VERSION, WITH_AUTH];
 
 /// Metadata key of the [`FileHeader`].
@@ -57,9 +59,14 @@ pub(crate) struct FileHeader {
 }
 
 /// Writes the header and an empty state to a new file.
-pub(crate) fn begin(storage: &dyn Storage, identity: Identity) -> Result<(), StoreError> {
+pub(crate) fn begin(
+    storage: &dyn Storage,
+    identity: Identity,
+    is_keyless: bool,
+) -> Result<(), StoreError> {
     let mut batch = Batch::default();
-    batch.put(HEAD, &FileHeader { format: FORMAT_VERSION, identity });
+    let format = if is_keyless { KEYLESS } else { FORMAT_VERSION };
+    batch.put(HEAD, &FileHeader { format, identity });
     batch.put(STATE, &(State::fresh(), Index::default().digest()));
     batch.put(CLUSTER, &Cluster::default());
     batch.put(PROPOSALS, &Proposals::default());
@@ -82,6 +89,7 @@ fn need_meta<T: DeserializeOwned>(view: &dyn ReadView, name: &str) -> Result<T, 
 pub(crate) fn begin_reading(
     storage: &dyn Storage,
     identity: Identity,
+    is_keyless: bool,
 ) -> Result<(Reader, LoadedRecords), StoreError> {
     let view = storage.view()?;
     let meta = &*view;
@@ -89,11 +97,16 @@ pub(crate) fn begin_reading(
         return Err(StoreError::UnfinishedImport);
     }
     let head: FileHeader = need_meta(meta, HEAD)?;
-    if !READABLE.contains(&head.format) {
+    if !READABLE.contains(&head.format) && head.format != KEYLESS {
         return Err(StoreError::Format { expected: FORMAT_VERSION, found: head.format });
     }
     if head.identity != identity {
         return Err(StoreError::Identity { expected: identity, found: head.identity });
+    }
+    match (head.format == KEYLESS, is_keyless) {
+        (true, false) => return Err(StoreError::OfArbiter),
+        (false, true) => return Err(StoreError::OfDataMember),
+        _ => {}
     }
     let (state, _) = read_state(meta)?;
     let mut leases = Leases::default();

@@ -27,7 +27,7 @@ impl Opened {
         guarded(|| {
             let (storage, is_new) = open(file, limits)?;
             if is_new {
-                begin(&*storage, identity)?;
+                begin(&*storage, identity, limits.is_keyless)?;
             }
             Opened::of(storage, identity, limits)
         })
@@ -39,7 +39,7 @@ impl Opened {
         identity: Identity,
         limits: StoreLimits,
     ) -> Result<(Opened, Reader, LoadedRecords), StoreError> {
-        let (reader, contents) = begin_reading(&*storage, identity)?;
+        let (reader, contents) = begin_reading(&*storage, identity, limits.is_keyless)?;
         Ok((Opened { storage, identity, limits }, reader, contents))
     }
 

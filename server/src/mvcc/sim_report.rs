@@ -19,7 +19,7 @@ impl Store {
 
     /// Reports the state digest. This serializes all leases and members.
     pub(crate) fn report_digest(&self) {
-        let Ok(memory) = self.memory() else { return };
+        let Some(memory) = self.memory().ok().filter(|_| !self.limits().is_keyless) else { return };
         let state = &memory.state;
         let mut index = memory.index.clone();
         if memory.pruning.is_some() {

@@ -9,7 +9,8 @@
 //!
 //! The first frame is the [`SnapshotHeader`], whose two fields later versions must keep. Every other frame begins with
 //! a section number and a section version, one byte each. The section order is state, cluster, proposals, leases,
-//! auth (if used), and then the records by revision.
+//! auth (if used), and then the records by revision. A snapshot for an arbiter has an empty `Keyless` section instead
+//! of leases and records.
 //! A snapshot with an unknown section or version is rejected as a whole.
 
 use serde::{Deserialize, Serialize};
@@ -49,6 +50,7 @@ enum Section {
     Record = 4,
     Lease = 5,
     Auth = 6,
+    Keyless = 7,
 }
 
 /// The only section version that this binary reads and writes.
@@ -68,6 +70,7 @@ impl Section {
             Section::Record,
             Section::Lease,
             Section::Auth,
+            Section::Keyless,
         ];
         match all.into_iter().find(|known| *known as u8 == section) {
             Some(known) if version == SECTION_VERSION => Ok((known, body)),

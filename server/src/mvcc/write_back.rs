@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::file::{
-    AUTH, CLUSTER, DIGESTED, FileHeader, HEAD, PROPOSALS, STATE, WITH_AUTH, seal_lease,
+    AUTH, CLUSTER, DIGESTED, FileHeader, HEAD, KEYLESS, PROPOSALS, STATE, WITH_AUTH, seal_lease,
 };
 use super::memory::{Memory, State};
 use super::proposals::Proposals;
@@ -43,7 +43,7 @@ pub(crate) struct Unstored {
 
 impl Unstored {
     /// Converts the changes to a backend write batch for the file of `identity`.
-    pub(crate) fn batch(&self, identity: Identity) -> Batch<'_> {
+    pub(crate) fn batch(&self, identity: Identity, is_keyless: bool) -> Batch<'_> {
         let Unstored { records, removed, .. } = self;
         let mut batch = Batch { records, removed, ..Batch::default() };
         batch.put(STATE, &(self.state, self.digest));
@@ -55,7 +55,8 @@ impl Unstored {
             batch.put(CLUSTER, &**cluster);
         }
         if let Some(auth) = &self.auth {
-            batch.put(HEAD, &FileHeader { format: WITH_AUTH, identity });
+            let format = if is_keyless { KEYLESS } else { WITH_AUTH };
+            batch.put(HEAD, &FileHeader { format, identity });
             batch.put(AUTH, &**auth);
         }
         if let Some(proposals) = &self.proposals {

@@ -42,7 +42,7 @@ pub struct EventLoop {
 
 impl EventLoop {
     pub(crate) fn new(
-        core: Core,
+        mut core: Core,
         shared: Arc<Shared>,
         peers: Peers,
         allowance: ByteBudget,
@@ -50,6 +50,8 @@ impl EventLoop {
         applier: mpsc::UnboundedSender<applier::Job>,
     ) -> EventLoop {
         let (member, limits) = (shared.identity.member_id, &shared.config.limits);
+        core.set_kind(member, Some(shared.config.kind()));
+        core.allow_follower_commit(limits.follower_commit);
         let retry_ticks = election_ticks(&shared.config).div_ceil(2);
         let reads = Reads::new(
             member,
@@ -163,7 +165,11 @@ impl EventLoop {
         self.membership.rejoins.tick(self.node.core.role() == Role::Leader);
         self.publish_health();
         self.membership.promote_learner(&mut self.node);
-        self.integrity.compare_states(&mut self.node);
+        if self.node.core.is_arbiter() {
+            self.storage.truncate_as_arbiter(&mut self.node);
+        } else {
+            self.integrity.compare_states(&mut self.node);
+        }
         self.storage.follow_downgrade(&mut self.node);
     }
 

@@ -132,6 +132,13 @@ impl Reads {
         }
     }
 
+    /// Requeues the reads whose read index exceeds `commit`, after a change of leader. The index may be that of an entry
+    /// that never commits.
+    pub fn retry_above(&mut self, commit: Index) {
+        let open = self.confirmed.extract_if(.., |(index, _)| *index > commit);
+        self.next.extend(open.flat_map(|(_, waiters)| waiters));
+    }
+
     /// Completes the reads whose read index is at most `applied`.
     pub fn release(&mut self, applied: Index) {
         let applied = if planted!("read_one_entry_early") { applied + 1 } else { applied };

@@ -10,6 +10,7 @@ use super::checksum::seal;
 use super::header::PeerHello;
 use super::history::Position;
 use super::report::Report;
+use crate::consensus::types::MemberKind;
 
 /// A process's proposal sequence numbers stay within this distance of the first one that it used.
 const PROPOSALS_MAX: u64 = 1 << 48;
@@ -29,6 +30,7 @@ pub struct AdvertisedState {
     /// The sequence number of this process's first proposal. It is random, so a process on a copy of the disk gets a
     /// different one. If it is 0, streams carry no history.
     pub process: u64,
+    pub(crate) kind: MemberKind,
     /// Set while running on a stale copy of the disk. Candidates whose log ends before this position get no vote.
     vote_floor: Mutex<Option<Position>>,
     report: Mutex<Report>,
@@ -42,10 +44,15 @@ impl AdvertisedState {
         let (process, version) = ((random >> 2).max(PROPOSALS_MAX), AtomicU64::new(0));
         AdvertisedState {
             process,
+            kind: MemberKind::Data,
             vote_floor: Mutex::new(vote_floor),
             report: Mutex::new(report),
             version,
         }
+    }
+
+    pub(crate) fn of_kind(self, kind: MemberKind) -> AdvertisedState {
+        AdvertisedState { kind, ..self }
     }
 
     /// Locks and returns the current status report.

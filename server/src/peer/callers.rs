@@ -13,7 +13,7 @@ use tonic::Status;
 use super::checksum::open;
 use super::header::speaker;
 use super::history::History;
-use crate::consensus::types::NodeId;
+use crate::consensus::types::{MemberKind, NodeId};
 use crate::identity::Identity;
 
 /// Maximum number of recorded callers. Further ones are ignored until the list is drained; they will redial.
@@ -39,6 +39,13 @@ impl Greeting {
 pub(super) fn url_in(first: &Frame) -> Result<Option<String>, Status> {
     let is_usable = (1..=URL_BYTES_MAX).contains(&first.payload.len());
     if is_usable { open(&first.payload) } else { Ok(None) }
+}
+
+/// Returns the kind that follows the URL in the first frame of a stream. Earlier releases neither send nor read it.
+pub(super) fn kind_in(first: &Frame) -> Option<MemberKind> {
+    let is_usable = !first.payload.is_empty();
+    let (_, kind): (Option<String>, _) = is_usable.then(|| open(&first.payload).ok())??;
+    Some(kind)
 }
 
 /// A member that has opened a stream, whether or not the stream was accepted.

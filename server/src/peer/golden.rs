@@ -4,10 +4,13 @@ use bytes::Bytes;
 use mettle_api::peer::Frame;
 use prost::Message as _;
 
+use super::callers::{kind_in, url_in};
 use super::checksum::{open, seal};
 use super::header::{PeerHello, accept, head};
 use super::registry::BootState;
-use crate::consensus::types::{Entry, Membership, Message, MessageBody, Payload, SnapshotMark};
+use crate::consensus::types::{
+    Entry, Held, MemberKind, Membership, Message, MessageBody, Payload, SnapshotMark,
+};
 use crate::identity::{BootId, Identity};
 
 /// Asserts that `body` encodes to `bytes` and that `bytes` decodes to `body`.
@@ -66,4 +69,19 @@ fn every_kind_of_message_keeps_its_bytes() {
     pinned(MessageBody::Propose { command: some() }, &[11, 1, 7]);
     pinned(MessageBody::ReadIndex { context: some() }, &[12, 1, 7]);
     pinned(MessageBody::ReadIndexResponse { context: some(), index }, &[13, 1, 7, 24]);
+    pinned(
+        MessageBody::Durable { last_index, last_term, commit, durable: 2 },
+        &[15, 21, 22, 23, 2],
+    );
+    pinned(MessageBody::Held(Held { by_all: 1, by_any: 2 }), &[16, 1, 2]);
+}
+
+#[test]
+fn the_kind_follows_the_url_and_is_optional() {
+    let url = Some("http://a:1".to_owned());
+    let first = |payload: Vec<u8>| Frame { payload: payload.into(), ..Frame::default() };
+    let (old, new) = (first(seal(&url)), first(seal(&(&url, MemberKind::Arbiter))));
+    assert_eq!((url_in(&old).unwrap(), kind_in(&old)), (url.clone(), None));
+    assert_eq!((url_in(&new).unwrap(), kind_in(&new)), (url, Some(MemberKind::Arbiter)));
+    assert_eq!(new.payload.last(), Some(&1));
 }

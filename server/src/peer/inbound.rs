@@ -17,7 +17,7 @@ use tokio_stream::{Stream, StreamExt as _};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::byte_budget::ByteBudget;
-use super::callers::{Callers, Greeting, url_in};
+use super::callers::{Callers, Greeting, kind_in, url_in};
 use super::checksum::open;
 use super::header::{PeerHello, accept};
 use super::inbox::{Closed, Inbox, Received};
@@ -166,6 +166,8 @@ impl<I: Inbox> PeerService<I> {
                 | MessageBody::Vote { .. }
                 | MessageBody::Append { .. }
                 | MessageBody::Committed { .. }
+                | MessageBody::Durable { .. }
+                | MessageBody::Held(_)
                 | MessageBody::Heartbeat { .. }
                 | MessageBody::TimeoutNow
         );
@@ -256,6 +258,7 @@ impl<I: Inbox> Peer for PeerService<I> {
         let (from, first) = self.read_header(&mut frames).await?;
         let counts = self.traffic.with(from.member);
         let _connected = counts.connects(self.clock.now(), url_in(&first)?);
+        counts.announces(kind_in(&first));
         let mut greeting = Greeting::in_frame(&first)?;
         if let Some(Greeting { history, .. }) = &greeting {
             self.give(Received::Committed { member: from.member, position: history.committed })

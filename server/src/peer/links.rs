@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, RwLock};
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -25,6 +26,7 @@ pub(super) struct Link {
     pub(super) place: Arc<PeerAddress>,
     /// The connection shared by all lease requests.
     questions: Mutex<Channel>,
+    silence_max: Duration,
     pub(super) appends: Outbox,
     pub(super) proposals: Outbox,
     pub(super) rest: Outbox,
@@ -36,7 +38,7 @@ impl Link {
     pub(super) fn questions(&self, platform: &Platform) -> Channel {
         let (mut channel, addr) = (self.questions.lock().expect("lock poisoned"), self.place.now());
         if channel.to() != addr {
-            *channel = outbound::channel(platform, addr);
+            *channel = outbound::lease_channel(platform, addr, self.silence_max);
         }
         channel.clone()
     }
@@ -60,7 +62,7 @@ impl Links {
     ) -> Links {
         let ConnectionSettings { outbox_messages, outbox_bytes, silence_max, traffic, own_url } =
             settings;
-        let own_url = Bytes::from(seal(&own_url));
+        let own_url = Bytes::from(seal(&(own_url, shown.kind)));
         let begin = move |id: NodeId, addr: SocketAddr| {
             let counts = traffic.with(id);
             counts.hears(platform.clock.now());
@@ -76,8 +78,8 @@ impl Links {
             spawn(Box::pin(outbound::run_appends(conn(), consumer)));
             let (proposals, consumer) = outbox::outbox(outbox_messages, outbox_bytes);
             spawn(Box::pin(outbound::run_proposals(conn(), consumer)));
-            let questions = Mutex::new(outbound::channel(&platform, addr));
-            Link { place, questions, appends, proposals, rest, counts }
+            let questions = Mutex::new(outbound::lease_channel(&platform, addr, silence_max));
+            Link { place, questions, silence_max, appends, proposals, rest, counts }
         };
         Links { begin: Box::new(begin), links: RwLock::default() }
     }

@@ -10,7 +10,7 @@
 //! stream addressed to another member (etcd had this bug: a member re-created at the same address accepted such a
 //! message). The header also carries the sender's incarnation, boot count and log position at boot, so a peer whose
 //! disk was replaced is rejected ([`PeerRegistry`]). The rejected member exits, but only if the rejection provably
-//! comes from the peer it dialled. The first frame also advertises the sender's peer URL (`address`).
+//! comes from the peer it dialled. The first frame also advertises the sender's peer URL (`address`) and its kind.
 //!
 //! A stream also carries the sender's [`History`]. Members whose histories have forked reject each other.
 //!
@@ -188,7 +188,9 @@ impl Peers {
     pub fn send(&self, message: Message) -> bool {
         let Some(link) = self.0.links.get(message.to) else { return false };
         let outbox = match message.body {
-            MessageBody::Append { .. } | MessageBody::Committed { .. } => &link.appends,
+            MessageBody::Append { .. }
+            | MessageBody::Committed { .. }
+            | MessageBody::Durable { .. } => &link.appends,
             MessageBody::Propose { .. } => &link.proposals,
             _ => &link.rest,
         };

@@ -87,7 +87,7 @@ pub(super) struct Outbound<I> {
 /// What this member sends about itself at the start of a stream.
 pub(super) struct Sender {
     pub(super) speaker: PeerHello,
-    /// Its peer URL, encoded and checksummed.
+    /// Its peer URL and its kind, encoded and checksummed.
     pub(super) url: Bytes,
     pub(super) shown: Arc<AdvertisedState>,
 }
@@ -245,6 +245,18 @@ pub(super) fn channel(platform: &Platform, addr: SocketAddr) -> Channel {
 pub(super) fn snapshot_channel(platform: &Platform, addr: SocketAddr, retries: Retries) -> Channel {
     let redial_after = Some(retries.redial_after);
     connection(platform, addr, Settings { redial_after, ..Settings::peer() })
+}
+
+/// Returns the connection for lease requests. A renewal on a dead connection must fail before a short lease expires.
+pub(super) fn lease_channel(
+    platform: &Platform,
+    addr: SocketAddr,
+    silence_max: Duration,
+) -> Channel {
+    if planted!("fixed_lease_connection_timeout") {
+        return channel(platform, addr);
+    }
+    persistent_channel(platform, addr, silence_max, Retries::new(silence_max))
 }
 
 /// Returns a connection that is declared dead when the peer's host is silent for about `silence_max`.

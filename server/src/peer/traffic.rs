@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, RwLock, Weak};
 use std::time::{Duration, Instant};
 
-use crate::consensus::types::NodeId;
+use crate::consensus::types::{MemberKind, NodeId};
 use crate::histogram::Histogram;
 
 /// The counters of all peers that this process has communicated with. Clones share them.
@@ -22,6 +22,11 @@ impl Traffic {
     pub fn all(&self) -> Vec<(NodeId, Arc<PeerCounters>)> {
         let peers = self.0.read().expect("lock poisoned");
         peers.iter().map(|(&peer, counts)| (peer, counts.clone())).collect()
+    }
+
+    /// Returns the kind that `peer` announced last, if any.
+    pub fn kind_of(&self, peer: NodeId) -> Option<MemberKind> {
+        self.0.read().expect("lock poisoned").get(&peer)?.kind()
     }
 
     /// Returns the time since the last frame from `peer`, or since it became a peer if it has sent none.
@@ -54,6 +59,8 @@ pub struct PeerCounters {
     connected: Mutex<Weak<Instant>>,
     /// The URL that the peer advertised at the start of its latest stream.
     own_url: Mutex<Option<String>>,
+    /// The kind that the peer announced at the start of its latest stream.
+    kind: Mutex<Option<MemberKind>>,
     /// Heartbeat round-trip times.
     pub round_trips: Histogram,
 }
@@ -82,6 +89,15 @@ impl PeerCounters {
         let since = connected.upgrade().unwrap_or_else(|| Arc::new(now));
         *connected = Arc::downgrade(&since);
         since
+    }
+
+    pub(super) fn announces(&self, kind: Option<MemberKind>) {
+        *self.kind.lock().expect("lock poisoned") = kind;
+    }
+
+    /// Returns the kind that the peer announced last. `None` before its first stream, or if it runs an earlier release.
+    pub fn kind(&self) -> Option<MemberKind> {
+        *self.kind.lock().expect("lock poisoned")
     }
 
     /// Returns the URL that the peer advertises, if it is connected.

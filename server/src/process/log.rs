@@ -57,17 +57,26 @@ pub fn open(flags: &Flags) -> Result<(), String> {
     };
     let outputs = flags.log_outputs.iter().map(open).collect::<Result<_, _>>()?;
     let is_default = flags.log_outputs.iter().all(|name| name == "default" || name == "stderr");
-    start(flags, Outputs(outputs), is_default && io::stderr().is_terminal());
+    start(
+        flags.log_level,
+        flags.log_format,
+        Outputs(outputs),
+        is_default && io::stderr().is_terminal(),
+    );
     Ok(())
 }
 
 /// Initializes logging to standard error, with the level and format in `flags`.
 pub fn begin(flags: &Flags) {
-    start(flags, Outputs(vec![Box::new(io::stderr())]), io::stderr().is_terminal());
+    to_stderr(flags.log_level, flags.log_format);
 }
 
-fn start(flags: &Flags, outputs: Outputs, has_colours: bool) {
-    let level = match flags.log_level {
+pub(crate) fn to_stderr(level: LogLevel, format: LogFormat) {
+    start(level, format, Outputs(vec![Box::new(io::stderr())]), io::stderr().is_terminal());
+}
+
+fn start(level: LogLevel, format: LogFormat, outputs: Outputs, has_colours: bool) {
+    let level = match level {
         LogLevel::Debug => LevelFilter::DEBUG,
         LogLevel::Info => LevelFilter::INFO,
         LogLevel::Warn => LevelFilter::WARN,
@@ -81,7 +90,7 @@ fn start(flags: &Flags, outputs: Outputs, has_colours: bool) {
         .log_internal_errors(false)
         .with_max_level(level)
         .with_writer(lines);
-    match flags.log_format {
+    match format {
         LogFormat::Json => builder.event_format(LogLine).init(),
         LogFormat::Console => builder.with_ansi(has_colours).init(),
     }

@@ -9,7 +9,8 @@ use super::identity_lookup::Known;
 use crate::command::{Body, Command, Header, LeaderTerm, Lineage, MemberRecord, ProposalId};
 use crate::config::Config;
 use crate::consensus::types::{
-    AppendBatch, AppendToken, Entry, HardState, Membership, NodeId, Payload, SnapshotMark, Stored,
+    AppendBatch, AppendToken, Entry, HardState, MemberKind, Membership, NodeId, Payload,
+    SnapshotMark, Stored,
 };
 use crate::consensus::{self, Core};
 use crate::identity::{BootId, Identity};
@@ -177,21 +178,28 @@ impl Opened {
         self.store.cluster()
     }
 
+    /// Returns the voters in the store, or those among `listed` if the store does not name this member yet.
+    pub(super) fn voters(&self, listed: &[MemberRecord]) -> Vec<NodeId> {
+        let (cluster, own) = (self.cluster(), self.store.identity().member_id);
+        if cluster.membership.everyone().contains(&own) {
+            return cluster.membership.voters.clone();
+        }
+        listed.iter().filter(|member| !member.is_learner).map(|member| member.id).collect()
+    }
+
     /// Builds the peer registry from the store and from the known-peers file, whose contents are `met`.
     pub(super) fn register(
         &self,
         own: NodeId,
+        kind: MemberKind,
         met: FirstIncarnations,
         members: &[MemberRecord],
         random: u64,
     ) -> PeerRegistry {
         let (term, members) = (self.stored.hard_state.term, members.to_vec());
         let report = Report { term, history: self.history(), members, ..Report::default() };
-        let register = PeerRegistry::new(KnownPeers::new(met)).showing(AdvertisedState::new(
-            random,
-            report,
-            self.vote_floor,
-        ));
+        let shown = AdvertisedState::new(random, report, self.vote_floor).of_kind(kind);
+        let register = PeerRegistry::new(KnownPeers::new(met)).showing(shown);
         register.note_proposals(self.store.latest_proposals());
         let cluster = self.cluster();
         register.publish(cluster.lives());

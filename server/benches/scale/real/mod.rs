@@ -2,6 +2,7 @@
 //!
 //! The timed puts have their own client thread, so that decoding a large list response cannot delay them.
 
+mod caches;
 mod connections;
 mod follower_outage;
 mod keys;
@@ -9,6 +10,7 @@ mod large;
 mod leases;
 mod load;
 mod page;
+mod roles;
 mod rows;
 mod streams;
 mod values;
@@ -47,6 +49,10 @@ enum Part {
     Leases,
     /// Many client connections
     Connections,
+    /// The client's watch cache and the proxy; needs `etcd`
+    Caches,
+    /// An arbiter, and the cost of follower commit
+    Roles,
 }
 
 impl Part {
@@ -60,6 +66,8 @@ impl Part {
             Part::Absence => "absence",
             Part::Leases => "leases",
             Part::Connections => "connections",
+            Part::Caches => "caches",
+            Part::Roles => "roles",
         }
     }
 
@@ -72,6 +80,8 @@ impl Part {
             Part::Absence => follower_outage::LIMITS,
             Part::Leases => leases::LIMITS,
             Part::Connections => connections::LIMITS,
+            Part::Caches => caches::LIMITS,
+            Part::Roles => roles::LIMITS,
         }
     }
 
@@ -87,6 +97,8 @@ impl Part {
             Part::Absence => rows.attempt(rest, follower_outage::measure(setup, rows)),
             Part::Leases => rows.attempt(rest, leases::measure(setup, rows)),
             Part::Connections => rows.attempt(rest, connections::measure(setup, rows)),
+            Part::Caches => rows.attempt(rest, caches::measure(setup, rows)),
+            Part::Roles => rows.attempt(rest, roles::measure(setup, rows)),
         };
         measuring.await;
     }

@@ -129,6 +129,14 @@ pub(super) fn is_local(call: Call<'_>) -> bool {
     }
 }
 
+/// Returns whether an arbiter serves the request: only what an operator needs to monitor it.
+pub(super) fn is_served_by_arbiters(call: Call<'_>) -> bool {
+    matches!(
+        call,
+        Call::Status(_) | Call::MemberList(_) | Call::Authenticate(_) | Call::AuthStatus(_)
+    )
+}
+
 impl Rule<'_> {
     pub(super) fn is_open(&self) -> bool {
         matches!(self, Rule::Open)

@@ -9,7 +9,8 @@ use super::member::Member;
 use super::render;
 use super::safety_checker::SafetyChecker;
 use crate::consensus::{
-    Config, Core, Entry, Index, Membership, Message, MessageBody, NodeId, Role, SnapshotMark,
+    Config, Core, Entry, Index, MemberKind, Membership, Message, MessageBody, NodeId, Role,
+    SnapshotMark,
 };
 
 /// A message in flight. For a snapshot message, `state` holds the snapshot's data.
@@ -88,6 +89,16 @@ impl Cluster {
             slow: BTreeSet::new(),
             watchman: SafetyChecker::default(),
             trace: String::new(),
+        }
+    }
+
+    /// Tells each member the kinds of all members, and allows follower commit.
+    pub(super) fn announce_kinds(&mut self, arbiter: Option<NodeId>) {
+        let kind = |id| if arbiter == Some(id) { MemberKind::Arbiter } else { MemberKind::Data };
+        let kinds: Vec<_> = self.ids().into_iter().map(|id| (id, kind(id))).collect();
+        for member in self.members.values_mut() {
+            member.kinds.clone_from(&kinds);
+            member.announce_kinds();
         }
     }
 

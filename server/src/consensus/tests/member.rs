@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 
 use crate::consensus::{
-    AppendBatch, Config, Core, Entry, HardState, Index, Membership, Message, MessageBody, NodeId,
-    Payload, SnapshotMark, Stored, Term,
+    AppendBatch, Config, Core, Entry, HardState, Index, MemberKind, Membership, Message,
+    MessageBody, NodeId, Payload, SnapshotMark, Stored, Term,
 };
 
 /// The durable Raft state of a member, which survives a power loss.
@@ -57,6 +57,8 @@ pub(super) struct Member {
     pub(super) flushed: usize,
     /// Whether apply progress is withheld from the core, to simulate a stalled state machine.
     pub(super) is_halted: bool,
+    /// The kind of each member. If there are any, follower commit is allowed.
+    pub(super) kinds: Vec<(NodeId, MemberKind)>,
     /// The initial membership.
     declared: Membership,
 }
@@ -75,7 +77,16 @@ impl Member {
             state: Vec::new(),
             flushed: 0,
             is_halted: false,
+            kinds: Vec::new(),
             declared,
+        }
+    }
+
+    /// Passes `kinds` to the core, which forgets them at a restart.
+    pub(super) fn announce_kinds(&mut self) {
+        self.core.allow_follower_commit(!self.kinds.is_empty());
+        for &(id, kind) in &self.kinds {
+            self.core.set_kind(id, Some(kind));
         }
     }
 
@@ -146,6 +157,7 @@ impl Member {
         self.disk.snapshot = stored.snapshot.clone();
         self.disk.entries.clone_from(&stored.entries);
         self.core = Core::new(self.config.clone(), stored);
+        self.announce_kinds();
     }
 
     /// Restarts the member in `term` with the given log entries, none of them committed.

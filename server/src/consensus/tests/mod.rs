@@ -3,6 +3,7 @@
 mod cluster;
 mod fixture;
 mod invariants;
+mod kinds;
 mod member;
 #[cfg(not(madsim))]
 mod model;

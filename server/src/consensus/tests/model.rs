@@ -3,6 +3,8 @@
 //! The model has three members and two terms. Two members may campaign, without a pre-vote as in a leadership transfer.
 //! Depending on the limits there is also one proposal and one power loss. Messages arrive in any order or never, and
 //! each write becomes durable at any later point or never. There is no clock: an election can start at any step.
+//!
+//! For follower commit, the search starts with an established leader, and any member may request a read.
 
 use std::hash::{Hash, Hasher};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -21,6 +23,8 @@ struct Limits {
     terms: u64,
     proposals: u8,
     crashes: u8,
+    reads: u8,
+    follower_commit: bool,
     /// The members that may campaign and may lose power.
     candidates: [NodeId; 2],
 }
@@ -29,6 +33,7 @@ struct Limits {
 enum Action {
     Campaign(NodeId),
     Propose(NodeId),
+    Read(NodeId),
     Persist(NodeId),
     Crash(NodeId),
     Deliver(Message),
@@ -39,6 +44,7 @@ struct State {
     cluster: Cluster,
     proposals: u8,
     crashes: u8,
+    reads: u8,
     /// Panic message of the safety violation, if one occurred.
     violation: Option<String>,
 }
@@ -49,7 +55,15 @@ impl State {
         self.cluster.members.values().map(|member| {
             let Member { core, disk, writing, state, .. } = member;
             let in_memory = (core.term, core.vote, core.leader, &core.role_state, &core.log);
-            (in_memory, &core.outbox.in_flight, disk, writing, state)
+            (
+                in_memory,
+                core.leader_durable,
+                &core.forwarded,
+                &core.outbox.in_flight,
+                disk,
+                writing,
+                state,
+            )
         })
     }
 }
@@ -59,7 +73,7 @@ impl Hash for State {
         self.members().for_each(|member| member.hash(state));
         self.cluster.wire.iter().for_each(|packet| packet.message.hash(state));
         self.cluster.watchman.history().hash(state);
-        (self.proposals, self.crashes, &self.violation).hash(state);
+        (self.proposals, self.crashes, self.reads, &self.violation).hash(state);
     }
 }
 
@@ -68,7 +82,8 @@ impl PartialEq for State {
         self.members().eq(other.members())
             && self.messages().eq(other.messages())
             && self.cluster.watchman.history() == other.cluster.watchman.history()
-            && (self.proposals, self.crashes) == (other.proposals, other.crashes)
+            && (self.proposals, self.crashes, self.reads)
+                == (other.proposals, other.crashes, other.reads)
             && self.violation == other.violation
     }
 }
@@ -98,6 +113,10 @@ impl State {
                     .core(id)
                     .propose(Bytes::from_static(b"x"))
                     .expect("the member is the leader");
+            }
+            Action::Read(id) => {
+                self.reads += 1;
+                cluster.read(id, &format!("r{}", self.reads));
             }
             Action::Persist(id) => {
                 cluster.persist(id);
@@ -131,8 +150,13 @@ impl Model for Limits {
     type Action = Action;
 
     fn init_states(&self) -> Vec<State> {
-        let cluster = Cluster::new(&Setup::default());
-        vec![State { cluster, proposals: 0, crashes: 0, violation: None }]
+        let mut cluster = Cluster::new(&Setup::default());
+        if self.follower_commit {
+            cluster.announce_kinds(None);
+            cluster.core(1).campaign();
+            cluster.stabilize();
+        }
+        vec![State { cluster, proposals: 0, crashes: 0, reads: 0, violation: None }]
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
@@ -145,6 +169,10 @@ impl Model for Limits {
             }
             if is_leader && state.proposals < self.proposals {
                 actions.push(Action::Propose(id));
+            }
+            // A read before any proposal cannot be stale.
+            if state.reads < self.reads && state.proposals > 0 {
+                actions.push(Action::Read(id));
             }
             if !member.writing.is_empty() {
                 actions.push(Action::Persist(id));
@@ -173,9 +201,23 @@ impl Model for Limits {
         let mut properties = vec![
             Property::always("no safety violation", |_, state: &State| state.violation.is_none()),
             // Reachability checks, which guard against a search that passes vacuously.
-            Property::sometimes("term 2 has a leader", |_, state| leads(state, 2)),
+            Property::sometimes("the last term has a leader", |limits: &Self, state| {
+                leads(state, limits.terms)
+            }),
             Property::sometimes("an entry is applied", |_, state| applies(state)),
         ];
+        if self.follower_commit {
+            properties.push(Property::sometimes("a follower commits first", |_, state| {
+                commits_first(state)
+            }));
+        }
+        if self.reads > 0 {
+            let is_read = |_: &Self, state: &State| {
+                commits_first(state) && state.cluster.watchman.confirmed > 0
+            };
+            properties
+                .push(Property::sometimes("a read is confirmed while the leader lags", is_read));
+        }
         if self.crashes > 0 {
             let is_lost = |_: &Self, state: &State| state.crashes > 0;
             properties.push(Property::sometimes("power is lost with a write in flight", is_lost));
@@ -204,15 +246,56 @@ fn leads(state: &State, term: Term) -> bool {
     all.any(|status| status.role == Role::Leader && status.term == term)
 }
 
+fn commits_first(state: &State) -> bool {
+    let commit = |id| state.cluster.members[&id].core.status().commit;
+    leads(state, 1) && commit(2).max(commit(3)) > commit(1)
+}
+
 fn applies(state: &State) -> bool {
     state.cluster.members.values().any(|member| member.applied() > 0)
+}
+
+const ELECTIONS: Limits = Limits {
+    terms: 2,
+    proposals: 0,
+    crashes: 0,
+    reads: 0,
+    follower_commit: false,
+    candidates: [1, 2],
+};
+const FOLLOWER_COMMIT: Limits = Limits { proposals: 1, follower_commit: true, ..ELECTIONS };
+
+#[test]
+fn every_order_of_a_follower_commit_and_a_read_is_safe() {
+    Limits { terms: 1, reads: 1, ..FOLLOWER_COMMIT }
+        .checker()
+        .spawn_bfs()
+        .join()
+        .assert_properties();
+}
+
+#[test]
+#[ignore = "slow: `cargo ci all` runs it"]
+fn every_order_of_a_follower_commit_and_an_election_is_safe() {
+    Limits { candidates: [2, 2], ..FOLLOWER_COMMIT }
+        .checker()
+        .threads(2)
+        .spawn_bfs()
+        .join()
+        .assert_properties();
+}
+
+#[test]
+#[ignore = "slow: `cargo ci all` runs it"]
+fn with_follower_commit_a_read_an_election_and_power_loss_the_first_states_are_safe() {
+    let limits = Limits { reads: 1, crashes: 1, ..FOLLOWER_COMMIT };
+    limits.checker().threads(2).target_state_count(300_000).spawn_bfs().join().assert_properties();
 }
 
 #[test]
 #[ignore = "slow: `cargo ci all` runs it"]
 fn every_order_of_two_elections_and_their_first_entries_is_safe() {
-    let bounds = Limits { terms: 2, proposals: 0, crashes: 0, candidates: [1, 2] };
-    let checker = bounds.checker().threads(2).spawn_bfs().join();
+    let checker = ELECTIONS.checker().threads(2).spawn_bfs().join();
     checker.assert_properties();
     let states = checker.unique_state_count();
     assert!(states > 40_000, "only {states} states explored, expected more than 40,000");
@@ -221,7 +304,7 @@ fn every_order_of_two_elections_and_their_first_entries_is_safe() {
 #[test]
 #[ignore = "slow: `cargo ci all` runs it"]
 fn with_power_loss_and_proposals_the_first_hundred_thousand_states_are_safe() {
-    let bounds = Limits { terms: 2, proposals: 1, crashes: 1, candidates: [1, 2] };
+    let bounds = Limits { proposals: 1, crashes: 1, ..ELECTIONS };
     let checker = bounds.checker().threads(2).target_state_count(100_000).spawn_bfs().join();
     checker.assert_properties();
 }

@@ -129,6 +129,11 @@ fn c6_an_append_skips_the_consistency_check() {
 }
 
 #[test]
+fn m73_the_read_index_ignores_a_followers_commit() {
+    assert_detected("read_index_ignores_follower_commit", &["stale read"]);
+}
+
+#[test]
 fn c8_leadership_is_kept_without_a_quorum() {
     assert_script_changes("no_check_quorum", "checkquorum_leader_steps_down");
 }

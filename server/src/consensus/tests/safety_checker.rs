@@ -109,10 +109,10 @@ impl SafetyChecker {
         }
     }
 
-    /// Returns the recorded leaders and commits, which the model checker includes when it compares states.
+    /// Returns the recorded leaders, commits and reads, which the model checker includes when it compares states.
     #[cfg(not(madsim))]
     pub(super) fn history(&self) -> impl std::hash::Hash + PartialEq + '_ {
-        (&self.leaders, &self.committed)
+        (&self.leaders, &self.committed, &self.reads)
     }
 
     pub(super) fn read_requested(&mut self, context: Bytes, committed: Index) {

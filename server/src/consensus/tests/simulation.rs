@@ -75,6 +75,9 @@ impl Run {
         let members = setup.voters + setup.spares;
         let mut run =
             Run { cluster: Cluster::new(setup), members, initial_members: setup.voters, asked: 0 };
+        if setup.seed.is_multiple_of(2) {
+            run.cluster.announce_kinds(None);
+        }
         run.cluster.core(1).campaign();
         run.cluster.stabilize();
         run

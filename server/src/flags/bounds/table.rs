@@ -94,6 +94,13 @@ pub(super) static BOUNDS: &[Bound] = &[
                  entries",
     },
     Bound {
+        flag: "bound-arbiter-log-bytes",
+        what: "bytes of log that an arbiter keeps in memory for a data member that lags",
+        takes: KIB..=GIB,
+        field: |limits| &mut limits.arbiter_log_bytes,
+        beyond: "the arbiter discards the oldest entries, and the member can then catch up only from a data member",
+    },
+    Bound {
         flag: "bound-unapplied-bytes",
         what: "bytes of unapplied entries, including proposals from peers that are queued for the event loop",
         takes: 1..=GIB,

@@ -26,7 +26,7 @@ fn every_bound_has_one_row() {
     assert_eq!(set.len(), BOUNDS.len());
     let left: Vec<&str> = left.into_iter().map(|(name, _)| name).collect();
     let others = "client_streams wal_reads_back scrub_after absence_max healthy_after note_after \
-                  at_start every after_compaction is_redb";
+                  at_start every after_compaction follower_commit is_read_replica is_redb is_keyless";
     assert_eq!(left.join(" "), others);
 }
 

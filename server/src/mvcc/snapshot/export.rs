@@ -28,12 +28,22 @@ pub struct Export {
     /// The store revision of the snapshot.
     newest: i64,
     writer: ChunkWriter,
+    is_keyless: bool,
     is_done: bool,
 }
 
 impl Store {
     /// Starts exporting the current state, and returns the snapshot's log position too.
     pub fn export(&self) -> Result<(SnapshotMark, Export), StoreError> {
+        self.export_for(false)
+    }
+
+    /// Like [`Store::export`], but omits the keys and leases if the receiver `is_keyless`.
+    pub(crate) fn export_for(
+        &self,
+        is_keyless: bool,
+    ) -> Result<(SnapshotMark, Export), StoreError> {
+        let is_keyless = is_keyless || self.limits().is_keyless;
         // The lock excludes the writer, so the leases and the records are from the same applied index.
         let memory = self.memory()?;
         let Memory { state, cluster, proposals, leases, index, records, .. } = &*memory;
@@ -48,8 +58,12 @@ impl Store {
         writer.frame(Section::State, state);
         writer.frame(Section::Cluster, &**cluster);
         writer.frame(Section::Proposals, proposals);
-        for lease in leases.granted() {
-            writer.frame(Section::Lease, &lease);
+        if is_keyless {
+            writer.frame(Section::Keyless, &());
+        } else {
+            for lease in leases.granted() {
+                writer.frame(Section::Lease, &lease);
+            }
         }
         writer.auth(&memory.auth);
         let export = Export {
@@ -59,6 +73,7 @@ impl Store {
             walk: ScanCursor::default(),
             newest: state.revision,
             writer,
+            is_keyless,
             is_done: false,
         };
         if export.is_removing {
@@ -77,7 +92,12 @@ impl Export {
         if let Some(chunk) = self.writer.next() {
             return Ok(Some(chunk));
         }
-        let Export { records, index, is_removing, walk, newest, writer, is_done } = self;
+        let Export { records, index, is_removing, walk, newest, writer, is_keyless, is_done } =
+            self;
+        if *is_keyless {
+            *is_done = true;
+            return Ok(Some(writer.end()));
+        }
         let mut chunk = None;
         let scanned = guarded(|| {
             records.scan(walk.rest(), &mut |revision, sealed| {

@@ -9,9 +9,10 @@ use crate::auth::AuthState;
 use crate::identity::Identity;
 use crate::limits::StoreLimits;
 use crate::mvcc::file::{
-    AUTH, CLUSTER, FileHeader, HEAD, IMPORTING, PROPOSALS, STATE, WITHOUT_DIGEST, seal_lease,
-    write_durably,
+    AUTH, CLUSTER, FileHeader, HEAD, IMPORTING, KEYLESS, PROPOSALS, STATE, WITHOUT_DIGEST,
+    seal_lease, write_durably,
 };
+use crate::mvcc::index::Index;
 use crate::mvcc::memory::State;
 use crate::mvcc::proposals::Proposals;
 use crate::mvcc::scan_check::ScanCursor;
@@ -63,7 +64,7 @@ impl Import {
                 storage: Some(storage),
                 identity,
                 limits,
-                sections: Sections::default(),
+                sections: Sections { is_keyless: limits.is_keyless, ..Sections::default() },
                 frames: FrameReader::default(),
                 walk: ScanCursor::default(),
                 records: 0,
@@ -195,6 +196,8 @@ fn accept(frame: &[u8], identity: Identity) -> Result<(), StoreError> {
 struct Sections {
     /// Whether the snapshot header has been validated.
     accepted: bool,
+    /// Whether keys and leases are discarded, because the store is an arbiter's.
+    is_keyless: bool,
     state: Option<State>,
     cluster: Option<Cluster>,
     proposals: Option<Proposals>,
@@ -207,6 +210,12 @@ impl Sections {
     fn take<'a>(&mut self, frame: &'a [u8]) -> Result<Option<Frame<'a>>, StoreError> {
         let (section, body) = Section::of(frame)?;
         match section {
+            Section::Lease | Section::Record | Section::Keyless if self.is_keyless => {}
+            Section::Keyless => {
+                return Err(StoreError::Snapshot(
+                    "it is for an arbiter, and has no keys".to_owned(),
+                ));
+            }
             Section::State => self.state = Some(decode(body)?),
             Section::Cluster => self.cluster = Some(decode(body)?),
             Section::Proposals => self.proposals = Some(decode(body)?),
@@ -226,11 +235,17 @@ impl Sections {
     ) -> Result<(Batch<'static>, State), StoreError> {
         let state = Sections::need(self.state, "state")?;
         let installed = if is_own { state.installed } else { state.applied.index };
-        let state = State { installed, ..state };
+        let revisions = if self.is_keyless { State::fresh() } else { state };
+        let state = State { installed, applied: state.applied, ..revisions };
         let mut batch = Batch::default();
-        // The digest is known only after the index is built. Claim format 2, which has none, so loading adds it.
-        batch.put(HEAD, &FileHeader { format: WITHOUT_DIGEST, identity });
-        batch.put(STATE, &state);
+        if self.is_keyless {
+            batch.put(HEAD, &FileHeader { format: KEYLESS, identity });
+            batch.put(STATE, &(state, Index::default().digest()));
+        } else {
+            // The digest is known only after the index is built. Claim format 2, which has none, so loading adds it.
+            batch.put(HEAD, &FileHeader { format: WITHOUT_DIGEST, identity });
+            batch.put(STATE, &state);
+        }
         batch.put(CLUSTER, &Sections::need(self.cluster, "cluster")?);
         batch.put(PROPOSALS, &Sections::need(self.proposals, "proposals")?);
         if let Some(auth) = &self.auth {

@@ -96,7 +96,7 @@ impl Store {
         unstored: &Unstored,
         is_durable: bool,
     ) -> Result<Arc<dyn ReadView>, StoreError> {
-        self.storage.write(&unstored.batch(self.identity), is_durable)?;
+        self.storage.write(&unstored.batch(self.identity, self.limits.is_keyless), is_durable)?;
         self.storage.view()
     }
 

@@ -48,7 +48,7 @@ fn a_snapshot_of_another_version_is_refused_by_name() {
     for (at, byte, expected) in [
         (HEAD_VERSION_AT, 1, "format version 1 (this binary reads 2)"),
         (HEAD_VERSION_AT, 3, "format version 3 (this binary reads 2)"),
-        (SECTION_AT, 7, "section 7 of version 1"),
+        (SECTION_AT, 8, "section 8 of version 1"),
         (SECTION_AT + 1, 2, "section 1 of version 2"),
     ] {
         let mut chunk = SNAPSHOT.to_vec();
@@ -62,7 +62,7 @@ fn a_snapshot_of_another_version_is_refused_by_name() {
 #[test]
 fn a_state_of_another_version_is_refused_by_name() {
     for limits in backends() {
-        for format in [1, 5] {
+        for format in [1, 6] {
             let disk = Disk::default();
             let (file, _) = storage::open(disk.file(), limits).unwrap();
             let mut batch = Batch::default();

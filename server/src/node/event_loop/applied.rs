@@ -22,7 +22,7 @@ impl EventLoop {
                 // A member that proposed its own rejoin has kept its log, so keep its replication progress.
                 Ok(Applied::Rejoin(member)) if member != id.member => self.node.core.forget(member),
                 Ok(Applied::Member(())) => self.node.follow_members(),
-                Ok(Applied::Audit(statement)) => {
+                Ok(Applied::Audit(statement)) if !self.node.core.is_arbiter() => {
                     self.integrity.on_statement(&mut self.node, statement, is_own);
                 }
                 _ => {}

@@ -38,6 +38,7 @@ impl EventLoop {
                 self.integrity.on_refused(&mut self.node, disowned, Some(&history));
             }
             Received::Committed { member, position } => {
+                self.node.core.set_kind(member, self.node.shared.traffic.kind_of(member));
                 self.integrity.on_committed(&mut self.node, member, position);
             }
             Received::ProposalsLost { to } => self.node.proposals.link_broke(to),
@@ -45,6 +46,9 @@ impl EventLoop {
             Received::Rejoins { member, life } => {
                 self.membership.on_rejoins(&mut self.node, Rejoin { member, life });
             }
+            // An arbiter has neither leases nor keys. The peer retries, or turns to another member.
+            Received::AsksLessor { .. } | Received::WantsState { .. }
+                if self.node.core.is_arbiter() => {}
             Received::AsksLessor { id, renews, reply } => {
                 // If the channel is full the request is dropped, and the peer retries.
                 let _ = self.node.shared.lessor.try_send(LessorMessage::Asked(LessorRequest {

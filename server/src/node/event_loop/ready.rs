@@ -62,6 +62,9 @@ impl EventLoop {
         for read in ready.reads {
             self.reads.confirm(&read.context, read.index);
         }
+        if let Some(status) = ready.status {
+            self.reads.retry_above(status.commit);
+        }
         for context in ready.dropped_reads {
             self.reads.dropped(&context, self.node.core.status().leader);
         }

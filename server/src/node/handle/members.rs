@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::Handle;
 use crate::command::{Attributes, AuthError, MemberChangeKind, MemberRecord, Rejected, Rejoin};
+use crate::consensus::types::MemberKind;
 use crate::identity::BootId;
 use crate::node::event::NodeError;
 use crate::node::membership::initial_members::others;
@@ -32,6 +33,11 @@ impl Handle {
     pub fn is_learner(&self) -> bool {
         let own = self.0.identity.member_id;
         self.members().iter().any(|member| member.id == own && member.is_learner)
+    }
+
+    /// Returns whether this member is an arbiter.
+    pub fn is_arbiter(&self) -> bool {
+        self.config().kind() == MemberKind::Arbiter
     }
 
     /// Returns whether this member joined with an empty store, and has not yet applied the log up to that point.
@@ -113,10 +119,16 @@ impl Handle {
 
     /// Publishes this member's name and client URLs through the log, and retries until they are applied.
     pub(crate) async fn publish(self) {
+        // Clients that discover their endpoints from the member list must not find an arbiter.
+        let client_urls = if self.is_arbiter() {
+            Vec::new()
+        } else {
+            self.config().advertise_client_urls.clone()
+        };
         let own = Attributes {
             member: self.identity().member_id,
             name: self.config().name.clone(),
-            client_urls: self.config().advertise_client_urls.clone(),
+            client_urls,
             life: self.0.beginning.life,
         };
         loop {

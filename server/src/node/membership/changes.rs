@@ -10,7 +10,7 @@ use super::Membership;
 use crate::command::{Command, MemberChange, MemberChangeKind, ProposalId, Rejoin};
 use crate::config::is_secure;
 use crate::consensus::MembershipChange;
-use crate::consensus::types::{Index, NodeId, Role, Term};
+use crate::consensus::types::{Index, MemberKind, NodeId, Role, Term};
 use crate::node::context::{Context, election_ticks};
 use crate::node::membership::initial_members::others;
 use crate::node::membership::reconfig_check::has_quorum_after_add;
@@ -107,7 +107,14 @@ impl Membership {
             MembershipChange::AddVoter(_) | MembershipChange::AddLearner(_) => {
                 !change.is_strict || self.can_add_voter(node, false)
             }
+            MembershipChange::Remove(id) if node.is_last_data_voter(id) => false,
             MembershipChange::Remove(id) => !change.is_strict || self.can_remove(node, id),
+            MembershipChange::Promote(id) if node.core.kind_of(id) == MemberKind::ReadReplica => {
+                tracing::warn!(
+                    "cannot promote member {id:x}: restart it without --read-replica first"
+                );
+                false
+            }
             MembershipChange::Promote(id) => {
                 node.is_caught_up(id) && (!change.is_strict || self.can_add_voter(node, true))
             }
@@ -158,7 +165,9 @@ impl Membership {
         };
         let since = self.rejoins.leads_for().saturating_sub(round);
         let has_caught_up = |id: &&NodeId| {
-            self.rejoins.was_heard_after(**id, since) && node.core.matched(**id) >= Some(held)
+            node.core.kind_of(**id) != MemberKind::ReadReplica
+                && self.rejoins.was_heard_after(**id, since)
+                && node.core.matched(**id) >= Some(held)
         };
         let learners = &node.core.membership().learners;
         let Some(&learner) = learners.iter().find(has_caught_up) else { return };
@@ -180,6 +189,13 @@ impl Membership {
 }
 
 impl Context {
+    /// Returns whether there are other voters than `member`, and all of them are arbiters.
+    fn is_last_data_voter(&self, member: NodeId) -> bool {
+        let mut others =
+            self.core.membership().voters.iter().filter(|id| **id != member).peekable();
+        others.peek().is_some() && others.all(|id| self.core.kind_of(*id) == MemberKind::Arbiter)
+    }
+
     fn is_caught_up(&self, learner: NodeId) -> bool {
         let matched = self.core.matched(learner).unwrap_or(0);
         if planted!("promote_unknown_learner") && matched == 0 {

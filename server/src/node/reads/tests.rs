@@ -139,3 +139,19 @@ fn a_read_is_refused_while_too_many_wait() {
     reads.tick();
     assert_eq!(join(&mut reads).try_recv(), waits, "an abandoned read frees a slot");
 }
+
+#[test]
+fn a_read_above_the_commit_index_is_retried_under_the_next_leader() {
+    let mut reads = Reads::new(1, 0, 5, 8);
+    let (caller, mut answer) = waiter();
+    reads.join(caller);
+    let first = reads.start(1).expect("a read waits");
+    reads.confirm(&first, 9);
+    reads.retry_above(9);
+    assert_eq!(reads.start(2), None, "entry 9 is committed, so the index stays valid");
+    reads.retry_above(6);
+    let again = reads.start(2).expect("the read is retried");
+    reads.confirm(&again, 7);
+    reads.release(7);
+    assert_eq!(answer.try_recv(), Ok(Ok(())));
+}

@@ -8,7 +8,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::apply::{Answer, Batch, apply_batch};
 use crate::command::Applied;
-use crate::consensus::types::{Entry, MessageBody, NodeId, Term};
+use crate::consensus::types::{Entry, MemberKind, MessageBody, NodeId, Term};
 use crate::mvcc::{AppliedMark, Store};
 use crate::node::event::{Defragmented, Event, ReceivedSnapshot};
 use crate::node::handle::Shared;
@@ -187,7 +187,8 @@ fn export(shared: &Arc<Shared>, wanted: Export, tasks: &Tasks) {
     let shared = Arc::clone(shared);
     tasks.spawn("snapshot sender", async move {
         let began = shared.platform.clock.now();
-        let (mut mark, chunks, read) = snapshot::read(&shared).await?;
+        let is_keyless = shared.traffic.kind_of(to) == Some(MemberKind::Arbiter);
+        let (mut mark, chunks, read) = snapshot::read(&shared, is_keyless).await?;
         if mark.membership.voters.is_empty() {
             // The store has no membership until the first change, so use the initial members.
             mark.membership = initial_members::membership(&shared.members);
@@ -208,7 +209,7 @@ fn export(shared: &Arc<Shared>, wanted: Export, tasks: &Tasks) {
 fn lend(shared: &Arc<Shared>, reply: oneshot::Sender<mpsc::Receiver<Bytes>>, tasks: &Tasks) {
     let shared = Arc::clone(shared);
     tasks.spawn("state sender", async move {
-        let (_, chunks, read) = snapshot::read(&shared).await?;
+        let (_, chunks, read) = snapshot::read(&shared, false).await?;
         if reply.send(chunks).is_err() {
             return Ok(());
         }

@@ -21,7 +21,8 @@ const PERIODIC_INTERVAL_MAX: Duration = Duration::from_hours(1);
 /// None.
 pub(crate) async fn run(node: Handle) -> Result<(), Fatal> {
     let clock = node.platform().clock.clone();
-    let Some(retention) = node.config().retention else { return std::future::pending().await };
+    let retention = node.config().retention.filter(|_| !node.is_arbiter());
+    let Some(retention) = retention else { return std::future::pending().await };
     let mut history = History::new(retention);
     loop {
         clock.sleep(history.pause).await;

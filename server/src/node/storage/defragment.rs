@@ -80,7 +80,7 @@ pub(crate) async fn rewrite(shared: &Arc<Shared>) -> Result<bool, Fatal> {
     let Shared { platform, identity, config, .. } = &**shared;
     remove_compacted(shared).await?;
     let begun = Begun::now(shared);
-    let (_, chunks, read) = snapshot::read(shared).await?;
+    let (_, chunks, read) = snapshot::read(shared, false).await?;
     let written = snapshot::write(platform, *identity, config.limits.store, chunks, true);
     let (read, written) = tokio::join!(read, written);
     read?;

@@ -1,7 +1,7 @@
 //! Truncates the log after the store has been flushed.
 
 use super::{Storage, wal_writer};
-use crate::consensus::types::{Index, Role, SnapshotMark};
+use crate::consensus::types::{Held, Index, Role, SnapshotMark};
 use crate::node::context::Context;
 use crate::node::handle::Shared;
 use crate::node::integrity::repair_stats::RepairMethod;
@@ -15,12 +15,10 @@ impl Storage {
             .set_cluster_size(node.shared.known_members().map_or(usize::MAX, |known| known.len()));
         let place_of_tail = |bytes_max| node.core.place_of_tail(bytes_max);
         let cut = self.truncation.truncation_index(index, node.held_by_all(), place_of_tail);
-        if cut > node.core.first_index()
-            && let Some(mark) = node.mark_at(cut)
-        {
-            node.core.compact(cut);
-            let _ = node.writer.send(wal_writer::Job::Cut(mark));
-            probe!("log cut");
+        if node.core.is_arbiter() {
+            self.truncate_as_arbiter(node);
+        } else {
+            node.truncate_log(cut);
         }
         if self.truncation.takes_damage()
             && let Some(mark) = node.mark_at(index)
@@ -30,9 +28,36 @@ impl Storage {
         node.report_repaired(RepairMethod::StateFromMemory);
         self.truncation.done(node.core.log_bytes());
     }
+
+    /// Discards the entries that all data members hold. Above its size limit, the log keeps only what none holds.
+    ///
+    /// This also runs on every tick, because the data members catch up between flushes.
+    pub(crate) fn truncate_as_arbiter(&mut self, node: &mut Context) {
+        let Held { by_all, by_any } = node.core.held_by_data_members();
+        let by_all = if planted!("arbiter_truncates_early") { by_any } else { by_all };
+        let at_limit = node.core.place_of_tail(node.shared.config.limits.arbiter_log_bytes);
+        let cut = by_all.max(at_limit.min(by_any)).min(self.truncation.durable());
+        if node.truncate_log(cut) {
+            self.truncation.done(node.core.log_bytes());
+            if cut > by_all {
+                probe!("arbiter discards entries that a data member lacks");
+            }
+        }
+    }
 }
 
 impl Context {
+    /// Truncates the log up to `index`. Returns whether anything was discarded.
+    fn truncate_log(&mut self, index: Index) -> bool {
+        let Some(mark) = self.mark_at(index).filter(|_| index > self.core.first_index()) else {
+            return false;
+        };
+        self.core.compact(index);
+        let _ = self.writer.send(wal_writer::Job::Cut(mark));
+        probe!("log cut");
+        true
+    }
+
     /// Returns the snapshot metadata for truncating the log at `index`, if the log still has that entry's term.
     pub(crate) fn mark_at(&self, index: Index) -> Option<SnapshotMark> {
         Some(SnapshotMark { index, term: self.core.term_at(index)?, ..SnapshotMark::default() })

@@ -79,14 +79,15 @@ async fn read_contents(
 }
 
 /// Starts to export a consistent snapshot. Returns its metadata, a channel of chunks, and the future that produces
-/// them, which the caller must poll. Only a few chunks are read ahead.
+/// them, which the caller must poll. Only a few chunks are read ahead. A snapshot for an arbiter `is_keyless`.
 pub(crate) async fn read(
     shared: &Shared,
+    is_keyless: bool,
 ) -> Result<(SnapshotMark, mpsc::Receiver<Bytes>, impl Future<Output = Result<(), Fatal>>), Fatal> {
     let disk = shared.platform.disk.clone();
     let store = shared.store();
     // Keep the store open for the whole export, even if a snapshot replaces it.
-    let (exported, mut store) = reading(&disk, move || (store.export(), store)).await;
+    let (exported, mut store) = reading(&disk, move || (store.export_for(is_keyless), store)).await;
     let (mark, mut export) = exported?;
     let (sender, chunks) = mpsc::channel(CHUNKS_AHEAD);
     let read = async move {

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use super::cluster::{Binary, Cluster, wait_until};
 
 /// Runs `etcdctl member`, retrying while the members have not been connected long enough to accept a change.
-fn change(cluster: &Cluster, args: &[&str]) -> String {
+pub(super) fn change(cluster: &Cluster, args: &[&str]) -> String {
     let mut output = String::new();
     let is_decided = wait_until(|| {
         output = cluster.etcdctl(&[&["member"], args].concat(), "");
@@ -37,7 +37,7 @@ fn list(cluster: &Cluster, n: usize) -> Vec<[String; 4]> {
 }
 
 /// Waits until member `via` lists a member called `name`, and returns that member's id.
-fn id(cluster: &Cluster, via: usize, name: &str) -> String {
+pub(super) fn id(cluster: &Cluster, via: usize, name: &str) -> String {
     let mut members = Vec::new();
     let is_known = wait_until(|| {
         members = list(cluster, via);

@@ -8,6 +8,7 @@
 
 mod auth;
 mod backup;
+mod client;
 mod cluster;
 mod concurrent_clients;
 mod corruption_checks;
@@ -15,6 +16,7 @@ mod dashboard;
 mod discovery;
 mod disk_lost;
 mod downgrade;
+mod etcd_operator;
 mod host_names;
 mod large_store;
 mod load;
@@ -24,8 +26,10 @@ mod mixed_versions;
 mod operator;
 mod peer_url_updates;
 mod protocols;
+mod proxy;
 mod quota;
 mod request_size;
+mod roles;
 mod salvage;
 mod script;
 mod services;
