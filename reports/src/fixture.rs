@@ -152,7 +152,7 @@ pub(crate) fn plan() -> Plan {
         plants: vec![],
         cluster: ClusterSettings::default(),
         limits: LimitSettings::default(),
-        network: NetworkSettings { latency, segment_bytes: 0, tail_lost_permille: 0 },
+        network: NetworkSettings { latency, ..NetworkSettings::default() },
         disk: DiskSettings::default(),
         traffic: Traffic { deadline_ns: 1000 * MILLISECOND, ..Traffic::default() },
         faults: vec![],

@@ -8,6 +8,7 @@
 //! what differs from the defaults. Both reject unknown keys and ignore retired ones.
 
 mod limits;
+mod roles;
 mod saved;
 
 use std::collections::BTreeSet;

@@ -184,6 +184,7 @@ fn read(
     };
     scenario.tape = scripted_workload::read(&root, &scenario, drawn)?;
     contradictions::access_run(&root, &scenario)?;
+    contradictions::roles(&root, &scenario)?;
     root.advise(contradictions::check(&root, &scenario))?;
     root.advise(ineffective_faults::check(&root, &scenario))?;
     if let Some(guarantees) = guarantees {

@@ -17,7 +17,9 @@ pub(super) fn check(sources: &[Source]) -> Vec<Finding> {
 fn against(sources: &[Source], bugs: &BTreeSet<&str>) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut unplanted = bugs.clone();
-    for Source { path, text } in sources.iter().filter(|it| it.path.starts_with("server/src/")) {
+    for Source { path, text } in sources.iter().filter(|it| {
+        ["server/src/", "server/client/src/"].iter().any(|dir| it.path.starts_with(dir))
+    }) {
         for (at, _) in text.match_indices("planted!(") {
             let (before, site) = text.split_at(at);
             let place = format!("{path}:{}", before.lines().count());

@@ -35,6 +35,10 @@ settings! {
         catch_up_entries: T::Number = choice(0..=1_000_000, 100, Spread::Wide),
         /// `--auto-compaction-retention` in seconds. With 0, the clients compact instead.
         retention_s as "retention": T::Number = choice(0..=3600, 0, Spread::Wide),
+        /// 1: the last member is an arbiter (`--arbiter`).
+        arbiter: T::Number = choice(0..=1, 0, Spread::Even),
+        /// Number of members, counted from the last, that are read replicas (`--read-replica`).
+        replicas: T::Number = choice(0..=4, 0, Spread::Even),
     }
 }
 
@@ -99,6 +103,26 @@ impl Cluster {
             return Err(section
                 .complain("members", format!("unsupported cluster size {wrong}"))
                 .remedy("write 1, 3 or 5, or a list of them")
+                .into());
+        }
+        let (arbiters, replicas) = (settings.arbiter.most(), settings.replicas.most());
+        if arbiters > 0 && replicas > 0 {
+            return Err(section
+                .complain("replicas", "a scenario cannot have both an arbiter and read replicas")
+                .remedy("write two scenarios")
+                .into());
+        }
+        if arbiters + replicas >= members.least() {
+            let key = if arbiters > 0 { "arbiter" } else { "replicas" };
+            return Err(section
+                .complain(
+                    key,
+                    format!(
+                        "`{key}` leaves no voter with data at cluster size {}",
+                        members.least()
+                    ),
+                )
+                .remedy("raise `members`, which counts arbiters and replicas too")
                 .into());
         }
         if settings.heartbeat_ms.least() == 0 {

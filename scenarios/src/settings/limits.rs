@@ -92,6 +92,8 @@ settings! {
         token_ttl_s: T::Number = choice(1..=3600, 300, Spread::Wide),
         /// 1: a member alternates between these limits and the defaults at each restart.
         alternate: T::Number = choice(0..=1, 0, Spread::Wide),
+        /// 0: only the leader decides that an entry is committed, as with `--follower-commit=false`.
+        follower_commit: T::Number = choice(0..=1, 1, Spread::Even),
     }
 }
 
@@ -125,9 +127,14 @@ impl LimitSettings {
 }
 
 impl Default for LimitSettings {
-    /// Returns the values for keys that a version 1 plan omits. Builds without those keys kept no spare WAL segments
-    /// and had no client timeout.
+    /// Returns the values for keys that a version 1 plan omits. Builds without those keys kept no spare WAL segments,
+    /// and had neither a client timeout nor follower commit.
     fn default() -> LimitSettings {
-        LimitSettings { wal_spare_segments: 0, slow_client_s: 0, ..LimitSettings::shipped() }
+        LimitSettings {
+            wal_spare_segments: 0,
+            slow_client_s: 0,
+            follower_commit: 0,
+            ..LimitSettings::shipped()
+        }
     }
 }

@@ -12,8 +12,10 @@ settings! {
     #[serde(
         deny_unknown_fields,
         bound(
-            serialize = "Latency<T>: Serialize, T::Count: Serialize + Default + PartialEq",
-            deserialize = "Latency<T>: Deserialize<'de>, T::Count: Deserialize<'de> + Default"
+            serialize = "T: Serialize + Default + PartialEq, Latency<T>: Serialize, \
+                         T::Count: Serialize + Default + PartialEq",
+            deserialize = "T: Deserialize<'de> + Default, Latency<T>: Deserialize<'de>, \
+                           T::Count: Deserialize<'de> + Default"
         )
     )]
     pub struct NetworkSettings<T> {
@@ -26,6 +28,16 @@ settings! {
         /// Chance in 1000 that a connection of a killed process loses some of its data in flight.
         #[serde(default, skip_serializing_if = "is_zero")]
         tail_lost_permille: T::Count = chance(0),
+        /// Round trip between regions A (`m1`, `m4`) and B (`m2`, `m5`), instead of twice `base`; 0 for one region.
+        /// A client is always in the region of the member that it calls.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        round_trip_ab_ns as "round_trip_ab": T = draw(Draw::exactly(0)),
+        /// Round trip between regions A and C (`m3`).
+        #[serde(default, skip_serializing_if = "is_zero")]
+        round_trip_ac_ns as "round_trip_ac": T = draw(Draw::exactly(0)),
+        /// Round trip between regions B and C.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        round_trip_bc_ns as "round_trip_bc": T = draw(Draw::exactly(0)),
     }
 }
 
@@ -45,5 +57,30 @@ impl NetworkSettings<Draw> {
     /// Draws the values that are ranges or lists.
     pub fn draw(&self, random: &mut impl Random, keyed: &mut impl Keyed) -> NetworkSettings {
         self.drawn("", random, keyed)
+    }
+}
+
+impl NetworkSettings {
+    /// Returns the one-way latency between two members, which are numbered from 1.
+    pub fn latency_between(&self, one: u32, other: u32) -> Latency {
+        let [one, other] = [one, other].map(|number| (number - 1) % 3);
+        let round_trip_ns = match (one.min(other), one.max(other)) {
+            (0, 1) => self.round_trip_ab_ns,
+            (0, 2) => self.round_trip_ac_ns,
+            (1, 2) => self.round_trip_bc_ns,
+            _ => 0,
+        };
+        if round_trip_ns == 0 {
+            self.latency
+        } else {
+            Latency { base_ns: round_trip_ns / 2, ..self.latency }
+        }
+    }
+
+    /// Returns the one-way latency between the two members that are furthest apart.
+    pub fn longest_latency(&self) -> Latency {
+        let longest_ns =
+            self.round_trip_ab_ns.max(self.round_trip_ac_ns).max(self.round_trip_bc_ns);
+        Latency { base_ns: self.latency.base_ns.max(longest_ns / 2), ..self.latency }
     }
 }

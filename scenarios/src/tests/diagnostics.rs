@@ -74,7 +74,7 @@ fn an_unknown_key_is_refused_with_the_allowed_words() {
             scenarios/x.toml:4:1: unknown key `member` in [cluster]
               4 | member = 3
                 | ^^^^^^
-              allowed: members, heartbeat, election, snapshot_count, catch_up_entries, retention, converge_within
+              allowed: members, heartbeat, election, snapshot_count, catch_up_entries, retention, arbiter, replicas, converge_within
               remedy: did you mean `members`?
         "#]],
     );

@@ -126,7 +126,11 @@ fn plan(seed: u64, network: Latency, faults: Vec<PlannedFault>) -> Plan {
         plants: ["R10@m3", "C1"].map(|plant| plant.parse().unwrap()).into(),
         cluster: ClusterSettings::default(),
         limits: LimitSettings { turn_events: 9, ..LimitSettings::default() },
-        network: NetworkSettings { latency: network, segment_bytes: 1, tail_lost_permille: 0 },
+        network: NetworkSettings {
+            latency: network,
+            segment_bytes: 1,
+            ..NetworkSettings::default()
+        },
         disk: DiskSettings {
             read: network,
             write: network,

@@ -197,8 +197,16 @@ impl RunContext {
         shared.entry(number).or_insert_with(|| self.client(number)).beside()
     }
 
-    /// Like [`RunContext::client`], for a client or watcher of the workload, which draws its transport.
+    /// Like [`RunContext::client`], for a client or watcher of the workload, which may go through the proxy.
     pub(crate) fn workload_client(&self, number: ClientNumber) -> Client {
+        let mut stream = self.environment.streams.open("client proxy", number.get().into(), 0);
+        let uses_proxy =
+            cfg!(madsim) && stream.below(1000) < self.plan.traffic.calls.proxy_permille;
+        if uses_proxy { self.client(number).through_proxy() } else { self.direct_client(number) }
+    }
+
+    /// Like [`RunContext::client`], for a client that draws its transport.
+    pub(crate) fn direct_client(&self, number: ClientNumber) -> Client {
         let calls = &self.plan.traffic.calls;
         let mut stream = self.environment.streams.open("client transport", number.get().into(), 0);
         let mut uses = |permille| cfg!(madsim) && stream.below(1000) < permille;
@@ -212,9 +220,15 @@ impl RunContext {
 
     /// Boots the host for the client `number`, and returns a client on it.
     pub fn client(&self, number: ClientNumber) -> Client {
+        Client::new(self.client_env(number), number, self.plan.members, self.recorder.clone())
+            .served_by(self.plan.serving_members())
+    }
+
+    /// Boots the host for the client `number`.
+    pub(crate) fn client_env(&self, number: ClientNumber) -> ClientEnv {
         let platform = self.environment.client_platform(number);
         let environment = self.environment.clone();
-        let place = ClientEnv {
+        ClientEnv {
             net: platform.net,
             clock: platform.clock,
             now_ns: Arc::new(move || environment.now_ns()),
@@ -222,7 +236,6 @@ impl RunContext {
             election_ms: self.plan.cluster.election_ms,
             // The plan's limits do not apply to real processes.
             is_http_apart: cfg!(madsim) && self.plan.limits.http_apart == 1,
-        };
-        Client::new(place, number, self.plan.members, self.recorder.clone())
+        }
     }
 }

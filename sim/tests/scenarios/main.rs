@@ -13,6 +13,7 @@ mod commands;
 mod guide;
 mod manual;
 mod recorded_workload;
+mod regions;
 mod sample;
 mod saved_plans;
 mod session;
@@ -56,6 +57,7 @@ fn fast() -> Vec<Test> {
         Test::new("commands::the scenario guide works", guide::first_scenario),
         Test::new("commands::a slow request is refused", simulator::refuses_a_slow_request),
         Test::new("commands::a fork keeps earlier events", why::fork_keeps_earlier_events),
+        Test::new("regions::a write takes one round trip", regions::writes_take_one_round_trip),
         Test::new("tape::a step can be removed", || {
             recorded_workload::without_one_step("smoke/basic-3", 1)
         }),

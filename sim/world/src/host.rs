@@ -59,6 +59,13 @@ impl ClientNumber {
     /// The client that performs operator actions.
     pub const OPERATOR: ClientNumber = ClientNumber(254);
 
+    /// The host of the proxy, which is a client of the members.
+    pub const PROXY: ClientNumber = ClientNumber(255);
+
+    /// The client that watches all keys through the proxy.
+    pub const PROXY_EVIDENCE: ClientNumber = ClientNumber(ClientNumber::FIRST_EVIDENCE);
+
+    const FIRST_WITH_CACHE: u16 = 240;
     const FIRST_WATCHER: u16 = 100;
     const WATCHERS: u16 = 100;
     const FIRST_EVIDENCE: u16 = 200;
@@ -87,6 +94,12 @@ impl ClientNumber {
         let number = member.number() as u16;
         assert!(number <= ClientNumber::MEMBERS, "a cluster has at most 49 members");
         ClientNumber(ClientNumber::FIRST_EVIDENCE + number)
+    }
+
+    /// Returns client `number` of those with a watch cache, counted from 0. No cluster needs their numbers for evidence.
+    pub const fn with_cache(number: u16) -> ClientNumber {
+        assert!(number < 10, "there are at most 10 clients with a cache");
+        ClientNumber(ClientNumber::FIRST_WITH_CACHE + number)
     }
 
     /// Returns, in ascending order, every client number that a run with `clients` workload clients may use.

@@ -34,5 +34,7 @@ settings! {
         json_permille: T::Number = chance(0),
         /// Chance in 1000 that any other client or watcher compresses its calls with gzip.
         gzip_permille: T::Number = chance(0),
+        /// Chance in 1000 that a client or watcher goes through `mettled proxy`, which runs if this is not 0.
+        proxy_permille: T::Number = chance(0),
     }
 }

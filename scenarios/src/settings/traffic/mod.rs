@@ -76,6 +76,8 @@ settings! {
         access: bool = flag(false),
         /// In a closed loop, clients start their requests at multiples of this time; 0 for no alignment.
         together_ns as "together": T = draw(Draw::exactly(0)) => Draw::draw_wide,
+        /// Number of further clients that use `mettle-client`, each with its own watch cache.
+        cache_clients: T::Number = choice(0..=8, 0, Spread::Even),
     }
 }
 

@@ -34,9 +34,9 @@ pub(super) fn service_of(plan: &Plan, outcome: &Outcome, history: &History) -> A
     let Timeline { end_ns, leaders, stops, .. } = &outcome.timeline;
     let mut exemptions = outcome.exemptions.clone();
     let settings = settings(plan);
-    let is_short = plan.unrestricted && too_few_are_left(plan.members, stops);
+    let is_short = plan.unrestricted && too_few_are_left(plan.voters(), stops);
     let end = |stop: &Stop| {
-        let mut obstacles = peer_downtimes(plan.members, stop, stops);
+        let mut obstacles = peer_downtimes(plan.voters(), stop, stops);
         obstacles.extend(exemptions.iter().map(|it| it.interval.clone()));
         stopped(stop, &obstacles, settings.recovery_ns, is_short)
     };
@@ -55,7 +55,8 @@ pub(super) fn service_of(plan: &Plan, outcome: &Outcome, history: &History) -> A
     service::check(&Run {
         records: &history.records,
         calls: &outcome.calls,
-        members: plan.members.into(),
+        // Read replicas belong to no quorum: voters must serve whatever happens to them.
+        members: plan.voters().into(),
         exemptions: &exemptions,
         leaders: &leaders,
         candidacies: outcome.candidacies.as_deref(),
@@ -69,7 +70,7 @@ pub(super) fn service_of(plan: &Plan, outcome: &Outcome, history: &History) -> A
 /// # Source
 /// etcd's tuning guide: the election timeout should be at least ten round trips.
 fn too_slow(plan: &Plan) -> Option<Exemption> {
-    let latency = plan.network.latency;
+    let latency = plan.network.longest_latency();
     let round_trip_ns = 2 * (latency.base_ns + latency.jitter_ns);
     let is_slow = 10 * round_trip_ns > plan.cluster.election_ms * MILLISECOND_NS;
     let what = "election timeout below ten round trips".to_owned();
@@ -144,7 +145,9 @@ fn settings(plan: &Plan) -> ServiceSettings {
         recovery_ns: required.recovery * plan.cluster.election_ms * MILLISECOND_NS,
         silence_ns: notices_silence_ns(plan.cluster.election_ms),
         pending_ns: required.pending_ns,
-        changes_per_fault: required.changes_per_fault,
+        // An arbiter that wins an election hands over, which is a second change.
+        changes_per_fault: required.changes_per_fault
+            * if plan.arbiter().is_some() { 2 } else { 1 },
         change_every_ns: required.change_every_ns,
         // The proposal limit of a real process is unknown.
         has_waiting_room: cfg!(madsim) && plan.limits.waiting_proposals >= 1_000,

@@ -8,6 +8,8 @@
 //! new process id.
 
 mod admin;
+#[cfg(madsim)]
+mod cache;
 mod connection;
 mod from_wire;
 #[cfg(madsim)]
@@ -29,6 +31,8 @@ mod unrecorded;
 mod watch;
 mod watch_progress;
 
+#[cfg(madsim)]
+pub(crate) use cache::{CacheClient, cache_options};
 pub use connection::notices_silence_ns;
 #[cfg(madsim)]
 pub use invalid_arguments::{Refusal, WRONG};
@@ -85,6 +89,10 @@ pub struct Client {
     gateways: Vec<Channel>,
     /// The transport of the calls and watches in the history.
     transport: Transport,
+    /// The number of members that serve clients.
+    serving: u32,
+    /// The channel to the proxy, if the calls and watches in the history go through it.
+    proxy: Option<Channel>,
 }
 
 impl Client {
@@ -103,7 +111,48 @@ impl Client {
         let channels = to_each(CLIENT_PORT);
         let gateways = if place.is_http_apart { to_each(HTTP_PORT) } else { channels.clone() };
         let process = recorder.process();
-        Client { place, number, recorder, process, channels, gateways, transport: Transport::Grpc }
+        let (transport, serving) = (Transport::Grpc, members);
+        Client {
+            place,
+            number,
+            recorder,
+            process,
+            channels,
+            gateways,
+            transport,
+            serving,
+            proxy: None,
+        }
+    }
+
+    /// Sends the calls and watches of the history only to the first `serving` members. The others are arbiters.
+    pub(crate) fn served_by(self, serving: u32) -> Client {
+        Client { serving, ..self }
+    }
+
+    /// Sends the calls and watches of the history to the proxy, whichever member they name.
+    pub(crate) fn through_proxy(self) -> Client {
+        let ClientEnv { net, clock, election_ms, .. } = self.place.clone();
+        let to = SocketAddr::new(Host::Client(ClientNumber::PROXY).ip(), CLIENT_PORT);
+        let proxy = Some(Channel::new(net, clock, to, connection::settings(election_ms)));
+        Client { proxy, process: self.recorder.indirect_process(), ..self }
+    }
+
+    fn new_process(&self) -> u64 {
+        if self.proxy.is_some() {
+            self.recorder.indirect_process()
+        } else {
+            self.recorder.process()
+        }
+    }
+
+    /// Returns `member`, or a data member instead of an arbiter.
+    fn serving(&self, member: Member) -> Member {
+        if u32::from(member) <= self.serving {
+            member
+        } else {
+            Member::first().later(self.process, self.serving)
+        }
     }
 
     pub(crate) fn using(self, transport: Transport) -> Client {
@@ -113,18 +162,14 @@ impl Client {
     /// Returns a new logical process on the same host, which shares this client's connections.
     #[must_use]
     pub fn beside(&self) -> Client {
-        let Client { place, number, recorder, process: _, channels, gateways, transport } = self;
-        let (place, recorder) = (place.clone(), recorder.clone());
-        let process = recorder.process();
-        let (channels, gateways) = (channels.clone(), gateways.clone());
         Client {
-            place,
-            number: *number,
-            recorder,
-            process,
-            channels,
-            gateways,
-            transport: *transport,
+            place: self.place.clone(),
+            recorder: self.recorder.clone(),
+            process: self.new_process(),
+            channels: self.channels.clone(),
+            gateways: self.gateways.clone(),
+            proxy: self.proxy.clone(),
+            ..*self
         }
     }
 
@@ -157,7 +202,7 @@ impl Client {
     fn converted(&self, member: Member) -> Converted {
         let channels =
             if self.transport == Transport::Json { &self.gateways } else { &self.channels };
-        Converted(channels[member.index()].clone(), self.transport)
+        Converted(self.proxy.as_ref().unwrap_or(&channels[member.index()]).clone(), self.transport)
     }
 
     /// Sends `request` to `member` once, records it in the history and returns the outcome.
@@ -173,7 +218,7 @@ impl Client {
         request: Request,
         patience: CallTimeout,
     ) -> Called {
-        let op = request.op().name();
+        let (op, member) = (request.op().name(), self.serving(member));
         let id = self.recorder.called(self.process, member, self.now_ns(), request.clone());
         self.recorder.waits(id, patience.deadline_ns, patience.abandoned_ns.is_some());
         self.note(format_args!("{} calls {id} {op} at {member}", self.number));
@@ -192,7 +237,10 @@ impl Client {
         };
         let ending = match answer {
             Ok((response, dial)) => {
-                self.recorder.connected(id, self.connection(member, dial));
+                // The proxy may switch members, so its reads on one connection need not be monotonic.
+                if self.proxy.is_none() {
+                    self.recorder.connected(id, self.connection(member, dial));
+                }
                 CallResult::Answered(response)
             }
             Err(status) if never_sent(&status) => CallResult::NeverSent(error_answer(&status)),
@@ -205,7 +253,7 @@ impl Client {
         };
         self.note(format_args!("{} has {id} {outcome:?} {said}", self.number));
         if outcome == Outcome::Unknown {
-            self.process = self.recorder.process();
+            self.process = self.new_process();
         }
         Called { outcome, ending }
     }

@@ -80,7 +80,7 @@ impl Client {
         let watching = StreamWatchers::default();
         let mut line = OpenStream {
             client: self,
-            member,
+            member: self.serving(member),
             stream: self.recorder.stream(),
             asks: Some(asks),
             watching,

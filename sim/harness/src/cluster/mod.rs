@@ -92,7 +92,7 @@ struct BootArgs {
 }
 
 impl Cluster {
-    /// Starts all members of a plan.
+    /// Starts the voters of a plan.
     pub fn start(
         system: &Arc<dyn System>,
         plan: &Arc<Plan>,
@@ -126,7 +126,7 @@ impl Cluster {
             observer.introduce(member.node, number, id);
             cluster.members().insert(number, member);
         }
-        for number in Member::all(plan.members) {
+        for number in Member::all(plan.voters()) {
             // In a maintenance run the operator starts the initial members.
             if !plan.has_maintenance() {
                 cluster.boot(number);

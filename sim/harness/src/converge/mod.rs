@@ -7,7 +7,7 @@
 //! 3. the plan's directed tests run (`script`), and the timeout restarts after each,
 //! 4. every member must list a new lease with its keys, and then all leases must expire,
 //! 5. all members must reach the same revision, compact revision and hash,
-//! 6. the harness's watch on all keys at each member must deliver every event up to that revision,
+//! 6. the harness's watch on all keys at each member, and every watch cache, must reach that revision,
 //! 7. every member must report that it is healthy.
 //!
 //! In step 5, one more put must change every member's hash, since a hash that ignores changes proves nothing. After
@@ -58,7 +58,7 @@ const RETRY_NS: u64 = 100 * MILLISECOND_NS;
 /// Runs the converge phase until all steps succeed or one of them times out.
 pub async fn run(run: &RunContext, client: Client) -> Convergence {
     match run_steps(run, client).await {
-        Convergence::Missed { reason } if run.atlas.is_short(run.plan.members) => {
+        Convergence::Missed { reason } if run.atlas.is_short(run.plan.voters()) => {
             Convergence::NotOwed { reason }
         }
         Convergence::Missed { reason } => {
@@ -101,6 +101,9 @@ async fn run_steps(run: &RunContext, mut client: Client) -> Convergence {
         revision
     };
     if let Err(reason) = attempt.watched(&client, &members, revision).await {
+        return Convergence::Missed { reason };
+    }
+    if let Err(reason) = attempt.followers(&client, revision).await {
         return Convergence::Missed { reason };
     }
     if run.custom.system.has_hashes()
@@ -179,11 +182,13 @@ impl Attempt<'_> {
         self.run.environment.now_ns() >= self.deadline_ns
     }
 
-    /// Returns the members that must converge: all except those that are allowed to stay down. A member that the
-    /// supervisor stopped restarting during a fault is started again, and is included.
+    /// Returns the members that must converge: all except an arbiter and those that may stay down. A member that
+    /// the supervisor stopped restarting during a fault is started again, and is included.
     fn members(&self) -> Vec<Member> {
         let gone = down_members::allowed_to_stay_down(self.run);
-        Member::all(self.run.plan.members).filter(|member| !gone.contains(member)).collect()
+        Member::all(self.run.plan.serving_members())
+            .filter(|member| !gone.contains(member))
+            .collect()
     }
 
     fn call_ns(&self) -> u64 {
@@ -214,7 +219,10 @@ impl Attempt<'_> {
             let missing = match client.member_list(member, true, self.call_ns()).await {
                 Ok(listed) => {
                     // Ignore learners that are allowed to stay down, since they cannot catch up.
-                    let urls: Vec<String> = self.members().into_iter().map(peer_url).collect();
+                    let gone = down_members::allowed_to_stay_down(self.run);
+                    let voters =
+                        Member::all(self.run.plan.voters()).filter(|member| !gone.contains(member));
+                    let urls: Vec<String> = voters.map(peer_url).collect();
                     let is_due = |member: &Listed| {
                         member.is_learner && member.peer_urls.iter().any(|url| urls.contains(url))
                     };
@@ -246,6 +254,33 @@ impl Attempt<'_> {
                 }
                 client.pause(RETRY_NS).await;
             }
+        }
+        Ok(())
+    }
+
+    /// Waits until every watch cache has reached `revision`, and an arbiter has applied what is committed.
+    async fn followers(&self, client: &Client, revision: i64) -> Result<(), String> {
+        while let Some((number, reached)) = self.run.recorder.cache_behind(revision) {
+            if self.late() {
+                return Err(format!(
+                    "the watch cache of {number} is at revision {reached}, expected {revision}"
+                ));
+            }
+            client.pause(RETRY_NS).await;
+        }
+        let Some(arbiter) = self.run.plan.arbiter().map(Member::of) else { return Ok(()) };
+        while !down_members::allowed_to_stay_down(self.run).contains(&arbiter) {
+            // A linearizable read needs the arbiter to have caught up.
+            let Err(status) = client.member_list(arbiter, true, self.call_ns()).await else {
+                break;
+            };
+            if self.late() {
+                return Err(format!(
+                    "the arbiter {arbiter} has not caught up: {}",
+                    status.message()
+                ));
+            }
+            client.pause(RETRY_NS).await;
         }
         Ok(())
     }

@@ -100,7 +100,7 @@ pub(super) async fn run(
         unreachable!("cannot restore a snapshot of {} bytes on real processes", saved.len());
     }
     #[cfg(madsim)]
-    if act.changes_members() {
+    if act.changes_members() && !run.plan.is_replica(resolved.group[0].into()) {
         operator.until_it_votes(resolved.group[0]).await;
     }
 }

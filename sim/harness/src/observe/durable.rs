@@ -44,6 +44,8 @@ pub struct Durable {
     rejoining: BTreeSet<Member>,
     /// Members that do not count toward quorums, because they were removed or are not yet voters.
     absent: BTreeSet<Member>,
+    /// Members that never vote. Their copies of an entry do not make it durable.
+    pub(super) replicas: BTreeSet<Member>,
     /// The committed entry at each index, with the quorum size at the time of its commit.
     committed: BTreeMap<u64, (EntryId, usize)>,
     /// Whether a WAL was reread from the start, so that earlier commits must be checked again.
@@ -135,7 +137,11 @@ impl Durable {
 
     /// Returns the quorum size of the current voters.
     fn quorum(&self) -> usize {
-        self.logs.keys().filter(|member| !self.absent.contains(member)).count() / 2 + 1
+        self.voters().filter(|member| !self.absent.contains(member)).count() / 2 + 1
+    }
+
+    fn voters(&self) -> impl Iterator<Item = Member> {
+        self.logs.keys().copied().filter(|member| !self.replicas.contains(member))
     }
 
     /// Returns whether a member's disk reliably stores what the member writes.
@@ -359,8 +365,7 @@ impl Durable {
     }
 
     fn lacks(&self, index: u64, entry: EntryId, quorum: usize) -> MaybeViolation {
-        let members = || self.logs.keys().copied();
-        let holders = || members().filter(|member| self.holds(*member, index, entry));
+        let holders = || self.voters().filter(|member| self.holds(*member, index, entry));
         if self.logs.is_empty() || holders().take(quorum).count() == quorum {
             return None;
         }

@@ -44,6 +44,8 @@ pub struct Rules {
     committed: BTreeMap<u64, (u64, u32, Member)>,
     applied: BTreeMap<u64, (i64, Member)>,
     applied_by: BTreeMap<Member, (u64, i64)>,
+    /// The member that stores no keys, and so has no revision to compare.
+    arbiter: Option<Member>,
     /// The last index that each member has reported as committed since it started.
     committed_by: BTreeMap<Member, u64>,
     hashed: BTreeMap<(i64, i64), (u32, Member)>,
@@ -84,13 +86,16 @@ impl Rules {
 
     /// Creates the checks for a run, including those that depend on the plan's timing and faults.
     pub fn of(plan: &Plan, reader: Option<LogReader>) -> Rules {
+        let mut rules = Rules::new(plan.members, reader);
+        rules.durable.replicas = Member::all(plan.members).skip(plan.voters() as usize).collect();
         Rules {
+            arbiter: plan.arbiter().map(Member::of),
             office: LeaderDiskLag::of(plan),
             length: LogLength::of(plan),
             spared: FollowerRetention::of(plan),
             #[cfg(madsim)]
             calm: FaultFreePeriod::of(plan),
-            ..Rules::new(plan.members, reader)
+            ..rules
         }
     }
 

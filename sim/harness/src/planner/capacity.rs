@@ -63,7 +63,7 @@ fn write_ns(
     let log_ns = 4 * sync_ns * bytes / payload_bytes.max(bytes);
     let in_append = (limits.append_bytes / bytes).max(1);
     let loop_ns = EVENTS_PER_WRITE * disk.event_ns;
-    let round_trip_ns = 2 * mean_ns(network.latency) + sync_ns;
+    let round_trip_ns = 2 * mean_ns(network.longest_latency()) + sync_ns;
     // In-flight appends may use at most half of the outgoing message queue to a peer.
     let appends = limits.inflight_appends.min(limits.outbox_messages / 2);
     let in_flight = (in_append * appends).min(limits.outbox_bytes / 2 / bytes);
@@ -93,11 +93,7 @@ mod tests {
     fn pace(limits: &LimitSettings, clients: u64) -> u64 {
         let latency = |base_ns| Latency { base_ns, jitter_ns: 0, tail_permille: 0, tail_ns: 0 };
         let disk = DiskSettings { sync: latency(8_000_000), ..DiskSettings::default() };
-        let network = NetworkSettings {
-            latency: latency(1_000_000),
-            segment_bytes: 0,
-            tail_lost_permille: 0,
-        };
+        let network = NetworkSettings { latency: latency(1_000_000), ..NetworkSettings::default() };
         let values = Values { most: 16 << 10, ..Values::default() };
         let mut traffic =
             Traffic { clients, depth: 1, pace_ns: 50_000_000, values, ..Traffic::default() };

@@ -73,7 +73,11 @@ fn uncompressed(scenario: &Scenario, seed: u64, streams: Streams, plants: &[Plan
         // These runs have their own workloads, without watchers.
         (traffic.evidence, traffic.watchers) = (false, 0);
     }
-    let fired = least_fired(&faults, members, scenario.unrestricted);
+    let fired = least_fired(
+        &faults,
+        members.saturating_sub(cluster.replicas as u32).max(1),
+        scenario.unrestricted,
+    );
     let floor = if let Some(tape) = &scenario.tape {
         scripted::cover(&mut traffic, tape);
         scripted::floor(&scenario.floor, fired)

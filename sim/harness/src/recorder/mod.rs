@@ -16,7 +16,7 @@ mod store;
 mod tests;
 mod values;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -32,6 +32,7 @@ pub use counts::Count;
 pub use listener::RecordUpdate;
 pub use values::Values;
 
+use crate::host::ClientNumber;
 use crate::member::Member;
 use crate::sabotage::sabotaged;
 use counts::Counts;
@@ -55,12 +56,23 @@ struct State {
     access: AccessHistory,
     cases: BTreeMap<&'static str, u64>,
     listener: Listener,
+    /// The processes whose member is chosen by a proxy or a library.
+    indirect: BTreeSet<u64>,
+    /// The revision that each watch cache has reached.
+    caches: BTreeMap<ClientNumber, i64>,
 }
 
 impl State {
     /// Appends the record that `make` builds for the next id, notifies the listener and returns the id.
     fn push(&mut self, make: impl FnOnce(u64) -> Record) -> u64 {
-        let id = self.tape.push(make);
+        let id = self.tape.push(|id| {
+            let record = make(id);
+            if self.indirect.contains(&record.process) {
+                Record { member: 0, ..record }
+            } else {
+                record
+            }
+        });
         let record = &self.tape.records()[id as usize];
         self.listener.hear(RecordUpdate { now_ns: record.call_ns, record, is_over: false });
         id
@@ -121,6 +133,24 @@ impl Recorder {
     /// Allocates an id for a new sequential logical process.
     pub fn process(&self) -> u64 {
         self.state().tape.process()
+    }
+
+    /// Like [`Recorder::process`], for a process that does not know which member serves it. Its records have member 0.
+    pub fn indirect_process(&self) -> u64 {
+        let mut state = self.state();
+        let process = state.tape.process();
+        state.indirect.insert(process);
+        process
+    }
+
+    /// Records that the watch cache that `client` reads has reached `revision`.
+    pub fn cached(&self, client: ClientNumber, revision: i64) {
+        self.state().caches.insert(client, revision);
+    }
+
+    /// Returns a client whose watch cache has not reached `revision`, with the revision that it has.
+    pub fn cache_behind(&self, revision: i64) -> Option<(ClientNumber, i64)> {
+        self.state().caches.iter().map(|(client, at)| (*client, *at)).find(|(_, at)| *at < revision)
     }
 
     /// Allocates an id for a new watch stream.
@@ -208,13 +238,13 @@ impl Recorder {
         self.state().tape.push(|id| Record::quiesced(id, from_ns, now_ns));
     }
 
-    /// Returns the number of watch create requests sent to `member` since `from_ns`.
+    /// Returns the number of watch create requests that may have reached `member` since `from_ns`.
     #[cfg(madsim)]
     pub fn watchers_since(&self, member: Member, from_ns: u64) -> usize {
         let state = self.state();
         let latest = state.tape.records().iter().rev().take_while(|it| it.call_ns >= from_ns);
         let asked = |it: &&Record| matches!(it.request, Request::WatchCreate(_));
-        latest.filter(asked).filter(|it| it.member == u64::from(member)).count()
+        latest.filter(asked).filter(|it| [0, member.into()].contains(&it.member)).count()
     }
 
     /// Records that the watcher collecting checker evidence at `member` has received all events up to `revision`.
@@ -233,7 +263,10 @@ impl Recorder {
         if !plan.traffic.evidence || plan.traffic.compact_ahead {
             return self.revision();
         }
-        Member::all(plan.members).map(|member| self.delivered_by(member)).min().unwrap_or(0)
+        Member::all(plan.serving_members())
+            .map(|member| self.delivered_by(member))
+            .min()
+            .unwrap_or(0)
     }
 
     /// Returns the highest revision in `(after, to]` that is known to contain a delete.

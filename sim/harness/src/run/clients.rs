@@ -11,7 +11,7 @@ use super::retention;
 #[cfg(madsim)]
 use super::status_queries::ask;
 use super::watchers::watch;
-use crate::client::{WatchOver, WatchSession, WatcherProgress};
+use crate::client::{Client, WatchOver, WatchSession};
 use crate::host::ClientNumber;
 use crate::member::Member;
 use crate::run_context::RunContext;
@@ -47,16 +47,40 @@ pub(super) fn start(run: &RunContext, spawn: Spawn<'_>) -> Vec<JoinHandle<()>> {
         tasks.push(spawn(Box::pin(ask(run.clone()))));
     }
     if traffic.evidence {
-        for member in Member::all(run.plan.members) {
-            spawn(Box::pin(evidence(run.clone(), member)));
+        for member in Member::all(run.plan.serving_members()) {
+            let (client, recorder) =
+                (run.direct_client(ClientNumber::evidence(member)), run.recorder.clone());
+            let delivered = move |revision| recorder.delivered(member, revision);
+            spawn(Box::pin(evidence(run.clone(), client, member, delivered)));
         }
+    }
+    #[cfg(madsim)]
+    for index in 0..traffic.cache_clients as u16 {
+        tasks.push(spawn(Box::pin(super::cache_clients::operate(run.clone(), index))));
+    }
+    #[cfg(madsim)]
+    if traffic.calls.proxy_permille > 0 {
+        spawn(Box::pin(super::proxy::serve(run.clone())));
+        let (number, recorder) = (ClientNumber::PROXY_EVIDENCE, run.recorder.clone());
+        let delivered = move |revision| recorder.cached(number, revision);
+        delivered(0);
+        spawn(Box::pin(evidence(
+            run.clone(),
+            run.client(number).through_proxy(),
+            Member::first(),
+            delivered,
+        )));
     }
     tasks
 }
 
 /// Watches all keys on one member until the run ends. The events show the checker which writes took effect.
-async fn evidence(run: RunContext, member: Member) {
-    let mut client = run.workload_client(ClientNumber::evidence(member));
+async fn evidence(
+    run: RunContext,
+    mut client: Client,
+    member: Member,
+    delivered: impl Fn(i64) + Sync,
+) {
     let until_ns = run.listens_until_ns();
     let mut next = 1;
     while run.environment.now_ns() < until_ns {
@@ -78,10 +102,7 @@ async fn evidence(run: RunContext, member: Member) {
             needs_leader: false,
             deadline_ns: run.plan.traffic.deadline_ns,
         };
-        let recorder = run.recorder.clone();
-        let delivered =
-            move |heard: &[WatcherProgress]| recorder.delivered(member, heard[0].revision);
-        let heard = client.listen(listen, delivered).await[0];
+        let heard = client.listen(listen, |heard| delivered(heard[0].revision)).await[0];
         next = next.max(heard.revision + 1);
         if let WatchOver::Canceled(compacted) = heard.over {
             next = next.max(compacted);
@@ -92,7 +113,7 @@ async fn evidence(run: RunContext, member: Member) {
 
 /// Compacts at random intervals, up to the revision that the plan allows.
 async fn compact(run: RunContext) {
-    let mut client = run.workload_client(ClientNumber::COMPACTOR);
+    let mut client = run.direct_client(ClientNumber::COMPACTOR);
     let traffic = &run.plan.traffic;
     for ordinal in 0.. {
         let mut stream = run.environment.streams.open("traffic-compact", 0, ordinal);

@@ -31,7 +31,7 @@ async fn one_after_another(run: &RunContext, client: &Client) {
         if run.environment.now_ns() >= run.plan.duration_ns {
             return;
         }
-        let member = drawn(run.plan.members, &mut stream);
+        let member = drawn(run.plan.serving_members(), &mut stream);
         let unfit = match stream.below(5) {
             0 => one_of(&UNFIT, &mut stream),
             1 => MalformedRequest::Unbuilt(one_of(&UNBUILT, &mut stream)),
@@ -57,7 +57,8 @@ async fn one_after_another(run: &RunContext, client: &Client) {
 
 /// Starts a request and never completes its body, for as long as the workload lasts.
 async fn never_finish(run: &RunContext, client: &Client) {
-    let member = drawn(run.plan.members, &mut run.environment.streams.open("slow-request", 0, 0));
+    let member =
+        drawn(run.plan.serving_members(), &mut run.environment.streams.open("slow-request", 0, 0));
     // Wait until the member is listening.
     client.pause(run.plan.duration_ns / 10).await;
     let left_ns = run.plan.duration_ns.saturating_sub(run.environment.now_ns());

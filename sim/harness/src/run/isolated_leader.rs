@@ -37,7 +37,7 @@ pub(super) async fn watch(run: RunContext) {
             if !run.environment.is_alive(member) || now_ns < since_ns + long_ns {
                 continue;
             }
-            if run.plan.members > 1 {
+            if run.plan.voters() > 1 {
                 run.looked(checks::ISOLATED_LEADER);
             }
             if let Some(reason) = silence(&run, member, term, now_ns - long_ns) {
@@ -55,7 +55,7 @@ pub(super) async fn watch(run: RunContext) {
 /// Describes the violation if the leader has not received traffic from a quorum since `since_ns`.
 fn silence(run: &RunContext, member: Member, term: u64, since_ns: u64) -> Option<String> {
     let peers = run.environment.net.heard_since(Host::Member(member), since_ns);
-    let needed = run.plan.members as usize / 2;
+    let needed = run.plan.voters() as usize / 2;
     (peers < needed).then(|| {
         let long_ms = (run.environment.now_ns() - since_ns) / 1_000_000;
         format!(

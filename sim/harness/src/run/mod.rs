@@ -12,6 +12,8 @@
 //!
 //! A panic in a member ends the run. The outcome then contains everything up to the panic.
 
+#[cfg(madsim)]
+mod cache_clients;
 mod choices;
 mod clients;
 #[cfg(madsim)]
@@ -28,6 +30,10 @@ mod operation_counts;
 mod other_protocols;
 #[cfg(not(madsim))]
 mod processes;
+#[cfg(madsim)]
+mod proxy;
+#[cfg(madsim)]
+mod replicas;
 #[cfg(madsim)]
 mod retention;
 mod rpc_listing;

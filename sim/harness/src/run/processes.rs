@@ -59,6 +59,12 @@ async fn stages(
     flags: Vec<String>,
     trace: Trace,
 ) -> io::Result<Outcome> {
+    let has_regions = plan.network.longest_latency() != plan.network.latency;
+    let has_caches = plan.traffic.cache_clients + plan.traffic.calls.proxy_permille > 0;
+    if plan.has_roles() || has_regions || has_caches {
+        let reason = "arbiters, read replicas, regions, cache clients and the proxy run only in the simulator";
+        return Err(io::Error::new(io::ErrorKind::Unsupported, reason));
+    }
     let streams = Streams::new(plan.seed);
     let (environment, proxies) =
         Environment::new(streams, trace, plan.members, &server.data.join("clients"))?;

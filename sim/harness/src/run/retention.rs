@@ -38,7 +38,7 @@ pub(super) async fn watch(run: RunContext, kept_ns: u64) {
     // A member with a fast clock compacts early, so the check is off under clock drift.
     let is_checked = !run.plan.faults.iter().any(|planned| drifts(&planned.fault));
     let (mut revisions, mut compacted) = (RevisionSamples::new(kept_ns), 0);
-    for member in Member::all(run.plan.members).cycle() {
+    for member in Member::all(run.plan.serving_members()).cycle() {
         client.pause(kept_ns / POLLS).await;
         let sent_ns = client.now_ns();
         // Listing alarms needs a quorum, so the header's revision includes all writes committed before `sent_ns`.

@@ -43,7 +43,7 @@ async fn send_valid(run: &RunContext, client: &Client) {
         if run.environment.now_ns() >= run.plan.duration_ns {
             return;
         }
-        let member = drawn(run.plan.members, &mut stream);
+        let member = drawn(run.plan.serving_members(), &mut stream);
         let response = match run.environment.streams.open("rare-question", 0, ordinal).below(16) {
             0 => client.hash(member, run.plan.traffic.deadline_ns).await.map(QueryResponse::State),
             1 => {

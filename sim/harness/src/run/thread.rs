@@ -10,7 +10,9 @@ use mettle_scenarios::Plan;
 use mettle_scenarios::settings::{DiskSettings, NetworkSettings};
 use rand::RngCore;
 
-use super::{clients, inspect, isolated_leader, maintenance, retention, rpc_listing, server_log};
+use super::{
+    clients, inspect, isolated_leader, maintenance, replicas, retention, rpc_listing, server_log,
+};
 use crate::cluster::Cluster;
 use crate::custom::Custom;
 use crate::disk::DiskConfig;
@@ -19,7 +21,7 @@ use crate::environment::{Environment, EnvironmentConfig};
 use crate::error::HarnessError;
 use crate::fault_budget::FaultBudget;
 use crate::fault_counters::consequences;
-use crate::host::ClientNumber;
+use crate::host::{ClientNumber, Host};
 use crate::member::Member;
 use crate::net::NetConfig;
 use crate::observe::Observer;
@@ -128,6 +130,7 @@ async fn stages(parts: Parts, collected: Collected) {
     let (net, disk) = (net_config(&plan), disk_config(&plan));
     let config = EnvironmentConfig { net, disk, event_ns: plan.disk.event_ns };
     let environment = Environment::new(streams, config, trace);
+    place_in_regions(&plan, &environment);
     let system = &custom.system;
     let log_reader = system.log_reader().filter(|_| !plan.has_maintenance());
     let observer = Observer::new(environment.clone(), &plan, log_reader);
@@ -137,7 +140,7 @@ async fn stages(parts: Parts, collected: Collected) {
     let cluster = Cluster::start(system, &plan, environment.clone(), &observer);
     let (recorder, ledger) = (Recorder::default(), FaultLedger::default());
     rpc_listing::tell(&recorder, &environment.trace);
-    let atlas = FaultBudget::new(plan.members, plan.unrestricted);
+    let atlas = FaultBudget::new(plan.voters(), plan.unrestricted);
     let run = RunContext {
         plan,
         environment,
@@ -172,6 +175,13 @@ async fn with_traffic(run: &RunContext, node: &NodeHandle) -> Convergence {
     let office = tokio::spawn(isolated_leader::watch(run.clone()));
     if let Some(wait) = leak::wait().await {
         run.sleep(wait).await;
+    }
+    if run.plan.voters() < run.plan.members {
+        let adding = run.clone();
+        let added = node.spawn(async move { replicas::add(&adding).await });
+        if let Err(reason) = added.await.expect("a task of a run is not cancelled") {
+            return Convergence::Missed { reason };
+        }
     }
     let mut tasks = clients::start(run, &|client| node.spawn(client));
     for planned in run.plan.faults.clone() {
@@ -339,12 +349,23 @@ fn describe_members(run: &RunContext, outcome: &mut Outcome) {
 }
 
 fn net_config(plan: &Plan) -> NetConfig {
-    let NetworkSettings { latency, segment_bytes, tail_lost_permille } = plan.network;
+    let NetworkSettings { latency, segment_bytes, tail_lost_permille, .. } = plan.network;
     NetConfig {
         latency: latency.into(),
         segment: if segment_bytes == 0 { usize::MAX } else { segment_bytes as usize },
         tail_lost_ppm: tail_lost_permille * 1000,
         ..NetConfig::default()
+    }
+}
+
+fn place_in_regions(plan: &Plan, environment: &Environment) {
+    for from in Member::all(plan.members) {
+        for to in Member::all(plan.members) {
+            let latency = plan.network.latency_between(from.into(), to.into());
+            if latency != plan.network.latency {
+                environment.net.set_latency(Host::Member(from), Host::Member(to), latency.into());
+            }
+        }
     }
 }
 

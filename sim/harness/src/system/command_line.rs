@@ -30,9 +30,11 @@ impl CommandLine {
         let has_moved = |member| seat.has_moved && member == seat.member;
         let url =
             |member| if has_moved(member) { moved_peer_url(member) } else { peer_url(member) };
+        // Read replicas join later, so they are not part of the initial cluster.
+        let listed = if seat.joins { seat.plan.members } else { seat.plan.voters() };
         CommandLine {
             peer_url: url(seat.member),
-            cluster: Member::all(seat.plan.members).map(|member| (member, url(member))).collect(),
+            cluster: Member::all(listed).map(|member| (member, url(member))).collect(),
             existing: seat.joins,
             token: Some("mettle-sim".to_owned()),
             force: false,

@@ -151,9 +151,10 @@ fn cause(fatal: &Fatal) -> Cause {
         Fatal::Wal(WalError::Corrupt { .. } | WalError::WrongVersion { .. }) => {
             Cause::Damaged(FileClass::Wal)
         }
-        Fatal::Store(StoreError::Identity { .. }) | Fatal::StateBehindLog { .. } => {
-            Cause::Lost(FileClass::State)
-        }
+        Fatal::Store(
+            StoreError::Identity { .. } | StoreError::OfArbiter | StoreError::OfDataMember,
+        )
+        | Fatal::StateBehindLog { .. } => Cause::Lost(FileClass::State),
         Fatal::Store(error) if error.is_corruption() => Cause::Damaged(FileClass::State),
         Fatal::Store(_) => Cause::Error(FileClass::State),
         Fatal::Differs { .. } | Fatal::StateLost { .. } => Cause::Damaged(FileClass::State),
@@ -184,7 +185,9 @@ pub fn config(plan: &Plan, number: Member, life: u64) -> Config {
     let addr = |number: Member, port| SocketAddr::new(Host::Member(number).ip(), port);
     let client = addr(number, CLIENT_PORT);
     let peer = addr(number, PEER_PORT);
-    let initial_cluster = Member::all(plan.members)
+    let is_read_replica = plan.is_replica(number.into());
+    let limits = limits(&drawn);
+    let initial_cluster = Member::all(if is_read_replica { plan.members } else { plan.voters() })
         .map(|number| {
             let peer_addr = addr(number, PEER_PORT);
             let peer_urls = vec![format!("http://{peer_addr}")];
@@ -204,7 +207,7 @@ pub fn config(plan: &Plan, number: Member, life: u64) -> Config {
         joins: false,
         stands_alone: false,
         is_strict: true,
-        learners_max: 1,
+        learners_max: 1 + plan.members - plan.voters(),
         promotes_learners: true,
         initial_cluster_token: "mettle-sim".to_owned(),
         heartbeat_interval: Duration::from_millis(plan.cluster.heartbeat_ms),
@@ -222,7 +225,12 @@ pub fn config(plan: &Plan, number: Member, life: u64) -> Config {
         // Shorten the wait before membership changes are allowed, because a run lasts only about a minute.
         limits: Limits {
             healthy_after: Duration::from_millis(plan.cluster.election_ms),
-            ..limits(&drawn)
+            is_read_replica,
+            store: StoreLimits {
+                is_keyless: plan.arbiter() == Some(number.into()),
+                ..limits.store
+            },
+            ..limits
         },
     }
 }
@@ -256,6 +264,7 @@ fn limits(drawn: &LimitSettings) -> Limits {
         wal_batch_bytes: count(drawn.wal_batch_bytes),
         wal_buffer_bytes: count(drawn.wal_buffer_bytes),
         wal_spare_segments: count(drawn.wal_spare_segments),
+        follower_commit: drawn.follower_commit == 1,
         wal_reads_back: drawn.wal_read_back == 1,
         scrub_after: Duration::from_secs(drawn.scrub_s),
         // Keep this short, so that a member that returns after a longer absence needs a snapshot.

@@ -97,7 +97,7 @@ impl Operator<'_> {
             member,
             url,
             old,
-            for_learner: one_in_two("learner"),
+            for_learner: one_in_two("learner") || self.run.plan.is_replica(member.into()),
             has_begun: false,
             comes_late: one_in_two("late machine"),
             has_two_operators: one_in_two("two operators"),
@@ -180,7 +180,8 @@ impl Operator<'_> {
         let (at, added) = self.answer(place, asked, first, second).await;
         // Retry as a learner only after "unhealthy cluster", which is not caused by the request itself.
         let is_retried = added.as_ref().is_err_and(|status| status.message() == UNHEALTHY);
-        place.for_learner = is_learner && is_retried;
+        place.for_learner =
+            is_learner && is_retried || self.run.plan.is_replica(place.member.into());
         let added = added?;
         let id = added.member.as_ref().map_or(0, |added| added.id);
         self.is_listed_everywhere(at, place.member, Changed::Added(id)).await;
@@ -218,7 +219,7 @@ impl Operator<'_> {
     /// Returns a member other than `lost`, round-robin by `attempt`.
     pub(super) fn helper(&self, lost: Member, attempt: usize) -> Member {
         let others: Vec<Member> =
-            Member::all(self.run.plan.members).filter(|other| *other != lost).collect();
+            Member::all(self.run.plan.serving_members()).filter(|other| *other != lost).collect();
         others[attempt % others.len()]
     }
 

@@ -110,6 +110,9 @@ impl Rules {
             );
             return Some((checks::APPLIED_COMMITTED, reason));
         }
+        if self.arbiter == Some(member) {
+            return None;
+        }
         let (first_revision, first) = *self.applied.entry(index).or_insert((revision, member));
         (first_revision != revision).then(|| {
             let second = second_reporter(first, member);

@@ -135,7 +135,10 @@ impl Rules {
                 // one.
                 self.vote_of.retain(|(voter, _), _| *voter != member);
                 self.durable.begins_new_log(member);
-                self.promises.begins_new_log(member, self.durable.is_damaged(member))
+                // A read replica joins with an empty disk.
+                let is_new =
+                    self.durable.replicas.contains(&member) && self.applied_by(member).is_none();
+                self.promises.begins_new_log(member, is_new || self.durable.is_damaged(member))
             }
             Fact::ChangesMembers { index, .. } => {
                 self.remembered.changes(member, index);

@@ -32,6 +32,7 @@ pub(super) struct Rules {
     /// The member for each valid peer URL. A member whose peer URL may be updated has two entries.
     peers: BTreeMap<String, Member>,
     members: u32,
+    voters: u32,
     ids: BTreeMap<u64, Member>,
     /// The cluster id in the first response.
     cluster: Option<u64>,
@@ -58,6 +59,7 @@ impl Rules {
         Rules {
             peers,
             members: plan.members,
+            voters: plan.voters(),
             ids,
             cluster: None,
             hashes,
@@ -146,9 +148,14 @@ impl Rules {
             let own = [0, 1].map(|life| client_url(whose, life));
             let name = name && listed.client_urls.iter().all(|url| own.contains(url));
             // A replacement member may still be a learner.
-            (name && (self.replaced || !listed.is_learner)).then_some(whose)
+            let is_replica = u32::from(whose) > self.voters;
+            let role = listed.is_learner == is_replica || self.replaced && !is_replica;
+            (name && role).then_some(whose)
         };
         let mut found: Vec<Option<Member>> = response.members.iter().map(named).collect();
+        // A member that lags may not know the replicas yet.
+        let unknown = Member::all(self.members).skip(self.voters as usize).map(Some);
+        found.extend(unknown.filter(|replica| !found.contains(replica)).collect::<Vec<_>>());
         found.sort_unstable();
         if self.replaced {
             let missing = Member::all(self.members).find(|member| !found.contains(&Some(*member)));

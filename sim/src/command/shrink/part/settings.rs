@@ -12,12 +12,14 @@ use crate::planner;
 pub(in super::super) struct BackgroundTraffic;
 
 /// Each function turns off one kind of background traffic.
-const BACKGROUND_TRAFFIC: [fn(&mut Plan); 5] = [
+const BACKGROUND_TRAFFIC: [fn(&mut Plan); 7] = [
     |plan| (plan.traffic.calls.questions, plan.traffic.calls.wrong_questions) = (0, 0),
     |plan| plan.traffic.progress_every_ns = 0,
     |plan| plan.traffic.compact_every_ns = 0,
     |plan| plan.traffic.watchers = 0,
     |plan| plan.traffic.evidence = false,
+    |plan| plan.traffic.cache_clients = 0,
+    |plan| plan.traffic.calls.proxy_permille = 0,
 ];
 
 /// Settings that differ from the defaults. Removing one resets it.
