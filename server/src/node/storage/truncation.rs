@@ -16,6 +16,8 @@ use crate::{planted, probe};
 
 /// Log growth, in bytes, that triggers a flush of the store.
 const FLUSH_BYTES: usize = 16 << 20;
+/// Caps `FLUSH_BYTES` on an arbiter, whose flushes write no keys and whose memory is mostly its log.
+const ARBITER_FLUSH_BYTES: usize = 2 << 20;
 /// Maximum size of the log tail that is kept even if no peer is known to need it, in bytes.
 const RETAINED_BYTES_MAX: usize = 32 << 20;
 /// Replaces `RETAINED_BYTES_MAX` in a single-member cluster.
@@ -27,6 +29,7 @@ const STORE_SIZE_DIVISOR: u64 = 8;
 pub(crate) struct TruncationPolicy {
     every: u64,
     spared: u64,
+    flush_bytes_max: usize,
     /// The applied index of the last completed flush.
     durable: Index,
     /// Log size after the last truncation, in bytes.
@@ -49,6 +52,11 @@ impl TruncationPolicy {
         TruncationPolicy {
             every: config.snapshot_count,
             spared: config.snapshot_catchup_entries,
+            flush_bytes_max: if config.limits.store.is_keyless {
+                ARBITER_FLUSH_BYTES
+            } else {
+                FLUSH_BYTES
+            },
             durable,
             bytes: 0,
             flushing: false,
@@ -63,8 +71,8 @@ impl TruncationPolicy {
     /// progress.
     pub(crate) fn is_due(&mut self, applied: Index, log_bytes: usize) -> bool {
         let is_long = applied.saturating_sub(self.durable) > self.every;
-        (is_long || log_bytes > self.bytes + crate::threshold!(FLUSH_BYTES, 8 << 10))
-            && self.begins_flush()
+        let growth = crate::threshold!(FLUSH_BYTES, 8 << 10).min(self.flush_bytes_max);
+        (is_long || log_bytes > self.bytes + growth) && self.begins_flush()
     }
 
     /// Marks a flush as started. Returns `false` if one is already in progress.
