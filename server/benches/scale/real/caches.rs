@@ -109,6 +109,8 @@ async fn through(program: &Path, setup: &Setup) -> (f64, u64) {
     let (cluster, addr) = (Cluster::start(setup, "proxy", 1).await, free_addr());
     let mut command = Command::new(program);
     command.args(["grpc-proxy", "start"]).arg(format!("--endpoints={}", cluster.client_addr(0)));
+    // etcd's proxy exits unless it can reach itself at this address.
+    command.arg(format!("--advertise-client-url={addr}"));
     command.arg(format!("--listen-addr={addr}")).current_dir(&setup.dir).stderr(Stdio::null());
     let proxy = Proxy(command.spawn().expect("cannot start the proxy"));
     sleep(Duration::from_secs(2)).await;
