@@ -39,7 +39,7 @@ pub(crate) enum Part {
     Sabotages,
     /// The `shrink` and `why` commands, and the renewal of saved plans
     Search,
-    /// The crate that uses the simulator as a library
+    /// The crates that use the simulator as a library
     Example,
     /// The binaries install from git and from the packaged crates, and work in an empty directory
     Install,

@@ -46,8 +46,18 @@ pub(crate) fn clippy(root: &Path) -> bool {
 }
 
 /// The crates whose unit tests also run in the simulated build.
-const SIMULATED: [&str; 8] =
-    ["-p", "mettle-world", "-p", "mettle-harness", "-p", "mettle-sim", "-p", "mettle-server"];
+const SIMULATED: [&str; 10] = [
+    "-p",
+    "mettle-world",
+    "-p",
+    "mettle-plans",
+    "-p",
+    "mettle-harness",
+    "-p",
+    "mettle-sim",
+    "-p",
+    "mettle-server",
+];
 
 /// Runs the unit tests in the simulated build.
 pub(crate) fn simulated_unit_tests(root: &Path) -> bool {
@@ -109,13 +119,18 @@ pub(crate) fn scale(root: &Path, parts: Option<&str>) -> bool {
     run(root, "scale", &args)
 }
 
-/// Tests the example crate that uses the simulator as a library. It has its own workspace and lock file.
+/// Tests the example crates that use the simulator as a library. Each has its own workspace and lock file.
 pub(crate) fn example(root: &Path) -> bool {
     let target = target(root).join("example");
     let test = ["test", "--locked", "--target-dir", &target.to_string_lossy()];
-    // Its tests are few and short, so optimising would cost more time than it saves.
+    // The register's tests are few and short, so optimising would cost more time than it saves.
     let quick = ["--config", "profile.dev.opt-level=0", "--config", "profile.dev.debug=false"];
-    run(&root.join("sim/examples/register"), "example", &[&test[..], &quick].concat())
+    let examples =
+        [("register", &quick[..]), ("redb", &["--release"]), ("openraft", &["--release"])];
+    let passes = |(name, profile): (&str, &[&str])| {
+        run(&root.join("sim/examples").join(name), name, &[&test[..], profile].concat())
+    };
+    examples.map(passes) == [true; 3]
 }
 
 #[allow(clippy::print_stderr, reason = "command-line output")]

@@ -15,7 +15,8 @@ use crate::tools::succeeds;
 const SIMULATOR_FLAGS: &str = "--cfg madsim --cfg planted -C debug-assertions";
 
 /// Each package that has a binary, with its `RUSTFLAGS`.
-const PACKAGES: [(&str, Option<&str>); 4] = [
+const PACKAGES: [(&str, Option<&str>); 5] = [
+    ("mettle", None),
     ("mettle-server", None),
     ("mettle-check", None),
     ("mettle-real", None),

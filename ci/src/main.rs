@@ -77,7 +77,7 @@ enum Action {
     },
     /// Fuzz the input handling of the checker and the server; see docs/testing.md
     Fuzz(fuzz::FuzzArgs),
-    /// Test `sim/examples/register`, a crate that uses the simulator as a library
+    /// Test the crates in `sim/examples`, which use the simulator as a library
     Example,
     /// Check that the shipped scenarios are deterministic, using `cargo sim same`
     Same,

@@ -6,6 +6,7 @@
 //! | [`guarantees`] | the checks that ran, with their case counts | the terminal and HTML reports |
 //! | [`summary`] | the one-line JSON object of `run --json` | scripts |
 //! | [`text`] | the terminal report | `run` |
+//! | [`program`] | `program.json`, the test that made a report | `cargo mettle`, `cargo sim` |
 //! | [`html`] | `index.html`, a self-contained page | a browser |
 //!
 //! This crate does not depend on the simulator: all input arrives as plain values.
@@ -16,6 +17,7 @@ pub mod commands;
 mod fixture;
 pub mod guarantees;
 pub mod html;
+pub mod program;
 pub mod summary;
 pub mod text;
 pub mod timeline;

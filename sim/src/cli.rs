@@ -8,6 +8,7 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use mettle_checker::build::Build;
+use mettle_reports::program;
 use mettle_scenarios::invocation;
 
 use crate::args::{
@@ -109,6 +110,10 @@ fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Cli, (u8, clap::Er
 }
 
 fn start(words: impl IntoIterator<Item = OsString>) -> u8 {
+    let words: Vec<OsString> = words.into_iter().collect();
+    if let Some(ended) = program::delegate(words.get(1..).unwrap_or_default()) {
+        return ended.inspect_err(|error| warn(&format!("error: {error}"))).unwrap_or(EXIT_HARNESS);
+    }
     let cli = match parse(words) {
         Ok(cli) => cli,
         Err((code, page)) => return if page.print().is_ok() { code } else { EXIT_HARNESS },

@@ -41,16 +41,8 @@ pub(super) fn collect<'a>(
     timeline: &'a Timeline,
     commands: &'a Commands,
 ) -> Page<'a> {
-    let marked: &[u64] = verdict.findings.first().map_or(&[], |first| &first.records);
     let changes = changes(history, &timeline.placed);
-    let stage = Stage {
-        deadline: plan.traffic.deadline_ns,
-        base: Some(0),
-        end: timeline.end_ns,
-        counted: false,
-        marked,
-        changes: Some(&changes),
-    };
+    let stage = Stage { changes: Some(&changes), ..stage(plan, verdict, timeline) };
     let mut scene = Scene::new(of_history(history, &timeline.placed), stage).with_keys(history);
     scene.members = u64::from(plan.members);
     let planted = match &verdict.plants[..] {
@@ -93,6 +85,17 @@ pub(super) fn collect<'a>(
         faults: faults.collect(),
         run: serde_json::to_value(run).expect("a timeline serializes: its map keys are strings"),
         scene,
+    }
+}
+
+pub(super) fn stage<'a>(plan: &Plan, verdict: &'a Verdict, timeline: &Timeline) -> Stage<'a> {
+    Stage {
+        deadline: plan.traffic.deadline_ns,
+        base: Some(0),
+        end: timeline.end_ns,
+        counted: false,
+        marked: verdict.findings.first().map_or(&[], |first| &first.records),
+        changes: None,
     }
 }
 

@@ -7,7 +7,9 @@ mod messages;
 #[cfg(test)]
 mod tests;
 
+use mettle_checker::display::row::Row;
 use mettle_checker::history::History;
+use mettle_page::scene::Scene;
 use mettle_scenarios::Plan;
 use serde::Serialize;
 
@@ -33,6 +35,23 @@ pub fn page(
     commands: &Commands,
 ) -> String {
     data::collect(plan, history, verdict, timeline, commands).render()
+}
+
+/// Renders the page of a system other than etcd, whose operations the caller has formatted as `rows`.
+pub fn page_of_rows(
+    plan: &Plan,
+    rows: Vec<Row>,
+    verdict: &Verdict,
+    timeline: &Timeline,
+    commands: &Commands,
+) -> String {
+    let mut page = data::collect(plan, &History::default(), verdict, timeline, commands);
+    page.scene = Scene::new(rows, data::stage(plan, verdict, timeline));
+    page.scene.members = u64::from(plan.members);
+    if let Some(checker) = &verdict.checker {
+        page.run["courses"][checker] = serde_json::json!(verdict.course);
+    }
+    page.render()
 }
 
 /// Returns `page` with the result of `why` or `shrink` embedded, or `None` if it is not a report page.

@@ -17,7 +17,6 @@ pub mod effects;
 mod endpoints;
 pub mod error;
 pub mod fault;
-pub mod fault_budget;
 pub mod fault_counters;
 pub mod invariant;
 pub mod machine;
@@ -30,10 +29,10 @@ pub mod run;
 pub mod run_context;
 pub mod sabotage;
 pub mod system;
-pub mod target;
 pub mod traffic;
 pub mod workload;
 
+pub use mettle_plans::{fault_budget, target};
 #[cfg(madsim)]
 pub use mettle_world::environment;
 pub use mettle_world::{clock, disk, host, member, net, stream, trace};

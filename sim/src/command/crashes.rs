@@ -1,17 +1,9 @@
 //! `crashes`: cuts the power at each disk operation of a scenario in turn, and again at each operation of the recovery.
-//!
-//! Every run is the scenario's plan with one more fault, `crash_point`. A run that does not reach its operation reports
-//! how many there were, which gives the points of the next round.
 
-use std::fmt;
-
+use mettle_plans::crashes::{Point, counting_points, first_points, second_points, spread};
 use mettle_reports::verdict::{Status, Verdict};
 use mettle_scenarios::Plan;
-use mettle_scenarios::fault::{
-    Fault, Group, OPERATIONS_COUNTER, ProcessFault, RECOVERY_COUNTER, Target,
-};
-use mettle_scenarios::plan::PlannedFault;
-use mettle_scenarios::settings::{Floor, Keep, TornFiles, Unsynced};
+use mettle_scenarios::fault::{Fault, OPERATIONS_COUNTER, ProcessFault, RECOVERY_COUNTER};
 use serde::Serialize;
 
 use super::load::one_scenario;
@@ -24,44 +16,8 @@ use crate::error::{EXIT_HARNESS, HarnessError};
 use crate::parent::{self, RunJob};
 use crate::planner;
 
-/// What survives of the unsynced data: the policy's name, the sectors kept, and the chance in 1000 that one is torn.
-const POLICIES: [(&str, Keep, u32); 5] = [
-    ("none", Keep::None, 0),
-    ("all", Keep::All, 0),
-    ("prefix", Keep::Prefix, 0),
-    ("subset", Keep::Subset, 0),
-    ("torn", Keep::Prefix, 600),
-];
-
-/// The time until a crashed member restarts.
-const DOWN_NS: u64 = 100_000_000;
-
 /// The search stops after this many failures. Each gets a report.
 const FAILURES_MAX: usize = 3;
-
-#[derive(Clone, Copy, Debug, Serialize)]
-struct Point {
-    member: u32,
-    /// The operation of the first crash, and that of the second, within the recovery. 0 means no crash.
-    operation: u64,
-    again: u64,
-    #[serde(skip)]
-    policy: usize,
-}
-
-impl fmt::Display for Point {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Point { member, operation, again, policy } = *self;
-        match (operation, again, POLICIES[policy].0) {
-            (0, ..) => f.write_str("no crash"),
-            (_, 0, policy) => write!(f, "m{member} at operation {operation}, policy {policy}"),
-            (.., policy) => write!(
-                f,
-                "m{member} at operation {operation} and {again} of the recovery, policy {policy}"
-            ),
-        }
-    }
-}
 
 #[derive(Debug, Serialize)]
 struct Failure {
@@ -105,27 +61,16 @@ pub(crate) fn crashes(args: &CrashesArgs) -> Result<u8, HarnessError> {
     {
         return Err(HarnessError::OwnCrashPoint);
     }
-    let members =
-        (1..=base.members).map(|member| Point { member, operation: 0, again: 0, policy: 0 });
-    let members: Vec<Point> = members.collect();
+    let members = counting_points(&base);
     let mut search = Search { args, base, console, summary: Summary::default() };
     let counted = search.round(members, OPERATIONS_COUNTER)?;
     search.summary.operations = counted.iter().map(|(_, count)| count).sum();
     let each = counted.iter().map(|(point, count)| format!("m{} {count}", point.member));
     console.text(&format!("disk operations: {}", each.collect::<Vec<_>>().join(", ")));
-    let first = counted.into_iter().flat_map(|(point, count)| {
-        let policies = move |operation| {
-            (0..POLICIES.len()).map(move |policy| Point { operation, policy, ..point })
-        };
-        (1..=count).flat_map(policies)
-    });
-    let first = search.sample("crash points", first.collect());
+    let first = search.sample("crash points", first_points(&counted));
     let recoveries = search.round(first, RECOVERY_COUNTER)?;
     if !args.once {
-        let second = recoveries
-            .into_iter()
-            .flat_map(|(point, count)| (1..=count).map(move |again| Point { again, ..point }));
-        let second = search.sample("crash points within recoveries", second.collect());
+        let second = search.sample("crash points within recoveries", second_points(&recoveries));
         search.round(second, RECOVERY_COUNTER)?;
     }
     let Summary { runs, left_out, not_reached, failures, .. } = &search.summary;
@@ -143,29 +88,6 @@ pub(crate) fn crashes(args: &CrashesArgs) -> Result<u8, HarnessError> {
 }
 
 impl Search<'_> {
-    fn plan(&self, Point { member, operation, again, policy }: Point) -> Plan {
-        let (_, keep, torn_permille) = POLICIES[policy];
-        let unsynced =
-            Unsynced { keep, torn_permille, sector_bytes: 512, torn_files: TornFiles::Any };
-        let mut plan = self.base.clone();
-        let fault = PlannedFault {
-            id: plan.faults.iter().map(|fault| fault.id).max().unwrap_or(0) + 1000,
-            fault: ProcessFault::CrashPoint { operation, again, unsynced, down_ns: DOWN_NS }.into(),
-            target: Target::Group(Group::Member(member)),
-            at_ns: 0,
-            duration_ns: plan.duration_ns,
-            name: None,
-            start: None,
-        };
-        if operation > 0 {
-            // A crash may keep a short scenario from reaching its minimum activity.
-            plan.floor = Floor { not_examined: plan.floor.not_examined, ..Floor::default() };
-        }
-        plan.faults.push(fault);
-        plan.faults.sort_by_key(|fault| (fault.at_ns, fault.id));
-        plan
-    }
-
     /// Returns the points of a round: all of them, or `--max-runs` that are spread over all.
     fn sample(&mut self, what: &str, all: Vec<Point>) -> Vec<Point> {
         if !self.summary.failures.is_empty() {
@@ -174,15 +96,7 @@ impl Search<'_> {
         let runs = self.args.max_runs.map_or(all.len(), |most| all.len().min(most as usize));
         self.summary.left_out += all.len() - runs;
         self.console.text(&format!("{what}: {}; running {runs}", all.len()));
-        // Each run takes one point from its stretch. The policy cycles with the points, and so must not with the start.
-        let index = |run: usize| {
-            let start = run * all.len() / runs;
-            start
-                + (run + POLICIES.len() - start % POLICIES.len())
-                    % POLICIES.len()
-                    % (all.len() / runs)
-        };
-        (0..runs).map(|run| all[index(run)]).collect()
+        spread(&all, runs)
     }
 
     /// Runs the points. Returns each that passed, with the value of `counter` in its verdict.
@@ -195,7 +109,7 @@ impl Search<'_> {
         let (mut passed, mut failed, mut not_reached) = (Vec::new(), Vec::new(), 0);
         let bar = console::spinner("{spinner} {pos}/{len}");
         bar.set_length(points.len() as u64);
-        let run = |point| (point, parent::run(&RunJob::new(self.plan(point))).verdict);
+        let run = |point: Point| (point, parent::run(&RunJob::new(point.plan(&self.base))).verdict);
         parent::in_order(
             points,
             jobs,
@@ -231,8 +145,8 @@ impl Search<'_> {
 
     /// Repeats a failed run to write its report.
     fn report(&mut self, point: Point) -> Result<(), HarnessError> {
-        let mut job = RunJob::new(self.plan(point));
-        let (Point { member, operation, again, .. }, policy) = (point, POLICIES[point.policy].0);
+        let mut job = RunJob::new(point.plan(&self.base));
+        let (Point { member, operation, again, .. }, policy) = (point, point.policy());
         let mut report = report_folder(&job.plan);
         report.as_mut_os_string().push(format!("-m{member}-{operation}-{again}-{policy}"));
         job.report = Some(absolute(&report)?);

@@ -1,8 +1,8 @@
 //! A deterministic simulated world: network, disk, clock, keyed random streams and the event trace.
 //!
 //! The network, the disk and the clock are plain state machines that take the current time as an argument. Thin
-//! adapters, built only with `cfg(madsim)`, present them as a [`mettle_platform::Platform`]. This crate does not
-//! depend on etcd's API or on Mettle's server.
+//! adapters, built only with `cfg(madsim)`, present them as a `mettle_platform::Platform`; `mettle-libc` presents
+//! them as Linux system calls. This crate does not depend on etcd's API or on Mettle's server.
 
 pub mod clock;
 pub mod disk;

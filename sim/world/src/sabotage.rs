@@ -5,14 +5,16 @@
 
 use std::sync::OnceLock;
 
+#[cfg(feature = "platform")]
 #[doc(hidden)]
 pub use mettle_platform::hook::is_one_of;
 
 /// The environment variable that enables deliberate simulator bugs: a comma-separated list of their names.
 pub const VARIABLE: &str = "METTLE_SABOTAGE";
 
-/// Names of the deliberate simulator bugs in this crate.
+/// Names of the deliberate simulator bugs in this crate and in `mettle-plans`.
 pub const NAMES: &[&str] = &[
+    "clients have the usual mix",
     "isolation cuts one direction",
     "a cut loses no acknowledgement",
     "a power loss keeps nothing",

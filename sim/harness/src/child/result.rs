@@ -1,5 +1,6 @@
 //! The result that a child process reports to its parent, as one line of JSON on standard output.
 
+pub use mettle_plans::shrink::FaultActivation;
 use mettle_reports::verdict::Verdict;
 use mettle_scenarios::tape::Tape;
 use serde::{Deserialize, Serialize};
@@ -49,15 +50,4 @@ impl Judged {
             Some(reason) => Err(HarnessError::NoReportLeft { reason }),
         }
     }
-}
-
-/// One activation of a fault.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FaultActivation {
-    /// The fault's id in the plan.
-    pub id: u32,
-    /// The affected members: `m1`, `m1 | m2 m3`, `m1 -> m2`.
-    pub target: String,
-    /// Start time (ns).
-    pub start_ns: u64,
 }

@@ -8,12 +8,12 @@ mod overload;
 use mettle_scenarios::fault::ClientFault;
 use mettle_scenarios::plan::PlannedFault;
 
-use super::links::{Direction, Disturbance, hold, to_clients};
 use crate::effects::Effect;
 use crate::net::{LinkFault, NetEffect, Reset};
 use crate::run_context::RunContext;
 use crate::stream::FaultId;
 use crate::target::ResolvedTarget;
+use mettle_plans::inject::links::{Direction, Disturbance, hold, to_clients};
 
 /// Injects the fault, and heals it after its duration.
 pub(super) async fn run(

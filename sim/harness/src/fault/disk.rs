@@ -1,9 +1,10 @@
 //! Disk faults that affect individual operations: I/O errors, ignored fsyncs, corruption and latency.
 
-use mettle_scenarios::fault::{Allocation, DiskFault, FailedSync, FileClass};
+use mettle_plans::inject::disk::{files, has_effect, inject, is_at_rest};
+use mettle_scenarios::fault::DiskFault;
 use mettle_scenarios::plan::PlannedFault;
 
-use crate::disk::{self, DiskEffect};
+use crate::disk;
 use crate::effects::Effect;
 use crate::member::Member;
 use crate::observe::Damage;
@@ -18,99 +19,19 @@ pub(super) async fn run(
     resolved: &ResolvedTarget,
     fault: &DiskFault,
 ) {
-    let errors = |effect: DiskEffect| effect.errors > 0;
-    let slowed = |effect: DiskEffect| effect.slowed > 0;
-    let seen: fn(DiskEffect) -> bool = match fault {
-        DiskFault::BitRot { sectors, .. } | DiskFault::BadSector { sectors, .. } => {
-            damage_at_rest(run, planned, resolved, fault, *sectors);
-            read_damaged
-        }
-        DiskFault::ReadError { .. }
-        | DiskFault::WriteError { .. }
-        | DiskFault::SyncError { .. }
-        | DiskFault::DiskFull { .. }
-        | DiskFault::NoSpace { .. } => errors,
-        DiskFault::MisdirectedWrite { .. } | DiskFault::StaleSector { .. } => read_damaged,
-        DiskFault::LyingSync { .. } => |effect| effect.syncs_ignored > 0,
-        DiskFault::SlowDisk { .. } | DiskFault::SlowSync { .. } => slowed,
-        DiskFault::StalledDisk => |effect| effect.stalled > 0,
-    };
-    if !matches!(fault, DiskFault::BitRot { .. } | DiskFault::BadSector { .. }) {
-        hold(run, planned, resolved, fault).await;
-    }
-    run.ledger.effect(planned.id, Effect::OnDisk { seen });
-}
-
-fn read_damaged(effect: DiskEffect) -> bool {
-    effect.damaged_reads > 0
-}
-
-/// Converts a scenario's fault to that of the simulated disk, whose files total `used_bytes`. Returns `None` for
-/// corruption at rest, which is applied once and not per operation.
-fn simulated(fault: &DiskFault, used_bytes: u64) -> Option<disk::DiskFault> {
-    Some(match *fault {
-        DiskFault::ReadError { files, sticky } => {
-            disk::DiskFault::ReadError { class: class(files), sticky }
-        }
-        DiskFault::WriteError { files, sticky } => {
-            disk::DiskFault::WriteError { class: class(files), sticky }
-        }
-        DiskFault::SyncError { files, sticky, cache } => {
-            let cache = match cache {
-                FailedSync::Kept => disk::FailedSync::Kept,
-                FailedSync::Dropped => disk::FailedSync::Dropped,
-            };
-            disk::DiskFault::SyncError { class: class(files), sticky, cache }
-        }
-        DiskFault::DiskFull { room_bytes } => {
-            disk::DiskFault::Full { quota_bytes: used_bytes + room_bytes }
-        }
-        DiskFault::NoSpace { also } => disk::DiskFault::Allocates {
-            kind: match also {
-                Allocation::Holes => disk::Allocation::Hole,
-                Allocation::Overwrites => disk::Allocation::Overwrite,
-                Allocation::Syncs => disk::Allocation::Sync,
-                Allocation::Renames => disk::Allocation::Name,
-            },
-        },
-        DiskFault::MisdirectedWrite { files, permille } => {
-            disk::DiskFault::MisdirectedWrite { class: class(files), ppm: permille * 1000 }
-        }
-        DiskFault::StaleSector { files, permille } => {
-            disk::DiskFault::StaleWrite { class: class(files), ppm: permille * 1000 }
-        }
-        DiskFault::LyingSync { files } => disk::DiskFault::LyingSync { class: class(files) },
-        DiskFault::SlowDisk { factor } => disk::DiskFault::Slow { factor },
-        DiskFault::SlowSync { factor } => disk::DiskFault::SlowSync { factor },
-        DiskFault::StalledDisk => disk::DiskFault::Stall,
-        DiskFault::BitRot { .. } | DiskFault::BadSector { .. } => return None,
-    })
-}
-
-/// Applies the fault to the disks of the target members for its duration.
-async fn hold(
-    run: &RunContext,
-    planned: &PlannedFault,
-    resolved: &ResolvedTarget,
-    fault: &DiskFault,
-) {
     let id = FaultId(planned.id);
-    let disks = &run.environment.disk;
     for member in &resolved.group {
         distrust(run, *member, fault);
-        let used_bytes = disks.used_bytes(*member);
-        if let DiskFault::NoSpace { .. } = fault {
-            disks.inject(id, *member, disk::DiskFault::Full { quota_bytes: used_bytes });
-        }
-        if let Some(fault) = simulated(fault, used_bytes) {
-            disks.inject(id, *member, fault);
-        }
+        inject(&run.environment.disk, id, *member, fault);
         run.cluster.disk_fault(*member, id, files(fault));
     }
     let span = run.fault_begins(planned, resolved);
-    run.sleep_until(planned.at_ns + planned.duration_ns).await;
-    disks.heal(id);
+    if !is_at_rest(fault) {
+        run.sleep_until(planned.at_ns + planned.duration_ns).await;
+        run.environment.disk.heal(id);
+    }
     run.fault_ends(planned, span);
+    run.ledger.effect(planned.id, Effect::OnDisk { seen: has_effect(fault) });
 }
 
 /// Exempts a member from the observer's durability checks if the fault can corrupt its WAL. Raft's durability does not
@@ -141,58 +62,10 @@ fn damages_log(fault: &DiskFault) -> bool {
     damages && files(fault).covers(disk::FileClass::Wal)
 }
 
-/// Returns the files that a fault targets.
-fn files(fault: &DiskFault) -> disk::FileClass {
-    match *fault {
-        DiskFault::ReadError { files, .. }
-        | DiskFault::WriteError { files, .. }
-        | DiskFault::SyncError { files, .. }
-        | DiskFault::BitRot { files, .. }
-        | DiskFault::BadSector { files, .. }
-        | DiskFault::MisdirectedWrite { files, .. }
-        | DiskFault::StaleSector { files, .. }
-        | DiskFault::LyingSync { files } => class(files),
-        DiskFault::DiskFull { .. }
-        | DiskFault::NoSpace { .. }
-        | DiskFault::SlowDisk { .. }
-        | DiskFault::SlowSync { .. }
-        | DiskFault::StalledDisk => disk::FileClass::Any,
-    }
-}
-
-/// Flips bits, or makes sectors unreadable, on the disks of the target members.
-fn damage_at_rest(
-    run: &RunContext,
-    planned: &PlannedFault,
-    resolved: &ResolvedTarget,
-    fault: &DiskFault,
-    sectors: u64,
-) {
-    let id = FaultId(planned.id);
-    for member in &resolved.group {
-        distrust(run, *member, fault);
-        if matches!(fault, DiskFault::BadSector { .. }) {
-            run.environment.disk.break_sectors(id, *member, files(fault), sectors);
-        } else {
-            run.environment.disk.rot(id, *member, files(fault), sectors);
-        }
-        run.cluster.disk_fault(*member, id, files(fault));
-    }
-    let span = run.fault_begins(planned, resolved);
-    run.fault_ends(planned, span);
-}
-
-/// Converts a scenario's file class to that of the simulated disk.
-pub(super) fn class(files: FileClass) -> disk::FileClass {
-    match files {
-        FileClass::Wal => disk::FileClass::Wal,
-        FileClass::State => disk::FileClass::State,
-        FileClass::Any => disk::FileClass::Any,
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use mettle_scenarios::fault::{FailedSync, FileClass};
+
     use super::*;
 
     #[test]

@@ -3,7 +3,6 @@
 use mettle_scenarios::fault::{Fault, ImageFault};
 use mettle_scenarios::plan::PlannedFault;
 
-use super::disk::class;
 use crate::disk::{FileClass, Image};
 use crate::effects::Effect;
 use crate::member::Member;
@@ -11,6 +10,7 @@ use crate::observe::Damage;
 use crate::run_context::RunContext;
 use crate::stream::FaultId;
 use crate::target::ResolvedTarget;
+use mettle_plans::inject::disk::class;
 
 /// Stops the members, replaces the contents of their disks, and restarts them after the fault's duration.
 pub(super) async fn run(

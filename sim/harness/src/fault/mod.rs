@@ -6,26 +6,25 @@
 //! fired and had an effect.
 //!
 //! Each family has a module of the same name in `scenarios/src/fault/`, which defines the faults' names and valid
-//! targets. The module here injects and heals them, and defines what counts as an effect.
+//! targets. The module here, or in [`mettle_plans::inject`], injects and heals them, and defines what counts as
+//! an effect.
 
 mod client;
-#[cfg(madsim)]
-mod clock;
-mod cut;
 #[cfg(madsim)]
 mod disk;
 #[cfg(madsim)]
 mod image;
-mod link;
-mod links;
-mod network;
 mod operator;
 mod process;
 #[cfg(madsim)]
 mod repair;
+mod shared;
 mod start;
 mod witness;
 
+#[cfg(madsim)]
+use mettle_plans::inject::clock;
+use mettle_plans::inject::{cut, link, network};
 use mettle_scenarios::fault::{Fault, ImageFault, Trigger};
 use mettle_scenarios::plan::PlannedFault;
 
@@ -64,7 +63,9 @@ pub async fn run(run: RunContext, planned: PlannedFault) {
         #[cfg(madsim)]
         Fault::Image(fault) => image::run(&run, &planned, &resolved, fault).await,
         #[cfg(madsim)]
-        Fault::Clock(fault) => clock::run(&run, &planned, &resolved, fault).await,
+        Fault::Clock(fault) => {
+            clock::run(&run, &run.environment.clock, &planned, &resolved, fault).await
+        }
         #[cfg(not(madsim))]
         Fault::Disk(_) | Fault::Image(_) | Fault::Clock(_) => {
             unreachable!("`can_do` rejects this fault for real processes")

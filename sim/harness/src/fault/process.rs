@@ -6,8 +6,6 @@ mod crash_point;
 mod internal;
 mod lifecycle;
 #[cfg(madsim)]
-mod loss;
-#[cfg(madsim)]
 mod power;
 
 use mettle_scenarios::fault::ProcessFault;
@@ -23,7 +21,7 @@ use crate::run_context::RunContext;
 use crate::stream::FaultId;
 use crate::target::ResolvedTarget;
 #[cfg(madsim)]
-use loss::Loss;
+use mettle_plans::inject::loss::Loss;
 
 /// Injects the fault, and restarts or resumes the members after its duration.
 pub(super) async fn run(

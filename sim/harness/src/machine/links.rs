@@ -54,6 +54,8 @@ enum Dial {
     Hung,
 }
 
+mettle_plans::forward_links!(Links);
+
 impl Links {
     /// Creates links without any fault.
     pub(super) fn new(streams: Streams, now: Now) -> Links {

@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 
 use expect_test::expect;
 use mettle_scenarios::parse;
+use mettle_scenarios::plan::PlannedFault;
 use mettle_server::probe::NAMES;
 use proptest::prelude::*;
 
@@ -174,7 +175,8 @@ fn a_rollback_is_the_only_fault_of_its_run() {
     let plans = (1..200).map(|seed| plan(&swarm, seed, &[]).faults);
     let runs: Vec<_> = plans.filter(|faults| faults.iter().any(sets_back)).collect();
     assert!((5..50).contains(&runs.len()), "{} of 199", runs.len());
-    assert!(runs.iter().flatten().all(|fault| sets_back(fault) || fault.id >= IDS_PER_STEP));
+    assert!(runs.iter().flatten().all(|fault| sets_back(fault)
+        || fault.start.as_ref().is_some_and(|start| start.follows.is_some())));
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, mpsc};
 use std::time::Duration;
 
 use madsim::runtime::{Handle, NodeHandle, Runtime};
+use mettle_plans::inject::config::{disk_config, net_config, place_in_regions};
 use mettle_reports::timeline::{Stop, Timeline};
 use mettle_scenarios::Plan;
 use mettle_scenarios::settings::{DiskSettings, NetworkSettings};
@@ -346,31 +347,4 @@ fn describe_members(run: &RunContext, outcome: &mut Outcome) {
     outcome.timeline.roles = standings.take_roles();
     outcome.timeline.progress = standings.take_progress();
     outcome.timeline.messages = run.observer.take_messages();
-}
-
-fn net_config(plan: &Plan) -> NetConfig {
-    let NetworkSettings { latency, segment_bytes, tail_lost_permille, .. } = plan.network;
-    NetConfig {
-        latency: latency.into(),
-        segment: if segment_bytes == 0 { usize::MAX } else { segment_bytes as usize },
-        tail_lost_ppm: tail_lost_permille * 1000,
-        ..NetConfig::default()
-    }
-}
-
-fn place_in_regions(plan: &Plan, environment: &Environment) {
-    for from in Member::all(plan.members) {
-        for to in Member::all(plan.members) {
-            let latency = plan.network.latency_between(from.into(), to.into());
-            if latency != plan.network.latency {
-                environment.net.set_latency(Host::Member(from), Host::Member(to), latency.into());
-            }
-        }
-    }
-}
-
-fn disk_config(plan: &Plan) -> DiskConfig {
-    let DiskSettings { read, write, sync, mib_ns, record_ns, event_ns: _, unsynced: _ } = plan.disk;
-    let (read, write, sync) = (read.into(), write.into(), sync.into());
-    DiskConfig { read, write, sync, mib_ns, record_ns, ..DiskConfig::default() }
 }

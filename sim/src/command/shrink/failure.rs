@@ -1,52 +1,14 @@
-//! Selects the failure to shrink for, and extracts what the search needs to know about a failing run.
+//! Selects the failure to shrink for.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use mettle_reports::verdict::{Bucket, Finding, Status, Verdict};
-use serde::{Deserialize, Serialize};
+use mettle_plans::shrink::{finding, is_failure};
+use mettle_reports::verdict::{Finding, Verdict};
 
 use super::super::report_dir::folder_of;
 use super::journal::shrunk_for;
 use crate::error::HarnessError;
-use crate::parent::{FaultActivation, Judged};
-
-/// The details of one run that reproduces the target failure.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Found {
-    /// Simulated time at which the failure was detected (ns), if it has one.
-    pub(super) at_ns: Option<u64>,
-    /// Simulated duration of the run (ns).
-    pub(super) end_ns: u64,
-    /// Number of client operations.
-    pub(super) operations: u64,
-    /// When each fault fired, and which members it affected.
-    pub(super) strikes: Vec<FaultActivation>,
-}
-
-impl Found {
-    /// Returns the details if the run has a failure in `bucket`. Other failures are ignored.
-    pub(super) fn of(judged: Judged, bucket: &Bucket) -> Option<Found> {
-        let Judged { verdict, strikes, .. } = judged;
-        let finding = finding(&verdict.findings, bucket)?;
-        let operations = verdict.operations;
-        Some(Found {
-            at_ns: finding.at_ns,
-            end_ns: (verdict.sim_seconds * 1e9) as u64,
-            operations: operations.ok + operations.fail + operations.unknown,
-            strikes,
-        })
-    }
-}
-
-/// Returns the first failure that belongs to `bucket`.
-pub(in super::super) fn finding<'f>(
-    findings: &'f [Finding],
-    bucket: &Bucket,
-) -> Option<&'f Finding> {
-    findings.iter().find(|finding| is_failure(finding) && finding.bucket() == *bucket)
-}
 
 /// Selects the failure of a report to analyze: the first one of `checker` if given, else the one that the run was
 /// shrunk for, else the first one.
@@ -77,11 +39,6 @@ pub(in super::super) fn others(verdict: &Verdict, checker: &str) -> Vec<String> 
     let failures = verdict.findings.iter().filter(|finding| is_failure(finding));
     let names = failures.map(|finding| finding.checker.clone()).filter(|name| name != checker);
     names.collect::<BTreeSet<_>>().into_iter().collect()
-}
-
-/// Returns whether a finding can be shrunk. An unknown verdict cannot, because small runs are often inconclusive.
-fn is_failure(finding: &Finding) -> bool {
-    matches!(finding.verdict, Status::Broken | Status::NoConvergence)
 }
 
 #[cfg(test)]

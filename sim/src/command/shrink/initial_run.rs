@@ -5,10 +5,11 @@ use mettle_reports::verdict::Bucket;
 use mettle_scenarios::Plan;
 use mettle_scenarios::settings::Floor;
 
-use super::failure::{Found, wanted};
-use super::search::Smallest;
+use super::failure::wanted;
 use crate::error::HarnessError;
 use crate::parent::{self, Program, RunJob};
+use mettle_plans::shrink::Found;
+use mettle_plans::shrink::Smallest;
 
 /// Runs the plan. Returns the failure that candidates must preserve, and the plan with its recorded workload. That
 /// failure is the first one of `checker`, or the first of all if none is given.
@@ -23,7 +24,7 @@ pub(super) fn begin(
     let mut judged = parent::run_judged(&job).0?;
     let taped = Plan { tape: judged.tape.take().or(plan.tape), ..plan };
     let bucket = wanted(&judged.verdict, checker)?.bucket();
-    let found = Found::of(judged, &bucket).unwrap_or_default();
+    let found = Found::of(&judged.verdict, judged.strikes, &bucket).unwrap_or_default();
     let plan = Plan { floor: floor(&bucket), ..taped };
     Ok((bucket, Smallest { plan, found }))
 }

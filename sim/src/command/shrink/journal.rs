@@ -12,8 +12,8 @@ use mettle_reports::verdict::Bucket;
 use serde::{Deserialize, Serialize};
 
 use super::super::sweep::hash_of_build;
-use super::failure::Found;
 use crate::error::HarnessError;
+use mettle_plans::shrink::Found;
 
 /// File name of the journal in the output directory.
 const FILE: &str = "shrink.ndjson";

@@ -1,14 +1,11 @@
 //! `shrink`: finds the smallest run that still violates the same guarantee in the same way.
 //!
 //! Each candidate is a plan and runs in its own process. Unless a time limit stops it, the search is deterministic: the
-//! same plan and binary give the same result on any number of cores.
+//! same plan and binary give the same result on any number of cores. The search itself is [`mettle_plans::shrink`].
 //!
 //! | module | purpose |
 //! |---|---|
 //! | `initial_run` | makes the initial run |
-//! | `strategy` | decides which reductions to try, in which order |
-//! | `search` | applies the reductions after which the run still fails |
-//! | `part` | defines the elements that can be removed |
 //! | `runs`, `journal` | run candidates and record their results |
 //! | `clock` | splits the time limit between candidates and the report |
 //! | `failure`, `plan_size` | describe a failing run and the size of its plan |
@@ -18,17 +15,12 @@ mod clock;
 mod failure;
 mod initial_run;
 mod journal;
-mod part;
 mod plan_size;
 mod report_plans;
 mod result;
 mod runs;
 mod scenario_file;
-mod search;
-mod strategy;
 mod test_text;
-#[cfg(test)]
-mod tests;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -45,14 +37,14 @@ use crate::console::Console;
 use crate::error::HarnessError;
 use crate::parent::{self, Program};
 use clock::Clock;
-pub(super) use failure::{asked, finding, others};
-pub(super) use part::{until, without};
+pub(super) use failure::{asked, others};
+use mettle_plans::shrink::Search;
+pub(super) use mettle_plans::shrink::{finding, until};
 pub(crate) use plan_size::PlanSize;
 use result::Ending;
 pub(crate) use result::Shrunk;
 pub(super) use runs::STEPS;
 use runs::{Bounds, Runs};
-use search::Search;
 
 /// Default parent of output directories, relative to the current directory.
 const FOLDER: &str = "target/shrunk";
@@ -134,7 +126,7 @@ fn smallest(
     }
     runs.show(&begin);
     let mut search = Search::new(begin.clone(), &mut runs);
-    let stopped = strategy::shrink(&mut search, &bucket).err();
+    let stopped = mettle_plans::shrink::shrink(&mut search, &bucket).err();
     let (fallbacks, smallest) = (search.fallbacks(), search.smallest);
     let ending = Ending { folder, bucket: &bucket, begin: &begin, smallest, stopped };
     ending.write(fallbacks, &mut runs, console)

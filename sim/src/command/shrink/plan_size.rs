@@ -5,7 +5,7 @@ use std::fmt;
 use serde::Serialize;
 
 use super::super::sweep::count;
-use super::search::Smallest;
+use mettle_plans::shrink::Smallest;
 
 /// The size of a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]

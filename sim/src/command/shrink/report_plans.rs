@@ -2,8 +2,8 @@
 
 use mettle_reports::verdict::Bucket;
 
-use super::search::Smallest;
-use super::strategy::LONG_CONVERGE_NS;
+use mettle_plans::shrink::LONG_CONVERGE_NS;
+use mettle_plans::shrink::Smallest;
 
 /// Returns the plans to try for the report, in order:
 ///
@@ -39,9 +39,9 @@ mod tests {
     use mettle_scenarios::Plan;
     use mettle_scenarios::time::SECOND;
 
-    use super::super::failure::Found;
-    use super::super::part::defaults;
     use super::*;
+    use mettle_plans::shrink::Found;
+    use mettle_plans::shrink::defaults;
 
     /// Returns the seed and the converge deadline (s) of each plan to try.
     fn tried(seeds: &[u64], checker: &str) -> Vec<(u64, u64)> {

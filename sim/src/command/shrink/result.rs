@@ -14,14 +14,14 @@ use serde::Serialize;
 
 use super::super::report_dir::{absolute, add_to_page, folder_of, page_at, relative_path};
 use super::super::repro;
-use super::failure::finding;
 use super::plan_size::PlanSize;
 use super::runs::Runs;
-use super::search::{Smallest, Stop};
 use super::{report_plans, scenario_file, test_text};
 use crate::console::{self, Console};
 use crate::error::HarnessError;
 use crate::parent::{self, FaultActivation, Judged, Program, RunJob};
+use mettle_plans::shrink::finding;
+use mettle_plans::shrink::{Smallest, Stop};
 
 /// If the shrink is incomplete, its operations are listed only if there are at most this many.
 const LISTED_MAX: usize = 40;
@@ -163,7 +163,7 @@ impl Ending<'_> {
             repro: repro.clone(),
             checker: found.checker.clone(),
             before: PlanSize::of(self.begin),
-            faults: super::part::fault_ids(&self.smallest.plan),
+            faults: mettle_plans::shrink::fault_ids(&self.smallest.plan),
             story,
             page,
             exit_code: found.verdict.exit_code(),
@@ -320,9 +320,9 @@ fn operations(folder: &Path, plan: &Plan) -> Vec<(u64, String)> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::failure::Found;
     use super::*;
     use crate::planner;
+    use mettle_plans::shrink::Found;
 
     #[test]
     fn the_timeline_fits_the_screen() {

@@ -13,15 +13,15 @@ use mettle_scenarios::Plan;
 
 use super::super::sweep::hash;
 use super::clock::Clock;
-use super::failure::Found;
 use super::journal::Journal;
 use super::plan_size::PlanSize;
 use super::scenario_file::is_readable;
-use super::search::{Candidate, Evaluator, Hit, Smallest, Stop};
 use crate::console;
 use crate::error::HarnessError;
 use crate::parent::{self, Interrupt, Program, RunJob};
 use crate::trace::InspectOptions;
+use mettle_plans::shrink::Found;
+use mettle_plans::shrink::{Candidate, Evaluator, Hit, Smallest, Stop};
 
 /// Step limit of the linearizability search for a candidate. A shrunk run has more writes with unknown outcomes than
 /// the original, and a history that is expensive to check would also be hard to read.
@@ -130,7 +130,7 @@ impl Runs {
         if judged.is_err() && self.is_late() {
             return None;
         }
-        let found = judged.map(|judged| Found::of(judged, &self.bucket));
+        let found = judged.map(|judged| Found::of(&judged.verdict, judged.strikes, &self.bucket));
         Some(Ended { hash, plan, found, is_new: true })
     }
 

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use mettle_plans::why::Cause;
 use mettle_reports::html::PageAddition;
 use serde::Serialize;
 
@@ -27,38 +28,10 @@ pub(super) struct Analysis {
     pub(super) others: Vec<String>,
     /// Simulated time at which the failure was detected (ns), if it has one.
     pub(super) shown_ns: Option<u64>,
-    /// Time from which every reseeded continuation fails the same way (ns). `None` if some continuation still passed at
-    /// the time of detection, or if the analysis timed out.
-    pub(super) certain_ns: Option<u64>,
-    /// Number of continuations run from each point in time.
-    pub(super) futures: u64,
-    /// The latest point at which the failure was still avoidable. `None` if it never was, or if the analysis timed out.
-    pub(super) before: Option<Before>,
-    /// The faults that had started when the failure became inevitable, in time order.
-    pub(super) faults: Vec<AnalyzedFault>,
-    /// Number of such faults that were not analyzed because time ran out.
-    pub(super) not_asked: usize,
+    #[serde(flatten)]
+    pub(super) cause: Cause,
     /// The events just before and just after the failure became inevitable.
     pub(super) events: [Vec<String>; 2],
-}
-
-/// A point in time at which the failure was still avoidable.
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(super) struct Before {
-    pub(super) at_ns: u64,
-    /// Number of continuations from this point that fail the same way; `None` if time ran out.
-    pub(super) failing: Option<u64>,
-}
-
-/// A fault, and whether the failure depends on it.
-#[derive(Debug, Serialize)]
-pub(super) struct AnalyzedFault {
-    pub(super) id: u32,
-    pub(super) name: String,
-    pub(super) target: String,
-    pub(super) start_ns: u64,
-    /// Whether some continuation avoids the failure once this fault is removed; `None` until analyzed.
-    pub(super) decided: Option<bool>,
 }
 
 impl Analysis {

@@ -3,18 +3,15 @@
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
+use mettle_plans::why::Continuations;
 use mettle_reports::verdict::Bucket;
 use mettle_scenarios::Plan;
 
 use super::super::shrink::finding;
-use super::bisect::Sample;
 use crate::console;
 use crate::error::HarnessError;
 use crate::parent::{self, Interrupt, RunJob};
 use crate::stream::Fork;
-
-/// Number of continuations for a quick bisection step.
-const FEW: usize = 3;
 
 /// Runs reseeded continuations of a plan, within a time limit.
 pub(super) struct Futures {
@@ -51,30 +48,22 @@ impl Futures {
         }
     }
 
-    /// Returns the number of continuations in a sample of the given size.
-    pub(super) fn number(&self, asked: Sample) -> usize {
-        match asked {
-            Sample::Few => self.numbers.len().min(FEW),
-            Sample::All => self.numbers.len(),
-        }
+    /// Clears the progress bar.
+    pub(super) fn end(&self) {
+        self.bar.finish_and_clear();
     }
 
-    /// Returns whether every sampled continuation from `at_ns` fails the same way, or `None` if time ran out. Stops at
-    /// the first one that does not.
-    pub(super) fn all_fail(
-        &mut self,
-        plan: &Plan,
-        at_ns: u64,
-        asked: Sample,
-    ) -> Result<Option<bool>, HarnessError> {
-        let futures = self.number(asked);
-        let failing = self.count(plan, at_ns, futures, |fails| fails)?;
-        Ok(failing.map(|failing| failing == futures as u64))
+    /// Returns the wall-clock time since the start.
+    pub(super) fn elapsed(&self) -> Duration {
+        self.begun.elapsed()
     }
+}
 
-    /// Returns how many continuations from `at_ns` fail the same way, or `None` if time ran out.
-    pub(super) fn failing(&mut self, plan: &Plan, at_ns: u64) -> Result<Option<u64>, HarnessError> {
-        self.count(plan, at_ns, self.numbers.len(), |_| true)
+impl Continuations for Futures {
+    type Error = HarnessError;
+
+    fn number(&self) -> usize {
+        self.numbers.len()
     }
 
     fn count(
@@ -82,7 +71,7 @@ impl Futures {
         plan: &Plan,
         at_ns: u64,
         futures: usize,
-        goes_on: impl Fn(bool) -> bool,
+        goes_on: fn(bool) -> bool,
     ) -> Result<Option<u64>, HarnessError> {
         if self.is_over(1.0) {
             return Ok(None);
@@ -123,18 +112,7 @@ impl Futures {
         }
     }
 
-    /// Clears the progress bar.
-    pub(super) fn end(&self) {
-        self.bar.finish_and_clear();
-    }
-
-    /// Returns whether this fraction of the time limit is used up, or the command was interrupted.
-    pub(super) fn is_over(&self, share: f64) -> bool {
+    fn is_over(&self, share: f64) -> bool {
         self.stop.is_set() || self.begun.elapsed() >= self.max.mul_f64(share)
-    }
-
-    /// Returns the wall-clock time since the start.
-    pub(super) fn elapsed(&self) -> Duration {
-        self.begun.elapsed()
     }
 }

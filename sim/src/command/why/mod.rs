@@ -1,36 +1,23 @@
 //! `why`: finds the time at which a failure became inevitable, and the faults that caused it.
 //!
-//! The report's plan is rerun many times. Each rerun is identical to the recorded run up to a chosen time, and is then
-//! reseeded ([`Fork`](crate::stream::Fork)). The failure counts as inevitable from the earliest time at which all such
-//! continuations ("futures") fail the same way.
-//!
-//! A continuation injects no further faults. Otherwise a run with many faults would fail in every continuation, and the
-//! result would always be time zero. Network, disk and restart latencies vary, and so do elections after a restart.
-//! Client operations keep their start times, which is precise enough.
-//!
-//! For example, with one seed each, R2 becomes inevitable 0.4 ms after the power loss, C15 0.5 ms after the fsync
-//! error, and R17 58 ms before the stale read.
+//! [`mettle_plans::why`] has the method. For example, with one seed each, R2 becomes inevitable 0.4 ms after the power
+//! loss, C15 0.5 ms after the fsync error, and R17 58 ms before the stale read.
 //!
 //! | module | purpose |
 //! |---|---|
 //! | `subject` | selects the run to analyze, and shrinks it if it is slow |
 //! | `truncate` | truncates the run after the failure |
 //! | `continuations` | runs continuations and counts those that fail |
-//! | `bisect` | bisects for the time at which the failure became inevitable |
-//! | `faults` | reruns without the faults that started before that time |
 //! | `events` | lists the events around that time |
 //! | `analysis`, `page` | output the result as JSON and as text |
 
 mod analysis;
-mod bisect;
 mod continuations;
 mod events;
-mod faults;
 mod page;
 mod subject;
 mod truncate;
 
-use std::cell::RefCell;
 use std::time::{Duration, Instant};
 
 use mettle_server::probe::NAMES;
@@ -41,12 +28,9 @@ use crate::args::WhyArgs;
 use crate::console::Console;
 use crate::error::HarnessError;
 use crate::parent::{self, Interrupt};
-use analysis::{Analysis, Before};
+use analysis::Analysis;
 use continuations::Futures;
 use subject::Subject;
-
-/// Fraction of the time limit for the bisection over time. The rest is for analyzing the faults.
-const INSTANT_SHARE: f64 = 0.6;
 
 /// Analyzes the failure of a report.
 pub(crate) fn why(args: &WhyArgs) -> Result<u8, HarnessError> {
@@ -70,23 +54,15 @@ pub(crate) fn why(args: &WhyArgs) -> Result<u8, HarnessError> {
 }
 
 /// Analyzes a run, writes the result to its report directory and prints it.
-fn asked(subject: &Subject, futures: Futures, console: Console) -> Result<Analysis, HarnessError> {
+fn asked(
+    subject: &Subject,
+    mut futures: Futures,
+    console: Console,
+) -> Result<Analysis, HarnessError> {
     let Subject { report, plan, shown_ns, found, verdict, strikes, .. } = subject;
     let end_ns = shown_ns.unwrap_or((verdict.sim_seconds * 1e9) as u64);
-    let futures = RefCell::new(futures);
-    let instant = bisect::earliest(
-        end_ns,
-        |at_ns, asked| futures.borrow_mut().all_fail(plan, at_ns, asked),
-        || futures.borrow().is_over(INSTANT_SHARE),
-    )?;
-    let mut futures = futures.into_inner();
-    let before = match instant.before_ns {
-        Some(at_ns) => Some(Before { at_ns, failing: futures.failing(plan, at_ns)? }),
-        None => None,
-    };
-    // If the failure never became inevitable, analyze the faults at the time of its detection.
-    let until_ns = instant.certain_ns.unwrap_or(end_ns);
-    let (faults, not_asked) = faults::asked(plan, strikes, until_ns, &mut futures)?;
+    let cause = mettle_plans::why::analyze(plan, strikes, end_ns, &mut futures)?;
+    let until_ns = cause.certain_ns.unwrap_or(end_ns);
     let answer = Analysis {
         scenario: plan.scenario.clone(),
         seed: plan.seed,
@@ -96,11 +72,7 @@ fn asked(subject: &Subject, futures: Futures, console: Console) -> Result<Analys
         reason: found.reason.clone(),
         others: others(verdict, &found.checker),
         shown_ns: *shown_ns,
-        certain_ns: instant.certain_ns,
-        futures: futures.number(instant.asked) as u64,
-        before,
-        faults,
-        not_asked,
+        cause,
         events: events::events(plan, until_ns)?,
     };
     futures.end();

@@ -191,6 +191,11 @@ impl Clocks {
         self.entry(host).state().clock.wall(now_ns)
     }
 
+    /// Returns the earliest simulated time at which the monotonic clock of `host` reads `monotonic_ns`.
+    pub fn true_time_of(&self, host: Host, monotonic_ns: u64) -> u64 {
+        self.entry(host).state().clock.true_time_of(monotonic_ns)
+    }
+
     /// Returns how far the wall clock of `host` is ahead of simulated time (ns).
     pub fn wall_error_ns(&self, host: Host) -> i64 {
         self.wall(host).wrapping_sub(WALL_START_NS + self.now.ns()) as i64

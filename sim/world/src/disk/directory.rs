@@ -2,8 +2,8 @@
 
 use std::io::{ErrorKind, Result};
 
-use mettle_platform::Open;
-
+#[cfg(feature = "platform")]
+use super::Open;
 use super::contents::{Change, FileContents};
 use super::file::{FileClass, FileId};
 use super::operation::{Caller, Completion, Operation};
@@ -11,12 +11,45 @@ use super::space::Allocation;
 use super::tree::{NameChange, normal, parent};
 use super::volume::{Barrier, Target, UnsyncedName, Volume};
 
+/// How to open a file. With the feature `platform`, the platform's equal type takes its place.
+#[cfg(not(feature = "platform"))]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Open {
+    /// Fail if the file does not exist.
+    Existing,
+    /// Create an empty file if none exists.
+    Create,
+    /// Create the file, or truncate an existing one to length 0.
+    Truncate,
+}
+
+/// What a path refers to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Entry {
+    /// A file.
+    File(FileId),
+    /// A directory.
+    Directory,
+}
+
 /// Returns the class of the files in `directory`.
 fn class_of(directory: &str) -> FileClass {
     FileClass::of(&format!("{directory}/"))
 }
 
 impl Volume {
+    /// Looks up `path` in the cached directory tree, which takes no time and cannot fail.
+    pub fn entry(&self, path: &str) -> Option<Entry> {
+        let path = normal(path);
+        let file = self.names.files.get(path).map(|file| Entry::File(*file));
+        file.or_else(|| self.names.has_directory(path).then_some(Entry::Directory))
+    }
+
+    /// Returns the bytes of `file` that are in the page cache, as a memory mapping sees them.
+    pub fn cached(&self, file: FileId) -> &[u8] {
+        self.files.get(&file).map_or(&[], |contents| &contents.cached)
+    }
+
     /// Returns the sorted entry names of `directory`.
     pub fn list(&mut self, caller: Caller, directory: &str) -> Completion<Vec<String>> {
         let directory = normal(directory);
@@ -123,6 +156,21 @@ impl Volume {
             .and_then(|_| self.check_faults(FileClass::of(path), Operation::ChangeName))
             .map(|()| self.change_name(NameChange::Remove { path: path.to_owned() }));
         self.note_name(caller.now_ns, "remove", path);
+        Completion { result, due_ns: self.spend(caller, Operation::Write { growth: 0 }, 0) }
+    }
+
+    /// Removes an empty directory.
+    pub fn remove_dir(&mut self, caller: Caller, path: &str) -> Completion<()> {
+        let path = normal(path);
+        let result = self.check(caller.incarnation).and_then(|()| {
+            if path.is_empty() || !self.names.list(path)?.is_empty() {
+                return Err(ErrorKind::DirectoryNotEmpty.into());
+            }
+            self.check_faults(class_of(path), Operation::ChangeName)?;
+            self.change_name(NameChange::Remove { path: path.to_owned() });
+            Ok(())
+        });
+        self.note_name(caller.now_ns, "remove_dir", path);
         Completion { result, due_ns: self.spend(caller, Operation::Write { growth: 0 }, 0) }
     }
 

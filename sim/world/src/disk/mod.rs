@@ -40,6 +40,7 @@ mod operation;
 mod power;
 mod space;
 mod speed;
+#[cfg(feature = "platform")]
 mod state_file;
 mod status;
 mod sync_audit;
@@ -50,14 +51,20 @@ mod volume;
 
 #[cfg(madsim)]
 pub use adapter::SimDisk;
+pub use directory::Entry;
+#[cfg(not(feature = "platform"))]
+pub use directory::Open;
 pub use fault::{DiskEffect, DiskFault, FailedSync};
 pub use file::{FileClass, FileId};
 pub use handle::DiskHandle;
 pub use image::Image;
+#[cfg(feature = "platform")]
+pub use mettle_platform::Open;
 pub use operation::{Caller, Completion, DiskConfig, IoMode, Wait};
 pub use power::{Keep, PowerLoss, PowerLossEffect};
 pub use space::Allocation;
 pub use speed::Due;
+#[cfg(feature = "platform")]
 pub use state_file::StateFile;
 pub use status::DiskStatus;
 pub use volume::Volume;

@@ -81,6 +81,7 @@ struct Loss {
     cut: u64,
     /// For [`Keep::Subset`]: probability that a sector survives (parts per million).
     survive_ppm: u32,
+    tears_from_either_end: bool,
     effect: PowerLossEffect,
 }
 
@@ -110,15 +111,39 @@ impl Volume {
 
     /// Simulates a power loss with `policy` and attributes its effects to fault `id`.
     pub fn power_loss(&mut self, now_ns: u64, id: FaultId, policy: PowerLoss) -> PowerLossEffect {
+        // Saved plans depend on these choices.
+        self.lose_power(now_ns, id, policy, self.incarnation, false)
+    }
+
+    /// Like [`Volume::power_loss`], but a tear may also leave the start of a sector old and its end new. The draws do
+    /// not depend on earlier crashes by other faults, so a shrinker can remove those.
+    pub fn independent_power_loss(
+        &mut self,
+        now_ns: u64,
+        id: FaultId,
+        policy: PowerLoss,
+    ) -> PowerLossEffect {
+        let earlier = self.power_losses.iter().filter(|(fault, _)| *fault == id).count();
+        self.lose_power(now_ns, id, policy, earlier as u64, true)
+    }
+
+    fn lose_power(
+        &mut self,
+        now_ns: u64,
+        id: FaultId,
+        policy: PowerLoss,
+        ordinal: u64,
+        tears_from_either_end: bool,
+    ) -> PowerLossEffect {
         self.settle(now_ns);
         self.stop(now_ns);
         self.barriers.clear();
         let entity = u64::from(self.member) << 32 | u64::from(id.0);
-        let mut stream = self.streams.at(now_ns).open("power loss", entity, self.incarnation);
+        let mut stream = self.streams.at(now_ns).open("power loss", entity, ordinal);
         let cut = self.draw_cut(&mut stream);
         let survive_ppm = [100_000, 500_000, 900_000][stream.below(3) as usize];
-        let mut loss =
-            Loss { policy, stream, cut, survive_ppm, effect: PowerLossEffect::default() };
+        let effect = PowerLossEffect::default();
+        let mut loss = Loss { policy, stream, cut, survive_ppm, tears_from_either_end, effect };
         for contents in self.files.values_mut() {
             let unsynced = std::mem::take(&mut contents.unsynced);
             for op in &unsynced {
@@ -228,7 +253,12 @@ impl Loss {
             self.effect.sectors_garbage += 1;
             self.effect.neighbours_damaged += (bytes.len() - new.len()) as u64;
         } else if damage && torn && kept {
-            write(&mut contents.durable, at, &new[..place % new.len()]);
+            let (start, end) = new.split_at(place % new.len());
+            if self.tears_from_either_end && place >= MILLION as usize / 2 {
+                write(&mut contents.durable, at + start.len(), end);
+            } else {
+                write(&mut contents.durable, at, start);
+            }
             self.effect.sectors_torn += 1;
         } else if kept {
             write(&mut contents.durable, at, new);

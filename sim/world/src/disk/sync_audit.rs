@@ -6,6 +6,7 @@ use super::volume::Volume;
 
 impl Volume {
     /// Records whether `path` has non-durable bytes when a process first opens it for storage jobs.
+    #[cfg(feature = "platform")]
     pub(super) fn opens_for_jobs(&mut self, now_ns: u64, path: &str, file: FileId) {
         self.settle(now_ns);
         let contents = self.files.get(&file);

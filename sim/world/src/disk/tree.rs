@@ -63,6 +63,7 @@ impl Tree {
             }
             NameChange::Remove { path } => {
                 self.files.remove(path);
+                self.directories.remove(path);
             }
         }
     }

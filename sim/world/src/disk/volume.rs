@@ -244,16 +244,18 @@ impl Volume {
     }
 
     /// Makes the changes to `directory` durable, along with earlier changes to the source directory of any rename
-    /// among them, because the file system journal preserves their order.
+    /// among them and to any directory that they remove, because the file system journal preserves their order.
     fn sync_names(&mut self, directory: &str, up_to: u64) {
         let mut directories = BTreeSet::from([directory.to_owned()]);
         let mut covered = BTreeSet::new();
         for op in self.unsynced_names.iter().rev().filter(|op| op.ordinal < up_to) {
             if directories.contains(op.change.directory()) {
                 covered.insert(op.ordinal);
-                if let NameChange::Rename { from, .. } = &op.change {
-                    directories.insert(parent(from).to_owned());
-                }
+                directories.extend(match &op.change {
+                    NameChange::Rename { from, .. } => Some(parent(from).to_owned()),
+                    NameChange::Remove { path } => Some(path.clone()),
+                    NameChange::Create { .. } | NameChange::Directory { .. } => None,
+                });
             }
         }
         let (durable, unsynced): (Vec<_>, Vec<_>) = std::mem::take(&mut self.unsynced_names)

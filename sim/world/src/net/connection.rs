@@ -289,6 +289,17 @@ impl Network {
         Write::Taken(room)
     }
 
+    /// Returns whether a write would make progress or fail. If not, registers `waker` for when the window opens.
+    pub fn is_writable(&mut self, id: EndId, waker: &Waker) -> bool {
+        let window = self.config.window;
+        let Some(end) = self.end(id) else { return true };
+        let is_writable = end.in_flight < window || end.error.is_some() || end.shut;
+        if !is_writable {
+            keep(&mut end.writer, waker);
+        }
+        is_writable
+    }
+
     /// Shuts down the write side of this end by sending a FIN.
     pub fn shut(&mut self, now_ns: u64, id: EndId) {
         let Some(end) = self.end(id) else { return };

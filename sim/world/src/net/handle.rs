@@ -24,7 +24,7 @@ impl NetHandle {
     }
 
     /// Runs `work` on the network at the current time, then wakes the tasks that it unblocked.
-    pub(crate) fn with<T>(&self, work: impl FnOnce(&mut Network, u64) -> T) -> T {
+    pub fn with<T>(&self, work: impl FnOnce(&mut Network, u64) -> T) -> T {
         let now_ns = self.now.ns();
         let mut network = self.network.lock().expect("network mutex poisoned");
         let answer = work(&mut network, now_ns);

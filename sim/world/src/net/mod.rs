@@ -18,12 +18,15 @@
 //! **Dials.** A SYN sent over a cut link or to a powered-off machine is dropped and retried after 1, 2, 4 … seconds.
 //! A host without a listener replies with a RST.
 //!
+//! **Datagrams** share the links and their faults, but are neither ordered nor resent.
+//!
 //! **Incarnations.** Each [`Network::boot`] increments the host's incarnation. Handles of earlier incarnations cannot
 //! listen, accept or dial.
 
 #[cfg(madsim)]
 mod adapter;
 mod connection;
+mod datagram;
 mod delivery;
 mod dial;
 mod fault;

@@ -8,7 +8,7 @@ use std::fmt;
 use std::str::FromStr;
 
 /// Selects one alternative continuation of a run from a given time on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Fork {
     /// Simulated time from which random draws differ (ns).
     pub at_ns: u64,

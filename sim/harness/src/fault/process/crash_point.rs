@@ -7,7 +7,6 @@ use mettle_scenarios::fault::{OPERATIONS_COUNTER, RECOVERY_COUNTER};
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::settings::Unsynced;
 
-use super::loss::Loss;
 use crate::clock;
 use crate::effects::Effect;
 use crate::fault::skip;
@@ -16,6 +15,7 @@ use crate::member::Member;
 use crate::observe::RunEvent;
 use crate::run_context::RunContext;
 use crate::stream::FaultId;
+use mettle_plans::inject::loss::Loss;
 
 /// One `crash_point` fault and its member.
 pub(super) struct CrashPoint<'a> {

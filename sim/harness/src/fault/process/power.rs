@@ -6,7 +6,6 @@ use madsim::time::TimeHandle;
 use mettle_scenarios::fault::{Crash, Group, Target};
 use mettle_scenarios::plan::PlannedFault;
 
-use super::loss::Loss;
 use crate::clock;
 use crate::effects::Effect;
 use crate::fault::skip;
@@ -16,6 +15,7 @@ use crate::observe::{RunEvent, Trap, TrapTarget};
 use crate::run_context::RunContext;
 use crate::stream::FaultId;
 use crate::target::ResolvedTarget;
+use mettle_plans::inject::loss::Loss;
 
 /// Maximum time that a power loss waits for the disk to have unsynced data (ns).
 const WAIT_MAX_NS: u64 = 200_000_000;

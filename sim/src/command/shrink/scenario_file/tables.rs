@@ -9,8 +9,8 @@ use mettle_scenarios::settings::ServiceSettings;
 use mettle_scenarios::tape::{Step, StepPurpose, Watch};
 use serde_json::Value;
 
-use super::super::part::defaults;
 use super::keys::{Key, json, key, table, time, toml, unlike, value};
+use mettle_plans::shrink::defaults;
 
 /// Returns the scenario text for a plan, with a traffic duration of `duration_ns`.
 pub(super) fn text(plan: &Plan, bucket: &Bucket, duration_ns: u64) -> String {

@@ -1,0 +1,55 @@
+//! Lets the faults that both harnesses share act on a run.
+
+use mettle_plans::inject::Run;
+use mettle_scenarios::Plan;
+use mettle_scenarios::plan::PlannedFault;
+
+use crate::effects::{Effect, Span};
+use crate::member::Member;
+use crate::run_context::RunContext;
+use crate::stream::Streams;
+use crate::target::ResolvedTarget;
+
+impl Run for RunContext {
+    type Span = Span;
+    #[cfg(madsim)]
+    type Net = crate::net::NetHandle;
+    #[cfg(not(madsim))]
+    type Net = crate::machine::Links;
+
+    fn plan(&self) -> &Plan {
+        &self.plan
+    }
+
+    fn streams(&self) -> Streams {
+        self.environment.streams
+    }
+
+    fn net(&self) -> &Self::Net {
+        &self.environment.net
+    }
+
+    fn running(&self) -> Vec<Member> {
+        self.cluster.running()
+    }
+
+    fn now_ns(&self) -> u64 {
+        self.environment.now_ns()
+    }
+
+    fn sleep_until(&self, at_ns: u64) -> impl Future<Output = ()> {
+        RunContext::sleep_until(self, at_ns)
+    }
+
+    fn fault_begins(&self, planned: &PlannedFault, resolved: &ResolvedTarget) -> Span {
+        RunContext::fault_begins(self, planned, resolved)
+    }
+
+    fn fault_ends(&self, planned: &PlannedFault, span: Span) {
+        RunContext::fault_ends(self, planned, span);
+    }
+
+    fn had_effect(&self, planned: &PlannedFault) {
+        self.ledger.effect(planned.id, Effect::Seen);
+    }
+}

@@ -1,0 +1,230 @@
+//! Routes each system call to its implementation. A call without one ends the run.
+#![allow(
+    clippy::many_single_char_names,
+    reason = "the six arguments mean something else in each call"
+)]
+
+use std::backtrace::Backtrace;
+use std::ffi::c_long;
+
+use libc::{AT_FDCWD, AT_REMOVEDIR};
+
+use super::io::Buffers;
+use super::{Failure, Outcome, Sys, end, errno, escape};
+use crate::outcome::Escape;
+use crate::raw::{Arg, Call};
+
+/// Calls that are known not to be simulated, each with its name and the reason.
+const UNSUPPORTED: [(c_long, &str, &str); 12] = [
+    (libc::SYS_io_uring_setup, "io_uring_setup", "io_uring would use the real disk and network"),
+    (libc::SYS_io_uring_enter, "io_uring_enter", "io_uring would use the real disk and network"),
+    (libc::SYS_io_setup, "io_setup", "asynchronous I/O would use the real disk"),
+    (libc::SYS_clone, "clone", "a child process would run outside the simulation"),
+    (libc::SYS_execve, "execve", "another program would run outside the simulation"),
+    (libc::SYS_linkat, "linkat", "the simulated disk has no hard links"),
+    (libc::SYS_symlinkat, "symlinkat", "the simulated disk has no symbolic links"),
+    (libc::SYS_chdir, "chdir", "the working directory is fixed"),
+    (libc::SYS_pselect6, "pselect6", "use poll or epoll"),
+    (libc::SYS_timerfd_create, "timerfd_create", "use the timeout of poll or epoll"),
+    (libc::SYS_inotify_init1, "inotify_init1", "file notifications are not simulated"),
+    (libc::SYS_signalfd4, "signalfd4", "signals are not simulated"),
+];
+
+/// Serves a system call of `thread`. Returns its result, or a negated errno.
+pub(super) fn call(thread: Option<usize>, call: Call) -> isize {
+    let backtrace = || Some(Backtrace::force_capture());
+    let Some(thread) = thread else {
+        let reason = "a thread that `pthread_create` did not start runs outside the simulation";
+        end(Err(Escape { backtrace: backtrace(), ..Escape::new(reason) }));
+    };
+    let mut sys = Sys::enter(thread);
+    match sys.serve(call) {
+        Ok(result) => result as isize,
+        Err(Failure::Errno(errno)) => -errno as isize,
+        Err(Failure::Escape(reason)) => {
+            let host = Some(sys.host());
+            drop(sys);
+            end(Err(Escape { reason, host, backtrace: backtrace() }))
+        }
+    }
+}
+
+impl Sys {
+    fn serve(&mut self, call: Call) -> Outcome {
+        let [a, b, c, ..] = call.args;
+        // These calls take no time and preempt nothing, so logging does not change a run.
+        match call.number {
+            libc::SYS_clock_gettime => return self.clock_gettime(a, b),
+            libc::SYS_gettimeofday => return self.gettimeofday(a),
+            libc::SYS_write if matches!(a.int(), 1 | 2) => return self.print(&Buffers::one(b, c)),
+            libc::SYS_writev if matches!(a.int(), 1 | 2) => {
+                return self.print(&Buffers::many(b, c)?);
+            }
+            // Libraries make these calls under their global locks, which a killed thread would never release.
+            libc::SYS_close => return self.close(a.int()),
+            libc::SYS_fcntl => return self.fcntl(a.int(), b.int(), c),
+            libc::SYS_ioctl => return self.ioctl(a.int(), b, c),
+            _ => {}
+        }
+        if let Some(outcome) = self.machine(call).or_else(|| self.metadata(call)) {
+            return outcome;
+        }
+        let outcome = self
+            .threads_and_polls(call)
+            .or_else(|| self.files(call))
+            .or_else(|| self.sockets(call));
+        let outcome =
+            outcome.or_else(|| self.legacy(call)).unwrap_or_else(|| unsupported(call.number));
+        if !matches!(outcome, Err(Failure::Escape(_))) {
+            self.account();
+        }
+        outcome
+    }
+
+    fn threads_and_polls(&mut self, call: Call) -> Option<Outcome> {
+        let [a, b, c, d, ..] = call.args;
+        Some(match call.number {
+            libc::SYS_futex => self.futex(call.args),
+            libc::SYS_sched_yield => Ok(self.spin()),
+            libc::SYS_nanosleep => self.clock_nanosleep(Arg::NULL, Arg::NULL, a),
+            libc::SYS_clock_nanosleep => self.clock_nanosleep(a, b, c),
+            libc::SYS_exit => self.exit_thread(),
+            libc::SYS_exit_group => self.exit(a.int()),
+            libc::SYS_ppoll if [a, b, c] == [Arg::NULL; 3] => self.pause(),
+            libc::SYS_epoll_create1 => self.epoll_create(),
+            libc::SYS_epoll_ctl => self.epoll_ctl(a.int(), b.int(), c.int(), d),
+            libc::SYS_epoll_pwait => self.epoll_wait(a.int(), b, c.int(), self.after_ms(d.int())),
+            libc::SYS_epoll_pwait2 => {
+                self.after_timespec(d).and_then(|until| self.epoll_wait(a.int(), b, c.int(), until))
+            }
+            libc::SYS_ppoll => {
+                self.after_timespec(c).and_then(|until| self.poll(a, b.size(), until))
+            }
+            libc::SYS_eventfd2 => self.eventfd(a.int(), b.int()),
+            libc::SYS_pipe2 => self.pipe(a, b.int()),
+            libc::SYS_socketpair => self.pipe(d, b.int()),
+            libc::SYS_dup => self.duplicate(a.int()),
+            _ => return None,
+        })
+    }
+
+    fn metadata(&mut self, Call { number, args: [a, b, c, d, e, _] }: Call) -> Option<Outcome> {
+        Some(match number {
+            libc::SYS_fstat => self.fstat(a.int(), b),
+            libc::SYS_newfstatat => self.fstatat(a.int(), b, c, d.int()),
+            libc::SYS_statx => self.statx(a.int(), b, c.int(), e),
+            libc::SYS_statfs => self.statfs(a, b),
+            libc::SYS_fstatfs => self.fstatfs(a.int(), b),
+            libc::SYS_faccessat | libc::SYS_faccessat2 | libc::SYS_fchmodat => {
+                self.access(a.int(), b)
+            }
+            libc::SYS_readlinkat => self.access(a.int(), b).and(errno(libc::EINVAL)),
+            libc::SYS_getcwd => super::path::getcwd(a, b.size()),
+            libc::SYS_lseek => self.lseek(a.int(), b.size() as i64, c.int()),
+            libc::SYS_flock => self.flock(a.int(), b.int()),
+            libc::SYS_fadvise64 => self.fadvise(a.int(), d.int()),
+            _ => return None,
+        })
+    }
+
+    fn files(&mut self, call: Call) -> Option<Outcome> {
+        let [a, b, c, d, e, _] = call.args;
+        let (fd, offset) = (a.int(), Some(d.size() as u64));
+        Some(match call.number {
+            libc::SYS_read => self.read(fd, &Buffers::one(b, c), None),
+            libc::SYS_pread64 => self.read(fd, &Buffers::one(b, c), offset),
+            libc::SYS_readv => {
+                Buffers::many(b, c).and_then(|buffers| self.read(fd, &buffers, None))
+            }
+            libc::SYS_preadv => {
+                Buffers::many(b, c).and_then(|buffers| self.read(fd, &buffers, offset))
+            }
+            libc::SYS_write => self.write(fd, &Buffers::one(b, c), None),
+            libc::SYS_pwrite64 => self.write(fd, &Buffers::one(b, c), offset),
+            libc::SYS_writev => {
+                Buffers::many(b, c).and_then(|buffers| self.write(fd, &buffers, None))
+            }
+            libc::SYS_pwritev => {
+                Buffers::many(b, c).and_then(|buffers| self.write(fd, &buffers, offset))
+            }
+            libc::SYS_openat => self.open(fd, b, c.int()),
+            libc::SYS_fsync | libc::SYS_fdatasync => self.fsync(fd),
+            libc::SYS_ftruncate => self.ftruncate(fd, b.size() as u64),
+            libc::SYS_fallocate => {
+                self.fallocate(fd, b.int(), (c.size() as u64).saturating_add(d.size() as u64))
+            }
+            libc::SYS_mmap => self.mmap(call),
+            libc::SYS_mkdirat => self.mkdir(fd, b),
+            libc::SYS_unlinkat => self.unlink(fd, b, c.int() & AT_REMOVEDIR != 0),
+            libc::SYS_renameat => self.rename((fd, b), (c.int(), d), 0),
+            libc::SYS_renameat2 => self.rename((fd, b), (c.int(), d), e.int()),
+            libc::SYS_getdents64 => self.getdents(fd, b, c.size()),
+            // This only starts writeback, and promises nothing.
+            libc::SYS_sync_file_range => self.object(fd).map(|_| 0),
+            // Callers fall back to `read` and `write`.
+            libc::SYS_copy_file_range | libc::SYS_sendfile | libc::SYS_splice => {
+                errno(libc::ENOSYS)
+            }
+            _ => return None,
+        })
+    }
+
+    fn sockets(&mut self, Call { number, args: [a, b, c, d, e, f] }: Call) -> Option<Outcome> {
+        let fd = a.int();
+        Some(match number {
+            libc::SYS_socket => self.socket(a.int(), b.int()),
+            libc::SYS_bind => self.bind(fd, b),
+            libc::SYS_listen => self.listen(fd),
+            libc::SYS_accept => self.accept(fd, [b, c], 0),
+            libc::SYS_accept4 => self.accept(fd, [b, c], d.int()),
+            libc::SYS_connect => self.connect(fd, b),
+            libc::SYS_shutdown => self.shutdown(fd, b.int()),
+            libc::SYS_getsockname => self.socket_name(fd, [b, c], false),
+            libc::SYS_getpeername => self.socket_name(fd, [b, c], true),
+            libc::SYS_setsockopt => self.set_option(fd, (b.int(), c.int()), d),
+            libc::SYS_getsockopt => self.option(fd, (b.int(), c.int()), [d, e]),
+            libc::SYS_sendto => self.send(fd, &Buffers::one(b, c), d.int(), e),
+            libc::SYS_recvfrom => self.receive(fd, &Buffers::one(b, c), d.int(), [e, f]),
+            libc::SYS_sendmsg => self.send_message(fd, b, c.int()),
+            libc::SYS_recvmsg => self.receive_message(fd, b, c.int()),
+            _ => return None,
+        })
+    }
+
+    /// Serves the older calls that only x86-64 has.
+    #[cfg(target_arch = "x86_64")]
+    fn legacy(&mut self, Call { number, args: [a, b, c, d, ..] }: Call) -> Option<Outcome> {
+        Some(match number {
+            libc::SYS_open => self.open(AT_FDCWD, a, b.int()),
+            libc::SYS_stat | libc::SYS_lstat => self.fstatat(AT_FDCWD, a, b, 0),
+            libc::SYS_access | libc::SYS_chmod => self.access(AT_FDCWD, a),
+            libc::SYS_readlink => self.access(AT_FDCWD, a).and(errno(libc::EINVAL)),
+            libc::SYS_mkdir => self.mkdir(AT_FDCWD, a),
+            libc::SYS_rmdir => self.unlink(AT_FDCWD, a, true),
+            libc::SYS_unlink => self.unlink(AT_FDCWD, a, false),
+            libc::SYS_rename => self.rename((AT_FDCWD, a), (AT_FDCWD, b), 0),
+            libc::SYS_pause => self.pause(),
+            libc::SYS_pipe => self.pipe(a, 0),
+            libc::SYS_poll => self.poll(a, b.size(), self.after_ms(c.int())),
+            libc::SYS_epoll_create => self.epoll_create(),
+            libc::SYS_epoll_wait => self.epoll_wait(a.int(), b, c.int(), self.after_ms(d.int())),
+            libc::SYS_link => unsupported(libc::SYS_linkat),
+            libc::SYS_symlink => unsupported(libc::SYS_symlinkat),
+            libc::SYS_select => unsupported(libc::SYS_pselect6),
+            libc::SYS_fork | libc::SYS_vfork => unsupported(libc::SYS_clone),
+            _ => return None,
+        })
+    }
+
+    #[cfg(not(target_arch = "x86_64"))]
+    fn legacy(&mut self, _: Call) -> Option<Outcome> {
+        None
+    }
+}
+
+fn unsupported(number: c_long) -> Outcome {
+    escape(match UNSUPPORTED.iter().find(|(known, ..)| *known == number) {
+        Some((_, name, reason)) => format!("{name} is not simulated: {reason}"),
+        None => format!("system call {number} is not simulated"),
+    })
+}

@@ -1,0 +1,242 @@
+//! The simulated kernel: its state, and the handle through which a thread uses it.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `scheduler` | decides which thread runs next, and advances time |
+//! | `process`, `futex` | the start and end of threads and processes, and their locks |
+//! | `dispatch` | routes each system call, and rejects the others |
+//! | `machine`, `time` | what a process can learn about its machine: ids, entropy and clocks |
+//! | `descriptor`, `io`, `poll` | descriptors, the calls that work on all of them, and readiness |
+//! | `path`, `directory`, `file`, `mapping` | the file system |
+//! | `socket`, `tcp`, `udp`, `pipe` | communication |
+
+mod descriptor;
+mod directory;
+mod dispatch;
+mod file;
+mod futex;
+mod io;
+mod machine;
+mod mapping;
+mod path;
+mod pipe;
+mod poll;
+mod process;
+mod scheduler;
+mod socket;
+mod tcp;
+mod time;
+mod udp;
+
+use std::collections::BTreeMap;
+use std::ops::{Deref, DerefMut};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError, mpsc};
+
+use mettle_world::clock::{Clocks, Now};
+use mettle_world::disk::DiskHandle;
+use mettle_world::host::Host;
+use mettle_world::net::NetHandle;
+use mettle_world::stream::{Streams, TimeKeyedRng};
+use mettle_world::trace::Trace;
+
+use crate::outcome::{Escape, Event, Exit, LogLine, Totals};
+use crate::raw::{self, Handlers};
+use crate::world::Config;
+use descriptor::{Descriptor, Object, ObjectId};
+pub use machine::CPUS;
+pub use path::DATA_DIR;
+use process::{Process, ProcessId, Thread, ThreadId};
+pub(crate) use scheduler::wake_harness;
+
+/// The thread that runs the harness's tasks.
+const HARNESS: ThreadId = 0;
+
+static KERNEL: OnceLock<Mutex<Kernel>> = OnceLock::new();
+/// The simulated time (ns).
+static NOW_NS: AtomicU64 = AtomicU64::new(0);
+/// Receives the result of the run. The first one counts.
+static END: OnceLock<mpsc::Sender<Result<(), Escape>>> = OnceLock::new();
+
+pub(crate) const HANDLERS: Handlers = Handlers {
+    call: dispatch::call,
+    create: |thread, start| Sys::enter(thread).create_thread(start),
+    join: |thread, handle| Sys::enter(thread).join(handle),
+    resolve: socket::resolve,
+};
+
+/// Is told of each event and exit at once. It runs inside the kernel, and so must not call the world.
+pub(crate) type Observer = Box<dyn FnMut(Host, Result<Event, Exit>) + Send>;
+
+pub(crate) struct Kernel {
+    pub(crate) streams: Streams,
+    pub(crate) net: NetHandle,
+    pub(crate) disk: DiskHandle,
+    pub(crate) clocks: Clocks,
+    pub(crate) trace: Trace,
+    pub(crate) observer: Option<Observer>,
+    pub(crate) log: Vec<LogLine>,
+    pub(crate) totals: Totals,
+    log_bytes: usize,
+    /// Whether any process has called `exit`.
+    has_exited: bool,
+    readable: Vec<String>,
+    schedule: TimeKeyedRng,
+    processes: Vec<Process>,
+    /// The threads that have not ended.
+    threads: BTreeMap<ThreadId, Thread>,
+    /// The process that the harness's next thread belongs to.
+    starting: Option<ProcessId>,
+    /// The real ids of ended threads that the real kernel may not have removed yet.
+    ending: Vec<usize>,
+    /// The descriptors of all processes. A number is never used twice, so a stale one in a static is detected.
+    descriptors: BTreeMap<i32, Descriptor>,
+    objects: BTreeMap<ObjectId, Object>,
+    last_descriptor: i32,
+    last_object: ObjectId,
+    /// Objects whose readiness may change at a time (ns), in that order.
+    alarms: std::collections::BTreeSet<(u64, ObjectId)>,
+    mirrors: mapping::Mirrors,
+}
+
+/// Returns the simulated time (ns).
+pub(crate) fn now_ns() -> u64 {
+    NOW_NS.load(Ordering::Relaxed)
+}
+
+/// Creates the kernel, and returns the receiver of the run's result. Returns `None` if the process already has one.
+pub(crate) fn create(config: Config) -> Option<mpsc::Receiver<Result<(), Escape>>> {
+    let Config { streams, net, disk, trace, readable } = config;
+    let (end, ended) = mpsc::channel();
+    END.set(end).ok()?;
+    let now = Now::new(now_ns);
+    let mut kernel = Kernel {
+        streams,
+        net: NetHandle::new(streams, net, now.clone(), trace.clone()),
+        disk: DiskHandle::new(streams, disk, now.clone(), trace.clone()),
+        clocks: Clocks::new(now, trace.clone()),
+        trace,
+        observer: None,
+        log: Vec::new(),
+        totals: Totals::default(),
+        log_bytes: 0,
+        has_exited: false,
+        readable: readable.iter().map(|path| path::normal(&path.to_string_lossy())).collect(),
+        schedule: streams.dice("schedule", 0, 0),
+        processes: Vec::new(),
+        threads: BTreeMap::new(),
+        starting: None,
+        ending: Vec::new(),
+        descriptors: BTreeMap::new(),
+        objects: BTreeMap::new(),
+        last_descriptor: descriptor::FIRST - 1,
+        last_object: 0,
+        alarms: std::collections::BTreeSet::new(),
+        mirrors: mapping::Mirrors::new(),
+    };
+    kernel.add_harness();
+    KERNEL.set(Mutex::new(kernel)).ok()?;
+    Some(ended)
+}
+
+pub(crate) fn lock() -> MutexGuard<'static, Kernel> {
+    KERNEL.get().expect("a world exists").lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Ends the run. The calling thread keeps the right to run, so no other simulated thread runs again.
+pub(crate) fn end(result: Result<(), Escape>) -> ! {
+    raw::forwarding(|| {
+        // The receiver is gone only if the run has already ended.
+        let _ = END.get().expect("a world exists").send(result);
+    });
+    raw::die()
+}
+
+/// Why a system call has no result.
+enum Failure {
+    Errno(i32),
+    /// The call cannot be simulated. The text says why.
+    Escape(String),
+}
+
+type Outcome<T = usize> = Result<T, Failure>;
+
+impl From<std::io::Error> for Failure {
+    fn from(error: std::io::Error) -> Failure {
+        Failure::Errno(error.raw_os_error().unwrap_or_else(|| errno_of(error.kind())))
+    }
+}
+
+fn errno_of(kind: std::io::ErrorKind) -> i32 {
+    use std::io::ErrorKind;
+    match kind {
+        ErrorKind::NotFound => libc::ENOENT,
+        ErrorKind::DirectoryNotEmpty => libc::ENOTEMPTY,
+        ErrorKind::AddrInUse => libc::EADDRINUSE,
+        ErrorKind::NotConnected => libc::ENOTCONN,
+        ErrorKind::ConnectionReset => libc::ECONNRESET,
+        ErrorKind::ConnectionAborted => libc::ECONNABORTED,
+        ErrorKind::BrokenPipe => libc::EPIPE,
+        ErrorKind::TimedOut => libc::ETIMEDOUT,
+        ErrorKind::StorageFull => libc::ENOSPC,
+        _ => libc::EIO,
+    }
+}
+
+fn errno<T>(errno: i32) -> Outcome<T> {
+    Err(Failure::Errno(errno))
+}
+
+fn escape<T>(reason: impl Into<String>) -> Outcome<T> {
+    Err(Failure::Escape(reason.into()))
+}
+
+/// The kernel, as held by the one thread that runs. The thread releases the lock while it waits.
+pub(crate) struct Sys {
+    kernel: Option<MutexGuard<'static, Kernel>>,
+    me: ThreadId,
+}
+
+impl Sys {
+    pub(crate) fn enter(me: ThreadId) -> Sys {
+        Sys { kernel: Some(lock()), me }
+    }
+
+    fn thread(&mut self) -> &mut Thread {
+        let me = self.me;
+        self.threads.get_mut(&me).expect("a running thread has not ended")
+    }
+
+    fn process_id(&self) -> ProcessId {
+        self.threads[&self.me].process
+    }
+
+    fn process(&self) -> &Process {
+        &self.processes[self.process_id()]
+    }
+
+    fn host(&self) -> Host {
+        self.process().socket_owner.host
+    }
+
+    fn tell(&mut self, event: Event) {
+        let host = self.host();
+        if let Some(observer) = &mut self.observer {
+            observer(host, Ok(event));
+        }
+    }
+}
+
+impl Deref for Sys {
+    type Target = Kernel;
+
+    fn deref(&self) -> &Kernel {
+        self.kernel.as_ref().expect("a running thread holds the lock")
+    }
+}
+
+impl DerefMut for Sys {
+    fn deref_mut(&mut self) -> &mut Kernel {
+        self.kernel.as_mut().expect("a running thread holds the lock")
+    }
+}

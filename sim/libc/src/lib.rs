@@ -1,0 +1,27 @@
+//! Runs unchanged Linux programs in Mettle's simulated world, by serving their system calls.
+//!
+//! The threads of a [`World`] are real, but only one runs at a time, and the seed decides which. A seccomp filter
+//! turns each of their system calls into a signal, whose handler serves the call from the simulated network, disks and
+//! clocks. It makes no difference whether the call comes from libc, from C++ or from inline assembly. A call that is
+//! not simulated ends the run as an [`Escape`]. Other threads of the process are not affected.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `raw` | the filter, the signal handler and the replaced libc symbols: all `unsafe` code |
+//! | `kernel` | the scheduler, and the meaning of each system call |
+//! | `world` | the harness's interface: starts, kills and pauses processes |
+//! | `tasks` | the executor for the harness's tasks |
+//!
+//! Requires Linux with glibc, on x86-64 or aarch64.
+#![cfg(all(target_os = "linux", target_env = "gnu"))]
+
+mod kernel;
+mod outcome;
+mod raw;
+mod tasks;
+mod world;
+
+pub use kernel::{CPUS, DATA_DIR};
+pub use outcome::{Escape, Event, Exit, LogLine, Totals};
+pub use raw::{exit_now, fix_addresses};
+pub use world::{Config, World};

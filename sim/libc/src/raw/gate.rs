@@ -1,0 +1,175 @@
+//! The one `syscall` instruction that the filter always passes, and the real calls that the simulator makes.
+
+use std::ffi::c_long;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use super::Call;
+
+#[cfg(target_arch = "x86_64")]
+std::arch::global_asm!(
+    ".globl mettle_gate, mettle_gate_return",
+    ".hidden mettle_gate, mettle_gate_return",
+    "mettle_gate:",
+    "mov rax, rdi",
+    "mov r11, rsi",
+    "mov rdi, [r11]",
+    "mov rsi, [r11 + 8]",
+    "mov rdx, [r11 + 16]",
+    "mov r10, [r11 + 24]",
+    "mov r8, [r11 + 32]",
+    "mov r9, [r11 + 40]",
+    "syscall",
+    "mettle_gate_return:",
+    "ret",
+);
+
+#[cfg(target_arch = "aarch64")]
+std::arch::global_asm!(
+    ".globl mettle_gate, mettle_gate_return",
+    ".hidden mettle_gate, mettle_gate_return",
+    "mettle_gate:",
+    "mov x8, x0",
+    "mov x9, x1",
+    "ldp x0, x1, [x9]",
+    "ldp x2, x3, [x9, #16]",
+    "ldp x4, x5, [x9, #32]",
+    "svc #0",
+    "mettle_gate_return:",
+    "ret",
+);
+
+unsafe extern "C" {
+    /// Makes a system call. It clobbers only registers that the C ABI lets a function clobber.
+    fn mettle_gate(number: c_long, args: &[usize; 6]) -> isize;
+    fn mettle_gate_return();
+}
+
+/// Returns the instruction pointer that seccomp reports for a call through the gate.
+pub(super) fn address() -> u64 {
+    mettle_gate_return as *const () as u64
+}
+
+/// Lets the real kernel serve a call.
+pub(crate) fn forward(call: Call) -> isize {
+    // SAFETY: only a trapped system call yields a `Call`, and its caller vouches for the arguments.
+    unsafe { mettle_gate(call.number, &call.args.map(super::Arg::size)) }
+}
+
+/// The right of one thread to run.
+#[derive(Debug, Default)]
+pub(crate) struct Baton(AtomicU32);
+
+const RUN: u32 = 1;
+const DIE: u32 = 2;
+
+impl Baton {
+    /// Lets the thread run.
+    pub(crate) fn pass(&self) {
+        self.set(RUN);
+    }
+
+    /// Makes the waiting thread exit.
+    pub(crate) fn kill(&self) {
+        self.set(DIE);
+    }
+
+    fn set(&self, order: u32) {
+        self.0.store(order, Ordering::Release);
+        self.futex(libc::FUTEX_WAKE, 1);
+    }
+
+    /// Blocks until [`Baton::pass`]. After [`Baton::kill`], it does not return.
+    pub(crate) fn wait(&self) {
+        loop {
+            match self.0.swap(0, Ordering::Acquire) {
+                RUN => return,
+                DIE => die(),
+                _ => self.futex(libc::FUTEX_WAIT, 0),
+            }
+        }
+    }
+
+    fn futex(&self, operation: i32, value: usize) {
+        let operation = (operation | libc::FUTEX_PRIVATE_FLAG) as usize;
+        // SAFETY: the address is that of a live atomic, and there is no timeout.
+        unsafe {
+            mettle_gate(libc::SYS_futex, &[self.0.as_ptr() as usize, operation, value, 0, 0, 0])
+        };
+    }
+}
+
+/// Ends the calling thread at once, without unwinding or destructors.
+pub(crate) fn die() -> ! {
+    loop {
+        // SAFETY: glibc reuses a stack only after it has run the thread's own exit path, or joined it. A killed
+        // thread skips that path, and its joiner is killed with it. So references into its stack and its thread-local
+        // storage stay valid, as if the thread were blocked for ever.
+        unsafe { mettle_gate(libc::SYS_exit, &[0; 6]) };
+    }
+}
+
+/// Ends the process at once, without the exit handlers, which would wait for locks that simulated threads hold.
+pub fn exit_now(code: u8) -> ! {
+    loop {
+        // SAFETY: no code of this process runs afterwards.
+        unsafe { mettle_gate(libc::SYS_exit_group, &[code.into(), 0, 0, 0, 0, 0]) };
+    }
+}
+
+/// Has the process killed after this many seconds.
+pub(crate) fn kill_process_after(seconds: u32) {
+    // SAFETY: the call takes no pointer.
+    unsafe { libc::alarm(seconds) };
+}
+
+/// Returns the kernel's id of the calling thread.
+pub(crate) fn real_thread_id() -> usize {
+    // SAFETY: the call has no arguments and no effect.
+    unsafe { mettle_gate(libc::SYS_gettid, &[0; 6]) as usize }
+}
+
+/// Yields the CPU, and returns whether the thread with this kernel id still exists.
+pub(crate) fn is_alive(thread_id: usize) -> bool {
+    // SAFETY: none of the calls takes a pointer, and signal 0 only tests for existence.
+    unsafe {
+        mettle_gate(libc::SYS_sched_yield, &[0; 6]);
+        let process = mettle_gate(libc::SYS_getpid, &[0; 6]) as usize;
+        mettle_gate(libc::SYS_tgkill, &[process, thread_id, 0, 0, 0, 0]) == 0
+    }
+}
+
+/// Turns off address randomization for the programs that the calling thread starts, if the kernel permits that. Some
+/// hash tables take their seed from addresses.
+pub fn fix_addresses() {
+    // SAFETY: the call takes no pointer, and affects only later `exec` calls.
+    unsafe { libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong) };
+}
+
+/// Prepares the calling thread, and so the threads that it creates, for running one at a time.
+pub(super) fn prepare() {
+    // SAFETY: `mallopt` takes no pointer. An all-zero CPU set is valid, and the index is checked against its size.
+    unsafe {
+        // To add or trim an arena, `malloc` reads files under /sys and /proc while it holds its locks.
+        libc::mallopt(libc::M_ARENA_MAX, 1);
+        libc::mallopt(libc::M_TRIM_THRESHOLD, i32::MAX);
+        // That stops `malloc` from raising this threshold by itself.
+        libc::mallopt(libc::M_MMAP_THRESHOLD, 32 << 20);
+        // A switch between threads is several times cheaper on one core.
+        if let Ok(cpu @ 0..1024) = usize::try_from(libc::sched_getcpu()) {
+            let mut set: libc::cpu_set_t = std::mem::zeroed();
+            libc::CPU_SET(cpu, &mut set);
+            libc::sched_setaffinity(0, size_of_val(&set), &raw const set);
+        }
+    }
+}
+
+/// Creates a real file that exists only in memory.
+pub(crate) fn memory_file() -> std::io::Result<std::fs::File> {
+    // SAFETY: the name is NUL-terminated, and a new descriptor has no other owner.
+    unsafe {
+        match libc::memfd_create(c"mettle".as_ptr(), libc::MFD_CLOEXEC) {
+            -1 => Err(std::io::Error::last_os_error()),
+            descriptor => Ok(std::os::fd::FromRawFd::from_raw_fd(descriptor)),
+        }
+    }
+}

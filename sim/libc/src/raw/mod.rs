@@ -1,0 +1,79 @@
+//! The boundary to the real kernel and to libc. All of the crate's `unsafe` code is in this module.
+//!
+//! A thread is in one of three modes. An ordinary thread has no filter. A *simulated* thread has the filter and an id,
+//! and the simulated kernel serves its calls. While that kernel runs, the thread is *forwarding*: the calls that the
+//! simulator itself makes go to the real kernel.
+//!
+//! **Why blocking in a signal handler is sound.** SIGSYS is synchronous: it arrives only at a system call, where the
+//! caller expects the thread to block and memory to change. The handler allocates, so it must not interrupt the
+//! allocator. The filter therefore passes the calls that an allocator makes.
+#![allow(unsafe_code, reason = "this module exists to contain it")]
+
+mod filter;
+mod gate;
+mod memory;
+mod symbols;
+mod trap;
+
+use std::cell::Cell;
+
+pub(crate) use gate::{
+    Baton, die, forward, is_alive, kill_process_after, memory_file, real_thread_id,
+};
+pub use gate::{exit_now, fix_addresses};
+pub(crate) use memory::{Arg, Call, zeroed};
+
+thread_local! {
+    // Neither has a destructor, so both are valid during the last system call of a thread.
+    static THREAD: Cell<Option<usize>> = const { Cell::new(None) };
+    static IS_FORWARDING: Cell<bool> = const { Cell::new(false) };
+}
+
+/// The simulated kernel, as the boundary sees it. `thread` is the caller's id, and an error is an errno.
+pub(crate) struct Handlers {
+    /// Serves a system call. Returns its result, or a negated errno.
+    pub(crate) call: fn(thread: Option<usize>, call: Call) -> isize,
+    /// Registers a new thread. `start` creates it, and returns its `pthread_t`.
+    pub(crate) create: fn(thread: usize, start: &mut Start<'_>) -> Result<(), i32>,
+    /// Waits until the thread with this `pthread_t` has ended.
+    pub(crate) join: fn(thread: usize, handle: libc::pthread_t),
+    /// Returns the numeric address for a host name, or for an address.
+    pub(crate) resolve: fn(name: &str) -> Option<String>,
+}
+
+/// Creates a real thread with the given id, which waits for its baton.
+pub(crate) type Start<'a> = dyn FnMut(usize, &'static Baton) -> Result<libc::pthread_t, i32> + 'a;
+
+static HANDLERS: std::sync::OnceLock<Handlers> = std::sync::OnceLock::new();
+
+fn handlers() -> &'static Handlers {
+    HANDLERS.get().expect("the handlers are set before any thread is simulated")
+}
+
+/// Makes the calling thread simulated thread 0. Every thread that it creates is simulated too.
+pub(crate) fn enter(handlers: Handlers) -> std::io::Result<()> {
+    HANDLERS.get_or_init(|| handlers);
+    symbols::keep();
+    gate::prepare();
+    trap::install()?;
+    THREAD.set(Some(0));
+    filter::install().inspect_err(|_| THREAD.set(None))
+}
+
+/// Returns the id of the calling thread, if it is simulated and not forwarding.
+pub(crate) fn simulated() -> Option<usize> {
+    THREAD.get().filter(|_| !IS_FORWARDING.get())
+}
+
+/// Returns whether the calling thread belongs to the world, in either mode.
+pub(crate) fn is_in_world() -> bool {
+    THREAD.get().is_some()
+}
+
+/// Runs `work` with the calling thread's system calls going to the real kernel.
+pub(crate) fn forwarding<T>(work: impl FnOnce() -> T) -> T {
+    let before = IS_FORWARDING.replace(true);
+    let result = work();
+    IS_FORWARDING.set(before);
+    result
+}

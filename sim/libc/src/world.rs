@@ -1,0 +1,197 @@
+//! The harness's interface to a simulated world: it starts, kills and pauses processes, and waits.
+
+use std::backtrace::Backtrace;
+use std::panic::PanicHookInfo;
+use std::path::PathBuf;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::task::Waker;
+use std::time::Duration;
+
+use mettle_world::clock::Clocks;
+use mettle_world::disk::{DiskConfig, DiskHandle, PowerLoss, PowerLossEffect};
+use mettle_world::host::Host;
+use mettle_world::member::Member;
+use mettle_world::net::{NetConfig, NetHandle};
+use mettle_world::stream::{FaultId, Streams};
+use mettle_world::trace::Trace;
+
+use crate::kernel::{self, Kernel, Sys};
+use crate::outcome::{Escape, Event, Exit, LogLine, Totals};
+use crate::{raw, tasks};
+
+/// The stack size of a process's main thread, as on Linux.
+const MAIN_STACK_BYTES: usize = 8 << 20;
+
+/// The configuration of a [`World`].
+#[derive(Debug)]
+pub struct Config {
+    /// The random streams of the run.
+    pub streams: Streams,
+    /// The behaviour of the network when no fault is active.
+    pub net: NetConfig,
+    /// The behaviour of the disks when no fault is active.
+    pub disk: DiskConfig,
+    /// Receives the events of the run.
+    pub trace: Trace,
+    /// The absolute paths of real files and directories that simulated code may read.
+    pub readable: Vec<PathBuf>,
+}
+
+/// The simulated machines of one run. Clones refer to the same world.
+///
+/// Only the harness's tasks may start, kill or pause a process, or wait.
+#[derive(Clone, Debug)]
+pub struct World {
+    /// The random streams.
+    pub streams: Streams,
+    /// The network.
+    pub net: NetHandle,
+    /// The members' disks.
+    pub disk: DiskHandle,
+    /// The hosts' clocks.
+    pub clocks: Clocks,
+    /// The event trace.
+    pub trace: Trace,
+}
+
+impl World {
+    /// Creates this process's only world, and runs the task that `main` returns until it ends. Its simulated threads
+    /// then stay blocked, so the process should leave by [`exit_now`](crate::exit_now).
+    ///
+    /// The run fails if simulated time stands still for `stall_timeout` of real time.
+    pub fn run<F: Future<Output = ()>>(
+        config: Config,
+        stall_timeout: Duration,
+        main: impl FnOnce(World) -> F + Send + 'static,
+    ) -> Result<(Totals, Vec<LogLine>), Escape> {
+        let ended = kernel::create(config)
+            .ok_or_else(|| Escape::new("a process can run only one simulation"))?;
+        let world = {
+            let Kernel { streams, net, disk, clocks, trace, .. } = &*kernel::lock();
+            World {
+                streams: *streams,
+                net: net.clone(),
+                disk: disk.clone(),
+                clocks: clocks.clone(),
+                trace: trace.clone(),
+            }
+        };
+        let ordinary = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |panic| {
+            if raw::is_in_world() { on_panic(panic) } else { ordinary(panic) }
+        }));
+        let harness = std::thread::Builder::new().stack_size(MAIN_STACK_BYTES).spawn(move || {
+            let entered = raw::enter(kernel::HANDLERS);
+            let entered = entered
+                .map_err(|error| Escape::new(format!("cannot install a seccomp filter: {error}")));
+            kernel::end(entered.map(|()| tasks::run(main(world))))
+        });
+        // Dropping the handle would detach a thread that never takes libc's exit path.
+        std::mem::forget(
+            harness.map_err(|error| Escape::new(format!("cannot start a thread: {error}")))?,
+        );
+        supervise(&ended, stall_timeout)?;
+        let mut kernel = kernel::lock();
+        Ok((kernel.totals, std::mem::take(&mut kernel.log)))
+    }
+
+    /// Returns the time since the start of the run (ns).
+    pub fn now_ns(&self) -> u64 {
+        kernel::now_ns()
+    }
+
+    /// Sets the function that is told of each event, and of each process that ends by itself. It must not call the
+    /// world, except for [`World::now_ns`] and [`World::notify`].
+    pub fn observe(&self, observer: impl FnMut(Host, Result<Event, Exit>) + Send + 'static) {
+        kernel::lock().observer = Some(Box::new(observer));
+    }
+
+    /// Makes the harness's tasks check their conditions before the calling thread's next system call returns.
+    pub fn notify(&self) {
+        kernel::wake_harness();
+    }
+
+    /// Adds a task to the harness.
+    pub fn spawn(&self, task: impl Future<Output = ()> + 'static) {
+        tasks::spawn(task);
+    }
+
+    /// Waits until `is_done` or `deadline_ns`, and returns whether it was the former. The condition is checked after
+    /// any task has continued, after [`World::notify`], and after its waker is woken.
+    pub async fn wait(&self, deadline_ns: u64, is_done: impl FnMut(&Waker) -> bool) -> bool {
+        tasks::wait(deadline_ns, is_done).await
+    }
+
+    /// Powers on `host` and starts a process on it. When `main` returns, the process exits with its text as the reason.
+    pub fn start(&self, host: Host, main: impl FnOnce() -> String + Send + 'static) {
+        kernel::lock().boot(host);
+        let builder =
+            std::thread::Builder::new().name(host.to_string()).stack_size(MAIN_STACK_BYTES);
+        builder.spawn(move || exit(Exit::Ended(main()))).expect("a simulated process starts");
+    }
+
+    /// Returns whether `host` has a process, even a paused one.
+    pub fn is_running(&self, host: Host) -> bool {
+        kernel::lock().running_on(host).is_some()
+    }
+
+    /// Kills the process on `host`. Its page cache survives, and its connections are reset.
+    pub fn kill(&self, host: Host) {
+        raw::forwarding(|| kernel::lock().kill(host));
+    }
+
+    /// Cuts the power of `member`. It stops responding, and `policy` decides which unsynced data survives.
+    pub fn power_loss(&self, id: FaultId, member: Member, policy: PowerLoss) -> PowerLossEffect {
+        self.net.power_off(Host::Member(member));
+        let effect = self
+            .disk
+            .with(member, |volume, now_ns| volume.independent_power_loss(now_ns, id, policy));
+        raw::forwarding(|| kernel::lock().end_process(Host::Member(member)));
+        effect
+    }
+
+    /// Stops or resumes the threads of the process on `host`.
+    pub fn set_paused(&self, host: Host, is_paused: bool) {
+        kernel::lock().set_paused(host, is_paused);
+    }
+}
+
+/// Waits for the end of the run, on an ordinary thread.
+fn supervise(ended: &Receiver<Result<(), Escape>>, stall_timeout: Duration) -> Result<(), Escape> {
+    loop {
+        let before_ns = kernel::now_ns();
+        match ended.recv_timeout(stall_timeout) {
+            Ok(result) => return result,
+            Err(RecvTimeoutError::Timeout) if kernel::now_ns() > before_ns => {}
+            Err(_) => {
+                // The stuck thread may hold the allocator's lock, and then even this error cannot be reported.
+                raw::kill_process_after(10);
+                return Err(Escape::new(format!(
+                    "a thread made no system call for {stall_timeout:?}: it may spin on memory, which no other thread \
+                     can change meanwhile"
+                )));
+            }
+        }
+    }
+}
+
+fn exit(exit: Exit) -> ! {
+    let me = raw::simulated().expect("a simulated thread exits");
+    raw::forwarding(|| Sys::enter(me).exit_process(exit))
+}
+
+/// A panic ends its process, as with `panic = "abort"`. Otherwise a runtime could swallow it.
+fn on_panic(panic: &PanicHookInfo<'_>) {
+    let place =
+        panic.location().map_or_else(String::new, |at| format!("; at {}:{}", at.file(), at.line()));
+    let message =
+        format!("{}{place}", panic.payload_as_str().unwrap_or("a panic without a message"));
+    let backtrace = raw::forwarding(Backtrace::force_capture);
+    match raw::simulated() {
+        Some(1..) => exit(Exit::Panicked(message, backtrace.into())),
+        _ => kernel::end(Err(Escape {
+            backtrace: Some(backtrace),
+            ..Escape::new(format!("the simulator panicked: {message}"))
+        })),
+    }
+}

@@ -1,0 +1,177 @@
+//! Checks that a history is linearizable under its model.
+
+use std::collections::BTreeMap;
+
+use mettle_reports::verdict::{Finding, Status};
+use mettle_search::{Call, Limits, Model as _, Outcome, Stuck, search};
+
+use crate::history::{Record, text};
+use crate::{Answer, Model};
+
+pub(crate) const LINEARIZABILITY: &str = "linearizability";
+
+/// The evidence for a violation has at most this many of the last writes that fit, and of the operations that do not.
+const EVIDENCE_EACH: usize = 2;
+
+type SpecOp<M> = <<M as Model>::Spec as mettle_search::Model>::Op;
+
+/// The operations of one partition, and their ids in the history.
+struct Partition<M: Model> {
+    ids: Vec<usize>,
+    calls: Vec<Call<SpecOp<M>>>,
+}
+
+/// Returns the earliest violation, or else an inconclusive result if there is one.
+pub(crate) fn linearizability<M: Model>(history: &[Record]) -> Option<Finding> {
+    let mut partitions: BTreeMap<u64, Partition<M>> = BTreeMap::new();
+    for (id, record) in history.iter().enumerate() {
+        let op = operation::<M>(record);
+        let reply = match &record.answer {
+            Answer::Ok(reply) => {
+                Some(reply.value.downcast_ref().expect("a reply has its model's type"))
+            }
+            Answer::Unknown(_) => None,
+            Answer::DidNotHappen => continue,
+        };
+        match (M::record(&op, reply), reply) {
+            (None, None) => {}
+            (None, Some(reply)) => {
+                let reason = format!(
+                    "a reply does not fit its operation: {} returned {}",
+                    text(&op),
+                    text(reply)
+                );
+                return Some(finding(Status::Broken, reason, history, vec![id]));
+            }
+            (Some(recorded), _) => {
+                let empty = || Partition { ids: Vec::new(), calls: Vec::new() };
+                let Partition { ids, calls } =
+                    partitions.entry(M::partition(&op)).or_insert_with(empty);
+                ids.push(id);
+                calls.push(Call {
+                    op: recorded,
+                    call: record.call.order,
+                    returned: record.returned.map(|it| it.order),
+                });
+            }
+        }
+    }
+    let findings = partitions.values().filter_map(|partition| partition.check(history));
+    findings.min_by_key(|finding| (finding.verdict, finding.at_ns))
+}
+
+fn operation<M: Model>(record: &Record) -> M::Op {
+    serde_json::from_value(record.op.clone()).expect("the plan's operations were validated")
+}
+
+impl<M: Model> Partition<M> {
+    fn check(&self, history: &[Record]) -> Option<Finding> {
+        let spec = M::Spec::default();
+        let Stuck { order, rejected, among } =
+            match search(&spec, &self.calls, &Limits::default()).outcome {
+                Outcome::Linearizable(_) => return None,
+                Outcome::Unknown(_) => {
+                    let reason =
+                        "the search reached its limit: use fewer clients, or a shorter duration"
+                            .to_owned();
+                    return Some(finding(Status::Unknown, reason, history, Vec::new()));
+                }
+                Outcome::Illegal(stuck) => stuck,
+            };
+        let writes = order.into_iter().rev().filter(|index| !spec.is_pure(&self.calls[*index].op));
+        let failing = rejected.iter().map(|(index, _)| *index).take(EVIDENCE_EACH);
+        let evidence = among.unwrap_or_else(|| failing.chain(writes.take(EVIDENCE_EACH)).collect());
+        let first = rejected.first().map_or_else(String::new, |(index, why)| {
+            let id = self.ids[*index];
+            format!(": #{id} {} fits nowhere: {why}", text(&operation::<M>(&history[id])))
+        });
+        let ids = evidence.into_iter().map(|index| self.ids[index]).collect();
+        Some(finding(
+            Status::Broken,
+            format!("the history is not linearizable{first}"),
+            history,
+            ids,
+        ))
+    }
+}
+
+fn finding(verdict: Status, reason: String, history: &[Record], ids: Vec<usize>) -> Finding {
+    let at_ns = ids.iter().map(|id| history[*id].returned.unwrap_or(history[*id].call).at_ns).max();
+    let records = ids.into_iter().map(|id| id as u64).collect();
+    Finding { verdict, checker: LINEARIZABILITY.to_owned(), reason, at_ns, records }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::history::{Moment, Reply};
+    use crate::models::{log, map, register};
+
+    /// Checks operations that ran one after another.
+    fn verdict<M: Model>(operations: Vec<(M::Op, Answer<M::Reply>)>) -> Option<String> {
+        let record = |((op, answer), at): ((M::Op, Answer<M::Reply>), u64)| {
+            let moment = |order| Moment { at_ns: 0, order };
+            let returned = (!matches!(answer, Answer::Unknown(_))).then(|| moment(2 * at + 1));
+            let op = serde_json::to_value(op).unwrap();
+            Record {
+                process: at,
+                op,
+                call: moment(2 * at),
+                returned,
+                answer: answer.map(Reply::new),
+            }
+        };
+        let history: Vec<Record> = operations.into_iter().zip(0..).map(record).collect();
+        linearizability::<M>(&history).map(|finding| finding.reason)
+    }
+
+    #[test]
+    fn a_put_may_be_read_unless_it_did_not_happen() {
+        use map::{Map, Op, Reply};
+        let after = |put, read| {
+            verdict::<Map>(vec![(Op::Put(1, 7), put), (Op::Get(1), Answer::Ok(Reply::Value(read)))])
+        };
+        assert_eq!(after(Answer::unknown("timeout"), Some(7)), None);
+        assert_eq!(after(Answer::unknown("timeout"), None), None);
+        assert!(after(Answer::DidNotHappen, Some(7)).is_some());
+        let lost = after(Answer::Ok(Reply::Done), None).unwrap();
+        assert!(
+            lost.ends_with("#1 Get(1) fits nowhere: it read nothing, but the register held 7"),
+            "{lost}"
+        );
+    }
+
+    #[test]
+    fn a_reply_of_the_wrong_kind_is_a_violation() {
+        let reason = verdict::<map::Map>(vec![(map::Op::Get(1), Answer::Ok(map::Reply::Done))]);
+        assert_eq!(reason.unwrap(), "a reply does not fit its operation: Get(1) returned Done");
+    }
+
+    #[test]
+    fn a_compare_and_set_succeeds_exactly_on_the_current_value() {
+        use register::{Op, Register, Reply};
+        for (from, swapped) in [(1, true), (1, false), (5, true), (5, false)] {
+            let history = vec![
+                (Op::Write(1), Answer::Ok(Reply::Done)),
+                (Op::Cas(from, 2), Answer::Ok(Reply::Swapped(swapped))),
+            ];
+            assert_eq!(verdict::<Register>(history).is_none(), swapped == (from == 1));
+        }
+    }
+
+    #[test]
+    fn a_log_keeps_its_entries_apart_and_in_order() {
+        use log::{Log, Op, Reply};
+        let read = |entries: &[u64]| {
+            let appends = [1, 2].map(|entry| (Op::Append(entry), Answer::Ok(Reply::Done)));
+            verdict::<Log>(
+                appends
+                    .into_iter()
+                    .chain([(Op::Read, Answer::Ok(Reply::Entries(entries.into())))])
+                    .collect(),
+            )
+        };
+        assert_eq!(read(&[1, 2]), None);
+        assert!([&[2, 1][..], &[12], &[1]].into_iter().all(|entries| read(entries).is_some()));
+    }
+}

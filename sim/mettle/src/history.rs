@@ -1,0 +1,89 @@
+//! The record of a client operation, for any model.
+
+use std::any::Any;
+
+use mettle_checker::display::row::Row;
+use mettle_checker::display::{cut, who};
+use mettle_checker::history::{Op, Outcome};
+use serde_json::Value;
+
+use crate::Answer;
+
+/// Maximum length of an operation's or a reply's text, in characters.
+const TEXT_CHARS: usize = 200;
+
+/// A model's reply, with its text.
+pub(crate) struct Reply {
+    pub(crate) value: Box<dyn Any + Send>,
+    pub(crate) text: String,
+}
+
+impl Reply {
+    pub(crate) fn new(reply: impl std::fmt::Debug + Send + 'static) -> Reply {
+        Reply { text: text(&reply), value: Box::new(reply) }
+    }
+}
+
+pub(crate) fn text(value: &impl std::fmt::Debug) -> String {
+    cut(&format!("{value:?}"), TEXT_CHARS)
+}
+
+/// A call or a return. Simulated time alone does not order those, because code between system calls takes none.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Moment {
+    pub(crate) at_ns: u64,
+    /// Its position among all calls and returns.
+    pub(crate) order: u64,
+}
+
+/// One operation. Its id is its index in the history.
+pub(crate) struct Record {
+    /// A client's process number, which changes after an unknown outcome.
+    pub(crate) process: u64,
+    /// The operation, as plans store it.
+    pub(crate) op: Value,
+    pub(crate) call: Moment,
+    /// `None` if the outcome is unknown.
+    pub(crate) returned: Option<Moment>,
+    pub(crate) answer: Answer<Reply>,
+}
+
+impl Record {
+    pub(crate) fn outcome(&self) -> Outcome {
+        match self.answer {
+            Answer::Ok(_) => Outcome::Ok,
+            Answer::DidNotHappen => Outcome::Fail,
+            Answer::Unknown(_) => Outcome::Unknown,
+        }
+    }
+
+    /// Returns the record as the page shows it. `ask` is the operation's text.
+    pub(crate) fn row(&self, id: usize, ask: String, is_write: bool) -> Row {
+        let say = match &self.answer {
+            Answer::Ok(reply) => reply.text.clone(),
+            Answer::DidNotHappen => "did not happen".to_owned(),
+            Answer::Unknown(error) => cut(error, TEXT_CHARS),
+        };
+        Row {
+            id: id as u64,
+            process: self.process,
+            member: 0,
+            op: if is_write { Op::Put } else { Op::Range },
+            call: self.call.at_ns,
+            returned: self.returned.map(|moment| moment.at_ns),
+            outcome: self.outcome(),
+            ran_out: false,
+            ask,
+            say,
+            revision: None,
+            made: false,
+            events: 0,
+        }
+    }
+}
+
+/// Formats a row as one line, such as `#31 c3: Get(2) → Value(None)`.
+pub(crate) fn line(row: &Row) -> String {
+    let unknown = if row.outcome == Outcome::Unknown { "unknown: " } else { "" };
+    format!("#{} {}: {} → {unknown}{}", row.id, who(row.process), row.ask, row.say)
+}

@@ -1,0 +1,71 @@
+//! Tests any Rust system, unchanged, in a deterministic simulation of its network, disks, clocks and threads.
+//!
+//! You bring a function that starts a node, a [`Client`], and a [`Model`] of the system's operations. [`Sim`] runs them
+//! under faults with many seeds, and checks linearizability, that nothing panics, and that the system makes progress
+//! once the faults are healed. A failure is shrunk, and gets a report that `cargo mettle` can replay. For a storage
+//! engine that lives in one process, implement [`Engine`] instead.
+//!
+//! ```no_run
+//! # mod my_kv {
+//! #     pub async fn serve(_: std::net::SocketAddr, _: &std::path::Path) -> std::io::Result<()> { Ok(()) }
+//! #     pub struct Client;
+//! #     impl Client {
+//! #         pub async fn connect(_: std::net::SocketAddr) -> std::io::Result<Client> { Ok(Client) }
+//! #         pub async fn put(&self, _: u64, _: u64) -> std::io::Result<()> { Ok(()) }
+//! #         pub async fn get(&self, _: u64) -> std::io::Result<Option<u64>> { Ok(None) }
+//! #     }
+//! # }
+//! use mettle::models::map::{Map, Op, Reply};
+//! use mettle::{Answer, Error, Node, Sim};
+//!
+//! struct Client(my_kv::Client);
+//!
+//! impl mettle::Client for Client {
+//!     type Model = Map;
+//!
+//!     async fn connect(nodes: &[Node]) -> Result<Client, Error> {
+//!         Ok(Client(my_kv::Client::connect(nodes[0].addr(4000)).await?))
+//!     }
+//!
+//!     async fn call(&mut self, op: Op) -> Answer<Reply> {
+//!         match op {
+//!             Op::Put(key, value) => self.0.put(key, value).await.map(|()| Reply::Done).into(),
+//!             Op::Get(key) => self.0.get(key).await.map(Reply::Value).into(),
+//!         }
+//!     }
+//! }
+//!
+//! // In a function with `#[test]`:
+//! Sim::cluster(3, |node: Node| async move { Ok(my_kv::serve(node.addr(4000), node.data_dir()).await?) })
+//!     .clients::<Client>(4)
+//!     .faults("partition, power_loss")
+//!     .seeds(0..200)
+//!     .run();
+//! ```
+//!
+//! Requires Linux with glibc. `docs/any-system.md` in Mettle's repository is the manual.
+
+mod check;
+mod client;
+mod history;
+mod job;
+pub mod models;
+mod node;
+mod report;
+mod run;
+mod scenario;
+mod sim;
+mod system;
+mod tools;
+
+pub use client::{Answer, Client, Engine};
+pub use mettle_search as search;
+pub use models::{Draw, Model};
+pub use node::Node;
+pub use sim::{Cluster, Sim};
+#[doc(hidden)]
+pub use tools::cargo_mettle;
+pub use tools::{Failure, Problem, Summary};
+
+/// Any error of the system under test.
+pub type Error = Box<dyn std::error::Error + Send + Sync>;

@@ -1,0 +1,67 @@
+//! Models: the operations that clients issue, and the replies that a correct system may give.
+
+pub mod log;
+pub mod map;
+pub mod register;
+
+use std::fmt::Debug;
+
+use mettle_world::stream::Stream;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// A workload, and the sequential specification that its history must be linearizable with.
+pub trait Model: 'static {
+    /// An operation. Plans store it as JSON, and reports show its `Debug` form.
+    type Op: Clone + Debug + Serialize + DeserializeOwned;
+    /// The reply to an operation that took effect.
+    type Reply: Debug + Send + 'static;
+    /// The specification of one partition.
+    type Spec: mettle_search::Model + Default;
+
+    /// Draws an operation.
+    fn draw(draw: &mut Draw) -> Self::Op;
+
+    /// Returns the operations that must succeed after the faults are healed. They should read everything, so that a
+    /// lost write shows, and then write.
+    fn final_ops(draw: &mut Draw) -> Vec<Self::Op>;
+
+    /// Returns the operation as the specification sees it. `reply` is `None` if the outcome is unknown. The result is
+    /// `None` if the reply does not fit the operation, or if an operation of unknown outcome only reads.
+    fn record(
+        op: &Self::Op,
+        reply: Option<&Self::Reply>,
+    ) -> Option<<Self::Spec as mettle_search::Model>::Op>;
+
+    /// Returns the partition of an operation, such as its key. Each partition is checked alone, which is much faster.
+    fn partition(op: &Self::Op) -> u64 {
+        let _ = op;
+        0
+    }
+}
+
+/// The source of a model's random choices.
+#[derive(Debug)]
+pub struct Draw {
+    pub(crate) stream: Stream,
+    pub(crate) keys: u64,
+    pub(crate) last_value: u64,
+}
+
+impl Draw {
+    /// Returns a number below `limit`.
+    pub fn below(&mut self, limit: u64) -> u64 {
+        self.stream.below(limit)
+    }
+
+    /// Returns the number of keys, from the scenario's `keys`.
+    pub fn keys(&self) -> u64 {
+        self.keys
+    }
+
+    /// Returns a value that no other operation of the run has. Values count up from 1.
+    pub fn unique(&mut self) -> u64 {
+        self.last_value += 1;
+        self.last_value
+    }
+}

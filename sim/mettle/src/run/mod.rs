@@ -1,0 +1,106 @@
+//! One run, in a child process: starts the nodes and clients, injects the faults, heals them, and waits for progress.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `state` | what the harness's tasks and the simulated threads share |
+//! | `nodes` | starts, stops and restarts the nodes' processes |
+//! | `traffic` | issues the plan's operations, and the final ones |
+//! | `faults`, `crashes` | start each fault, and implement those that end a process |
+//! | `progress` | checks the system after the faults are healed |
+
+mod crashes;
+mod faults;
+mod nodes;
+mod progress;
+mod state;
+mod traffic;
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use mettle_libc::{Config, Escape, LogLine, Totals, World};
+use mettle_plans::fault_budget::FaultBudget;
+use mettle_plans::inject::config::{disk_config, net_config, place_in_regions};
+use mettle_scenarios::Plan;
+use mettle_world::stream::{Fork, Streams};
+use mettle_world::trace::Trace;
+
+use crate::system::System;
+pub(crate) use progress::CONVERGE;
+pub(crate) use state::{NO_PANIC, State};
+
+/// The real time for which simulated time may stand still.
+const STALL_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// A run in progress. Clones share the same state.
+#[derive(Clone)]
+struct Run {
+    world: World,
+    plan: Arc<Plan>,
+    system: System,
+    budget: FaultBudget,
+    state: Arc<Mutex<State>>,
+}
+
+/// What a run leaves behind.
+pub(crate) struct Ended {
+    pub(crate) state: State,
+    pub(crate) totals: Totals,
+    pub(crate) log: Vec<LogLine>,
+}
+
+/// Runs the plan. Afterwards the process can only report and exit.
+pub(crate) fn simulate(
+    plan: &Plan,
+    fork: Option<Fork>,
+    system: &System,
+    trace: Trace,
+) -> Result<Ended, Escape> {
+    let streams = Streams::forked(plan.seed, fork);
+    let config = Config {
+        streams,
+        net: net_config(plan),
+        disk: disk_config(plan),
+        trace,
+        readable: system.readable.clone(),
+    };
+    let state = Arc::new(Mutex::new(State::new(plan, system.workload)));
+    let (plan, system, shared) = (Arc::new(plan.clone()), system.clone(), Arc::clone(&state));
+    let budget = FaultBudget::new(plan.members, plan.unrestricted);
+    let main = move |world| Run { world, plan, system, budget, state: shared }.main();
+    let (totals, log) = World::run(config, STALL_TIMEOUT, main)?;
+    let state = std::mem::take(&mut *state.lock().unwrap_or_else(PoisonError::into_inner));
+    Ok(Ended { state, totals, log })
+}
+
+impl Run {
+    async fn main(self) {
+        place_in_regions(&self.plan, &self.world.net);
+        let run = self.clone();
+        self.world.observe(move |host, happened| run.observe(host, happened));
+        // The faults come first, so that those that wait from time zero see the first start.
+        for planned in self.plan.faults.clone() {
+            self.world.spawn(self.clone().fault(planned));
+        }
+        self.world.spawn(self.clone().supervise());
+        self.start_clients();
+        self.until(self.plan.duration_ns, |_| false).await;
+        self.await_progress().await;
+        self.count_disk_effects();
+        self.state().timeline.end_ns = self.world.now_ns();
+    }
+
+    /// No system call may be made while the guard is held: the kernel's observer locks the state too.
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits until `is_done`, `deadline_ns` or a finding that ends the run. Returns whether it is done.
+    async fn until(&self, deadline_ns: u64, is_done: impl Fn(&State) -> bool) -> bool {
+        let is_over = |_: &_| {
+            let state = self.state();
+            is_done(&state) || !state.findings.is_empty()
+        };
+        self.world.wait(deadline_ns, is_over).await && is_done(&self.state())
+    }
+}

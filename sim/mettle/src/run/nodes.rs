@@ -1,0 +1,146 @@
+//! Starts, stops and restarts the nodes' processes, as a service manager would.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use mettle_scenarios::time::SECOND;
+use mettle_world::disk::{FileClass, PowerLoss, PowerLossEffect};
+use mettle_world::host::Host;
+use mettle_world::member::Member;
+use mettle_world::stream::FaultId;
+
+use super::Run;
+use crate::Node;
+use crate::scenario::STARTED;
+use crate::system::Shape;
+
+/// The time after which a process that exited by itself is started again (ns).
+const RESTART_NS: u64 = SECOND / 2;
+
+#[derive(Default)]
+pub(super) struct NodeState {
+    /// When its process started (ns), if it has one.
+    pub(super) started_ns: Option<u64>,
+    /// What the process has reported.
+    pub(super) is_leader: bool,
+    pub(super) applied: u64,
+    /// Why its process last exited by itself, and when (ns).
+    pub(super) exit: Option<(u64, String)>,
+    /// The faults that keep it down, and those that pause it.
+    held_by: BTreeSet<u32>,
+    paused_by: BTreeSet<u32>,
+}
+
+impl NodeState {
+    pub(super) fn exited(&mut self, at_ns: u64, reason: String) {
+        self.stopped();
+        self.exit = Some((at_ns, reason));
+    }
+
+    /// Returns whether it was running.
+    fn stopped(&mut self) -> bool {
+        (self.is_leader, self.applied) = (false, 0);
+        self.paused_by.clear();
+        self.started_ns.take().is_some()
+    }
+
+    /// Returns when its next process may start (ns).
+    fn due_ns(&self) -> u64 {
+        let is_wanted = self.started_ns.is_none() && self.held_by.is_empty();
+        if is_wanted {
+            self.exit.as_ref().map_or(0, |(at_ns, _)| at_ns + RESTART_NS)
+        } else {
+            u64::MAX
+        }
+    }
+}
+
+impl Run {
+    pub(super) fn node(&self, member: Member) -> Node {
+        Node { member, members: self.plan.members, listener: Arc::new(self.clone()) }
+    }
+
+    /// Starts each node that is due, for as long as the run lasts.
+    pub(super) async fn supervise(self) {
+        let next =
+            || self.state().nodes.iter().map(|(member, node)| (node.due_ns(), *member)).min();
+        while let Some((due_ns, member)) = next() {
+            if !self.world.wait(due_ns, |_| next() != Some((due_ns, member))).await {
+                self.start(member);
+            }
+        }
+    }
+
+    fn start(&self, member: Member) {
+        self.state().node(member).started_ns = Some(self.world.now_ns());
+        let (run, node) = (self.clone(), self.node(member));
+        self.world.start(Host::Member(member), move || {
+            run.reach(STARTED, member);
+            let ended = match &run.system.shape {
+                Shape::Cluster { main, .. } => {
+                    main(node).map(|()| "its main function returned".to_owned())
+                }
+                Shape::Engine { open } => open(&node).map(|call| run.drive_engine(&call)),
+            };
+            ended.unwrap_or_else(|error| error.to_string())
+        });
+    }
+
+    /// Kills a node and keeps it down until [`Run::release`]. Returns whether it was running.
+    pub(super) fn kill(&self, member: Member, id: u32) -> bool {
+        self.world.kill(Host::Member(member));
+        self.hold(member, id)
+    }
+
+    /// Cuts a node's power and keeps it down until [`Run::release`].
+    pub(super) fn power_loss(
+        &self,
+        member: Member,
+        id: u32,
+        mut policy: PowerLoss,
+    ) -> PowerLossEffect {
+        // The policies know the files of Mettle's own server: only its WAL tears by default, and its header never.
+        policy.spares_header = false;
+        if policy.damage != FileClass::Any {
+            (policy.tear_ppm, policy.garbage_ppm) = (0, 0);
+        }
+        if self.system.has_powersafe_overwrite {
+            policy.tear_ppm += std::mem::take(&mut policy.garbage_ppm);
+        }
+        self.hold(member, id);
+        self.world.power_loss(FaultId(id), member, policy)
+    }
+
+    fn hold(&self, member: Member, id: u32) -> bool {
+        let mut state = self.state();
+        state.node(member).held_by.insert(id);
+        state.node(member).stopped()
+    }
+
+    pub(super) fn release(&self, members: &[Member], id: u32) {
+        for member in members {
+            self.state().node(*member).held_by.remove(&id);
+        }
+    }
+
+    /// Pauses or resumes nodes. A node runs again once no fault pauses it.
+    pub(super) fn set_paused(&self, members: &[Member], id: u32, is_paused: bool) {
+        for member in members {
+            let mut state = self.state();
+            let node = state.node(*member);
+            if is_paused && node.started_ns.is_some() {
+                node.paused_by.insert(id);
+            } else {
+                node.paused_by.remove(&id);
+            }
+            let is_paused = !node.paused_by.is_empty();
+            drop(state);
+            self.world.set_paused(Host::Member(*member), is_paused);
+        }
+    }
+
+    /// Returns whether the node's process has stood still since fault `id` paused it, and no other fault pauses it.
+    pub(super) fn is_paused_only_by(&self, member: Member, id: u32) -> bool {
+        self.state().node(member).paused_by.iter().eq([&id])
+    }
+}

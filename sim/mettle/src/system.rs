@@ -1,0 +1,150 @@
+//! The system under test with its types erased, so that the rest of the crate is compiled only once.
+
+use std::marker::PhantomData;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use mettle_reports::verdict::Finding;
+use serde_json::Value;
+use tokio::runtime::{Builder, Runtime};
+
+use crate::history::{Record, Reply, text};
+use crate::{Answer, Client, Draw, Engine, Error, Model, Node, check};
+
+/// The main function of a node's process.
+pub(crate) type Main = Arc<dyn Fn(Node) -> Result<(), Error> + Send + Sync>;
+
+/// Performs an operation within a node's process.
+pub(crate) type Call = Arc<dyn Fn(&Value) -> Answer<Reply> + Send + Sync>;
+
+#[derive(Clone)]
+pub(crate) struct System {
+    pub(crate) shape: Shape,
+    pub(crate) workload: &'static dyn Workload,
+    /// The real paths that simulated code may read.
+    pub(crate) readable: Vec<PathBuf>,
+    /// Whether a panic of a node is only a crash.
+    pub(crate) allows_panics: bool,
+    /// Whether a power loss leaves each byte either old or new.
+    pub(crate) has_powersafe_overwrite: bool,
+}
+
+#[derive(Clone)]
+pub(crate) enum Shape {
+    Cluster { main: Main, client: fn(Vec<Node>) -> Box<dyn Caller> },
+    Engine { open: fn(&Node) -> Result<Call, Error> },
+}
+
+/// A [`Model`], with its operations as JSON.
+pub(crate) trait Workload: Send + Sync {
+    fn draw(&self, draw: &mut Draw) -> Value;
+    fn final_ops(&self, draw: &mut Draw) -> Vec<Value>;
+    /// Returns an operation's text, and whether it can change the state. Fails if it is not one of the model's.
+    fn describe(&self, op: &Value) -> serde_json::Result<(String, bool)>;
+    fn check(&self, history: &[Record]) -> Option<Finding>;
+}
+
+struct Erased<M>(PhantomData<fn() -> M>);
+
+pub(crate) fn workload<M: Model>() -> &'static dyn Workload {
+    &Erased::<M>(PhantomData)
+}
+
+fn json(op: impl serde::Serialize) -> Value {
+    serde_json::to_value(op).expect("a model's operations serialize as JSON")
+}
+
+fn typed<M: Model>(op: &Value) -> M::Op {
+    serde::Deserialize::deserialize(op).expect("the plan's operations were validated")
+}
+
+impl<M: Model> Workload for Erased<M> {
+    fn draw(&self, draw: &mut Draw) -> Value {
+        json(M::draw(draw))
+    }
+
+    fn final_ops(&self, draw: &mut Draw) -> Vec<Value> {
+        M::final_ops(draw).into_iter().map(json).collect()
+    }
+
+    fn describe(&self, op: &Value) -> serde_json::Result<(String, bool)> {
+        let op: M::Op = serde::Deserialize::deserialize(op)?;
+        Ok((text(&op), M::record(&op, None).is_some()))
+    }
+
+    fn check(&self, history: &[Record]) -> Option<Finding> {
+        check::linearizability::<M>(history)
+    }
+}
+
+/// One client's access to the system.
+pub(crate) trait Caller {
+    fn sleep(&mut self, duration: Duration);
+    /// Connects, unless it is connected.
+    fn connect(&mut self, deadline: Duration) -> Result<(), String>;
+    fn call(&mut self, op: &Value, deadline: Duration) -> Answer<Reply>;
+}
+
+struct Remote<C> {
+    runtime: Runtime,
+    nodes: Vec<Node>,
+    client: Option<C>,
+}
+
+pub(crate) fn remote<C: Client>(nodes: Vec<Node>) -> Box<dyn Caller> {
+    let runtime =
+        Builder::new_current_thread().enable_all().build().expect("a simulated runtime starts");
+    Box::new(Remote::<C> { runtime, nodes, client: None })
+}
+
+impl<C: Client> Caller for Remote<C> {
+    fn sleep(&mut self, duration: Duration) {
+        // The client's background tasks run meanwhile.
+        self.runtime.block_on(async { tokio::time::sleep(duration).await });
+    }
+
+    fn connect(&mut self, deadline: Duration) -> Result<(), String> {
+        if self.client.is_none() {
+            self.nodes.rotate_left(1);
+            let connected = self
+                .runtime
+                .block_on(async { tokio::time::timeout(deadline, C::connect(&self.nodes)).await });
+            self.client =
+                Some(connected.map_err(|_| "timed out")?.map_err(|error| error.to_string())?);
+        }
+        Ok(())
+    }
+
+    fn call(&mut self, op: &Value, deadline: Duration) -> Answer<Reply> {
+        self.runtime.block_on(async {
+            let Some(client) = &mut self.client else { return Answer::DidNotHappen };
+            let answer = tokio::time::timeout(deadline, client.call(typed::<C::Model>(op))).await;
+            let answer = answer.unwrap_or_else(|_| Answer::unknown("timed out"));
+            if matches!(answer, Answer::Unknown(_)) {
+                self.client = None;
+            }
+            answer.map(Reply::new)
+        })
+    }
+}
+
+pub(crate) fn open<E: Engine>(node: &Node) -> Result<Call, Error> {
+    let engine = E::open(node)?;
+    Ok(Arc::new(move |op| engine.call(typed::<E::Model>(op)).map(Reply::new)))
+}
+
+/// A client within an engine's process. It cannot give up on a call.
+impl Caller for Call {
+    fn sleep(&mut self, duration: Duration) {
+        std::thread::sleep(duration);
+    }
+
+    fn connect(&mut self, _: Duration) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn call(&mut self, op: &Value, _: Duration) -> Answer<Reply> {
+        self(op)
+    }
+}

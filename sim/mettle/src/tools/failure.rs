@@ -1,0 +1,115 @@
+//! Why a test does not pass, and the text that explains a failed run.
+
+use std::fmt::{self, Display, Write as _};
+use std::path::{Path, PathBuf};
+
+use mettle_checker::display::time;
+use mettle_reports::verdict::{Finding, Status, Verdict};
+
+use super::printable_lines;
+use crate::report::commands;
+
+/// The exit code of a command that has no verdict, as with `cargo sim`.
+pub(super) const EXIT_ERROR: u8 = 4;
+
+/// The reason why a test does not pass.
+#[derive(Debug)]
+pub enum Problem {
+    /// A run violated a check, or was inconclusive.
+    Failed(Box<Failure>),
+    /// There is no verdict: the test is set up wrongly, or the system left the simulation.
+    Error(String),
+}
+
+/// A failed run. It displays as the finding, the events that led to it, and the commands for its report.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Failure {
+    /// The seed of the run that failed first.
+    pub seed: u64,
+    /// The number of runs that passed before it.
+    pub runs_before: u64,
+    /// The check that failed: `linearizability`, `no_panic`, `converge` or `floor`.
+    pub check: String,
+    /// What the check found in the smallest run.
+    pub reason: String,
+    /// The number of faults in the smallest run.
+    pub faults: usize,
+    /// The number of operations in the smallest run, without the final ones.
+    pub operations: usize,
+    /// The report directory of the smallest run.
+    pub report: PathBuf,
+    pub(super) status: Status,
+    pub(super) text: String,
+}
+
+impl Problem {
+    pub(super) fn error(error: impl Display) -> Problem {
+        Problem::Error(error.to_string())
+    }
+
+    pub(super) fn exit_code(&self) -> u8 {
+        match self {
+            Problem::Failed(failure) => failure.status.exit_code(),
+            Problem::Error(_) => EXIT_ERROR,
+        }
+    }
+}
+
+impl Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Problem::Failed(failure) => failure.fmt(f),
+            Problem::Error(reason) => write!(f, "harness error: {}", printable_lines(reason)),
+        }
+    }
+}
+
+impl std::error::Error for Problem {}
+
+impl Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "seed {} fails: {}", self.seed, printable_lines(&self.text))
+    }
+}
+
+/// Returns the finding of `check`, or the first one.
+pub(super) fn wanted<'v>(
+    verdict: &'v Verdict,
+    check: Option<&str>,
+) -> Result<&'v Finding, Problem> {
+    let finding =
+        verdict.findings.iter().find(|finding| check.is_none_or(|check| finding.checker == check));
+    finding.ok_or_else(|| {
+        Problem::Error(check.map_or_else(
+            || "the run passes".to_owned(),
+            |check| format!("the run passes `{check}`"),
+        ))
+    })
+}
+
+/// Describes a finding. `rows` are further lines, each with its label.
+pub(super) fn describe(
+    verdict: &Verdict,
+    finding: &Finding,
+    rows: &[(&str, String)],
+    report: &Path,
+) -> String {
+    let mut text = format!("{}: {}\n\n", finding.checker, finding.reason);
+    let course = verdict.course.iter().filter(|_| verdict.findings.first() == Some(finding));
+    for event in course {
+        let _ = writeln!(text, "  {:>12}  {}", time(event.at_ns), event.words);
+    }
+    text.truncate(text.trim_end().len());
+    text.push('\n');
+    let commands = commands(report);
+    let last = [
+        ("report", report.join("index.html").display().to_string()),
+        ("replay", commands.again),
+        ("why", commands.why),
+    ];
+    for (label, value) in rows.iter().chain(&last) {
+        let _ = write!(text, "\n  {label:<9}{value}");
+    }
+    text
+}

@@ -1,0 +1,110 @@
+//! The parent's side of a test: it starts a child for each run, and searches, shrinks and explains failures.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `runner` | runs jobs in child processes |
+//! | `sweep` | runs seeds and crash points until one fails |
+//! | `summary`, `failure` | describe the runs that passed, and the one that failed |
+//! | `shrink`, `why` | drive the searches of `mettle-plans` |
+//! | `command` | the commands of `cargo mettle` |
+
+mod command;
+mod failure;
+mod runner;
+mod shrink;
+mod summary;
+mod sweep;
+mod why;
+
+use std::io::Write as _;
+use std::ops::Range;
+use std::os::fd::AsFd as _;
+use std::time::Duration;
+
+use mettle_checker::display::printable;
+use mettle_reports::program;
+
+use crate::job::{CHILD, Job, MARKER};
+use crate::scenario::Source;
+use crate::system::System;
+pub use command::cargo_mettle;
+pub use failure::{Failure, Problem};
+use runner::Runner;
+pub use summary::Summary;
+
+/// A simulation test, as its builder has described it.
+#[derive(Clone)]
+pub(crate) struct Test {
+    pub(crate) system: System,
+    pub(crate) nodes: u32,
+    pub(crate) clients: u16,
+    /// Where in the test's source the system was defined.
+    pub(crate) site: String,
+    pub(crate) source: Source,
+    pub(crate) search: Search,
+}
+
+/// Which runs to make.
+#[derive(Clone, Debug)]
+pub(crate) struct Search {
+    pub(crate) seeds: Range<u64>,
+    /// Maximum number of runs in each round of crash points; 0 for none.
+    pub(crate) crash_points: usize,
+    pub(crate) twice: bool,
+    pub(crate) shrink_for: Duration,
+    /// No further seed starts after this time.
+    time_limit: Option<Duration>,
+}
+
+impl Default for Search {
+    fn default() -> Search {
+        Search {
+            seeds: 0..10,
+            crash_points: 0,
+            twice: false,
+            shrink_for: Duration::from_mins(1),
+            time_limit: None,
+        }
+    }
+}
+
+impl Test {
+    /// Does what this process was started for. Only an ordinary test returns.
+    pub(crate) fn run(self) -> Result<Summary, Problem> {
+        match program::arguments() {
+            None => Runner::new(self)?.sweep(),
+            Some(arguments) if arguments == [CHILD] => self.child(),
+            Some(arguments) => std::process::exit(command::main(self, arguments).into()),
+        }
+    }
+
+    fn child(&self) -> ! {
+        // A killed thread may hold the lock of the standard output.
+        let output = std::io::stdout().as_fd().try_clone_to_owned().map(std::fs::File::from);
+        let job = std::io::read_to_string(std::io::stdin())
+            .and_then(|text| Ok(serde_json::from_str::<Job>(&text)?));
+        let result = job.map_err(|error| format!("cannot read the job: {error}")).and_then(|job| {
+            if job.site != self.site {
+                return Err(format!(
+                    "a test can have only one system, and this one has one at {} and at {}",
+                    self.site, job.site
+                ));
+            }
+            crate::report::perform(&job, &self.system)
+        });
+        let line =
+            format!("{MARKER}{}\n", serde_json::to_string(&result).expect("a result serializes"));
+        let is_written = output.and_then(|mut output| output.write_all(line.as_bytes())).is_ok();
+        mettle_libc::exit_now(u8::from(!is_written))
+    }
+}
+
+/// Makes each line of `text` safe for a terminal.
+fn printable_lines(text: &str) -> String {
+    text.lines().map(printable).collect::<Vec<_>>().join("\n")
+}
+
+/// Prints to the standard error itself, which libtest does not capture.
+pub(crate) fn say(text: &str) {
+    let _ = writeln!(std::io::stderr(), "{}", printable_lines(text));
+}

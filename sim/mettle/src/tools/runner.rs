@@ -1,0 +1,139 @@
+//! Runs jobs in child processes, several at a time.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::process::{Output, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError, mpsc};
+
+use mettle_checker::display::abridged;
+use mettle_reports::program::Program;
+use mettle_scenarios::Plan;
+
+use super::{Problem, Test};
+use crate::job::{CHILD, Job, Judged, MARKER};
+
+/// How much of a crashed child's standard error is shown, in characters.
+const STDERR_CHARS: usize = 4000;
+
+pub(super) struct Runner {
+    pub(super) test: Test,
+    pub(super) program: Program,
+    /// Where the test's reports go.
+    pub(super) directory: PathBuf,
+    /// The number of children at a time.
+    pub(super) jobs: usize,
+}
+
+impl Runner {
+    pub(super) fn new(test: Test) -> Result<Runner, Problem> {
+        // libtest names a test's thread after the test.
+        let name = std::thread::current().name().filter(|name| *name != "main").map(str::to_owned);
+        let name = name.ok_or_else(|| {
+            Problem::error("a simulation must be run by the thread of a `#[test]`")
+        })?;
+        let (path, directory) = (
+            std::env::current_exe().map_err(Problem::error)?,
+            std::env::current_dir().map_err(Problem::error)?,
+        );
+        // The program is TARGET/PROFILE/deps/CRATE-HASH.
+        let file = path.file_name().unwrap_or_default().to_string_lossy();
+        let label = format!(
+            "{}-{}",
+            file.rsplit_once('-').map_or(&*file, |(name, _)| name),
+            name.replace("::", "-")
+        );
+        let reports =
+            path.ancestors().nth(3).unwrap_or(Path::new("target")).join("simulations").join(label);
+        let jobs = std::thread::available_parallelism().map_or(1, usize::from);
+        Ok(Runner {
+            test,
+            program: Program { path, test: name, directory },
+            directory: reports,
+            jobs,
+        })
+    }
+
+    pub(super) fn job(&self, plan: Plan) -> Job {
+        Job { site: self.test.site.clone(), plan, fork: None, report: None, around_ns: None }
+    }
+
+    /// Runs a plan, and writes its report to `directory`.
+    pub(super) fn report(&self, plan: Plan, directory: &Path) -> Result<Judged, Problem> {
+        self.run(&Job {
+            report: Some((directory.to_owned(), self.program.clone())),
+            ..self.job(plan)
+        })
+    }
+
+    pub(super) fn run(&self, job: &Job) -> Result<Judged, Problem> {
+        let failed = |reason: String| {
+            Problem::Error(format!("seed {} has no verdict: {reason}", job.plan.seed))
+        };
+        let Output { status, stdout, stderr } =
+            self.child(job).map_err(|error| failed(format!("cannot start a child: {error}")))?;
+        let stdout = String::from_utf8_lossy(&stdout);
+        let Some((_, result)) = stdout.rsplit_once(MARKER) else {
+            let stderr = abridged(&String::from_utf8_lossy(&stderr), STDERR_CHARS);
+            return Err(failed(format!("its process ended with {status}\n{stderr}")));
+        };
+        serde_json::from_str::<Result<Judged, String>>(result)
+            .map_err(|error| failed(error.to_string()))?
+            .map_err(failed)
+    }
+
+    fn child(&self, job: &Job) -> io::Result<Output> {
+        mettle_libc::fix_addresses();
+        let mut command = self.program.command(&[CHILD.into()]);
+        let mut child =
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+        let (mut input, job) =
+            (child.stdin.take().expect("the input is piped"), serde_json::to_vec(job)?);
+        std::thread::scope(|scope| {
+            // A child that fails before it reads its job is reported by its exit status.
+            scope.spawn(move || input.write_all(&job).is_ok());
+            child.wait_with_output()
+        })
+    }
+
+    /// Applies `work` to the items in parallel, and passes the results to `take` in order until it returns false. The
+    /// results that it sees do not depend on the number of cores.
+    pub(super) fn in_order<T, R: Send>(
+        &self,
+        items: impl Iterator<Item = T> + Send,
+        work: impl Fn(T) -> R + Sync,
+        mut take: impl FnMut(R) -> bool,
+    ) {
+        let (items, is_over) = (Mutex::new(items.enumerate()), AtomicBool::new(false));
+        let next = || {
+            items
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .next()
+                .filter(|_| !is_over.load(Ordering::Relaxed))
+        };
+        std::thread::scope(|scope| {
+            let (sender, results) = mpsc::sync_channel(0);
+            for sender in vec![sender; self.jobs] {
+                let (next, work) = (&next, &work);
+                scope.spawn(move || {
+                    while next()
+                        .is_some_and(|(index, item)| sender.send((index, work(item))).is_ok())
+                    {
+                    }
+                });
+            }
+            let (mut early, mut due) = (BTreeMap::new(), 0);
+            for (index, result) in results {
+                early.insert(index, result);
+                while let Some(result) = early.remove(&due) {
+                    due += 1;
+                    if !take(result) {
+                        return is_over.store(true, Ordering::Relaxed);
+                    }
+                }
+            }
+        });
+    }
+}

@@ -1,0 +1,143 @@
+//! Runs a test's seeds, and their crash points, until one fails.
+
+use std::time::Instant;
+
+use mettle_plans::crashes::{Point, counting_points, first_points, second_points, spread};
+use mettle_reports::verdict::{Status, Verdict};
+use mettle_scenarios::Plan;
+use mettle_scenarios::fault::{OPERATIONS_COUNTER, RECOVERY_COUNTER};
+
+use super::runner::Runner;
+use super::{Failure, Problem, Summary, say};
+use crate::report::write_program;
+use crate::scenario;
+
+/// The reason why a sweep ends early.
+enum Stop {
+    /// A run failed. The text names it, and is its report directory.
+    Failed(String, Box<(Plan, Verdict)>),
+    Error(Problem),
+}
+
+impl Runner {
+    pub(super) fn sweep(&self) -> Result<Summary, Problem> {
+        let (test, search) = (&self.test, &self.test.search);
+        let scenario = scenario::load(&test.source, &self.program.test, test.nodes, test.clients)
+            .map_err(Problem::Error)?;
+        if search.seeds.is_empty() {
+            return Err(Problem::error("the range of seeds is empty"));
+        }
+        scenario.warnings.iter().for_each(|warning| say(&format!("warning: {warning}")));
+        write_program(&self.directory, &self.program)
+            .map_err(|error| Problem::error(format!("{}: {error}", self.directory.display())))?;
+        let (begun, mut summary) = (Instant::now(), Summary::new(&self.program.test));
+        let mut seeds = search
+            .seeds
+            .clone()
+            .take_while(|_| search.time_limit.is_none_or(|limit| begun.elapsed() < limit));
+        let plan = |seed| scenario::plan(&scenario, seed, test.system.workload);
+        let swept = if search.crash_points == 0 {
+            self.each(seeds, |seed| (format!("seed-{seed}"), plan(*seed)), &mut summary, |_, _| {})
+        } else {
+            seeds.try_for_each(|seed| self.crash_points(&plan(seed), &mut summary))
+        };
+        match swept {
+            Ok(()) => summary.require_activity(),
+            Err(Stop::Error(problem)) => Err(problem),
+            Err(Stop::Failed(name, run)) => {
+                Err(Problem::Failed(Box::new(self.failure(&name, run.0, &run.1, summary)?)))
+            }
+        }
+    }
+
+    /// Runs the named plan of each item, and passes those that pass to `passed`.
+    fn each<T: Send>(
+        &self,
+        items: impl Iterator<Item = T> + Send,
+        plan: impl Fn(&T) -> (String, Plan) + Sync,
+        summary: &mut Summary,
+        mut passed: impl FnMut(T, &Verdict),
+    ) -> Result<(), Stop> {
+        let work = |item: T| {
+            let (name, plan) = plan(&item);
+            let job = self.job(plan);
+            let verdict = self.run(&job).map_err(Stop::Error)?.verdict;
+            if verdict.verdict != Status::Pass {
+                return Err(Stop::Failed(name, Box::new((job.plan, verdict))));
+            }
+            if self.test.search.twice {
+                self.run(&job)
+                    .and_then(|again| require_same(&verdict, &again.verdict))
+                    .map_err(Stop::Error)?;
+            }
+            Ok((item, verdict))
+        };
+        let mut result = Ok(());
+        self.in_order(items, work, |ran| {
+            result = ran.map(|(item, verdict)| {
+                summary.add(&verdict);
+                passed(item, &verdict);
+            });
+            result.is_ok()
+        });
+        result
+    }
+
+    fn crash_points(&self, base: &Plan, summary: &mut Summary) -> Result<(), Stop> {
+        if scenario::has_crash_point(base) {
+            return Err(Stop::Error(Problem::error(
+                "the scenario has a `crash_point` of its own: remove it",
+            )));
+        }
+        let mut round = |points: Vec<Point>, counter: &str| {
+            let plan = |point: &Point| {
+                let Point { member, operation, again, .. } = point;
+                (
+                    format!("seed-{}-m{member}-{operation}-{again}-{}", base.seed, point.policy()),
+                    point.plan(base),
+                )
+            };
+            let (mut counted, counter) = (Vec::new(), format!("fault {counter}"));
+            let count = |point, verdict: &Verdict| {
+                counted.push((point, verdict.seen.get(&counter).copied().unwrap_or(0)));
+            };
+            self.each(points.into_iter(), plan, summary, count).map(|()| counted)
+        };
+        let sample = |all: Vec<Point>| spread(&all, all.len().min(self.test.search.crash_points));
+        let operations = round(counting_points(base), OPERATIONS_COUNTER)?;
+        let recoveries = round(sample(first_points(&operations)), RECOVERY_COUNTER)?;
+        round(sample(second_points(&recoveries)), RECOVERY_COUNTER).map(drop)
+    }
+
+    /// Writes the report of a failed run, and shrinks the run.
+    fn failure(
+        &self,
+        name: &str,
+        plan: Plan,
+        first: &Verdict,
+        before: Summary,
+    ) -> Result<Failure, Problem> {
+        let directory = self.directory.join(name);
+        let judged = self.report(plan.clone(), &directory)?;
+        require_same(first, &judged.verdict)?;
+        let mut failure =
+            self.shrink(plan, judged, None, &directory, self.test.search.shrink_for)?;
+        failure.runs_before = before.runs;
+        Ok(failure)
+    }
+}
+
+fn require_same(first: &Verdict, second: &Verdict) -> Result<(), Problem> {
+    if first.trace_hash == second.trace_hash {
+        return Ok(());
+    }
+    let result = first
+        .reason
+        .as_ref()
+        .map_or_else(String::new, |reason| format!("\nthe first run failed: {reason}"));
+    Err(Problem::Error(format!(
+        "seed {} gave two different runs: the program depends on something that is not simulated, such as the CPU's \
+         clock or random numbers, or the order of addresses{result}",
+        first.seed
+    )))
+}

@@ -1,0 +1,109 @@
+//! A log on `std::fs`, tested as an engine: correct, and with three ways to lose acknowledged entries.
+
+use std::fs::File;
+use std::io::{Read, Write};
+use std::sync::Mutex;
+
+use mettle::models::log::{Log, Op, Reply};
+use mettle::{Answer, Engine, Error, Node, Sim};
+
+use crate::program::failure;
+
+const CORRECT: u8 = 0;
+pub(crate) const NEVER_SYNCS: u8 = 1;
+const DOES_NOT_AWAIT_ITS_SYNC: u8 = 2;
+const DOES_NOT_SYNC_ITS_DIRECTORY: u8 = 3;
+
+/// Entries of eight bytes. Each is within one sector, so a power loss keeps it or not.
+pub(crate) struct FileLog<const BUG: u8>(Mutex<(File, Vec<u64>)>);
+
+impl<const BUG: u8> Engine for FileLog<BUG> {
+    type Model = Log;
+
+    fn open(node: &Node) -> Result<Self, Error> {
+        let mut file = File::options()
+            .read(true)
+            .append(true)
+            .create(true)
+            .open(node.data_dir().join("log"))?;
+        let mut bytes = Vec::new();
+        file.read_to_end(&mut bytes)?;
+        // After a kill, the page cache may hold entries that are not durable.
+        file.sync_data()?;
+        if BUG != DOES_NOT_SYNC_ITS_DIRECTORY {
+            File::open(node.data_dir())?.sync_all()?;
+        }
+        let entries = bytes.as_chunks().0.iter().map(|entry| u64::from_le_bytes(*entry));
+        Ok(FileLog(Mutex::new((file, entries.collect()))))
+    }
+
+    fn call(&self, op: Op) -> Answer<Reply> {
+        let (file, entries) = &mut *self.0.lock().unwrap();
+        let Op::Append(entry) = op else { return Answer::Ok(Reply::Entries(entries.clone())) };
+        let written = file.write_all(&entry.to_le_bytes()).and_then(|()| match BUG {
+            NEVER_SYNCS => Ok(()),
+            DOES_NOT_AWAIT_ITS_SYNC => {
+                file.try_clone().map(|file| drop(std::thread::spawn(move || file.sync_data())))
+            }
+            _ => file.sync_data(),
+        });
+        written.map(|()| entries.push(entry)).map(|()| Reply::Done).into()
+    }
+}
+
+#[test]
+fn a_synced_log_survives_the_default_faults() {
+    let summary = Sim::engine::<FileLog<CORRECT>>(2).twice().try_run().unwrap();
+    assert!(
+        summary.runs == 10 && summary.effective_faults > 10 && summary.syncs > 1000,
+        "{summary}"
+    );
+}
+
+#[test]
+fn a_log_that_is_not_synced_is_caught() {
+    let found = failure(Sim::engine::<FileLog<NEVER_SYNCS>>(2).faults("power_loss").seeds(0..50));
+    assert!(
+        found.check == "linearizability" && found.faults == 1 && found.operations < 5,
+        "{found}"
+    );
+}
+
+#[test]
+fn a_log_that_acknowledges_during_its_sync_is_caught() {
+    let found = failure(
+        Sim::engine::<FileLog<DOES_NOT_AWAIT_ITS_SYNC>>(2).faults("power_loss").seeds(0..50),
+    );
+    assert!(
+        found.check == "linearizability" && found.faults == 1 && found.operations < 5,
+        "{found}"
+    );
+}
+
+const BRIEF: &str = "title = 'Brief'\nwhy = 'Few crash points.'\n[cluster]\nmembers = 1\n[traffic]\nduration = '1s'\npace = '100ms'";
+
+#[test]
+fn a_synced_log_survives_every_crash_point() {
+    let summary = Sim::engine::<FileLog<CORRECT>>(1)
+        .scenario(BRIEF)
+        .seeds(0..1)
+        .crash_points(50)
+        .try_run()
+        .unwrap();
+    // The second round has two power losses in each run.
+    assert!(summary.runs > 50 && summary.faults > summary.runs, "{summary}");
+}
+
+#[test]
+fn crash_points_find_a_directory_that_is_not_synced() {
+    let found = failure(
+        Sim::engine::<FileLog<DOES_NOT_SYNC_ITS_DIRECTORY>>(1)
+            .scenario(BRIEF)
+            .seeds(0..1)
+            .crash_points(50),
+    );
+    assert!(
+        found.check == "linearizability" && found.to_string().contains("crash point m1"),
+        "{found}"
+    );
+}

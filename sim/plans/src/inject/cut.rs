@@ -1,0 +1,153 @@
+//! Network partitions with a special shape or timing: bridge, ring, flap, swizzle, and isolation from clients.
+
+use mettle_scenarios::fault::CutFault;
+use mettle_scenarios::plan::PlannedFault;
+
+use super::links::{Direction, Disturbance, across, between, both, hold, to_clients};
+use super::{Links, Run};
+use crate::member::Member;
+use crate::net::{LinkFault, NetEffect};
+use crate::stream::{FaultId, Stream};
+use crate::target::ResolvedTarget;
+
+/// Injects the fault, and heals it after its duration.
+pub async fn run(
+    run: &impl Run,
+    planned: &PlannedFault,
+    resolved: &ResolvedTarget,
+    fault: &CutFault,
+) {
+    let mut stream = run.streams().open("cut shape", planned.id.into(), 0);
+    let directions = match fault {
+        CutFault::IsolateClient => both(&to_clients(run, resolved)),
+        CutFault::PartitionBridge => bridge(resolved, &mut stream),
+        CutFault::PartitionRing => ring(run.plan().members),
+        CutFault::Flap { cut_ns, open_ns } => {
+            return flap(run, planned, resolved, Rhythm { cut_ns: *cut_ns, open_ns: *open_ns })
+                .await;
+        }
+        CutFault::Swizzle => return swizzle(run, planned, resolved, &mut stream).await,
+    };
+    let cut = Disturbance { directions, fault: LinkFault::Cut };
+    hold(run, planned, resolved, cut, |effect: NetEffect| effect.bytes_held > 0).await;
+}
+
+/// Splits the non-target members into two random halves, and returns the links between the halves.
+fn bridge(resolved: &ResolvedTarget, stream: &mut Stream) -> Vec<Direction> {
+    let rest = shuffled(&resolved.rest, stream);
+    let (left, right) = rest.split_at(rest.len() / 2);
+    let cut = left.iter().flat_map(|a| right.iter().map(|b| between(*a, *b)));
+    both(&cut.collect::<Vec<_>>())
+}
+
+/// Returns the links to cut for a ring. Of five members, each keeps two neighbours; of three, each receives from one.
+fn ring(members: u32) -> Vec<Direction> {
+    let steps =
+        |a: Member, b: Member| (b.index() + members as usize - a.index()) % members as usize;
+    let all = Member::all(members).flat_map(|a| Member::all(members).map(move |b| (a, b)));
+    let cut = all.filter(|(a, b)| match steps(*a, *b) {
+        0 | 1 => false,
+        last if last + 1 == members as usize => members == 3,
+        _ => true,
+    });
+    cut.map(|(a, b)| between(a, b)).collect()
+}
+
+/// The closed and open periods of a flapping partition.
+struct Rhythm {
+    cut_ns: u64,
+    open_ns: u64,
+}
+
+async fn flap(run: &impl Run, planned: &PlannedFault, resolved: &ResolvedTarget, rhythm: Rhythm) {
+    let id = FaultId(planned.id);
+    let net = run.net();
+    let end_ns = (planned.at_ns + planned.duration_ns).min(run.plan().duration_ns);
+    let span = run.fault_begins(planned, resolved);
+    let (mut cycles, mut held) = (0, 0);
+    while run.now_ns() < end_ns {
+        for (from, to) in both(&across(resolved)) {
+            net.inject(id, from, to, LinkFault::Cut);
+        }
+        run.sleep_until((run.now_ns() + rhythm.cut_ns).min(end_ns)).await;
+        net.heal(id);
+        let so_far = net.effect(id).bytes_held;
+        cycles += u32::from(so_far > held);
+        held = so_far;
+        run.sleep_until((run.now_ns() + rhythm.open_ns).min(end_ns)).await;
+    }
+    run.fault_ends(planned, span);
+    if cycles >= 2 {
+        run.had_effect(planned);
+    }
+}
+
+/// Clogs the members' links one member at a time in the first half of the duration, and unclogs them in the second.
+async fn swizzle(
+    run: &impl Run,
+    planned: &PlannedFault,
+    resolved: &ResolvedTarget,
+    stream: &mut Stream,
+) {
+    let net = run.net();
+    // Each member's clog has its own fault id, so that it can be healed separately.
+    let id = |member: Member| FaultId(planned.id | u32::from(member) << 28);
+    let (clogged, released) =
+        (shuffled(&resolved.group, stream), shuffled(&resolved.group, stream));
+    let span = run.fault_begins(planned, resolved);
+    let step_ns = planned.duration_ns / (2 * clogged.len() as u64 + 1);
+    let mut at_ns = planned.at_ns;
+    for member in &clogged {
+        let others = Member::all(run.plan().members).filter(|other| other != member);
+        for (from, to) in both(&others.map(|other| between(*member, other)).collect::<Vec<_>>()) {
+            net.inject(id(*member), from, to, LinkFault::Clog);
+        }
+        at_ns += step_ns;
+        run.sleep_until(at_ns).await;
+    }
+    for member in &released {
+        at_ns += step_ns;
+        run.sleep_until(at_ns).await;
+        net.heal(id(*member));
+    }
+    run.fault_ends(planned, span);
+    if released.iter().any(|member| net.effect(id(*member)).bytes_held > 0) {
+        run.had_effect(planned);
+    }
+}
+
+fn shuffled(members: &[Member], stream: &mut Stream) -> Vec<Member> {
+    let mut left = members.to_vec();
+    let mut shuffled = Vec::new();
+    while !left.is_empty() {
+        shuffled.push(left.remove(stream.below(left.len() as u64) as usize));
+    }
+    shuffled
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::host::Host;
+
+    /// Returns, for each member, the members that it can receive from, including itself.
+    fn reachable_from(members: u32) -> Vec<BTreeSet<Host>> {
+        let cut = ring(members);
+        let all = || Member::all(members).map(Host::Member);
+        all().map(|to| all().filter(|from| !cut.contains(&(*from, to))).collect()).collect()
+    }
+
+    #[test]
+    fn in_a_ring_every_member_sees_a_different_majority() {
+        for members in [3, 5] {
+            let reachable_from = reachable_from(members);
+            assert!(
+                reachable_from.iter().all(|some| some.len() == members as usize / 2 + 1),
+                "{reachable_from:?}"
+            );
+            assert_eq!(reachable_from.iter().collect::<BTreeSet<_>>().len(), members as usize);
+        }
+    }
+}

@@ -1,0 +1,293 @@
+//! Generates a plan from a scenario and a seed, making every random choice that can be made before the run starts.
+//!
+//! The planner is a pure function. Each choice uses its own named random stream, so adding or removing a fault does not
+//! change the times of the others. Repeating faults are expanded here. Only symbolic targets such as `leader` are left
+//! to be resolved when the fault fires.
+
+mod capacity;
+mod directed;
+mod fault_rules;
+mod scripted;
+mod short;
+
+use std::collections::BTreeMap;
+
+use mettle_scenarios::Scenario;
+use mettle_scenarios::directed::Selection;
+use mettle_scenarios::fault::{Fault, FaultRule, Group, ImageFault, Start, Target};
+use mettle_scenarios::plan::{self, Plan, PlannedFault};
+use mettle_scenarios::planted::Plant;
+use mettle_scenarios::settings::{
+    ClusterSettings, DiskSettings, Keyed, LimitSettings, NetworkSettings, OpWeights, Traffic,
+};
+
+use mettle_world::sabotaged;
+
+use crate::planner::fault_rules::{dropped, rules};
+use crate::stream::Streams;
+
+pub use directed::{can_run, directed_tests, unmet_need};
+
+/// Number of fault ids reserved for the repetitions of one rule.
+const IDS_PER_RULE: u32 = 1000;
+/// Offset between the fault ids of consecutive steps of a multi-step fault.
+const IDS_PER_STEP: u32 = 10_000_000;
+
+/// Draws the plan of a run. `probes` are those at which a swarm may aim its faults.
+pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant], probes: &[&str]) -> Plan {
+    let streams = streams(scenario, seed);
+    let short = short::scenario(scenario, streams);
+    let mut plan = uncompressed(short.as_ref().unwrap_or(scenario), seed, streams, plants, probes);
+    if short.is_some() {
+        short::compress(&mut plan);
+    }
+    // `service.trials` also enables all directed tests, and a library user may set it after loading the scenario.
+    let selection = match &scenario.directed_tests {
+        Selection::None if scenario.service.trials => &Selection::All,
+        selection => selection,
+    };
+    Plan { directed_tests: Some(directed::draw(&plan, selection, streams)), ..plan }
+}
+
+/// Returns the streams that a plan is drawn from. Each swarm shifts the seed by its title. Otherwise a sweep of many
+/// swarms with few seeds would repeat the same choices in each.
+fn streams(scenario: &Scenario, seed: u64) -> Streams {
+    let shift = |_| Streams::new(0).open(&scenario.title, 0, 0).below(1 << 40);
+    Streams::new(seed.wrapping_add(scenario.swarm.as_ref().map_or(0, shift)))
+}
+
+fn uncompressed(
+    scenario: &Scenario,
+    seed: u64,
+    streams: Streams,
+    plants: &[Plant],
+    probes: &[&str],
+) -> Plan {
+    let Numbers { members, cluster, limits, network, disk, mut traffic, open: _ } =
+        numbers(scenario, streams);
+    if scenario.swarm.is_some() {
+        capacity::cap_load(&mut traffic, scenario.duration_ns, &limits, &disk, &network);
+    }
+    let faults = faults(scenario, members, streams, probes);
+    if scenario.swarm.is_some() {
+        // Overload leaves hundreds of writes with unknown outcomes, so add watchers to learn which were applied.
+        traffic.evidence |= faults.iter().any(|planned| planned.fault.word() == "overload");
+    }
+    let has_maintenance = faults.iter().any(|it| matches!(it.fault, Fault::Maintenance(_)));
+    if has_maintenance || traffic.access {
+        // These runs have their own workloads, without watchers.
+        (traffic.evidence, traffic.watchers) = (false, 0);
+    }
+    let fired = least_fired(
+        &faults,
+        members.saturating_sub(cluster.replicas as u32).max(1),
+        scenario.unrestricted,
+    );
+    let floor = if let Some(tape) = &scenario.tape {
+        scripted::cover(&mut traffic, tape);
+        scripted::floor(&scenario.floor, fired)
+    } else {
+        scenario.floor.of(fired, traffic.evidence || traffic.watchers > 0)
+    };
+    let mut plants = plants.to_vec();
+    plants.sort_unstable();
+    plants.dedup();
+    Plan {
+        version: plan::VERSION,
+        scenario: scenario.name.clone(),
+        title: scenario.title.clone(),
+        seed,
+        members,
+        unrestricted: scenario.unrestricted,
+        duration_ns: scenario.duration_ns,
+        converge_ns: scenario.converge_ns,
+        plants,
+        cluster,
+        limits,
+        network,
+        disk,
+        traffic,
+        service: scenario.service.clone(),
+        floor,
+        faults,
+        dropped: dropped(scenario, members, streams, probes),
+        directed_tests: None,
+        tape: scenario.tape.clone(),
+    }
+}
+
+/// If more settings than this were drawn, the summary shows only `members` and `clients`.
+const DRAWN_MOST: usize = 6;
+
+/// Summarizes the values that `seed` draws for the scenario's ranges. Returns `None` if the scenario has no ranges.
+pub fn drawn(scenario: &Scenario, seed: u64, probes: &[&str]) -> Option<String> {
+    let streams = streams(scenario, seed);
+    let Numbers { members, open, .. } = numbers(scenario, streams);
+    let is_shown =
+        |key: &str| open.drawn.len() <= DRAWN_MOST || ["members", "clients"].contains(&key);
+    let shown = open.drawn.iter().filter(|(key, _)| is_shown(key));
+    let mut words: Vec<String> = shown.map(|(key, number)| format!("{key} {number}")).collect();
+    if words.len() < open.drawn.len() {
+        words.push(format!("{} more in plan.json", open.drawn.len() - words.len()));
+    }
+    let rules = rules(scenario, members, streams, probes);
+    let without = rules.iter().filter(|rule| !rule.fits(members));
+    words.extend(without.map(|rule| format!("no {}, which needs more members", rule.fault.word())));
+    if scenario.swarm.is_some() {
+        let plan = plan(scenario, seed, &[], probes);
+        words.extend((plan.duration_ns < scenario.duration_ns).then(|| "a short run".to_owned()));
+        let mut kinds: BTreeMap<&str, usize> = BTreeMap::new();
+        for planned in &plan.faults {
+            *kinds.entry(planned.fault.word()).or_default() += 1;
+        }
+        let often = |count| if count > 1 { format!(" ×{count}") } else { String::new() };
+        let kinds = kinds.into_iter().map(|(word, count)| format!("{word}{}", often(count)));
+        words.push(format!("faults: {}", kinds.collect::<Vec<_>>().join(", ")));
+    }
+    (!words.is_empty()).then(|| words.join(", "))
+}
+
+/// The settings for which a scenario may give ranges, with their drawn values.
+struct Numbers {
+    members: u32,
+    cluster: ClusterSettings,
+    limits: LimitSettings,
+    network: NetworkSettings,
+    disk: DiskSettings,
+    traffic: Traffic,
+    open: Open,
+}
+
+fn numbers(scenario: &Scenario, streams: Streams) -> Numbers {
+    let mut open = Open { streams, fault: 0, drawn: Vec::new() };
+    let members = scenario.members.draw("members", &mut open) as u32;
+    let cluster = scenario.cluster.draw(&mut open);
+    let mut times = streams.open("plan traffic", 0, 0);
+    let mut traffic = scenario.traffic.draw(&mut times, &mut open);
+    if sabotaged!("clients have the usual mix") {
+        traffic.weights = OpWeights::usual();
+    }
+    let limits = scenario.limits.draw(&mut open);
+    let network = scenario.network.draw(&mut streams.open("plan network", 0, 0), &mut open);
+    let disk = scenario.disk.draw(&mut streams.open("plan disk", 0, 0), &mut open);
+    if let Some(swarm) = &scenario.swarm {
+        swarm.mix(&mut traffic, &streams);
+    }
+    Numbers { members, cluster, limits, network, disk, traffic, open }
+}
+
+/// Draws each ranged setting from a random stream named after its key, and records the values.
+struct Open {
+    streams: Streams,
+    /// The id of the fault whose parameters are drawn, or 0 for the scenario's settings.
+    fault: u32,
+    drawn: Vec<(&'static str, u64)>,
+}
+
+impl Keyed for Open {
+    fn between(&mut self, key: &'static str, low: u64, high: u64) -> u64 {
+        let entity = u64::from(self.fault);
+        self.streams.open(&format!("plan number {key}"), entity, 0).between(low, high)
+    }
+
+    fn drawn(&mut self, key: &'static str, number: u64) {
+        self.drawn.push((key, number));
+    }
+}
+
+/// Expands the fault rules that are possible with `members` members, and sorts the faults by time.
+fn faults(
+    scenario: &Scenario,
+    members: u32,
+    streams: Streams,
+    probes: &[&str],
+) -> Vec<PlannedFault> {
+    let mut faults = Vec::new();
+    let rules = rules(scenario, members, streams, probes);
+    let possible = (1u32..).zip(&rules).filter(|(_, rule)| rule.fits(members));
+    for (number, rule) in possible {
+        expand(number, rule, scenario.duration_ns, streams, &mut faults);
+    }
+    faults.sort_by_key(|fault| (fault.at_ns, fault.id));
+    faults
+}
+
+/// Returns the minimum number of faults that must fire for the run to be valid: all unconditional ones, or one if every
+/// fault is conditional.
+fn least_fired(faults: &[PlannedFault], members: u32, unrestricted: bool) -> usize {
+    certain(faults, members, unrestricted).max(usize::from(!faults.is_empty()))
+}
+
+/// Counts the faults that fire in every run: those that have no trigger and fit in the fault budget. Repairs free
+/// budget, but are ignored here because they may not finish in time.
+fn certain(faults: &[PlannedFault], members: u32, unrestricted: bool) -> usize {
+    let mut left = if unrestricted { u32::MAX } else { (members - 1) / 2 };
+    let happens = |fault: &&PlannedFault| {
+        let needs = copies(fault, members);
+        let fits = needs <= left;
+        left = left.saturating_sub(needs);
+        fits && fault.start.is_none()
+    };
+    faults.iter().filter(happens).count()
+}
+
+/// Returns the maximum number of replicas that a fault damages.
+fn copies(fault: &PlannedFault, members: u32) -> u32 {
+    match fault.target {
+        _ if !fault.fault.damages() => 0,
+        _ if fault.fault == Fault::Image(ImageFault::Swap) => 2,
+        Target::Group(Group::Any | Group::Leader | Group::Follower | Group::Member(_)) => 1,
+        Target::Group(Group::Minority) => (members - 1) / 2,
+        _ => members,
+    }
+}
+
+/// Returns the number of the rule that generated the fault `id`, for any repetition and step.
+pub fn rule_of(id: u32) -> u32 {
+    id % IDS_PER_STEP / IDS_PER_RULE
+}
+
+/// Appends a rule's faults, with all steps and with repetitions until the workload ends.
+fn expand(
+    number: u32,
+    rule: &FaultRule,
+    duration_ns: u64,
+    streams: Streams,
+    faults: &mut Vec<PlannedFault>,
+) {
+    let mut starts = streams.open("plan fault starts", u64::from(number), 0);
+    let mut at_ns = rule.at.draw(&mut starts);
+    let most = rule.times.map_or(IDS_PER_RULE, |times| times as u32).min(IDS_PER_RULE);
+    for repeat in 0..most {
+        if at_ns >= duration_ns {
+            break;
+        }
+        let next_ns = rule.every.map(|every| at_ns + every.draw(&mut starts));
+        let id = number * IDS_PER_RULE + repeat;
+        let until_ns = next_ns.unwrap_or(duration_ns).min(duration_ns);
+        let mut follows = None;
+        for (step, rule) in (0u32..).zip(rule.steps()) {
+            let stream = &mut match step {
+                0 => streams.open("plan fault", u64::from(number), u64::from(repeat)),
+                _ => streams.open("plan fault step", u64::from(id), u64::from(step)),
+            };
+            let duration_ns = rule.lasts.draw(stream);
+            let id = rule.id.unwrap_or(id + step * IDS_PER_STEP);
+            let fault =
+                rule.fault.draw(stream, &mut Open { streams, fault: id, drawn: Vec::new() });
+            let waits = step > 0 || rule.after.is_some();
+            let start = waits.then(|| Start {
+                follows,
+                after: rule.after.clone(),
+                skip: rule.nth.draw("nth", &mut Open { streams, fault: id, drawn: Vec::new() }) - 1,
+                delay_ns: rule.delay.draw(stream),
+                until_ns,
+            });
+            follows = Some(id);
+            let (target, name) = (rule.target, rule.name.clone());
+            faults.push(PlannedFault { id, fault, target, at_ns, duration_ns, name, start });
+        }
+        let Some(next_ns) = next_ns else { break };
+        at_ns = next_ns;
+    }
+}

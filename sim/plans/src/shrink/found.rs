@@ -1,0 +1,53 @@
+//! What the search needs to know about a failing run.
+
+use mettle_reports::verdict::{Bucket, Finding, Status, Verdict};
+use serde::{Deserialize, Serialize};
+
+/// One activation of a fault.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FaultActivation {
+    /// The fault's id in the plan.
+    pub id: u32,
+    /// The affected members: `m1`, `m1 | m2 m3`, `m1 -> m2`.
+    pub target: String,
+    /// Start time (ns).
+    pub start_ns: u64,
+}
+
+/// The details of one run that reproduces the target failure.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Found {
+    /// Simulated time at which the failure was detected (ns), if it has one.
+    pub at_ns: Option<u64>,
+    /// Simulated duration of the run (ns).
+    pub end_ns: u64,
+    /// Number of client operations.
+    pub operations: u64,
+    /// When each fault fired, and which members it affected.
+    pub strikes: Vec<FaultActivation>,
+}
+
+impl Found {
+    /// Returns the details if the run has a failure in `bucket`. Other failures are ignored.
+    pub fn of(verdict: &Verdict, strikes: Vec<FaultActivation>, bucket: &Bucket) -> Option<Found> {
+        let finding = finding(&verdict.findings, bucket)?;
+        let operations = verdict.operations;
+        Some(Found {
+            at_ns: finding.at_ns,
+            end_ns: (verdict.sim_seconds * 1e9) as u64,
+            operations: operations.ok + operations.fail + operations.unknown,
+            strikes,
+        })
+    }
+}
+
+/// Returns the first failure that belongs to `bucket`.
+pub fn finding<'f>(findings: &'f [Finding], bucket: &Bucket) -> Option<&'f Finding> {
+    findings.iter().find(|finding| is_failure(finding) && finding.bucket() == *bucket)
+}
+
+/// Returns whether a finding can be shrunk. An unknown verdict cannot, because small runs are often inconclusive.
+pub fn is_failure(finding: &Finding) -> bool {
+    matches!(finding.verdict, Status::Broken | Status::NoConvergence)
+}

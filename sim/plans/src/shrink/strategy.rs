@@ -1,0 +1,224 @@
+//! The shrinking strategy: which reductions are tried, and in which order.
+//!
+//! Reductions that make later runs cheaper come first: bulk removal of operations, and a shorter duration. Individual
+//! faults and operations follow, then settings. Rounds repeat until one changes nothing, so the result is 1-minimal:
+//! removing any single fault or operation makes the run pass or fail differently.
+//!
+//! Early rounds cut each run short soon after the failure is expected; the last rounds use full runs. While the plan is
+//! still large, reductions are also tried with other seeds, so the result's seed may differ from the original.
+
+use mettle_reports::verdict::Bucket;
+use mettle_scenarios::Plan;
+use mettle_scenarios::fault::Group;
+use mettle_scenarios::time::{MILLISECOND, SECOND};
+
+use super::part::{
+    BackgroundTraffic, Clients, FaultTimes, Faults, Gaps, Settings, Skipped, Steps, UnfiredFaults,
+    UnpinnedFaults, Watches, defaults, recent, shown_by, sparse, until,
+};
+use super::search::{Number, Part, Search, Smallest, Stop};
+
+/// Maximum number of elements removed at once after the first round.
+const LATER_PIECES: usize = 4;
+
+/// Above this many operations, operations are removed in bulk before individual faults are tried.
+const BUSY: usize = 500;
+
+/// Lengths of the time window before the failure whose operations are retained (ns), in the order tried. A failure
+/// often needs only the most recent operations, or none. The last window covers the whole run.
+const RECENT_NS: [u64; 6] = [0, SECOND, 2 * SECOND, 4 * SECOND, 8 * SECOND, u64::MAX];
+
+/// Other seeds are tried only while the plan has more faults or operations than this. Smaller plans are readable.
+const READABLE_FAULTS: usize = 3;
+const READABLE_STEPS: usize = 12;
+
+/// Number of seeds with which each reduction is tried while the plan is still large.
+const SEEDS: usize = 8;
+
+/// Time that a truncated run continues after the failure is expected (ns).
+const GRACE_NS: u64 = SECOND;
+
+/// The converge deadline is lowered only if the converge phase takes longer than this (ns).
+pub const LONG_CONVERGE_NS: u64 = 10 * SECOND;
+
+/// Duration of traffic and faults. A failure detected at some time usually recurs if the traffic ends at that time.
+const DURATION: Number = Number {
+    least: 100 * MILLISECOND,
+    get: |plan| plan.duration_ns,
+    set: |plan, duration_ns| Some(until(plan, duration_ns)),
+    hint: |smallest| shown_by(smallest),
+};
+
+const CONVERGE: Number = Number {
+    least: 3 * SECOND,
+    get: |plan| plan.converge_ns,
+    set: |plan, converge_ns| Some(Plan { converge_ns, ..plan.clone() }),
+    hint: |_| None,
+};
+
+const MEMBERS: Number = Number {
+    least: 1,
+    get: |plan| plan.members.into(),
+    set: |plan, number| members(plan, number as u32),
+    hint: |_| Some(3),
+};
+
+const CLIENTS: Number = Number {
+    least: 1,
+    get: |plan| plan.traffic.clients,
+    set: |plan, clients| {
+        let mut plan = plan.clone();
+        plan.traffic.clients = clients;
+        let steps = plan.tape.iter().flat_map(|tape| &tape.steps);
+        let most = steps.map(|step| u64::from(step.name.client)).max();
+        most.is_none_or(|most| most <= clients).then_some(plan)
+    },
+    hint: |smallest| {
+        let steps = smallest.plan.tape.iter().flat_map(|tape| &tape.steps);
+        steps.map(|step| u64::from(step.name.client)).max()
+    },
+};
+
+const KEYS: Number = Number {
+    least: 1,
+    get: |plan| plan.traffic.keys,
+    set: |plan, keys| {
+        let mut plan = plan.clone();
+        plan.traffic.keys = keys;
+        let hot = &mut plan.traffic.key_space.hot_keys;
+        *hot = (*hot).min(keys);
+        Some(plan)
+    },
+    hint: |_| None,
+};
+
+const WATCHERS: Number = Number {
+    least: 0,
+    get: |plan| plan.traffic.watchers,
+    set: |plan, watchers| {
+        let mut plan = plan.clone();
+        plan.traffic.watchers = watchers;
+        Some(plan)
+    },
+    hint: |_| None,
+};
+
+/// Shrinks the search's plan until no reduction preserves the failure.
+pub fn shrink(search: &mut Search<'_>, bucket: &Bucket) -> Result<(), Stop> {
+    if search.smallest.found.at_ns.is_none() {
+        return settle(search, bucket);
+    }
+    // A `service.*` violation has its request's start time, but is detected only when the request ends.
+    let is_service = bucket.checker.starts_with("service.");
+    let waits_ns = if is_service { search.smallest.plan.traffic.deadline_ns + SECOND } else { 0 };
+    search.cut_runs_short(GRACE_NS + waits_ns);
+    settle(search, bucket)?;
+    let left = search.smallest.plan.clone();
+    search.make_runs_whole()?;
+    rounds(search, bucket, if search.smallest.plan == left { LATER_PIECES } else { usize::MAX })
+}
+
+/// Runs rounds of reductions. While the plan is still large, tries other seeds and repeats.
+fn settle(search: &mut Search<'_>, bucket: &Bucket) -> Result<(), Stop> {
+    rounds(search, bucket, usize::MAX)?;
+    loop {
+        let before = search.smallest.plan.clone();
+        for (part, readable) in [(&Faults as &dyn Part, READABLE_FAULTS), (&Steps, READABLE_STEPS)]
+        {
+            if part.count(&search.smallest) > readable {
+                search.with_seeds(SEEDS, |search| search.thin_roughly(part))?;
+            }
+        }
+        if search.smallest.plan == before {
+            return Ok(());
+        }
+        rounds(search, bucket, usize::MAX)?;
+    }
+}
+
+/// Repeats all reductions until the plan stops changing. The first round removes up to `most` elements at once.
+fn rounds(search: &mut Search<'_>, bucket: &Bucket, mut most: usize) -> Result<(), Stop> {
+    let settings = Settings { defaults: defaults(search.smallest.plan.seed) };
+    loop {
+        let before = search.smallest.plan.clone();
+        remove_in_bulk(search)?;
+        search.lower(DURATION)?;
+        search.clear(&Steps)?;
+        search.clear(&Watches)?;
+        if bucket.checker != "converge" && takes_long(&search.smallest) {
+            search.lower(CONVERGE)?;
+        }
+        search.thin(&UnfiredFaults, most)?;
+        search.thin(&UnpinnedFaults, most)?;
+        search.thin(&Faults, most)?;
+        search.thin(&Clients, most)?;
+        search.thin(&Steps, most)?;
+        search.thin(&Watches, most)?;
+        search.thin(&Skipped, most)?;
+        search.thin(&BackgroundTraffic, most)?;
+        for number in [MEMBERS, CLIENTS, WATCHERS] {
+            search.lower(number)?;
+        }
+        search.thin(&settings, most)?;
+        if search.smallest.plan.tape.is_none() {
+            search.lower(KEYS)?;
+        }
+        search.thin(&Gaps, most)?;
+        search.thin(&FaultTimes, most)?;
+        if search.smallest.plan == before {
+            return Ok(());
+        }
+        most = LATER_PIECES;
+    }
+}
+
+/// Removes operations in bulk, using few runs, until at most [`BUSY`] remain or no progress is made.
+fn remove_in_bulk(search: &mut Search<'_>) -> Result<(), Stop> {
+    loop {
+        let before = Steps.count(&search.smallest);
+        if before <= BUSY {
+            return Ok(());
+        }
+        search.take(RECENT_NS.len(), |from, place| recent(from, RECENT_NS[place]))?;
+        search.clear(&Faults)?;
+        search.clear(&Watches)?;
+        if Steps.count(&search.smallest) <= BUSY {
+            return Ok(());
+        }
+        // A run with few operations is about ten times cheaper, so first try such runs with many seeds.
+        let calmer = |from: &Smallest, place| match place {
+            0 => recent(from, SECOND),
+            _ => sparse(from, BUSY / 2),
+        };
+        if search.with_seeds(2 * SEEDS, |search| search.take(2, calmer))?.is_some() {
+            continue;
+        }
+        search.thin_roughly(&Clients)?;
+        search.thin_roughly(&Steps)?;
+        if Steps.count(&search.smallest) == before {
+            return Ok(());
+        }
+    }
+}
+
+fn takes_long(smallest: &Smallest) -> bool {
+    smallest.found.end_ns > smallest.plan.duration_ns + LONG_CONVERGE_NS
+}
+
+/// Returns the plan for a smaller cluster, if possible. Requests to removed members move to the remaining ones.
+fn members(plan: &Plan, members: u32) -> Option<Plan> {
+    let is_gone = |group: Group| matches!(group, Group::Member(number) if number > members);
+    let mut groups = plan.faults.iter().flat_map(|fault| fault.target.groups());
+    let planted = plan.plants.iter().filter_map(|plant| plant.member);
+    if ![1, 3, 5].contains(&members)
+        || groups.any(is_gone)
+        || planted.max().is_some_and(|member| member > members)
+    {
+        return None;
+    }
+    let mut plan = Plan { members, ..plan.clone() };
+    if let Some(tape) = &mut plan.tape {
+        tape.move_to(members);
+    }
+    Some(plan)
+}

@@ -1,0 +1,146 @@
+//! The result of `why`, and its text.
+
+use std::fmt;
+
+use mettle_checker::display::{count, duration, time};
+use mettle_scenarios::time::MILLISECOND;
+use serde::Serialize;
+
+/// Bounds further apart than this are reported as an interval instead of a point in time (ns).
+const WIDE_NS: u64 = 20 * MILLISECOND;
+
+/// When a failure became inevitable, and which faults caused it.
+#[derive(Debug, Serialize)]
+pub struct Cause {
+    /// Time from which every reseeded continuation fails the same way (ns). `None` if some continuation still passed at
+    /// the time of detection, or if the analysis timed out.
+    pub certain_ns: Option<u64>,
+    /// Number of continuations run from each point in time.
+    pub futures: u64,
+    /// The latest point at which the failure was still avoidable. `None` if it never was, or if the analysis timed out.
+    pub before: Option<Before>,
+    /// The faults that had started when the failure became inevitable, in time order.
+    pub faults: Vec<AnalyzedFault>,
+    /// Number of such faults that were not analyzed because time ran out.
+    pub not_asked: usize,
+}
+
+/// A point in time at which the failure was still avoidable.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct Before {
+    /// The time (ns).
+    pub at_ns: u64,
+    /// Number of continuations from this point that fail the same way; `None` if time ran out.
+    pub failing: Option<u64>,
+}
+
+/// A fault, and whether the failure depends on it.
+#[derive(Debug, Serialize)]
+pub struct AnalyzedFault {
+    /// The fault's id in the plan.
+    pub id: u32,
+    /// The fault's kind.
+    pub name: String,
+    /// The affected members.
+    pub target: String,
+    /// Start time (ns).
+    pub start_ns: u64,
+    /// Whether some continuation avoids the failure once this fault is removed; `None` until analyzed.
+    pub decided: Option<bool>,
+}
+
+impl Cause {
+    /// Describes when the failure became inevitable, and on how many continuations that is based. `shown_ns` is the
+    /// time of its detection.
+    pub fn describe(&self, shown_ns: Option<u64>) -> String {
+        let Cause { certain_ns, before, futures, .. } = self;
+        let continuations = count(*futures as usize, "reseeded continuation");
+        match (certain_ns, before) {
+            (Some(certain_ns), Some(Before { at_ns, .. })) if certain_ns - at_ns > WIDE_NS => {
+                format!(
+                    "became inevitable between {} and {}, when {futures} of {continuations} failed the same \
+             way; raise --max-seconds for a more precise result",
+                    time(*at_ns),
+                    time(*certain_ns),
+                )
+            }
+            (Some(certain_ns), Some(Before { at_ns, failing })) => {
+                let early = shown_ns.map_or_else(String::new, |shown_ns| {
+                    format!(
+                        ", {} before it was detected",
+                        duration(shown_ns.saturating_sub(*certain_ns))
+                    )
+                });
+                let earlier = failing.map_or_else(String::new, |failing| {
+                    format!(
+                        ", compared with {failing} of {futures} from {} earlier",
+                        duration(certain_ns - at_ns)
+                    )
+                });
+                format!(
+                    "became inevitable at {}{early}: {futures} of {continuations} failed the same way{earlier}",
+                    time(*certain_ns),
+                )
+            }
+            (Some(_), None) => {
+                format!(
+                    "inevitable from the start: {futures} of {continuations} without faults failed the same way"
+                )
+            }
+            (None, Some(Before { failing, .. })) => {
+                let failing =
+                    failing.map_or_else(|| "not all".to_owned(), |failing| failing.to_string());
+                format!(
+                    "not inevitable before it was detected: even then {failing} of {continuations} failed the same way"
+                )
+            }
+            (None, None) => {
+                "timed out before finding when the failure became inevitable; raise --max-seconds"
+                    .to_owned()
+            }
+        }
+    }
+}
+
+impl fmt::Display for AnalyzedFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let AnalyzedFault { name, target, start_ns, decided, .. } = self;
+        let part = if *decided == Some(true) {
+            "cause: removing it lets the run pass"
+        } else {
+            "not a cause: the run fails without it"
+        };
+        write!(f, "{:>12}  {:<32} {part}", time(*start_ns), format!("{name} of {target}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_imprecise_result_is_not_shown_as_an_instant() {
+        let describe = |certain_ms: Option<u64>, before_ms: Option<u64>| {
+            let before = before_ms.map(|at| Before {
+                at_ns: at * MILLISECOND,
+                failing: Some(2).filter(|_| at > 1000),
+            });
+            let certain_ns = certain_ms.map(|at| at * MILLISECOND);
+            let cause = Cause { certain_ns, futures: 8, before, faults: Vec::new(), not_asked: 0 };
+            cause.describe(Some(9000 * MILLISECOND))
+        };
+        let near = "became inevitable at 5.000000 s, 4 s before it was detected: \
+                    8 of 8 reseeded continuations failed the same way";
+        assert_eq!(
+            describe(Some(5000), Some(4999)),
+            format!("{near}, compared with 2 of 8 from 1 ms earlier")
+        );
+        let wide = describe(Some(5000), Some(900));
+        assert!(wide.starts_with("became inevitable between 0.900000 s and 5.000000 s"), "{wide}");
+        assert!(
+            describe(None, Some(5000))
+                .starts_with("not inevitable before it was detected: even then 2 of 8")
+        );
+        assert!(describe(None, None).starts_with("timed out before finding"));
+    }
+}
