@@ -15,13 +15,15 @@
 //! Requires Linux with glibc, on x86-64 or aarch64.
 #![cfg(all(target_os = "linux", target_env = "gnu"))]
 
+mod config;
 mod kernel;
 mod outcome;
 mod raw;
 mod tasks;
 mod world;
 
+pub use config::Config;
 pub use kernel::{CPUS, DATA_DIR};
 pub use outcome::{Escape, Event, Exit, LogLine, Totals};
 pub use raw::{exit_now, fix_addresses};
-pub use world::{Config, World};
+pub use world::World;

@@ -2,40 +2,25 @@
 
 use std::backtrace::Backtrace;
 use std::panic::PanicHookInfo;
-use std::path::PathBuf;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::task::Waker;
 use std::time::Duration;
 
 use mettle_world::clock::Clocks;
-use mettle_world::disk::{DiskConfig, DiskHandle, PowerLoss, PowerLossEffect};
+use mettle_world::disk::{DiskHandle, PowerLoss, PowerLossEffect};
 use mettle_world::host::Host;
 use mettle_world::member::Member;
-use mettle_world::net::{NetConfig, NetHandle};
+use mettle_world::net::NetHandle;
 use mettle_world::stream::{FaultId, Streams};
 use mettle_world::trace::Trace;
 
+use crate::config::Config;
 use crate::kernel::{self, Kernel, Sys};
 use crate::outcome::{Escape, Event, Exit, LogLine, Totals};
 use crate::{raw, tasks};
 
 /// The stack size of a process's main thread, as on Linux.
 const MAIN_STACK_BYTES: usize = 8 << 20;
-
-/// The configuration of a [`World`].
-#[derive(Debug)]
-pub struct Config {
-    /// The random streams of the run.
-    pub streams: Streams,
-    /// The behaviour of the network when no fault is active.
-    pub net: NetConfig,
-    /// The behaviour of the disks when no fault is active.
-    pub disk: DiskConfig,
-    /// Receives the events of the run.
-    pub trace: Trace,
-    /// The absolute paths of real files and directories that simulated code may read.
-    pub readable: Vec<PathBuf>,
-}
 
 /// The simulated machines of one run. Clones refer to the same world.
 ///

@@ -2,7 +2,10 @@
 
 use std::fmt::Display;
 
-use crate::{Error, Model, Node};
+use crate::{Model, Node};
+
+/// Any error of the system under test.
+pub type Error = Box<dyn std::error::Error + Send + Sync>;
 
 /// The outcome of one operation. A `Result` converts into it, and its error counts as [`Answer::Unknown`].
 #[derive(Clone, Debug, PartialEq, Eq)]

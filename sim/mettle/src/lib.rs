@@ -58,7 +58,7 @@ mod sim;
 mod system;
 mod tools;
 
-pub use client::{Answer, Client, Engine};
+pub use client::{Answer, Client, Engine, Error};
 pub use mettle_search as search;
 pub use models::{Draw, Model};
 pub use node::Node;
@@ -66,6 +66,3 @@ pub use sim::{Cluster, Sim};
 #[doc(hidden)]
 pub use tools::cargo_mettle;
 pub use tools::{Failure, Problem, Summary};
-
-/// Any error of the system under test.
-pub type Error = Box<dyn std::error::Error + Send + Sync>;

@@ -18,7 +18,7 @@ use tokio::fs::File;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::Mutex;
 
-use crate::{Types, encode};
+use crate::types::{Types, encode};
 
 pub(crate) type Stored<T> = Result<T, StorageError<u64>>;
 pub(crate) type SavedSnapshot = (SnapshotMeta<u64, BasicNode>, Vec<u8>);

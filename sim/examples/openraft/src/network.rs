@@ -16,8 +16,8 @@ use serde::{Deserialize, Serialize};
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::rpc::rpc_client::RpcClient;
-use crate::{Types, encode};
+use crate::types::rpc::rpc_client::RpcClient;
+use crate::types::{Types, encode};
 
 const TIMEOUT: Duration = Duration::from_secs(1);
 

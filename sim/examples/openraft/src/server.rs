@@ -11,9 +11,9 @@ use tonic::{Response, Status};
 
 use crate::log::Log;
 use crate::network::{Network, Request};
-use crate::rpc::rpc_server::{Rpc, RpcServer};
 use crate::state::State;
-use crate::{Error, Types, encode};
+use crate::types::rpc::rpc_server::{Rpc, RpcServer};
+use crate::types::{Error, Types, encode};
 
 /// A running member.
 #[derive(Clone)]

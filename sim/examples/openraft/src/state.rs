@@ -11,7 +11,7 @@ use openraft::{
 };
 
 use crate::log::{Log, Record, SavedSnapshot, Stored};
-use crate::{Types, encode};
+use crate::types::{Types, encode};
 
 #[derive(Default)]
 struct Applied {

@@ -8,7 +8,6 @@ use madsim::runtime::{Handle, NodeHandle, Runtime};
 use mettle_plans::inject::config::{disk_config, net_config, place_in_regions};
 use mettle_reports::timeline::{Stop, Timeline};
 use mettle_scenarios::Plan;
-use mettle_scenarios::settings::{DiskSettings, NetworkSettings};
 use rand::RngCore;
 
 use super::{
@@ -16,15 +15,13 @@ use super::{
 };
 use crate::cluster::Cluster;
 use crate::custom::Custom;
-use crate::disk::DiskConfig;
 use crate::effects::FaultLedger;
 use crate::environment::{Environment, EnvironmentConfig};
 use crate::error::HarnessError;
 use crate::fault_budget::FaultBudget;
 use crate::fault_counters::consequences;
-use crate::host::{ClientNumber, Host};
+use crate::host::ClientNumber;
 use crate::member::Member;
-use crate::net::NetConfig;
 use crate::observe::Observer;
 use crate::outcome::{Convergence, EventHash, Outcome, Panic, RejoiningMember, Violation};
 use crate::recorder::{Breach, Recorder};
@@ -131,7 +128,7 @@ async fn stages(parts: Parts, collected: Collected) {
     let (net, disk) = (net_config(&plan), disk_config(&plan));
     let config = EnvironmentConfig { net, disk, event_ns: plan.disk.event_ns };
     let environment = Environment::new(streams, config, trace);
-    place_in_regions(&plan, &environment);
+    place_in_regions(&plan, &environment.net);
     let system = &custom.system;
     let log_reader = system.log_reader().filter(|_| !plan.has_maintenance());
     let observer = Observer::new(environment.clone(), &plan, log_reader);

@@ -40,9 +40,9 @@ use mettle_world::net::NetHandle;
 use mettle_world::stream::{Streams, TimeKeyedRng};
 use mettle_world::trace::Trace;
 
+use crate::config::Config;
 use crate::outcome::{Escape, Event, Exit, LogLine, Totals};
 use crate::raw::{self, Handlers};
-use crate::world::Config;
 use descriptor::{Descriptor, Object, ObjectId};
 pub use machine::CPUS;
 pub use path::DATA_DIR;
