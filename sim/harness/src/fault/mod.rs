@@ -64,7 +64,7 @@ pub async fn run(run: RunContext, planned: PlannedFault) {
         Fault::Image(fault) => image::run(&run, &planned, &resolved, fault).await,
         #[cfg(madsim)]
         Fault::Clock(fault) => {
-            clock::run(&run, &run.environment.clock, &planned, &resolved, fault).await
+            clock::run(&run, &run.environment.clock, &planned, &resolved, fault).await;
         }
         #[cfg(not(madsim))]
         Fault::Disk(_) | Fault::Image(_) | Fault::Clock(_) => {

@@ -14,8 +14,12 @@ pub(crate) const NEVER_SYNCS: u8 = 1;
 const DOES_NOT_AWAIT_ITS_SYNC: u8 = 2;
 const DOES_NOT_SYNC_ITS_DIRECTORY: u8 = 3;
 
-/// Entries of eight bytes. Each is within one sector, so a power loss keeps it or not.
+/// Each entry is stored with its complement, by which recovery finds and removes a torn tail.
 pub(crate) struct FileLog<const BUG: u8>(Mutex<(File, Vec<u64>)>);
+
+fn record(entry: u64) -> u128 {
+    u128::from(!entry) << 64 | u128::from(entry)
+}
 
 impl<const BUG: u8> Engine for FileLog<BUG> {
     type Model = Log;
@@ -28,19 +32,22 @@ impl<const BUG: u8> Engine for FileLog<BUG> {
             .open(node.data_dir().join("log"))?;
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes)?;
+        let records = bytes.as_chunks().0.iter().map(|record| u128::from_le_bytes(*record));
+        let whole = records.map_while(|read| Some(read as u64).filter(|low| record(*low) == read));
+        let entries: Vec<u64> = whole.collect();
+        file.set_len((entries.len() * size_of::<u128>()) as u64)?;
         // After a kill, the page cache may hold entries that are not durable.
         file.sync_data()?;
         if BUG != DOES_NOT_SYNC_ITS_DIRECTORY {
             File::open(node.data_dir())?.sync_all()?;
         }
-        let entries = bytes.as_chunks().0.iter().map(|entry| u64::from_le_bytes(*entry));
-        Ok(FileLog(Mutex::new((file, entries.collect()))))
+        Ok(FileLog(Mutex::new((file, entries))))
     }
 
     fn call(&self, op: Op) -> Answer<Reply> {
         let (file, entries) = &mut *self.0.lock().unwrap();
         let Op::Append(entry) = op else { return Answer::Ok(Reply::Entries(entries.clone())) };
-        let written = file.write_all(&entry.to_le_bytes()).and_then(|()| match BUG {
+        let written = file.write_all(&record(entry).to_le_bytes()).and_then(|()| match BUG {
             NEVER_SYNCS => Ok(()),
             DOES_NOT_AWAIT_ITS_SYNC => {
                 file.try_clone().map(|file| drop(std::thread::spawn(move || file.sync_data())))
@@ -85,6 +92,8 @@ const BRIEF: &str = "title = 'Brief'\nwhy = 'Few crash points.'\n[cluster]\nmemb
 #[test]
 fn a_synced_log_survives_every_crash_point() {
     let summary = Sim::engine::<FileLog<CORRECT>>(1)
+        // Entries share sectors, so garbage in one would destroy entries that were synced.
+        .powersafe_overwrite()
         .scenario(BRIEF)
         .seeds(0..1)
         .crash_points(50)
@@ -98,6 +107,7 @@ fn a_synced_log_survives_every_crash_point() {
 fn crash_points_find_a_directory_that_is_not_synced() {
     let found = failure(
         Sim::engine::<FileLog<DOES_NOT_SYNC_ITS_DIRECTORY>>(1)
+            .powersafe_overwrite()
             .scenario(BRIEF)
             .seeds(0..1)
             .crash_points(50),
