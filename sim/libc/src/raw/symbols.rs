@@ -47,11 +47,17 @@ unsafe fn call<const N: usize>(number: c_long, given: [usize; N]) -> isize {
     }
 }
 
+/// Returns the id of a simulated thread, unless it is the harness's. The harness reads a clock only within an
+/// allocator such as mimalloc, and may then hold the locks of the simulated clocks.
+fn on_a_host() -> Option<usize> {
+    simulated().filter(|thread| *thread != 0)
+}
+
 #[unsafe(no_mangle)]
 unsafe extern "C" fn clock_gettime(clock: libc::clockid_t, time: *mut libc::timespec) -> c_int {
     // SAFETY: see the module's comment.
     unsafe {
-        match simulated() {
+        match on_a_host() {
             Some(_) => call(libc::SYS_clock_gettime, [clock as usize, time as usize]) as c_int,
             None => real!(c"clock_gettime" as fn(libc::clockid_t, *mut libc::timespec) -> c_int)(
                 clock, time,
@@ -64,7 +70,7 @@ unsafe extern "C" fn clock_gettime(clock: libc::clockid_t, time: *mut libc::time
 unsafe extern "C" fn gettimeofday(time: *mut libc::timeval, zone: *mut c_void) -> c_int {
     // SAFETY: see the module's comment.
     unsafe {
-        match simulated() {
+        match on_a_host() {
             Some(_) => call(libc::SYS_gettimeofday, [time as usize]) as c_int,
             None => {
                 real!(c"gettimeofday" as fn(*mut libc::timeval, *mut c_void) -> c_int)(time, zone)
