@@ -82,7 +82,7 @@ impl Drop for Proxy {
 
 async fn proxies(setup: &Setup, rows: &Rows) {
     let (own, upstream) = through(&setup.server, setup).await;
-    let description = "1,000 watchers of one key on 10 connections; 50 puts/s of 256 B for 10 s";
+    let description = "1,000 watchers of one key on 10 connections; 10 puts/s of 256 B for 20 s";
     rows.record_with_target(
         "watchers on the server",
         description,
@@ -121,9 +121,10 @@ async fn through(program: &Path, setup: &Setup) -> (f64, u64) {
         streams.push(WatchStream::open(cluster.channel_to(addr), watchers).await);
     }
     let process = Process::new(proxy.0.id());
+    // etcd's proxy cancels a stream that is blocked for 50 ms, so the load must leave the watchers time to read.
     let (load, before) =
-        (Load { pace: Pace::PerSecond(50), keys: 1, value_bytes: 256 }, process.cpu());
-    let (_, events) = follow(&cluster, &mut streams, load, Duration::from_secs(10), WATCHERS).await;
+        (Load { pace: Pace::PerSecond(10), keys: 1, value_bytes: 256 }, process.cpu());
+    let (_, events) = follow(&cluster, &mut streams, load, Duration::from_secs(20), WATCHERS).await;
     assert_eq!(events.count, events.due, "events delivered");
     let cpu = process.cpu().saturating_sub(before).as_secs_f64() * 1e6 / events.count as f64;
     (cpu, watchers_at(cluster.client_addr(0)))
