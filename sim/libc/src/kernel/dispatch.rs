@@ -162,9 +162,11 @@ impl Sys {
             // This only starts writeback, and promises nothing.
             libc::SYS_sync_file_range => self.object(fd).map(|_| 0),
             // Callers fall back to `read` and `write`.
-            libc::SYS_copy_file_range | libc::SYS_sendfile | libc::SYS_splice => {
-                errno(libc::ENOSYS)
-            }
+            libc::SYS_copy_file_range
+            | libc::SYS_sendfile
+            | libc::SYS_splice
+            | libc::SYS_preadv2
+            | libc::SYS_pwritev2 => errno(libc::ENOSYS),
             _ => return None,
         })
     }
