@@ -134,8 +134,11 @@ impl<'h> Epochs<'h> {
         // Use the strictest matching reset first, to leave the looser ones for later epochs.
         let is_exact = |reset: &&Reset| matches!(reset.start, Start::Snapshot(_)) && admits(reset);
         let reset = unused.iter().position(is_exact).or_else(|| unused.iter().position(admits));
-        let place = match (due.filter(|due| admits(&unused[*due])), fitting().find(is_live), reset)
-        {
+        // Any response extends an epoch that is still empty, so prefer the one that explains most of it.
+        let unexplained =
+            |place: &usize| seen.writes.len().saturating_sub(self.all[*place].writes.len());
+        let live = fitting().filter(is_live).min_by_key(unexplained);
+        let place = match (due.filter(|due| admits(&unused[*due])), live, reset) {
             (Some(reset), ..) | (None, None, Some(reset)) => {
                 self.begin(seen, Some(unused.remove(reset)))
             }

@@ -1,7 +1,9 @@
 //! Tests of the epoch check with snapshot restores, forced new clusters and stale members.
 
 use super::*;
-use crate::history::{Header, KeyValue, PutRequest, RangeResponse, TxnRequest, TxnResponse};
+use crate::history::{
+    Header, KeyValue, PutRequest, RangeRequest, RangeResponse, TxnRequest, TxnResponse,
+};
 
 fn keys(letters: &str) -> impl Iterator<Item = Blob> {
     letters.chars().map(|letter| Blob::from(letter.to_string()))
@@ -77,4 +79,18 @@ fn a_forced_cluster_keeps_what_the_survivor_had_and_is_forced_once() {
     assert_eq!(after_ab(&[(1, "c", "ac")], &[force(18, 1, "ab")]), Some(DURABLE));
     let again = [(1, "c", "abc"), (2, "d", "abcd"), (1, "e", "abce")];
     assert_eq!(after_ab(&again, &[force(18, 1, "ab")]), Some(DURABLE));
+}
+
+#[test]
+fn an_empty_epoch_does_not_take_the_responses_of_an_overlapping_one() {
+    let verdict = |last| {
+        let mut records =
+            history(&[AB[0], AB[1], (1, "", ""), (2, "c", "abc"), (1, "d", "d"), last]);
+        let header = Some(Header { cluster_id: 1, ..Header::default() });
+        records[2].request = Request::Range(RangeRequest::default());
+        records[2].response = Some(Response::Range(RangeResponse { header, ..Default::default() }));
+        check(&records, &[Reset { member: None, ..force(18, 1, "") }]).verdict
+    };
+    assert!(matches!(verdict((2, "e", "abce")), Verdict::Legal));
+    assert!(matches!(verdict((2, "e", "abe")), Verdict::Broken(_)));
 }
