@@ -52,11 +52,21 @@ impl Attempt<'_> {
         members: &[Member],
         revision: i64,
     ) -> Result<Vec<(Member, State)>, Convergence> {
+        let mut is_retry = false;
         loop {
             let mut states = Vec::new();
             let mut missing = None;
             for member in members {
-                match client.hash_kv(*member, revision, self.call_ns()).await {
+                let mut result = client.hash_kv(*member, revision, self.call_ns()).await;
+                // At the compact revision, a member may return the hash from before the compaction, which etcd keeps
+                // only in memory. The hash of the current revision is always computed.
+                if is_retry
+                    && let Ok(current) = client.hash_kv(*member, 0, self.call_ns()).await
+                    && current.header.is_some_and(|header| header.revision == revision)
+                {
+                    result = Ok(current);
+                }
+                match result {
                     Ok(response) => {
                         let state = State {
                             revision: response.header.map_or(0, |header| header.revision),
@@ -81,6 +91,7 @@ impl Attempt<'_> {
             if self.late() {
                 return Err(Convergence::Missed { reason });
             }
+            is_retry = states.iter().any(|(_, state)| state.compact_revision == revision);
             client.pause(RETRY_NS).await;
         }
     }
