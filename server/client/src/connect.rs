@@ -53,7 +53,7 @@ fn channel(url: &str, options: &Options) -> Result<(Channel, Option<Uri>), Strin
     let net = Arc::new(net.map_err(|error| format!("cannot set up TLS: {error}"))?);
     let settings = Settings {
         connect_timeout: options.connect_timeout,
-        // Streams that nobody reads, as behind a proxy, must not use up the window of the others.
+        // A stalled stream, such as that of a slow proxy client, must not exhaust the connection window.
         connection_window_bytes: 1 << 30,
         ..Settings::new(Some(KEEPALIVE_INTERVAL), options.request_timeout)
     };
