@@ -250,8 +250,14 @@ macro_rules! planted {
 ///
 /// A simulated run is too small to reach most of these constants, so it may use 1 to 16 times `least` instead. The
 /// server must be correct with any such value. The value is the same for all members throughout a run.
+///
+/// If each step of that size costs an fsync, pass the amount done so far: `threshold!(SYNC_BYTES, 1024, after done)`.
+/// A lowered step then doubles, so that a large job stays within the time that clients are promised.
 #[macro_export]
 macro_rules! threshold {
+    ($constant:ident, $least:expr, after $done:expr) => {
+        $crate::threshold!($constant, $least).max($done).min($constant)
+    };
     ($constant:ident, $least:expr) => {{
         #[cfg(madsim)]
         {

@@ -38,7 +38,8 @@ pub struct Import {
     records: u64,
     /// Outlines collected for building the index. `None` for redb, whose records are verified by reading them back.
     outlined: Option<ImportedOutlines>,
-    /// Bytes received since the last fsync.
+    /// Bytes received before and since the last fsync.
+    synced: usize,
     unsynced: usize,
 }
 
@@ -69,6 +70,7 @@ impl Import {
                 walk: ScanCursor::default(),
                 records: 0,
                 outlined,
+                synced: 0,
                 unsynced: 0,
             })
         });
@@ -83,9 +85,9 @@ impl Import {
     /// Writes the next chunk.
     pub fn take(&mut self, chunk: &[u8]) -> Result<(), StoreError> {
         self.unsynced += chunk.len();
-        let is_durable = self.unsynced >= crate::threshold!(SYNC_BYTES, 512);
+        let is_durable = self.unsynced >= crate::threshold!(SYNC_BYTES, 512, after self.synced);
         if is_durable {
-            self.unsynced = 0;
+            self.synced += std::mem::take(&mut self.unsynced);
         }
         let Import { storage, identity, sections, frames, walk, records, outlined, .. } = self;
         let taken = guarded(|| {
