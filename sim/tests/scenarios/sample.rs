@@ -23,6 +23,8 @@ const SAMPLE: &[&str] = &[
     "traffic/values",
     "traffic/leases-on-a-stalled-disk",
     "traffic/transports",
+    "traffic/retention-and-compact",
+    "faults/large-snapshot",
     "faults/stalled-tasks",
     "faults/altered-state",
     "faults/leader-partition",

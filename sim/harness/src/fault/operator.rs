@@ -28,7 +28,6 @@ use mettle_scenarios::fault::OperatorAction;
 use mettle_scenarios::plan::PlannedFault;
 use tonic::Status;
 
-use super::skip;
 use crate::client::Client;
 use crate::effects::Effect;
 use crate::host::ClientNumber;
@@ -55,9 +54,6 @@ pub(super) async fn run(
     resolved: &ResolvedTarget,
     act: OperatorAction,
 ) {
-    if act == OperatorAction::Compact && run.plan.cluster.retention_s > 0 {
-        return skip(run, planned, "the cluster compacts by itself, and is judged by that");
-    }
     let span = run.fault_begins(planned, resolved);
     let mut to_restore = None;
     let mut operator = Operator { run, client: run.client_beside(ClientNumber::OPERATOR) };

@@ -1,8 +1,8 @@
 //! Checks that automatic compaction keeps the revisions of the retention period, and removes older ones in time.
 //!
-//! No client compacts in such a run. One client polls the current and the compact revision. Revisions written in the
-//! last half of the retention period must exist; the other half is a margin for clock skew and for reads in flight.
-//! After writes stop, the store must eventually be compacted up to its current revision.
+//! One client polls the current and the compact revision. Revisions written in the last half of the retention period
+//! must exist, unless a `Compact` request removed them; the other half is a margin for clock skew and for reads in
+//! flight. After writes stop, the store must eventually be compacted up to its current revision.
 
 use std::collections::VecDeque;
 
@@ -53,7 +53,8 @@ pub(super) async fn watch(run: RunContext, kept_ns: u64) {
             run.looked(checks::RETENTION_KEPT);
         }
         let now = hashed.map_or(0, |answer| answer.compact_revision);
-        if is_checked && now > compacted.max(kept) {
+        // The recorder's limit covers `kept` and every `Compact` request.
+        if is_checked && now > compacted.max(run.recorder.compacted()) {
             let reason = format!(
                 "{member} has compacted up to revision {now}, but revision {kept} was current less than {} s ago, \
                  and the retention is {} s",

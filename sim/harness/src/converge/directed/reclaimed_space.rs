@@ -22,10 +22,6 @@ impl Script for ReclaimedSpace {
         client: &mut Client,
         _: &mut Stream,
     ) -> Result<(), String> {
-        // With automatic compaction no client may compact, or the retention could not be checked.
-        if attempt.run.plan.cluster.retention_s > 0 {
-            return Ok(());
-        }
         // A failed call says nothing about space. The steps after the directed tests notice a member that stays down.
         let _ = measure(attempt, client).await;
         Ok(())
