@@ -4,10 +4,10 @@
 mod crash_point;
 #[cfg(madsim)]
 mod internal;
-mod lifecycle;
 #[cfg(madsim)]
 mod power;
 
+use mettle_plans::inject::process;
 use mettle_scenarios::fault::ProcessFault;
 use mettle_scenarios::plan::PlannedFault;
 
@@ -30,32 +30,26 @@ pub(super) async fn run(
     resolved: &ResolvedTarget,
     fault: &ProcessFault,
 ) {
+    #[cfg(madsim)]
+    if let Some(loss) = Loss::of(run, planned, fault) {
+        return power::power_loss(run, planned, resolved, loss).await;
+    }
     match fault {
-        ProcessFault::Kill => kill(run, planned, resolved).await,
-        #[cfg(madsim)]
-        ProcessFault::PowerLoss { unsynced } | ProcessFault::PowerLossMany { unsynced } => {
-            power::power_loss(run, planned, resolved, Loss::any(*unsynced)).await;
+        ProcessFault::Kill => {
+            process::kill(run, planned, resolved, |member| expect_service(run, planned, member))
+                .await;
         }
-        #[cfg(madsim)]
-        ProcessFault::LostUnsynced => {
-            power::power_loss(run, planned, resolved, Loss::of_sectors(run, planned)).await;
+        &ProcessFault::CrashLoop { up_ns, down_ns } => {
+            process::crash_loop(run, planned, resolved, up_ns, down_ns).await;
         }
-        #[cfg(madsim)]
-        ProcessFault::TornWrite => {
-            power::power_loss(run, planned, resolved, Loss::torn(run, planned)).await;
-        }
-        #[cfg(madsim)]
-        ProcessFault::LostRename => {
-            power::power_loss(run, planned, resolved, Loss::of_names()).await;
-        }
-        ProcessFault::CrashLoop { up_ns, down_ns } => {
-            let times = lifecycle::Loop { up_ns: *up_ns, down_ns: *down_ns };
-            lifecycle::crash_loop(run, planned, resolved, times).await;
-        }
-        ProcessFault::Stop => lifecycle::stop(run, planned, resolved).await,
-        ProcessFault::SlowCpu { share_permille, period_ns } => {
-            let quota = lifecycle::Quota { share_permille: *share_permille, period_ns: *period_ns };
-            lifecycle::slow_cpu(run, planned, resolved, quota).await;
+        ProcessFault::Stop => stop(run, planned, resolved).await,
+        &ProcessFault::SlowCpu { share_permille, period_ns } => {
+            let from_ns = run.environment.now_ns();
+            process::throttle(run, planned, resolved, share_permille, period_ns).await;
+            let (to_ns, least_ns) = (run.environment.now_ns(), period_ns / 2);
+            for &member in &resolved.group {
+                run.ledger.effect(planned.id, Effect::Slowed { member, from_ns, to_ns, least_ns });
+            }
         }
         ProcessFault::Pause => freeze(run, planned, resolved, Cluster::pause).await,
         #[cfg(madsim)]
@@ -78,13 +72,15 @@ pub(super) async fn run(
         ProcessFault::AlterState { part } => {
             internal::alter(run, planned, one_of(run, planned, resolved), *part).await;
         }
-        #[cfg(not(madsim))]
         ProcessFault::PowerLoss { .. }
         | ProcessFault::PowerLossMany { .. }
         | ProcessFault::LostUnsynced
         | ProcessFault::TornWrite
-        | ProcessFault::LostRename
-        | ProcessFault::Suspend
+        | ProcessFault::LostRename => {
+            unreachable!("a power loss was injected above, or rejected by `can_do`")
+        }
+        #[cfg(not(madsim))]
+        ProcessFault::Suspend
         | ProcessFault::CrashAt { .. }
         | ProcessFault::CrashPoint { .. }
         | ProcessFault::StallTask { .. }
@@ -101,27 +97,30 @@ fn one_of(run: &RunContext, planned: &PlannedFault, resolved: &ResolvedTarget) -
     resolved.group[stream.below(resolved.group.len() as u64) as usize]
 }
 
-async fn kill(run: &RunContext, planned: &PlannedFault, resolved: &ResolvedTarget) {
-    let group = &resolved.group;
+/// Requests a graceful stop, and restarts the members after the fault's duration. Kills any that are still running.
+async fn stop(run: &RunContext, planned: &PlannedFault, resolved: &ResolvedTarget) {
     let id = FaultId(planned.id);
-    let dead: Vec<Member> =
-        group.iter().copied().filter(|member| run.cluster.kill(*member, id)).collect();
-    if dead.is_empty() {
+    let stopping = resolved.group.iter().copied().filter(|member| run.cluster.stop(*member, id));
+    let stopping: Vec<Member> = stopping.collect();
+    if stopping.is_empty() {
         return;
     }
     let span = run.fault_begins(planned, resolved);
     run.sleep_until(planned.at_ns + planned.duration_ns).await;
-    raise(run, planned, &dead);
+    for member in stopping {
+        let stopped = !run.cluster.kill(member, id);
+        run.cluster.release(member, id);
+        if stopped {
+            expect_service(run, planned, member);
+        }
+    }
     run.fault_ends(planned, span);
 }
 
-/// Restarts the killed members. The fault counts as effective once one of them responds to a client.
-fn raise(run: &RunContext, planned: &PlannedFault, dead: &[Member]) {
-    for member in dead {
-        run.cluster.release(*member, FaultId(planned.id));
-        let since_ns = run.environment.now_ns();
-        run.ledger.effect(planned.id, Effect::Served { member: *member, since_ns });
-    }
+/// Counts the fault as effective once the restarted member responds to a client.
+fn expect_service(run: &RunContext, planned: &PlannedFault, member: Member) {
+    let since_ns = run.environment.now_ns();
+    run.ledger.effect(planned.id, Effect::Served { member, since_ns });
 }
 
 /// Pauses the members for the fault's duration. `freeze_one` pauses one member, and returns whether it was running.

@@ -1,13 +1,14 @@
 //! Lets the faults that both harnesses share act on a run.
 
 use mettle_plans::inject::Run;
+use mettle_plans::inject::process::Processes;
 use mettle_scenarios::Plan;
 use mettle_scenarios::plan::PlannedFault;
 
 use crate::effects::{Effect, Span};
 use crate::member::Member;
 use crate::run_context::RunContext;
-use crate::stream::Streams;
+use crate::stream::{FaultId, Streams};
 use crate::target::ResolvedTarget;
 
 impl Run for RunContext {
@@ -51,5 +52,23 @@ impl Run for RunContext {
 
     fn had_effect(&self, planned: &PlannedFault) {
         self.ledger.effect(planned.id, Effect::Seen);
+    }
+}
+
+impl Processes for RunContext {
+    fn kill(&self, member: Member, id: FaultId) -> bool {
+        self.cluster.kill(member, id)
+    }
+
+    fn release(&self, member: Member, id: FaultId) {
+        self.cluster.release(member, id);
+    }
+
+    fn pause(&self, member: Member, id: FaultId) {
+        self.cluster.pause(member, id);
+    }
+
+    fn resume(&self, member: Member, id: FaultId) {
+        self.cluster.resume(member, id);
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use mettle_plans::inject::process::Processes;
 use mettle_scenarios::time::SECOND;
 use mettle_world::disk::{FileClass, PowerLoss, PowerLossEffect};
 use mettle_world::host::Host;
@@ -86,13 +87,13 @@ impl Run {
         });
     }
 
-    /// Kills a node and keeps it down until [`Run::release`]. Returns whether it was running.
-    pub(super) fn kill(&self, member: Member, id: u32) -> bool {
+    /// Kills a node if it is running, and keeps it down until it is released. Returns whether it was running.
+    pub(super) fn take_down(&self, member: Member, id: u32) -> bool {
         self.world.kill(Host::Member(member));
         self.hold(member, id)
     }
 
-    /// Cuts a node's power and keeps it down until [`Run::release`].
+    /// Cuts a node's power and keeps it down until it is released.
     pub(super) fn power_loss(
         &self,
         member: Member,
@@ -117,30 +118,41 @@ impl Run {
         state.node(member).stopped()
     }
 
-    pub(super) fn release(&self, members: &[Member], id: u32) {
-        for member in members {
-            self.state().node(*member).held_by.remove(&id);
+    /// Pauses or resumes a node. It runs again once no fault pauses it.
+    fn set_paused(&self, member: Member, id: u32, is_paused: bool) {
+        let mut state = self.state();
+        let node = state.node(member);
+        if is_paused && node.started_ns.is_some() {
+            node.paused_by.insert(id);
+        } else {
+            node.paused_by.remove(&id);
         }
-    }
-
-    /// Pauses or resumes nodes. A node runs again once no fault pauses it.
-    pub(super) fn set_paused(&self, members: &[Member], id: u32, is_paused: bool) {
-        for member in members {
-            let mut state = self.state();
-            let node = state.node(*member);
-            if is_paused && node.started_ns.is_some() {
-                node.paused_by.insert(id);
-            } else {
-                node.paused_by.remove(&id);
-            }
-            let is_paused = !node.paused_by.is_empty();
-            drop(state);
-            self.world.set_paused(Host::Member(*member), is_paused);
-        }
+        let is_paused = !node.paused_by.is_empty();
+        drop(state);
+        self.world.set_paused(Host::Member(member), is_paused);
     }
 
     /// Returns whether the node's process has stood still since fault `id` paused it, and no other fault pauses it.
     pub(super) fn is_paused_only_by(&self, member: Member, id: u32) -> bool {
         self.state().node(member).paused_by.iter().eq([&id])
+    }
+}
+
+impl Processes for Run {
+    fn kill(&self, member: Member, id: FaultId) -> bool {
+        let is_running = self.state().node(member).started_ns.is_some();
+        is_running && self.take_down(member, id.0)
+    }
+
+    fn release(&self, member: Member, id: FaultId) {
+        self.state().node(member).held_by.remove(&id.0);
+    }
+
+    fn pause(&self, member: Member, id: FaultId) {
+        self.set_paused(member, id.0, true);
+    }
+
+    fn resume(&self, member: Member, id: FaultId) {
+        self.set_paused(member, id.0, false);
     }
 }

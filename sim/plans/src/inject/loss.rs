@@ -1,5 +1,6 @@
 //! The kinds of power loss. Each defines when to cut the power, what the disk keeps, and what counts as an effect.
 
+use mettle_scenarios::fault::ProcessFault;
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::settings::{Keep, TornFiles, Unsynced};
 
@@ -7,6 +8,11 @@ use super::Run;
 use crate::disk::{self, DiskHandle, PowerLoss, PowerLossEffect};
 use crate::member::Member;
 use mettle_world::sabotaged;
+
+/// Maximum time that a power loss waits for the disk to have unsynced data (ns).
+pub const WAIT_MAX_NS: u64 = 200_000_000;
+/// Polling interval during that wait, well below the duration of an fsync (ns).
+pub const POLL_NS: u64 = 200_000;
 
 /// One kind of power loss.
 pub struct Loss {
@@ -19,6 +25,19 @@ pub struct Loss {
 }
 
 impl Loss {
+    /// Returns the power loss with which a fault begins, if it is one.
+    pub fn of(run: &impl Run, planned: &PlannedFault, fault: &ProcessFault) -> Option<Loss> {
+        match *fault {
+            ProcessFault::PowerLoss { unsynced } | ProcessFault::PowerLossMany { unsynced } => {
+                Some(Loss::any(unsynced))
+            }
+            ProcessFault::LostUnsynced => Some(Loss::of_sectors(run, planned)),
+            ProcessFault::TornWrite => Some(Loss::torn(run, planned)),
+            ProcessFault::LostRename => Some(Loss::of_names()),
+            _ => None,
+        }
+    }
+
     /// Returns a power loss with the settings from the scenario.
     pub fn any(unsynced: Unsynced) -> Loss {
         Loss {
@@ -29,13 +48,13 @@ impl Loss {
     }
 
     /// Returns a power loss that drops entire unsynced sectors and tears none.
-    pub fn of_sectors(run: &impl Run, planned: &PlannedFault) -> Loss {
+    fn of_sectors(run: &impl Run, planned: &PlannedFault) -> Loss {
         let keep = drawn(run, planned, [Keep::None, Keep::Prefix, Keep::Subset]);
         Loss { counts: |it| it.sectors_lost, ..Loss::any(Unsynced { keep, ..NO_TEARING }) }
     }
 
     /// Returns a power loss that tears unsynced sectors of any file.
-    pub fn torn(run: &impl Run, planned: &PlannedFault) -> Loss {
+    fn torn(run: &impl Run, planned: &PlannedFault) -> Loss {
         let unsynced = Unsynced {
             keep: Keep::Prefix,
             torn_permille: 600,
@@ -46,7 +65,7 @@ impl Loss {
     }
 
     /// Returns a power loss that undoes unsynced directory changes.
-    pub fn of_names() -> Loss {
+    fn of_names() -> Loss {
         Loss {
             has_data_to_lose: DiskHandle::has_unsynced_names,
             counts: |it| it.names_lost,

@@ -1,7 +1,7 @@
-//! Applies a plan to the simulated world: its latencies, and its faults of the network, the disks and the clocks.
+//! Applies a plan to the simulated world: its latencies, and its faults of the network, disks, clocks and processes.
 //!
-//! Each module implements the fault family of the same name in `scenarios/src/fault/`. How a process starts and ends
-//! depends on the harness, so each harness implements the process faults itself.
+//! Each module implements the fault family of the same name in `scenarios/src/fault/`. A harness adds the process faults
+//! that depend on how it observes a process, such as a crash at a probe.
 
 pub mod clock;
 pub mod config;
@@ -11,6 +11,7 @@ pub mod link;
 pub mod links;
 pub mod loss;
 pub mod network;
+pub mod process;
 
 use mettle_scenarios::Plan;
 use mettle_scenarios::plan::PlannedFault;

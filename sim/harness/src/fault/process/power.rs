@@ -15,12 +15,7 @@ use crate::observe::{RunEvent, Trap, TrapTarget};
 use crate::run_context::RunContext;
 use crate::stream::FaultId;
 use crate::target::ResolvedTarget;
-use mettle_plans::inject::loss::Loss;
-
-/// Maximum time that a power loss waits for the disk to have unsynced data (ns).
-const WAIT_MAX_NS: u64 = 200_000_000;
-/// Polling interval during that wait, well below the duration of an fsync (ns).
-const POLL_NS: u64 = 200_000;
+use mettle_plans::inject::loss::{Loss, POLL_NS, WAIT_MAX_NS};
 
 pub(super) async fn power_loss(
     run: &RunContext,
