@@ -79,6 +79,6 @@ pub use self::storage::ballast_disk as ballasted;
 #[doc(hidden)]
 pub use self::storage::snapshot;
 #[doc(hidden)]
-pub use self::storage::wal_writer;
+pub use self::storage::wal_writer as writer;
 #[doc(hidden)]
 pub use self::watch_sync as watchers;

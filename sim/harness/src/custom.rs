@@ -16,8 +16,6 @@ pub struct Custom {
     pub workloads: Option<Arc<Workloads>>,
     /// Invariants to check in addition to the built-in checks.
     pub invariants: Vec<Arc<dyn Invariant>>,
-    /// Whether Mettle's availability checks also apply to another system.
-    pub service_rules: bool,
 }
 
 impl Custom {
@@ -36,12 +34,7 @@ impl Custom {
 
 impl Default for Custom {
     fn default() -> Custom {
-        Custom {
-            system: Arc::new(Mettle),
-            workloads: None,
-            invariants: Vec::new(),
-            service_rules: false,
-        }
+        Custom { system: Arc::new(Mettle), workloads: None, invariants: Vec::new() }
     }
 }
 

@@ -19,7 +19,7 @@ use crate::child;
 use crate::custom::Custom;
 use crate::invariant::Invariant;
 use crate::parent;
-use crate::system::System;
+use crate::system::{System, WithServiceRules};
 use crate::workload::Workload;
 
 /// Default seeds.
@@ -35,6 +35,7 @@ pub struct Simulation {
     seeds: Range<u64>,
     shrink_timeout: Duration,
     custom: Custom,
+    has_service_rules: bool,
 }
 
 /// Creates a simulation from a scenario file or from scenario text. An argument that contains a newline is text. A
@@ -65,7 +66,13 @@ pub struct Simulation {
 /// ```
 pub fn scenario(path_or_text: &str) -> Simulation {
     let source = path_or_text.to_owned();
-    Simulation { source, seeds: SEEDS, shrink_timeout: SHRINK_TIMEOUT, custom: Custom::default() }
+    Simulation {
+        source,
+        seeds: SEEDS,
+        shrink_timeout: SHRINK_TIMEOUT,
+        custom: Custom::default(),
+        has_service_rules: false,
+    }
 }
 
 impl Simulation {
@@ -86,9 +93,8 @@ impl Simulation {
 
     /// Enables the availability checks for a custom server: the `service.*` checks, and liveness checks such as that
     /// a leader without a quorum steps down.
-    pub fn service_rules(mut self) -> Simulation {
-        self.custom.service_rules = true;
-        self
+    pub fn service_rules(self) -> Simulation {
+        Simulation { has_service_rules: true, ..self }
     }
 
     /// Replaces the scenario's random traffic with a custom workload. `of_client` builds one workload per client;
@@ -128,7 +134,10 @@ impl Simulation {
     ///
     /// # Panics
     /// If no run can start (see [`Simulation::run`]), or if a run ends without a verdict.
-    pub fn find(self) -> Option<Failure> {
+    pub fn find(mut self) -> Option<Failure> {
+        if self.has_service_rules {
+            self.custom.system = Arc::new(WithServiceRules(self.custom.system));
+        }
         mettle_build::this_build!().set_current();
         if let Some(words) = parent::test_child_args() {
             child::child_of_test(words, &self.custom);

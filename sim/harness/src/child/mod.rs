@@ -198,7 +198,9 @@ fn check(
     let service = availability.map(|it| it.checks).unwrap_or_default();
     let (scope, system) = match &args.real {
         Some(real) => (if real.promises { Scope::All } else { Scope::Etcd }, real.system()),
-        None if custom.is_mettle() || custom.service_rules => (Scope::All, custom.system_name()),
+        None if custom.is_mettle() || custom.system.has_service_rules() => {
+            (Scope::All, custom.system_name())
+        }
         None => (Scope::Safety, custom.system_name()),
     };
     let is_broken = outcome

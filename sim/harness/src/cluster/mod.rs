@@ -80,6 +80,8 @@ struct MemberProcess {
     stopping_boot: Option<u64>,
     /// The configuration for the next boot.
     seat: MemberSpec,
+    /// The flags that an operator has set.
+    flags: Option<CommandLine>,
     /// The fault that is removing this member from the cluster, which makes an exit expected.
     retired_by: Option<FaultId>,
 }
@@ -87,6 +89,7 @@ struct MemberProcess {
 /// The arguments of one boot.
 struct BootArgs {
     seat: MemberSpec,
+    flags: Option<CommandLine>,
     platform: Platform,
     stop: oneshot::Receiver<()>,
 }
@@ -119,7 +122,6 @@ impl Cluster {
                 is_downgraded: false,
                 quota_bytes: None,
                 life,
-                command_line: None,
             };
             let id = system.id(&seat);
             let member = cluster.make(system.clone(), seat);
@@ -146,14 +148,19 @@ impl Cluster {
                 (system.clone(), events.clone(), environment.clone());
             async move {
                 // madsim also calls this when it creates the node, before the first boot.
-                let Some(BootArgs { seat, platform, stop }) = taken else { return };
+                let Some(BootArgs { seat, flags, platform, stop }) = taken else { return };
                 let life = seat.life;
                 let stop = async move {
                     if stop.await.is_err() {
                         std::future::pending::<()>().await;
                     }
                 };
-                let ended = system.run(seat, platform, Box::pin(stop)).await;
+                let ended = match flags {
+                    Some(flags) => {
+                        system.run_with_flags(seat, flags, platform, Box::pin(stop)).await
+                    }
+                    None => system.run(seat, platform, Box::pin(stop)).await,
+                };
                 environment.kill(number);
                 drop(events.send(Event::Ended { member: number, life, ended }));
             }
@@ -171,6 +178,7 @@ impl Cluster {
             stop: None,
             stopping_boot: None,
             seat,
+            flags: None,
             retired_by: None,
         }
     }
@@ -203,7 +211,7 @@ impl Cluster {
         member.stop = Some(stop);
         let seat = MemberSpec { life: member.life, ..member.seat.clone() };
         *member.next.lock().expect("no holder panics") =
-            Some(BootArgs { seat, platform, stop: stop_requested });
+            Some(BootArgs { seat, flags: member.flags.clone(), platform, stop: stop_requested });
         self.note(number, format_args!("starts (boot {})", member.life));
         self.0.handle.restart(member.node);
     }
@@ -243,7 +251,7 @@ impl Cluster {
 
     /// Sets the member's flags, from its next start on.
     pub fn set_command_line(&self, number: Member, flags: CommandLine) {
-        self.reseat(number, |seat| seat.command_line = Some(flags));
+        self.members().get_mut(&number).expect("a member of the plan").flags = Some(flags);
     }
 
     fn reseat(&self, number: Member, change: impl FnOnce(&mut MemberSpec)) {

@@ -23,10 +23,8 @@ pub struct CommandLine {
 }
 
 impl CommandLine {
+    /// Returns the flags that name all members of the plan.
     pub(super) fn of(seat: &MemberSpec) -> CommandLine {
-        if let Some(set) = &seat.command_line {
-            return set.clone();
-        }
         let has_moved = |member| seat.has_moved && member == seat.member;
         let url =
             |member| if has_moved(member) { moved_peer_url(member) } else { peer_url(member) };

@@ -38,14 +38,20 @@ impl System for Mettle {
         METTLE.to_owned()
     }
 
-    fn run(
+    fn run(&self, seat: MemberSpec, platform: Platform, stop: BoxFuture<'static, ()>) -> Process {
+        let flags = CommandLine::of(&seat);
+        self.run_with_flags(seat, flags, platform, stop)
+    }
+
+    fn run_with_flags(
         &self,
         seat: MemberSpec,
+        flags: CommandLine,
         mut platform: Platform,
         stop: BoxFuture<'static, ()>,
     ) -> Process {
         let tuned = config(&seat.plan, seat.member, seat.life);
-        let mut config = CommandLine::of(&seat).config(seat.member, seat.life, tuned);
+        let mut config = flags.config(seat.member, seat.life, tuned);
         if seat.plan.members == 1 {
             // Without a peer listener, a single member does not wait for peers, so short plans keep their timing.
             config.listen_peer.clear();
@@ -339,7 +345,6 @@ mod tests {
             is_downgraded: false,
             quota_bytes: None,
             life: 1,
-            command_line: None,
         };
         let config = CommandLine::of(&seat).config(member, 1, tuned);
         let ports = config.initial_cluster.iter().map(|member| member.peer_addr.port());

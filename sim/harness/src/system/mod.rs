@@ -6,11 +6,13 @@
 mod certificate;
 mod command_line;
 mod mettle;
+mod service_rules;
 mod signer;
 
 pub(crate) use certificate::ACCESS_HOSTS;
 pub use command_line::CommandLine;
 pub use mettle::{METTLE, Mettle, NOTE_AFTER, config};
+pub use service_rules::WithServiceRules;
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -29,6 +31,17 @@ pub trait System: Send + Sync + 'static {
     /// Runs one member's process from start to exit. `stop` completes when a graceful stop is requested. A kill drops
     /// the future at any await point.
     fn run(&self, seat: MemberSpec, platform: Platform, stop: BoxFuture<'static, ()>) -> Process;
+
+    /// Like [`System::run`], after a simulated operator has set the member's flags. By default it ignores them.
+    fn run_with_flags(
+        &self,
+        seat: MemberSpec,
+        _flags: CommandLine,
+        platform: Platform,
+        stop: BoxFuture<'static, ()>,
+    ) -> Process {
+        self.run(seat, platform, stop)
+    }
 
     /// Returns the name of the system for reports.
     fn name(&self) -> String {
@@ -55,6 +68,11 @@ pub trait System: Send + Sync + 'static {
     fn has_hashes(&self) -> bool {
         false
     }
+
+    /// Returns whether Mettle's availability checks also apply to this system.
+    fn has_service_rules(&self) -> bool {
+        false
+    }
 }
 
 /// The future of a member's process. It stays on the simulation thread, so it need not be `Send`.
@@ -77,8 +95,6 @@ pub struct MemberSpec {
     pub quota_bytes: Option<u64>,
     /// The boot number, which identifies this incarnation of the process.
     pub life: u64,
-    /// The flags that an operator has set. Without them, the flags name all members of the plan.
-    pub command_line: Option<CommandLine>,
 }
 
 impl MemberSpec {
