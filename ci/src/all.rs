@@ -23,7 +23,7 @@ pub(crate) enum Part {
     Slow,
     /// The differential tests against etcd, repeated with etcd 3.5
     Etcd,
-    /// A rolling upgrade from the last release under load, and a rollback
+    /// A rolling upgrade from the last release under load, a rollback, and that release's example
     Upgrade,
     /// Unit tests in the simulated build
     UnitSim,

@@ -119,18 +119,25 @@ pub(crate) fn scale(root: &Path, parts: Option<&str>) -> bool {
     run(root, "scale", &args)
 }
 
+/// The register's tests are few and short, so optimising would cost more time than it saves.
+pub(crate) const UNOPTIMISED: &[&str] =
+    &["--config", "profile.dev.opt-level=0", "--config", "profile.dev.debug=false"];
+
 /// Tests the example crates that use the simulator as a library. Each has its own workspace and lock file.
 pub(crate) fn example(root: &Path) -> bool {
+    let examples =
+        [("register", UNOPTIMISED), ("redb", &["--release"]), ("openraft", &["--release"])];
+    examples
+        .map(|(name, profile)| test_example(root, &root.join("sim/examples").join(name), profile))
+        == [true; 3]
+}
+
+/// Tests one example crate. All of them share a target directory.
+pub(crate) fn test_example(root: &Path, example: &Path, profile: &[&str]) -> bool {
     let target = target(root).join("example");
     let test = ["test", "--locked", "--target-dir", &target.to_string_lossy()];
-    // The register's tests are few and short, so optimising would cost more time than it saves.
-    let quick = ["--config", "profile.dev.opt-level=0", "--config", "profile.dev.debug=false"];
-    let examples =
-        [("register", &quick[..]), ("redb", &["--release"]), ("openraft", &["--release"])];
-    let passes = |(name, profile): (&str, &[&str])| {
-        run(&root.join("sim/examples").join(name), name, &[&test[..], profile].concat())
-    };
-    examples.map(passes) == [true; 3]
+    let name = example.file_name().unwrap_or_default().to_string_lossy();
+    run(example, &name, &[&test[..], profile].concat())
 }
 
 #[allow(clippy::print_stderr, reason = "command-line output")]

@@ -1,14 +1,16 @@
-//! Tests a rolling upgrade from the last release, whose `mettled` is built once and cached.
+//! Tests a rolling upgrade from the last release, whose `mettled` is built once and cached, and that release's example.
 #![allow(clippy::print_stderr, reason = "command-line output")]
 
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::cargo::cargo;
+use crate::cargo::{self, cargo};
 use crate::tools::{directory, succeeds};
 
 /// The commit that a cluster upgrades from.
 const COMMIT: &str = "4ad87ed31cf1449e145b433794cd5e4e963f9a1a";
+
+const REGISTER: &str = "sim/examples/register";
 
 /// The names of the upgrade tests in `server/tests/it`.
 const TESTS: [&str; 2] = [
@@ -24,7 +26,34 @@ pub(crate) fn check(root: &Path) -> bool {
         anstream::eprintln!("ci: cannot build commit {COMMIT}; a shallow clone does not have it");
         return false;
     }
-    TESTS.iter().all(|name| passes(root, name, &program))
+    TESTS.iter().all(|name| passes(root, name, &program)) & released_example_passes(root)
+}
+
+/// Tests the release's sources of the register example, unchanged, against the current library.
+fn released_example_passes(root: &Path) -> bool {
+    let (current, copy) = (root.join(REGISTER), directory(root, "released-example"));
+    let path = |relative: &str| format!("path = \"{}/{relative}", current.display());
+    // The current manifest and lock file select the dependencies that the `example` part has built.
+    let is_copied = export(root, &format!("{COMMIT}:{REGISTER}"), &copy)
+        && std::fs::copy(current.join("Cargo.lock"), copy.join("Cargo.lock")).is_ok()
+        && std::fs::read_to_string(current.join("Cargo.toml"))
+            .map(|manifest| manifest.replace("path = \"..", &path("..")))
+            .and_then(|manifest| std::fs::write(copy.join("Cargo.toml"), manifest))
+            .is_ok();
+    if !is_copied {
+        anstream::eprintln!("ci: cannot copy the example of commit {COMMIT} to {}", copy.display());
+    }
+    is_copied && cargo::test_example(root, &copy, cargo::UNOPTIMISED)
+}
+
+/// Unpacks a tree of the repository into `into`.
+fn export(root: &Path, tree: &str, into: &Path) -> bool {
+    let archive = into.join("source.tar");
+    let mut export = Command::new("git");
+    export.current_dir(root).args(["archive", "--output"]).arg(&archive).arg(tree);
+    let mut unpack = Command::new("tar");
+    unpack.arg("-xf").arg(&archive).arg("-C").arg(into);
+    std::fs::create_dir_all(into).is_ok() && succeeds(&mut export) && succeeds(&mut unpack)
 }
 
 fn passes(root: &Path, name: &str, program: &Path) -> bool {
@@ -54,19 +83,13 @@ fn passes(root: &Path, name: &str, program: &Path) -> bool {
 /// current crates, and overwrite `debug/mettled`.
 fn build(root: &Path, scratch: &Path, program: &Path) -> bool {
     anstream::eprintln!("ci: building mettled of commit {COMMIT}");
-    let (archive, target) = (scratch.join("source.tar"), scratch.join("target"));
-    let mut export = Command::new("git");
-    export.current_dir(root).args(["archive", "--output"]).arg(&archive).arg(COMMIT);
-    let mut unpack = Command::new("tar");
-    unpack.arg("-xf").arg(&archive).arg("-C").arg(scratch);
+    let target = scratch.join("target");
     let mut compile = cargo(root);
     compile.args(["build", "--locked", "--package", "mettle-server", "--bin", "mettled"]);
     compile.arg("--manifest-path").arg(scratch.join("Cargo.toml")).arg("--target-dir").arg(&target);
     compile.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false");
     compile.env_remove("RUSTC_WORKSPACE_WRAPPER");
-    let is_built = std::fs::create_dir_all(scratch).is_ok()
-        && succeeds(&mut export)
-        && succeeds(&mut unpack)
+    let is_built = export(root, COMMIT, scratch)
         && succeeds(&mut compile)
         && std::fs::rename(target.join("debug/mettled"), program).is_ok();
     let _ = std::fs::remove_dir_all(scratch);
