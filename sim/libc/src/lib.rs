@@ -10,6 +10,7 @@
 //! | `raw` | the filter, the signal handler and the replaced libc symbols: all `unsafe` code |
 //! | `kernel` | the scheduler, and the meaning of each system call |
 //! | `world` | the harness's interface: starts, kills and pauses processes |
+//! | `ordinary_threads` | waits for the process's other threads to sleep |
 //! | `tasks` | the executor for the harness's tasks |
 //!
 //! Requires Linux with glibc, on x86-64 or aarch64.
@@ -17,6 +18,7 @@
 
 mod config;
 mod kernel;
+mod ordinary_threads;
 mod outcome;
 mod raw;
 mod tasks;

@@ -17,7 +17,7 @@ use mettle_world::trace::Trace;
 use crate::config::Config;
 use crate::kernel::{self, Kernel, Sys};
 use crate::outcome::{Escape, Event, Exit, LogLine, Totals};
-use crate::{raw, tasks};
+use crate::{ordinary_threads, raw, tasks};
 
 /// The stack size of a process's main thread, as on Linux.
 const MAIN_STACK_BYTES: usize = 8 << 20;
@@ -66,9 +66,11 @@ impl World {
             if raw::is_in_world() { on_panic(panic) } else { ordinary(panic) }
         }));
         let harness = std::thread::Builder::new().stack_size(MAIN_STACK_BYTES).spawn(move || {
-            let entered = raw::enter(kernel::HANDLERS);
-            let entered = entered
-                .map_err(|error| Escape::new(format!("cannot install a seccomp filter: {error}")));
+            let entered = ordinary_threads::await_sleep(stall_timeout).and_then(|()| {
+                raw::enter(kernel::HANDLERS).map_err(|error| {
+                    Escape::new(format!("cannot install a seccomp filter: {error}"))
+                })
+            });
             kernel::end(entered.map(|()| tasks::run(main(world))))
         });
         // Dropping the handle would detach a thread that never takes libc's exit path.
@@ -141,7 +143,7 @@ impl World {
     }
 }
 
-/// Waits for the end of the run, on an ordinary thread.
+/// Waits for the end of the run, on an ordinary thread. Only its first wait allocates, and the run starts after that.
 fn supervise(ended: &Receiver<Result<(), Escape>>, stall_timeout: Duration) -> Result<(), Escape> {
     loop {
         let before_ns = kernel::now_ns();

@@ -86,6 +86,8 @@ impl Runner {
     fn child(&self, job: &Job) -> io::Result<Output> {
         mettle_libc::fix_addresses();
         let mut command = self.program.command(&[CHILD.into()]);
+        // Otherwise libtest's main thread wakes up after a minute to print a warning, and allocates during the run.
+        command.arg("--test-threads=1");
         let mut child =
             command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
         let (mut input, job) =

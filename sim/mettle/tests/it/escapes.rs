@@ -167,3 +167,16 @@ fn a_thread_that_spins_on_memory() {
     };
     error(program(1, spin), "a thread made no system call");
 }
+
+#[test]
+#[ignore = "slow: `cargo ci all` runs it"]
+fn a_busy_thread_from_before_the_run() {
+    static IS_OVER: OnceLock<()> = OnceLock::new();
+    std::thread::spawn(|| {
+        while IS_OVER.get().is_none() {
+            std::hint::spin_loop();
+        }
+    });
+    error(program(1, |_| Ok(())), "a thread that was started before the run is still busy");
+    IS_OVER.get_or_init(|| ());
+}

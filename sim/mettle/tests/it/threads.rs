@@ -165,3 +165,22 @@ fn a_node_that_stays_behind_makes_no_progress() {
         "{found}"
     );
 }
+
+#[test]
+fn a_run_starts_after_the_ordinary_threads_sleep() {
+    // Stands for libtest's own threads on a busy machine. A lock that it shares with the run would lose wakeups.
+    static IS_ASLEEP: AtomicU32 = AtomicU32::new(0);
+    spawn(|| {
+        let begun = Instant::now();
+        while begun.elapsed() < Duration::from_millis(200) {}
+        IS_ASLEEP.store(1, Ordering::Relaxed);
+        loop {
+            std::thread::park();
+        }
+    });
+    program(1, |_| {
+        assert_eq!(IS_ASLEEP.load(Ordering::Relaxed), 1);
+        Ok(())
+    })
+    .run();
+}
