@@ -39,7 +39,17 @@ async fn start(node: Node) -> Result<(), Error> {
     tokio::try_join!(server.clone().serve(node.addr(PORT)), server.watch(report)).map(drop)
 }
 
+fn cluster(nodes: u32) -> Sim {
+    // The log's records share sectors, so garbage in one would destroy records that were synced.
+    Sim::cluster(nodes, start).clients::<Client>(4).powersafe_overwrite().seeds(0..100)
+}
+
 #[test]
 fn three_nodes() {
-    Sim::cluster(3, start).clients::<Client>(4).seeds(0..100).run();
+    cluster(3).run();
+}
+
+#[test]
+fn an_idle_leader_repairs_a_follower() {
+    cluster(3).scenario("tests/idle.toml").run();
 }

@@ -40,3 +40,9 @@ fn power_loss_while_the_file_is_resized() {
 fn power_loss_during_recovery() {
     redb().scenario("tests/recovery.toml").run();
 }
+
+#[test]
+fn power_loss_that_tears_the_header() {
+    // Few tears fall within the region counts.
+    redb().scenario("tests/header.toml").seeds(0..200).run();
+}
