@@ -195,7 +195,7 @@ const SWEEP_SHRINKS: &[Line] = &[Line {
     code: 1,
     expected: &[
         File("failed/planted-ack-before-durable-1-R2/verdict.json", "\"broken\""),
-        Stdout("cargo sim run target/shrunk/planted-ack-before-durable-1-R2/plan.json"),
+        Stdout(" run target/shrunk/planted-ack-before-durable-1-R2/plan.json"),
         File("target/shrunk/planted-ack-before-durable-1-R2/verdict.json", "\"broken\""),
     ],
 }];

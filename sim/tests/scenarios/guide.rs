@@ -5,7 +5,7 @@ use std::process::Command;
 use mettle_testing::Failed;
 use mettle_testing::transcript::{Example, examples};
 
-use super::simulated::{describe, output, root, simulator};
+use super::simulated::{describe, output, profile, root, simulator};
 use super::workspace::Workspace;
 
 /// Exit code for a violated guarantee.
@@ -38,7 +38,7 @@ pub(super) fn first_failure() -> Result<(), Failed> {
         return Err(format!("--quiet must print one line with the report path:\n{quiet}").into());
     }
     let page = std::fs::read_to_string(root().join(report).join("index.html"))?;
-    let next = format!("cargo sim shrink {report}");
+    let next = format!("cargo {} shrink {report}", profile());
     if !page.contains(&next) {
         return Err(format!("the HTML report does not contain `{next}`").into());
     }

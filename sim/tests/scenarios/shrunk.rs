@@ -9,7 +9,7 @@ use mettle_server::probe::NAMES;
 use mettle_testing::Failed;
 use serde_json::Value;
 
-use super::simulated::{describe, output, root, simulator, succeeds, target};
+use super::simulated::{describe, output, profile, root, simulator, succeeds, target};
 
 /// A run that loses an acknowledged write in a power loss. The failure needs a write, a fault and a read.
 const RUN: [&str; 6] = ["run", "planted/ack-before-durable", "--seed", "1", "--plant", "R2"];
@@ -69,7 +69,9 @@ fn test_fails(source: &Path, folder: &Path) -> Result<(), Failed> {
 
 /// Checks that the generated scenario fails. Its command runs in a shell, because the path may be quoted.
 fn scenario_fails(printed: &str, bucket: &Bucket, report: &Path) -> Result<(), Failed> {
-    let words = printed.strip_prefix("cargo sim ").ok_or("the command is not `cargo sim`")?;
+    let words = printed
+        .strip_prefix(&format!("cargo {} ", profile()))
+        .ok_or("the command is not the Cargo alias")?;
     let mut shell = Command::new("sh");
     shell.arg("-c").arg(format!("\"$0\" {words} --report-dir \"$1\""));
     breaks(shell.arg(simulator()?).arg(report))?;

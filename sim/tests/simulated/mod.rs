@@ -20,12 +20,17 @@ pub(crate) fn target() -> PathBuf {
     Path::new(env!("CARGO_TARGET_TMPDIR")).parent().expect("tmp is in the target directory").into()
 }
 
-/// Returns the simulator's path, building it on first use. `METTLE_SIM_PROFILE=sim-lto` selects the sweep build.
+/// Returns the simulator's profile, which is also its Cargo alias. `METTLE_SIM_PROFILE=sim-lto` selects the sweep build.
+pub(crate) fn profile() -> String {
+    std::env::var("METTLE_SIM_PROFILE").unwrap_or_else(|_| "sim".to_owned())
+}
+
+/// Returns the simulator's path, building it on first use.
 pub(crate) fn simulator() -> Result<PathBuf, Failed> {
     static BUILT: OnceLock<Result<PathBuf, String>> = OnceLock::new();
-    let profile = std::env::var("METTLE_SIM_PROFILE").unwrap_or_else(|_| "sim".to_owned());
     let built = BUILT.get_or_init(|| {
-        built(&profile).map_err(|failed| failed.message().unwrap_or("the build failed").to_owned())
+        built(&profile())
+            .map_err(|failed| failed.message().unwrap_or("the build failed").to_owned())
     });
     built.clone().map_err(Failed::from)
 }
