@@ -43,7 +43,7 @@ checks! {
     LAST_COPY: "operator.last_copy", LostWrite, "no automatic action destroys the last copy";
     /// At the end, no lone member serves beside a cluster of the same id that lists it.
     ONE_CLUSTER: "operator.one_cluster", SplitBrain, "one cluster serves under one id";
-    /// A member that serves after its first start with `--force-new-cluster` lists only itself.
+    /// A member with data that serves after its first start with `--force-new-cluster` lists only itself.
     FORCED_ALONE: "operator.forced_alone", Response, "a forced member is alone";
     /// At the end of a run, a member that does not serve has logged why.
     SAYS_WHY: "operator.says_why", Unavailability, "a member that does not serve says why";

@@ -172,6 +172,7 @@ impl Site {
         self.downtime().await;
         self.machine(member).flags.force = true;
         self.expose_forced(member);
+        let has_data = !self.held_by(member).is_empty();
         self.start(&[member]);
         let (mut client, until_ns) = (self.client.beside(), self.now_ns() + RETRY_NS);
         let mut is_served = false;
@@ -180,18 +181,26 @@ impl Site {
             is_served = self.writes.write(&mut client, member, SECOND_NS).await.is_some();
         }
         // The flag acts once: a later start with it depends on the marker in the data directory.
+        let mut is_ignored = false;
         if self.forced.insert(member)
             && is_served
             && let Some(listed) = self.list_at(member).await
         {
-            self.run.looked(checks::FORCED_ALONE);
-            if listed.len() > 1 {
-                let reason =
-                    format!("{member} lists {} members after --force-new-cluster", listed.len());
-                self.run.broken(checks::FORCED_ALONE, reason);
+            if has_data {
+                self.run.looked(checks::FORCED_ALONE);
+                if listed.len() > 1 {
+                    let reason = format!(
+                        "{member} lists {} members after --force-new-cluster",
+                        listed.len()
+                    );
+                    self.run.broken(checks::FORCED_ALONE, reason);
+                }
+            } else {
+                // etcd ignores the flag in an empty directory, and starts from `--initial-cluster`.
+                is_ignored = listed.len() > 1;
             }
         }
-        if is_served || stop_others {
+        if (is_served || stop_others) && !is_ignored {
             self.declare(&[(member, self.machines[&member].flags.peer_url.clone())]);
         }
         // This affects only the next start. The running process keeps its arguments.
