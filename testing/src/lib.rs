@@ -100,10 +100,10 @@ impl Test {
 /// Runs `tests`, accepting the same command-line arguments as libtest.
 pub fn run(tests: Vec<Test>) -> ExitCode {
     let mut arguments = Arguments::from_args();
-    // Many tests spend time waiting for child processes, so one extra thread keeps the cores busy.
+    // Many tests spend time waiting for child processes, so extra threads keep the cores busy.
     let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     let requested = std::env::var("RUST_TEST_THREADS").ok().and_then(|count| count.parse().ok());
-    arguments.test_threads = arguments.test_threads.or(requested).or(Some(cores + 1));
+    arguments.test_threads = arguments.test_threads.or(requested).or(Some(cores + 3));
     let trials = tests.into_iter().map(|test| test.into_trial(&arguments)).collect();
     libtest_mimic::run(&arguments, trials).exit_code()
 }

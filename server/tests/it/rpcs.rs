@@ -26,6 +26,8 @@ const EMPTY: [u8; 5] = [0; 5];
 async fn is_implemented(mut channel: Channel, method: &MethodDescriptor) -> bool {
     let path = format!("/{}/{}", method.parent_service().full_name(), method.name());
     let call = Request::post(path).header("content-type", "application/grpc");
+    // An empty `Campaign` would wait a minute for the lease of the empty `Lock`.
+    let call = call.header("grpc-timeout", "2S");
     let call = call.header("te", "trailers").body(Body::new(Full::from(Bytes::from(&EMPTY[..]))));
     let response = channel.call(call.unwrap()).await.unwrap();
     let status = Status::from_header_map(response.headers());
