@@ -129,8 +129,7 @@ pub(crate) fn measure(
         let site = &mutants[&id];
         format!("{id:>3} {SOURCE}/{}:{}: {}", site.path, site.lines.start, site.change)
     };
-    let (number, shards) = args.shard;
-    let own = mutants.keys().copied().skip(number as usize - 1).step_by(shards as usize);
+    let own = crate::shard::share(mutants.keys().copied(), args.shard).into_iter();
     let outcomes = journal::complete(&file(&args.runs.to_string()), own, goes_on, |id| {
         let outcome =
             runs::test(id, &clean, args.runs.into(), |plan| runs::run(program, plan, Some(id)))?;

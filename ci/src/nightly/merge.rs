@@ -106,7 +106,7 @@ fn add(mut all: NightlyRun, shard: NightlyRun) -> NightlyRun {
     if let Some(score) = shard.mutants {
         all.mutants.get_or_insert_default().add(score);
     }
-    // Every shard runs these. A failure in any of them stands.
+    // Several shards may run the same canary or plan. A failure in any of them stands.
     keep_worst(&mut all.canaries, shard.canaries, |it| &it.bug, |it| !it.caught);
     keep_worst(&mut all.plans, shard.plans, |it| &it.name, |it| it.outcome == Outcome::Fail);
     if all.processes.outcome == Outcome::Skipped || shard.processes.outcome == Outcome::Fail {

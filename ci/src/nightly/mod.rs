@@ -118,7 +118,7 @@ fn make(root: &Path, args: &NightlyArgs) -> Result<NightlyRun, String> {
 /// Builds the binaries and runs the parts in order.
 fn parts(root: &Path, runs_slow_tier: bool, nightly: &mut NightlyRun) -> Result<(), String> {
     let (sweeper, with_processes) = steps::build(root, nightly.hours)?;
-    let (_, shards) = nightly.shard_of();
+    let (number, shards) = nightly.shard_of();
     let sample = MutantsArgs {
         sample: (MUTANTS_PER_SHARD * shards.min(50)) as u16,
         seed: nightly.seed_base.clone(),
@@ -134,9 +134,9 @@ fn parts(root: &Path, runs_slow_tier: bool, nightly: &mut NightlyRun) -> Result<
     }
     let clock = Clock::start(nightly.hours);
     terminal::say(&nightly.title());
-    nightly.plans = plans::run(root);
+    nightly.plans = plans::run(root, nightly.shard_of());
     nightly.processes = steps::processes(root, with_processes);
-    nightly.canaries = canaries::run(root, &nightly.seed_base, &clock);
+    nightly.canaries = canaries::run(root, &format!("{} {number}", nightly.seed_base), &clock);
     let goes_on = || clock.share() < MUTANTS_UNTIL;
     nightly.mutants = built.map(|it| mutants::measure(root, &it, &sample, &goes_on)).transpose()?;
     nightly.seconds = clock.seconds();

@@ -1,12 +1,15 @@
 //! Runs the saved plans: the regression plans of fixed bugs, and the plans that catch planted bugs.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
+use mettle_scenarios::planted::Bug;
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::record::{Outcome, Part};
 use super::{OUTPUT_DIR, steps, terminal};
+use crate::shard::share;
 
 /// The `cargo sim` arguments that run each planted bug's saved plan with the bug enabled and disabled.
 const PLANTED: [&str; 2] = ["planted", "--saved"];
@@ -23,20 +26,28 @@ struct Row {
     complaint: Option<String>,
 }
 
-/// Runs all saved plans. Returns one result per regression plan, and one for all planted bugs together.
-pub(super) fn run(root: &Path) -> Vec<Part> {
-    let mut parts = regressions(root);
+/// Runs a shard's saved plans. Returns one result per regression plan, and one for its planted bugs together.
+pub(super) fn run(root: &Path, shard: (u64, u64)) -> Vec<Part> {
+    let mut parts = regressions(root, shard);
     terminal::progress("saved plans of planted bugs");
-    parts.push(planted(steps::sim_output(root, &PLANTED)));
+    let bugs = share(Bug::all().filter(|bug| !bug.saved_plans().is_empty()), shard);
+    if !bugs.is_empty() {
+        let words: Vec<&str> = PLANTED.into_iter().chain(bugs.into_iter().map(Bug::name)).collect();
+        let mut part = planted(steps::sim_output(root, &words));
+        // The merge keeps one result per name.
+        if let (number, count @ 2..) = shard {
+            part.name = format!("{}, shard {number}/{count}", part.name);
+        }
+        parts.push(part);
+    }
     parts
 }
 
-/// Runs every plan in `scenarios/regressions`. Each must pass.
-fn regressions(root: &Path) -> Vec<Part> {
+/// Runs a shard's plans in `scenarios/regressions`. Each must pass.
+fn regressions(root: &Path, shard: (u64, u64)) -> Vec<Part> {
     let entries = std::fs::read_dir(root.join("scenarios/regressions")).into_iter().flatten();
     let names = entries.flatten().filter_map(|entry| entry.file_name().into_string().ok());
-    let mut names: Vec<String> = names.filter(|name| is_plan(name)).collect();
-    names.sort();
+    let names = share(names.filter(|name| is_plan(name)).collect::<BTreeSet<_>>(), shard);
     let count = names.len();
     let one = |(done, name): (usize, String)| {
         terminal::progress(&format!("regression plans: {done} of {count}"));
