@@ -123,18 +123,27 @@ impl Known {
     }
 
     /// Returns the members: from the WAL and the store, else from the `members` file, else from a peer.
+    ///
+    /// # Errors
+    /// When the peers do not list this member, or when its peer URLs belong to another member.
     pub(super) async fn members(
         &mut self,
         config: &Config,
         platform: &Platform,
         port: Option<&PeerPort>,
     ) -> Result<&[MemberRecord], Fatal> {
-        if self.members.is_empty() {
-            self.members = MembersFile::read(&*platform.disk).await.unwrap_or_default().members;
+        if !self.members.is_empty() {
+            return Ok(&self.members);
         }
+        self.members = MembersFile::read(&*platform.disk).await.unwrap_or_default().members;
         if self.members.is_empty() {
             self.members = ask(config, platform, Some(self.identity), port).await?.members;
         }
+        if planted!("empty_foreign_disk_accepted") {
+            return Ok(&self.members);
+        }
+        // A joining member's log names no members until the leader has reached it.
+        self.check_machine(config)?;
         Ok(&self.members)
     }
 
@@ -159,11 +168,7 @@ impl Known {
         if !members.is_empty() {
             self.members = members;
         }
-        let resident = self.resident(config);
-        let resident = if planted!("foreign_disk_accepted") { None } else { resident };
-        if let Some(expected) = resident {
-            return Err(wrong_identity(expected, self.identity));
-        }
+        self.check_machine(config)?;
         if !cluster.membership.voters.is_empty() || config.joins {
             return Ok(cluster.membership.clone());
         }
@@ -178,12 +183,18 @@ impl Known {
         }
     }
 
-    /// Returns another member that owns the configured peer URLs, which means that this disk is in the wrong machine.
-    fn resident(&self, config: &Config) -> Option<Identity> {
+    /// Fails if another member owns the configured peer URLs, which means that this disk is in the wrong machine.
+    fn check_machine(&self, config: &Config) -> Result<(), Fatal> {
+        if planted!("foreign_disk_accepted") {
+            return Ok(());
+        }
         let urls = config.own_peer_urls();
-        let resident = self.members.iter().find(|member| has_urls(member, &urls))?;
-        let member_id = resident.id;
-        (member_id != self.identity.member_id).then_some(Identity { member_id, ..self.identity })
+        match self.members.iter().find(|member| has_urls(member, &urls)) {
+            Some(&MemberRecord { id: member_id, .. }) if member_id != self.identity.member_id => {
+                Err(wrong_identity(Identity { member_id, ..self.identity }, self.identity))
+            }
+            _ => Ok(()),
+        }
     }
 }
 
