@@ -81,20 +81,29 @@ impl FileContents {
         }
     }
 
-    /// Models a failed sync that marks dirty pages clean: they stay cached but never become durable.
-    pub(super) fn forget_unsynced(&mut self) {
-        self.diverged |= !self.unsynced.is_empty();
-        self.unsynced.clear();
+    /// Models a failed sync that marks dirty pages clean: they stay cached but never become durable. Operations up to
+    /// the ordinal `handed_over` are in the device's cache already, and stay unsynced.
+    pub(super) fn forget_unsynced(&mut self, handed_over: u64) {
+        let kept = self.unsynced.partition_point(|op| op.ordinal <= handed_over);
+        self.diverged |= kept < self.unsynced.len();
+        self.unsynced.truncate(kept);
+    }
+
+    /// Reads the file from the device again: its durable bytes, and the operations that are still unsynced.
+    pub(super) fn reload(&mut self) {
+        if self.diverged {
+            self.cached.clone_from(&self.durable);
+            for op in &self.unsynced {
+                apply(&mut self.cached, &op.change);
+            }
+            (self.diverged, self.rotted) = (false, false);
+        }
     }
 
     /// Resets the cached bytes to the durable bytes.
     pub(super) fn drop_cache(&mut self) {
-        if self.diverged || !self.unsynced.is_empty() {
-            self.unsynced.clear();
-            self.cached.clone_from(&self.durable);
-            self.diverged = false;
-            self.rotted = false;
-        }
+        self.forget_unsynced(0);
+        self.reload();
     }
 
     /// Undoes operations that a dead process never reached: those issued after `now_ns`, and those with an ordinal

@@ -189,9 +189,10 @@ impl Volume {
     fn fail_sync(&mut self, file: FileId, class: FileClass) {
         let behaviour = self.failed_sync_behaviour(class);
         let Some(contents) = self.files.get_mut(&file) else { return };
-        match behaviour {
-            FailedSync::Kept => contents.forget_unsynced(),
-            FailedSync::Dropped => contents.drop_cache(),
+        // Only a power loss takes the WAL bytes that an ignored sync acknowledged, so only that needs a witness.
+        contents.forget_unsynced(if class == FileClass::Wal { self.lied_up_to } else { 0 });
+        if behaviour == FailedSync::Dropped {
+            contents.reload();
         }
     }
 

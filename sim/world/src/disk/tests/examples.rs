@@ -357,6 +357,28 @@ fn wal_bytes_are_at_risk_from_a_lying_sync_until_a_real_one() {
 }
 
 #[test]
+fn a_failed_sync_keeps_the_wal_bytes_that_a_lying_sync_acknowledged() {
+    for cache in [FailedSync::Kept, FailedSync::Dropped] {
+        let (mut fixture, class) = (Fixture::new(1), FileClass::Wal);
+        fixture.disk.create_dir(fixture.caller(), "wal").result.unwrap();
+        let file = fixture.open("wal/1");
+        fixture.sync_dir("");
+        fixture.sync_dir("wal");
+        fixture.disk.inject(fixture.now, FaultId(1), DiskFault::LyingSync { class });
+        fixture.write(file, 0, b"promised").unwrap();
+        fixture.sync(file).unwrap();
+        fixture.disk.heal(fixture.now, FaultId(1));
+        let failing = DiskFault::SyncError { class, sticky: false, cache };
+        fixture.disk.inject(fixture.now, FaultId(2), failing);
+        fixture.write(file, 8, b"lost").unwrap();
+        fixture.sync(file).unwrap_err();
+        assert!(fixture.disk.has_lied(fixture.now), "a power loss could still take them");
+        fixture.sync(file).unwrap();
+        assert_eq!(fixture.disk.image(fixture.now).bytes(), 8, "{cache:?}");
+    }
+}
+
+#[test]
 fn rot_stale_and_misdirected_writes_are_read_and_counted() {
     let mut fixture = Fixture::new(1);
     let file = fixture.open("state");
