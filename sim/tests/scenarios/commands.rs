@@ -81,6 +81,11 @@ const RUN_AND_REPLAY: &[Line] = &[
         ],
     },
     Line {
+        words: "run faults/operator-force-left-in-flags --seed 1 --report-dir forced",
+        code: 0,
+        expected: &[File("forced/verdict.json", "\"observe.a_forced_member_is_alone\": 1")],
+    },
+    Line {
         words: "plan smoke/basic-1 --seed 1 --json",
         code: 0,
         expected: &[Json("/version", "1"), Json("/limits/redb", "0")],

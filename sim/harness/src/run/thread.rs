@@ -302,12 +302,14 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
         outcome.timeline.faults = run.ledger.spans();
         let mut rules = run.observer.take_rules();
         outcome.examined = rules.examined();
-        outcome.examined.extend(run.recorder.take_cases());
         outcome.candidacies = Some(rules.take_candidacies());
         (outcome.timeline.leaders, outcome.violations) = rules.take();
         if plan.has_maintenance() {
-            maintenance::drop_log_rules(&mut outcome);
+            // The observer's checks assume a single Raft log and a fixed set of machines.
+            outcome.violations.clear();
+            outcome.examined.clear();
         }
+        outcome.examined.extend(run.recorder.take_cases());
         run.ledger.filled(disks, plan.members, &outcome.timeline.leaders);
         (outcome.exemptions, outcome.strikes) = (run.ledger.exemptions(), run.ledger.strikes());
         let net = &run.environment.net;

@@ -16,7 +16,6 @@ use std::time::Duration;
 
 use madsim::runtime::NodeHandle;
 use mettle_checker::epochs::Reset;
-use mettle_scenarios::checks;
 use mettle_scenarios::fault::{Fault, Maintenance};
 use mettle_scenarios::plan::PlannedFault;
 use site::Site;
@@ -26,7 +25,7 @@ use workload::Writes;
 use crate::effects::Effect;
 use crate::fault;
 use crate::member::Member;
-use crate::outcome::{Convergence, Outcome};
+use crate::outcome::Convergence;
 use crate::run_context::RunContext;
 use crate::target::ClusterView;
 
@@ -68,13 +67,6 @@ pub(super) async fn run(run: &RunContext, node: &NodeHandle) -> (Convergence, Ve
         });
     }
     (convergence, resets)
-}
-
-/// Discards the observer's findings, because its checks assume a single Raft log and a fixed set of machines.
-pub(super) fn drop_log_rules(outcome: &mut Outcome) {
-    outcome.violations.clear();
-    let own = [checks::LAST_COPY, checks::ONE_CLUSTER, checks::SAYS_WHY, checks::RECOVERABLE];
-    outcome.examined.retain(|rule, _| own.contains(rule));
 }
 
 async fn perform(
