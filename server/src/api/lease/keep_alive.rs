@@ -32,7 +32,7 @@ impl KeepAliveBatcher {
     ) -> impl Stream<Item = F::Output> {
         // Boxed because `unfold` moves its state for every item, and tonic's decoder is large.
         let start = Box::new((self, asked.fuse(), answer, VecDeque::new()));
-        stream::unfold(start, async |mut state| {
+        stream::unfold(start, |mut state| async move {
             let (KeepAliveBatcher(budget), asked, answer, answered) = &mut *state;
             if answered.is_empty() {
                 let (first, has_waited) = next(asked).await?;
