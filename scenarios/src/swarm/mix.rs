@@ -5,7 +5,7 @@ use crate::settings::{OpWeights, Random as _, Sources, Traffic};
 use crate::time::SECOND;
 
 /// With more concurrent operations than this, every member gets a permanent watcher of all keys (`evidence`).
-const MAX_CONCURRENCY_UNWATCHED: u64 = 8;
+const MAX_CONCURRENCY_UNWATCHED: u64 = 4;
 
 /// With more clients than this, or in an open loop, only revisions that the `evidence` watchers have received are
 /// compacted. One stalled disk can leave hundreds of writes with unknown outcome, and the checker needs their events.
@@ -25,9 +25,10 @@ impl Swarm {
         }
         let coin = |purpose| sources.source(purpose, 0).between(0, 1) == 0;
         // Without `evidence` watchers, the checker has to search for the order of writes with unknown outcome. With too
-        // many such writes, that search times out.
+        // many such writes, that search times out. The expiry of a lease is such a write too.
         let crowd = traffic.clients * traffic.depth.max(1) > MAX_CONCURRENCY_UNWATCHED;
-        traffic.evidence = crowd || sources.source("swarm evidence", 0).between(0, 7) != 0;
+        let needs_evidence = crowd || traffic.weights.lease > 0;
+        traffic.evidence = needs_evidence || sources.source("swarm evidence", 0).between(0, 7) != 0;
         traffic.compact_ahead = traffic.clients <= MAX_CLIENTS_COMPACT_AHEAD
             && traffic.rate == 0
             && coin("swarm compact_ahead");

@@ -178,6 +178,21 @@ fn an_unknown_fault_is_refused_by_name() {
 }
 
 #[test]
+fn only_small_workloads_without_leases_run_without_evidence() {
+    let swarm = swarm("left_out_permille = 0").unwrap();
+    let is_ever_unwatched = |clients, lease| {
+        (0..100).any(|seed| {
+            let weights = OpWeights { lease, ..OpWeights::usual() };
+            let mut traffic = Traffic { clients, weights, ..Traffic::default() };
+            swarm.mix(&mut traffic, &Seed(seed));
+            !traffic.evidence
+        })
+    };
+    assert!(is_ever_unwatched(4, 0));
+    assert!(!is_ever_unwatched(5, 0) && !is_ever_unwatched(4, 1));
+}
+
+#[test]
 fn compact_ahead_is_disabled_under_high_concurrency() {
     let swarm = swarm("").unwrap();
     let is_ever_ahead = |clients, rate| {

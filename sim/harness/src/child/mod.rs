@@ -278,7 +278,8 @@ fn custom_violations(
 
 /// Default step budget for the linearizability search. A typical run needs tens of thousands of steps. One in a hundred
 /// has many writes with an unknown outcome and needs a million; one in a thousand needs more than eight million. A
-/// million steps take two seconds, so the search gives up as inconclusive after forty seconds instead of an hour.
+/// million steps take two seconds with `sim-lto`, so the search gives up as inconclusive after forty seconds. `cargo sim`
+/// does not optimise the checker, and may reach the watchdog's limit first.
 const STEPS: u64 = 20_000_000;
 
 /// Step budget for a run that has already failed an observer or availability check. Diverged members and timed-out

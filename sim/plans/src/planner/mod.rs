@@ -70,8 +70,9 @@ fn uncompressed(
     }
     let faults = faults(scenario, members, streams, probes);
     if scenario.swarm.is_some() {
-        // Overload leaves hundreds of writes with unknown outcomes, so add watchers to learn which were applied.
-        traffic.evidence |= faults.iter().any(|planned| planned.fault.word() == "overload");
+        // These leave hundreds of writes with unknown outcomes, so add watchers to learn which were applied.
+        traffic.evidence |=
+            faults.iter().any(|it| matches!(it.fault.word(), "overload" | "abandon"));
     }
     let has_maintenance = faults.iter().any(|it| matches!(it.fault, Fault::Maintenance(_)));
     if has_maintenance || traffic.access {
