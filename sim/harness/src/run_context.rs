@@ -164,6 +164,7 @@ impl RunContext {
         }
         let span = self.ledger.fired(planned, resolved, self.environment.now_ns());
         self.observer.happened(&RunEvent::Began(id));
+        self.observer.happened(&RunEvent::Rare);
         if let Some(name) = &planned.name {
             self.observer.happened(&RunEvent::Trigger(Trigger::Fault(name.clone())));
         }
@@ -188,6 +189,7 @@ impl RunContext {
             self.ledger.noticed(span, now_ns + silence_ns);
         }
         self.observer.happened(&RunEvent::Ended(id));
+        self.observer.happened(&RunEvent::Rare);
     }
 
     /// Returns a client on a host that it shares with other clients of the same number. Unlike [`RunContext::client`],

@@ -69,7 +69,9 @@ fn fast() -> Vec<Test> {
         let name = format!("plan::{}", name_of(&path));
         tests.push(Test::new(name, move || saved_plans::passes(&path)));
     }
-    for (scenario, seed) in [("smoke/basic-3", 1), ("traffic/drawn", 2), ("swarm/everything", 3)] {
+    for (scenario, seed) in
+        [("smoke/basic-3", 1), ("traffic/drawn", 2), ("traffic/racing", 1), ("swarm/everything", 3)]
+    {
         let name = format!("tape::{scenario} replays from its recorded workload");
         tests.push(Test::new(name, move || recorded_workload::replays(scenario, seed)));
     }

@@ -36,5 +36,11 @@ settings! {
         gzip_permille: T::Number = chance(0),
         /// Chance in 1000 that a client or watcher goes through `mettled proxy`, which runs if this is not 0.
         proxy_permille: T::Number = chance(0),
+        /// Chance in 1000 that a watch, or a request in a closed loop, first waits for up to `pace`, to start right
+        /// after an acknowledged write, the start or end of a fault, or a probe that the run has seldom reached.
+        racing_permille: T::Number = chance(0),
+        /// Chance in 1000 that a client only keeps a lease alive, as an etcd session does, and now and then lets it
+        /// expire. Needs a weight for `lease`.
+        holders_permille: T::Number = chance(0),
     }
 }

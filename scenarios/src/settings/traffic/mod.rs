@@ -78,6 +78,10 @@ settings! {
         together_ns as "together": T = draw(Draw::exactly(0)) => Draw::draw_wide,
         /// Number of further clients that use `mettle-client`, each with its own watch cache.
         cache_clients: T::Number = choice(0..=8, 0, Spread::Even),
+        /// Maximum TTL, in seconds, of the leases that clients request.
+        longest_ttl_s: T::Number = choice(1..=8, 8, Spread::Even),
+        /// The stream of a short-lived watcher stays open for 200 ms, and for up to this much more.
+        watch_for_ns as "watch_for": T = draw_above_zero(Draw::exactly(4 * SECOND)),
     }
 }
 

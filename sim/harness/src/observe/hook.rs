@@ -26,6 +26,9 @@ use crate::sabotage::sabotaged;
 use crate::system::LogReader;
 use crate::trace::Topic;
 
+/// The first hits of each probe are [rare](RunEvent::Rare). After these, only each hit that doubles the count is.
+const RARE_HITS: u64 = 16;
+
 /// Receives the events of all members. Clones share the same state.
 #[derive(Clone)]
 pub struct Observer(Arc<Inner>);
@@ -158,7 +161,9 @@ impl Hook for Observer {
         let now_ns = self.0.environment.now_ns();
         let due = {
             let mut state = self.state();
-            *state.probes.entry(name).or_default() += 1;
+            let hits = state.probes.entry(name).or_default();
+            *hits += 1;
+            let is_rare = *hits <= RARE_HITS || hits.is_power_of_two();
             state.rules.reached(now_ns, member, name);
             state.replacements.reached(member, name);
             if NEW_STATE.contains(&name) || name == "snapshot in place" {
@@ -166,6 +171,7 @@ impl Hook for Observer {
             }
             state.waits.due(Some(member), |waited| match waited {
                 RunEvent::Trigger(Trigger::Probe(probe)) => probe == name,
+                RunEvent::Rare => is_rare,
                 _ => false,
             })
         };

@@ -20,6 +20,10 @@ pub enum RunEvent {
     Ended(u32),
     /// A member has finished its start: its event loop runs.
     Running(Member),
+    /// A client of the workload has received the response to a request other than a read.
+    Written,
+    /// A fault starts or ends, or a member reaches a probe that the run has seldom reached.
+    Rare,
 }
 
 /// The pending waiters.
@@ -56,6 +60,8 @@ impl Waits {
     }
 
     fn push(&mut self, event: RunEvent, skip: u64, fault: Option<u32>) -> oneshot::Receiver<()> {
+        // Every event scans the waiters, so drop those that have timed out.
+        self.waiters.retain(|waiter| !waiter.tell.is_closed());
         let (tell, receiver) = oneshot::channel();
         self.waiters.push(Waiter { event, skip, fault, tell });
         receiver

@@ -10,16 +10,17 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use mettle_checker::history::{NOT_TAKEN, Outcome};
+use mettle_checker::history::{NOT_TAKEN, Outcome, Request};
 use mettle_scenarios::tape::Step;
 use tokio::sync::mpsc;
 
 use super::choices::{another, drawn};
-use super::operation_counts;
 use super::schedule::{Start, Starts, Taker};
+use super::{operation_counts, racing};
 use crate::client::Client;
 use crate::host::ClientNumber;
 use crate::member::Member;
+use crate::observe::RunEvent;
 use crate::recorder::{CallResult, Count};
 use crate::run_context::RunContext;
 use crate::traffic::{ClientView, Generator, LaneNumber, Operation, Own, Source, When};
@@ -174,6 +175,9 @@ impl Lane {
             if at_ns > now_ns {
                 self.client.pause(at_ns - now_ns).await;
             }
+            let (run, entity) = (&self.group.run, self.name.entity());
+            let stream = || run.environment.streams.open("racing", entity, operation.name.ordinal);
+            racing::hold(run, &self.client, stream).await;
             let member = self.member_for(&operation);
             self.group.run.taping.called(step, member);
             if self.group.over() {
@@ -231,6 +235,9 @@ impl Lane {
             CallResult::Answered(response) => {
                 self.source.hear(&operation, response);
                 self.group.shared().seen.hear(operation.name, response);
+                if !matches!(request, Request::Range(_)) {
+                    run.observer.happened(&RunEvent::Written);
+                }
             }
             CallResult::Refused(_) if own_doing => {}
             CallResult::Refused(error)

@@ -32,6 +32,7 @@ mod other_protocols;
 mod processes;
 #[cfg(madsim)]
 mod proxy;
+mod racing;
 #[cfg(madsim)]
 mod replicas;
 #[cfg(madsim)]

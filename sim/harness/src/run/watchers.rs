@@ -1,6 +1,7 @@
 //! Watch clients. Each opens one stream after another, with several watchers per stream.
 
 use super::choices::{LastWatch, Opening, Watched, begin};
+use super::racing;
 use crate::client::{Act, Client, TimedAct, WatchSession};
 use crate::host::ClientNumber;
 use crate::run_context::RunContext;
@@ -27,6 +28,7 @@ pub(super) async fn watch(run: RunContext, number: u16) {
         }
         run.sleep_until(at_ns).await;
         let Some(plan) = watches.next_watch(at_ns) else { return };
+        racing::hold(&run, &client, || streams.open("racing watch", number.into(), at_ns)).await;
         let opening = begin(&run.recorder, run.plan.members, &plan, last.take());
         let now_ns = run.environment.now_ns();
         let stream = Stream {

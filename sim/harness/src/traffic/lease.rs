@@ -2,7 +2,7 @@
 
 use mettle_checker::history::{
     LeaseGrantRequest, LeaseLeasesRequest, LeaseRequest, LeaseTimeToLiveRequest, PutRequest,
-    RangeRequest, Request,
+    RangeRequest, Request, Response,
 };
 
 use super::Draw;
@@ -10,7 +10,7 @@ use super::Draw;
 /// A lease id that is never granted, so puts that use it are rejected.
 pub(super) const NO_SUCH_LEASE: i64 = 0x7e57;
 
-/// Maximum TTL of generated leases (s). Short enough that unrenewed leases expire during the run.
+/// Maximum of the setting `longest_ttl_s`. Short enough that unrenewed leases expire during the run.
 pub const LONGEST_TTL: u64 = 8;
 
 /// Number of leased keys that a client chooses from: the first ones in key order among those that it has seen.
@@ -19,7 +19,38 @@ const LEASED_KEYS: u64 = 4;
 /// One in this many leases has a negative id, which the API allows.
 const NEGATIVE_ONE_IN: i64 = 4;
 
+/// A lane that keeps one lease alive, as an etcd session does. An early expiry shows only on a lease that is in use.
+#[derive(Debug, Default)]
+pub(super) struct Holder {
+    lease: Option<i64>,
+}
+
+impl Holder {
+    pub(super) fn hear(&mut self, response: &Response) {
+        match response {
+            Response::LeaseGrant(granted) => self.lease = Some(granted.id),
+            Response::LeaseKeepAlive(renewed) if renewed.ttl == 0 => self.lease = None,
+            _ => {}
+        }
+    }
+}
+
 impl Draw<'_> {
+    /// Generates a holder's next request. Now and then it takes a new lease, and lets the old one expire.
+    pub(super) fn hold(&mut self, holder: &Holder) -> Request {
+        match (holder.lease, self.stream.below(25)) {
+            (None, _) | (_, 0) => Request::LeaseGrant(self.new_lease()),
+            (Some(id), 1..=3) => self.put_with(id),
+            (Some(id), 4) => Request::LeaseTimeToLive(LeaseTimeToLiveRequest { id, keys: true }),
+            (Some(id), _) => Request::LeaseKeepAlive(LeaseRequest { id }),
+        }
+    }
+
+    fn put_with(&mut self, lease: i64) -> Request {
+        let (key, value) = (self.key(), self.values.next());
+        Request::Put(PutRequest { key, value, lease, ..PutRequest::default() })
+    }
+
     pub(super) fn lease(&mut self) -> Request {
         let known = self.seen.leases();
         let number = self.stream.below(known.len().max(1) as u64) as usize;
@@ -29,11 +60,7 @@ impl Draw<'_> {
         };
         match draw {
             5..=7 => self.leased_key(),
-            8..=11 => {
-                let put =
-                    PutRequest { key: self.key(), value: self.values.next(), ..Default::default() };
-                Request::Put(PutRequest { lease: id, ..put })
-            }
+            8..=11 => self.put_with(id),
             12..=15 => Request::LeaseKeepAlive(LeaseRequest { id }),
             16 => Request::LeaseRevoke(LeaseRequest { id }),
             17 | 18 => {
@@ -68,12 +95,16 @@ impl Draw<'_> {
         }
     }
 
-    /// Generates a lease grant, occasionally with a duplicate id or an excessive TTL.
-    fn grant(&mut self, draw: u64) -> LeaseGrantRequest {
+    fn new_lease(&mut self) -> LeaseGrantRequest {
         let id = 1 + self.stream.below(i64::MAX as u64) as i64;
         // Derive the sign from the id: a separate draw would shift all later draws.
         let id = if id % NEGATIVE_ONE_IN == 0 { -id } else { id };
-        let ttl = 1 + self.stream.below(LONGEST_TTL) as i64;
+        LeaseGrantRequest { id, ttl: 1 + self.stream.below(self.longest_ttl_s) as i64 }
+    }
+
+    /// Generates a lease grant, occasionally with a duplicate id or an excessive TTL.
+    fn grant(&mut self, draw: u64) -> LeaseGrantRequest {
+        let LeaseGrantRequest { id, ttl } = self.new_lease();
         match (draw, self.seen.leases().first(), self.percent(20)) {
             (0, Some(&taken), _) => LeaseGrantRequest { id: taken, ttl },
             (1, _, true) => LeaseGrantRequest { id, ttl: 9_000_000_001 },

@@ -36,6 +36,7 @@ use mettle_scenarios::tape::StepPurpose;
 
 use crate::stream::{Stream, Streams};
 use keys::{KeyNames, Span};
+use lease::Holder;
 use values::ValueDraw;
 
 /// Minimum deadline for calls that use a shortened deadline (ns).
@@ -56,7 +57,10 @@ pub struct Generator {
     pace_ns: u64,
     calls: Calls,
     deadline_ns: u64,
+    longest_ttl_s: u64,
     next_page: Option<RangeRequest>,
+    /// Set if this lane only holds a lease.
+    holder: Option<Holder>,
 }
 
 impl Generator {
@@ -66,6 +70,8 @@ impl Generator {
         // Client 1 is never read-only, so that every run has a writer.
         let is_reader = lane.client.get() > 1 && reads.below(1000) < traffic.calls.readers_permille;
         let weights = &traffic.weights;
+        let may_hold = lane.client.get() > 1 && !is_reader && weights.lease > 0;
+        let is_holder = may_hold && reads.below(1000) < traffic.calls.holders_permille;
         Generator {
             streams,
             lane,
@@ -76,7 +82,9 @@ impl Generator {
             pace_ns: traffic.pace_ns,
             calls: traffic.calls.clone(),
             deadline_ns: traffic.deadline_ns,
+            longest_ttl_s: traffic.longest_ttl_s,
             next_page: None,
+            holder: is_holder.then(Holder::default),
         }
     }
 
@@ -90,20 +98,25 @@ impl Generator {
             stream,
             keys: self.keys,
             seen,
+            longest_ttl_s: self.longest_ttl_s,
             values: ValueDraw::new(self.streams, self.lane, self.ordinal, &self.values),
         };
         // A uniform distribution around the mean keeps every pause finite.
         let pause_ns = draw.stream.below(self.pace_ns.saturating_mul(2).saturating_add(1));
         let page = self.next_page.take();
-        let (aim, request) = match page {
-            Some(page) => (StepPurpose::LaterPage, Request::Range(page)),
-            None => draw.request(&self.weights),
+        let (aim, request) = match (page, &self.holder) {
+            (Some(page), _) => (StepPurpose::LaterPage, Request::Range(page)),
+            (None, Some(holder)) => (StepPurpose::Answer, draw.hold(holder)),
+            (None, None) => draw.request(&self.weights),
         };
         Operation { name, member: None, when: When::After(pause_ns), request, patience, aim }
     }
 
-    /// Processes the response to one of this lane's operations, to continue a paginated list.
+    /// Processes the response to one of this lane's operations, to continue a paginated list or to hold a lease.
     pub fn hear(&mut self, operation: &Operation, answer: &Response) {
+        if let Some(holder) = &mut self.holder {
+            holder.hear(answer);
+        }
         if let StepPurpose::FirstPage | StepPurpose::LaterPage = operation.aim {
             self.next_page = paging::next_page(&operation.request, answer);
         }
@@ -137,6 +150,7 @@ struct Draw<'a> {
     stream: Stream,
     keys: KeyNames,
     seen: &'a ClientView,
+    longest_ttl_s: u64,
     values: ValueDraw<'a>,
 }
 

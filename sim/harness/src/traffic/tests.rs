@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use mettle_checker::history::{Request, RequestOp, TxnRequest};
+use mettle_checker::history::{
+    LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveResponse, LeaseRequest, Request,
+    RequestOp, TxnRequest,
+};
 
 use mettle_scenarios::settings::WatchSettings;
 
@@ -244,6 +247,26 @@ fn some_clients_only_read() {
     };
     let readers: Vec<u16> = (1..=40).filter(is_reader).collect();
     assert!((10..30).contains(&readers.len()) && !readers.contains(&1), "{readers:?}");
+}
+
+#[test]
+fn a_holder_renews_its_lease_and_replaces_one_that_has_ended() {
+    let calls = Calls { holders_permille: 1000, ..Calls::default() };
+    let weights = OpWeights { lease: 1, ..traffic().weights };
+    let traffic = Traffic { calls, weights, longest_ttl_s: 2, ..traffic() };
+    let mut generator = Generator::new(Streams::new(3), lane(2, 0), &traffic);
+    let seen = ClientView::default();
+    let first = generator.next_operation(&seen);
+    let Request::LeaseGrant(LeaseGrantRequest { id, ttl: 1..=2 }) = first.request else {
+        panic!("{:?}", first.request)
+    };
+    generator.hear(&first, &Response::LeaseGrant(LeaseGrantResponse { id, ..Default::default() }));
+    let renewal = Request::LeaseKeepAlive(LeaseRequest { id });
+    let renewals = (0..100).filter(|_| generator.next_operation(&seen).request == renewal).count();
+    assert!((70..95).contains(&renewals), "{renewals}");
+    let ended = LeaseKeepAliveResponse { id, ttl: 0, header: None };
+    generator.hear(&first, &Response::LeaseKeepAlive(ended));
+    assert!(matches!(generator.next_operation(&seen).request, Request::LeaseGrant(_)));
 }
 
 #[test]

@@ -17,6 +17,7 @@ pub struct Watcher {
     keys: KeyNames,
     members: u64,
     progress_every_ns: u64,
+    watch_for_ns: u64,
     settings: WatchSettings,
 }
 
@@ -133,6 +134,7 @@ impl Watcher {
             keys: KeyNames::new(traffic),
             members: u64::from(members),
             progress_every_ns: traffic.progress_every_ns,
+            watch_for_ns: traffic.watch_for_ns,
             settings: traffic.watch.clone(),
         }
     }
@@ -144,7 +146,7 @@ impl Watcher {
         let mut request = self.request(&mut stream);
         let mut start = Start::draw(&mut stream);
         let member = Member::of(1 + stream.below(self.members) as u32);
-        let listen_ns = 200_000_000 + stream.below(4_000_000_000);
+        let listen_ns = 200_000_000 + stream.below(self.watch_for_ns);
         let cancel = stream.below(2) == 0;
         let progress_ns = self.progress_times(&mut stream, listen_ns);
         // The remaining options use a separate random stream, so that they do not shift the draws above.

@@ -47,6 +47,7 @@ pub(super) fn cap_load(
     // The last request of a burst queues behind all the others.
     if all_ns > LONGEST_QUEUE_NS {
         traffic.together_ns = 0;
+        traffic.calls.racing_permille = 0;
     }
 }
 

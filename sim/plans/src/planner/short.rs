@@ -50,6 +50,9 @@ pub(super) fn compress(plan: &mut Plan) {
     plan.traffic.compact_every_ns /= FACTOR;
     plan.traffic.progress_every_ns /= FACTOR;
     plan.traffic.deadline_ns /= 2;
+    // Otherwise few leases would expire and few watches resume while the faults last.
+    plan.traffic.longest_ttl_s = plan.traffic.longest_ttl_s.div_ceil(FACTOR);
+    plan.traffic.watch_for_ns = plan.traffic.watch_for_ns.div_ceil(FACTOR);
     let floor = &mut plan.floor;
     for least in
         floor.traffic.values_mut().chain([&mut floor.ok_operations, &mut floor.watch_events])
@@ -88,6 +91,7 @@ mod tests {
         for plan in short {
             assert!(plan.faults.iter().all(|fault| fault.at_ns <= plan.duration_ns));
             assert_eq!((plan.cluster.heartbeat_ms, plan.cluster.election_ms), (25, 250));
+            assert_eq!((plan.traffic.longest_ttl_s, plan.traffic.watch_for_ns), (2, 1_000_000_000));
         }
     }
 }

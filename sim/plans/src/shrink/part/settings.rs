@@ -28,7 +28,7 @@ pub(in super::super) struct Settings {
 }
 
 /// Each function copies one setting or group of settings from the second plan to the first.
-const SETTINGS: [fn(&mut Plan, &Plan); 22] = [
+const SETTINGS: [fn(&mut Plan, &Plan); 26] = [
     |plan, defaults| plan.cluster.clone_from(&defaults.cluster),
     |plan, defaults| plan.limits.clone_from(&defaults.limits),
     |plan, defaults| plan.network.clone_from(&defaults.network),
@@ -48,6 +48,10 @@ const SETTINGS: [fn(&mut Plan, &Plan); 22] = [
     |plan, defaults| plan.traffic.calls.readers_permille = defaults.traffic.calls.readers_permille,
     |plan, defaults| plan.traffic.calls.json_permille = defaults.traffic.calls.json_permille,
     |plan, defaults| plan.traffic.calls.gzip_permille = defaults.traffic.calls.gzip_permille,
+    |plan, defaults| plan.traffic.calls.racing_permille = defaults.traffic.calls.racing_permille,
+    |plan, defaults| plan.traffic.calls.holders_permille = defaults.traffic.calls.holders_permille,
+    |plan, defaults| plan.traffic.longest_ttl_s = defaults.traffic.longest_ttl_s,
+    |plan, defaults| plan.traffic.watch_for_ns = defaults.traffic.watch_for_ns,
     |plan, defaults| plan.limits.thresholds_permille = defaults.limits.thresholds_permille,
     // With a recorded workload, resetting the following settings would change when its operations start.
     |plan, defaults| {
