@@ -1,6 +1,7 @@
 //! Waits for a new learner to become a voter, and checks its promotion.
 
 use mettle_scenarios::checks;
+use mettle_scenarios::fault::Fault;
 
 use super::{Operator, SECOND_NS};
 use crate::host::peer_url;
@@ -22,6 +23,10 @@ impl Operator<'_> {
             }
             let sent_ns = run.environment.now_ns();
             let listed = self.member_at(self.helper(member, attempt), &url).await;
+            // The list may show the voter that another replacement is removing. That one waits for the new member.
+            if self.is_being_replaced(member) {
+                return;
+            }
             let listed = listed.ok().flatten();
             let is_learner = listed.as_ref().map(|listed| listed.is_learner);
             if is_learner == Some(false) {
@@ -50,6 +55,16 @@ impl Operator<'_> {
                 _ => self.client.pause(SECOND_NS).await,
             }
         }
+    }
+
+    fn is_being_replaced(&self, member: Member) -> bool {
+        let (plan, ledger) = (&self.run.plan, &self.run.ledger);
+        let replaces = |id: u32| {
+            let fault = plan.faults.iter().find(|it| it.id == id).map(|it| &it.fault);
+            matches!(fault, Some(Fault::Operator(action)) if action.changes_members())
+                && ledger.struck(id).contains(&member)
+        };
+        ledger.spans().iter().any(|span| span.end_ns.is_none() && replaces(span.id))
     }
 
     /// Retries `MemberPromote` for about a second. A successful response must not list the member as a learner.
