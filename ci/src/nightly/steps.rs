@@ -153,8 +153,9 @@ pub(super) fn slow_tier(root: &Path) -> Vec<Part> {
 /// Extracts the failed tests and the totals from the output of `cargo test`.
 fn test_summary(text: &str) -> String {
     let failed = text.lines().filter(|line| line.starts_with("test ") && line.ends_with("FAILED"));
+    let failed = failed.map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
     let sum = text.lines().filter_map(|line| line.strip_prefix("test result: "));
-    let sum = sum.map(|line| line.split("; finished").next().unwrap_or(line));
+    let sum = sum.map(|line| line.split("; finished").next().unwrap_or(line).to_owned());
     failed.chain(sum).collect::<Vec<_>>().join("\n")
 }
 
@@ -164,7 +165,7 @@ mod tests {
 
     #[test]
     fn a_test_summary_has_failures_and_totals() {
-        let text = "running 2 tests\ntest a ... ok\ntest b ... FAILED\n\n\
+        let text = "running 2 tests\ntest a    ... ok\ntest b    ... FAILED\n\n\
                     test result: FAILED. 1 passed; 1 failed; finished in 0.1s\n";
         assert_eq!(test_summary(text), "test b ... FAILED\nFAILED. 1 passed; 1 failed");
     }

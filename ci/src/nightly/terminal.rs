@@ -71,8 +71,8 @@ fn text(nightly: &NightlyRun) -> String {
         Outcome::Fail => "FAILED",
         Outcome::Skipped => "skipped",
     };
-    let note = nightly.processes.note.lines().last().unwrap_or_default();
-    lines.push(format!("  processes  {outcome}: {note}"));
+    lines.push(format!("  processes  {outcome}"));
+    lines.extend(nightly.processes.note.lines().map(|line| format!("    {line}")));
     let missed = nightly.canaries.iter().filter(|canary| !canary.caught);
     let missed = missed.map(|it| (format!("missed {}: {}", it.bug, it.wrong), &it.repro));
     let failed = nightly.plans.iter().chain([&nightly.processes]).chain(&nightly.slow_tier);
