@@ -29,7 +29,10 @@ async fn is_implemented(mut channel: Channel, method: &MethodDescriptor) -> bool
     // An empty `Campaign` would wait a minute for the lease of the empty `Lock`.
     let call = call.header("grpc-timeout", "2S");
     let call = call.header("te", "trailers").body(Body::new(Full::from(Bytes::from(&EMPTY[..]))));
-    let response = channel.call(call.unwrap()).await.unwrap();
+    let response = match channel.call(call.unwrap()).await {
+        Err(status) if status.code() == Code::DeadlineExceeded => return true,
+        response => response.unwrap(),
+    };
     let status = Status::from_header_map(response.headers());
     status.is_none_or(|status| status.code() != Code::Unimplemented)
 }
