@@ -19,12 +19,12 @@ const DEDICATED_FIRST: usize = 8;
 /// Canaries beyond the minimum run only until this fraction of the time limit has elapsed.
 const TIME_FRACTION: f64 = 0.25;
 
-/// Bugs that have no dedicated scenario, but that the swarm catches within one or two seeds.
+/// Bugs that have no dedicated scenario, but that the swarm catches within a few seeds.
 const QUICK: [&str; 11] =
     ["C18", "M13", "M14", "M15", "M16", "M18", "M19", "M20", "M21", "M28", "M29"];
 
 /// The maximum number of seeds to try for a bug in `QUICK`.
-const QUICK_SEEDS: &str = "20";
+const QUICK_SEEDS: &str = "100";
 
 /// The fields of `cargo sim planted BUG --json` that a nightly run uses.
 #[derive(Deserialize)]

@@ -48,8 +48,11 @@ pub(super) fn text(nightly: &NightlyRun, nightlies: &[NightlyRun]) -> String {
 
 fn head(nightly: &NightlyRun) -> String {
     let NightlyRun { verdict, date, sweep, .. } = nightly;
-    let why = nightly.incomplete_reason();
-    let why = why.map_or(String::new(), |why| format!("<p class=\"bad\">{}</p>", escaped(&why)));
+    let missed = nightly.canaries.iter().filter(|canary| !canary.caught);
+    let missed = missed.map(|canary| format!("Missed: the planted bug {}", canary.bug));
+    let failed = nightly.failed_parts().map(|part| format!("Failed: {}", part.name));
+    let causes = nightly.incomplete_reason().into_iter().chain(missed).chain(failed);
+    let why: String = causes.map(|why| format!("<p class=\"bad\">{}</p>", escaped(&why))).collect();
     format!(
         "<header><span class=\"verdict {verdict}\">{verdict}</span><div><h1>Nightly run {date}</h1>\
          <p class=\"quiet\">{:.0} minutes; {} runs, {} failed, {} undecided</p>{why}</div></header>\n",
@@ -270,6 +273,8 @@ mod tests {
             ..Group::default()
         });
         today.canaries.push(Canary { bug: "R2".into(), ..Canary::default() });
+        let name = "real processes".into();
+        today.processes = Part { name, outcome: Outcome::Fail, ..Part::default() };
         let survivors = [(crate::mutants::Class::NeverReached, vec!["a < b".to_owned()])].into();
         today.mutants = Some(Score { caught: 3, survivors });
         let page = text(&today, &[nightly("2026-12-17", "green"), today.clone()]);
@@ -281,6 +286,7 @@ mod tests {
             "cargo sim run x --seed 7",
             "<a href=\"reports/x-7-small/index.html\">0 faults, 0 operations",
             "MISSED",
+            "Missed: the planted bug R2</p><p class=\"bad\">Failed: real processes</p></div></header>",
             "<b>75</b> <span class=\"quiet\">% of mutants caught",
             "never reached: 1</summary><ul><li>a &lt; b",
         ] {

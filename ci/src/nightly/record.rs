@@ -148,19 +148,22 @@ impl Sweep {
 impl NightlyRun {
     /// Returns the verdict: `green`, `red` or `unfinished`.
     pub(super) fn compute_verdict(&self) -> &'static str {
-        let failed = |part: &Part| part.outcome == Outcome::Fail;
         let is_red = self.sweep.failed > 0
             || self.sweep.undecided > 0
             || self.error.is_some()
             || (!self.is_unfinished && !self.sweep.gaps().is_empty())
             || self.canaries.iter().any(|canary| !canary.caught)
-            || self.plans.iter().chain(&self.slow_tier).any(failed)
-            || failed(&self.processes);
+            || self.failed_parts().next().is_some();
         match (is_red, self.is_unfinished) {
             (true, _) => "red",
             (false, true) => "unfinished",
             (false, false) => "green",
         }
+    }
+
+    pub(super) fn failed_parts(&self) -> impl Iterator<Item = &Part> {
+        let parts = self.plans.iter().chain([&self.processes]).chain(&self.slow_tier);
+        parts.filter(|part| part.outcome == Outcome::Fail)
     }
 
     /// Returns why the run is incomplete, or `None` if it ran to the end.

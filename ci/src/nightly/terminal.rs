@@ -75,8 +75,7 @@ fn text(nightly: &NightlyRun) -> String {
     lines.extend(nightly.processes.note.lines().map(|line| format!("    {line}")));
     let missed = nightly.canaries.iter().filter(|canary| !canary.caught);
     let missed = missed.map(|it| (format!("missed {}: {}", it.bug, it.wrong), &it.repro));
-    let failed = nightly.plans.iter().chain([&nightly.processes]).chain(&nightly.slow_tier);
-    let failed = failed.filter(|part| part.outcome == Outcome::Fail);
+    let failed = nightly.failed_parts();
     let failed = failed.map(|Part { name, repro, .. }| (format!("failed {name}"), repro));
     let groups = nightly.groups.iter().map(|it| {
         let small = it.small.as_ref().map(|small| format!(" (shrunk to {})", small.size_text()));
