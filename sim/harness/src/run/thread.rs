@@ -1,5 +1,6 @@
 //! The simulation thread: creates the runtime, runs the phases of a plan, and collects the outcome.
 
+use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, mpsc};
 use std::time::Duration;
@@ -306,8 +307,7 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
         (outcome.timeline.leaders, outcome.violations) = rules.take();
         if plan.has_maintenance() {
             // The observer's checks assume a single Raft log and a fixed set of machines.
-            outcome.violations.clear();
-            outcome.examined.clear();
+            (outcome.violations, outcome.examined) = (Vec::new(), BTreeMap::new());
         }
         outcome.examined.extend(run.recorder.take_cases());
         run.ledger.filled(disks, plan.members, &outcome.timeline.leaders);
