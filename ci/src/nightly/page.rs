@@ -52,7 +52,8 @@ fn head(nightly: &NightlyRun) -> String {
     let missed = missed.map(|canary| format!("Missed: the planted bug {}", canary.bug));
     let failed = nightly.failed_parts().map(|part| format!("Failed: {}", part.name));
     let causes = nightly.incomplete_reason().into_iter().chain(missed).chain(failed);
-    let why: String = causes.map(|why| format!("<p class=\"bad\">{}</p>", escaped(&why))).collect();
+    let why = causes.map(|why| format!("<p class=\"bad\">{}</p>", escaped(&why)));
+    let why = why.collect::<Vec<_>>().concat();
     format!(
         "<header><span class=\"verdict {verdict}\">{verdict}</span><div><h1>Nightly run {date}</h1>\
          <p class=\"quiet\">{:.0} minutes; {} runs, {} failed, {} undecided</p>{why}</div></header>\n",
