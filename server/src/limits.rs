@@ -35,6 +35,9 @@ pub const AUTH_NAME_BYTES_MAX: usize = 1024;
 /// Maximum number of registered simple tokens, and of signed tokens whose verification is cached.
 pub const TOKENS_MAX: usize = 16_384;
 
+/// Number of recently used simple tokens that a member still accepts after their eviction. It holds up to twice as many.
+pub(crate) const EVICTED_TOKENS_KEPT: usize = 8192;
+
 /// Maximum length of a signed token, in bytes.
 pub const TOKEN_BYTES_MAX: usize = 8 << 10;
 

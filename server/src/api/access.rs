@@ -7,7 +7,8 @@
 //! - A write records its caller in the log entry, and is checked again when it is applied ([`Permit::propose`]).
 //! - A read is checked again if the policy changed before the data was read ([`Permit::confirm`]).
 //! - A change that is not checked when it is applied waits for a read index ([`Permit::confirm_current`]).
-//! - A new member, which starts without any policy, catches up before it serves a request.
+//! - A request that keeps running is checked again whenever the policy changes ([`Permit::owner`]).
+//! - After it starts, a member that is new or has any auth state waits for a read index before it serves a request.
 
 mod rules;
 
@@ -18,7 +19,7 @@ use tonic::Request;
 use tonic::metadata::AsciiMetadataValue;
 
 use super::Refusal;
-use crate::auth::{Access, AuthState, Caller, Policy};
+use crate::auth::{Access, AuthState, Caller, Owner, Policy};
 use crate::command::{AuthError, Body, Proposable, Rejected};
 use crate::node::Handle;
 use crate::platform::TlsSession;
@@ -48,6 +49,12 @@ impl Credentials {
         Some(token.strip_prefix(b"Bearer ").unwrap_or(token))
     }
 
+    /// Returns the connection, if its client certificate counts as credentials.
+    fn certificate(&self, node: &Handle) -> Option<&TlsSession> {
+        let is_trusted = node.authenticator().config().trusts_common_name;
+        self.session.as_ref().filter(|session| is_trusted && session.is_established())
+    }
+
     /// Returns the caller, which is anonymous if there are no credentials. An invalid token does not fall back to the
     /// certificate.
     fn identify(&self, node: &Handle, state: &AuthState) -> Result<Caller, AuthError> {
@@ -58,7 +65,7 @@ impl Credentials {
         if let Some(token) = self.token() {
             return authenticator.identify(token, state);
         }
-        let session = self.session.as_ref().filter(|_| authenticator.config().trusts_common_name);
+        let session = self.certificate(node);
         let user = session.and_then(TlsSession::common_name).unwrap_or_default().to_owned();
         Ok(Caller { user, revision: state.policy().revision })
     }
@@ -86,8 +93,10 @@ pub(super) async fn authorize<'a>(
     if node.is_arbiter() && !rules::is_served_by_arbiters(call) {
         return Err(Refusal::Arbiter);
     }
+    // In this order, so that the policy is not older than its confirmation.
+    let is_unconfirmed = node.has_unconfirmed_policy();
     let policy = Arc::clone(node.store().auth().policy());
-    if !policy.is_enabled && !node.is_replaying_history() {
+    if !policy.is_enabled && !is_unconfirmed {
         return Ok(Permit { node, credentials, caller: Caller::default(), policy });
     }
     // Boxed so that this large future does not enlarge the future of every request.
@@ -99,7 +108,7 @@ async fn enforce<'a>(
     credentials: &'a Credentials,
     call: Call<'_>,
 ) -> Result<Permit<'a>, Refusal> {
-    let mut has_caught_up = node.is_replaying_history();
+    let mut has_caught_up = node.has_unconfirmed_policy();
     if has_caught_up {
         node.read_index().await?;
     }
@@ -115,7 +124,15 @@ async fn enforce<'a>(
                 credentials.identify(node, &state)?
             };
             let permit = Permit { node, credentials, caller, policy };
-            rule.check(node, permit.access()).await.map(|()| permit)
+            match rule.check(node, permit.access()).await {
+                Err(Refusal::Auth(AuthError::UserEmpty))
+                    if credentials.certificate(node).is_some() =>
+                {
+                    rules::check_nameless(call)?;
+                }
+                checked => checked?,
+            }
+            Ok(permit)
         };
         match checked.await {
             Err(denial @ Refusal::Auth(_))
@@ -141,6 +158,16 @@ impl Permit<'_> {
     /// Returns the policy that the request was checked against.
     pub(super) fn policy(&self) -> &Arc<Policy> {
         &self.policy
+    }
+
+    /// Returns the caller, for a request that keeps running.
+    pub(super) fn owner(self) -> Owner {
+        Owner::new(self.caller.user, self.policy)
+    }
+
+    /// Accepts a signed token from an older auth revision, for a request that needs no permission on keys.
+    pub(super) fn ignore_age(&mut self) {
+        self.caller.revision = self.policy.revision;
     }
 
     /// Returns whether the policy is still the one that the request was checked against.

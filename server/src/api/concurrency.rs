@@ -18,9 +18,11 @@ use tokio::sync::Semaphore;
 use tonic::Status;
 
 use super::Refusal;
+use crate::auth::Owner;
 use crate::command::{KeyRange, Rejected};
 use crate::limits::CONTENDERS_MAX;
 use crate::node::{Handle, NodeError};
+use crate::planted;
 
 /// The Lock and Election services of a client listener.
 #[derive(Clone)]
@@ -48,6 +50,25 @@ impl Concurrency {
 pub(super) fn queue_range(name: &[u8]) -> KeyRange {
     let followed_by = |byte: u8| Bytes::from([name, &[byte]].concat());
     KeyRange { key: followed_by(b'/'), range_end: followed_by(b'/' + 1) }
+}
+
+/// A queue, as seen by a waiter or an observer, who must keep the permission to read it.
+struct QueueView {
+    range: KeyRange,
+    owner: Owner,
+}
+
+impl QueueView {
+    /// Checks the permission again if the policy has changed. Call it after each read, before its result is used.
+    fn confirm(&mut self, node: &Handle) -> Result<(), Refusal> {
+        if planted!("observer_outlives_permission") {
+            return Ok(());
+        }
+        if self.owner.update(node.store().auth().policy()) {
+            self.owner.read(&self.range)?;
+        }
+        Ok(())
+    }
 }
 
 /// An error of a lock or an election.

@@ -2,13 +2,9 @@
 
 mod keep_alive;
 
-use std::future::pending;
 use std::pin::Pin;
-use std::task::Poll;
 
 use bytes::Bytes;
-use futures_util::future::FutureExt as _;
-use futures_util::stream::{self, StreamExt as _};
 use keep_alive::KeepAliveBatcher;
 use mettle_api::etcdserverpb::lease_server;
 use mettle_api::{Call, etcdserverpb as pb};
@@ -18,10 +14,9 @@ use tonic::{Request, Response, Status, Streaming};
 use super::access::{Credentials, Permit, authorize, open};
 use super::response::{header, read};
 use super::{Refusal, require_leader};
-use crate::command::{LeaseGrant, LeaseRevoke};
+use crate::command::{AuthError, LeaseGrant, LeaseRevoke};
 use crate::node::Handle;
 use crate::planted;
-use crate::platform::BoxFuture;
 
 /// Maximum lease TTL, in seconds.
 ///
@@ -109,9 +104,18 @@ impl lease_server::Lease for Lease {
         request: Request<pb::LeaseRevokeRequest>,
     ) -> Result<Response<pb::LeaseRevokeResponse>, Status> {
         let (credentials, request) = open(request);
-        let permit = authorize(&self.node, &credentials, Call::LeaseRevoke(&request)).await?;
-        let header =
-            Some(header(&self.node, permit.propose(LeaseRevoke { id: request.id }).await?));
+        let mut permit = authorize(&self.node, &credentials, Call::LeaseRevoke(&request)).await?;
+        let id = request.id;
+        // As in etcd, the age of a signed token matters only if a key's permission must be checked.
+        if permit.access().current_user() == Err(AuthError::OldRevision) {
+            self.sync_leases().await?;
+            if permit.access().admin().is_ok()
+                || read(&self.node, move |store| store.lease_keys(id).map(Ok)).await?.is_empty()
+            {
+                permit.ignore_age();
+            }
+        }
+        let header = Some(header(&self.node, permit.propose(LeaseRevoke { id }).await?));
         Ok(Response::new(pb::LeaseRevokeResponse { header }))
     }
 
@@ -124,20 +128,11 @@ impl lease_server::Lease for Lease {
         request: Request<Streaming<pb::LeaseKeepAliveRequest>>,
     ) -> Result<Response<Self::LeaseKeepAliveStream>, Status> {
         let node = self.node.clone();
-        let mut leader_lost: BoxFuture<'static, ()> =
-            if require_leader::asks(request.metadata().as_ref()) {
-                Box::pin(require_leader::leader_lost(node.clone()).fuse())
-            } else {
-                Box::pin(pending())
-            };
+        let needs_leader = require_leader::asks(request.metadata().as_ref());
         let (credentials, requests) = open(request);
         let answer = move |asked| renewal(node.clone(), credentials.clone(), asked);
-        let mut answers = self.piles.clone().answers(requests, answer).boxed();
-        let answers = stream::poll_fn(move |cx| match leader_lost.poll_unpin(cx) {
-            Poll::Ready(()) => Poll::Ready(Some(Err(Refusal::NoLeader.into()))),
-            Poll::Pending => answers.poll_next_unpin(cx),
-        });
-        Ok(Response::new(Box::pin(answers)))
+        let answers = self.piles.clone().answers(requests, answer);
+        Ok(Response::new(require_leader::guard(&self.node, needs_leader, answers)))
     }
 
     async fn lease_time_to_live(

@@ -7,7 +7,8 @@
 use std::convert::Infallible;
 use std::task::{Context, Poll};
 
-use futures_util::future::{Either, Ready, ready};
+use futures_util::future::{Either, FutureExt as _, Ready, ready};
+use futures_util::stream::{self, BoxStream, Stream, StreamExt as _};
 use http::{HeaderMap, Request, Response};
 use tonic::Status;
 use tonic::body::Body;
@@ -47,6 +48,23 @@ pub(super) async fn leader_lost(node: Handle) {
         }
         checks = if has_leader { 0 } else { checks + 1 };
     }
+}
+
+/// Makes `responses` fail once the leader is [lost](leader_lost), if the call `needs_leader`.
+pub(super) fn guard<T: 'static>(
+    node: &Handle,
+    needs_leader: bool,
+    responses: impl Stream<Item = Result<T, Status>> + Send + 'static,
+) -> BoxStream<'static, Result<T, Status>> {
+    let mut responses = responses.boxed();
+    if !needs_leader {
+        return responses;
+    }
+    let mut lost = Box::pin(leader_lost(node.clone()).fuse());
+    Box::pin(stream::poll_fn(move |cx| match lost.poll_unpin(cx) {
+        Poll::Ready(()) => Poll::Ready(Some(Err(Refusal::NoLeader.into()))),
+        Poll::Pending => responses.poll_next_unpin(cx),
+    }))
 }
 
 /// Middleware that rejects calls that require a leader while there is none.

@@ -12,7 +12,7 @@ mod tests;
 
 use std::convert::Infallible;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, ready};
 
 use body::{ChunkedBody, PendingResponse, WriteState};
@@ -32,10 +32,13 @@ use tower_service::Service;
 use super::access::{Credentials, authorize, open};
 use super::response::header;
 use super::{Refusal, require_leader};
+use crate::auth::Owner;
 use crate::command::KeyRange;
 use crate::node::Handle;
 use crate::platform::BoxFuture;
-use crate::watch::{StreamId, WatchBody, WatchRejected, WatchRequest, WatchResponse};
+use crate::watch::{
+    Hub, NO_WATCHER, StreamId, WatchBody, WatchRejected, WatchRequest, WatchResponse,
+};
 use crate::{planted, probe};
 
 /// The Watch service of a member. tonic decodes the requests, and [`ChunkedBody`] encodes the responses.
@@ -117,10 +120,10 @@ struct ResponseStream {
     requests: Option<Streaming<pb::WatchRequest>>,
     /// The credentials that opened the stream, which apply to all its requests.
     credentials: Credentials,
-    /// Yields the next request, and whether authentication was enabled. Later requests wait for it.
-    authorizing: Option<BoxFuture<'static, Result<(pb::WatchRequest, bool), Refusal>>>,
-    /// Whether a request was accepted while authentication was disabled on this member.
-    is_unchecked: bool,
+    /// Yields the next request and its caller. Later requests wait for it.
+    authorizing: Option<BoxFuture<'static, Result<(pb::WatchRequest, Owner), Refusal>>>,
+    /// The owner of the watchers, once one has been created.
+    owner: Option<Owner>,
     stream: StreamId,
     woken: Arc<AtomicWaker>,
     /// Completes when the cluster loses its leader. Set only if the client sent `hasleader`.
@@ -141,7 +144,7 @@ impl ResponseStream {
             requests: Some(requests),
             credentials,
             authorizing: None,
-            is_unchecked: false,
+            owner: None,
             stream,
             woken,
             leader_lost: None,
@@ -158,21 +161,15 @@ impl ResponseStream {
             };
             let (node, credentials) = (self.node.clone(), self.credentials.clone());
             self.authorizing = Some(Box::pin(async move {
-                let is_checked = authorize(&node, &credentials, Call::Watch(&incoming))
-                    .await?
-                    .policy()
-                    .is_enabled;
-                Ok((incoming, is_checked))
+                let permit = authorize(&node, &credentials, Call::Watch(&incoming)).await?;
+                Ok((incoming, permit.owner()))
             }));
         }
         let authorized =
             ready!(self.authorizing.as_mut().expect("it was set above").as_mut().poll(cx));
         self.authorizing = None;
         match authorized {
-            Ok((incoming, is_checked)) => {
-                self.is_unchecked |= !is_checked;
-                self.handle_request(incoming);
-            }
+            Ok((incoming, caller)) => self.handle_request(incoming, caller)?,
             Err(Refusal::Auth(error)) => {
                 let mut hub = self.node.hub().lock().expect("lock poisoned");
                 hub.reject(self.stream, WatchRejected::Auth(error));
@@ -182,10 +179,14 @@ impl ResponseStream {
         Poll::Ready(Ok(()))
     }
 
-    fn handle_request(&self, incoming: pb::WatchRequest) {
-        let mut hub = self.node.hub().lock().expect("lock poisoned");
+    fn handle_request(&mut self, incoming: pb::WatchRequest, caller: Owner) -> Result<(), Status> {
+        let mut hub = authorized_hub(&self.node, self.stream, self.owner.as_mut())?;
         match incoming.request_union {
-            Some(RequestUnion::CreateRequest(create)) => hub.create(self.stream, create.into()),
+            Some(RequestUnion::CreateRequest(create)) => {
+                hub.create(self.stream, create.into());
+                // If the policy has changed since this request was authorized, the next check notices.
+                self.owner = Some(caller);
+            }
             Some(RequestUnion::CancelRequest(cancel)) => hub.cancel(self.stream, cancel.watch_id),
             Some(RequestUnion::ProgressRequest(_)) => hub.progress(self.stream),
             // etcd ignores unknown request types.
@@ -194,10 +195,11 @@ impl ResponseStream {
         if hub.is_behind(self.stream) {
             self.node.wake_hub();
         }
+        Ok(())
     }
 
-    fn next(&self) -> Option<PendingResponse> {
-        let mut hub = self.node.hub().lock().expect("lock poisoned");
+    fn next(&mut self) -> Result<Option<PendingResponse>, Status> {
+        let mut hub = authorized_hub(&self.node, self.stream, self.owner.as_mut())?;
         let response = hub.next(self.stream);
         // An unsynced watcher may be waiting for the capacity just freed, or for the outbox to drain.
         if hub.is_behind(self.stream) {
@@ -205,15 +207,37 @@ impl ResponseStream {
         }
         let waiting_bytes = hub.waiting_bytes();
         drop(hub);
-        let response = response?;
+        let Some(response) = response else { return Ok(None) };
         if let WatchBody::Events { events, .. } = &response.body {
             self.node.metrics().events_sent.add(events.len() as u64);
         }
         // As in etcd, the header of a compaction response has no revision.
         let untold = matches!(response.body, WatchBody::Compacted(_));
         let revision = if untold { 0 } else { response.revision };
-        Some(to_wire(header(&self.node, revision), response, waiting_bytes))
+        Ok(Some(to_wire(header(&self.node, revision), response, waiting_bytes)))
     }
+}
+
+/// Locks the hub, and cancels the watchers of `stream` that the policy has stopped allowing. The policy is read under
+/// the lock, so it is at least as new as every queued event.
+fn authorized_hub<'n>(
+    node: &'n Handle,
+    stream: StreamId,
+    owner: Option<&mut Owner>,
+) -> Result<MutexGuard<'n, Hub>, Status> {
+    let mut hub = node.hub().lock().expect("lock poisoned");
+    if let Some(owner) = owner
+        && owner.update(node.store().auth().policy())
+    {
+        if owner.lacks_credentials() {
+            return Err(Status::unavailable(AUTH_ENABLED));
+        }
+        if planted!("watcher_outlives_permission") {
+            return Ok(hub);
+        }
+        hub.revoke(stream, |range| owner.read(range));
+    }
+    Ok(hub)
 }
 
 impl Stream for ResponseStream {
@@ -234,11 +258,7 @@ impl Stream for ResponseStream {
             if let Poll::Ready(Err(status)) = incoming {
                 return Poll::Ready(Some(Err(status)));
             }
-            if let Some(response) = self.next() {
-                // Otherwise a member that had not applied `AuthEnable` would admit anonymous watchers for good.
-                if self.is_unchecked && self.node.store().auth().policy().is_enabled {
-                    return Poll::Ready(Some(Err(Status::unavailable(AUTH_ENABLED))));
-                }
+            if let Some(response) = self.next()? {
                 return Poll::Ready(Some(Ok(response)));
             }
             if incoming.is_pending() {
@@ -289,7 +309,7 @@ fn to_wire(
     let head = match response.body {
         WatchBody::Created => pb::WatchResponse { created: true, ..wire },
         WatchBody::Rejected(rejected) => pb::WatchResponse {
-            created: true,
+            created: wire.watch_id == NO_WATCHER,
             canceled: true,
             cancel_reason: reason(rejected),
             ..wire

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::Semaphore;
 
+use super::used_tokens::UsedTokens;
 use super::{AuthState, Caller, SimpleToken};
 use crate::command::{AuthError, PasswordHash};
 use crate::limits::{PASSWORDS_QUEUED_MAX, TOKEN_BYTES_MAX, TOKENS_MAX};
@@ -73,8 +74,7 @@ pub struct Claims {
 pub struct Authenticator {
     config: AuthConfig,
     platform: Platform,
-    /// When this member last accepted each simple token, by log index, in milliseconds since the Unix epoch.
-    last_used_ms: Mutex<BTreeMap<u64, u64>>,
+    used: Mutex<UsedTokens>,
     /// The claims of verified tokens, by the token's SHA-256. A signature check costs more than a put.
     verified: Mutex<BTreeMap<[u8; 32], Claims>>,
     queued: Semaphore,
@@ -87,7 +87,7 @@ impl Authenticator {
         Authenticator {
             running: Arc::new(Semaphore::new((platform.clock.cores() / 2).max(1))),
             queued: Semaphore::new(PASSWORDS_QUEUED_MAX),
-            last_used_ms: Mutex::default(),
+            used: Mutex::default(),
             verified: Mutex::default(),
             config,
             platform,
@@ -123,20 +123,10 @@ impl Authenticator {
         }
     }
 
-    /// Accepts a registered token that was issued, or used on this member, within the TTL.
     fn simple(&self, token: SimpleToken, state: &AuthState) -> Option<Caller> {
-        let login = state.tokens.get(token.index).filter(|it| it.token_hash == token.hash())?;
-        let now_ms = self.now_ms();
-        let mut last_used_ms = self.last_used_ms.lock().expect("lock poisoned");
-        if last_used_ms.len() >= 2 * TOKENS_MAX {
-            last_used_ms.retain(|index, _| state.tokens.get(*index).is_some());
-        }
-        let used_ms = last_used_ms.entry(token.index).or_insert(login.issued_ms);
-        if Duration::from_millis(now_ms.saturating_sub(*used_ms)) > self.config.token_ttl {
-            return None;
-        }
-        *used_ms = now_ms;
-        Some(Caller { user: login.user.clone(), revision: state.policy.revision })
+        let (now_ms, ttl) = (self.now_ms(), self.config.token_ttl);
+        let user = self.used.lock().expect("lock poisoned").accept(token, state, now_ms, ttl)?;
+        Some(Caller { user, revision: state.policy.revision })
     }
 
     fn signed(&self, token: &[u8], signer: &dyn TokenSigner) -> Option<Caller> {

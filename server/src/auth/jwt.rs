@@ -111,6 +111,15 @@ impl TokenSigner for Jwt {
     }
 
     fn verify(&self, token: &[u8]) -> Option<Claims> {
-        Some(jsonwebtoken::decode(token, &self.public, &self.validation).ok()?.claims)
+        let claims: serde_json::Value =
+            jsonwebtoken::decode(token, &self.public, &self.validation).ok()?.claims;
+        // As in etcd, a number may have a fraction, and a claim that is present must have its type.
+        let number = |claim: &serde_json::Value| claim.as_u64().or(Some(claim.as_f64()? as u64));
+        let exp = match claims.get("exp") {
+            Some(exp) => Some(number(exp)?),
+            None => None,
+        };
+        let username = claims.get("username")?.as_str()?.to_owned();
+        Some(Claims { username, revision: number(claims.get("revision")?)?, exp })
     }
 }

@@ -10,10 +10,12 @@ mod cached;
 mod intervals;
 #[cfg(not(madsim))]
 pub mod jwt;
+mod owner;
 mod policy;
 #[cfg(test)]
 mod tests;
 mod tokens;
+mod used_tokens;
 
 use std::sync::Arc;
 
@@ -22,6 +24,7 @@ use serde::{Deserialize, Serialize};
 use crate::command::{AuthChange, AuthError, Login, Rejected};
 pub use access::{Access, Caller};
 pub use authenticator::{AuthConfig, Authenticator, Claims, TokenKind, TokenSigner};
+pub(crate) use owner::Owner;
 pub use policy::{Policy, ROOT, User};
 pub use tokens::SimpleToken;
 use tokens::Tokens;

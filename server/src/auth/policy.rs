@@ -4,6 +4,7 @@
 //! etcd `server/auth/store.go`, for the order of the checks and for which changes advance the revision.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
@@ -39,6 +40,22 @@ pub struct User {
     pub roles: BTreeSet<String>,
     #[serde(skip)]
     grants: Cached<Grants>,
+    /// Distinguishes this user from a deleted one with the same name.
+    #[serde(skip)]
+    account: Generation,
+    /// Replaced whenever the user's simple tokens are revoked.
+    #[serde(skip)]
+    pub(super) tokens: Generation,
+}
+
+/// An identity that only clones share. It is local to a process: `==` ignores it, and a decoded policy has new ones.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Generation(Arc<()>);
+
+impl Generation {
+    pub(super) fn is(&self, other: &Generation) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
 }
 
 /// The keys that a user may read and write through all its roles.
@@ -51,7 +68,14 @@ pub(super) struct Grants {
 impl User {
     /// Creates a user.
     pub fn new(password: Option<PasswordHash>, roles: BTreeSet<String>) -> User {
-        User { password, roles, grants: Cached::default() }
+        let (grants, account, tokens) = Default::default();
+        User { password, roles, grants, account, tokens }
+    }
+
+    /// Returns whether this user and the one with its name in an `earlier` policy are known to be the same. After a
+    /// snapshot, only the salted password hash can show that.
+    pub(super) fn is_same(&self, earlier: &User) -> bool {
+        self.account.is(&earlier.account) || self.password == earlier.password
     }
 
     /// Returns the user's permissions under `policy`, which must be the policy that contains the user.
@@ -101,7 +125,10 @@ impl Policy {
     fn apply(&mut self, change: &AuthChange) -> Result<bool, AuthError> {
         match change {
             AuthChange::Enable => return self.enable().map(|()| false),
-            AuthChange::Disable => return Ok(std::mem::take(&mut self.is_enabled)),
+            AuthChange::Disable => {
+                self.users.values_mut().for_each(|user| user.tokens = Generation::default());
+                return Ok(std::mem::take(&mut self.is_enabled));
+            }
             AuthChange::AddUser { user, password } => {
                 require(!user.is_empty(), AuthError::UserEmpty)?;
                 require(!self.users.contains_key(user), AuthError::UserExists)?;
@@ -112,7 +139,9 @@ impl Policy {
                 self.users.remove(user).ok_or(AuthError::UserNotFound)?;
             }
             AuthChange::ChangePassword { user, password } => {
-                if let Some(stored) = &mut self.user(user)?.password {
+                let user = self.user(user)?;
+                user.tokens = Generation::default();
+                if let Some(stored) = &mut user.password {
                     stored.clone_from(password);
                 }
             }

@@ -168,3 +168,79 @@ mod signed {
         }
     }
 }
+
+#[test]
+fn an_evicted_token_in_use_lasts_until_it_is_idle_or_revoked() {
+    let token = SimpleToken::parse(b"abcdefghijklmnop.7").unwrap();
+    let login = Login { user: "u".into(), token_hash: token.hash(), issued_ms: 0 };
+    let (evicted, ttl) = (after([]), std::time::Duration::from_millis(10));
+    let is_accepted = |token_now, state: &AuthState, now_ms| {
+        let mut used = used_tokens::UsedTokens::default();
+        used.accept(token, &evicted.logged_in(7, &login).unwrap(), 10, ttl).unwrap();
+        used.accept(token_now, state, now_ms, ttl).is_some()
+    };
+    assert!(is_accepted(token, &evicted, 20) && is_accepted(token, &reloaded(&evicted), 20));
+    assert!(!is_accepted(token, &evicted, 21));
+    assert!(!is_accepted(SimpleToken::parse(b"Xbcdefghijklmnop.7").unwrap(), &evicted, 20));
+    assert!(is_accepted(
+        token,
+        &changed(&evicted, &[AuthChange::AddRole { role: "x".into() }]),
+        20
+    ));
+    let user = || "u".to_owned();
+    for revocation in [
+        &[AuthChange::ChangePassword { user: user(), password: PasswordHash::default() }][..],
+        &[
+            AuthChange::DeleteUser { user: user() },
+            AuthChange::AddUser { user: user(), password: None },
+        ],
+        &[AuthChange::Disable, AuthChange::Enable],
+    ] {
+        let state = changed(&evicted, revocation);
+        assert!(!is_accepted(token, &state, 20), "{revocation:?}");
+        assert!(!is_accepted(token, &reloaded(&state), 20), "{revocation:?}");
+    }
+}
+
+#[test]
+fn a_new_user_does_not_own_the_streams_of_a_deleted_one_with_its_name() {
+    let (user, hash) = (|| "v".to_owned(), |text: &'static str| PasswordHash(text.into()));
+    let add = |text| AuthChange::AddUser { user: user(), password: Some(hash(text)) };
+    let grant = || AuthChange::GrantRole { user: user(), role: ROOT.into() };
+    let first = after([add("one"), grant()]);
+    let read = |state: AuthState| {
+        let mut owner = Owner::new(user(), Arc::clone(first.policy()));
+        assert!(owner.update(state.policy()));
+        owner.read(&KeyRange { key: "k".into(), range_end: Bytes::new() })
+    };
+    let new_password = AuthChange::ChangePassword { user: user(), password: hash("two") };
+    assert_eq!([read(reloaded(&first)), read(changed(&first, &[new_password]))], [Ok(()); 2]);
+    let replaced = changed(&first, &[AuthChange::DeleteUser { user: user() }, add("two"), grant()]);
+    assert_eq!([read(reloaded(&replaced)), read(replaced)], [Err(AuthError::Denied); 2]);
+}
+
+fn changed(state: &AuthState, changes: &[AuthChange]) -> AuthState {
+    changes.iter().fold(state.clone(), |state, change| state.changed(change).unwrap())
+}
+
+/// Returns the state as a snapshot would deliver it.
+fn reloaded(state: &AuthState) -> AuthState {
+    postcard::from_bytes(&postcard::to_stdvec(state).unwrap()).unwrap()
+}
+
+#[test]
+#[cfg(not(madsim))]
+fn the_numbers_of_a_jwt_may_have_fractions_but_no_other_type() {
+    use serde_json::json;
+    let secret = b"0123456789abcdef0123456789abcdef";
+    let key = jsonwebtoken::EncodingKey::from_secret(secret).unwrap();
+    let verifier = jwt::Jwt::new("HS256", Some(secret), None).unwrap();
+    let verify = |exp| {
+        let claims = json!({ "username": "u", "revision": 3.0, "exp": exp });
+        let header = jsonwebtoken::Header::new(jsonwebtoken::Algorithm::HS256);
+        let token = jsonwebtoken::encode(&header, &claims, &key).unwrap();
+        verifier.verify(token.as_bytes()).map(|claims| (claims.revision, claims.exp))
+    };
+    assert_eq!([json!(9), json!(9.5)].map(verify), [Some((3, Some(9))); 2]);
+    assert_eq!([json!(null), json!("9")].map(verify), [None; 2]);
+}

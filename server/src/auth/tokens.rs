@@ -63,8 +63,8 @@ impl Tokens {
         self.digest.checksum(self)
     }
 
-    pub(super) fn get(&self, index: u64) -> Option<&Login> {
-        self.logins.get(&index).map(|login| &**login)
+    pub(super) fn get(&self, index: u64) -> Option<&Arc<Login>> {
+        self.logins.get(&index)
     }
 
     /// Returns the table without the tokens of `user`.

@@ -21,6 +21,8 @@ pub const VERSION: u8 = 2;
 pub(super) const PREFIX: usize = 5;
 /// The postcard tag of [`Body::Member`].
 const MEMBER: u8 = 12;
+/// The postcard tag of [`Body::Auth`].
+const AUTH: u8 = 14;
 /// A first byte at or above this value indicates a version 1 command.
 const UNVERSIONED: u8 = 0x80;
 
@@ -93,6 +95,12 @@ impl Command {
             Body::Member(change) => Some((header.id, change)),
             _ => None,
         }
+    }
+
+    /// Returns whether an already verified command changes the auth policy, without decoding its body.
+    pub(crate) fn is_auth(image: &[u8]) -> bool {
+        let parts = postcard::take_from_bytes::<Header>(image.get(PREFIX..).unwrap_or_default());
+        parts.is_ok_and(|(_, body)| body.first() == Some(&AUTH))
     }
 
     /// Verifies the checksum of an encoded command of version 2 or later.

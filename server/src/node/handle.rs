@@ -2,6 +2,7 @@
 
 mod lease_time;
 mod members;
+mod policy;
 mod propose;
 mod shared;
 
@@ -25,6 +26,7 @@ use crate::platform::{Platform, timeout};
 use crate::probe;
 use crate::watch::Hub;
 pub use members::Member;
+pub(crate) use policy::PolicyAge;
 pub(crate) use shared::Shared;
 
 /// A cheap handle to the running node.
@@ -130,7 +132,8 @@ impl Handle {
     pub async fn read_index(&self) -> Result<(), NodeError> {
         let (reply, answer) = oneshot::channel();
         let read = self.ask(Event::Read { reply }, answer).await.and_then(|read| read);
-        read.inspect_err(|error| self.0.metrics.read_failed(*error))
+        read.inspect(|()| self.0.policy_age.confirm())
+            .inspect_err(|error| self.0.metrics.read_failed(*error))
     }
 
     /// Transfers leadership to `to`, and waits until `to` is the leader.

@@ -77,7 +77,7 @@ impl Running {
             members,
             others,
         } = components;
-        let Storage { wal, store, core, beginning, markers } = storage;
+        let Storage { wal, store, core, beginning, markers, policy_age } = storage;
         let owner = tasks.clone();
         let spawn = move |work: BoxFuture<'static, ()>| owner.spawn("peer connection", ok(work));
         let own =
@@ -87,14 +87,9 @@ impl Running {
         let peers = Peers::greeting(own, &platform, &others, settings, &inbox, Arc::new(spawn));
         let (writer, writer_jobs) = mpsc::unbounded_channel();
         let (applier, applier_jobs) = mpsc::unbounded_channel();
-        let writes = wal_writer::run(
-            wal,
-            platform.clone(),
-            ballast.clone(),
-            metrics.clone(),
-            writer_jobs,
-            inbox.clone(),
-        );
+        let (events, reserve) = (inbox.clone(), ballast.clone());
+        let writes =
+            wal_writer::run(wal, platform.clone(), reserve, metrics.clone(), writer_jobs, events);
         // Not `spawn_lasting`: the writer returns normally when the event loop exits.
         tasks.spawn("log writer", writes);
         let (lessor, asked) = mpsc::channel(LEASES_ASKED_MAX);
@@ -123,6 +118,7 @@ impl Running {
             traffic,
             peers: peers.clone(),
             authenticator: Authenticator::new(auth, platform.clone()),
+            policy_age,
             config,
             platform,
             ballast,

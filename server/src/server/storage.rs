@@ -15,6 +15,7 @@ use crate::consensus::types::{
 use crate::consensus::{self, Core};
 use crate::identity::{BootId, Identity};
 use crate::mvcc::{Cluster, Store};
+use crate::node::handle::PolicyAge;
 use crate::node::integrity::markers_in;
 use crate::node::{Fatal, storage::snapshot};
 use crate::peer::{
@@ -45,6 +46,7 @@ pub(super) struct Storage {
     pub(super) beginning: BootState,
     /// The lineage markers in the log: entries with which each new leader identifies its term.
     pub(super) markers: Vec<Lineage>,
+    pub(super) policy_age: PolicyAge,
 }
 
 impl Opened {
@@ -228,6 +230,8 @@ impl Opened {
         let last_index = self.last_index();
         let Opened { mut wal, store, stored, before, .. } = self;
         let markers = markers_in(&stored.entries).collect();
+        let mut commands = stored.entries.iter().filter_map(command_of);
+        let policy_age = PolicyAge::new(commands.any(|command| Command::is_auth(command)));
         let life = if before.incarnation == 0 {
             // Incarnation 0 is reserved to mean "none".
             BootId { incarnation: platform.entropy.next_u64().max(1), boot: 1 }
@@ -237,7 +241,7 @@ impl Opened {
         let beginning = BootState { life, term: stored.hard_state.term, last_index };
         wal.begin_life(life).await?;
         tracing::info!(%life, term = beginning.term, last_index, "opened storage: starting Raft");
-        Ok(Storage { wal, store, core: Core::new(core, stored), beginning, markers })
+        Ok(Storage { wal, store, core: Core::new(core, stored), beginning, markers, policy_age })
     }
 }
 

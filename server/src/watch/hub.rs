@@ -345,7 +345,7 @@ impl Hub {
         self.answer_progress(stream);
     }
 
-    fn unlist(&mut self, name: WatcherKey, watcher: &Watcher) {
+    pub(super) fn unlist(&mut self, name: WatcherKey, watcher: &Watcher) {
         self.synced.remove(name, &watcher.request.range);
         self.unsynced.remove(&name);
         self.want_previous -= usize::from(watcher.request.prev_kv);

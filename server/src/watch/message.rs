@@ -47,6 +47,7 @@ pub enum WatchBody {
     /// The watcher was created.
     Created,
     /// The watcher was not created. On the wire this is both `created` and `canceled`, with watch id -1.
+    /// Under a watcher's id, it means that the watcher lost its permission and was cancelled.
     Rejected(WatchRejected),
     /// The watcher was cancelled at the client's request.
     Canceled,

@@ -29,6 +29,7 @@ mod hub;
 mod invariants;
 mod message;
 mod recent;
+mod revoke;
 mod shared;
 mod stream;
 mod synced;

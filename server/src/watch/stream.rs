@@ -28,7 +28,7 @@ pub(crate) struct Stream {
     wants_more: bool,
     next_watch_id: i64,
     /// Called when the outbox becomes non-empty.
-    wake: Box<dyn Fn() + Send>,
+    pub(super) wake: Box<dyn Fn() + Send>,
 }
 
 impl Stream {
@@ -102,6 +102,30 @@ impl Stream {
         }
     }
 
+    /// Replaces the queued responses of a watcher with `last`. It precedes any progress notification for the whole
+    /// stream, which would otherwise cover the discarded events.
+    pub(super) fn cut_short(&mut self, watch_id: i64, revision: i64, last: WatchBody) {
+        // Responses before the creation belong to an earlier watcher with the same id.
+        let is_creation =
+            |it: &WatchResponse| it.watch_id == watch_id && it.body == WatchBody::Created;
+        let start = self.outbox.iter().rposition(is_creation).map_or(0, |at| at + 1);
+        let revision = self.outbox.get(start).map_or(revision, |next| next.revision);
+        self.discard(|at, response| at >= start && response.watch_id == watch_id);
+        self.outbox.insert(start, WatchResponse { watch_id, revision, body: last });
+        (self.wake)();
+    }
+
+    /// Removes the queued responses that `is_unwanted` selects, given their position.
+    pub(super) fn discard(&mut self, is_unwanted: impl Fn(usize, &WatchResponse) -> bool) {
+        for (at, response) in std::mem::take(&mut self.outbox).into_iter().enumerate() {
+            if is_unwanted(at, &response) {
+                self.release(&response);
+            } else {
+                self.outbox.push_back(response);
+            }
+        }
+    }
+
     /// Queues a response ahead of all others. Only a planted bug calls this.
     pub(crate) fn push_ahead(&mut self, watch_id: i64, revision: i64, body: WatchBody) {
         self.outbox.push_front(WatchResponse { watch_id, revision, body });
@@ -162,11 +186,13 @@ impl Stream {
     pub(crate) fn pop(&mut self) -> Option<WatchResponse> {
         let response = self.outbox.pop_front();
         self.wants_more = response.is_none();
-        let response = response?;
+        response.inspect(|response| self.release(response))
+    }
+
+    fn release(&mut self, response: &WatchResponse) {
         let bytes = body_bytes(&response.body);
         self.outbox_bytes -= bytes;
         self.waiting_bytes.fetch_sub(bytes, Ordering::Relaxed);
-        Some(response)
     }
 }
 

@@ -4,5 +4,6 @@ mod invariants;
 mod metrics;
 mod prev_kv;
 mod property;
+mod revoke;
 mod script;
 mod shared;

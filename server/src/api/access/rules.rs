@@ -102,7 +102,18 @@ pub(super) fn of(call: Call<'_>) -> Rule<'_> {
     }
 }
 
-/// A watcher is authorized only when it is created, and keeps running if the permission is later revoked.
+/// Checks a caller whose only credential is a certificate without a common name. As in etcd, it is authenticated but
+/// has no permissions, which `etcdctl endpoint health` relies on.
+pub(super) fn check_nameless(call: Call<'_>) -> Result<(), AuthError> {
+    // A command cannot record such a caller.
+    let is_command = matches!(call, Call::LeaseGrant(_) | Call::LeaseRevoke(_));
+    match of(call) {
+        Rule::AnyUser if !is_command => Ok(()),
+        Rule::Admin | Rule::User(_) | Rule::Role(_) => Err(AuthError::UserEmpty),
+        _ => Err(AuthError::Denied),
+    }
+}
+
 fn watch(request: &pb::WatchRequest) -> Rule<'_> {
     let Some(RequestUnion::CreateRequest(create)) = &request.request_union else {
         return Rule::Open;

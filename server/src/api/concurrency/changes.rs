@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use tokio::sync::Notify;
 
+use super::QueueView;
+use crate::api::Refusal;
 use crate::command::KeyRange;
 use crate::node::Handle;
 use crate::watch::{SharedEvent, StreamId, WatchBody, WatchRequest};
@@ -44,12 +46,17 @@ impl Changes {
     }
 
     /// Waits for the next events. Returns `None` if a compaction cancelled a watcher; the caller must then read again.
-    pub(super) async fn next(&mut self) -> Option<Vec<SharedEvent>> {
+    pub(super) async fn next(
+        &mut self,
+        queue: &mut QueueView,
+    ) -> Result<Option<Vec<SharedEvent>>, Refusal> {
         loop {
-            match self.queued() {
-                Some(WatchBody::Events { events, .. }) => return Some(events),
+            let queued = self.queued();
+            queue.confirm(&self.node)?;
+            match queued {
+                Some(WatchBody::Events { events, .. }) => return Ok(Some(events)),
                 Some(WatchBody::Created | WatchBody::Progress) => {}
-                Some(_) => return None,
+                Some(_) => return Ok(None),
                 None => self.woken.notified().await,
             }
         }

@@ -10,10 +10,10 @@ use tonic::{Request, Response, Status};
 
 use super::changes::Changes;
 use super::queue::{Acquired, Contender, delete, oldest, only_if, put, single};
-use super::{Concurrency, Failure, queue_range};
-use crate::api::Refusal;
+use super::{Concurrency, Failure, QueueView, queue_range};
 use crate::api::access::{Credentials, authorize, open};
 use crate::api::response::{header, read};
+use crate::api::{Refusal, require_leader};
 use crate::command::{CompareTarget, KeyRange, KeyValue, RequestOp, TxnResponse};
 use crate::mvcc::EventKind;
 use crate::node::Handle;
@@ -40,18 +40,19 @@ impl Concurrency {
         Ok(permit.propose(request).await?)
     }
 
-    /// Authorizes a linearizable read of the queue `name`, and returns its revision and leader.
+    /// Authorizes a linearizable read of the queue `name`, and returns it with its revision and leader.
     async fn current(
         &self,
         credentials: &Credentials,
         call: Call<'_>,
         name: &[u8],
-    ) -> Result<(i64, Option<KeyValue>), Failure> {
+    ) -> Result<(QueueView, i64, Option<KeyValue>), Failure> {
         let permit = authorize(&self.node, credentials, call).await?;
         self.node.read_index().await?;
-        let found = first(&self.node, &queue_range(name)).await?;
-        permit.confirm(call).await?;
-        Ok(found)
+        let range = queue_range(name);
+        let (revision, leader) = first(&self.node, &range).await?;
+        let owner = permit.confirm(call).await?.owner();
+        Ok((QueueView { range, owner }, revision, leader))
     }
 }
 
@@ -90,10 +91,14 @@ impl election_server::Election for Concurrency {
         let op =
             |leader: &pb::LeaderKey| put(leader.key.clone(), request.value.clone(), leader.lease);
         let (call, leader) = (Call::Proclaim(&request), request.leader.as_ref());
-        let done = self.as_leader(&credentials, call, leader, op).await?;
-        if !done.succeeded {
-            return Err(Failure::NotLeader.into());
-        }
+        let done = match self.as_leader(&credentials, call, leader, op).await {
+            Ok(done) if done.succeeded => done,
+            // A missing key passes the comparison with revision 0.
+            Ok(_) | Err(Failure::Refused(Refusal::KeyNotFound)) => {
+                return Err(Failure::NotLeader.into());
+            }
+            Err(failure) => return Err(failure.into()),
+        };
         Ok(Response::new(pb::ProclaimResponse { header: Some(header(&self.node, done.revision)) }))
     }
 
@@ -102,7 +107,7 @@ impl election_server::Election for Concurrency {
         request: Request<pb::LeaderRequest>,
     ) -> Result<Response<pb::LeaderResponse>, Status> {
         let (credentials, request) = open(request);
-        let (revision, kv) =
+        let (_, revision, kv) =
             self.current(&credentials, Call::Leader(&request), &request.name).await?;
         Ok(Response::new(leader_response(&self.node, revision, kv.ok_or(Failure::NoLeader)?)))
     }
@@ -113,15 +118,17 @@ impl election_server::Election for Concurrency {
         &self,
         request: Request<pb::LeaderRequest>,
     ) -> Result<Response<Self::ObserveStream>, Status> {
+        let needs_leader = require_leader::asks(request.metadata().as_ref());
         let (credentials, request) = open(request);
-        self.current(&credentials, Call::Observe(&request), &request.name).await?;
-        let (node, queue) = (self.node.clone(), queue_range(&request.name));
+        let (queue, ..) =
+            self.current(&credentials, Call::Observe(&request), &request.name).await?;
+        let node = self.node.clone();
         let observer = Observer { node, queue, watch: None, events: VecDeque::new(), sent: 0 };
         let responses = stream::try_unfold(observer, async |mut observer| {
             let response = observer.next().await?;
             Ok::<_, Status>(Some((response, observer)))
         });
-        Ok(Response::new(Box::pin(responses)))
+        Ok(Response::new(require_leader::guard(&self.node, needs_leader, responses)))
     }
 
     async fn resign(
@@ -139,7 +146,7 @@ impl election_server::Election for Concurrency {
 /// The state of an `Observe` stream. As in etcd, it may skip leaders, and sends nothing while there is no leader.
 struct Observer {
     node: Handle,
-    queue: KeyRange,
+    queue: QueueView,
     /// The changes to the current leader's key, if there is a leader.
     watch: Option<Changes>,
     events: VecDeque<SharedEvent>,
@@ -157,7 +164,7 @@ impl Observer {
                 }
                 (self.watch, self.events) = (None, VecDeque::new());
             } else if let Some(watch) = &mut self.watch {
-                match watch.next().await {
+                match watch.next(&mut self.queue).await? {
                     Some(events) => self.events = events.into(),
                     None => self.watch = None,
                 }
@@ -169,11 +176,12 @@ impl Observer {
 
     /// Reads the leader and starts watching it. Returns its value if that is new. Without a leader, waits for a change.
     async fn find_leader(&mut self) -> Result<Option<pb::LeaderResponse>, Failure> {
-        let (revision, leader) = first(&self.node, &self.queue).await?;
+        let (revision, leader) = first(&self.node, &self.queue.range).await?;
+        self.queue.confirm(&self.node)?;
         let Some(leader) = leader else {
-            Changes::after(&self.node, revision, std::slice::from_ref(&self.queue), true)
-                .next()
-                .await;
+            Changes::after(&self.node, revision, std::slice::from_ref(&self.queue.range), true)
+                .next(&mut self.queue)
+                .await?;
             return Ok(None);
         };
         self.watch =

@@ -5,7 +5,7 @@ use mettle_api::Call;
 use tokio::sync::oneshot;
 
 use super::changes::Changes;
-use super::{Concurrency, Failure, queue_range};
+use super::{Concurrency, Failure, QueueView, queue_range};
 use crate::api::access::{Credentials, authorize};
 use crate::api::response::read;
 use crate::api::{Refusal, lease};
@@ -13,7 +13,7 @@ use crate::command::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, KeyRange, KeyValue, PutRequest,
     RangeRequest, RequestOp, ResponseOp, SortOrder, SortTarget, TxnRequest, TxnResponse,
 };
-use crate::node::Handle;
+use crate::node::{Handle, NodeError};
 use crate::planted;
 
 /// TTL, in seconds, of the lease that is granted when a request specifies none.
@@ -67,21 +67,20 @@ impl Concurrency {
         // Spawn a task: a cancelled call's future is dropped, and so could not delete its key.
         tokio::spawn(async move {
             let _place = place;
-            let (queue, own, first) = match join(&node, &credentials, &contender).await {
+            let (mut queue, own, first) = match join(&node, &credentials, &contender).await {
                 Ok(joined) => joined,
                 Err(failure) => return drop(reply.send(Err(failure))),
             };
             let waited = tokio::select! {
                 biased;
                 () = reply.closed() => Err(Refusal::Stopped.into()),
-                waited = wait(&node, &queue, &own, first) => waited,
+                waited = wait(&node, &mut queue, &own, first) => waited,
             };
             let has_failed = waited.is_err();
             let is_sent =
                 reply.send(waited.map(|revision| Acquired { key: own.clone(), revision }));
-            // Delete the key only if this call created it. An earlier call with the same lease may hold the lock.
-            if (has_failed || is_sent.is_err()) && own.version == 1 {
-                leave(&node, own).await;
+            if has_failed || is_sent.is_err() {
+                leave(&node, queue.range, own).await;
             }
         });
         result.await.or(Err(Refusal::Stopped))?
@@ -93,7 +92,7 @@ async fn join(
     node: &Handle,
     credentials: &Credentials,
     contender: &Contender,
-) -> Result<(KeyRange, KeyValue, Option<i64>), Failure> {
+) -> Result<(QueueView, KeyValue, Option<i64>), Failure> {
     let (call, name, lease, value) = contender.parts();
     let permit = authorize(node, credentials, call).await?;
     let lease =
@@ -108,14 +107,13 @@ async fn join(
     let [own, first] = found(done);
     let own = own.expect("a transaction reads its own put");
     let is_first = first.is_some_and(|first| first.create_revision == own.create_revision);
-    Ok((queue, own, is_first.then_some(revision)))
+    Ok((QueueView { range: queue, owner: permit.owner() }, own, is_first.then_some(revision)))
 }
 
-/// Waits until no key in `queue` is older than `own`, and returns that revision. Like a watcher, a waiter is authorized
-/// only at the start.
+/// Waits until no key in `queue` is older than `own`, and returns that revision.
 async fn wait(
     node: &Handle,
-    queue: &KeyRange,
+    queue: &mut QueueView,
     own: &KeyValue,
     first: Option<i64>,
 ) -> Result<i64, Failure> {
@@ -126,7 +124,7 @@ async fn wait(
         sort: Some((SortTarget::Create, SortOrder::Descend)),
         max_create_revision: own.create_revision - 1,
         keys_only: true,
-        ..oldest(queue)
+        ..oldest(&queue.range)
     };
     let success = vec![get(own.key.clone()), RequestOp::Range(previous)];
     let request = TxnRequest { compare: vec![], success, failure: vec![] };
@@ -134,6 +132,7 @@ async fn wait(
     loop {
         let request = request.clone();
         let done = read(node, move |store| store.read_txn(&request)).await?;
+        queue.confirm(node)?;
         let revision = done.revision;
         let [stored, previous] = found(done);
         let is_queued = stored.is_some_and(|stored| stored.create_revision == own.create_revision);
@@ -142,7 +141,7 @@ async fn wait(
             _ if !is_queued => return Err(Failure::SessionExpired),
             Some(previous) => {
                 let keys = [previous.key, own.key.clone()].map(single);
-                Changes::after(node, revision, &keys, false).next().await;
+                Changes::after(node, revision, &keys, false).next(queue).await?;
             }
             None if is_confirmed => return Ok(revision),
             // The local store may be stale and the lease already gone, so check again after a read index.
@@ -153,11 +152,31 @@ async fn wait(
 
 /// Deletes the contender's key so that it does not block the queue until its lease ends, unless a later call has put
 /// the key again. Does not use the caller's credentials, which may have expired during the wait.
-async fn leave(node: &Handle, own: KeyValue) {
-    let request = only_if(&own.key, CompareTarget::Mod(own.mod_revision), delete(own.key.clone()));
-    if !matches!(node.propose(request).await, Ok(Ok(_))) {
-        tracing::warn!(lease = own.lease, "lock or election key remains until its lease ends");
+async fn leave(node: &Handle, queue: KeyRange, own: KeyValue) {
+    let mut op = delete(own.key.clone());
+    if own.version > 1 {
+        if planted!("retried_waiter_keeps_key") {
+            return;
+        }
+        // At the front of the queue the key stays, because an earlier call with the same lease may hold the lock.
+        let target = CompareTarget::Create(own.create_revision - 1);
+        let is_first = Compare { range: queue, result: CompareResult::Greater, target };
+        op = RequestOp::Txn(TxnRequest {
+            compare: vec![is_first],
+            success: vec![],
+            failure: vec![op],
+        });
     }
+    let request = only_if(&own.key, CompareTarget::Mod(own.mod_revision), op);
+    loop {
+        match node.propose(request.clone()).await {
+            Ok(Ok(_)) => return,
+            Ok(Err(_)) | Err(NodeError::Stopped) => break,
+            // A lost quorum is a common reason for giving up, and the lease may outlast it.
+            Err(_) => node.platform().clock.sleep(node.config().election_timeout).await,
+        }
+    }
+    tracing::warn!(lease = own.lease, "lock or election key remains until its lease ends");
 }
 
 /// Returns the first key of each of the transaction's two ranges.
@@ -187,8 +206,10 @@ fn get(key: Bytes) -> RequestOp {
     })
 }
 
+/// Returns a put of a contender's key. If `lease` is 0, the key keeps its lease.
 pub(super) fn put(key: Bytes, value: Bytes, lease: i64) -> RequestOp {
-    let (prev_kv, ignore_value, ignore_lease) = (false, false, false);
+    let (prev_kv, ignore_value, ignore_lease) = (false, false, lease == 0);
+    let ignore_lease = if planted!("proclaim_detaches_lease") { false } else { ignore_lease };
     RequestOp::Put(PutRequest { key, value, lease, prev_kv, ignore_value, ignore_lease })
 }
 

@@ -111,7 +111,12 @@ fn constants_of_access() -> impl Iterator<Item = Row> {
         (
             "simple tokens in the cluster",
             TOKENS_MAX.to_string(),
-            "the user with the most tokens loses its oldest",
+            "the user with the most tokens loses its oldest, except on members where that is in use",
+        ),
+        (
+            "evicted tokens in use on a member",
+            crate::limits::EVICTED_TOKENS_KEPT.to_string(),
+            "the longest idle may become invalid",
         ),
         ("bytes of a JWT", size(TOKEN_BYTES_MAX), "`etcdserver: invalid auth token`"),
         ("passwords waiting to be hashed or verified", PASSWORDS_QUEUED_MAX.to_string(), BUSY),

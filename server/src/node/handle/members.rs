@@ -3,12 +3,10 @@
 use std::time::Duration;
 
 use super::Handle;
-use crate::command::{Attributes, AuthError, MemberChangeKind, MemberRecord, Rejected, Rejoin};
+use crate::command::{Attributes, MemberChangeKind, MemberRecord, Rejected, Rejoin};
 use crate::consensus::types::MemberKind;
 use crate::identity::BootId;
 use crate::node::event::NodeError;
-use crate::node::membership::initial_members::others;
-use crate::peer;
 
 /// Delay before publishing the member's attributes is retried.
 const PUBLISH_RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -86,25 +84,6 @@ impl Handle {
             return Ok(Err(rejected));
         }
         self.propose(change).await
-    }
-
-    /// Checks that every member can apply auth commands. A member of an earlier release would stop at the first one.
-    pub async fn check_auth_support(&self) -> Result<(), Rejected> {
-        let members = self.0.known_members().ok_or(Rejected::Unhealthy)?;
-        let platform = self.platform();
-        for (id, addr) in others(&*platform.net, &members, self.identity().member_id) {
-            let (rejected, remedy) = match peer::supports_auth(platform, addr).await {
-                Ok(true) => continue,
-                Ok(false) => (Rejected::Auth(AuthError::NotCapable), "upgrade it"),
-                Err(_) => (Rejected::Unhealthy, "start or remove it"),
-            };
-            tracing::warn!(
-                "cannot add the first user or role: member {id:x} has not confirmed that it supports \
-                 authentication; {remedy}"
-            );
-            return Err(rejected);
-        }
-        Ok(())
     }
 
     /// Proposes a rejoin if the cluster knows this member under another incarnation, as after resuming from an old copy

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, RwLock};
 
 use tokio::sync::{Notify, mpsc, watch};
 
-use super::NodeStatus;
+use super::{NodeStatus, PolicyAge};
 use crate::auth::Authenticator;
 use crate::command::{MemberChange, MemberChangeKind, MemberRecord};
 use crate::config::Config;
@@ -29,6 +29,7 @@ pub(crate) struct Shared {
     pub(crate) config: Config,
     pub(crate) platform: Platform,
     pub(crate) authenticator: Authenticator,
+    pub(crate) policy_age: PolicyAge,
     pub(crate) ballast: Arc<Ballast>,
     pub(crate) inbox: mpsc::Sender<Event>,
     /// Byte budget for client proposals queued in the inbox.

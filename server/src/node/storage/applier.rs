@@ -140,6 +140,9 @@ async fn apply_entries(shared: &Arc<Shared>, entries: Vec<Entry>) -> Result<(), 
             shared.metrics.changed(&events);
             hub.notify(revision, events);
         }
+        if outcome.answers.iter().any(|(_, answer)| matches!(answer, Ok(Applied::Auth(())))) {
+            hub.wake_streams();
+        }
         if !wanted_previous && hub.wants_previous() {
             shared.hub_work.notify_one();
         }
@@ -287,6 +290,9 @@ async fn install(shared: &Arc<Shared>, written: ReceivedSnapshot) -> Result<(), 
     shared.register.publish(state.cluster().lives());
     shared.register.note_proposals(state.latest_proposals());
     shared.hub.lock().expect("lock poisoned").restore(&state);
+    if state.auth().is_used() {
+        shared.hub.lock().expect("lock poisoned").wake_streams();
+    }
     shared.hub_work.notify_one();
     let _ = shared.inbox.send(Event::SnapshotInstalled { message, reply }).await;
     write_members_file(shared).await;

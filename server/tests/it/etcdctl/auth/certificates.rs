@@ -114,7 +114,7 @@ fn peers_may_share_one_self_signed_certificate_but_only_the_trusted_one() {
 }
 
 /// CVE-2018-16886: etcd ran gateway calls as the user in the common name of its own certificate.
-#[test(needs(CURL))]
+#[test(needs(ETCDCTL, CURL))]
 fn the_gateway_does_not_act_as_the_members_common_name() {
     let mut cluster = Cluster::start_some(Binary::Mettled, 1, 0);
     let directory = cluster.path("");
@@ -126,9 +126,16 @@ fn the_gateway_does_not_act_as_the_members_common_name() {
         params.distinguished_name.push(field, "root");
         write(&cluster, name, params.signed_by(&key, &ca).unwrap().pem(), &key);
     }
-    let (_, http) = require_certificates(&mut cluster, &[]);
+    let (grpc, http) = require_certificates(&mut cluster, &[]);
     let tls = "--cacert ca.pem --cert guest.pem --key guest.key";
     let put = format!("-sS {tls} https://{http}/v3/kv/put -d {{\"key\":\"dw==\"}}");
     let page = output(&cluster, "curl", &put);
     assert!(page.contains(ANONYMOUS), "{page}");
+    // Over gRPC, a certificate without a common name is enough for a health probe.
+    let etcdctl = |command| {
+        output(&cluster, "etcdctl", &format!("{tls} --endpoints https://{grpc} {command}"))
+    };
+    assert!(etcdctl("endpoint health").contains("is healthy"));
+    assert_eq!(etcdctl("alarm list"), "");
+    assert!(etcdctl("get r").contains(DENIED) && etcdctl("lease grant 9").contains(DENIED));
 }

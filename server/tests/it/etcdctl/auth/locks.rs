@@ -2,12 +2,12 @@
 
 use super::*;
 
-fn lease(user: &User, id: i64) -> Value {
+pub(super) fn lease(user: &User, id: i64) -> Value {
     user.ok("lease/grant", json!({ "ID": id, "TTL": 600 }));
     json!({ "name": b64("b/lock"), "lease": id, "value": b64(&format!("value-{id}")) })
 }
 
-fn wait_for_queue(user: &User, length: usize) {
+pub(super) fn wait_for_queue(user: &User, length: usize) {
     let queue = json!({ "key": b64("b/lock/"), "range_end": b64("b/lock0") });
     let now = || user.ok("kv/range", queue.clone())["kvs"].as_array().map_or(0, Vec::len);
     wait_until(|| now() == length)
@@ -74,4 +74,55 @@ fn an_observer_sees_each_leader_and_its_values() {
     assert_eq!(observed.next()["kv"]["value"], b64("value-2"));
     assert_eq!(user.ok("election/leader", name)["kv"]["lease"], "2");
     assert_eq!(proclaim(), "election: not leader");
+}
+
+#[test]
+fn a_waiter_that_retries_and_gives_up_leaves_the_queue() {
+    let mut cluster = start(Binary::Mettled, 1, &[]);
+    let user = User::anonymous(&cluster, 0);
+    user.ok("lock/lock", lease(&user, 1));
+    let request = lease(&user, 2);
+    let _first = user.begin("lock/lock", &request);
+    wait_for_queue(&user, 2);
+    cluster.kill(0);
+    restart(&mut cluster, 0, &[]);
+    wait_until_ready(&cluster, [0]);
+    let second = user.begin("lock/lock", &request);
+    let own = || user.ok("kv/range", json!({ "key": b64("b/lock/2") }));
+    wait_until(|| own()["kvs"][0]["version"] == "2").unwrap();
+    drop(second);
+    wait_for_queue(&user, 1);
+}
+
+#[test]
+fn a_proclamation_leaves_no_key_without_a_lease() {
+    let cluster = start(Binary::Mettled, 1, &[]);
+    let user = User::anonymous(&cluster, 0);
+    let mut leader = user.ok("election/campaign", lease(&user, 1))["leader"].take();
+    leader["lease"] = 0.into();
+    user.ok("election/proclaim", json!({ "leader": leader, "value": b64("new") }));
+    let kv = user.ok("election/leader", json!({ "name": b64("b/lock") }))["kv"].take();
+    assert!(kv["lease"] == "1" && kv["value"] == b64("new"), "{kv}");
+    let absent = json!({ "leader": { "key": b64("b/lock/9") } });
+    assert_eq!(user.result("election/proclaim", absent), "election: not leader");
+}
+
+#[test(slow)]
+fn without_a_quorum_an_observer_ends_and_a_cancelled_waiter_leaves_later() {
+    let mut cluster = start(Binary::Mettled, 2, &[]);
+    let user = User::anonymous(&cluster, 0);
+    user.ok("election/campaign", lease(&user, 1));
+    let waiter = user.begin("lock/lock", &lease(&user, 2));
+    wait_for_queue(&user, 2);
+    let (header, name) = ("Grpc-Metadata-hasleader: true\r\n", json!({ "name": b64("b/lock") }));
+    let mut observed = Lines::of(send(user.to, "/v3/election/observe", header, &name.to_string()));
+    assert_eq!(observed.next()["kv"]["lease"], "1");
+    cluster.kill(1);
+    assert!(observed.next().to_string().contains("etcdserver: no leader"));
+    drop(waiter);
+    // This takes as long to fail as the waiter's first attempt to leave.
+    assert_ne!(user.put("k"), OK);
+    restart(&mut cluster, 1, &[]);
+    wait_until_ready(&cluster, 0..2);
+    wait_for_queue(&user, 1);
 }

@@ -7,6 +7,7 @@ mod http;
 mod locks;
 mod permissions;
 mod replication;
+mod streams;
 mod tokens;
 
 use std::io::{Read as _, Write as _};

@@ -3,7 +3,8 @@
 use serde_json::json;
 
 use super::{
-    ANONYMOUS, DENIED, Lines, OK, User, b64, enable, receive, restart, start, wait_until_ready,
+    ANONYMOUS, DENIED, Lines, OK, User, b64, enable, receive, restart, send, start,
+    wait_until_ready,
 };
 use crate::etcdctl::cluster::{Binary, Cluster, EARLIER_BUILD, wait_until};
 
@@ -78,7 +79,6 @@ fn a_member_that_has_not_applied_auth_enable_gives_nothing_away() {
     wait_until(|| std::net::TcpStream::connect(anonymous.to).is_ok()).unwrap();
     let mut events =
         Lines::of(anonymous.begin("watch", &json!({ "create_request": { "key": b64("k") } })));
-    assert_eq!(events.next()["created"], true);
     let alarm =
         anonymous.begin("maintenance/alarm", &json!({ "action": "ACTIVATE", "alarm": "CORRUPT" }));
     for n in 0..2 {
@@ -86,8 +86,30 @@ fn a_member_that_has_not_applied_auth_enable_gives_nothing_away() {
     }
     let (_, response) = receive(alarm);
     assert!(response.contains(ANONYMOUS), "{response}");
-    let ended = events.next().to_string();
-    assert!(ended.contains("authentication was enabled"), "{ended}");
+    let refused = events.next().to_string();
+    assert!(refused.contains(ANONYMOUS), "{refused}");
+}
+
+#[test]
+fn a_restarted_member_serves_nothing_until_it_has_confirmed_its_policy() {
+    let mut cluster = start(Binary::Mettled, 2, &[]);
+    let root = enable(&cluster);
+    let read = json!({ "key": b64("r"), "serializable": true }).to_string();
+    cluster.kill(1);
+    // First the policy is only in the WAL, and then also in the store.
+    for end in [Cluster::kill, Cluster::stop] {
+        end(&mut cluster, 0);
+        restart(&mut cluster, 0, &[]);
+        wait_until(|| std::net::TcpStream::connect(root.to).is_ok()).unwrap();
+        for token in [String::new(), format!("Authorization: {}\r\n", root.token)] {
+            let headers = format!("Grpc-Timeout: 200m\r\n{token}");
+            let (head, body) = receive(send(root.to, "/v3/kv/range", &headers, &read));
+            assert!(head.contains(" 504 "), "{head} {body}");
+        }
+    }
+    restart(&mut cluster, 1, &[]);
+    wait_until_ready(&cluster, 0..2);
+    assert_eq!([root.get("r"), User::anonymous(&cluster, 0).get("r")], [OK, ANONYMOUS]);
 }
 
 #[test]
@@ -119,19 +141,17 @@ fn writes_do_not_fail_while_unrelated_permissions_change() {
 }
 
 #[test]
-fn the_first_user_needs_every_member_and_later_ones_a_quorum() {
+fn a_quorum_adds_the_first_user() {
     let mut cluster = start(Binary::Mettled, 3, &[]);
-    let admin = User::anonymous(&cluster, 0);
-    let add = |name| admin.result("auth/role/add", json!({ "name": name }));
     cluster.stop(2);
     wait_until_ready(&cluster, 0..2);
-    assert_eq!(add("first"), "etcdserver: unhealthy cluster");
+    let root = enable(&cluster);
     restart(&mut cluster, 2, &[]);
     wait_until_ready(&cluster, 0..3);
-    assert_eq!(add("first"), OK);
-    cluster.stop(2);
-    wait_until_ready(&cluster, 0..2);
-    assert_eq!(add("second"), OK);
+    assert_eq!(
+        [root.at(&cluster, 2).get("k"), User::anonymous(&cluster, 2).get("k")],
+        [OK, ANONYMOUS]
+    );
 }
 
 #[test(needs(EARLIER_BUILD))]
@@ -145,6 +165,9 @@ fn an_earlier_release_neither_gets_nor_ignores_users() {
     let added = User::anonymous(&cluster, 0).result("auth/user/add", json!({ "name": "root" }));
     assert_eq!(added, "etcdserver: not capable");
     cluster.stop(2);
+    wait_until_ready(&cluster, 0..2);
+    let added = User::anonymous(&cluster, 0).result("auth/user/add", json!({ "name": "root" }));
+    assert_eq!(added, "etcdserver: unhealthy cluster");
     cluster.set_binary(Binary::Mettled);
     restart(&mut cluster, 2, &[]);
     wait_until_ready(&cluster, 0..3);

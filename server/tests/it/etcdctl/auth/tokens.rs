@@ -47,6 +47,8 @@ fn a_jwt_ages_with_the_policy_and_expires() {
     assert_eq!([alice.put("w"), alice.put("r")], [OK, DENIED]);
     root.ok("auth/role/add", json!({ "name": "other" }));
     assert_eq!([alice.put("w"), alice.get("r")], ["etcdserver: revision of auth store is old"; 2]);
+    alice.ok("lease/grant", json!({ "ID": 2, "TTL": 600 }));
+    alice.ok("lease/revoke", json!({ "ID": 2 }));
     alice.ok("lease/grant", json!({ "ID": 1, "TTL": 1 }));
     wait_until(|| alice.get("r") == INVALID).expect("the token must expire");
     let root = User::log_in(&cluster, 0, "root");
