@@ -113,7 +113,8 @@ pub enum ConfigError {
     },
     /// A read replica is a voter.
     #[error(
-        "--read-replica is set, but this member is a voter: add a read replica with `etcdctl member add --learner`"
+        "--read-replica is set, but this member is a voter: start it without the flag. A read replica must be added \
+         with `etcdctl member add --learner`"
     )]
     ReplicaVotes,
     /// An arbiter is the only voter.
@@ -133,11 +134,14 @@ impl Config {
 
     /// Checks that the member's kind fits its place among `voters`.
     pub(crate) fn check_kind(&self, own: u64, voters: &[u64]) -> Result<(), ConfigError> {
-        match self.kind() {
-            MemberKind::ReadReplica if voters.contains(&own) => Err(ConfigError::ReplicaVotes),
-            MemberKind::Arbiter if voters == [own] => Err(ConfigError::ArbiterAlone),
-            _ => Ok(()),
+        let rules = self.kind().rules();
+        if !rules.may_vote && voters.contains(&own) {
+            return Err(ConfigError::ReplicaVotes);
         }
+        if !rules.is_copy && voters == [own] {
+            return Err(ConfigError::ArbiterAlone);
+        }
+        Ok(())
     }
 
     /// Returns the number of listen addresses that share the client connection limit.

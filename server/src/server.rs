@@ -7,6 +7,7 @@
 mod data_dir;
 mod decision;
 mod identity_lookup;
+mod kind_check;
 mod listeners;
 mod offline;
 mod repair;

@@ -82,10 +82,8 @@ pub fn run(
     match command.as_str() {
         "save" if !has_restore_flags => {
             let flags = read(flags, environment)?;
-            if flags.config().is_ok_and(|config| config.limits.store.is_keyless) {
-                return Err(
-                    "an arbiter stores no keys: save a snapshot of a data member".to_owned()
-                );
+            if flags.config().is_ok_and(|config| !config.kind().rules().supplies_state) {
+                return Err(save::NO_KEYS.to_owned());
             }
             save::save(path, &flags, *salvage)
         }

@@ -16,6 +16,9 @@ use crate::config::{Config, peer_addr};
 use crate::node::Handle;
 use crate::planted;
 
+const IS_REPLICA: &str = "etcdserver: can only promote a learner member which is not a read replica: restart it \
+                          without --read-replica first";
+
 /// The Cluster service of a member.
 pub(super) struct Cluster {
     node: Handle,
@@ -147,7 +150,14 @@ impl cluster_server::Cluster for Cluster {
         let (credentials, request) = open(request);
         let call = Call::MemberPromote(&request);
         let permit = authorize(&self.node, &credentials, call).await?;
-        self.change(permit, call, MemberChangeKind::Promote(request.id)).await?;
+        match self.change(permit, call, MemberChangeKind::Promote(request.id)).await {
+            Err(Refusal::LearnerNotReady)
+                if !self.node.shared().kind_of(request.id).rules().may_vote =>
+            {
+                return Err(Status::failed_precondition(IS_REPLICA));
+            }
+            changed => changed?,
+        }
         let (header, members) = (Some(self.header()), self.members());
         Ok(Response::new(pb::MemberPromoteResponse { header, members }))
     }

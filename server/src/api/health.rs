@@ -29,6 +29,13 @@ fn known(request: &HealthCheckRequest) -> bool {
     request.service.is_empty() || SERVICES.contains(&request.service.as_str())
 }
 
+/// Returns whether a member of this kind serves `service` at all.
+fn is_offered(node: &Handle, service: &str) -> bool {
+    let name = service.rsplit('.').next().unwrap_or_default();
+    node.config().kind().rules().serves_keys
+        || !["KV", "Watch", "Lease", "Lock", "Election"].contains(&name)
+}
+
 fn response(serves: bool) -> HealthCheckResponse {
     let status = if serves { ServingStatus::Serving } else { ServingStatus::NotServing };
     HealthCheckResponse { status: status.into() }
@@ -57,6 +64,9 @@ impl health_server::Health for Health {
         if !known(request.get_ref()) {
             return Err(Refusal::UnknownService.into());
         }
+        if !is_offered(&self.node, &request.get_ref().service) {
+            return Ok(Response::new(response(false)));
+        }
         // `serves` is only updated on ticks and may be stale, so check the leader too.
         let status = self.node.status();
         let (_, leader) = status.told();
@@ -74,6 +84,10 @@ impl health_server::Health for Health {
         if !known(request.get_ref()) {
             let status = ServingStatus::ServiceUnknown.into();
             let now = stream::once(async move { Ok(HealthCheckResponse { status }) });
+            return Ok(Response::new(Box::pin(now.chain(stream::pending()))));
+        }
+        if !is_offered(&self.node, &request.get_ref().service) {
+            let now = stream::once(async { Ok(response(false)) });
             return Ok(Response::new(Box::pin(now.chain(stream::pending()))));
         }
         let mut serves = self.node.serves();

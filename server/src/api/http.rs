@@ -100,6 +100,8 @@ async fn health(node: Handle, uri: Uri) -> HttpResponse {
         "ALARM CORRUPT"
     } else if !is_local && node.status().leader == 0 {
         "RAFT NO LEADER"
+    } else if !is_local && node.shared().lacks_data_leader() {
+        "RAFT NO DATA LEADER"
     } else if !reads(&node, is_local).await {
         "QGET ERROR:etcdserver: request timed out"
     } else {
@@ -152,6 +154,9 @@ impl Check {
     /// corruption stops the member.
     async fn failure(self, node: &Handle) -> Option<&'static str> {
         match self {
+            Check::LinearizableRead if node.shared().lacks_data_leader() => {
+                Some("no data member can lead")
+            }
             Check::LinearizableRead | Check::SerializableRead => {
                 let is_read = reads(node, self == Check::SerializableRead).await;
                 (!is_read).then_some("etcdserver: request timed out")
@@ -160,7 +165,8 @@ impl Check {
                 (!node.corrupt_members().is_empty()).then_some("alarm activated: CORRUPT")
             }
             Check::NonLearner => {
-                let is_transient = node.is_learner() && !node.config().limits.is_read_replica;
+                let is_transient =
+                    node.is_learner() && !node.config().kind().rules().is_ready_as_learner;
                 is_transient.then_some("not supported for learner")
             }
         }

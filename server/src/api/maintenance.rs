@@ -59,6 +59,7 @@ impl maintenance_server::Maintenance for Maintenance {
         if leader == 0 {
             errors.push(Refusal::NoLeader.code_and_text().1.to_owned());
         }
+        errors.extend(self.node.shortage().map(|shortage| shortage.to_string()));
         // etcd formats the alarm in protobuf text format, including the trailing space.
         errors.extend(alarms(&self.node, pb::AlarmType::None).into_iter().map(|alarm| {
             format!("memberID:{} alarm:{} ", alarm.member_id, alarm.alarm().as_str_name())

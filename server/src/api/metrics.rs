@@ -1,5 +1,6 @@
 //! Metrics in the Prometheus text format, under the names that etcd's dashboards and alerts use.
 
+mod copies;
 mod page;
 #[cfg(all(target_os = "linux", not(madsim)))]
 mod process;
@@ -21,6 +22,7 @@ pub(super) fn render(node: &Handle, calls: &Calls) -> String {
     write_watchers(&mut page, node);
     write_counters(&mut page, node);
     write_peers(&mut page, node);
+    copies::write_metrics(&mut page, node);
     repairs::write_metrics(&mut page, node.metrics());
     calls.write_metrics(&mut page);
     #[cfg(all(target_os = "linux", not(madsim)))]

@@ -74,14 +74,19 @@ impl Lineage {
             self.forgotten = self.tenures.remove(1).term;
         }
         self.tenures.push(tenure);
+        let id = ProposalId { member: Lineage::SLOT, boot: tenure.term, sequence: 1 };
+        Command { header: Header::of(id), body: Body::Publish(self.attributes(tenure.term)) }
+            .encode()
+    }
+
+    /// Returns the attributes that store this lineage. Those of a later `term` replace them.
+    pub(crate) fn attributes(&self, term: u64) -> Attributes {
         let mut name = String::new();
         for byte in postcard::to_stdvec(self).expect("a lineage always serializes") {
             write!(name, "{byte:02x}").expect("writing to a String cannot fail");
         }
-        let life = BootId { incarnation: 1, boot: tenure.term };
-        let attributes = Attributes { member: Lineage::SLOT, name, client_urls: Vec::new(), life };
-        let id = ProposalId { member: Lineage::SLOT, boot: tenure.term, sequence: 1 };
-        Command { header: Header::of(id), body: Body::Publish(attributes) }.encode()
+        let life = BootId { incarnation: 1, boot: term };
+        Attributes { member: Lineage::SLOT, name, client_urls: Vec::new(), life }
     }
 
     /// Returns whether the marker of `tenure` is definitely not in this log.

@@ -8,7 +8,7 @@
 //! the rest.
 
 use super::core::{Core, RoleState};
-use super::types::{Held, MemberKind, MessageBody, NodeId};
+use super::types::{Held, Index, MemberKind, MessageBody, NodeId};
 use crate::probe;
 
 /// Election timeouts for which an arbiter leaves an election to the data members, unless one of them needs its log.
@@ -47,11 +47,19 @@ impl Core {
         self.count_held().unwrap_or(self.arbiter.held)
     }
 
+    /// On a leader, returns the data voters whose log reaches `index`.
+    pub(crate) fn copies_of(&self, index: Index) -> impl Iterator<Item = NodeId> {
+        self.membership.voters.iter().copied().filter(move |id| {
+            self.kind_of(*id).rules().is_copy
+                && (*id == self.config.id || self.matched(*id) >= Some(index))
+        })
+    }
+
     fn count_held(&self) -> Option<Held> {
         let RoleState::Leader(leader) = &self.role_state else { return None };
         let followers = leader.progress.iter().map(|(id, follower)| (*id, follower.matched));
         let members = followers.chain([(self.config.id, self.log.stable())]);
-        let data = members.filter(|(id, _)| self.kind_of(*id) == MemberKind::Data);
+        let data = members.filter(|(id, _)| self.kind_of(*id).rules().is_copy);
         let voters = data.clone().filter(|(id, _)| self.membership.is_voter(*id));
         let commit = self.log.commit();
         Some(Held {

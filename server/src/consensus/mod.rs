@@ -84,6 +84,7 @@ mod random;
 mod arbiter;
 mod follower_commit;
 mod joint;
+mod kind_rules;
 mod log;
 mod membership;
 mod progress;
@@ -99,6 +100,7 @@ mod invariants;
 mod status_report;
 
 pub use self::core::{Core, ProposeError};
+pub(crate) use self::kind_rules::OriginSource;
 pub use self::membership::MembershipChange;
 pub use self::transfer::TransferError;
 pub use self::types::*;

@@ -214,7 +214,8 @@ impl Core {
     /// sends an append even if it is empty, to elicit a response.
     pub(super) fn replicate_to(&mut self, to: NodeId, mut force: bool) {
         let (commit, remembers) = (self.advertised_commit(), self.is_membership_durable());
-        let (announceable, has_state) = (self.announceable(to), !self.is_arbiter());
+        let announceable = self.announceable(to);
+        let has_state = self.kind_of(self.config.id).rules().supplies_state;
         let leader = self.role_state.expect_leader();
         let Some(follower) = leader.progress.get_mut(&to) else { return };
         while !follower.is_paused(&self.config) {

@@ -5,7 +5,7 @@
 //! transfer and resumes normal operation.
 
 use super::core::{Core, RoleState};
-use super::types::{MemberKind, MessageBody, NodeId};
+use super::types::{MessageBody, NodeId};
 use crate::probe;
 
 /// A leadership transfer in progress.
@@ -36,9 +36,7 @@ impl Core {
         if !matches!(self.role_state, RoleState::Leader(_)) {
             return Err(TransferError::NotLeader);
         }
-        if !self.membership.deciding(&self.log).is_voter(to)
-            || self.kind_of(to) == MemberKind::Arbiter
-        {
+        if !self.membership.deciding(&self.log).is_voter(to) || !self.kind_of(to).rules().is_copy {
             return Err(TransferError::NotVoter);
         }
         if to != self.config.id {
@@ -66,8 +64,8 @@ impl Core {
     pub fn successor(&self) -> Option<NodeId> {
         let RoleState::Leader(leader) = &self.role_state else { return None };
         let voters = leader.progress.iter().filter(|(id, _)| self.membership.voters.contains(id));
-        let alive = voters
-            .filter(|(id, follower)| follower.active && self.kind_of(**id) != MemberKind::Arbiter);
+        let alive =
+            voters.filter(|(id, follower)| follower.active && self.kind_of(**id).rules().is_copy);
         let turn = |id: NodeId| (id < self.stall.last_target, id);
         alive.max_by_key(|(id, follower)| (follower.matched, turn(**id))).map(|(id, _)| *id)
     }

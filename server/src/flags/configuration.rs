@@ -8,6 +8,7 @@ use super::addresses::{address, addresses, in_url};
 use super::go_duration::time;
 use super::{ClusterState, CompactionMode, FlagError, Flags, SNAPSHOT_COUNT};
 use crate::config::{Config, InitialMember, Retention, is_socket, peer_addr, place, resolve};
+use crate::consensus::MemberKind;
 use crate::limits::{Limits, StoreLimits};
 
 /// The value used for `--watch-progress-notify-interval 0`.
@@ -29,7 +30,7 @@ impl Flags {
     /// Validates the flags and builds the member's configuration.
     pub fn config(&self) -> Result<Config, FlagError> {
         let initial_cluster = members(&self.cluster())?;
-        self.check_arbiter()?;
+        self.check_kind()?;
         self.check_own_urls(&initial_cluster)?;
         let listen_client = addresses("listen-client-urls", &self.listen_client_urls)?;
         let mut config = Config {
@@ -83,15 +84,19 @@ impl Flags {
         Ok(config)
     }
 
-    fn check_arbiter(&self) -> Result<(), FlagError> {
-        let why = match (self.arbiter, self.read_replica, self.force_new_cluster) {
-            (true, true, _) => "an arbiter stores no keys, so it cannot be a --read-replica",
-            (true, _, true) => {
-                "an arbiter stores no keys: use --force-new-cluster on a data member"
+    fn check_kind(&self) -> Result<(), FlagError> {
+        let refusal =
+            |kind: MemberKind| kind.rules().force_refusal.filter(|_| self.force_new_cluster);
+        let (flag, why) = match (self.arbiter, self.read_replica) {
+            (true, true) => {
+                ("arbiter", Some("an arbiter stores no keys, so it cannot be a --read-replica"))
             }
-            _ => return Ok(()),
+            (true, false) => ("arbiter", refusal(MemberKind::Arbiter)),
+            (false, true) => ("read-replica", refusal(MemberKind::ReadReplica)),
+            (false, false) => return Ok(()),
         };
-        Err(FlagError { flag: "arbiter", value: "true".to_owned(), why: why.to_owned() })
+        let Some(why) = why else { return Ok(()) };
+        Err(FlagError { flag, value: "true".to_owned(), why: why.to_owned() })
     }
 
     /// Resolves `--listen-client-http-urls`, which must not share an address with `--listen-client-urls`.

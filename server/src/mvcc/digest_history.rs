@@ -7,10 +7,11 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::Store;
 use super::memory::Memory;
 use super::mix::mixed;
+use super::{Cluster, Store};
 use crate::command::Lineage;
+use crate::planted;
 
 /// The number of log entries between digests. A `DigestReport` adds its digest version, which is lower, to the index.
 pub(crate) const DIGEST_EVERY: u64 = 64;
@@ -45,6 +46,19 @@ impl Memory {
         self.with_auth(keys) | 2
     }
 
+    /// Returns the cluster metadata for an arbiter's snapshot. Before the first marker is applied, only the keys show
+    /// which backup the cluster started from, so their digest takes the marker's place.
+    pub(super) fn cluster_for_arbiter(&self) -> Cluster {
+        let mut cluster = Cluster::clone(&self.cluster);
+        if planted!("restored_arbiter_has_no_origin") {
+            return cluster;
+        }
+        if cluster.published.is_empty() {
+            cluster.publish(&Lineage { origin: self.origin(), ..Lineage::default() }.attributes(0));
+        }
+        cluster
+    }
+
     /// Mixes the auth state into `digest`, unless authentication is unused.
     fn with_auth(&self, digest: u64) -> u64 {
         self.auth.digest().map_or(digest, |auth| mixed([digest, auth]))
@@ -70,7 +84,7 @@ impl Store {
         let cluster = self.cluster();
         Lineage::among(&cluster.published).unwrap_or_else(|| {
             // Members publish their attributes at startup. If none has yet, the store is in its initial state.
-            // A restored arbiter lacks the keys that identify the snapshot.
+            // An arbiter that an earlier release restored has neither the origin nor the keys to compute it.
             let is_known = !self.limits().is_keyless || self.applied().index == 0;
             let memory = self.memory().ok().filter(|_| is_known && cluster.published.is_empty());
             Lineage { origin: memory.map_or(0, |memory| memory.origin()), ..Lineage::default() }

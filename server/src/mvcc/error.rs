@@ -37,10 +37,10 @@ pub enum StoreError {
          snapshots from a data member"
     )]
     OfArbiter,
-    /// The file is a data member's, but this member is an arbiter.
+    /// The file or the member id is a data member's, but this process is an arbiter.
     #[error(
-        "--arbiter is set, but the state file belongs to a data member: start without the flag, or replace the \
-         member by a new one with an empty data directory"
+        "--arbiter is set, but the state file belongs to a data member, or the cluster knows this member as one: \
+         start without the flag. To change the role, remove the member and add a new one with an empty data directory"
     )]
     OfDataMember,
     /// The snapshot comes from another cluster.

@@ -155,6 +155,11 @@ impl EventLoop {
         if beats && late > self.node.shared.config.heartbeat_interval {
             self.node.shared.metrics.late_heartbeats.add(1);
         }
+        if late > self.node.shared.config.election_timeout {
+            // A new member may have run unnoticed while this process was paused.
+            self.node.shared.register.acquaintances().awaited().clear();
+        }
+        self.forget_disconnected_peers();
         self.node.core.tick();
         self.integrity.mark_term(&mut self.node);
         self.integrity.watch_quorum(&mut self.node);
@@ -163,11 +168,13 @@ impl EventLoop {
         self.node.proposals.tick();
         self.flow.tick();
         self.membership.rejoins.tick(self.node.core.role() == Role::Leader);
+        self.membership.copies.tick(&self.node, self.membership.rejoins.leads_for());
         self.publish_health();
         self.membership.promote_learner(&mut self.node);
         if self.node.core.is_arbiter() {
             self.storage.truncate_as_arbiter(&mut self.node);
-        } else {
+        }
+        if self.node.shared.config.kind().rules().compares_digests {
             self.integrity.compare_states(&mut self.node);
         }
         self.storage.follow_downgrade(&mut self.node);

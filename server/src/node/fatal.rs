@@ -92,9 +92,10 @@ pub enum Fatal {
     },
     /// The member was removed.
     #[error(
-        "the member has been permanently removed from the cluster, according to member {by:x}. If it was removed by \
-         --force-new-cluster, keep this data directory: it may hold writes that the cluster lacks. To reuse this \
-         machine, move the directory away, add a new member, and start it with --initial-cluster-state existing"
+        "the member has been permanently removed from the cluster, according to member {by:x}. Keep this data \
+         directory until the cluster serves all your data: after --force-new-cluster it may hold writes that the \
+         cluster lacks, which `mettled snapshot save` can read on a data member. To reuse this machine, move the \
+         directory away, add a new member, and start it with --initial-cluster-state existing"
     )]
     Removed {
         /// The member that reported the removal.
@@ -150,7 +151,7 @@ pub enum Fatal {
     /// The WAL is lost, and the other members cannot form a quorum to readmit this one.
     #[error(
         "{0}; the other members have no quorum without this one, so they cannot readmit it: restore the original \
-         files, or save the intact data with `mettled snapshot save --salvage`"
+         files, or save the intact data with `mettled snapshot save --salvage` on a data member"
     )]
     BeyondHelp(Box<Fatal>),
     /// An error that is handled by restarting: the next boot repairs, rejoins or waits.

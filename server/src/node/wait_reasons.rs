@@ -2,20 +2,17 @@
 
 use std::time::{Duration, Instant};
 
-use crate::consensus::types::NodeId;
+use crate::consensus::types::{MemberKind, NodeId};
 use crate::probe::{Fact, fact};
 
 /// Interval at which a waiting member repeats its message.
-const REMIND_AFTER: Duration = Duration::from_secs(10);
-
-const FORCE: &str = "If the quorum is permanently lost, stop all members and start the one with the newest data once \
-                     with --force-new-cluster, or restore a snapshot";
+pub(crate) const REMIND_AFTER: Duration = Duration::from_secs(10);
 
 /// Why a member is not serving yet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Wait {
     #[error(
-        "waiting for a leader; unreachable voters: {silent:x?}. Start them, or repair the network. {FORCE}"
+        "waiting for a leader; unreachable voters: {silent:x?}. Start them, or repair the network"
     )]
     Leader { silent: Vec<NodeId> },
     #[error(
@@ -24,30 +21,30 @@ pub(crate) enum Wait {
     Cluster,
     #[error(
         "the WAL is empty: waiting for more members before the first start; unreachable voters: {silent:x?}. Start \
-         them with the same --initial-cluster and token, or use --initial-cluster-state existing to join a running \
-         cluster. {FORCE}"
+         them with the same --initial-cluster and token"
     )]
     Witnesses { silent: Vec<NodeId> },
     #[error(
+        "the WAL is empty, and the reachable members cannot rule out that this member has run before and lost its \
+         disk; unreachable voters: {silent:x?}. Start one of them"
+    )]
+    Joining { silent: Vec<NodeId> },
+    #[error(
         "the WAL is lost: waiting for a quorum of the other members; unreachable voters: {silent:x?}. Start them, or \
-         mount the WAL's disk and restart. {FORCE}; `mettled snapshot save --salvage` can read a data directory \
-         without its WAL"
+         mount the WAL's disk and restart"
     )]
     Log { silent: Vec<NodeId> },
     #[error(
         "the data directory is an older copy: waiting for a quorum of the other members, or for all voters; \
-         unreachable voters: {silent:x?}. Start them. {FORCE}"
+         unreachable voters: {silent:x?}. Start them"
     )]
     OldCopy { silent: Vec<NodeId> },
-    #[error(
-        "the state file is damaged: waiting for another member to send its own. Start one, or save the intact data \
-         with `mettled snapshot save --salvage`"
-    )]
+    #[error("the state file is damaged: waiting for a data member to send its own. Start one")]
     State,
     #[error(
         "the cluster history of members {peers:x?} has diverged from this member's, so it cannot form a quorum. Its \
-         data directory may hold the only copy of some writes. To keep this history, restore or wipe the other \
-         members, or stop them and use --force-new-cluster here. To join theirs, move this directory away and restart"
+         data directory may hold the only copy of some writes. To join their history, move this directory away and \
+         restart"
     )]
     Forked { peers: Vec<NodeId> },
     #[error(
@@ -63,16 +60,51 @@ pub(crate) enum Wait {
     Rival,
 }
 
+impl Wait {
+    /// Returns the advice that follows the message, which depends on what a member of this kind can do.
+    fn remedy(&self, kind: MemberKind) -> String {
+        let rules = kind.rules();
+        let force = format!(
+            ". If the quorum is permanently lost, stop all members and {}, or restore a snapshot",
+            rules.lost_quorum_remedy
+        );
+        match self {
+            Wait::Log { .. } if rules.supplies_state => format!(
+                "{force}; `mettled snapshot save --salvage` can read a data directory without its WAL"
+            ),
+            Wait::State if rules.supplies_state => {
+                ", or save the intact data with `mettled snapshot save --salvage`".to_owned()
+            }
+            Wait::Witnesses { .. } => {
+                format!(
+                    ", or use --initial-cluster-state existing to join a running cluster{force}"
+                )
+            }
+            Wait::Leader { .. }
+            | Wait::Joining { .. }
+            | Wait::Log { .. }
+            | Wait::OldCopy { .. } => force,
+            Wait::Forked { .. } => {
+                format!(
+                    ". To keep this one, restore or wipe the other members, or {}",
+                    rules.fork_remedy
+                )
+            }
+            Wait::Cluster | Wait::State | Wait::Superseded | Wait::Rival => String::new(),
+        }
+    }
+}
+
 /// Logs a [`Wait`] when its kind changes, and repeats it periodically.
 #[derive(Default)]
 pub(crate) struct Reminder(Option<(Instant, std::mem::Discriminant<Wait>)>);
 
 impl Reminder {
-    pub(crate) fn say(&mut self, now: Instant, wait: &Wait) {
+    pub(crate) fn say(&mut self, now: Instant, member: MemberKind, wait: &Wait) {
         let kind = std::mem::discriminant(wait);
         if self.0.is_none_or(|(at, said)| said != kind || now - at >= REMIND_AFTER) {
             self.0 = Some((now, kind));
-            tracing::warn!("{wait}");
+            tracing::warn!("{wait}{}", wait.remedy(member));
             fact(Fact::Other { what: "waits", number: 0 });
         }
     }

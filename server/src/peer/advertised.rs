@@ -34,6 +34,8 @@ pub struct AdvertisedState {
     /// Set while running on a stale copy of the disk. Candidates whose log ends before this position get no vote.
     vote_floor: Mutex<Option<Position>>,
     report: Mutex<Report>,
+    /// On the leader of a cluster with an arbiter, the number of current copies of the keys.
+    copies: Mutex<Option<u32>>,
     /// Incremented for each history change that peers must receive before the next message.
     version: AtomicU64,
 }
@@ -47,6 +49,7 @@ impl AdvertisedState {
             kind: MemberKind::Data,
             vote_floor: Mutex::new(vote_floor),
             report: Mutex::new(report),
+            copies: Mutex::default(),
             version,
         }
     }
@@ -65,6 +68,16 @@ impl AdvertisedState {
         self.vote_floor.lock().expect("lock poisoned")
     }
 
+    pub(crate) fn copies(&self) -> Option<u32> {
+        *self.copies.lock().expect("lock poisoned")
+    }
+
+    pub(crate) fn set_copies(&self, copies: Option<u32>) {
+        if std::mem::replace(&mut *self.copies.lock().expect("lock poisoned"), copies) != copies {
+            self.announce();
+        }
+    }
+
     /// Makes every stream resend the log history.
     pub fn announce(&self) {
         self.version.fetch_add(1, Ordering::Release);
@@ -75,7 +88,11 @@ impl AdvertisedState {
         let version = Some(self.version.load(Ordering::Acquire));
         let is_news = self.process != 0 && std::mem::replace(sent, version) != version;
         is_news.then(|| {
-            seal(&Greeting { process: self.process, history: self.report().history.clone() }).into()
+            let greeting =
+                Greeting { process: self.process, history: self.report().history.clone() };
+            self.copies()
+                .map_or_else(|| seal(&greeting), |copies| seal(&(&greeting, copies)))
+                .into()
         })
     }
 }

@@ -35,6 +35,13 @@ impl Greeting {
     }
 }
 
+/// Returns the count of copies that may follow a leader's greeting. Earlier releases neither send nor read it.
+pub(super) fn copies_in(frame: &Frame) -> Option<u32> {
+    let (_, copies): (Greeting, _) =
+        (!frame.history.is_empty()).then(|| open(&frame.history).ok())??;
+    Some(copies)
+}
+
 /// Returns the peer URL advertised in the first frame of a stream.
 pub(super) fn url_in(first: &Frame) -> Result<Option<String>, Status> {
     let is_usable = (1..=URL_BYTES_MAX).contains(&first.payload.len());

@@ -17,7 +17,7 @@ use tokio_stream::{Stream, StreamExt as _};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::byte_budget::ByteBudget;
-use super::callers::{Callers, Greeting, kind_in, url_in};
+use super::callers::{Callers, Greeting, copies_in, kind_in, url_in};
 use super::checksum::open;
 use super::header::{PeerHello, accept};
 use super::inbox::{Closed, Inbox, Received};
@@ -178,12 +178,15 @@ impl<I: Inbox> PeerService<I> {
         &self,
         request: Request<StandingRequest>,
     ) -> Result<Response<ReportResponse>, Status> {
-        let known = self.life_of(request.into_inner().head).await?;
+        let head = request.into_inner().head;
+        let member = self.requester(head)?.identity.member_id;
+        let known = self.life_of(head).await?;
+        let is_awaited = self.register.acquaintances().awaited().contains(&member);
         let mut own = self.register.own().report().clone();
         if self.register.own().vote_floor().is_some() {
             own.condition = Condition::OldCopy;
         }
-        Ok(Response::new(report::response(known, &own)))
+        Ok(Response::new(report::response(known, &own, is_awaited)))
     }
 
     /// Returns the requester's incarnation on record. If the header has another non-zero one, it asks to rejoin.
@@ -260,10 +263,10 @@ impl<I: Inbox> Peer for PeerService<I> {
         let _connected = counts.connects(self.clock.now(), url_in(&first)?);
         counts.announces(kind_in(&first));
         let mut greeting = Greeting::in_frame(&first)?;
-        if let Some(Greeting { history, .. }) = &greeting {
-            self.give(Received::Committed { member: from.member, position: history.committed })
-                .await?;
-        }
+        counts.set_copies(copies_in(&first));
+        // Also without a greeting: what an earlier stream announced must not outlive it.
+        let position = greeting.as_ref().map(|it| it.history.committed).unwrap_or_default();
+        self.give(Received::Committed { member: from.member, position }).await?;
         self.register.acquaintances().until_introduced().await;
         loop {
             let frame = frames.next(self.header_timeout * IDLE_INTERVALS_MAX).await?;
@@ -272,7 +275,10 @@ impl<I: Inbox> Peer for PeerService<I> {
                 None => return Ok(Response::new(StreamEnd {})),
                 // A keep-alive, or an update of the sender's history.
                 Some(frame) if frame.payload.is_empty() => {
-                    greeting = Greeting::in_frame(&frame)?.or(greeting);
+                    if let Some(update) = Greeting::in_frame(&frame)? {
+                        greeting = Some(update);
+                        counts.set_copies(copies_in(&frame));
+                    }
                 }
                 Some(frame) => {
                     let message = self.decode(&frame.payload, from)?;

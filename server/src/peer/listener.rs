@@ -186,6 +186,6 @@ impl<I: Inbox> Reporter for PeerListener<I> {
             return service.report(request).await;
         }
         let (known, report) = self.shown(request.into_inner().head)?;
-        Ok(Response::new(report::response(known, &report)))
+        Ok(Response::new(report::response(known, &report, false)))
     }
 }

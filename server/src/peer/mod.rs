@@ -73,6 +73,7 @@ pub use members::{Roster, ask as ask_members, supports_auth};
 pub use records::{RECORDS_MAX, RecordCopies, RecordName, ask as ask_records};
 pub use registry::{BootState, PeerRegistry, RejectReason};
 pub use rejection::Rejection;
+pub(crate) use report::query;
 pub use report::{Condition, Report, ask as ask_report};
 pub use state_transfer::ask as ask_state;
 pub use status::{PeerStatus, ask as ask_standing};

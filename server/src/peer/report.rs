@@ -47,8 +47,18 @@ pub struct Report {
 }
 
 /// Encodes a report. `known` is the incarnation that this member knows for the requester.
-pub(super) fn response(known: BootId, report: &Report) -> ReportResponse {
-    ReportResponse { report: seal(&(known, report)).into() }
+pub(super) fn response(known: BootId, report: &Report, is_awaited: bool) -> ReportResponse {
+    // Earlier releases neither send nor read the last field.
+    let sealed = if is_awaited { seal(&(known, report, true)) } else { seal(&(known, report)) };
+    ReportResponse { report: sealed.into() }
+}
+
+/// A peer's response to a starting member.
+pub(crate) struct Reply {
+    pub(crate) status: PeerStatus,
+    pub(crate) report: Option<Report>,
+    /// The peer has run without a pause since it applied the requester's addition, and has never seen it start.
+    pub(crate) is_awaited: bool,
 }
 
 /// Like [`ask_standing`](super::ask_standing), but also fetches the peer's report. The report is `None` if the peer
@@ -62,18 +72,31 @@ pub async fn ask(
     to: NodeId,
     addr: SocketAddr,
 ) -> Result<(PeerStatus, Option<Report>), Status> {
+    query(platform, own, to, addr).await.map(|reply| (reply.status, reply.report))
+}
+
+/// Sends the `Report` request, or `Standing` to a peer that does not implement it.
+pub(crate) async fn query(
+    platform: &Platform,
+    own: PeerHello,
+    to: NodeId,
+    addr: SocketAddr,
+) -> Result<Reply, Status> {
+    let bare = |status| Reply { status, report: None, is_awaited: false };
     let mut request = Request::new(StandingRequest { head: Some(header(own, to)) });
     request.set_timeout(REQUEST_TIMEOUT);
     let response = match ReporterClient::new(channel(platform, addr)).report(request).await {
         Err(status) if status.code() == Code::Unimplemented => {
-            return Ok((status::ask(platform, own, to, addr).await?, None));
+            return status::ask(platform, own, to, addr).await.map(bare);
         }
         Err(status) if is_removed(&status, Identity { member_id: to, ..own.identity }, own) => {
-            return Ok((PeerStatus { is_removed: true, ..PeerStatus::default() }, None));
+            return Ok(bare(PeerStatus { is_removed: true, ..PeerStatus::default() }));
         }
         response => response?.into_inner(),
     };
     let (life, report): (BootId, Report) = open(&response.report)?;
     let is_empty = report.history.last.index == 0;
-    Ok((PeerStatus { is_removed: false, is_empty, life, takes_introductions: true }, Some(report)))
+    let status = PeerStatus { is_removed: false, is_empty, life, takes_introductions: true };
+    let is_awaited = matches!(open::<(BootId, Report, bool)>(&response.report), Ok((_, _, true)));
+    Ok(Reply { status, report: Some(report), is_awaited })
 }

@@ -29,6 +29,11 @@ impl Traffic {
         self.0.read().expect("lock poisoned").get(&peer)?.kind()
     }
 
+    /// Returns the count of copies in the latest greeting of `peer`.
+    pub(crate) fn copies_counted_by(&self, peer: NodeId) -> Option<u32> {
+        *self.0.read().expect("lock poisoned").get(&peer)?.copies.lock().expect("lock poisoned")
+    }
+
     /// Returns the time since the last frame from `peer`, or since it became a peer if it has sent none.
     pub fn silence(&self, peer: NodeId, now: Instant) -> Duration {
         let peers = self.0.read().expect("lock poisoned");
@@ -61,6 +66,8 @@ pub struct PeerCounters {
     own_url: Mutex<Option<String>>,
     /// The kind that the peer announced at the start of its latest stream.
     kind: Mutex<Option<MemberKind>>,
+    /// The count of copies in the peer's latest greeting.
+    copies: Mutex<Option<u32>>,
     /// Heartbeat round-trip times.
     pub round_trips: Histogram,
 }
@@ -89,6 +96,10 @@ impl PeerCounters {
         let since = connected.upgrade().unwrap_or_else(|| Arc::new(now));
         *connected = Arc::downgrade(&since);
         since
+    }
+
+    pub(super) fn set_copies(&self, copies: Option<u32>) {
+        *self.copies.lock().expect("lock poisoned") = copies;
     }
 
     pub(super) fn announces(&self, kind: Option<MemberKind>) {

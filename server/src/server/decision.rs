@@ -5,7 +5,7 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::command::MemberRecord;
 use crate::consensus::types::{NodeId, Term};
@@ -13,6 +13,7 @@ use crate::identity::BootId;
 use crate::node::membership::bootstrap::{Verdict, judge};
 use crate::node::wait_reasons::Wait;
 use crate::peer::{Condition, History, PeerStatus, Position, Report};
+use crate::planted;
 
 /// The condition of the data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,11 +33,23 @@ pub(super) enum Stored {
     Removed,
 }
 
+/// How the member relates to its cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Enrollment {
+    /// The flags declare a new cluster.
+    Initial,
+    /// The flags ask to join an existing cluster.
+    Joining,
+    /// The data directory contains the member's removal.
+    Removed,
+}
+
 /// The member's local inputs to the startup decision.
 #[derive(Clone, Debug)]
 pub(super) struct Local {
     pub(super) stored: Stored,
     pub(super) id: NodeId,
+    pub(super) enrollment: Enrollment,
     pub(super) incarnation: u64,
     pub(super) history: History,
     /// The cluster's members, from the data directory if it has them, or else from the flags.
@@ -54,6 +67,8 @@ pub(super) type Response = (PeerStatus, Option<Report>);
 #[derive(Clone, Debug, Default)]
 pub(super) struct PeerResponses {
     pub(super) responses: BTreeMap<NodeId, Response>,
+    /// The peers that have run since this member was added, and have never seen it start.
+    pub(super) awaited_by: BTreeSet<NodeId>,
     /// `Some` if an unknown cluster has connected to this member and lists it; `true` if that cluster has a leader.
     pub(super) rival: Option<bool>,
 }
@@ -119,8 +134,12 @@ pub(super) fn decide(local: &Local, heard: Option<&PeerResponses>) -> Decision {
         responses.iter().find(|(_, (standing, _))| standing.is_removed).map(|(id, _)| *id);
     match (local.stored, heard.rival) {
         (Stored::Empty, Some(_)) => Decision::Join,
-        (Stored::Empty, None) => first_start(local, heard)
-            .unwrap_or_else(|| Decision::Wait(Wait::Witnesses { silent: silent() })),
+        (Stored::Empty, None) => {
+            first_start(local, heard).unwrap_or_else(|| match local.enrollment {
+                Enrollment::Joining => Decision::Wait(Wait::Joining { silent: silent() }),
+                _ => Decision::Wait(Wait::Witnesses { silent: silent() }),
+            })
+        }
         _ if local.is_forced => force(local, heard),
         (Stored::Intact, Some(true)) if local.history.lineage.is_restored() => {
             Decision::Wait(Wait::Rival)
@@ -182,18 +201,25 @@ fn is_foreign(local: &Local, (standing, report): &Response) -> bool {
 
 /// Decides whether a member with an empty WAL may start, by the [`bootstrap`](crate::node::membership::bootstrap) rule.
 /// Responses from learners and from members under repair do not count.
+///
+/// An added member also starts if it forms a quorum with the voters that await it. An earlier incarnation would have
+/// dialled them, unless a partition hid it for as long as it ran.
 fn first_start(local: &Local, heard: &PeerResponses) -> Option<Decision> {
     let is_other_voter = |id: &NodeId| *id != local.id && local.voters().any(|voter| voter == *id);
     let is_witness = |(id, it): &(&NodeId, &Response)| {
         let knows = it.0.is_removed || it.0.life.incarnation != 0;
         knows || is_other_voter(id) && (is_running(it) || condition(it) == Condition::Empty)
     };
-    let witnesses = heard.responses.iter().filter(is_witness).map(|(id, it)| (*id, it.0)).collect();
-    match judge(local.voters().filter(is_other_voter).count() + 1, &witnesses) {
+    let witnesses: BTreeMap<_, _> =
+        heard.responses.iter().filter(is_witness).map(|(id, it)| (*id, it.0)).collect();
+    let members = local.voters().filter(is_other_voter).count() + 1;
+    let awaiting = heard.awaited_by.iter().filter(|id| witnesses.contains_key(*id)).count();
+    let awaiting = if planted!("added_member_needs_all_voters") { 0 } else { awaiting };
+    match judge(members, &witnesses) {
         Verdict::Begin => Some(Decision::Start),
         Verdict::Known(peer) => Some(Decision::DiskLost(peer, witnesses[&peer].life)),
         Verdict::Removed(by) => Some(Decision::Removed(by)),
-        Verdict::Wait => None,
+        Verdict::Wait => (awaiting >= members / 2).then_some(Decision::Start),
     }
 }
 
@@ -209,6 +235,11 @@ fn force(local: &Local, heard: &PeerResponses) -> Decision {
         Decision::NotForced(
             "the other members are running and have a quorum, so there would be two clusters. Stop them first, or \
              start without the flag",
+        )
+    } else if local.enrollment == Enrollment::Removed {
+        Decision::NotForced(
+            "this member was removed from the cluster, but still has its data. Save that with `mettled snapshot \
+             save`, and restore the file if no other member has a higher revision",
         )
     } else if local.members.iter().all(|member| member.id != local.id) {
         Decision::NotForced(

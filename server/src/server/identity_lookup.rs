@@ -7,18 +7,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use futures_util::future::join_all;
+
 use super::decision::Response;
 use super::listeners::PeerPort;
 use crate::command::{Command, MemberChange, MemberChangeKind, MemberRecord};
 use crate::config::{self, Config};
 use crate::consensus::types::{Entry, Membership, NodeId, Payload};
 use crate::identity::Identity;
-use crate::mvcc::Cluster;
+use crate::mvcc::Store;
 use crate::node::Fatal;
-use crate::node::membership::initial_members::{founders, membership};
+use crate::node::membership::initial_members::{founders, membership, others};
 use crate::node::membership::members_file::MembersFile;
 use crate::node::wait_reasons::{Reminder, Wait};
-use crate::peer::{self, Caller, Condition, Roster, reach};
+use crate::peer::{self, BootState, Caller, Condition, PeerHello, Roster, reach};
 use crate::platform::{Disk, Platform};
 use crate::wal::WalError;
 use crate::{planted, probe, wal};
@@ -143,7 +145,7 @@ impl Known {
             return Ok(&self.members);
         }
         // A joining member's log names no members until the leader has reached it.
-        self.check_machine(config)?;
+        self.check_machine(config, platform, 0).await?;
         Ok(&self.members)
     }
 
@@ -152,23 +154,25 @@ impl Known {
     /// A joining member is not a voter until its own log says so. Otherwise two new members could elect each other.
     ///
     /// # Errors
-    /// When the flags declare a different cluster than the WAL's and the membership has never changed, or when this
-    /// member's peer URLs belong to another member.
+    /// When the flags declare a different cluster than the WAL's and the membership has never changed.
     pub(super) fn learn(
         &mut self,
         config: &Config,
-        cluster: &Cluster,
+        store: &Store,
         log: &[Entry],
     ) -> Result<Membership, Fatal> {
-        let changes = changes_in(log);
+        let (cluster, changes) = (store.cluster(), changes_in(log));
         let declared = if self.members.is_empty() { None } else { Some(self.members.clone()) };
         let founders = declared.or_else(|| changes.first().map(|change| change.founders.clone()));
         // Include the changes in the WAL: the store may lag behind it, and a joined member must find its peers.
-        let members = cluster.members_after(&changes);
+        // Repeating an applied addition would undo later updates of that member's URLs.
+        let applied = store.applied().index;
+        let applied = if planted!("reused_peer_url_rejected") { 0 } else { applied };
+        let unapplied = &log[log.partition_point(|entry| entry.index <= applied)..];
+        let members = cluster.members_after(&changes_in(unapplied));
         if !members.is_empty() {
             self.members = members;
         }
-        self.check_machine(config)?;
         if !cluster.membership.voters.is_empty() || config.joins {
             return Ok(cluster.membership.clone());
         }
@@ -184,7 +188,44 @@ impl Known {
     }
 
     /// Fails if another member owns the configured peer URLs, which means that this disk is in the wrong machine.
-    fn check_machine(&self, config: &Config) -> Result<(), Fatal> {
+    ///
+    /// The local member list, as of index `commit`, may still show a former owner of the URLs. So the `members` file
+    /// or a better informed peer can overrule it.
+    pub(super) async fn check_machine(
+        &mut self,
+        config: &Config,
+        platform: &Platform,
+        commit: u64,
+    ) -> Result<(), Fatal> {
+        let Err(conflict) = self.check_urls(config) else { return Ok(()) };
+        if planted!("reused_peer_url_rejected") {
+            return Err(conflict);
+        }
+        let (identity, urls) = (self.identity, config.own_peer_urls());
+        let confirms = |members: &[MemberRecord]| {
+            members.iter().any(|it| it.id == identity.member_id && has_urls(it, &urls))
+        };
+        if confirms(&self.members) {
+            return Ok(());
+        }
+        let kept = MembersFile::read(&*platform.disk).await.unwrap_or_default().members;
+        if confirms(&kept) {
+            self.members = kept;
+            return Ok(());
+        }
+        let own = PeerHello { identity, beginning: BootState::default() };
+        let peers = others(&*platform.net, self.members.iter().chain(&kept), identity.member_id);
+        let asked = peers.into_iter().map(|(to, addr)| peer::query(platform, own, to, addr));
+        let reports = join_all(asked).await.into_iter().filter_map(|reply| reply.ok()?.report);
+        let newest = reports.max_by_key(|report| report.history.committed);
+        let newer =
+            newest.filter(|it| it.history.committed.index >= commit && confirms(&it.members));
+        self.members = newer.ok_or(conflict)?.members;
+        Ok(())
+    }
+
+    /// Fails if the local member list shows another member at the configured peer URLs.
+    pub(super) fn check_urls(&self, config: &Config) -> Result<(), Fatal> {
         if planted!("foreign_disk_accepted") {
             return Ok(());
         }
@@ -257,7 +298,7 @@ pub(super) async fn current(
 }
 
 /// Returns the membership changes in `log`, committed or not.
-fn changes_in(log: &[Entry]) -> Vec<MemberChange> {
+pub(super) fn changes_in(log: &[Entry]) -> Vec<MemberChange> {
     let changes = log.iter().filter_map(|entry| match &entry.payload {
         Payload::Membership { command, .. } => Command::member_change(command),
         Payload::Empty | Payload::Command(_) => None,
@@ -293,7 +334,7 @@ async fn ask(
     let (mut answers, mut reminder) = (0, Reminder::default());
     for round in 0u32.. {
         if round > 0 {
-            reminder.say(platform.clock.now(), &Wait::Cluster);
+            reminder.say(platform.clock.now(), config.kind(), &Wait::Cluster);
         }
         // Also query peers that have connected, since all members in the flags may have been replaced.
         let callers = port.map(|port| port.callers().take()).unwrap_or_default();

@@ -29,6 +29,7 @@ use tokio::sync::mpsc;
 
 use super::data_dir::{DataDir, Marker};
 use super::decision::{PeerResponses, is_running};
+use super::kind_check;
 use super::listeners::PeerPort;
 use super::storage::{begin_log, history, open_log};
 use crate::command::MemberRecord;
@@ -170,7 +171,7 @@ impl<'a> Repair<'a> {
                 probe!("damaged records mended at a start");
                 return Ok(RepairMethod::RecordsFromPeer);
             }
-            reminder.say(self.platform.clock.now(), &Wait::State);
+            reminder.say(self.platform.clock.now(), self.config.kind(), &Wait::State);
             let is_due = request == REQUESTS_BEFORE_OWN
                 || request % (10 * REQUESTS_BEFORE_OWN) == 2 * REQUESTS_BEFORE_OWN;
             if is_due && !differs && self.is_own_state_usable(dir, start).await? {
@@ -315,11 +316,13 @@ impl<'a> Repair<'a> {
             written => written?,
         };
         let (new, is_acceptable) = (history_of(&store), is_acceptable(&store));
+        let fits = kind_check::check(&store, &[]);
         blocking(&platform.disk, move || drop(store)).await;
         if !is_acceptable {
             probe!("state of another will not do");
             return Ok(None);
         }
+        fits?;
         tracing::warn!(
             from = format_args!("{to:x}"),
             index = new.committed.index,

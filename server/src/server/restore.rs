@@ -8,8 +8,10 @@ use crate::apply::apply_batch;
 use crate::auth::Caller;
 use crate::command::{Body, Command, MemberRecord, ProposalId};
 use crate::config::Config;
+use crate::consensus::OriginSource;
 use crate::consensus::types::{AppendBatch, AppendToken, Entry, HardState, Payload};
 use crate::identity::{BootId, Identity};
+use crate::limits::StoreLimits;
 use crate::mvcc::{AppliedMark, Store, StoreError};
 use crate::node::Fatal;
 use crate::node::membership::initial_members::founders;
@@ -66,6 +68,10 @@ pub async fn restore_as(
         let why = "the data directory already contains a member: restore into an empty one";
         return Err(Fatal::io("restore")(std::io::Error::other(why)));
     }
+    let chunks = match config.kind().rules().origin {
+        OriginSource::Keys => chunks,
+        OriginSource::Snapshot => strip_keys(config, platform, identity, chunks).await?,
+    };
     let store = snapshot::write(platform, identity, config.limits.store, chunks, false).await?;
     let applied = blocking(disk, move || apply_pending(&store, pending)).await?;
     let Some(AppliedMark { index, term }) = applied else {
@@ -89,6 +95,28 @@ pub async fn restore_as(
     kept.write(&**disk).await.map_err(Fatal::io("write the members file"))?;
     disk.sync_dir("").await.map_err(Fatal::io("sync the data directory"))?;
     Ok(true)
+}
+
+/// Converts a snapshot into one for an arbiter. Its origin must equal the data members', so this imports the keys as
+/// they do, into the temporary state file.
+async fn strip_keys(
+    config: &Config,
+    platform: &Platform,
+    identity: Identity,
+    chunks: mpsc::Receiver<Bytes>,
+) -> Result<mpsc::Receiver<Bytes>, Fatal> {
+    let limits = StoreLimits { is_keyless: false, ..config.limits.store };
+    let store = snapshot::write(platform, identity, limits, chunks, false).await?;
+    let export = move || -> Result<Vec<Bytes>, StoreError> {
+        let (_, mut export) = store.export_for(true)?;
+        std::iter::from_fn(|| export.next_chunk().transpose()).collect()
+    };
+    let stripped = blocking(&platform.disk, export).await?;
+    let (sender, chunks) = mpsc::channel(stripped.len());
+    for chunk in stripped {
+        sender.try_send(chunk).expect("the channel has room for all chunks");
+    }
+    Ok(chunks)
 }
 
 /// Applies the requests durably and returns the applied mark, or `None` if they change keys or leases.

@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use super::data_dir::{DataDir, Marker};
+use super::decision::{Local, Stored};
 use super::identity_lookup::has_urls;
 use crate::command::{Lineage, MemberRecord};
 use crate::config::Config;
@@ -97,6 +98,18 @@ impl RivalSearch<'_> {
         }
         None
     }
+}
+
+/// Returns the member that now has the configured peer URLs, if an empty directory was about to take the id of a
+/// former owner. That id comes from the flags of an initial member, or from a lagging peer.
+pub(super) fn url_successor(config: &Config, assumed: Identity, local: &Local) -> Option<Rival> {
+    let urls = config.own_peer_urls();
+    let owner = local.members.iter().find(|member| has_urls(member, &urls))?;
+    (local.stored == Stored::Empty && owner.id != assumed.member_id).then(|| Rival {
+        identity: Identity { member_id: owner.id, ..assumed },
+        members: local.members.clone(),
+        has_leader: false,
+    })
 }
 
 /// Stops the member if it is the only voter and another cluster that lists it connects.

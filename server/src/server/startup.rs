@@ -6,16 +6,18 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use super::data_dir::{DataDir, Marker};
-use super::decision::{Decision, Local, PeerResponses, Stored, decide};
+use super::decision::{Decision, Enrollment, Local, PeerResponses, Stored, decide};
 use super::identity_lookup::{self, Known};
+use super::kind_check;
 use super::listeners::PeerPort;
 use super::repair::{Rejoining, Repair};
-use super::rival_cluster::{Rival, RivalSearch};
+use super::rival_cluster::{Rival, RivalSearch, url_successor};
 use super::storage::{Opened, open_log};
 use crate::command::MemberRecord;
 use crate::config::Config;
 use crate::consensus::types::NodeId;
 use crate::identity::{BootId, Identity};
+use crate::mvcc::StoreError;
 use crate::node::integrity::repair_stats::{RepairMethod, Repairs};
 use crate::node::membership::initial_members::others;
 use crate::node::membership::members_file::MembersFile;
@@ -66,7 +68,18 @@ impl<'a> Startup<'a> {
         }
         loop {
             let is_forced = is_forced && !self.dir.has(Marker::Forced);
-            let found = self.examine(is_forced).await?;
+            let found = match self.examine(is_forced).await {
+                Err(fatal @ Fatal::Store(StoreError::OfArbiter)) => {
+                    if !kind_check::remove_unused_state(self.config, self.platform, &self.dir)
+                        .await?
+                    {
+                        return Err(fatal);
+                    }
+                    self.dir = DataDir::read(&self.platform.disk).await?;
+                    continue;
+                }
+                found => found?,
+            };
             match self.settle(found).await {
                 Ok(Some(ready)) => return Ok(ready),
                 Ok(None) => {}
@@ -114,7 +127,13 @@ impl<'a> Startup<'a> {
             Some(_) => known.members(self.config, self.platform, Some(self.port)).await?.to_vec(),
             None => self.members(&mut known).await?,
         };
+        let enrollment = match &opened {
+            Some(opened) if opened.is_removed() => Enrollment::Removed,
+            _ if self.config.joins => Enrollment::Joining,
+            _ => Enrollment::Initial,
+        };
         let local = Local {
+            enrollment,
             stored,
             id: known.identity.member_id,
             incarnation: opened.as_ref().map_or(0, |opened| opened.life().incarnation),
@@ -212,7 +231,7 @@ impl<'a> Startup<'a> {
         for round in 0u32.. {
             match &decision {
                 Decision::Repair(wait) => {
-                    self.reminder.say(self.platform.clock.now(), wait);
+                    self.reminder.say(self.platform.clock.now(), self.config.kind(), wait);
                     repair.set_members(&found.local.members);
                     if let Some(new) = repair.fetch_rejoined(&mut rejoining, &heard).await? {
                         let old = found.opened.as_ref().map(Opened::history);
@@ -224,7 +243,7 @@ impl<'a> Startup<'a> {
                 }
                 // Do not warn at once: initial members rarely all start at the same time.
                 Decision::Wait(wait) if round > 1 => {
-                    self.reminder.say(self.platform.clock.now(), wait);
+                    self.reminder.say(self.platform.clock.now(), self.config.kind(), wait);
                 }
                 Decision::Ask | Decision::Wait(_) => {}
                 _ => break,
@@ -243,7 +262,14 @@ impl<'a> Startup<'a> {
             let wanted =
                 rejoining.request(&heard).filter(|_| matches!(decision, Decision::Repair(_)));
             self.survey(&mut found, &mut heard, wanted).await;
-            rival = self.find_rival(&found).await;
+            // A silent voter is the better witness, so give it time to respond.
+            if self.platform.clock.now() - began < 2 * self.config.election_timeout {
+                heard.awaited_by.clear();
+            }
+            rival = self
+                .find_rival(&found)
+                .await
+                .or_else(|| url_successor(self.config, found.known.identity, &found.local));
             heard.rival = rival.as_ref().map(|rival| rival.has_leader);
             decision = decide(&found.local, Some(&heard));
         }
@@ -285,10 +311,13 @@ impl<'a> Startup<'a> {
             let life =
                 wanted.filter(|(asked, _)| *asked == to).map(|(_, life)| life).unwrap_or_default();
             let own = PeerHello { identity, beginning: BootState { life, ..BootState::default() } };
-            Some((to, peer::ask_report(self.platform, own, to, addr).await.ok()?))
+            Some((to, peer::query(self.platform, own, to, addr).await.ok()?))
         };
-        let responses: BTreeMap<_, _> =
-            join_all(peers.iter().map(ask)).await.into_iter().flatten().collect();
+        let mut responses = BTreeMap::new();
+        for (from, reply) in join_all(peers.iter().map(ask)).await.into_iter().flatten() {
+            heard.awaited_by.extend(reply.is_awaited.then_some(from));
+            responses.insert(from, (reply.status, reply.report));
+        }
         let should_refresh = matches!(local.stored, Stored::Empty | Stored::Lost | Stored::OldCopy);
         let should_refresh =
             if planted!("wiped_member_asks_known_only") { false } else { should_refresh };

@@ -5,8 +5,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::join;
 
-use super::identity_lookup::Known;
-use crate::command::{Body, Command, Header, LeaderTerm, Lineage, MemberRecord, ProposalId};
+use super::identity_lookup::{Known, changes_in};
+use super::kind_check;
+use crate::command::{
+    Body, Command, Header, LeaderTerm, Lineage, MemberChangeKind, MemberRecord, ProposalId,
+};
 use crate::config::Config;
 use crate::consensus::types::{
     AppendBatch, AppendToken, Entry, HardState, MemberKind, Membership, NodeId, Payload,
@@ -83,13 +86,16 @@ impl Opened {
         let start = recovered.snapshot.index;
         if applied < start {
             if planted!("members_from_wal_without_state") {
-                known.learn(config, &store.cluster(), &recovered.entries)?;
+                known.learn(config, &store, &recovered.entries)?;
+                known.check_urls(config)?;
             }
             // Check this before reading the membership: with entries missing, it could include removed members.
             return Err(Fatal::StateBehindLog { applied, start });
         }
         check_life(&store, identity, before)?;
-        let membership = known.learn(config, &store.cluster(), &recovered.entries)?;
+        let membership = known.learn(config, &store, &recovered.entries)?;
+        known.check_machine(config, platform, recovered.hard_state.commit.max(applied)).await?;
+        kind_check::check(&store, &recovered.entries)?;
         let stored = stored(recovered, membership, &store, &mut wal).await?;
         Ok(Opened { wal, store, stored, before, vote_floor: None })
     }
@@ -168,6 +174,15 @@ impl Opened {
         let Stored { hard_state, snapshot, entries, .. } = &self.stored;
         let lineage = markers_in(entries).last().unwrap_or_else(|| self.store.lineage());
         history(lineage, snapshot, entries, hard_state.commit.max(self.store.applied().index))
+    }
+
+    /// Returns whether the store or the WAL contains this member's removal.
+    pub(super) fn is_removed(&self) -> bool {
+        let own = self.store.identity().member_id;
+        self.cluster().members.removed.contains(&own)
+            || changes_in(&self.stored.entries)
+                .iter()
+                .any(|it| it.kind == MemberChangeKind::Remove(own))
     }
 
     /// Returns whether no process has used this WAL before.

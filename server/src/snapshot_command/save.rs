@@ -12,10 +12,14 @@ use tokio::runtime::Runtime;
 use super::runtime;
 use crate::etcd_file::Writer;
 use crate::flags::Flags;
+use crate::mvcc::StoreError;
+use crate::node::Fatal;
 use crate::node::storage::snapshot::STATE_FILE;
 use crate::platform::{Platform, real};
 use crate::server::{self, Salvaged, Stopped};
 use crate::{format1, wal, wal_dir};
+
+pub(super) const NO_KEYS: &str = "an arbiter stores no keys: save a snapshot of a data member";
 
 /// Maximum number of warnings, and of damaged keys, that `--salvage` lists.
 const LINES_MAX: usize = 100;
@@ -48,7 +52,10 @@ pub(super) fn save(file: &str, flags: &Flags, is_salvage: bool) -> Result<String
     let (runtime, platform) = lock(&directory)?;
     let _log_lock = wal_dir::place(&directory, flags.wal_dir.as_deref()).map_err(hint)?;
     let opened = runtime.block_on(server::open_stopped(&config, &platform));
-    let Stopped { store, writes_left } = opened.map_err(|error| hint(told(&error)))?;
+    let Stopped { store, writes_left } = opened.map_err(|error| match error {
+        Fatal::Store(StoreError::OfArbiter) => told(&NO_KEYS),
+        error => hint(told(&error)),
+    })?;
     let revision = store.revision();
     let writer = Writer::begin(Arc::new(store)).map_err(|error| hint(told(&error)))?;
     write(writer, file).map_err(|error| format!("{file}: {error}"))?;

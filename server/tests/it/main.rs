@@ -17,6 +17,7 @@ mod health;
 mod help;
 mod mock_peer;
 mod panics;
+mod peer_greeting;
 mod peer_registration;
 mod planted;
 mod ports;

@@ -56,7 +56,11 @@ impl Store {
         let mut writer = ChunkWriter::new(self.limits().snapshot_chunk_bytes);
         writer.head(&SnapshotHeader { format: SNAPSHOT_VERSION, cluster_id });
         writer.frame(Section::State, state);
-        writer.frame(Section::Cluster, &**cluster);
+        if is_keyless && !self.limits().is_keyless {
+            writer.frame(Section::Cluster, &memory.cluster_for_arbiter());
+        } else {
+            writer.frame(Section::Cluster, &**cluster);
+        }
         writer.frame(Section::Proposals, proposals);
         if is_keyless {
             writer.frame(Section::Keyless, &());

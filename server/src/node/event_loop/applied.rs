@@ -22,7 +22,9 @@ impl EventLoop {
                 // A member that proposed its own rejoin has kept its log, so keep its replication progress.
                 Ok(Applied::Rejoin(member)) if member != id.member => self.node.core.forget(member),
                 Ok(Applied::Member(())) => self.node.follow_members(),
-                Ok(Applied::Audit(statement)) if !self.node.core.is_arbiter() => {
+                Ok(Applied::Audit(statement))
+                    if self.node.shared.config.kind().rules().compares_digests =>
+                {
                     self.integrity.on_statement(&mut self.node, statement, is_own);
                 }
                 _ => {}

@@ -3,13 +3,24 @@
 use super::EventLoop;
 use super::status::trace_message;
 use crate::command::Rejoin;
-use crate::consensus::types::{Message, MessageBody};
+use crate::consensus::types::{MemberKind, Message, MessageBody};
 use crate::node::lease::lessor::{LessorMessage, LessorRequest};
 use crate::node::storage::applier;
 use crate::peer::{Received, Roster};
 use crate::probe;
 
 impl EventLoop {
+    /// Stops sending optional messages to data members that have disconnected, since they may return as an earlier
+    /// release. Other kinds stay on record, so that the guards never take them for copies.
+    pub(super) fn forget_disconnected_peers(&mut self) {
+        let traffic = &self.node.shared.traffic;
+        for (peer, counts) in traffic.all() {
+            if counts.kind() == Some(MemberKind::Data) && traffic.connected_since(peer).is_none() {
+                self.node.core.set_kind(peer, None);
+            }
+        }
+    }
+
     pub(super) fn on_received(&mut self, received: Received) {
         if let Some(message) = received.message() {
             // Ignore a peer that rejected this member as diverged. Just after a restore, only the peer can detect that.
@@ -48,7 +59,7 @@ impl EventLoop {
             }
             // An arbiter has neither leases nor keys. The peer retries, or turns to another member.
             Received::AsksLessor { .. } | Received::WantsState { .. }
-                if self.node.core.is_arbiter() => {}
+                if !self.node.shared.config.kind().rules().supplies_state => {}
             Received::AsksLessor { id, renews, reply } => {
                 // If the channel is full the request is dropped, and the peer retries.
                 let _ = self.node.shared.lessor.try_send(LessorMessage::Asked(LessorRequest {

@@ -11,6 +11,7 @@ impl EventLoop {
     pub(super) fn publish_health(&mut self) {
         let writes = !self.node.core.storage_hangs() && self.node.shared.ballast.is_held();
         let serves = self.status().told().1 != 0 && !self.node.core.state_hangs() && writes;
+        let serves = serves && !self.node.shared.lacks_data_leader();
         self.node.shared.serves.send_if_modified(|served| {
             let has_changed = *served != serves;
             *served = serves;

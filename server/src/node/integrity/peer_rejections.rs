@@ -159,7 +159,11 @@ impl Integrity {
             let is_silent =
                 |id: &&NodeId| **id != own && node.shared.traffic.silence(**id, now) >= timeout;
             let silent = voters.iter().filter(is_silent).copied().collect();
-            self.quorum.reminder.say(now, &wait_reasons::Wait::Leader { silent });
+            self.quorum.reminder.say(
+                now,
+                node.shared.config.kind(),
+                &wait_reasons::Wait::Leader { silent },
+            );
         }
     }
 }

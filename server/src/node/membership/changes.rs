@@ -10,7 +10,7 @@ use super::Membership;
 use crate::command::{Command, MemberChange, MemberChangeKind, ProposalId, Rejoin};
 use crate::config::is_secure;
 use crate::consensus::MembershipChange;
-use crate::consensus::types::{Index, MemberKind, NodeId, Role, Term};
+use crate::consensus::types::{Index, NodeId, Role, Term};
 use crate::node::context::{Context, election_ticks};
 use crate::node::membership::initial_members::others;
 use crate::node::membership::reconfig_check::has_quorum_after_add;
@@ -30,6 +30,8 @@ pub(crate) struct Changes {
     /// The change being validated, and the leadership tick at which it arrived. A voter counts as live only if a
     /// message from it arrives after that tick.
     considered: Option<(ProposalId, u32)>,
+    /// The commit index when that change arrived. Under load, no follower stays level with the current one.
+    commit: Index,
 }
 
 impl Membership {
@@ -47,27 +49,44 @@ impl Membership {
         }
         // A change that is invalid for the current membership is rejected without a liveness check.
         let fits = node.shared.store().cluster().check_change(&change).is_ok();
-        if fits && !self.is_liveness_known(node, id) {
+        if fits && !self.is_liveness_known(node, id, &change) {
             return true;
         }
-        let removes_leader = MembershipChange::Remove(node.shared.identity.member_id);
-        if self.validate_change(node, id, &change) != Some(removes_leader) {
+        let own = node.shared.identity.member_id;
+        if self.validate_change(node, id, &change) != Some(MembershipChange::Remove(own)) {
             return false;
         }
         probe!("leader to be removed hands over first");
-        node.core.heir().is_some_and(|to| node.core.transfer(to).is_ok())
+        if planted!("removal_counts_roles") {
+            return node.core.heir().is_some_and(|to| node.core.transfer(to).is_ok());
+        }
+        // Just after a quorum check, the best successor may not count as active yet.
+        let is_current = |to: &NodeId| node.core.matched(*to) >= Some(self.changes.commit);
+        if let Some(to) = node.core.heir().filter(is_current) {
+            let _ = node.core.transfer(to);
+        }
+        true
     }
 
-    /// Returns whether every voter has responded since change `id` arrived, or the wait has timed out. Only one change
-    /// is validated at a time.
-    fn is_liveness_known(&mut self, node: &mut Context, id: ProposalId) -> bool {
+    /// Returns whether every voter has responded since change `id` arrived and a copy of the keys would remain, or the
+    /// wait has timed out. Only one change is validated at a time.
+    fn is_liveness_known(
+        &mut self,
+        node: &mut Context,
+        id: ProposalId,
+        change: &MemberChange,
+    ) -> bool {
         let (now, timeout_ticks) = (self.rejoins.leads_for(), node.liveness_timeout_ticks());
         // The client of the change being validated may have disconnected.
         let is_current = |since: u32| since <= now && now - since <= 2 * timeout_ticks;
         let considered = self.changes.considered.filter(|(_, since)| is_current(*since));
+        if considered.is_none() {
+            self.changes.commit = node.core.status().commit;
+        }
         let (first, since) = considered.unwrap_or((id, now));
         self.changes.considered = Some((first, since));
-        first == id && (self.silent_voters(node) == 0 || now - since >= timeout_ticks)
+        let is_clear = self.silent_voters(node) == 0 && !self.removes_last_copy(node, change);
+        first == id && (is_clear || now - since >= timeout_ticks)
     }
 
     /// Appends a command to the leader's log. Returns `false` if the core rejects it.
@@ -75,17 +94,22 @@ impl Membership {
         let Some((id, change)) = Command::member_change(&command) else {
             return node.core.propose(command).is_ok();
         };
-        let taken = match self.validate_change(node, id, &change) {
-            Some(wanted) => {
-                let membership = node.core.membership().with(wanted);
-                tracing::info!(?wanted, "proposing a membership change");
-                node.core.propose_membership(membership, command)
+        let taken = if let Some(wanted) = self.validate_change(node, id, &change) {
+            let membership = node.core.membership().with(wanted);
+            tracing::info!(?wanted, "proposing a membership change");
+            node.core.propose_membership(membership, command)
+        } else {
+            if self.removes_last_copy(node, &change) {
+                tracing::warn!(
+                    "member removal rejected: no other reachable data voter has every committed write. Start or \
+                         add one, and retry when it has caught up"
+                );
             }
-            None => node.core.propose(command),
+            node.core.propose(command)
         };
         if taken.is_ok() {
             let last = (node.core.status().term, node.core.last_index());
-            self.changes = Changes { last, considered: None };
+            self.changes = Changes { last, ..Changes::default() };
         }
         taken.is_ok()
     }
@@ -107,9 +131,9 @@ impl Membership {
             MembershipChange::AddVoter(_) | MembershipChange::AddLearner(_) => {
                 !change.is_strict || self.can_add_voter(node, false)
             }
-            MembershipChange::Remove(id) if node.is_last_data_voter(id) => false,
+            MembershipChange::Remove(_) if self.removes_last_copy(node, change) => false,
             MembershipChange::Remove(id) => !change.is_strict || self.can_remove(node, id),
-            MembershipChange::Promote(id) if node.core.kind_of(id) == MemberKind::ReadReplica => {
+            MembershipChange::Promote(id) if !node.core.kind_of(id).rules().may_vote => {
                 tracing::warn!(
                     "cannot promote member {id:x}: restart it without --read-replica first"
                 );
@@ -125,6 +149,17 @@ impl Membership {
             probe!("membership change refused by the leader");
         }
         is_safe.then_some(wanted)
+    }
+
+    /// Returns whether `change` removes a member with keys, and leaves no live data voter with every committed entry.
+    fn removes_last_copy(&self, node: &Context, change: &MemberChange) -> bool {
+        let MemberChangeKind::Remove(member) = change.kind else { return false };
+        if planted!("removal_counts_roles") {
+            return node.core.copies_of(0).all(|id| id == member);
+        }
+        let remains = |id: NodeId| id != member && self.is_heard(node, id);
+        node.core.kind_of(member).rules().supplies_state
+            && !node.core.copies_of(self.changes.commit).any(remains)
     }
 
     /// Returns whether `member` has sent a message since the leader began validating the current change.
@@ -165,7 +200,7 @@ impl Membership {
         };
         let since = self.rejoins.leads_for().saturating_sub(round);
         let has_caught_up = |id: &&NodeId| {
-            node.core.kind_of(**id) != MemberKind::ReadReplica
+            node.core.kind_of(**id).rules().may_vote
                 && self.rejoins.was_heard_after(**id, since)
                 && node.core.matched(**id) >= Some(held)
         };
@@ -189,13 +224,6 @@ impl Membership {
 }
 
 impl Context {
-    /// Returns whether there are other voters than `member`, and all of them are arbiters.
-    fn is_last_data_voter(&self, member: NodeId) -> bool {
-        let mut others =
-            self.core.membership().voters.iter().filter(|id| **id != member).peekable();
-        others.peek().is_some() && others.all(|id| self.core.kind_of(*id) == MemberKind::Arbiter)
-    }
-
     fn is_caught_up(&self, learner: NodeId) -> bool {
         let matched = self.core.matched(learner).unwrap_or(0);
         if planted!("promote_unknown_learner") && matched == 0 {
@@ -215,7 +243,15 @@ impl Context {
         let net = &*self.shared.platform.net;
         self.peers.follow(&others(net, members.known.values(), own));
         self.shared.register.remove(&members.removed);
-        self.shared.register.own().report().members = members.known.values().cloned().collect();
+        let listed = members.known.values().cloned().collect();
+        let before = std::mem::replace(&mut self.shared.register.own().report().members, listed);
+        let is_added =
+            |id: &NodeId| before.iter().chain(&self.shared.members).all(|it| it.id != *id);
+        self.shared
+            .register
+            .acquaintances()
+            .awaited()
+            .extend(members.known.keys().copied().filter(is_added));
         if members.removed.contains(&own) && self.leaving.is_none() {
             self.leave(own);
         }

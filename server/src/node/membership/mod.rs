@@ -2,6 +2,7 @@
 
 pub mod bootstrap;
 mod changes;
+pub(crate) mod copies;
 pub mod initial_members;
 pub(crate) mod known_peers_file;
 mod learner_promotion;
@@ -10,6 +11,7 @@ mod reconfig_check;
 mod rejoin;
 
 use self::changes::Changes;
+use self::copies::CopyMonitor;
 use self::learner_promotion::Promoter;
 use self::rejoin::Admissions;
 
@@ -17,6 +19,7 @@ use self::rejoin::Admissions;
 #[derive(Default)]
 pub(crate) struct Membership {
     pub(super) rejoins: Admissions,
+    pub(super) copies: CopyMonitor,
     changes: Changes,
     promoter: Promoter,
 }

@@ -21,6 +21,13 @@ type Voters = BTreeMap<NodeId, Option<Duration>>;
 impl Shared {
     /// Rejects the membership changes that etcd rejects before proposing them.
     pub(crate) fn check_connections(&self, change: &MemberChange) -> Result<(), Rejected> {
+        // An arbiter that leads takes no proposals while it tries to hand over, so the request would time out.
+        if matches!(change.kind, MemberChangeKind::Remove(_)) && self.copies() == Some(0) {
+            tracing::warn!(
+                "member removal rejected: no reachable data voter has every committed write"
+            );
+            return Err(Rejected::Unhealthy);
+        }
         if !change.is_strict {
             return Ok(());
         }

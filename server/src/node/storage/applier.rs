@@ -8,7 +8,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::apply::{Answer, Batch, apply_batch};
 use crate::command::Applied;
-use crate::consensus::types::{Entry, MemberKind, MessageBody, NodeId, Term};
+use crate::consensus::types::{Entry, MessageBody, NodeId, Term};
 use crate::mvcc::{AppliedMark, Store};
 use crate::node::event::{Defragmented, Event, ReceivedSnapshot};
 use crate::node::handle::Shared;
@@ -176,7 +176,11 @@ async fn write_members_file(shared: &Shared) {
         (MembersFile::read(disk).await.unwrap_or_default(), shared.store().cluster());
     let members: Vec<_> = cluster.members.known.values().cloned().collect();
     let identity = Some(shared.identity);
-    if members.is_empty() || members == kept.members && identity == kept.identity {
+    // A new member replays lists from before its addition, in which another member may have its peer URL.
+    let own = shared.identity.member_id;
+    let is_history =
+        !cluster.members.known.contains_key(&own) && !cluster.members.removed.contains(&own);
+    if is_history || members == kept.members && identity == kept.identity {
         return;
     }
     if let Err(error) = (MembersFile { members, identity, ..kept }).write(disk).await {
@@ -190,7 +194,7 @@ fn export(shared: &Arc<Shared>, wanted: Export, tasks: &Tasks) {
     let shared = Arc::clone(shared);
     tasks.spawn("snapshot sender", async move {
         let began = shared.platform.clock.now();
-        let is_keyless = shared.traffic.kind_of(to) == Some(MemberKind::Arbiter);
+        let is_keyless = shared.traffic.kind_of(to).is_some_and(|it| !it.rules().supplies_state);
         let (mut mark, chunks, read) = snapshot::read(&shared, is_keyless).await?;
         if mark.membership.voters.is_empty() {
             // The store has no membership until the first change, so use the initial members.

@@ -37,10 +37,17 @@ impl Storage {
         let by_all = if planted!("arbiter_truncates_early") { by_any } else { by_all };
         let at_limit = node.core.place_of_tail(node.shared.config.limits.arbiter_log_bytes);
         let cut = by_all.max(at_limit.min(by_any)).min(self.truncation.durable());
+        let first = node.core.first_index();
         if node.truncate_log(cut) {
             self.truncation.done(node.core.log_bytes());
             if cut > by_all {
                 probe!("arbiter discards entries that a data member lacks");
+                if by_all + 1 >= first {
+                    tracing::warn!(
+                        "the log exceeds --bound-arbiter-log-bytes: discarding entries that a data member lacks. It \
+                         can now catch up only from another data member"
+                    );
+                }
             }
         }
     }

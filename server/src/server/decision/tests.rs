@@ -14,7 +14,16 @@ fn member(id: NodeId, is_learner: bool) -> MemberRecord {
 fn local(stored: Stored, voters: u64) -> Local {
     let (history, members) =
         (history(&[ROOT], 10), (1..=voters).map(|id| member(id, false)).collect());
-    Local { stored, id: 1, incarnation: 7, history, members, has_data: true, is_forced: false }
+    Local {
+        stored,
+        id: 1,
+        enrollment: Enrollment::Initial,
+        incarnation: 7,
+        history,
+        members,
+        has_data: true,
+        is_forced: false,
+    }
 }
 
 fn peer(condition: Condition, history: History) -> Response {
@@ -29,7 +38,11 @@ fn at(condition: Condition, commit: u64) -> Response {
 fn decided(local: &Local, responses: &[Response], rival: Option<bool>) -> Decision {
     decide(
         local,
-        Some(&PeerResponses { responses: (2..).zip(responses.iter().cloned()).collect(), rival }),
+        Some(&PeerResponses {
+            responses: (2..).zip(responses.iter().cloned()).collect(),
+            rival,
+            ..PeerResponses::default()
+        }),
     )
 }
 
@@ -62,6 +75,20 @@ fn a_joining_member_needs_no_learner_and_trusts_no_member_under_repair() {
     joining.members.push(member(3, true));
     assert_eq!(decided(&joining, &[at(Condition::Leaderless, 10)], None), Decision::Start);
     assert!(matches!(decided(&joining, &[at(Condition::Waiting, 10)], None), Decision::Wait(_)));
+}
+
+#[test]
+fn an_added_member_starts_with_a_quorum_that_awaits_it_unless_a_peer_knows_it() {
+    let added = |voters| Local { enrollment: Enrollment::Joining, ..local(Stored::Empty, voters) };
+    let mut heard = PeerResponses::default();
+    heard.responses.insert(2, at(Condition::Leaderless, 10));
+    assert_eq!(decide(&added(3), Some(&heard)), Decision::Wait(Wait::Joining { silent: vec![3] }));
+    heard.awaited_by.insert(2);
+    assert_eq!(decide(&added(3), Some(&heard)), Decision::Start);
+    assert!(matches!(decide(&added(5), Some(&heard)), Decision::Wait(_)));
+    let life = BootId { incarnation: 7, boot: 1 };
+    heard.responses.insert(3, (PeerStatus { life, ..PeerStatus::default() }, None));
+    assert_eq!(decide(&added(3), Some(&heard)), Decision::DiskLost(3, life));
 }
 
 #[test]

@@ -205,6 +205,17 @@ impl Cluster {
         (n, format!("http://{peer}"))
     }
 
+    /// Exchanges the peer addresses in the flags of two members. Returns the new peer URL of `n`.
+    pub(crate) fn swap_peer_addrs(&mut self, n: usize, other: usize) -> String {
+        (self.members[n].peer, self.members[other].peer) =
+            (self.members[other].peer, self.members[n].peer);
+        self.peer_url(n)
+    }
+
+    pub(crate) fn peer_url(&self, n: usize) -> String {
+        format!("http://{}", self.members[n].peer)
+    }
+
     /// Waits until member `n` exits on its own, and returns its log output.
     pub(crate) fn wait_for_exit(&mut self, n: usize) -> String {
         let mut process = self.members[n].process.take().expect("the member is not running");

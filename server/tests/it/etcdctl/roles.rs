@@ -8,7 +8,7 @@ use super::members::{change, id};
 
 const ARBITER: usize = 2;
 
-fn at(cluster: &Cluster, n: usize, line: &str) -> String {
+pub(super) fn at(cluster: &Cluster, n: usize, line: &str) -> String {
     let endpoint = format!("endpoints={}", cluster.client_addr(n));
     cluster.etcdctl(&[&[&endpoint[..]], &line.split(' ').collect::<Vec<_>>()[..]].concat(), "")
 }
@@ -65,7 +65,7 @@ fn a_read_replica_serves_reads_and_stays_a_learner() {
     let endpoint = format!("endpoints={}", cluster.client_addr(replica));
     assert_eq!(cluster.watch(&[&endpoint, "watch", "k", "rev=1"], 3), "PUT\nk\n1\n");
     let promoted = cluster.etcdctl(&["member", "promote", &id(&cluster, 0, "m2")], "");
-    assert!(promoted.contains("can only promote a learner member"), "{promoted}");
+    assert!(promoted.contains("restart it without --read-replica"), "{promoted}");
 
     cluster.signal(replica, "-STOP");
     assert_eq!(at(&cluster, 0, "put k 2"), "OK\n");
@@ -75,6 +75,9 @@ fn a_read_replica_serves_reads_and_stays_a_learner() {
         at(&cluster, replica, "endpoint status").contains("false, true"),
         "it is still a learner"
     );
+    cluster.kill(replica);
+    cluster.start_member_with(replica, &["--read-replica", "--force-new-cluster"]);
+    assert!(cluster.wait_for_exit(replica).contains("remove --read-replica"));
 }
 
 /// A follower responds before the leader has committed, so the leader's read is the one that could be stale.

@@ -1,0 +1,82 @@
+//! Tests members that join while a voter is down, or that take over a peer URL from another member.
+
+use super::cluster::{Binary, Cluster};
+use super::copies::{QUICK, until};
+use super::members::{change, id};
+
+fn started(size: usize) -> Cluster {
+    let mut cluster = Cluster::start_some(Binary::Mettled, size, 0);
+    (0..size).for_each(|n| cluster.start_member_with(n, &QUICK));
+    cluster.wait_until_serving();
+    cluster
+}
+
+fn add(cluster: &Cluster, n: usize) {
+    let added = change(cluster, &["add", "new", &format!("peer-urls={}", cluster.peer_url(n))]);
+    assert!(added.contains("added to cluster"), "{added}");
+}
+
+#[track_caller]
+fn start(cluster: &mut Cluster, n: usize) {
+    cluster.start_member_with(n, &QUICK);
+    until(cluster, n, "put k v", "OK");
+}
+
+#[test(needs(ETCDCTL))]
+fn an_added_member_starts_while_a_voter_is_down() {
+    let mut cluster = Cluster::start_some(Binary::Mettled, 2, 0);
+    // With a short election timeout, a busy machine would look like a pause of the first member.
+    cluster.start_member_with(0, &QUICK[2..]);
+    start(&mut cluster, 1);
+    let (new, _) = cluster.declare_another();
+    add(&cluster, new);
+    cluster.kill(1);
+    start(&mut cluster, new);
+}
+
+#[test(needs(ETCDCTL), slow)]
+fn a_voter_that_was_down_does_not_vouch_for_an_added_member() {
+    let mut cluster = started(2);
+    let (new, _) = cluster.declare_another();
+    add(&cluster, new);
+    cluster.kill(0);
+    start(&mut cluster, new);
+    cluster.kill(1);
+    cluster.kill(new);
+    cluster.wipe(new);
+    cluster.start_member_with(0, &QUICK);
+    cluster.start_member_with(new, &QUICK);
+    until(&cluster, 0, "endpoint status", "no leader");
+    let read = cluster.etcdctl(&["--command-timeout=4s", "get", "k"], "");
+    assert!(read.contains("Error"), "only the second member still has the write: {read}");
+    cluster.start_member_with(1, &QUICK);
+    until(&cluster, new, "get k", "k\nv");
+}
+
+#[test(needs(ETCDCTL), slow)]
+fn a_member_keeps_its_identity_at_a_reused_peer_url() {
+    let mut cluster = started(3);
+    let (moved, _) = cluster.declare_another();
+    add(&cluster, moved);
+    start(&mut cluster, moved);
+    let moved_id = id(&cluster, 0, "m4");
+    let (new, _) = cluster.declare_another();
+    let url = cluster.swap_peer_addrs(moved, new);
+    change(&cluster, &["update", &moved_id, &format!("peer-urls={url}")]);
+    cluster.stop(moved);
+    start(&mut cluster, moved);
+    add(&cluster, new);
+    start(&mut cluster, new);
+    cluster.kill(new);
+    start(&mut cluster, new);
+
+    // This member moves back while it is down, so its directory lists another member at that URL.
+    let new_id = id(&cluster, 0, "m5");
+    cluster.stop(moved);
+    change(&cluster, &["remove", &new_id]);
+    cluster.wait_for_exit(new);
+    let url = cluster.swap_peer_addrs(moved, new);
+    change(&cluster, &["update", &moved_id, &format!("peer-urls={url}")]);
+    start(&mut cluster, moved);
+    until(&cluster, moved, "endpoint status", &moved_id);
+}
