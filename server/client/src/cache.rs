@@ -1,13 +1,15 @@
 //! A watch cache: an in-memory copy of a key range, which one watch keeps current.
 //!
 //! `follow` maintains the copy, `store` holds it with its recent changes, and `watcher` reads those changes.
+//! `continuity` detects a restored cluster.
 
+mod continuity;
 mod follow;
 mod store;
 mod version;
 mod watcher;
 
-use std::sync::{Arc, RwLock, RwLockReadGuard};
+use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,7 +18,10 @@ use mettle_platform::timeout;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 
-use crate::{Client, Error, KeyRange, KeyValue, Listing, Read};
+use crate::client::Resend;
+use crate::kv::{kv, revision, revision_request};
+use crate::{Client, Endpoint, Error, KeyRange, KeyValue, Listing, Read};
+use continuity::{Connection, Written};
 use store::{Link, Store};
 pub use watcher::{Batch, Watcher};
 
@@ -56,6 +61,13 @@ pub enum Consistency {
     Serializable,
 }
 
+/// How far a cache has got. Unlike its revision, this never decreases, even across a restore.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Position {
+    generation: u64,
+    revision: i64,
+}
+
 /// An in-memory copy of a key range. Clones share it, and it stops following the cluster when the last is dropped.
 #[derive(Clone)]
 pub struct Cache {
@@ -78,9 +90,14 @@ struct Shared {
     store: RwLock<Store>,
     changed: watch::Sender<()>,
     wants_progress: Notify,
+    written: Mutex<Written>,
 }
 
 impl Shared {
+    fn written(&self) -> MutexGuard<'_, Written> {
+        self.written.lock().expect("lock poisoned")
+    }
+
     fn store(&self) -> RwLockReadGuard<'_, Store> {
         self.store.read().expect("lock poisoned")
     }
@@ -104,6 +121,7 @@ impl Cache {
             store,
             changed,
             wants_progress: Notify::new(),
+            written: Mutex::default(),
         });
         let task = tokio::spawn(follow::run(Arc::clone(&shared)));
         Cache { shared, _task: Arc::new(AbortOnDrop(task)) }
@@ -184,6 +202,39 @@ impl Cache {
         self.shared.store().header
     }
 
+    /// Returns the cache's position.
+    pub fn position(&self) -> Position {
+        let store = self.shared.store();
+        Position { generation: store.generation, revision: store.header.revision }
+    }
+
+    /// Returns how often the cache has found the cluster restored or replaced. Each time, earlier revisions lose their
+    /// meaning.
+    pub fn restores(&self) -> u64 {
+        self.shared.store().restores
+    }
+
+    /// Records the revision of an acknowledged write, for [`Cache::written`].
+    pub fn record_write(&self, revision: i64) {
+        self.shared.written().record(revision);
+    }
+
+    /// Returns the revision to [`reach`](Cache::reach) in order to read all recorded writes. A restore lowers it.
+    pub fn written(&self) -> i64 {
+        self.shared.written().get()
+    }
+
+    /// Returns whether the progress notifications of the member `id` are known never to overtake its events.
+    pub async fn trusts_progress_of(&self, id: u64) -> bool {
+        let watched =
+            Some(self.shared.store()).filter(|it| it.header.member_id == id).map(|it| it.link);
+        if let Some(link) = watched {
+            return link == Link::EventsAndProgress;
+        }
+        let Ok(endpoint) = self.shared.client.endpoint().await else { return false };
+        follow::has_ordered_progress(&self.shared, &endpoint, id).await.unwrap_or(false)
+    }
+
     /// Waits until the cache has reached `revision`. Returns `false` if it is disconnected or takes too long.
     pub async fn reach(&self, revision: i64) -> bool {
         let Shared { client, options, wants_progress, .. } = &*self.shared;
@@ -210,11 +261,16 @@ impl Cache {
     /// Advances the cache's revision past changes of other keys, if the watched member responds promptly.
     pub async fn refresh(&self) {
         if !self.has_all_keys() && self.shared.store().link == Link::EventsAndProgress {
-            let before = self.shared.store().progress_count;
-            self.shared.wants_progress.notify_one();
-            let answered = self.wait_until(|store| (store.progress_count > before).then_some(()));
-            let _ = timeout(&*self.shared.client.clock, PROGRESS_INTERVAL, answered).await;
+            self.watch_responds().await;
         }
+    }
+
+    /// Requests a progress notification, and returns whether one arrives promptly.
+    async fn watch_responds(&self) -> bool {
+        let before = self.shared.store().progress_count;
+        self.shared.wants_progress.notify_one();
+        let answered = self.wait_until(|store| (store.progress_count > before).then_some(()));
+        timeout(&*self.shared.client.clock, PROGRESS_INTERVAL, answered).await.is_ok()
     }
 
     fn has_all_keys(&self) -> bool {
@@ -256,13 +312,20 @@ impl Cache {
     async fn catch_up(&self, range: &KeyRange) -> Result<Option<i64>, Error> {
         let usable = self.usable(range).ok().filter(|store| store.link == Link::EventsAndProgress);
         let Some(before) = usable.map(|store| store.header.revision) else { return Ok(None) };
-        let current =
-            self.shared.client.count(KeyRange::key(self.shared.range.key.clone())).await?.revision;
+        let send = |endpoint: Endpoint, request| async move {
+            let response = kv(endpoint.clone()).range(request).await?;
+            let connection = Connection::of(&endpoint, &response);
+            Ok(response.map(|it| (revision(it.header), connection)))
+        };
+        let request = revision_request(self.shared.range.key.clone());
+        let (current, connection) = self.shared.client.call(Resend::Safe, request, send).await?;
         if planted!("cache_read_skips_wait") {
             return Ok(Some(before));
         }
-        // A cache that is ahead of the cluster has not yet noticed a restore from a snapshot.
-        Ok((before <= current && self.reach(current).await).then_some(current))
+        // A revision from another connection may be that of a restored cluster, unless the watch is still alive.
+        let is_watched = self.shared.store().connection == Some(connection);
+        let is_comparable = before <= current && (is_watched || self.watch_responds().await);
+        Ok((is_comparable && self.reach(current).await).then_some(current))
     }
 
     async fn wait_until<T>(&self, check: impl Fn(&Store) -> Option<T>) -> T {

@@ -22,11 +22,18 @@ use crate::{Endpoint, Error, Login, Options};
 /// fails with [`Error::OutcomeUnknown`].
 #[derive(Clone)]
 pub struct Client {
-    endpoints: Arc<Endpoints>,
+    pub(crate) endpoints: Arc<Endpoints>,
+    /// `None` for a client on given channels.
+    #[cfg(not(madsim))]
+    pub(crate) discovery: Option<Arc<Discovery>>,
     session: Arc<Mutex<Session>>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) options: Arc<Options>,
 }
+
+/// Returns a client's endpoints, given the URLs that the members advertise.
+#[cfg(not(madsim))]
+type Discovery = dyn Fn(Vec<String>) -> Vec<Endpoint> + Send + Sync;
 
 /// The result of the last login.
 #[derive(Default)]
@@ -51,7 +58,7 @@ impl Client {
         options: Options,
     ) -> Client {
         Client::of(
-            Endpoints::new(channels.into_iter().map(|channel| (channel, None))),
+            Endpoints::new(channels.into_iter().map(|channel| Endpoint::new(channel, None))),
             clock,
             options,
         )
@@ -60,6 +67,8 @@ impl Client {
     pub(crate) fn of(endpoints: Endpoints, clock: Arc<dyn Clock>, options: Options) -> Client {
         Client {
             endpoints: Arc::new(endpoints),
+            #[cfg(not(madsim))]
+            discovery: None,
             session: Arc::default(),
             clock,
             options: Arc::new(options),
@@ -82,7 +91,16 @@ impl Client {
 
     /// Returns a connected endpoint that adds this client's login to each request, for RPCs that this crate lacks.
     pub async fn endpoint(&self) -> Result<Endpoint, Status> {
-        let mut endpoint = self.endpoints.connected().await?;
+        self.logged_in(self.endpoints.connected().await?).await
+    }
+
+    /// Returns the token of the last login, unless another is in progress.
+    pub(crate) fn last_token(&self) -> Option<HeaderValue> {
+        self.session.try_lock().ok()?.token.clone()
+    }
+
+    /// Gives `endpoint` the current token.
+    pub(crate) async fn logged_in(&self, mut endpoint: Endpoint) -> Result<Endpoint, Status> {
         endpoint.needs_leader = true;
         let Some(login) = &self.options.login else { return Ok(endpoint) };
         let mut session = self.session.lock().await;

@@ -18,7 +18,7 @@ use tonic::Status;
 use crate::backoff::retry_delay;
 use crate::client::Resend;
 use crate::error::is_transient;
-use crate::kv::{first_key, read_op, request, revision};
+use crate::kv::{first_key, read_op, request, revision, revision_request};
 use crate::lease::Lease;
 use crate::{Client, Error, KeyRange, Outcome, Write};
 
@@ -95,9 +95,11 @@ impl Leadership {
     ///
     /// A paused process learns this late, so only [`Leadership::write`] and the fence exclude a deposed leader.
     pub async fn lost(&self) {
+        // etcd serves a transaction without any linearizable read locally, and a lagging member may lack the key.
+        let read = read_op(revision_request(self.key.clone()));
         let deleted = async {
             loop {
-                match self.fenced(Resend::Safe, Vec::new()).await {
+                match self.fenced(Resend::Safe, vec![read.clone()]).await {
                     Err(Error::NotLeader) => return,
                     Ok(held) => self.wait_for_change(self.key.clone(), revision(held.header)).await,
                     Err(_) => self.client.clock.sleep(retry_delay(u32::MAX)).await,

@@ -172,7 +172,8 @@ impl Client {
     /// Applies a conditional put or delete.
     ///
     /// # Errors
-    /// After [`Error::OutcomeUnknown`] the same write is safe to repeat: it conflicts if the first was applied.
+    /// After [`Error::OutcomeUnknown`] a repeated update or delete conflicts if the first was applied. A repeated create
+    /// does not if the key has been deleted in between: it creates the key again.
     pub async fn write(&self, write: Write) -> Result<Outcome, Error> {
         let response = self.txn(Resend::Unsafe, write.into_txn()).await?;
         let revision = revision(response.header);
@@ -202,6 +203,11 @@ pub(crate) fn kv(endpoint: Endpoint) -> KvClient<Endpoint> {
 
 pub(crate) fn request(KeyRange { key, range_end }: KeyRange) -> pb::RangeRequest {
     pb::RangeRequest { key, range_end, ..Default::default() }
+}
+
+/// Returns the cheapest linearizable read.
+pub(crate) fn revision_request(key: Bytes) -> pb::RangeRequest {
+    pb::RangeRequest { count_only: true, ..request(KeyRange::key(key)) }
 }
 
 pub(crate) fn read_op(request: pb::RangeRequest) -> pb::RequestOp {

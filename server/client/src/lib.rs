@@ -32,15 +32,19 @@ mod informer;
 mod key_range;
 mod kv;
 mod lease;
+mod monitor;
 mod options;
+mod until;
 mod work_queue;
 
 pub use bytes::Bytes;
 pub use mettle_api::mvccpb::event::EventType;
 pub use mettle_api::mvccpb::{Event, KeyValue};
 
-pub use cache::{Batch, Cache, CacheOptions, Consistency, Watcher};
+pub use cache::{Batch, Cache, CacheOptions, Consistency, Position, Watcher};
 pub use client::Client;
+#[cfg(not(madsim))]
+pub use connect::ClientBuilder;
 pub use election::Leadership;
 pub use endpoints::Endpoint;
 pub use error::Error;

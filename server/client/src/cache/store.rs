@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use mettle_api::etcdserverpb::ResponseHeader;
 
+use super::continuity::Connection;
 use super::{Batch, CacheOptions};
 use crate::kv::size;
 use crate::{Error, Event, EventType, KeyRange, KeyValue, Listing};
@@ -37,6 +38,12 @@ pub(super) struct Store {
     pub(super) header: ResponseHeader,
     /// Number of lists so far. A watcher cannot continue across a list.
     pub(super) generation: u64,
+    /// Number of times that the cluster turned out to have another history.
+    pub(super) restores: u64,
+    /// The connection of the watch.
+    pub(super) connection: Option<Connection>,
+    /// Earlier events came from an earlier watch, and are not given to new watchers.
+    pub(super) verified_from: i64,
     pub(super) progress_count: u64,
     kvs: BTreeMap<Bytes, KeyValue>,
     bytes: usize,
@@ -67,6 +74,9 @@ impl Store {
             link: Link::Down,
             header: ResponseHeader::default(),
             generation: 0,
+            restores: 0,
+            connection: None,
+            verified_from: 0,
             progress_count: 0,
             kvs: BTreeMap::new(),
             bytes: 0,
@@ -81,6 +91,7 @@ impl Store {
         *self = Store {
             unusable: Some(why),
             generation: self.generation + 1,
+            restores: self.restores,
             ..Store::new(self.options)
         };
     }

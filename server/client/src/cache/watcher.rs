@@ -24,11 +24,11 @@ impl Cache {
     /// Watches `range` from revision `start` on, or from the cache's next change if `start` is 0.
     ///
     /// # Errors
-    /// [`Error::Compacted`] if `start` is older than the cache's history.
+    /// [`Error::Compacted`] if `start` is older than the cache's history, or than its last reconnection.
     pub fn watch(&self, range: KeyRange, start: i64) -> Result<Watcher, Error> {
         let store = self.usable(&range)?;
         let next = if start == 0 { store.header.revision + 1 } else { start };
-        if next < store.complete_from {
+        if next < store.complete_from.max(store.verified_from) {
             return Err(Error::Compacted);
         }
         Ok(Watcher { cache: self.clone(), range, next, generation: store.generation })

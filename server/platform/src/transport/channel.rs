@@ -92,6 +92,14 @@ impl Channel {
         }))
     }
 
+    /// Returns a channel to the same address with a connection of its own, whose flow control window is `window_bytes`.
+    #[must_use]
+    pub fn separate(&self, window_bytes: u32) -> Channel {
+        let Inner { net, clock, to, settings, pings_when_idle, .. } = &*self.0;
+        let settings = Settings { connection_window_bytes: window_bytes, ..settings.clone() };
+        Channel::create(net.clone(), clock.clone(), *to, settings, *pings_when_idle)
+    }
+
     /// Opens the connection, unless it is open. A caller with several channels can so pick one before it sends.
     pub async fn open(&self) -> Result<(), Status> {
         self.0.connection().await.map(drop)

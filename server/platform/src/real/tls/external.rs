@@ -11,7 +11,8 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use super::accept_any::AcceptAnyCert;
-use super::files::{Reloading, roots, system_roots};
+use super::files::{Reloading, system_roots};
+use super::pinned::ServerVerifier;
 use super::{Files, provider};
 use crate::{BoxFuture, Listener, Net, Stream};
 
@@ -79,7 +80,9 @@ fn connector(trust: &Trust, protocol: &str) -> io::Result<TlsConnector> {
         _ if trust.believes_anybody => {
             builder.dangerous().with_custom_certificate_verifier(Arc::new(AcceptAnyCert))
         }
-        Some(path) => builder.with_root_certificates(roots(path)?),
+        Some(path) => builder
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(ServerVerifier::new(path)?)),
         None => builder.with_root_certificates(system_roots()),
     };
     let mut config = match &trust.shown {

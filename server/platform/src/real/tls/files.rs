@@ -90,6 +90,13 @@ pub(super) fn changed(path: &Path) -> Option<SystemTime> {
 }
 
 impl Files {
+    /// Reads the certificate, and returns whether its subject has a common name, which etcd takes for a user name.
+    pub fn has_common_name(&self) -> io::Result<bool> {
+        let chain = certificates(&self.certificate)?;
+        let (_, leaf) = x509_parser::parse_x509_certificate(&chain[0]).map_err(io::Error::other)?;
+        Ok(leaf.subject().iter_common_name().any(|name| !name.as_slice().is_empty()))
+    }
+
     fn changed(&self) -> Option<SystemTime> {
         changed(&self.certificate).max(changed(&self.key))
     }

@@ -43,7 +43,7 @@ impl Pinned {
     }
 }
 
-/// Verifies the certificates of the peers that this member connects to.
+/// Verifies the certificates of the servers that this process connects to.
 #[derive(Debug)]
 pub(super) struct ServerVerifier {
     pinned: Pinned,
