@@ -26,6 +26,8 @@ mod security;
 pub(crate) use command_line::takes_value;
 pub use command_line::{ParsedFlags, StartError, read};
 pub(crate) use go_duration::time;
+#[cfg(not(madsim))]
+pub(crate) use security::tls_policy;
 
 /// The default of `--snapshot-count`, as in etcd 3.6.
 const SNAPSHOT_COUNT: u64 = 10_000;

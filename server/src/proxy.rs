@@ -2,17 +2,23 @@
 //!
 //! Serializable reads (`kv`) and watches (`watch`) are served from the cache, once the cluster has confirmed that the
 //! caller may read the keys (`permission`). Everything else is forwarded with the caller's credentials (`forward`), and
-//! so is any request that the cache cannot serve at the moment. `docs/proxy.md` is the manual.
+//! so is any request that the cache cannot serve at the moment. `budget` and `stall` keep one client from harming
+//! another. `docs/proxy.md` is the manual.
 
+mod budget;
+mod caller;
 #[cfg(not(madsim))]
 pub mod command;
 mod config;
 mod forward;
 mod kv;
+mod method;
 mod monitoring;
 mod namespace;
 mod permission;
+mod policy;
 mod routes;
+mod stall;
 mod state;
 mod watch;
 
@@ -22,11 +28,12 @@ use std::time::Duration;
 use mettle_client::Client;
 
 use crate::platform::{Clock, Listener, timeout};
-use crate::transport::{Settings, serve};
+use crate::transport::{Settings, serve, serve_with_drain};
 pub use config::ProxyConfig;
+use config::Setup;
 use state::State;
 
-/// Time that a new proxy waits for its cache before it serves. A watch stream that opens earlier bypasses the cache.
+/// Time that a new proxy waits for its cache before it serves.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs a proxy for the cluster of `client`, whose login is used only to fill the cache. `monitoring` serves only the
@@ -38,7 +45,17 @@ pub async fn run(
     (listener, settings): (Box<dyn Listener>, Settings),
     monitoring: Option<Box<dyn Listener>>,
 ) {
-    let state = Arc::new(State::new(config, client, clock.clone()));
+    let state = Arc::new(State::new(Setup::new(config), client, clock));
+    Box::pin(serve_all(state, (listener, settings), monitoring)).await;
+}
+
+async fn serve_all(
+    state: Arc<State>,
+    (listener, settings): (Box<dyn Listener>, Settings),
+    monitoring: Option<Box<dyn Listener>>,
+) {
+    let clock = state.clock.clone();
+    let page_settings = Settings { slow_clients: settings.slow_clients, ..Settings::client_api() };
     let clients = async {
         match timeout(&*clock, LOAD_TIMEOUT, state.cache.ready()).await {
             Ok(Ok(())) => {
@@ -51,12 +68,28 @@ pub async fn run(
                 tracing::warn!("the cache is not loaded yet: forwarding all requests meanwhile");
             }
         }
-        serve(listener, routes::all(&state), clock.clone(), settings).await;
+        serve_with_drain(
+            listener,
+            routes::all(&state),
+            clock.clone(),
+            settings,
+            state.setup.drain.clone(),
+        )
+        .await;
     };
     let pages = async {
         let Some(listener) = monitoring else { return };
         let pages = tonic::service::Routes::from(monitoring::routes(&state)).prepare();
-        serve(listener, pages, clock.clone(), Settings::client_api()).await;
+        serve(listener, pages, clock.clone(), page_settings).await;
     };
-    tokio::join!(clients, pages, state.probe_periodically());
+    let members = async {
+        state.client.monitor_endpoints(state.cache.range().key.clone()).await;
+    };
+    tokio::join!(
+        clients,
+        pages,
+        members,
+        monitoring::probe_periodically(&state),
+        policy::follow(&state)
+    );
 }

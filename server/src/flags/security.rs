@@ -121,35 +121,43 @@ impl SecurityFlags {
         both_or_none(files, ["peer-client-cert-file", "peer-client-key-file"])
     }
 
-    /// Validates the TLS version and cipher suite flags.
-    ///
-    /// # Source
-    /// etcd `embed/config.go`: cipher suites cannot be set if only TLS 1.3 is enabled.
     fn dialect(&self) -> Result<TlsPolicy, FlagError> {
-        let oldest = version("tls-min-version", &self.tls_min_version, Version::Tls12)?;
-        let newest = version("tls-max-version", &self.tls_max_version, Version::Tls13)?;
-        let wrong = |flag, value: &str, why: &str| {
-            Err(FlagError { flag, value: value.to_owned(), why: why.to_owned() })
-        };
-        if oldest > newest {
-            return wrong(
-                "tls-min-version",
-                &self.tls_min_version,
-                "higher than --tls-max-version",
-            );
-        }
-        let ciphers: Vec<String> = given(&self.cipher_suites);
-        if oldest == Version::Tls13 && !ciphers.is_empty() {
-            return wrong(
-                "cipher-suites",
-                &ciphers.join(","),
-                "cipher suites are not configurable in TLS 1.3",
-            );
-        }
-        let all = [Version::Tls12, Version::Tls13].into_iter();
-        let left_out = all.filter(|version| !(oldest..=newest).contains(version)).collect();
-        Ok(TlsPolicy { ciphers, left_out })
+        tls_policy(
+            &self.tls_min_version,
+            &self.tls_max_version,
+            ("cipher-suites", &self.cipher_suites),
+        )
     }
+}
+
+/// Validates the TLS version and cipher suite flags.
+///
+/// # Source
+/// etcd `embed/config.go`: cipher suites cannot be set if only TLS 1.3 is enabled.
+pub(crate) fn tls_policy(
+    min: &str,
+    max: &str,
+    (ciphers_flag, ciphers): (&'static str, &[String]),
+) -> Result<TlsPolicy, FlagError> {
+    let oldest = version("tls-min-version", min, Version::Tls12)?;
+    let newest = version("tls-max-version", max, Version::Tls13)?;
+    let wrong = |flag, value: &str, why: &str| {
+        Err(FlagError { flag, value: value.to_owned(), why: why.to_owned() })
+    };
+    if oldest > newest {
+        return wrong("tls-min-version", min, "higher than --tls-max-version");
+    }
+    let ciphers: Vec<String> = given(ciphers);
+    if oldest == Version::Tls13 && !ciphers.is_empty() {
+        return wrong(
+            ciphers_flag,
+            &ciphers.join(","),
+            "cipher suites are not configurable in TLS 1.3",
+        );
+    }
+    let all = [Version::Tls12, Version::Tls13].into_iter();
+    let left_out = all.filter(|version| !(oldest..=newest).contains(version)).collect();
+    Ok(TlsPolicy { ciphers, left_out })
 }
 
 fn version(flag: &'static str, text: &str, usual: Version) -> Result<Version, FlagError> {

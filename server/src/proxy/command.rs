@@ -1,18 +1,21 @@
 //! The command line of `mettled proxy`, which follows that of `etcd grpc-proxy start`.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Parser};
-use mettle_client::{CacheOptions, Client, Login, Options, Tls};
+use mettle_client::{CacheOptions, Client, ClientBuilder, Login, Options, Tls};
 
-use super::config::ProxyConfig;
+use super::config::{ProxyConfig, Setup};
+use super::state::State;
 use crate::api::STREAMS;
 use crate::config::resolve;
-use crate::flags::{LogFormat, LogLevel, time};
-use crate::platform::real::{self, ClientAuth, Credentials, Files, Security, TlsPolicy};
+use crate::flags::{LogFormat, LogLevel, time, tls_policy};
+use crate::limits::{DRAIN_TIMEOUT, Limits};
+use crate::platform::real::{self, ClientAuth, Credentials, Files, Security};
 use crate::process::signals::Stop;
 use crate::process::{descriptors, log, runtime};
 use crate::transport::{Settings, SlowClients};
@@ -28,25 +31,36 @@ const SLOW_CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
     max_term_width = 100,
     args_override_self = true
 )]
+#[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct ProxyFlags {
     /// Client URLs of the cluster's members
     #[arg(long, value_delimiter = ',', default_value = "127.0.0.1:2379", value_name = "URL,…")]
     endpoints: Vec<String>,
+    /// Interval at which the client URLs of the current members are added to the endpoints; 0 disables this
+    #[arg(long, default_value = "0s", value_parser = time, value_name = "TIME")]
+    endpoints_auto_sync_interval: Duration,
     /// Address to listen on for clients
     #[arg(long, default_value = "127.0.0.1:23790", value_name = "HOST:PORT", value_parser = address)]
     listen_addr: SocketAddr,
-    /// URL that MemberList returns instead of the cluster's members
+    /// URL that MemberList returns; if empty, it returns the cluster's members [default: the proxy's address]
     #[arg(long, value_name = "URL")]
     advertise_client_url: Option<String>,
-    /// Additional address that serves only /health and /metrics, without TLS
-    #[arg(long, value_name = "HOST:PORT", value_parser = address)]
-    metrics_addr: Option<SocketAddr>,
+    /// Additional address that serves only /health and /metrics; with https://, it has the TLS settings of --listen-addr
+    #[arg(long, value_name = "URL", value_parser = metrics_url)]
+    metrics_addr: Option<(SocketAddr, bool)>,
     /// Prefix to add to every key
     #[arg(long, default_value = "", value_name = "PREFIX", hide_default_value = true)]
     namespace: String,
     /// Maximum size of a request
     #[arg(long, default_value_t = ProxyConfig::default().request_bytes, value_name = "BYTES")]
     max_send_bytes: usize,
+    /// Maximum size of a response; 0 disables the limit
+    #[arg(long, default_value_t = i32::MAX as usize, value_name = "BYTES")]
+    max_recv_bytes: usize,
+    /// Memory for responses that clients have not read yet (not in etcd)
+    #[arg(long, default_value_t = Limits::default().answers_bytes as u64, value_name = "BYTES")]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=3 << 30))]
+    bound_answers_bytes: u64,
     /// Maximum concurrent streams per client connection
     #[arg(long, default_value_t = u32::MAX, value_name = "COUNT", hide_default_value = true)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..))]
@@ -57,6 +71,16 @@ pub struct ProxyFlags {
     /// Time to wait for the response to a ping
     #[arg(long, default_value = "20s", value_parser = time, value_name = "TIME")]
     grpc_keepalive_timeout: Duration,
+    /// Idle time after which a member is pinged, raised to at least 10s; 0 disables pings
+    #[arg(long, default_value = "10s", value_parser = time, value_name = "TIME")]
+    dial_keepalive_time: Duration,
+    /// Time to wait for a member's response to a ping
+    #[arg(long, default_value = "5s", value_parser = time, value_name = "TIME")]
+    dial_keepalive_timeout: Duration,
+    /// Ping a member even if no call to it is open
+    #[arg(long, action = ArgAction::Set, default_value = "false", value_name = "BOOL")]
+    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = BoolishValueParser::new())]
+    permit_without_stream: bool,
     /// CA certificate that verifies the members
     #[arg(long, value_name = "FILE")]
     cacert: Option<PathBuf>,
@@ -86,6 +110,15 @@ pub struct ProxyFlags {
     #[arg(long, action = ArgAction::Set, default_value = "false", value_name = "BOOL")]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = BoolishValueParser::new())]
     auto_tls: bool,
+    /// TLS 1.2 cipher suites that clients may use [default: all secure suites]
+    #[arg(long, value_delimiter = ',', value_name = "NAMES")]
+    listen_cipher_suites: Vec<String>,
+    /// Minimum TLS version for clients: TLS1.2 or TLS1.3
+    #[arg(long, default_value = "TLS1.2", value_name = "VERSION")]
+    tls_min_version: String,
+    /// Maximum TLS version for clients
+    #[arg(long, default_value = "TLS1.3", value_name = "VERSION")]
+    tls_max_version: String,
     /// Log debug messages too
     #[arg(long, action = ArgAction::Set, default_value = "false", value_name = "BOOL")]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = BoolishValueParser::new())]
@@ -105,6 +138,38 @@ pub struct ProxyFlags {
     /// Accepted for compatibility: the proxy stores nothing on disk
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
+    /// Accepted for compatibility: client pings are not rate-limited
+    #[arg(long, value_parser = time, value_name = "TIME")]
+    grpc_keepalive_min_time: Option<Duration>,
+    /// Accepted for compatibility: generated certificates do not expire
+    #[arg(long, value_name = "YEARS")]
+    self_signed_cert_validity: Option<u32>,
+    /// Accepted for compatibility: pprof is not supported; profile with perf
+    #[arg(long, action = ArgAction::Set, default_value = "false", value_name = "BOOL")]
+    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = BoolishValueParser::new())]
+    enable_pprof: bool,
+}
+
+/// Returns the address, and whether it requires TLS.
+fn metrics_url(text: &str) -> Result<(SocketAddr, bool), String> {
+    match &*text.split_once("://").map_or("http", |(scheme, _)| scheme).to_ascii_lowercase() {
+        scheme @ ("http" | "https") => Ok((address(text)?, scheme == "https")),
+        _ => Err("expected an http or https URL".to_owned()),
+    }
+}
+
+/// Returns the interval between pings, unless either setting disables them.
+fn pings(interval: Duration, timeout: Duration) -> Option<Duration> {
+    (!interval.is_zero() && !timeout.is_zero()).then_some(interval)
+}
+
+async fn sync_periodically(client: Client, interval: Duration) {
+    loop {
+        if let Err(error) = client.sync_endpoints().await {
+            tracing::warn!(%error, "cannot sync the endpoints");
+        }
+        real::clock().sleep(interval).await;
+    }
 }
 
 fn address(text: &str) -> Result<SocketAddr, String> {
@@ -122,14 +187,29 @@ impl ProxyFlags {
         ProxyFlags::try_parse_from(std::iter::once("proxy".to_owned()).chain(args))
     }
 
-    /// Runs the proxy until it receives a stop signal.
+    /// Runs the proxy until it receives a stop signal, and then lets the calls in flight finish.
     ///
     /// # Errors
     /// Returns a message for the operator.
     pub fn run(self) -> Result<(), String> {
         log::to_stderr(if self.debug { LogLevel::Debug } else { LogLevel::Info }, LogFormat::Json);
-        let client =
-            Client::new(&self.endpoints, self.options()?).map_err(|error| error.to_string())?;
+        for (flag, is_set) in [
+            ("--grpc-keepalive-min-time", self.grpc_keepalive_min_time.is_some()),
+            ("--self-signed-cert-validity", self.self_signed_cert_validity.is_some()),
+            ("--enable-pprof", self.enable_pprof),
+        ] {
+            if is_set {
+                tracing::warn!(flag, "this flag has no effect; see --help");
+            }
+        }
+        let client = ClientBuilder::new(self.options()?)
+            .keepalive(
+                pings(self.dial_keepalive_time, self.dial_keepalive_timeout),
+                self.dial_keepalive_timeout,
+            )
+            .ping_when_idle(self.permit_without_stream)
+            .build(&self.endpoints)
+            .map_err(|error| error.to_string())?;
         let net = real::net(self.security()?).map_err(|error| error.to_string())?;
         let stop = Stop::listen().map_err(|error| format!("listen for signals: {error}"))?;
         let runtime = runtime::start().map_err(|error| format!("start the runtime: {error}"))?;
@@ -137,14 +217,49 @@ impl ProxyFlags {
             let listen = async |addr| net.listen(addr).await.map_err(|error| error.to_string());
             let clients = (listen(self.listen_addr).await?, self.settings());
             let monitoring = match self.metrics_addr {
-                Some(addr) => Some(listen(addr).await?),
+                Some((addr, _)) => Some(listen(addr).await?),
                 None => None,
             };
             tracing::info!(address = %self.listen_addr, "listening for client traffic");
-            tokio::spawn(super::run(self.config(), client, real::clock(), clients, monitoring));
+            if !self.endpoints_auto_sync_interval.is_zero() {
+                tokio::spawn(sync_periodically(client.clone(), self.endpoints_auto_sync_interval));
+            }
+            let state = Arc::new(State::new(self.setup(), client, real::clock()));
+            tokio::spawn(super::serve_all(Arc::clone(&state), clients, monitoring));
             stop.wait().await;
+            tracing::info!("stopping: waiting for the calls in flight");
+            state.setup.drain.run(&*state.clock, DRAIN_TIMEOUT).await;
             Ok(())
         })
+    }
+
+    fn setup(&self) -> Setup {
+        let files = self
+            .cert
+            .clone()
+            .zip(self.key.clone())
+            .map(|(certificate, key)| Files { certificate, key });
+        let is_nameless = |files: &Files| matches!(files.has_common_name(), Ok(false));
+        // An open connection keeps the certificate that it started with.
+        let nameless = files.filter(is_nameless);
+        Setup {
+            response_bytes: if self.max_recv_bytes == 0 { usize::MAX } else { self.max_recv_bytes },
+            budget_bytes: self.bound_answers_bytes as usize,
+            has_cache_user: self.cache_user.is_some(),
+            advertises_authority: self.advertise_client_url.is_none()
+                && self.listen_addr.ip().is_unspecified(),
+            names_no_user: Box::new(move || nameless.as_ref().is_some_and(is_nameless)),
+            ..Setup::new(self.config())
+        }
+    }
+
+    fn own_url(&self) -> String {
+        let scheme = if self.cert_file.is_some() || self.auto_tls { "https" } else { "http" };
+        let mut addr = self.listen_addr;
+        if addr.ip().is_unspecified() {
+            addr.set_ip(Ipv4Addr::LOCALHOST.into());
+        }
+        format!("{scheme}://{addr}")
     }
 
     fn config(&self) -> ProxyConfig {
@@ -155,7 +270,11 @@ impl ProxyFlags {
             namespace: self.namespace.clone().into(),
             cache_prefix: self.cache_prefix.clone().into(),
             cache: CacheOptions { bytes_max: self.cache_bytes, ..defaults.cache },
-            advertise_client_url: self.advertise_client_url.clone(),
+            advertise_client_url: self
+                .advertise_client_url
+                .clone()
+                .or_else(|| Some(self.own_url()))
+                .filter(|url| !url.is_empty()),
             has_certificate: self.cert.is_some(),
             request_bytes: self.max_send_bytes,
             progress_interval: interval.unwrap_or(defaults.progress_interval),
@@ -178,33 +297,33 @@ impl ProxyFlags {
     fn security(&self) -> Result<Security, String> {
         let files = self.cert_file.clone().zip(self.key_file.clone());
         let certificate = files.map(|(certificate, key)| Files { certificate, key });
+        let ciphers = ("listen-cipher-suites", &self.listen_cipher_suites[..]);
+        let dialect = tls_policy(&self.tls_min_version, &self.tls_max_version, ciphers)
+            .map_err(|error| error.to_string())?;
+        let metrics = self.metrics_addr.and_then(|(addr, has_tls)| has_tls.then_some(addr));
         if certificate.is_none() && !self.auto_tls {
-            let is_wanted = self.trusted_ca_file.is_some();
-            return if is_wanted {
-                Err("--trusted-ca-file needs --cert-file or --auto-tls".to_owned())
-            } else {
-                Ok(Security::default())
+            let flag = match (&self.trusted_ca_file, metrics) {
+                (Some(_), _) => "--trusted-ca-file",
+                (_, Some(_)) => "--metrics-addr with https",
+                _ => return Ok(Security::default()),
             };
+            return Err(format!("{flag} needs --cert-file or --auto-tls"));
         }
         let guests = ClientAuth {
             trusted_ca: self.trusted_ca_file.clone(),
             revoked: self.client_crl_file.clone(),
             ..ClientAuth::default()
         };
-        let own = Credentials {
-            whose: "client",
-            certificate,
-            abroad: None,
-            guests,
-            dialect: TlsPolicy::default(),
-        };
-        Ok(Security { listens: [(self.listen_addr, own)].into(), ..Security::default() })
+        let own = Credentials { whose: "client", certificate, abroad: None, guests, dialect };
+        let listens =
+            metrics.into_iter().chain([self.listen_addr]).map(|addr| (addr, own.clone())).collect();
+        Ok(Security { listens, ..Security::default() })
     }
 
     fn settings(&self) -> Settings {
-        let interval = Some(self.grpc_keepalive_interval)
-            .filter(|it| !it.is_zero() && !self.grpc_keepalive_timeout.is_zero());
+        let interval = pings(self.grpc_keepalive_interval, self.grpc_keepalive_timeout);
         Settings {
+            drain_timeout: DRAIN_TIMEOUT,
             max_connections: descriptors::for_clients(),
             max_concurrent_streams: self.max_concurrent_streams,
             slow_clients: Some(SlowClients { patience: SLOW_CLIENT_TIMEOUT, streams: STREAMS }),

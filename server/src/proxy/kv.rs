@@ -8,17 +8,25 @@ use bytes::Bytes;
 use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_api::etcdserverpb::range_request::SortOrder;
 use mettle_api::etcdserverpb::{self as pb, kv_server};
-use mettle_client::{Endpoint, KeyRange, KeyValue};
+use mettle_client::{KeyRange, KeyValue};
+use prost::Message as _;
 use tokio_stream::{Stream, StreamExt as _};
-use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status};
 
+use super::caller::Caller;
+use super::forward::Upstream;
+use super::permission::may_read;
 use super::state::State;
 
 pub(super) struct Kv(pub(super) Arc<State>);
 
-fn kv(endpoint: Endpoint) -> KvClient<Endpoint> {
-    KvClient::new(endpoint).max_decoding_message_size(usize::MAX)
+fn kv(caller: Arc<Caller>) -> KvClient<Upstream> {
+    let limit = caller.state.setup.response_bytes;
+    KvClient::new(Upstream(caller)).max_decoding_message_size(limit)
+}
+
+fn open<T>(request: Request<T>) -> (Arc<Caller>, T) {
+    (Caller::of(request.extensions()), request.into_inner())
 }
 
 fn is_cacheable(request: &pb::RangeRequest) -> bool {
@@ -38,21 +46,37 @@ fn is_cacheable(request: &pb::RangeRequest) -> bool {
 }
 
 impl Kv {
+    /// Returns `None` if the read must be forwarded.
     async fn cached(
         &self,
-        metadata: &MetadataMap,
+        caller: &Arc<Caller>,
         request: &pb::RangeRequest,
-    ) -> Option<pb::RangeResponse> {
-        let State { cache, written, .. } = &*self.0;
+    ) -> Result<Option<pb::RangeResponse>, Status> {
+        let State { cache, clock, setup, .. } = &*self.0;
         let range = KeyRange { key: request.key.clone(), range_end: request.range_end.clone() };
-        let is_servable = is_cacheable(request)
-            && cache.range().covers(&range)
-            && cache.is_connected()
-            && cache.reach(written.load(Ordering::Relaxed)).await
-            && self.0.may_read(metadata, &range).await;
-        if !is_servable {
-            return None;
+        // The second attempt follows a wait for memory.
+        for _ in 0..2 {
+            let is_servable = is_cacheable(request)
+                && cache.range().covers(&range)
+                && cache.is_connected()
+                && cache.reach(cache.written()).await
+                && may_read(caller, &range).await
+                && cache.is_connected();
+            let Some(response) = is_servable.then(|| self.scan(&range, request)).flatten() else {
+                break;
+            };
+            let bytes = response.encoded_len();
+            setup.check_response(bytes)?;
+            if caller.memory.take(bytes) {
+                return Ok(Some(response));
+            }
+            drop(response);
+            caller.memory.wait_to_read(&**clock, bytes).await?;
         }
+        Ok(None)
+    }
+
+    fn scan(&self, range: &KeyRange, request: &pb::RangeRequest) -> Option<pb::RangeResponse> {
         let limit = match usize::try_from(request.limit) {
             _ if request.count_only => 0,
             Ok(0) | Err(_) => usize::MAX,
@@ -62,17 +86,13 @@ impl Kv {
             let value = if request.keys_only { Bytes::new() } else { kv.value.clone() };
             KeyValue { key: kv.key.clone(), value, ..*kv }
         };
-        let scanned = cache.scan(&range, |found| {
+        let scanned = self.0.cache.scan(range, |found| {
             let kvs: Vec<_> = (&mut *found).take(limit).map(copy).collect();
             (kvs, found.count())
         });
         let (header, (kvs, rest)) = scanned.ok()?;
         let (count, more) = ((kvs.len() + rest) as i64, rest > 0 && !request.count_only);
         Some(pb::RangeResponse { header: Some(header), kvs, more, count })
-    }
-
-    fn wrote(&self, header: Option<pb::ResponseHeader>) {
-        self.0.written.fetch_max(header.map_or(0, |header| header.revision), Ordering::Relaxed);
     }
 }
 
@@ -85,17 +105,14 @@ impl kv_server::Kv for Kv {
         &self,
         request: Request<pb::RangeRequest>,
     ) -> Result<Response<pb::RangeResponse>, Status> {
-        let ((metadata, _, mut request), State { namespace, counters, .. }) =
-            (request.into_parts(), &*self.0);
+        let ((caller, mut request), State { namespace, counters, .. }) = (open(request), &*self.0);
         namespace.enter_range(&mut request.key, &mut request.range_end);
-        let mut response = if let Some(response) = self.cached(&metadata, &request).await {
+        let mut response = if let Some(response) = self.cached(&caller, &request).await? {
             counters.hits.fetch_add(1, Ordering::Relaxed);
             response
         } else {
             counters.misses.fetch_add(request.serializable.into(), Ordering::Relaxed);
-            self.0
-                .send(&metadata, request, |to, request| async { kv(to).range(request).await })
-                .await?
+            kv(caller).range(request).await?.into_inner()
         };
         namespace.leave_all(&mut response.kvs);
         Ok(Response::new(response))
@@ -105,11 +122,9 @@ impl kv_server::Kv for Kv {
         &self,
         request: Request<pb::RangeRequest>,
     ) -> Result<Response<Self::RangeStreamStream>, Status> {
-        let ((metadata, _, mut request), state) = (request.into_parts(), Arc::clone(&self.0));
+        let ((caller, mut request), state) = (open(request), Arc::clone(&self.0));
         state.namespace.enter_range(&mut request.key, &mut request.range_end);
-        let chunks = state
-            .send(&metadata, request, |to, request| async { kv(to).range_stream(request).await })
-            .await?;
+        let chunks = kv(caller).range_stream(request).await?.into_inner();
         Ok(Response::new(Box::pin(chunks.map(move |mut chunk| {
             let range = chunk.as_mut().ok().and_then(|chunk| chunk.range_response.as_mut());
             state.namespace.leave_all(range.into_iter().flat_map(|range| &mut range.kvs));
@@ -121,13 +136,10 @@ impl kv_server::Kv for Kv {
         &self,
         request: Request<pb::PutRequest>,
     ) -> Result<Response<pb::PutResponse>, Status> {
-        let (metadata, _, mut request) = request.into_parts();
+        let (caller, mut request) = open(request);
         self.0.namespace.enter(&mut request.key);
-        let mut response = self
-            .0
-            .send(&metadata, request, |to, request| async { kv(to).put(request).await })
-            .await?;
-        self.wrote(response.header);
+        let mut response = kv(caller).put(request).await?.into_inner();
+        self.0.wrote(response.header);
         self.0.namespace.leave_all(&mut response.prev_kv);
         Ok(Response::new(response))
     }
@@ -136,13 +148,10 @@ impl kv_server::Kv for Kv {
         &self,
         request: Request<pb::DeleteRangeRequest>,
     ) -> Result<Response<pb::DeleteRangeResponse>, Status> {
-        let (metadata, _, mut request) = request.into_parts();
+        let (caller, mut request) = open(request);
         self.0.namespace.enter_range(&mut request.key, &mut request.range_end);
-        let mut response = self
-            .0
-            .send(&metadata, request, |to, request| async { kv(to).delete_range(request).await })
-            .await?;
-        self.wrote(response.header);
+        let mut response = kv(caller).delete_range(request).await?.into_inner();
+        self.0.wrote(response.header);
         self.0.namespace.leave_all(&mut response.prev_kvs);
         Ok(Response::new(response))
     }
@@ -151,13 +160,10 @@ impl kv_server::Kv for Kv {
         &self,
         request: Request<pb::TxnRequest>,
     ) -> Result<Response<pb::TxnResponse>, Status> {
-        let (metadata, _, mut request) = request.into_parts();
+        let (caller, mut request) = open(request);
         self.0.namespace.enter_txn(&mut request);
-        let mut response = self
-            .0
-            .send(&metadata, request, |to, request| async { kv(to).txn(request).await })
-            .await?;
-        self.wrote(response.header);
+        let mut response = kv(caller).txn(request).await?.into_inner();
+        self.0.wrote(response.header);
         self.0.namespace.leave_txn(&mut response);
         Ok(Response::new(response))
     }
@@ -166,10 +172,7 @@ impl kv_server::Kv for Kv {
         &self,
         request: Request<pb::CompactionRequest>,
     ) -> Result<Response<pb::CompactionResponse>, Status> {
-        let (metadata, _, request) = request.into_parts();
-        self.0
-            .send(&metadata, request, |to, request| async { kv(to).compact(request).await })
-            .await
-            .map(Response::new)
+        let (caller, request) = open(request);
+        kv(caller).compact(request).await.map(Response::into_inner).map(Response::new)
     }
 }

@@ -11,8 +11,10 @@ use std::time::Duration;
 use axum::routing::get;
 use axum::{Json, Router};
 use http::StatusCode;
+use mettle_client::{Error, KeyRange};
 use serde_json::{Value, json};
 
+use super::permission::is_denial;
 use super::state::State;
 use crate::platform::timeout;
 
@@ -29,16 +31,38 @@ pub(super) fn routes(state: &Arc<State>) -> Router {
     router
 }
 
+/// Checks that a member with a quorum responds, and that it accepts the cache user.
+async fn probe(state: &State) -> Result<(), String> {
+    match state.client.count(KeyRange::key(state.cache.range().key.clone())).await {
+        Err(Error::Failed(status)) if is_denial(&status) && state.setup.has_cache_user => {
+            Err(format!("the cache user is rejected: {}", status.message()))
+        }
+        // A denial also comes from a member with a leader.
+        Err(Error::Failed(status)) if is_denial(&status) => Ok(()),
+        counted => counted.map(drop).map_err(|error| error.to_string()),
+    }
+}
+
+/// Probes for as long as the proxy runs. A failure also replaces a connection that is dead but still open.
+pub(super) async fn probe_periodically(state: &State) {
+    loop {
+        state.clock.sleep(state.setup.config.cache.probe_interval).await;
+        if let Err(error) = probe(state).await {
+            tracing::warn!(error, "the proxy is unhealthy");
+        }
+    }
+}
+
 async fn health(state: &State) -> (StatusCode, Json<Value>) {
-    let reason = match timeout(&*state.clock, HEALTH_TIMEOUT, Box::pin(state.probe())).await {
+    let reason = match timeout(&*state.clock, HEALTH_TIMEOUT, Box::pin(probe(state))).await {
         Ok(Ok(())) => return (StatusCode::OK, Json(json!({ "health": "true", "reason": "" }))),
-        Ok(Err(error)) => error.to_string(),
+        Ok(Err(reason)) => reason,
         Err(_) => "no member with a leader responds".to_owned(),
     };
     (StatusCode::SERVICE_UNAVAILABLE, Json(json!({ "health": "false", "reason": reason })))
 }
 
-fn metrics(State { counters, cache, .. }: &State) -> String {
+fn metrics(State { counters, cache, budget, .. }: &State) -> String {
     let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
     let all = [
         (
@@ -70,6 +94,24 @@ fn metrics(State { counters, cache, .. }: &State) -> String {
             "counter",
             "Watch streams moved to the cluster.",
             load(&counters.forwarded_streams),
+        ),
+        (
+            "mettle_proxy_returned_watch_streams_total",
+            "counter",
+            "Watch streams moved back to the cache.",
+            load(&counters.returned_streams),
+        ),
+        (
+            "mettle_proxy_stalled_calls_total",
+            "counter",
+            "Calls ended because the client stopped reading.",
+            load(&counters.stalled),
+        ),
+        (
+            "mettle_proxy_reserved_bytes",
+            "gauge",
+            "Memory reserved for unread responses.",
+            budget.taken_bytes() as u64,
         ),
         (
             "mettle_proxy_cache_connected",

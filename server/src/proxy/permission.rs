@@ -1,45 +1,59 @@
 //! Lets the cluster decide whether a caller may read cached keys, so that the proxy needs no copy of the policy.
 
-use std::time::Duration;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_api::etcdserverpb::{self as pb, request_op};
-use mettle_client::KeyRange;
-use tonic::metadata::MetadataMap;
+use mettle_client::{Consistency, KeyRange};
+use tonic::{Code, Status};
 
-use super::forward::has_token;
-use super::state::State;
+use super::caller::Caller;
+use super::forward::Upstream;
 
-/// How long the success of an anonymous check stands for "authentication is disabled".
-const OPEN_FOR: Duration = Duration::from_millis(100);
+/// Returns whether the cluster rejected the caller's credentials or permissions.
+pub(super) fn is_denial(status: &Status) -> bool {
+    matches!(status.code(), Code::PermissionDenied | Code::InvalidArgument | Code::Unauthenticated)
+}
 
-impl State {
-    /// Returns whether the caller may read `range`. If not, or if that is unknown, its request must be forwarded.
-    pub(super) async fn may_read(&self, metadata: &MetadataMap, range: &KeyRange) -> bool {
-        let (is_anonymous, now) = (!has_token(metadata.as_ref()), self.clock.now());
-        if is_anonymous
-            && self.open_until.lock().expect("lock poisoned").is_some_and(|until| now < until)
-        {
-            return true;
-        }
-        // etcd checks the permissions of both branches, and this one never runs.
-        let KeyRange { key, range_end } = range.clone();
-        let read = pb::RangeRequest {
-            key,
-            range_end,
-            serializable: true,
-            count_only: true,
-            ..Default::default()
-        };
-        let failure =
-            vec![pb::RequestOp { request: Some(request_op::Request::RequestRange(read)) }];
-        let check = pb::TxnRequest { failure, ..Default::default() };
-        let checked = self
-            .send(metadata, check, |to, check| async { KvClient::new(to).txn(check).await })
-            .await;
-        if is_anonymous && checked.is_ok() {
-            *self.open_until.lock().expect("lock poisoned") = Some(now + OPEN_FOR);
-        }
-        checked.is_ok()
+/// Checks that the caller may read `range`, and returns the member's revision.
+pub(super) async fn check(
+    caller: Arc<Caller>,
+    range: KeyRange,
+    consistency: Consistency,
+) -> Result<i64, Status> {
+    let (KeyRange { key, range_end }, serializable) =
+        (range, consistency == Consistency::Serializable);
+    let read =
+        pb::RangeRequest { key, range_end, serializable, count_only: true, ..Default::default() };
+    // etcd checks the permissions of both branches, and this one never runs.
+    let failure = vec![pb::RequestOp { request: Some(request_op::Request::RequestRange(read)) }];
+    let mut kv = KvClient::new(Upstream(Arc::clone(&caller)));
+    let checked =
+        caller.state.timed(kv.txn(pb::TxnRequest { failure, ..Default::default() })).await?;
+    Ok(checked.into_inner().header.map_or(0, |header| header.revision))
+}
+
+/// Returns whether the caller may read `range` from the cache. If not, or if that is unknown, the read is forwarded.
+pub(super) async fn may_read(caller: &Arc<Caller>, range: &KeyRange) -> bool {
+    let state = &caller.state;
+    let ask = async {
+        // A member that is behind the cache could apply an old policy to newer keys.
+        let cached = state.cache.header().revision;
+        let checked = check(Arc::clone(caller), range.clone(), Consistency::Serializable).await;
+        checked.is_ok_and(|revision| revision >= cached)
+    };
+    if caller.has_token() {
+        return ask.await;
     }
+    // An anonymous check shows that authentication is disabled, for every read that arrived before it started.
+    let earlier = state.anonymous_checks.load(Ordering::SeqCst);
+    let shared = async {
+        let mut last = state.last_anonymous_check.lock().await;
+        if last.0 <= earlier {
+            *last = (state.anonymous_checks.fetch_add(1, Ordering::SeqCst) + 1, ask.await);
+        }
+        Ok(last.1)
+    };
+    state.timed(shared).await.unwrap_or(false)
 }

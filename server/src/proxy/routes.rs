@@ -1,8 +1,12 @@
 //! Routes each call: KV and Watch to the proxy's own services, two more through a rewrite, and the rest to the cluster.
 
+use std::convert::Infallible;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 
 use axum::routing::post;
+use http::uri::Authority;
+use http::{StatusCode, Version};
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::cluster_client::ClusterClient;
 use mettle_api::etcdserverpb::kv_server::KvServer;
@@ -14,70 +18,117 @@ use tonic::service::Routes;
 use tonic::{Request, Response, Status};
 use tonic_prost::ProstCodec;
 use tower_layer::Layer as _;
+use tower_service::Service;
 
+use super::caller::{Caller, Connection};
+use super::forward::Upstream;
 use super::kv::Kv;
+use super::method::{Kind, MEMBER_LIST, TIME_TO_LIVE};
 use super::monitoring;
+use super::stall::guarded;
 use super::state::State;
 use super::watch::Watch;
-use crate::api::{Gzip, OVERHEAD_BYTES, unserved};
+use crate::api::{Gzip, unserved};
+use crate::platform::BoxFuture;
 use crate::transport::{Limit, LimitLayer, is_grpc};
 
 type HttpRequest = http::Request<axum::body::Body>;
 
-pub(super) fn all(state: &Arc<State>) -> Limit<Gzip<Routes>> {
-    let limit = state.config.request_bytes.saturating_add(OVERHEAD_BYTES);
-    let [lease, cluster, rest] = [(); 3].map(|()| Arc::clone(state));
-    let time_to_live =
-        async move |call: HttpRequest| unary(call, |it| time_to_live(&lease, it)).await;
-    let member_list =
-        async move |call: HttpRequest| unary(call, |it| member_list(&cluster, it)).await;
+pub(super) fn all(state: &Arc<State>) -> Front {
+    let limit = state.setup.message_bytes();
+    let members = async |call: HttpRequest| {
+        let authority = call.uri().authority().cloned();
+        unary(call, |it| member_list(it, authority.clone())).await
+    };
     let router = Routes::new(KvServer::new(Kv(Arc::clone(state))).max_decoding_message_size(limit))
-        .add_service(WatchServer::new(Watch(Arc::clone(state))).max_decoding_message_size(limit))
+        .add_service(WatchServer::new(Watch).max_decoding_message_size(limit))
         .into_axum_router()
-        .route("/etcdserverpb.Lease/LeaseTimeToLive", post(time_to_live))
-        .route("/etcdserverpb.Cluster/MemberList", post(member_list))
+        .route(TIME_TO_LIVE, post(async |call: HttpRequest| unary(call, time_to_live).await))
+        .route(MEMBER_LIST, post(members))
         .merge(monitoring::routes(state))
-        .fallback(async move |call: HttpRequest| forward(&rest, call).await);
-    LimitLayer::new(limit, Arc::default()).layer(Gzip::new(Routes::from(router).prepare(), limit))
+        .fallback(forward);
+    let routes = LimitLayer::new(limit, Arc::default())
+        .layer(Gzip::new(Routes::from(router).prepare(), limit));
+    Front { routes, state: Arc::clone(state), connection: None }
+}
+
+/// The outermost service, which gives each call its [`Caller`] and its send timeout.
+#[derive(Clone)]
+pub(super) struct Front {
+    routes: Limit<Gzip<Routes>>,
+    state: Arc<State>,
+    /// Set by the first call. The listener clones the unused service for each connection.
+    connection: Option<Arc<Connection>>,
+}
+
+impl Service<http::Request<Body>> for Front {
+    type Response = http::Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<http::Response<Body>, Infallible>>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        self.routes.poll_ready(cx)
+    }
+
+    fn call(&mut self, mut request: http::Request<Body>) -> Self::Future {
+        if request.version() != Version::HTTP_2 && names_method(request.uri().path()) {
+            let mut refusal = http::Response::new(Body::new("gRPC requires HTTP/2\n".to_owned()));
+            *refusal.status_mut() = StatusCode::HTTP_VERSION_NOT_SUPPORTED;
+            return Box::pin(async { Ok(refusal) });
+        }
+        let connection = self.connection.get_or_insert_with(|| Connection::new(&self.state));
+        let caller = Caller::new(&self.state, Arc::clone(connection), request.headers());
+        request.extensions_mut().insert(Arc::clone(&caller));
+        let kind = Kind::of(request.uri().path());
+        let called = self.routes.call(request);
+        Box::pin(async move { Ok(called.await?.map(|body| guarded(body, caller, kind))) })
+    }
+}
+
+/// Returns whether `path` has the form `/package.Service/Method`.
+fn names_method(path: &str) -> bool {
+    let parts = path.strip_prefix('/').and_then(|path| path.split_once('/'));
+    parts.is_some_and(|(service, method)| service.contains('.') && !method.contains('/'))
 }
 
 /// Forwards gRPC only: the cluster's JSON gateway would bypass the namespace.
-async fn forward(state: &State, call: HttpRequest) -> http::Response<Body> {
-    if !is_grpc(call.headers()) {
+async fn forward(call: HttpRequest) -> http::Response<Body> {
+    if !is_grpc(call.headers()) || !names_method(call.uri().path()) {
         return unserved(call).await;
     }
-    state.forward(call.map(Body::new)).await.unwrap_or_else(Status::into_http)
+    let mut upstream = Upstream(Caller::of(call.extensions()));
+    upstream.call(call.map(Body::new)).await.unwrap_or_else(Status::into_http)
 }
 
 async fn time_to_live(
-    state: &State,
     request: Request<pb::LeaseTimeToLiveRequest>,
 ) -> Result<Response<pb::LeaseTimeToLiveResponse>, Status> {
-    let (metadata, _, request) = request.into_parts();
-    let mut response = state
-        .send(&metadata, request, |to, request| async {
-            LeaseClient::new(to)
-                .max_decoding_message_size(usize::MAX)
-                .lease_time_to_live(request)
-                .await
-        })
-        .await?;
-    response.keys.retain_mut(|key| state.namespace.leave(key));
+    let caller = Caller::of(request.extensions());
+    let mut leases =
+        LeaseClient::new(Upstream(Arc::clone(&caller))).max_decoding_message_size(usize::MAX);
+    let mut response = leases.lease_time_to_live(request.into_inner()).await?.into_inner();
+    response.keys.retain_mut(|key| caller.state.namespace.leave(key));
     Ok(Response::new(response))
 }
 
 /// With an advertised URL, lists only the proxy, so that a client that syncs its endpoints stays with it.
 async fn member_list(
-    state: &State,
     request: Request<pb::MemberListRequest>,
+    authority: Option<Authority>,
 ) -> Result<Response<pb::MemberListResponse>, Status> {
-    let (metadata, _, request) = request.into_parts();
-    let list = |to, request| async { ClusterClient::new(to).member_list(request).await };
-    let mut response = state.send(&metadata, request, list).await?;
-    if let Some(url) = &state.config.advertise_client_url {
+    let caller = Caller::of(request.extensions());
+    let (setup, mut cluster) =
+        (&caller.state.setup, ClusterClient::new(Upstream(Arc::clone(&caller))));
+    let mut response = cluster.member_list(request.into_inner()).await?.into_inner();
+    if let Some(url) = &setup.config.advertise_client_url {
+        let authority = authority.filter(|it| setup.advertises_authority && it.port().is_some());
+        let url = match (url.split_once("://"), authority) {
+            (Some((scheme, _)), Some(authority)) => format!("{scheme}://{authority}"),
+            _ => url.clone(),
+        };
         response.members = vec![pb::Member {
             name: "proxy".to_owned(),
-            client_urls: vec![url.clone()],
+            client_urls: vec![url],
             ..Default::default()
         }];
     }

@@ -1,27 +1,48 @@
 //! The state that all requests of a proxy share.
 
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
-use std::time::Instant;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
-use mettle_client::{Cache, Client, Error, KeyRange};
-use tonic::Code;
+use mettle_api::etcdserverpb::ResponseHeader;
+use mettle_client::{Cache, Client, KeyRange, Position};
+use tokio::sync::{Mutex, Notify, Semaphore, watch};
+use tonic::Status;
 
-use super::config::ProxyConfig;
+use super::budget::Budget;
+use super::config::Setup;
 use super::namespace::Namespace;
-use crate::platform::Clock;
+use crate::platform::{Clock, timeout};
+
+/// Maximum number of clients with a connection of their own to a member. They fit in the reserved file descriptors.
+const STREAM_CONNECTIONS_MAX: usize = 100;
 
 pub(super) struct State {
-    pub(super) config: ProxyConfig,
+    pub(super) setup: Setup,
     pub(super) namespace: Namespace,
     pub(super) client: Client,
     pub(super) cache: Cache,
     pub(super) clock: Arc<dyn Clock>,
-    /// The highest revision of a write through this proxy. The cache serves a read only once it has got that far.
-    pub(super) written: AtomicI64,
-    /// Until when the cluster is assumed to have authentication disabled.
-    pub(super) open_until: Mutex<Option<Instant>>,
+    pub(super) budget: Budget,
+    pub(super) stream_connections: Arc<Semaphore>,
+    /// Number of permission checks that have started for anonymous reads.
+    pub(super) anonymous_checks: AtomicU64,
+    /// The number and the result of the last one that has finished.
+    pub(super) last_anonymous_check: Mutex<(u64, bool)>,
+    /// A position of the cache, and the policy at some time after the cache got there.
+    pub(super) policy: watch::Sender<(Position, Policy)>,
+    /// Spares idle streams a wake-up for each new position.
+    pub(super) policy_changed: watch::Sender<()>,
+    pub(super) wants_policy: Notify,
     pub(super) counters: Counters,
+}
+
+/// Identifies the cluster's authentication policy.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Policy {
+    Disabled,
+    Revision(u64),
+    /// It may have changed at any time.
+    Unknown,
 }
 
 #[derive(Default)]
@@ -31,50 +52,46 @@ pub(super) struct Counters {
     pub(super) watchers: AtomicU64,
     pub(super) events: AtomicU64,
     pub(super) forwarded_streams: AtomicU64,
+    pub(super) returned_streams: AtomicU64,
+    pub(super) stalled: AtomicU64,
 }
 
 impl State {
-    pub(super) fn new(config: ProxyConfig, client: Client, clock: Arc<dyn Clock>) -> State {
+    pub(super) fn new(setup: Setup, client: Client, clock: Arc<dyn Clock>) -> State {
+        let config = &setup.config;
         let cached = KeyRange::prefix([&config.namespace[..], &config.cache_prefix].concat());
         State {
             namespace: Namespace::new(config.namespace.clone()),
             cache: Cache::new(client.clone(), cached, config.cache),
-            config,
+            budget: Budget::new(setup.budget_bytes),
+            setup,
             client,
             clock,
-            written: AtomicI64::new(0),
-            open_until: Mutex::new(None),
+            stream_connections: Arc::new(Semaphore::new(STREAM_CONNECTIONS_MAX)),
+            anonymous_checks: AtomicU64::new(0),
+            last_anonymous_check: Mutex::default(),
+            policy: watch::Sender::new((Position::default(), Policy::Unknown)),
+            policy_changed: watch::Sender::new(()),
+            wants_policy: Notify::new(),
             counters: Counters::default(),
         }
     }
 
-    /// Checks that a member with a quorum responds. The client moves on from one that does not.
-    pub(super) async fn probe(&self) -> Result<(), Error> {
-        let written = self.written.load(Ordering::Relaxed);
-        match self.client.count(KeyRange::key(self.cache.range().key.clone())).await {
-            // The cluster was restored from a snapshot, so the cache would never reach `written`.
-            Ok(read) if read.revision < written => {
-                self.written.store(read.revision, Ordering::Relaxed);
-            }
-            // A denial also comes from a member with a leader.
-            Err(Error::Failed(status))
-                if matches!(
-                    status.code(),
-                    Code::PermissionDenied | Code::InvalidArgument | Code::Unauthenticated
-                ) => {}
-            Err(error) => return Err(error),
-            Ok(_) => {}
-        }
-        Ok(())
+    /// Records a write before it is acknowledged, so that later reads from the cache include it.
+    pub(super) fn wrote(&self, header: Option<ResponseHeader>) {
+        self.cache.record_write(header.map_or(0, |header| header.revision));
     }
 
-    /// Probes for as long as the proxy runs. A caller that gives up does not show whether the member is at fault.
-    pub(super) async fn probe_periodically(&self) {
-        loop {
-            self.clock.sleep(self.config.cache.probe_interval).await;
-            if let Err(error) = self.probe().await {
-                tracing::warn!(%error, "no member of the cluster responds");
-            }
+    /// Limits the time of a request that the proxy makes in order to serve from the cache.
+    pub(super) fn timed<T>(
+        &self,
+        call: impl Future<Output = Result<T, Status>>,
+    ) -> impl Future<Output = Result<T, Status>> {
+        let timed = timeout(&*self.clock, self.setup.config.cache.catch_up_timeout, Box::pin(call));
+        async {
+            timed
+                .await
+                .unwrap_or_else(|_| Err(Status::unavailable("the cluster did not respond in time")))
         }
     }
 }

@@ -71,12 +71,35 @@ async fn lists(setup: &Setup, rows: &Rows) {
 }
 
 /// A proxy process, which is killed on drop.
-struct Proxy(Child);
+pub(super) struct Proxy {
+    child: Child,
+    pub(super) addr: SocketAddr,
+}
+
+impl Proxy {
+    pub(super) async fn start(program: &Path, setup: &Setup, cluster: &Cluster) -> Proxy {
+        let addr = free_addr();
+        let mut command = Command::new(program);
+        command
+            .args(["grpc-proxy", "start"])
+            .arg(format!("--endpoints={}", cluster.client_addr(0)));
+        // etcd's proxy exits unless it can reach itself at this address.
+        command.arg(format!("--advertise-client-url={addr}"));
+        command.arg(format!("--listen-addr={addr}")).current_dir(&setup.dir).stderr(Stdio::null());
+        let proxy = Proxy { child: command.spawn().expect("cannot start the proxy"), addr };
+        sleep(Duration::from_secs(2)).await;
+        proxy
+    }
+
+    pub(super) fn process(&self) -> Process {
+        Process::new(self.child.id())
+    }
+}
 
 impl Drop for Proxy {
     fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        let _ = self.child.kill();
+        let _ = self.child.wait();
     }
 }
 
@@ -106,21 +129,15 @@ async fn proxies(setup: &Setup, rows: &Rows) {
 
 /// Runs `program` as a proxy. Returns its CPU time per event in microseconds, and the server's number of watchers.
 async fn through(program: &Path, setup: &Setup) -> (f64, u64) {
-    let (cluster, addr) = (Cluster::start(setup, "proxy", 1).await, free_addr());
-    let mut command = Command::new(program);
-    command.args(["grpc-proxy", "start"]).arg(format!("--endpoints={}", cluster.client_addr(0)));
-    // etcd's proxy exits unless it can reach itself at this address.
-    command.arg(format!("--advertise-client-url={addr}"));
-    command.arg(format!("--listen-addr={addr}")).current_dir(&setup.dir).stderr(Stdio::null());
-    let proxy = Proxy(command.spawn().expect("cannot start the proxy"));
-    sleep(Duration::from_secs(2)).await;
+    let cluster = Cluster::start(setup, "proxy", 1).await;
+    let proxy = Proxy::start(program, setup, &cluster).await;
     let watcher = pb::WatchCreateRequest { key: data::key(0), ..Default::default() };
     let mut streams = Vec::new();
     for _ in 0..CONNECTIONS {
         let watchers = vec![watcher.clone(); WATCHERS / CONNECTIONS];
-        streams.push(WatchStream::open(cluster.channel_to(addr), watchers).await);
+        streams.push(WatchStream::open(cluster.channel_to(proxy.addr), watchers).await);
     }
-    let process = Process::new(proxy.0.id());
+    let process = proxy.process();
     // etcd's proxy cancels a stream that is blocked for 50 ms, so the load must leave the watchers time to read.
     let (load, before) =
         (Load { pace: Pace::PerSecond(10), keys: 1, value_bytes: 256 }, process.cpu());

@@ -13,6 +13,7 @@ mod page;
 mod roles;
 mod rows;
 mod streams;
+mod unread_lists;
 mod values;
 mod watchers;
 
@@ -51,6 +52,8 @@ enum Part {
     Connections,
     /// The client's watch cache and the proxy; needs `etcd`
     Caches,
+    /// Clients of the proxy that do not read their lists
+    Unread,
     /// An arbiter, and the cost of follower commit
     Roles,
 }
@@ -67,6 +70,7 @@ impl Part {
             Part::Leases => "leases",
             Part::Connections => "connections",
             Part::Caches => "caches",
+            Part::Unread => "unread",
             Part::Roles => "roles",
         }
     }
@@ -81,6 +85,7 @@ impl Part {
             Part::Leases => leases::LIMITS,
             Part::Connections => connections::LIMITS,
             Part::Caches => caches::LIMITS,
+            Part::Unread => unread_lists::LIMITS,
             Part::Roles => roles::LIMITS,
         }
     }
@@ -98,6 +103,7 @@ impl Part {
             Part::Leases => rows.attempt(rest, leases::measure(setup, rows)),
             Part::Connections => rows.attempt(rest, connections::measure(setup, rows)),
             Part::Caches => rows.attempt(rest, caches::measure(setup, rows)),
+            Part::Unread => rows.attempt(rest, unread_lists::measure(setup, rows)),
             Part::Roles => rows.attempt(rest, roles::measure(setup, rows)),
         };
         measuring.await;

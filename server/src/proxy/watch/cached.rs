@@ -1,6 +1,6 @@
-//! A watch stream that the cache serves. It reads events only when the client takes them, so it queues few.
+//! Serves a watch stream from the cache. It reads events only when the client takes them, so it queues few.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -10,279 +10,245 @@ use futures_util::future::OptionFuture;
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_api::etcdserverpb::watch_request::RequestUnion;
-use mettle_client::{Batch, Event, KeyRange, Watcher};
+use mettle_client::{Batch, Consistency, Event};
 use prost::Message as _;
 use tokio::sync::watch;
-use tonic::metadata::MetadataMap;
-use tonic::{Status, Streaming};
+use tonic::Status;
 
-use super::forwarded::Handover;
-use crate::platform::Sleep;
-use crate::proxy::state::State;
-use crate::watch::NO_WATCHER;
+use super::session::{Cursors, Session, Watcher, range, response};
+use crate::planted;
+use crate::platform::{Sleep, timeout};
+use crate::proxy::caller::Caller;
+use crate::proxy::forward::Upstream;
+use crate::proxy::permission::check;
+use crate::proxy::state::{Policy, State};
 
 /// Number of events after which no further watcher is read until the client has taken them.
 const QUEUED_EVENTS_MAX: usize = 1024;
 
-/// Time without a connection after which a stream that requires a leader moves to the cluster, which then ends it.
+/// Time without a connection after which a stream that requires a leader is left to the cluster, which then ends it.
 const DISCONNECTED_MAX: Duration = Duration::from_secs(3);
 
-pub(super) enum Step {
-    Respond(pb::WatchResponse),
-    /// The stream must move to the cluster.
-    Move,
-}
-
-pub(super) struct CachedStream {
+pub(super) struct Cached {
     state: Arc<State>,
-    metadata: MetadataMap,
-    requests: Streaming<pb::WatchRequest>,
-    is_half_closed: bool,
-    watchers: BTreeMap<i64, Local>,
-    next_id: i64,
-    outbox: VecDeque<pb::WatchResponse>,
+    cursors: Cursors,
+    /// The number of watchers that this stream has added to the metrics.
+    counted: u64,
     changes: watch::Receiver<()>,
+    policy_changes: watch::Receiver<()>,
     /// The id of the watcher to read next, if any has unread events.
     resume_at: Option<i64>,
-    wants_progress: bool,
     /// The timer of periodic progress notifications, once a watcher has requested them.
     progress_timer: Option<Pin<Box<dyn Sleep>>>,
-    needs_leader: bool,
     disconnected_timer: Option<Pin<Box<dyn Sleep>>>,
-    must_move: bool,
-    /// The create request that the cache could not serve.
-    declined: Option<pb::WatchCreateRequest>,
+    /// Whether the stream must move to the cluster.
+    pub(super) must_move: bool,
 }
 
-struct Local {
-    request: pb::WatchCreateRequest,
-    watcher: Watcher,
-    is_quiet: bool,
-    _counted: Counted,
-}
-
-/// Counts a watcher in the metrics for as long as it exists.
-struct Counted(Arc<State>);
-
-impl Drop for Counted {
+impl Drop for Cached {
     fn drop(&mut self) {
-        self.0.counters.watchers.fetch_sub(1, Ordering::Relaxed);
+        self.state.counters.watchers.fetch_sub(self.counted, Ordering::Relaxed);
     }
 }
 
-impl Local {
-    /// Returns whether a progress notification for `revision` is true of this watcher.
-    fn is_at(&self, revision: i64) -> bool {
-        self.watcher.next_revision() == revision + 1 && self.request.start_revision <= revision
-    }
+/// Returns whether a progress notification for `revision` is true of `watcher`.
+fn is_at(watcher: &Watcher, revision: i64) -> bool {
+    watcher.next == revision + 1 && watcher.request.start_revision <= revision
 }
 
-impl CachedStream {
-    pub(super) fn new(
-        state: Arc<State>,
-        metadata: MetadataMap,
-        requests: Streaming<pb::WatchRequest>,
-    ) -> CachedStream {
-        CachedStream {
+impl Cached {
+    pub(super) fn new(session: &Session, cursors: Cursors) -> Cached {
+        let state = Arc::clone(&session.caller.state);
+        let notifies = session.watchers.values().any(|it| it.request.progress_notify);
+        Cached {
+            cursors,
+            counted: 0,
             changes: state.cache.changes(),
-            needs_leader: metadata.get("hasleader").is_some_and(|value| value == "true"),
-            state,
-            metadata,
-            requests,
-            is_half_closed: false,
-            watchers: BTreeMap::new(),
-            next_id: 0,
-            outbox: VecDeque::new(),
-            resume_at: None,
-            wants_progress: false,
-            progress_timer: None,
+            policy_changes: state.policy_changed.subscribe(),
+            resume_at: Some(i64::MIN),
+            progress_timer: notifies
+                .then(|| state.clock.sleep(state.setup.config.progress_interval)),
             disconnected_timer: None,
             must_move: false,
-            declined: None,
+            state,
         }
     }
 
-    pub(super) async fn next(&mut self) -> Result<Step, Status> {
-        loop {
-            if let Some(response) = self.outbox.pop_front() {
-                return Ok(Step::Respond(response));
+    /// Handles the next request, timer or change of the cache.
+    pub(super) async fn step(&mut self, session: &mut Session) -> Result<(), Status> {
+        tokio::select! {
+            biased;
+            // Boxed so that the rare requests do not enlarge the future that waits for events.
+            request = session.request() => Box::pin(self.handle(session, request?)).await,
+            Some(()) = OptionFuture::from(self.progress_timer.as_mut()) => self.notify_quiet_watchers(session),
+            Some(()) = OptionFuture::from(self.disconnected_timer.as_mut()) => {
+                (self.disconnected_timer, self.must_move) = (None, true);
             }
-            if self.must_move {
-                return Ok(Step::Move);
-            }
-            tokio::select! {
-                biased;
-                request = self.requests.message(), if !self.is_half_closed => match request? {
-                    // Boxed so that the rare requests do not enlarge the future that waits for events.
-                    Some(request) => Box::pin(self.handle(request)).await,
-                    None => self.is_half_closed = true,
-                },
-                Some(()) = OptionFuture::from(self.progress_timer.as_mut()) => self.notify_quiet_watchers(),
-                Some(()) = OptionFuture::from(self.disconnected_timer.as_mut()) => self.must_move = true,
-                () = std::future::ready(()), if self.resume_at.is_some() => self.collect(),
-                _ = self.changes.changed() => self.collect(),
-            }
+            () = std::future::ready(()), if self.resume_at.is_some() => self.collect(session),
+            _ = self.changes.changed() => self.collect(session),
+            _ = self.policy_changes.changed() => {}
         }
+        self.enforce_policy(session).await?;
+        if self.must_move {
+            session.cancel_restored();
+            self.must_move = !session.watchers.is_empty() || session.creating.is_some();
+        }
+        if self.cursors.len() != session.watchers.len() {
+            self.cursors.retain(|id, _| session.watchers.contains_key(id));
+            self.resume_at = Some(i64::MIN);
+        }
+        let counted = std::mem::replace(&mut self.counted, self.cursors.len() as u64);
+        self.state
+            .counters
+            .watchers
+            .fetch_add(self.counted.wrapping_sub(counted), Ordering::Relaxed);
+        Ok(())
     }
 
-    pub(super) fn into_handover(self) -> Handover {
-        let resumed = |(watch_id, local): (i64, Local)| pb::WatchCreateRequest {
-            watch_id,
-            start_revision: local.watcher.next_revision(),
-            ..local.request
-        };
-        let progress = self
-            .wants_progress
-            .then_some(RequestUnion::ProgressRequest(pb::WatchProgressRequest {}));
-        Handover {
-            state: self.state,
-            metadata: self.metadata,
-            watchers: self.watchers.into_iter().map(resumed).collect(),
-            pending: progress
-                .into_iter()
-                .chain(self.declined.map(RequestUnion::CreateRequest))
-                .collect(),
-            requests: self.requests,
+    /// Returns once the queued events are known to be allowed by a policy that is at least as recent as they are.
+    async fn enforce_policy(&mut self, session: &mut Session) -> Result<(), Status> {
+        if planted!("cached_watchers_ignore_policy") {
+            return Ok(());
         }
-    }
-
-    async fn handle(&mut self, request: pb::WatchRequest) {
-        match request.request_union {
-            Some(RequestUnion::CreateRequest(mut create)) => {
-                self.state.namespace.enter_watch(&mut create);
-                match open(&self.state, &self.metadata, &create).await {
-                    Some(opened)
-                        if create.watch_id == 0
-                            || !self.watchers.contains_key(&create.watch_id) =>
-                    {
-                        self.add(create, opened);
-                    }
-                    _ => (self.declined, self.must_move) = (Some(create), true),
+        let (state, has_events) =
+            (&*self.state, session.outbox.iter().any(|it| !it.events.is_empty()));
+        if has_events {
+            let (position, mut policy) = (state.cache.position(), state.policy.subscribe());
+            while policy.borrow_and_update().0 < position {
+                state.wants_policy.notify_one();
+                let is_late =
+                    timeout(&*state.clock, DISCONNECTED_MAX, policy.changed()).await.is_err();
+                if is_late && session.caller.needs_leader() {
+                    return Err(Status::unavailable("no member with a leader responds"));
                 }
             }
-            Some(RequestUnion::CancelRequest(pb::WatchCancelRequest { watch_id })) => {
-                let canceled = pb::WatchResponse {
-                    canceled: true,
-                    ..response(self.state.cache.header(), watch_id)
-                };
-                self.outbox.extend(self.watchers.remove(&watch_id).map(|_| canceled));
+        }
+        let policy = state.policy.borrow().1;
+        let is_current = match policy {
+            Policy::Disabled => true,
+            Policy::Unknown if has_events => false,
+            _ => policy == session.authorized_under,
+        };
+        if is_current {
+            session.authorized_under = policy;
+            return Ok(());
+        }
+        Box::pin(session.authorize()).await
+    }
+
+    async fn handle(&mut self, session: &mut Session, request: RequestUnion) {
+        match request {
+            RequestUnion::CreateRequest(create) => self.create(session, create).await,
+            RequestUnion::CancelRequest(pb::WatchCancelRequest { watch_id }) => {
+                self.cursors.remove(&watch_id);
+                session.cancel(response(self.state.cache.header(), watch_id));
             }
-            Some(RequestUnion::ProgressRequest(_)) => {
+            RequestUnion::ProgressRequest(_) => {
                 self.state.cache.refresh().await;
-                self.wants_progress = true;
+                session.owe_progress();
             }
-            None => {}
         }
         self.resume_at.get_or_insert(i64::MIN);
     }
 
-    fn add(
-        &mut self,
-        request: pb::WatchCreateRequest,
-        (header, watcher): (pb::ResponseHeader, Watcher),
-    ) {
-        let mut id = request.watch_id;
-        if id == 0 {
-            id = (self.next_id..i64::MAX)
-                .find(|id| !self.watchers.contains_key(id))
-                .expect("an id is free");
-            self.next_id = id + 1;
+    async fn create(&mut self, session: &mut Session, create: pb::WatchCreateRequest) {
+        let restores = self.state.cache.restores();
+        let is_unique = create.watch_id == 0 || !session.watchers.contains_key(&create.watch_id);
+        if is_unique && let Some((header, cursor)) = open(&session.caller, &create).await {
+            if create.progress_notify && self.progress_timer.is_none() {
+                self.progress_timer =
+                    Some(self.state.clock.sleep(self.state.setup.config.progress_interval));
+            }
+            self.cursors.insert(session.add(create, header, Some(restores)), cursor);
+            return;
         }
-        if request.progress_notify && self.progress_timer.is_none() {
-            self.progress_timer = Some(self.state.clock.sleep(self.state.config.progress_interval));
+        if !self.cursors.is_empty() {
+            // Otherwise a quiet watcher could resume at a revision that has been compacted since.
+            self.state.cache.refresh().await;
+            self.resume_at = None;
+            self.collect(session);
         }
-        self.state.counters.watchers.fetch_add(1, Ordering::Relaxed);
-        self.watchers.insert(
-            id,
-            Local { request, watcher, is_quiet: true, _counted: Counted(Arc::clone(&self.state)) },
-        );
-        self.outbox.push_back(pb::WatchResponse { created: true, ..response(header, id) });
+        (session.creating, self.must_move) = (Some(create), true);
     }
 
     /// Queues the watchers' new events, and a requested progress notification once they have all of them.
-    fn collect(&mut self) {
+    fn collect(&mut self, session: &mut Session) {
         let (state, header) = (&*self.state, self.state.cache.header());
-        if !self.needs_leader || state.cache.is_connected() {
+        if state.cache.is_connected() || !session.caller.needs_leader() {
             self.disconnected_timer = None;
         } else if self.disconnected_timer.is_none() {
             self.disconnected_timer = Some(state.clock.sleep(DISCONNECTED_MAX));
         }
-        let mut queued = 0;
-        for (&id, local) in self.watchers.range_mut(self.resume_at.take().unwrap_or(i64::MIN)..) {
+        let (first, mut queued) = (self.resume_at.take().unwrap_or(i64::MIN), 0);
+        for ((&id, cursor), (&same, watcher)) in
+            self.cursors.range_mut(first..).zip(session.watchers.range_mut(first..))
+        {
+            assert_eq!(id, same, "each watcher has a cursor");
             if queued >= QUEUED_EVENTS_MAX {
                 self.resume_at = Some(id);
                 return;
             }
-            match local.watcher.try_next() {
+            match cursor.try_next() {
                 Ok(Some(batch)) => {
-                    queued += queue(state, &mut self.outbox, response(header, id), local, batch);
+                    queued +=
+                        queue(state, &mut session.outbox, response(header, id), watcher, batch);
                 }
                 Ok(None) => {}
                 Err(_) => self.must_move = true,
             }
+            watcher.next = cursor.next_revision();
         }
-        let revision = header.revision;
-        if self.watchers.values().any(|local| local.watcher.next_revision() <= revision) {
+        if session.watchers.values().any(|it| it.next <= header.revision) {
             self.resume_at = Some(i64::MIN);
-        } else if self.wants_progress
+        } else if session.progress_owed > 0
             && !self.must_move
-            && self.watchers.values().all(|local| local.is_at(revision))
+            && session.watchers.values().all(|it| is_at(it, header.revision))
         {
-            self.wants_progress = false;
-            // As in etcd, a stream without watchers gets no notification.
-            self.outbox.extend((!self.watchers.is_empty()).then(|| response(header, NO_WATCHER)));
+            session.report_progress(header);
         }
     }
 
-    fn notify_quiet_watchers(&mut self) {
-        self.progress_timer = Some(self.state.clock.sleep(self.state.config.progress_interval));
+    fn notify_quiet_watchers(&mut self, session: &mut Session) {
+        self.progress_timer =
+            Some(self.state.clock.sleep(self.state.setup.config.progress_interval));
         let header = self.state.cache.header();
-        for (&id, local) in &mut self.watchers {
-            let was_quiet = std::mem::replace(&mut local.is_quiet, true);
-            if was_quiet && local.request.progress_notify && local.is_at(header.revision) {
-                self.outbox.push_back(response(header, id));
+        for (&id, watcher) in &mut session.watchers {
+            let was_quiet = std::mem::replace(&mut watcher.is_quiet, true);
+            if was_quiet && watcher.request.progress_notify && is_at(watcher, header.revision) {
+                session.outbox.push_back(response(header, id));
             }
         }
     }
-}
-
-fn response(header: pb::ResponseHeader, watch_id: i64) -> pb::WatchResponse {
-    pb::WatchResponse { header: Some(header), watch_id, ..Default::default() }
 }
 
 /// Creates a watcher on the cache, with the header of its confirmation. Returns `None` if the cluster must serve the
 /// request, which includes every request that it would reject.
 async fn open(
-    state: &State,
-    metadata: &MetadataMap,
+    caller: &Arc<Caller>,
     create: &pb::WatchCreateRequest,
-) -> Option<(pb::ResponseHeader, Watcher)> {
-    let range = KeyRange { key: create.key.clone(), range_end: create.range_end.clone() };
-    let start = create.start_revision;
-    if range.is_empty() || start < 0 || !state.cache.is_connected() {
+) -> Option<(pb::ResponseHeader, mettle_client::Watcher)> {
+    let (cache, range, start) = (&caller.state.cache, range(create), create.start_revision);
+    if range.is_empty() || start < 0 || !cache.is_connected() {
         return None;
     }
-    let mut header = state.cache.header();
+    let mut header = cache.header();
     // A watch from now must not deliver a write that the client has already made through this proxy.
-    header.revision = header.revision.max(state.written.load(Ordering::Relaxed));
-    let watcher = state
-        .cache
-        .watch(range.clone(), if start == 0 { header.revision + 1 } else { start })
-        .ok()?;
-    if (1..=header.revision).contains(&start) {
+    header.revision = header.revision.max(cache.written());
+    let cursor =
+        cache.watch(range.clone(), if start == 0 { header.revision + 1 } else { start }).ok()?;
+    let key = range.key.clone();
+    let current = check(Arc::clone(caller), range, Consistency::Linearizable).await.ok()?;
+    if (1..current).contains(&start) {
         // The cache does not learn of compactions. This read fails if one has passed the start.
-        let read = pb::RangeRequest {
-            key: range.key.clone(),
-            revision: start,
-            count_only: true,
-            ..Default::default()
-        };
-        state
-            .send(metadata, read, |to, read| async { KvClient::new(to).range(read).await })
-            .await
-            .ok()?;
+        let read =
+            pb::RangeRequest { key, revision: start, count_only: true, ..Default::default() };
+        caller.state.timed(KvClient::new(Upstream(Arc::clone(caller))).range(read)).await.ok()?;
     }
-    state.may_read(metadata, &range).await.then_some((header, watcher))
+    if planted!("written_survives_restore") {
+        return Some((header, cursor));
+    }
+    // A cache that is ahead of the cluster has yet to notice a restore.
+    (header.revision <= current).then_some((header, cursor))
 }
 
 /// Queues the events of `batch` as the watcher has requested them, and returns their number.
@@ -290,10 +256,10 @@ fn queue(
     state: &State,
     outbox: &mut VecDeque<pb::WatchResponse>,
     mut empty: pb::WatchResponse,
-    local: &mut Local,
+    watcher: &mut Watcher,
     batch: Batch,
 ) -> usize {
-    let (Batch { mut events, revision }, request) = (batch, &local.request);
+    let (Batch { mut events, revision }, request) = (batch, &watcher.request);
     // A filter has the number of the event type that it omits.
     events.retain(|event| !request.filters.contains(&event.r#type));
     if !request.prev_kv {
@@ -306,7 +272,7 @@ fn queue(
     let count = events.len();
     while !events.is_empty() {
         let fit = if request.fragment {
-            fitting(&events, state.config.request_bytes)
+            fitting(&events, state.setup.config.request_bytes)
         } else {
             events.len()
         };
@@ -314,7 +280,7 @@ fn queue(
         outbox.push_back(pb::WatchResponse { events, fragment: !rest.is_empty(), ..empty.clone() });
         events = rest;
     }
-    local.is_quiet &= count == 0;
+    watcher.is_quiet &= count == 0;
     state.counters.events.fetch_add(count as u64, Ordering::Relaxed);
     count
 }

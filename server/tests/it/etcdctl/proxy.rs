@@ -1,5 +1,10 @@
 //! Tests `mettled proxy` in front of `mettled` and of the etcd on `PATH`.
 
+mod certificates;
+mod failures;
+mod stream;
+mod watches;
+
 use std::net::{SocketAddr, TcpStream};
 use std::process::{Command, Stdio};
 
@@ -16,31 +21,44 @@ use super::tls::Members;
 use crate::ports::free_addr;
 
 /// A proxy process in front of the first member.
-struct Proxy<'a> {
-    cluster: &'a Cluster,
+struct Proxy {
     addr: SocketAddr,
-    _process: Members,
+    process: Members,
 }
 
-impl<'a> Proxy<'a> {
-    fn start(cluster: &'a Cluster, flags: &[&str]) -> Proxy<'a> {
+impl Proxy {
+    fn spawn(cluster: &Cluster, flags: &[&str]) -> Proxy {
         let addr = free_addr();
         let mut command = Command::new(env!("CARGO_BIN_EXE_mettled"));
         command.env_clear().args(["grpc-proxy", "start"]).args(flags).stderr(Stdio::null());
-        command
-            .arg(format!("--endpoints={}", cluster.client_addr(0)))
-            .arg(format!("--listen-addr={addr}"));
-        let proxy = Proxy { cluster, addr, _process: Members(vec![command.spawn().unwrap()]) };
+        if !flags.contains(&"--endpoints") {
+            command.arg(format!("--endpoints={}", cluster.client_addr(0)));
+        }
+        command.arg(format!("--listen-addr={addr}"));
+        let proxy = Proxy { addr, process: Members(vec![command.spawn().unwrap()]) };
         wait_until(|| TcpStream::connect(addr).is_ok()).expect("the proxy must listen");
+        proxy
+    }
+
+    fn start(cluster: &Cluster, flags: &[&str]) -> Proxy {
+        let proxy = Proxy::spawn(cluster, flags);
         wait_until(|| proxy.metric("mettle_proxy_cache_connected") == 1)
             .expect("the proxy must load its cache");
         proxy
     }
 
-    fn etcdctl(&self, line: &str) -> String {
+    fn client(&self) -> Client {
+        Client::new([self.addr.to_string()], Options::default()).unwrap()
+    }
+
+    fn signal(&self, signal: &str) {
+        let pid = self.process.0[0].id().to_string();
+        assert!(Command::new("kill").args([signal, &pid]).status().unwrap().success());
+    }
+
+    fn etcdctl(&self, cluster: &Cluster, line: &str) -> String {
         let endpoint = format!("endpoints={}", self.addr);
-        self.cluster
-            .etcdctl(&[&[&endpoint[..]], &line.split(' ').collect::<Vec<_>>()[..]].concat(), "")
+        cluster.etcdctl(&[&[&endpoint[..]], &line.split(' ').collect::<Vec<_>>()[..]].concat(), "")
     }
 
     fn metric(&self, name: &str) -> u64 {
@@ -58,28 +76,24 @@ fn direct(cluster: &Cluster, line: &str) {
     assert!(!output.contains("Error"), "{line}: {output}");
 }
 
-fn reads_follow_all_writes(cluster: &Cluster, proxy: &Proxy<'_>) {
-    assert_eq!(proxy.etcdctl("put k 1"), "OK\n");
-    assert_eq!(proxy.etcdctl("get k consistency=s"), "k\n1\n");
+fn reads_follow_all_writes(cluster: &Cluster, proxy: &Proxy) {
+    assert_eq!(proxy.etcdctl(cluster, "put k 1"), "OK\n");
+    assert_eq!(proxy.etcdctl(cluster, "get k consistency=s"), "k\n1\n");
     assert_eq!(proxy.metric("etcd_grpc_proxy_cache_hits_total"), 1);
     direct(cluster, "put k 2");
-    assert_eq!(proxy.etcdctl("get k"), "k\n2\n");
-    wait_until(|| proxy.etcdctl("get k consistency=s") == "k\n2\n")
+    assert_eq!(proxy.etcdctl(cluster, "get k"), "k\n2\n");
+    wait_until(|| proxy.etcdctl(cluster, "get k consistency=s") == "k\n2\n")
         .expect("a write that bypasses the proxy shows");
     assert_eq!(proxy.metric("etcd_grpc_proxy_cache_misses_total"), 0);
-    assert!(proxy.etcdctl("lease grant 60").contains("granted with TTL(60s)"));
-    assert!(proxy.etcdctl("member list").contains("m1"));
-    assert!(proxy.etcdctl("get k rev=99").contains("future revision"));
+    assert!(proxy.etcdctl(cluster, "lease grant 60").contains("granted with TTL(60s)"));
+    assert!(proxy.etcdctl(cluster, "member list").contains(&format!("http://{}", proxy.addr)));
+    assert!(proxy.etcdctl(cluster, "get k rev=99").contains("future revision"));
     assert!(get(proxy.addr, "/health").starts_with("HTTP/1.1 200"));
 }
 
 /// The store has `k` at revisions 2 and 3, and the proxy started at revision 1.
-async fn watchers_share_one_watch(cluster: &Cluster, proxy: &Proxy<'_>) {
-    let endpoint = Client::new([proxy.addr.to_string()], Options::default())
-        .unwrap()
-        .endpoint()
-        .await
-        .unwrap();
+async fn watchers_share_one_watch(cluster: &Cluster, proxy: &Proxy) {
+    let endpoint = proxy.client().endpoint().await.unwrap();
     let (requests, queue) = mpsc::unbounded_channel();
     let send = |request| requests.send(pb::WatchRequest { request_union: Some(request) }).unwrap();
     let create = |start_revision| {
@@ -125,7 +139,7 @@ async fn watchers_share_one_watch(cluster: &Cluster, proxy: &Proxy<'_>) {
     send(create(1));
     assert_eq!(next().await.watch_id, 20);
     assert_eq!(next().await.events.len(), 3);
-    wait_until(|| upstream() == 22).unwrap();
+    assert_eq!(proxy.metric("mettle_proxy_forwarded_watch_streams_total"), 1);
     direct(cluster, "put k 4");
     for _ in 0..21 {
         assert_eq!(next().await.events[0].kv.as_ref().unwrap().value, "4");
@@ -134,10 +148,13 @@ async fn watchers_share_one_watch(cluster: &Cluster, proxy: &Proxy<'_>) {
 
 fn a_namespace_hides_other_keys(cluster: &Cluster) {
     let proxy = Proxy::start(cluster, &["--namespace=team/"]);
-    assert_eq!(proxy.etcdctl("put a 1"), "OK\n");
+    assert_eq!(proxy.etcdctl(cluster, "put a 1"), "OK\n");
     assert_eq!(cluster.etcdctl(&["get", "team/a"], ""), "team/a\n1\n");
     for consistency in ["s", "l"] {
-        assert_eq!(proxy.etcdctl(&format!("get a --from-key consistency={consistency}")), "a\n1\n");
+        assert_eq!(
+            proxy.etcdctl(cluster, &format!("get a --from-key consistency={consistency}")),
+            "a\n1\n"
+        );
     }
 }
 
@@ -156,13 +173,13 @@ fn permissions_apply_to_cached_keys(cluster: &Cluster) {
         direct(cluster, line);
     }
     let proxy = Proxy::start(cluster, &["--cache-user=root:r"]);
-    let read = |key: &str| proxy.etcdctl(&format!("user=guest:g get {key} consistency=s"));
+    let read = |key: &str| proxy.etcdctl(cluster, &format!("user=guest:g get {key} consistency=s"));
     assert_eq!(read("open/k"), "open/k\n1\n");
     assert_eq!(proxy.metric("etcd_grpc_proxy_cache_hits_total"), 1);
     assert!(read("secret/k").contains("permission denied"));
-    assert!(proxy.etcdctl("get open/k consistency=s").contains("user name is empty"));
-    assert!(proxy.etcdctl("user=guest:g put open/k 2").contains("permission denied"));
-    assert!(!proxy.etcdctl("user=guest:g watch secret/k rev=1").contains("PUT"));
+    assert!(proxy.etcdctl(cluster, "get open/k consistency=s").contains("user name is empty"));
+    assert!(proxy.etcdctl(cluster, "user=guest:g put open/k 2").contains("permission denied"));
+    assert!(!proxy.etcdctl(cluster, "user=guest:g watch secret/k rev=1").contains("PUT"));
     direct(cluster, "user=root:r user revoke-role guest guest");
     assert!(
         read("open/k").contains("permission denied"),
@@ -197,6 +214,9 @@ fn invalid_proxy_flags_are_named() {
         ("--endpoints=nowhere", "expected a URL such as http://127.0.0.1:2379"),
         ("--cache-user=root", "--cache-user: expected NAME:PASSWORD"),
         ("--trusted-ca-file=ca.pem", "--trusted-ca-file needs --cert-file"),
+        ("--metrics-addr=https://127.0.0.1:0", "--metrics-addr with https needs --cert-file"),
+        ("--metrics-addr=ftp://127.0.0.1:0", "expected an http or https URL"),
+        ("--tls-max-version=TLS1.1", "expected TLS1.2 or TLS1.3"),
         ("--experimental-leasing-prefix=x", "unexpected argument '--experimental-leasing-prefix'"),
     ] {
         let output = mettled(&["proxy", flag]);

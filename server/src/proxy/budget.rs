@@ -1,0 +1,117 @@
+//! Limits the memory of responses that clients have not read yet.
+//!
+//! A large response needs a reservation from the proxy's budget, and from its connection's share of it. Small responses
+//! need none, so slow clients cannot block them. `stall` ends a response whose client stops reading.
+
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use tonic::Status;
+
+use crate::api::Refusal;
+use crate::peer::{ByteBudget, BytePermit};
+use crate::platform::{Clock, timeout};
+
+/// A response of up to this size needs no reservation.
+const SMALL_BYTES: usize = 64 << 10;
+
+/// A response is in memory both decoded and encoded for a while.
+const COPIES: usize = 2;
+
+/// Time that a read waits for memory.
+const WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// A number of bytes, which its clones share.
+#[derive(Clone)]
+pub(super) struct Budget {
+    bytes: ByteBudget,
+    /// Each waiter holds a clone of the inner `Arc`.
+    waiters: Arc<Waiters>,
+}
+
+#[derive(Default)]
+struct Waiters(Arc<()>);
+
+impl Budget {
+    pub(super) fn new(bytes: usize) -> Budget {
+        Budget { bytes: ByteBudget::new(bytes), waiters: Arc::default() }
+    }
+
+    /// Returns a new budget for one connection.
+    pub(super) fn share(&self) -> Budget {
+        Budget::new(self.bytes.bytes_max() / 2)
+    }
+
+    pub(super) fn taken_bytes(&self) -> usize {
+        self.bytes.taken_bytes()
+    }
+
+    pub(super) fn has_waiters(&self) -> bool {
+        Arc::strong_count(&self.waiters.0) > 1
+    }
+
+    async fn wait(&self, bytes: usize) -> BytePermit {
+        let _waiting = Arc::clone(&self.waiters.0);
+        self.bytes.wait(bytes).await
+    }
+}
+
+/// The memory that one call holds.
+pub(super) struct Reservation {
+    pub(super) total: Budget,
+    pub(super) share: Budget,
+    held: Mutex<Held>,
+}
+
+#[derive(Default)]
+struct Held {
+    /// The size of the response that is provided for.
+    bytes: usize,
+    _permits: [Option<BytePermit>; 2],
+}
+
+impl Reservation {
+    pub(super) fn new(total: Budget, share: Budget) -> Reservation {
+        Reservation { total, share, held: Mutex::default() }
+    }
+
+    fn held(&self) -> MutexGuard<'_, Held> {
+        self.held.lock().expect("lock poisoned")
+    }
+
+    pub(super) fn is_held(&self) -> bool {
+        self.held().bytes > 0
+    }
+
+    pub(super) fn release(&self) {
+        *self.held() = Held::default();
+    }
+
+    /// Provides for a response of `bytes` without waiting, and returns whether it fits. A response that is sent although
+    /// it does not fit still gets a send timeout.
+    pub(super) fn take(&self, bytes: usize) -> bool {
+        if bytes <= SMALL_BYTES || bytes <= self.held().bytes {
+            return true;
+        }
+        self.release();
+        let permits =
+            [&self.share, &self.total].map(|it| it.bytes.take(bytes.saturating_mul(COPIES)));
+        let fits = permits.iter().all(Option::is_some);
+        *self.held() = Held { bytes, _permits: permits };
+        fits
+    }
+
+    /// Waits until a response of `bytes` fits. One that exceeds the budget takes all of it.
+    pub(super) async fn wait(&self, bytes: usize) {
+        self.release();
+        let share = self.share.wait(bytes.saturating_mul(COPIES)).await;
+        let total = self.total.wait(bytes.saturating_mul(COPIES)).await;
+        *self.held() = Held { bytes, _permits: [Some(share), Some(total)] };
+    }
+
+    /// Waits for a limited time, before a read is made or repeated. Leaves room for its result to grow meanwhile.
+    pub(super) async fn wait_to_read(&self, clock: &dyn Clock, bytes: usize) -> Result<(), Status> {
+        let waited = timeout(clock, WAIT_MAX, self.wait(bytes + bytes / 16)).await;
+        waited.map_err(|_| Refusal::TooManyRequests.into())
+    }
+}

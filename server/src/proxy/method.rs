@@ -1,0 +1,85 @@
+//! What the proxy needs to know about each gRPC method in order to forward it.
+
+use mettle_api::etcdserverpb::{self as pb, request_op};
+use prost::Message;
+
+use crate::api::STREAMS;
+use crate::transport::PREFIX_BYTES;
+
+pub(super) const AUTHENTICATE: &str = "/etcdserverpb.Auth/Authenticate";
+pub(super) const RANGE: &str = "/etcdserverpb.KV/Range";
+pub(super) const TIME_TO_LIVE: &str = "/etcdserverpb.Lease/LeaseTimeToLive";
+pub(super) const MEMBER_LIST: &str = "/etcdserverpb.Cluster/MemberList";
+
+/// The shape of a method's responses.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Unary,
+    /// A unary call outside the KV service that changes keys.
+    IndirectWrite,
+    /// A finite stream of large messages.
+    Download,
+    /// An endless stream of keys and values.
+    Events,
+    /// An endless stream of small messages.
+    Signals,
+}
+
+impl Kind {
+    pub(super) fn of(path: &str) -> Kind {
+        match path {
+            "/etcdserverpb.Lease/LeaseRevoke"
+            | "/v3lockpb.Lock/Lock"
+            | "/v3lockpb.Lock/Unlock"
+            | "/v3electionpb.Election/Campaign"
+            | "/v3electionpb.Election/Proclaim"
+            | "/v3electionpb.Election/Resign" => Kind::IndirectWrite,
+            "/etcdserverpb.KV/RangeStream" | "/etcdserverpb.Maintenance/Snapshot" => Kind::Download,
+            "/etcdserverpb.Watch/Watch" | "/v3electionpb.Election/Observe" => Kind::Events,
+            _ if path == "/grpc.health.v1.Health/Watch" || STREAMS.contains(&path) => Kind::Signals,
+            _ => Kind::Unary,
+        }
+    }
+
+    pub(super) fn is_unary(self) -> bool {
+        matches!(self, Kind::Unary | Kind::IndirectWrite)
+    }
+}
+
+/// Decodes a body that consists of exactly one uncompressed message.
+pub(super) fn decode<M: Message + Default>(body: &[u8]) -> Option<M> {
+    let ([0, length @ ..], message) = body.split_first_chunk::<PREFIX_BYTES>()? else {
+        return None;
+    };
+    (u32::from_be_bytes(*length) as usize == message.len()).then(|| M::decode(message).ok())?
+}
+
+/// Returns whether a request whose response can be large changes nothing, and so may be repeated.
+pub(super) fn is_read(path: &str, body: &[u8]) -> bool {
+    match path {
+        RANGE
+        | TIME_TO_LIVE
+        | "/etcdserverpb.Lease/LeaseLeases"
+        | "/v3electionpb.Election/Leader" => true,
+        "/etcdserverpb.KV/Txn" => decode(body).is_some_and(|txn| only_reads(&txn)),
+        _ => false,
+    }
+}
+
+fn only_reads(txn: &pb::TxnRequest) -> bool {
+    txn.success.iter().chain(&txn.failure).all(|op| match &op.request {
+        Some(request_op::Request::RequestRange(_)) => true,
+        Some(request_op::Request::RequestTxn(nested)) => only_reads(nested),
+        _ => false,
+    })
+}
+
+/// Returns whether a request only asks for the state of the cluster, as health checks do.
+pub(super) fn is_monitoring(path: &str, body: &[u8]) -> bool {
+    match path {
+        MEMBER_LIST | "/etcdserverpb.Maintenance/Status" => true,
+        "/etcdserverpb.Maintenance/Alarm" => decode::<pb::AlarmRequest>(body)
+            .is_some_and(|it| it.action == i32::from(pb::alarm_request::AlarmAction::Get)),
+        _ => false,
+    }
+}
