@@ -6,7 +6,7 @@ use std::path::Path;
 use anstream::eprintln;
 use clap::ValueEnum;
 
-use crate::{cargo, determinism, fresh_seeds, install, manual, python, tidy, tools, upgrade};
+use crate::{api, cargo, determinism, fresh_seeds, install, manual, python, tidy, tools, upgrade};
 
 /// A part of `cargo ci all`. The parts run in the order declared here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -17,13 +17,15 @@ pub(crate) enum Part {
     Test,
     /// cargo-deny: bans, licences and sources
     Deny,
+    /// Released Rust APIs, flags, commands, scenario keys, JSON fields, check ids and metrics are intact
+    Api,
     /// The fuzz targets compile
     FuzzTargets,
     /// Slow unit tests, model checking, and the long tests with real processes
     Slow,
     /// The differential tests against etcd, repeated with etcd 3.5
     Etcd,
-    /// A rolling upgrade from the last release under load, a rollback, and that release's example
+    /// A rolling upgrade from each release under load, a rollback, and that release's example
     Upgrade,
     /// Unit tests in the simulated build
     UnitSim,
@@ -66,6 +68,7 @@ impl Part {
             Part::Lint => lint(root),
             Part::Test => cargo::run(root, "test", &["test"]),
             Part::Deny => tools::deny(root),
+            Part::Api => api::check(root),
             Part::FuzzTargets => ["checker/fuzz/Cargo.toml", "server/fuzz/Cargo.toml"]
                 .iter()
                 .all(|manifest| cargo::fuzz_targets(root, manifest)),

@@ -1,6 +1,7 @@
 //! `cargo ci <action>`: every check of the project behind one command.
 
 mod all;
+mod api;
 mod cargo;
 mod clients;
 mod compare;
@@ -14,6 +15,7 @@ mod measured;
 mod mutants;
 mod nightly;
 mod python;
+mod releases;
 mod shard;
 mod tidy;
 mod tools;

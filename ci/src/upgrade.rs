@@ -1,59 +1,55 @@
-//! Tests a rolling upgrade from the last release, whose `mettled` is built once and cached, and that release's example.
+//! Tests a rolling upgrade from each release, whose `mettled` is built once and cached, and that release's example.
 #![allow(clippy::print_stderr, reason = "command-line output")]
 
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use crate::cargo::{self, cargo};
+use crate::releases::{RELEASES, WITHOUT_AUTH, export};
 use crate::tools::{directory, succeeds};
-
-/// The commit that a cluster upgrades from.
-const COMMIT: &str = "4ad87ed31cf1449e145b433794cd5e4e963f9a1a";
 
 const REGISTER: &str = "sim/examples/register";
 
-/// The names of the upgrade tests in `server/tests/it`.
-const TESTS: [&str; 2] = [
-    "etcdctl::upgrade::a_rolling_upgrade_and_a_rollback_under_load_lose_no_write",
-    "etcdctl::auth::replication::an_earlier_release_neither_gets_nor_ignores_users",
-];
+/// The upgrade tests in `server/tests/it`.
+const ROLLING: &str = "etcdctl::upgrade::a_rolling_upgrade_and_a_rollback_under_load_lose_no_write";
+const NO_USERS: &str =
+    "etcdctl::auth::replication::an_earlier_release_neither_gets_nor_ignores_users";
 
-/// Runs the tests against the cached binary. Returns whether they ran and passed.
+/// Returns whether the tests ran and passed for every release.
 pub(crate) fn check(root: &Path) -> bool {
-    let cache = directory(root, &format!("mettled-{COMMIT}"));
+    let mut passed = check_release(root, WITHOUT_AUTH, &[ROLLING, NO_USERS]);
+    for commit in RELEASES {
+        passed &= check_release(root, commit, &[ROLLING]);
+    }
+    passed
+}
+
+fn check_release(root: &Path, commit: &str, tests: &[&str]) -> bool {
+    anstream::eprintln!("ci: upgrade from commit {commit}");
+    let cache = directory(root, &format!("mettled-{commit}"));
     let program = cache.join("mettled");
-    if !program.is_file() && !build(root, &cache.join("build"), &program) {
-        anstream::eprintln!("ci: cannot build commit {COMMIT}; a shallow clone does not have it");
+    if !program.is_file() && !build(root, commit, &cache.join("build"), &program) {
+        anstream::eprintln!("ci: cannot build commit {commit}; a shallow clone does not have it");
         return false;
     }
-    TESTS.iter().all(|name| passes(root, name, &program)) & released_example_passes(root)
+    tests.iter().all(|name| passes(root, name, &program)) & released_example_passes(root, commit)
 }
 
 /// Tests the release's sources of the register example, unchanged, against the current library.
-fn released_example_passes(root: &Path) -> bool {
-    let (current, copy) = (root.join(REGISTER), directory(root, "released-example"));
+fn released_example_passes(root: &Path, commit: &str) -> bool {
+    let (current, copy) = (root.join(REGISTER), directory(root, &format!("example-{commit}")));
     let path = |relative: &str| format!("path = \"{}/{relative}", current.display());
     // The current manifest and lock file select the dependencies that the `example` part has built.
-    let is_copied = export(root, &format!("{COMMIT}:{REGISTER}"), &copy)
+    let is_copied = export(root, &format!("{commit}:{REGISTER}"), &copy)
         && std::fs::copy(current.join("Cargo.lock"), copy.join("Cargo.lock")).is_ok()
         && std::fs::read_to_string(current.join("Cargo.toml"))
             .map(|manifest| manifest.replace("path = \"..", &path("..")))
             .and_then(|manifest| std::fs::write(copy.join("Cargo.toml"), manifest))
             .is_ok();
     if !is_copied {
-        anstream::eprintln!("ci: cannot copy the example of commit {COMMIT} to {}", copy.display());
+        anstream::eprintln!("ci: cannot copy the example of commit {commit} to {}", copy.display());
     }
     is_copied && cargo::test_example(root, &copy, cargo::UNOPTIMISED)
-}
-
-/// Unpacks a tree of the repository into `into`.
-fn export(root: &Path, tree: &str, into: &Path) -> bool {
-    let archive = into.join("source.tar");
-    let mut export = Command::new("git");
-    export.current_dir(root).args(["archive", "--output"]).arg(&archive).arg(tree);
-    let mut unpack = Command::new("tar");
-    unpack.arg("-xf").arg(&archive).arg("-C").arg(into);
-    std::fs::create_dir_all(into).is_ok() && succeeds(&mut export) && succeeds(&mut unpack)
 }
 
 fn passes(root: &Path, name: &str, program: &Path) -> bool {
@@ -81,15 +77,15 @@ fn passes(root: &Path, name: &str, program: &Path) -> bool {
 ///
 /// The build has its own target directory. In a shared directory Cargo would give the old crates the file names of the
 /// current crates, and overwrite `debug/mettled`.
-fn build(root: &Path, scratch: &Path, program: &Path) -> bool {
-    anstream::eprintln!("ci: building mettled of commit {COMMIT}");
+fn build(root: &Path, commit: &str, scratch: &Path, program: &Path) -> bool {
+    anstream::eprintln!("ci: building mettled of commit {commit}");
     let target = scratch.join("target");
     let mut compile = cargo(root);
     compile.args(["build", "--locked", "--package", "mettle-server", "--bin", "mettled"]);
     compile.arg("--manifest-path").arg(scratch.join("Cargo.toml")).arg("--target-dir").arg(&target);
     compile.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false");
     compile.env_remove("RUSTC_WORKSPACE_WRAPPER");
-    let is_built = export(root, COMMIT, scratch)
+    let is_built = export(root, commit, scratch)
         && succeeds(&mut compile)
         && std::fs::rename(target.join("debug/mettled"), program).is_ok();
     let _ = std::fs::remove_dir_all(scratch);

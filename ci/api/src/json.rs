@@ -1,0 +1,80 @@
+//! The fields and enum values of the JSON that serde derives.
+
+use std::collections::BTreeSet;
+
+use rustdoc_types::{ItemEnum, Visibility};
+
+use crate::attributes::{Options, rename};
+use crate::crates::{Crates, Key};
+use crate::shapes::{self, Shapes};
+use crate::signatures::mentioned;
+
+/// Its types have a binary encoding without names, which the version fixtures pin.
+const BINARY: &str = "mettle_server::";
+
+/// The private types in these modules are read only by the same build: by a child process, or by a page's script.
+const INTERNAL: [&str; 4] =
+    ["mettle_harness::", "mettle::job::", "mettle_page::", "mettle_reports::html::"];
+
+pub(crate) fn compare(old: &Crates, new: &Crates) -> Vec<String> {
+    let is_interface = |key: &Key| {
+        let path = old.path(*key);
+        let is_public = old.item(*key).visibility == Visibility::Public;
+        !path.starts_with(BINARY) && (is_public || !INTERNAL.iter().any(|it| path.starts_with(it)))
+    };
+    let types: Vec<Key> = serializable(old).filter(is_interface).collect();
+    // A private type inside another matters only through the fields that it gives that type.
+    let mut nested = BTreeSet::new();
+    let mut before = Shapes::new();
+    for &key in &types {
+        before.insert(old.path(key), fields(old, &[key], &mut nested));
+    }
+    for key in nested.into_iter().filter(|it| old.item(*it).visibility != Visibility::Public) {
+        before.remove(&old.path(key));
+    }
+    shapes::compare("JSON field", &before, &all(new))
+}
+
+fn all(crates: &Crates) -> Shapes {
+    let shape = |key| (crates.path(key), fields(crates, &[key], &mut BTreeSet::new()));
+    serializable(crates).map(shape).collect()
+}
+
+fn serializable(crates: &Crates) -> impl Iterator<Item = Key> {
+    crates.keys().filter(|key| crates.derives(*key, "Serialize"))
+}
+
+/// Returns the names, such as `error.line`, of the struct, enum or variant at the end of `stack`.
+fn fields(crates: &Crates, stack: &[Key], nested: &mut BTreeSet<Key>) -> BTreeSet<String> {
+    let key = stack[stack.len() - 1];
+    let container = Options::of(crates.item(key), &["serde"]);
+    let mut found = BTreeSet::new();
+    for member in crates.members(key) {
+        let options = Options::of(crates.item(member), &["serde"]);
+        if container.has("into") || options.has("skip") || options.has("skip_serializing") {
+            continue;
+        }
+        let mut types = mentioned(crates, member);
+        types.retain(|it| !stack.contains(it) && crates.derives(*it, "Serialize"));
+        nested.extend(&types);
+        let mut name = rename(crates.name(member), container.get("rename_all").unwrap_or_default());
+        name = options.get("rename").map_or(name, str::to_owned);
+        if let ItemEnum::Variant(_) = crates.item(member).inner {
+            types.insert(member);
+            if let Some(tag) = container.get("tag") {
+                name = format!("{tag}={name}");
+            }
+        }
+        let inner =
+            types.into_iter().flat_map(|it| fields(crates, &[stack, &[it]].concat(), nested));
+        let is_unnamed =
+            container.has("transparent") || container.has("untagged") || name.parse::<u8>().is_ok();
+        if is_unnamed || options.has("flatten") || options.has("untagged") {
+            found.extend(inner);
+        } else {
+            found.extend(inner.map(|it| format!("{name}.{it}")));
+            found.insert(name);
+        }
+    }
+    found
+}

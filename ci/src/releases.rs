@@ -1,0 +1,23 @@
+//! The releases with which the current code must stay compatible.
+
+use std::path::Path;
+use std::process::Command;
+
+use crate::tools::succeeds;
+
+/// The commits whose interfaces are frozen, and from which a cluster can upgrade. The newest comes last.
+pub(crate) const RELEASES: &[&str] = &["85b08c603ab4c8af470c88c822f82ae2f55e9057"];
+
+/// The release before authentication. A cluster can upgrade from it, but the next release changed its Rust API.
+pub(crate) const WITHOUT_AUTH: &str = "4ad87ed31cf1449e145b433794cd5e4e963f9a1a";
+
+/// Unpacks a tree of the repository into `into`.
+pub(crate) fn export(root: &Path, tree: &str, into: &Path) -> bool {
+    let archive = into.join("source.tar");
+    let mut export = Command::new("git");
+    export.current_dir(root).args(["archive", "--output"]).arg(&archive).arg(tree);
+    let mut unpack = Command::new("tar");
+    // With the commit's timestamps, Cargo could take the build of another release for a build of these files.
+    unpack.arg("-xmf").arg(&archive).arg("-C").arg(into);
+    std::fs::create_dir_all(into).is_ok() && succeeds(&mut export) && succeeds(&mut unpack)
+}
