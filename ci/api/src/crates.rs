@@ -37,7 +37,7 @@ pub(crate) struct Crates {
     pub(crate) directory: PathBuf,
     /// The root modules of the libraries, by name.
     pub(crate) libraries: BTreeMap<String, Key>,
-    crates: Vec<Crate>,
+    docs: Vec<Crate>,
     definitions: BTreeMap<Vec<String>, Vec<Key>>,
 }
 
@@ -57,11 +57,11 @@ impl Crates {
             }
         }
         crates.extend(read_all(&directory.join("bin"))?);
-        Ok(Crates { directory: directory.into(), libraries, crates, definitions })
+        Ok(Crates { directory: directory.into(), libraries, docs: crates, definitions })
     }
 
     pub(crate) fn item(&self, key: Key) -> &Item {
-        &self.crates[key.krate].index[&key.id]
+        &self.docs[key.krate].index[&key.id]
     }
 
     pub(crate) fn name(&self, key: Key) -> &str {
@@ -70,17 +70,17 @@ impl Crates {
 
     /// Returns the path of an item's definition, which may be private.
     pub(crate) fn path(&self, key: Key) -> String {
-        let summary = self.crates[key.krate].paths.get(&key.id);
+        let summary = self.docs[key.krate].paths.get(&key.id);
         summary.map_or_else(|| self.name(key).to_owned(), |it| it.path.join("::"))
     }
 
     pub(crate) fn keys(&self) -> impl Iterator<Item = Key> {
-        let crates = self.crates.iter().enumerate();
+        let crates = self.docs.iter().enumerate();
         crates.flat_map(|(krate, docs)| docs.index.keys().map(move |&id| Key { krate, id }))
     }
 
     pub(crate) fn resolve(&self, key: Key) -> Reference {
-        let docs = &self.crates[key.krate];
+        let docs = &self.docs[key.krate];
         if docs.index.get(&key.id).is_some_and(|it| it.crate_id == 0) {
             return Reference::Own(key);
         }
@@ -120,7 +120,7 @@ impl Crates {
             },
             _ => Vec::new(),
         };
-        let index = &self.crates[key.krate].index;
+        let index = &self.docs[key.krate].index;
         ids.into_iter().filter(|id| index.contains_key(id)).map(|id| key.with(id)).collect()
     }
 
@@ -130,7 +130,7 @@ impl Crates {
             ItemEnum::Enum(it) => &it.impls,
             _ => &[],
         };
-        ids.iter().filter_map(move |id| match &self.crates[key.krate].index.get(id)?.inner {
+        ids.iter().filter_map(move |id| match &self.docs[key.krate].index.get(id)?.inner {
             ItemEnum::Impl(block) if block.blanket_impl.is_none() => Some((key.with(*id), block)),
             _ => None,
         })

@@ -55,7 +55,7 @@ fn document(name: &str, [base, inner, outer]: [&str; 3]) -> Crates {
 }
 
 fn findings(name: &str, crates: [&str; 3]) -> String {
-    let old = document(&format!("{name}-release"), ["", ITEMS, EXPORTS]);
+    let old = document(&format!("{name}-release"), ["#![doc(hidden)]", ITEMS, EXPORTS]);
     crate::compare(&old, &document(name, crates), true).unwrap().join("\n")
 }
 
@@ -118,7 +118,7 @@ fn each_break_is_named() {
     ];
     let inner = edited(breaks.map(|(from, to, _)| (from, to)));
     let outer = EXPORTS.replace("pub use inner::{Kind, Model};", "pub trait Model {}");
-    let found = findings("broken", ["", &inner, &outer]);
+    let found = findings("broken", ["#![doc(hidden)]", &inner, &outer]);
     let exports = ["`outer::Kind` was removed", "`outer::Model` changed"];
     for expected in breaks.map(|it| it.2).into_iter().chain(exports) {
         assert!(found.contains(expected), "{expected} is not in:\n{found}");
