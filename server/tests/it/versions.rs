@@ -4,22 +4,32 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Arc;
 use std::time::Duration;
 
+use clap::Parser as _;
 use mettle_api::etcdserverpb as pb;
+use mettle_api::etcdserverpb::auth_client::AuthClient;
 use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_api::etcdserverpb::lease_client::LeaseClient;
 use mettle_api::mvccpb::KeyValue;
-use mettle_server::platform::real;
+use mettle_server::config::Config;
+use mettle_server::flags::Flags;
+use mettle_server::node::Fatal;
+use mettle_server::platform::{Clock, real};
 use mettle_server::server;
 use mettle_server::transport::{Channel, Settings};
-use tonic::Status;
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+use tonic::{Code, Request, Status};
 
 use super::boot::{config, temp_dir};
 use super::ports::free_addr;
 
 /// A value that was put just before the member was killed, so it is only in the WAL.
 const TAIL: &[u8] = b"only-in-the-log";
+
+const NO_USER: &str = "etcdserver: user name is empty";
 
 /// Extracts the archive `name` into a temporary directory.
 fn unpacked(name: &str) -> PathBuf {
@@ -73,25 +83,112 @@ async fn has_the_history_and_takes_writes(channel: &Channel) {
     assert_eq!(describe_all(channel, 0).await, ["a=new 2..11 v5", "b=1 9..9 v1"]);
 }
 
-async fn starts_from(name: &str) {
-    let dir = unpacked(name);
-    let has_tail = state(&dir).windows(TAIL.len()).any(|bytes| bytes == TAIL);
-    assert!(!has_tail, "invalid fixture: the last write must be only in the WAL");
-    let config = config(free_addr(), free_addr());
-    let platform = real::platform(&dir).unwrap();
-    let (net, clock) = (platform.net.clone(), platform.clock.clone());
-    let channel = Channel::new(net, clock.clone(), config.listen_client[0], Settings::client_api());
-    let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
-    let member = tokio::spawn(server::run(config, platform, async move {
-        let _ = stopped.await;
-    }));
-    while all(&channel, 0).await.is_err() {
-        assert!(!member.is_finished(), "{:?}", member.await);
-        clock.sleep(Duration::from_millis(20)).await;
+/// A member that runs in this process.
+struct Member {
+    channel: Channel,
+    clock: Arc<dyn Clock>,
+    stop: oneshot::Sender<()>,
+    task: JoinHandle<Result<(), Fatal>>,
+}
+
+impl Member {
+    fn start(dir: &Path, config: Config) -> Member {
+        let has_tail = state(dir).windows(TAIL.len()).any(|bytes| bytes == TAIL);
+        assert!(!has_tail, "invalid fixture: the last write must be only in the WAL");
+        let platform = real::platform(dir).unwrap();
+        let (net, clock) = (platform.net.clone(), platform.clock.clone());
+        let channel =
+            Channel::new(net, clock.clone(), config.listen_client[0], Settings::client_api());
+        let (stop, stopped) = oneshot::channel();
+        let task = tokio::spawn(server::run(config, platform, async move {
+            let _ = stopped.await;
+        }));
+        Member { channel, clock, stop, task }
     }
-    has_the_history_and_takes_writes(&channel).await;
-    stop.send(()).unwrap();
-    member.await.unwrap().unwrap();
+
+    /// Waits until the member serves a read, or demands credentials for it.
+    async fn serving(self) -> Member {
+        let deadline = self.clock.now() + Duration::from_mins(1);
+        while let Err(status) = all(&self.channel, 0).await
+            && status.message() != NO_USER
+        {
+            assert!(!self.task.is_finished(), "{:?}", self.task.await);
+            assert!(self.clock.now() < deadline, "{status}");
+            self.clock.sleep(Duration::from_millis(20)).await;
+        }
+        self
+    }
+
+    async fn stop(self) {
+        self.stop.send(()).unwrap();
+        self.task.await.unwrap().unwrap();
+    }
+}
+
+async fn starts_from(name: &str) {
+    let member = Member::start(&unpacked(name), config(free_addr(), free_addr())).serving().await;
+    has_the_history_and_takes_writes(&member.channel).await;
+    member.stop().await;
+}
+
+/// Logs in as `user`, whose password is its name, and attaches the token to `message`.
+async fn as_user<T>(channel: &Channel, user: &str, message: T) -> Request<T> {
+    let login = pb::AuthenticateRequest { name: user.into(), password: user.into() };
+    let login = AuthClient::new(channel.clone()).authenticate(login).await.unwrap().into_inner();
+    let mut request = Request::new(message);
+    request.metadata_mut().insert("token", login.token.parse().unwrap());
+    request
+}
+
+#[test]
+#[tokio::main(flavor = "current_thread")]
+async fn a_member_starts_from_an_earlier_recycled_wal_segment() {
+    starts_from("85b08c60-recycled").await;
+}
+
+#[test]
+#[tokio::main(flavor = "current_thread")]
+async fn an_earlier_state_keeps_its_users_and_permissions() {
+    let dir = unpacked("85b08c60-auth");
+    let member = Member::start(&dir, config(free_addr(), free_addr())).serving().await;
+    let channel = &member.channel;
+    assert_eq!(all(channel, 0).await.unwrap_err().message(), NO_USER);
+    let read = async |key: &'static str| {
+        let range = pb::RangeRequest { key: key.into(), ..Default::default() };
+        KvClient::new(channel.clone()).range(as_user(channel, "reader", range).await).await
+    };
+    assert_eq!(read("a").await.unwrap().into_inner().kvs[0].value, TAIL);
+    assert_eq!(read("b").await.unwrap_err().code(), Code::PermissionDenied);
+    let disable = as_user(channel, "root", pb::AuthDisableRequest {}).await;
+    AuthClient::new(channel.clone()).auth_disable(disable).await.unwrap();
+    has_the_history_and_takes_writes(channel).await;
+    member.stop().await;
+}
+
+/// The fixture lacks m1, and m2 was down during the last writes, so only the arbiter has them.
+#[test]
+#[tokio::main(flavor = "current_thread")]
+async fn an_earlier_arbiter_supplies_the_writes_that_a_data_member_missed() {
+    let dir = unpacked("85b08c60-arbiter");
+    // The peer URLs are stored in the fixture.
+    let peer = |n: u8| format!("http://127.0.85.{n}:31480");
+    let start = |n: u8| {
+        let flags = Flags::parse_from([
+            "mettled",
+            &format!("--name=m{n}"),
+            &format!("--arbiter={}", n == 3),
+            &format!("--listen-client-urls=http://{}", free_addr()),
+            &format!("--listen-peer-urls={}", peer(n)),
+            &format!("--initial-advertise-peer-urls={}", peer(n)),
+            &format!("--initial-cluster=m1={},m2={},m3={}", peer(1), peer(2), peer(3)),
+        ]);
+        Member::start(&dir.join(format!("m{n}")), flags.config().unwrap())
+    };
+    let arbiter = start(3);
+    let member = start(2).serving().await;
+    has_the_history_and_takes_writes(&member.channel).await;
+    arbiter.stop().await;
+    member.stop().await;
 }
 
 #[test]

@@ -1,7 +1,10 @@
-//! Upgrades a cluster from the last release one member at a time under load, and then rolls one member back.
+//! Upgrades a cluster from a release one member at a time under load, and then rolls every member back.
+//!
+//! A put may fail only while its member restarts or the leadership moves. A peer stream may break only at a restart.
 //!
 //! `cargo ci all upgrade` builds the old binary and passes its path in `METTLE_EARLIER`.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -20,16 +23,20 @@ use crate::boot::temp_dir;
 
 const MEMBERS: usize = 3;
 const WRITERS: usize = 4;
-const PUT_TIMEOUT: Duration = Duration::from_secs(2);
+const PUT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The leader audits state digests every 100 heartbeats, so short heartbeats make audits frequent.
 const FLAGS: [&str; 1] = ["--heartbeat-interval=20"];
 /// Long enough for one audit.
 const TIME_AS_LEADER: Duration = Duration::from_millis(2500);
+/// The log message of a member whose stream to a peer has failed.
+const BROKEN_STREAM: &str = "peer not reached";
 
 #[derive(Default)]
 struct Progress {
     acknowledged: AtomicUsize,
     stop: AtomicBool,
+    /// Counts the starts and ends of each member's planned disruptions, so it is odd during one.
+    disruptions: [AtomicUsize; MEMBERS],
 }
 
 /// Concurrent clients that write to all members.
@@ -51,6 +58,18 @@ impl Load {
         Load { progress, writers }
     }
 
+    /// Runs `step`, and allows the puts to `members` that overlap it to fail.
+    fn disrupt(&self, members: Range<usize>, step: impl FnOnce()) {
+        let count = || {
+            for counter in &self.progress.disruptions[members.clone()] {
+                counter.fetch_add(1, Ordering::SeqCst);
+            }
+        };
+        count();
+        step();
+        count();
+    }
+
     /// Waits until the cluster has acknowledged a hundred more writes.
     fn advance(&self) {
         let acknowledged = || self.progress.acknowledged.load(Ordering::Relaxed);
@@ -60,6 +79,7 @@ impl Load {
             Ok(()),
             "the cluster stopped acknowledging writes"
         );
+        assert!(!self.writers.iter().any(JoinHandle::is_finished), "a put failed");
     }
 
     /// Returns the keys whose put was acknowledged.
@@ -89,10 +109,16 @@ async fn write(
             PutRequest { key: key.clone().into(), value: key.clone().into(), ..Default::default() };
         let mut request = Request::new(put);
         request.set_timeout(PUT_TIMEOUT);
-        let mut client = KvClient::new(channels[number % MEMBERS].clone());
-        if client.put(request).await.is_ok() {
-            acknowledged.push(key);
-            progress.acknowledged.fetch_add(1, Ordering::Relaxed);
+        let n = number % MEMBERS;
+        let disruptions = || progress.disruptions[n].load(Ordering::SeqCst);
+        let before = disruptions();
+        match KvClient::new(channels[n].clone()).put(request).await {
+            Ok(_) => {
+                acknowledged.push(key);
+                progress.acknowledged.fetch_add(1, Ordering::Relaxed);
+            }
+            Err(_) if before % 2 == 1 || disruptions() != before => {}
+            Err(status) => panic!("the put of {key} through m{} failed: {status}", n + 1),
         }
         clock.sleep(Duration::from_millis(5)).await;
     }
@@ -107,12 +133,22 @@ fn make_leader(cluster: &Cluster, n: usize) {
         cluster.leader() == n
     });
     assert_eq!(leads, Ok(()), "m{} did not become the leader", n + 1);
+    cluster.wait_until_serving();
 }
 
-/// Asserts that a member is running, has started `starts` times, and has found no corruption and no digest mismatch.
+/// Returns each member's log lines about failed streams.
+fn broken_streams(cluster: &Cluster) -> [Vec<String>; MEMBERS] {
+    std::array::from_fn(|n| {
+        cluster.log(n).lines().filter(|it| it.contains(BROKEN_STREAM)).map(str::to_owned).collect()
+    })
+}
+
+/// Asserts that a member is running, has started `starts` times, has sent only messages that its peers can decode, and
+/// has found no corruption and no digest mismatch.
 fn assert_healthy(cluster: &Cluster, n: usize, starts: usize) {
     let log = cluster.log(n);
     assert_eq!(log.matches(r#""msg":"starting""#).count(), starts, "starts of m{}: {log}", n + 1);
+    assert!(!log.contains("undecodable"), "a peer rejected a message of m{}: {log}", n + 1);
     let metrics = cluster.metrics(n);
     for name in ["mettle_damage_found_total", "mettle_digests_differed_total"] {
         let samples: Vec<&str> = metrics.lines().filter(|line| line.starts_with(name)).collect();
@@ -137,19 +173,28 @@ impl Upgrade {
 
     /// Restarts member `n` with `binary` while `leader` is the leader. Then makes each version lead in turn.
     async fn replace(&mut self, n: usize, binary: Binary, leader: usize, load: &Load) {
-        make_leader(&self.cluster, leader);
+        load.disrupt(0..MEMBERS, || make_leader(&self.cluster, leader));
         load.advance();
         assert_healthy(&self.cluster, n, self.starts[n]);
-        self.cluster.stop(n);
+        let before_restart = broken_streams(&self.cluster);
+        load.disrupt(if n == leader { 0..MEMBERS } else { n..n + 1 }, || {
+            self.cluster.stop(n);
+            load.advance();
+            self.start_member(n, binary);
+            self.cluster.wait_until_serving();
+        });
+        // The leader has so far known this member as another version.
+        self.platform.clock.sleep(TIME_AS_LEADER).await;
         load.advance();
-        self.start_member(n, binary);
-        self.cluster.wait_until_serving();
-        // The first member is upgraded first and the last member last, so their versions differ in a mixed cluster.
+        let after_restart = broken_streams(&self.cluster);
+        assert_ne!(after_restart, before_restart, "the restart did not log {BROKEN_STREAM:?}");
+        // The first and the last member have different versions whenever the cluster is mixed.
         for next in [0, MEMBERS - 1] {
-            make_leader(&self.cluster, next);
+            load.disrupt(0..MEMBERS, || make_leader(&self.cluster, next));
             self.platform.clock.sleep(TIME_AS_LEADER).await;
             load.advance();
         }
+        assert_eq!(broken_streams(&self.cluster), after_restart, "a peer stream broke");
     }
 
     async fn verify(&self, acknowledged: &[String]) {
@@ -201,7 +246,10 @@ async fn a_rolling_upgrade_and_a_rollback_under_load_lose_no_write() {
     upgrade.verify(&acknowledged).await;
 
     let load = Load::start(&upgrade.cluster, &upgrade.platform, "rollback");
-    upgrade.replace(2, Binary::Earlier, 2, &load).await;
+    // Roll back a follower of an upgraded leader, then a leader, then a follower of an old leader.
+    for (n, leader) in [(2, 0), (1, 1), (0, 2)] {
+        upgrade.replace(n, Binary::Earlier, leader, &load).await;
+    }
     acknowledged.extend(load.stop().await);
     upgrade.verify(&acknowledged).await;
 }
