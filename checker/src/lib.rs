@@ -25,6 +25,7 @@ mod case;
 pub mod changes;
 mod check;
 mod cluster_settings;
+mod compat;
 pub mod display;
 mod early_expiry;
 pub mod epochs;
@@ -59,5 +60,7 @@ pub use verdict::{
 // Former names, kept for compatibility.
 #[doc(hidden)]
 pub use self::Inconclusive as Doubt;
+#[doc(hidden)]
+pub use self::compat::{search, view};
 #[doc(hidden)]
 pub use self::display as words;

@@ -194,4 +194,6 @@ impl Verdict {
 
 // Aliases for former names, kept for compatibility.
 #[doc(hidden)]
+pub use self::Status as Word;
+#[doc(hidden)]
 pub use self::TimelineEvent as Moment;

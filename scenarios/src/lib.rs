@@ -31,6 +31,8 @@ pub use template::template;
 // Aliases for former names, kept for compatibility.
 #[doc(hidden)]
 pub use self::Diagnostic as Complaint;
+#[doc(hidden)]
+pub use self::catalog as shelf;
 
 #[cfg(test)]
 mod tests;

@@ -22,12 +22,19 @@ use crate::LoadError;
 use crate::directed::DirectedTest;
 use crate::error::{Diagnostic, excerpt};
 use crate::fault::{ClockFault, Fault, Group, ProcessFault, Start, Target, Task, Trigger};
-use crate::planted::Plant;
 use crate::retired;
-use crate::settings::{
-    ClusterSettings, DiskSettings, Floor, LimitSettings, NetworkSettings, ServiceSettings, Traffic,
-};
+use crate::settings::{LimitSettings, ServiceSettings};
 use crate::tape::Tape;
+
+// Former paths, kept for compatibility.
+#[doc(hidden)]
+pub use crate::{
+    planted::{Bug, Plant, UnknownBug},
+    settings::{
+        ClusterSettings, DiskSettings, Floor, Latency, NetworkSettings, OpWeights, Traffic,
+    },
+    time::{MILLISECOND, SECOND},
+};
 
 /// The format version of a plan that lists every setting.
 pub const VERSION: u32 = 1;

@@ -12,12 +12,12 @@ use toml::de::DeTable;
 
 use crate::directed::Selection;
 use crate::error::{Diagnostic, LoadError};
-use crate::fault::{FaultRule, ScenarioContext};
+use crate::fault::ScenarioContext;
 use crate::number::Number;
 use crate::reader::{Keys, Section, Source};
 use crate::settings::{
-    Cluster, ClusterSettings, DiskSettings, FloorRule, LimitSettings, NetworkSettings,
-    ServiceSettings, Traffic, TrafficTable,
+    Cluster, ClusterSettings, DiskSettings, LimitSettings, NetworkSettings, ServiceSettings,
+    Traffic, TrafficTable,
 };
 use crate::swarm::Swarm;
 use crate::tape::Tape;
@@ -26,6 +26,16 @@ use crate::time::Draw;
 #[cfg(test)]
 pub(crate) use schema::keys;
 pub use schema::schema;
+
+// Former paths, kept for compatibility.
+#[doc(hidden)]
+pub use crate::{fault::FaultRule, settings::FloorRule};
+#[doc(hidden)]
+pub type DiskDraw = DiskSettings<Draw>;
+#[doc(hidden)]
+pub type LatencyDraw = crate::settings::Latency<Draw>;
+#[doc(hidden)]
+pub type TrafficDraw = Traffic<Draw>;
 
 /// The number of seeds that a scenario lists for `cargo ci all scenarios`.
 pub const FIXED_SEEDS: usize = 3;

@@ -216,6 +216,10 @@ pub const fn contains(text: &str, part: &str) -> bool {
 #[used]
 static PLANTED_MARK: &str = "mettle: planted bugs are compiled in";
 
+/// The planted bugs as a Markdown table. `mettle_scenarios::planted::Bug::all()` provides them as values.
+#[cfg(planted)]
+pub const PLANTED: &str = include_str!("probe/planted.txt");
+
 /// Reports that a rare path was reached: `probe!("wal torn tail cut")`.
 #[macro_export]
 macro_rules! probe {

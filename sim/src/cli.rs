@@ -17,8 +17,12 @@ use crate::args::{
 };
 use crate::console::{Console, warn};
 use crate::custom::Custom;
-use crate::error::{EXIT_HARNESS, HarnessError};
+use crate::error::HarnessError;
 use crate::{child, command, sabotage};
+
+// Former paths, kept for compatibility.
+#[doc(hidden)]
+pub use crate::error::EXIT_HARNESS;
 
 /// Footer of the top-level help.
 const AFTER_HELP: &str = "\

@@ -6,6 +6,7 @@
 mod args;
 pub mod cli;
 mod command;
+mod compat;
 mod console;
 mod parent;
 mod shard;
@@ -24,6 +25,11 @@ pub use mettle_harness::{cluster, environment};
 pub use simulation::{Failure, Simulation, Smallest, scenario};
 
 // Aliases for renamed items, kept for backward compatibility.
+#[doc(hidden)]
+#[cfg(madsim)]
+pub use self::compat::platform;
+#[doc(hidden)]
+pub use self::compat::world;
 #[doc(hidden)]
 pub use self::fault_budget as atlas;
 #[doc(hidden)]

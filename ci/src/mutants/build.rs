@@ -25,7 +25,7 @@ pub(crate) struct Sample {
 /// Builds `count` mutants of the core modules. A site that the compiler refuses is replaced by the next one.
 pub(crate) fn build(root: &Path, count: usize, seed: &str) -> Result<Sample, String> {
     let (source, mut files, mut all) = (root.join(SOURCE), BTreeMap::new(), Vec::new());
-    for path in crate::tidy::files(&source, "rs") {
+    for path in ["rs", "txt"].iter().flat_map(|extension| crate::tidy::files(&source, extension)) {
         let text = std::fs::read_to_string(source.join(&path))
             .map_err(|cause| format!("cannot read {}: {cause}", path.display()))?;
         let path = path.to_string_lossy().into_owned();

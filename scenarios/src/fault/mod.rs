@@ -193,3 +193,5 @@ pub use self::FaultImpact as Hinders;
 pub use self::OperatorAction as OperatorAct;
 #[doc(hidden)]
 pub use self::ProcessState as Meanwhile;
+#[doc(hidden)]
+pub use crate::settings::{Keep, Unsynced};

@@ -86,6 +86,18 @@ fn the_page_of_planted_bugs_is_current() {
 }
 
 #[test]
+fn the_servers_table_of_planted_bugs_is_current() {
+    let mut table =
+        "| bug | what is done wrong | scenario | caught by | seeds |\n|---|---|---|---|---|\n"
+            .to_owned();
+    for bug in Bug::all() {
+        let cells = [bug.name(), bug.wrong(), bug.scenario(), &bug.checkers().join(", ")];
+        writeln!(table, "| {} | {} |", cells.join(" | "), bug.seeds()).unwrap();
+    }
+    expect_file!["../../../server/src/probe/planted.txt"].assert_eq(&table);
+}
+
+#[test]
 fn the_page_of_regressions_is_current_and_has_every_plan() {
     let table: Table = toml::from_str(include_str!("../regressions.toml")).unwrap();
     let plans = Bug::all().flat_map(Bug::saved_plans);

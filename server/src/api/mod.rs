@@ -248,3 +248,5 @@ pub use self::KvFastPath as ShortWay;
 pub use self::MetricsService as Pages;
 #[doc(hidden)]
 pub use self::ProtocolFilter as Only;
+#[doc(hidden)]
+pub const ETCD_VERSION: &str = versions::SERVER;

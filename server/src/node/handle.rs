@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use tokio::sync::{oneshot, watch};
 
-use super::event::{Event, NodeError};
+use super::event::Event;
 use super::metrics::Metrics;
 use super::storage::store_scheduler;
 use crate::auth::Authenticator;
@@ -28,6 +28,10 @@ use crate::watch::Hub;
 pub use members::Member;
 pub(crate) use policy::PolicyAge;
 pub(crate) use shared::Shared;
+
+// Former paths, kept for compatibility.
+#[doc(hidden)]
+pub use super::event::NodeError;
 
 /// A cheap handle to the running node.
 #[derive(Clone)]

@@ -82,3 +82,8 @@ pub use self::storage::snapshot;
 pub use self::storage::wal_writer as writer;
 #[doc(hidden)]
 pub use self::watch_sync as watchers;
+#[doc(hidden)]
+pub mod shell {
+    pub use super::event::{Event, Proposal, ProposalWaiter};
+    pub use super::event_loop::{EventLoop as Shell, election_ticks};
+}

@@ -50,3 +50,5 @@ pub use self::EventIds as Sharing;
 pub use self::LoadedHistory as Found;
 #[doc(hidden)]
 pub use self::PendingReads as Missing;
+#[doc(hidden)]
+pub use crate::limits::WatchLimits as Limits;

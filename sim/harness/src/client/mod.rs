@@ -55,9 +55,9 @@ use mettle_platform::transport::{Channel, Dial, never_sent};
 use mettle_platform::{Clock, Net, timeout};
 use tonic::{Status, Streaming};
 
-use crate::host::{CLIENT_PORT, ClientNumber, HTTP_PORT, Host};
+use crate::host::{ClientNumber, HTTP_PORT, Host};
 use crate::member::Member;
-use crate::recorder::{CallResult, Count, Recorder};
+use crate::recorder::{CallResult, Count};
 use crate::trace::{Kind, Topic, Trace};
 use crate::traffic::CallTimeout;
 
@@ -396,3 +396,8 @@ pub use self::MalformedRequest as Unfit;
 pub use self::WatchSession as Listen;
 #[doc(hidden)]
 pub use self::WatcherProgress as Heard;
+#[doc(hidden)]
+pub use crate::{
+    host::CLIENT_PORT,
+    recorder::{CallResult as Ending, Recorder},
+};

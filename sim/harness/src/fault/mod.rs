@@ -37,6 +37,13 @@ use crate::trace::Kind;
 #[cfg(madsim)]
 pub(crate) use start::begin;
 
+// Former paths, kept for compatibility.
+#[doc(hidden)]
+pub use crate::{
+    effects::{Effect, Ledger, Span},
+    target::{ClusterView as Field, ResolvedTarget as Struck},
+};
+
 /// Runs one planned fault from its trigger until it is healed.
 pub async fn run(run: RunContext, planned: PlannedFault) {
     let Some(planned) = start::begin(&run, planned).await else { return };

@@ -75,3 +75,5 @@ pub const SECTOR: u64 = 512;
 // Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::DiskStatus as DiskStanding;
+#[doc(hidden)]
+pub use self::{Completion as Done, DiskHandle as DiskWorld, IoMode as Face};

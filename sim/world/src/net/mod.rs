@@ -41,7 +41,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io::ErrorKind;
 use std::task::Waker;
 
-use crate::host::{Host, Process};
+use crate::host::Process;
 use crate::stream::{FaultId, Streams};
 use crate::trace::{Kind, Trace};
 
@@ -55,6 +55,10 @@ pub use dial::{Answer, Syn};
 pub use fault::{LinkFault, NetEffect, Reset};
 pub use handle::NetHandle;
 pub use link::NetConfig;
+
+// Former paths, kept for compatibility.
+#[doc(hidden)]
+pub use {self::NetHandle as NetWorld, crate::host::Host};
 
 /// The state of the whole network.
 #[derive(Debug)]
