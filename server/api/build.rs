@@ -37,7 +37,27 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     tonic_prost_build::configure()
         .build_transport(false)
         .bytes(".")
+        .btree_map(".grpc.health.v1")
+        .message_attribute(".grpc.health.v1.HealthListRequest", "#[non_exhaustive]")
+        .message_attribute(".grpc.health.v1.HealthListResponse", "#[non_exhaustive]")
         .codec_path("crate::codec::SmallBuffers")
         .compile_fds(files)?;
-    Ok(())
+    make_optional("grpc.health.v1", "Health", "list")
+}
+
+/// Gives one method of a generated service trait a default body, so that implementations without it still compile.
+/// tonic's `generate_default_stubs` would also remove the trait's associated stream types.
+fn make_optional(
+    package: &str,
+    service: &str,
+    method: &str,
+) -> Result<(), Box<dyn std::error::Error>> {
+    let path = Path::new(&std::env::var("OUT_DIR")?).join(format!("{package}.rs"));
+    let mut code = std::fs::read_to_string(&path)?;
+    let mut at = 0;
+    for text in [&*format!("pub trait {service}:"), &format!("async fn {method}("), ";"] {
+        at += code[at..].find(text).ok_or_else(|| format!("{package}.rs lacks `{text}`"))?;
+    }
+    code.replace_range(at..=at, r#" { drop(request); Err(tonic::Status::unimplemented("")) }"#);
+    Ok(std::fs::write(path, code)?)
 }

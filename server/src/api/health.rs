@@ -4,7 +4,9 @@ use std::pin::Pin;
 
 use futures_util::stream;
 use mettle_api::health::health_check_response::ServingStatus;
-use mettle_api::health::{HealthCheckRequest, HealthCheckResponse, health_server};
+use mettle_api::health::{
+    HealthCheckRequest, HealthCheckResponse, HealthListRequest, HealthListResponse, health_server,
+};
 use tokio::sync::watch::Receiver;
 use tokio_stream::{Stream, StreamExt as _};
 use tonic::{Request, Response, Status};
@@ -21,6 +23,19 @@ pub(super) struct Health {
 impl Health {
     pub(super) fn new(node: Handle) -> Self {
         Health { node }
+    }
+
+    fn current(&self, service: &str) -> HealthCheckResponse {
+        if !is_offered(&self.node, service) {
+            return response(false);
+        }
+        // `serves` is only updated on ticks and may be stale, so check the leader too.
+        let status = self.node.status();
+        let (_, leader) = status.told();
+        let leader = if planted!("healthy_without_leader") { status.leader } else { leader };
+        let serves = *self.node.serves().borrow() && leader != 0;
+        let serves = if planted!("always_healthy") { true } else { serves };
+        response(serves)
     }
 }
 
@@ -64,16 +79,18 @@ impl health_server::Health for Health {
         if !known(request.get_ref()) {
             return Err(Refusal::UnknownService.into());
         }
-        if !is_offered(&self.node, &request.get_ref().service) {
-            return Ok(Response::new(response(false)));
+        Ok(Response::new(self.current(&request.get_ref().service)))
+    }
+
+    async fn list(
+        &self,
+        _: Request<HealthListRequest>,
+    ) -> Result<Response<HealthListResponse>, Status> {
+        let mut list = HealthListResponse::default();
+        for service in SERVICES.into_iter().chain([""]) {
+            list.statuses.insert(service.to_owned(), self.current(service));
         }
-        // `serves` is only updated on ticks and may be stale, so check the leader too.
-        let status = self.node.status();
-        let (_, leader) = status.told();
-        let leader = if planted!("healthy_without_leader") { status.leader } else { leader };
-        let serves = *self.node.serves().borrow() && leader != 0;
-        let serves = if planted!("always_healthy") { true } else { serves };
-        Ok(Response::new(response(serves)))
+        Ok(Response::new(list))
     }
 
     /// Streams the current status and then every change.

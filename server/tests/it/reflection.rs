@@ -69,6 +69,10 @@ async fn a_client_without_protos_lists_describes_and_calls() {
             assert!(protos(response).get_service_by_name(name).is_some(), "{name}");
         }
 
+        let replies = exchange(&channel, vec![symbol("grpc.health.v1.Health.List")]).await;
+        let health = protos(&replies[0]).get_service_by_name("grpc.health.v1.Health").unwrap();
+        assert!(health.methods().any(|method| method.name() == "List"));
+
         let replies = exchange(&channel, vec![symbol("etcdserverpb.KV.Range")]).await;
         let kind = protos(&replies[0]).get_message_by_name("etcdserverpb.RangeRequest").unwrap();
         let mut json = serde_json::Deserializer::from_str(r#"{"key":"azAwMA=="}"#);
