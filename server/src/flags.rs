@@ -18,6 +18,8 @@ mod corruption_checks;
 pub(crate) mod discovery;
 mod go_duration;
 mod ignored;
+#[cfg(not(madsim))]
+mod log_rotation;
 mod secrets;
 #[cfg(not(madsim))]
 mod security;
@@ -26,6 +28,8 @@ mod security;
 pub(crate) use command_line::takes_value;
 pub use command_line::{ParsedFlags, StartError, read};
 pub(crate) use go_duration::time;
+#[cfg(not(madsim))]
+pub(crate) use log_rotation::Rotation;
 #[cfg(not(madsim))]
 pub(crate) use security::tls_policy;
 
@@ -202,6 +206,9 @@ pub struct Flags {
     /// Format of log messages
     #[arg(long, env = "ETCD_LOG_FORMAT", value_enum, default_value = "json")]
     pub log_format: LogFormat,
+    #[cfg(not(madsim))]
+    #[command(flatten)]
+    pub(crate) log_rotation: log_rotation::RotationFlags,
     #[command(flatten)]
     bounds: bounds::Bounds,
 }

@@ -3,6 +3,8 @@
 pub mod descriptors;
 pub mod file_size;
 pub mod log;
+mod log_backups;
+mod log_file;
 mod log_line;
 pub mod memory;
 pub mod panics;

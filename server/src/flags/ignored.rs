@@ -25,7 +25,6 @@ const NO_PROXY: &str = "the v2 proxy is not supported";
 const NO_V2: &str = "the v2 API is not supported";
 const NO_TRACING: &str = "distributed tracing is not supported";
 const NO_BOLT: &str = "the storage backend is not bbolt";
-const NO_ROTATION: &str = "log files are not rotated; use logrotate with copytruncate";
 const SILENT_PEERS: &str = "a peer connection is reopened after --election-timeout without traffic";
 const LEASES_CHECKPOINTED: &str = "remaining lease TTLs are always checkpointed";
 const IGNORED: &str = "etcd ignores this flag too";
@@ -107,8 +106,6 @@ pub(super) const IGNORED_FLAGS: &[IgnoredFlag] = &[
     value("log-package-levels", "", "--log-level applies to all modules"),
     switch("disable-log-sampling", "true", "logs are never sampled"),
     switch("debug", "false", "use --log-level debug"),
-    switch("enable-log-rotation", "false", NO_ROTATION),
-    value("log-rotation-config-json", "", NO_ROTATION),
     switch("enable-distributed-tracing", "false", NO_TRACING),
     value("distributed-tracing-address", "localhost:4317", NO_TRACING),
     value("distributed-tracing-service-name", "etcd", NO_TRACING),

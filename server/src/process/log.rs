@@ -1,9 +1,9 @@
 //! Logging to standard error, or to `--log-outputs`. A dedicated thread writes the lines, so a slow or closed reader
 //! never blocks the server. Lines are dropped when the queue is full.
 
-use std::fs::OpenOptions;
+use std::collections::BTreeSet;
 use std::io::{self, IsTerminal as _, Write};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
 use std::sync::{Mutex, PoisonError, mpsc};
 use std::thread;
 use std::time::Duration;
@@ -11,6 +11,7 @@ use std::time::Duration;
 use tracing::level_filters::LevelFilter;
 use tracing_appender::non_blocking::{NonBlockingBuilder, WorkerGuard};
 
+use super::log_file::{RotatingFile, append_to};
 use super::log_line::LogLine;
 use crate::flags::{Flags, LogFormat, LogLevel};
 
@@ -42,20 +43,30 @@ impl Write for Outputs {
 /// Initializes logging with the outputs, level and format in `flags`.
 ///
 /// # Errors
-/// Returns a message if a file cannot be opened.
+/// Returns a message if a file cannot be opened, or the rotation settings are invalid.
 pub fn open(flags: &Flags) -> Result<(), String> {
-    let open = |name: &String| -> Result<Box<dyn Write + Send>, String> {
-        Ok(match name.as_str() {
+    let (mut warnings, mut cleaners) = (Vec::new(), Vec::new());
+    let rotation = flags.log_rotation.settings(&mut warnings).map_err(|error| error.to_string())?;
+    let mut open = |name: &str| -> io::Result<Box<dyn Write + Send>> {
+        let path = Path::new(name);
+        Ok(match (name, rotation) {
             // systemd connects standard error to the journal.
-            "" | "default" | "stderr" | "systemd/journal" => Box::new(io::stderr()),
-            "stdout" => Box::new(io::stdout()),
-            path => {
-                let file = OpenOptions::new().append(true).create(true).mode(0o600).open(path);
-                Box::new(file.map_err(|error| format!("--log-outputs {path:?}: {error}"))?)
+            ("" | "default" | "stderr" | "systemd/journal", _) => Box::new(io::stderr()),
+            ("stdout", _) => Box::new(io::stdout()),
+            // A device or a pipe must not be renamed.
+            (_, Some(rotation)) if path.is_file() || !path.exists() => {
+                let (file, cleaner) = RotatingFile::open(path, rotation)?;
+                cleaners.push(cleaner);
+                Box::new(file)
             }
+            _ => Box::new(append_to(path)?),
         })
     };
-    let outputs = flags.log_outputs.iter().map(open).collect::<Result<_, _>>()?;
+    let names: BTreeSet<_> = flags.log_outputs.iter().collect();
+    let outputs = names
+        .into_iter()
+        .map(|name| open(name).map_err(|error| format!("--log-outputs {name:?}: {error}")))
+        .collect::<Result<_, _>>()?;
     let is_default = flags.log_outputs.iter().all(|name| name == "default" || name == "stderr");
     start(
         flags.log_level,
@@ -63,6 +74,13 @@ pub fn open(flags: &Flags) -> Result<(), String> {
         Outputs(outputs),
         is_default && io::stderr().is_terminal(),
     );
+    if rotation.is_some() && cleaners.is_empty() {
+        tracing::warn!("--enable-log-rotation has no effect: --log-outputs names no regular file");
+    }
+    for warning in warnings {
+        tracing::warn!("{warning}");
+    }
+    cleaners.into_iter().for_each(spawn_thread);
     Ok(())
 }
 
@@ -117,7 +135,7 @@ pub fn end_process_within(time: Duration) {
     });
 }
 
-#[expect(clippy::disallowed_methods, reason = "exiting must not depend on the async runtime")]
+#[expect(clippy::disallowed_methods, reason = "logging must not depend on the async runtime")]
 fn spawn_thread(work: impl FnOnce() + Send + 'static) {
     thread::spawn(work);
 }

@@ -22,6 +22,7 @@ mod host_names;
 mod joining;
 mod large_store;
 mod load;
+mod log_rotation;
 mod logs;
 mod members;
 mod mixed_versions;
