@@ -10,8 +10,8 @@ use mettle_server::platform::{Platform, real};
 use super::cluster::{Binary, Cluster, wait_until};
 
 /// The metrics that etcd's `contrib/mixin` queries, except `grpc_server_handling_seconds`, which etcd exports only
-/// with `--metrics=extensive`. Those below the blank line are used by third-party dashboards and alerts.
-const REQUIRED: [&str; 33] = [
+/// with `--metrics=extensive`. The last nine are used by third-party dashboards and alerts.
+const REQUIRED: [&str; 32] = [
     "etcd_disk_backend_commit_duration_seconds_bucket",
     "etcd_disk_wal_fsync_duration_seconds_bucket",
     "etcd_mvcc_db_total_size_in_bytes",
@@ -35,7 +35,6 @@ const REQUIRED: [&str; 33] = [
     "process_max_fds",
     "process_open_fds",
     "process_resident_memory_bytes",
-    "etcd_debugging_mvcc_db_total_size_in_bytes",
     "etcd_debugging_mvcc_pending_events_total",
     "etcd_debugging_mvcc_slow_watcher_total",
     "etcd_disk_backend_defrag_duration_seconds_bucket",
@@ -82,6 +81,9 @@ async fn the_metrics_that_dashboards_use_are_exported() {
             missing.is_empty()
         });
         assert_eq!(all, Ok(()), "{binary:?} does not export {missing:?}");
+        // etcd 3.5 dropped this name, which older dashboards still use.
+        let has_old_name = page.contains("\netcd_debugging_mvcc_db_total_size_in_bytes ");
+        assert!(has_old_name || binary == Binary::Etcd);
         let put = r#"grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"}"#;
         for line in [
             format!("grpc_server_started_total{{{put} 2"),
