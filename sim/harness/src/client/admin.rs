@@ -222,6 +222,19 @@ impl Client {
         Ok(health.check(timed(whole, Duration::from_nanos(deadline_ns))).await?.into_inner())
     }
 
+    /// Returns the health of each service of `member`.
+    #[cfg(madsim)]
+    pub(crate) async fn listed_health(
+        &self,
+        member: Member,
+        deadline_ns: u64,
+    ) -> Result<Vec<HealthCheckResponse>, Status> {
+        let mut health = HealthClient::new(self.channel(member));
+        let all = mettle_api::health::HealthListRequest::default();
+        let listed = health.list(timed(all, Duration::from_nanos(deadline_ns))).await?;
+        Ok(listed.into_inner().statuses.into_values().collect())
+    }
+
     /// Opens a gRPC health watch on `member` and returns its first response.
     #[cfg(madsim)]
     pub async fn followed_health(

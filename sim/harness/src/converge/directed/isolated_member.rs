@@ -171,6 +171,11 @@ impl Isolation {
             );
             run.broken(checks::NO_LEADER_REPORTED, reason);
         }
+        let listed = client.listed_health(member, SECOND_NS).await.unwrap_or_default();
+        if listed.iter().any(|health| health.status() == ServingStatus::Serving) {
+            let reason = format!("{member} has no quorum, but Health/List reported it as healthy");
+            run.broken(checks::NO_LEADER_REPORTED, reason);
+        }
     }
 
     /// Checks that a read and a keep-alive stream with `hasleader` also fail.
