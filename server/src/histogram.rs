@@ -3,45 +3,78 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Number of buckets. Each bucket's upper bound is twice the previous one.
+/// A histogram of durations with `N` buckets. The first ends at `FIRST` microseconds, and each further one at twice
+/// the previous bound.
+#[derive(Debug)]
+pub(crate) struct Distribution<const FIRST: u64, const N: usize> {
+    buckets: [AtomicU64; N],
+    overflow: AtomicU64,
+    micros: AtomicU64,
+}
+
+/// The contents of a histogram, in one unit of time.
+pub(crate) struct Summary {
+    /// Each bucket's upper bound, with its cumulative count.
+    pub(crate) buckets: Vec<(f64, u64)>,
+    pub(crate) sum: f64,
+    pub(crate) count: u64,
+}
+
+impl<const FIRST: u64, const N: usize> Default for Distribution<FIRST, N> {
+    fn default() -> Self {
+        let buckets = [const { AtomicU64::new(0) }; N];
+        Distribution { buckets, overflow: AtomicU64::new(0), micros: AtomicU64::new(0) }
+    }
+}
+
+impl<const FIRST: u64, const N: usize> Distribution<FIRST, N> {
+    pub(crate) fn record(&self, time: Duration) {
+        let bucket = (0..N).find(|bucket| time <= Duration::from_micros(FIRST << bucket));
+        bucket
+            .map_or(&self.overflow, |bucket| &self.buckets[bucket])
+            .fetch_add(1, Ordering::Relaxed);
+        // Round, because truncation would halve the sum of operations that take about a microsecond.
+        let micros = time.saturating_add(Duration::from_nanos(500)).as_micros();
+        self.micros.fetch_add(micros as u64, Ordering::Relaxed);
+    }
+
+    pub(crate) fn summary(&self, unit: Duration) -> Summary {
+        let scaled = |micros: u64| micros as f64 / unit.as_micros() as f64;
+        let mut count = 0;
+        let buckets = self.buckets.iter().enumerate().map(|(bucket, own)| {
+            count += own.load(Ordering::Relaxed);
+            (scaled(FIRST << bucket), count)
+        });
+        let buckets = buckets.collect();
+        count += self.overflow.load(Ordering::Relaxed);
+        Summary { buckets, sum: scaled(self.micros.load(Ordering::Relaxed)), count }
+    }
+}
+
+/// A histogram of durations.
 ///
 /// # Source
 /// etcd `server/storage/wal/metrics.go`: 14 buckets, starting at 1 ms.
-const BUCKETS: usize = 14;
-
-/// A histogram of durations.
 #[derive(Debug, Default)]
 pub struct Histogram {
-    buckets: [AtomicU64; BUCKETS],
-    count: AtomicU64,
-    micros: AtomicU64,
+    pub(crate) distribution: Distribution<1000, 14>,
 }
 
 impl Histogram {
     /// Records one duration.
     pub fn took(&self, time: Duration) {
-        let bucket = (0..BUCKETS).find(|bucket| time <= Duration::from_millis(1 << bucket));
-        if let Some(bucket) = bucket {
-            self.buckets[bucket].fetch_add(1, Ordering::Relaxed);
-        }
-        self.count.fetch_add(1, Ordering::Relaxed);
-        self.micros.fetch_add(time.as_micros() as u64, Ordering::Relaxed);
+        self.distribution.record(time);
     }
 
     /// Returns each bucket's upper bound in seconds, with its cumulative count.
     pub fn cumulated(&self) -> Vec<(f64, u64)> {
-        let mut sum = 0;
-        let counted = self.buckets.iter().enumerate().map(|(bucket, count)| {
-            sum += count.load(Ordering::Relaxed);
-            (f64::from(1u32 << bucket) / 1000.0, sum)
-        });
-        counted.collect()
+        self.distribution.summary(Duration::from_secs(1)).buckets
     }
 
     /// Returns the sum of all durations in seconds, and their count.
     pub fn sum_and_count(&self) -> (f64, u64) {
-        let micros = Duration::from_micros(self.micros.load(Ordering::Relaxed));
-        (micros.as_secs_f64(), self.count.load(Ordering::Relaxed))
+        let Summary { sum, count, .. } = self.distribution.summary(Duration::from_secs(1));
+        (sum, count)
     }
 }
 

@@ -26,6 +26,7 @@ pub mod format1;
 pub mod histogram;
 pub mod identity;
 pub mod limits;
+mod meters;
 pub mod mvcc;
 pub mod node;
 pub mod peer;

@@ -36,13 +36,14 @@ pub(super) fn routes(node: &Handle, calls: &Arc<Calls>) -> Router {
         .route("/health", with(node, health))
         .route("/version", with(node, async |node, _| version(&node)))
         .route("/metrics", with(node, metrics));
-    for (path, checks) in [("/livez", &LIVE[..]), ("/readyz", &READY[..])] {
-        let all = async move |node, uri| checked(&node, checks, &uri).await;
-        router = router.route(path, with(node, all));
+    for (endpoint, checks) in [("livez", &LIVE[..]), ("readyz", &READY[..])] {
+        let all = async move |node, uri| checked(&node, endpoint, checks, &uri).await;
+        router = router.route(&format!("/{endpoint}"), with(node, all));
         for check in checks {
-            let one =
-                async move |node, uri| checked(&node, std::slice::from_ref(check), &uri).await;
-            router = router.route(&format!("{path}/{}", check.name()), with(node, one));
+            let one = async move |node, uri| {
+                checked(&node, endpoint, std::slice::from_ref(check), &uri).await
+            };
+            router = router.route(&format!("/{endpoint}/{}", check.name()), with(node, one));
         }
     }
     router
@@ -174,7 +175,12 @@ impl Check {
 }
 
 /// Runs `checks` and responds with `ok`. On failure or with `verbose`, lists the result of each check.
-async fn checked(node: &Handle, checks: &[Check], uri: &Uri) -> HttpResponse {
+async fn checked(
+    node: &Handle,
+    endpoint: &'static str,
+    checks: &[Check],
+    uri: &Uri,
+) -> HttpResponse {
     let mut told = String::new();
     let mut code = StatusCode::OK;
     for check in checks {
@@ -182,9 +188,11 @@ async fn checked(node: &Handle, checks: &[Check], uri: &Uri) -> HttpResponse {
         let _ = if parameters(uri, "exclude").any(|left_out| left_out == name) {
             writeln!(told, "[+]{name} excluded: ok")
         } else if let Some(why) = check.failure(node).await {
+            node.meters().health_checked(endpoint, name, false);
             code = StatusCode::SERVICE_UNAVAILABLE;
             writeln!(told, "[-]{name} failed: {why}")
         } else {
+            node.meters().health_checked(endpoint, name, true);
             writeln!(told, "[+]{name} ok")
         };
     }

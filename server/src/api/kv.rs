@@ -16,6 +16,7 @@ use super::response::header;
 use super::response_budget::STREAM_CHUNK_TIMEOUT;
 use super::{Refusal, validate};
 use crate::command::{CompactRequest, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest};
+use crate::meters::Operation;
 use crate::node::Handle;
 use crate::planted;
 
@@ -83,10 +84,13 @@ impl kv_server::Kv for Kv {
         let is_linearizable = !request.serializable;
         let is_linearizable =
             if planted!("serializable_read_needs_leader") { true } else { is_linearizable };
+        let mut timer = self.node.meters().request(Operation::Range);
         if is_linearizable {
             self.node.read_index().await.map_err(Refusal::from)?;
+            timer.begin_read();
         }
         let read = self.read_range(request).await;
+        timer.finish(read.is_ok());
         permit.confirm(Call::Range(&wire)).await?;
         let (found, extensions) = read?;
         let mut response = self.answer(found.revision, found);
@@ -149,7 +153,9 @@ impl kv_server::Kv for Kv {
         let permit = authorize(&self.node, &credentials, Call::Txn(&request)).await?;
         let (done, extensions) = if is_read_only(&request) {
             let _share = self.admit_read(request.encoded_len())?;
+            let timer = self.node.meters().request(Operation::ReadonlyTxn);
             let read = self.read_txn(TxnRequest::try_from(request.clone())?).await;
+            timer.finish(read.is_ok());
             permit.confirm(Call::Txn(&request)).await?;
             read?
         } else {

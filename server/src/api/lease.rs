@@ -5,6 +5,7 @@ mod keep_alive;
 use std::pin::Pin;
 
 use bytes::Bytes;
+use futures_util::TryStreamExt as _;
 use keep_alive::KeepAliveBatcher;
 use mettle_api::etcdserverpb::lease_server;
 use mettle_api::{Call, etcdserverpb as pb};
@@ -130,6 +131,10 @@ impl lease_server::Lease for Lease {
         let node = self.node.clone();
         let needs_leader = require_leader::asks(request.metadata().as_ref());
         let (credentials, requests) = open(request);
+        let meters = node.meters().clone();
+        let requests = requests.inspect_err(move |error| {
+            meters.readings.streams.keep_alive_receive_failures.count(error);
+        });
         let answer = move |asked| renewal(node.clone(), credentials.clone(), asked);
         let answers = self.piles.clone().answers(requests, answer);
         Ok(Response::new(require_leader::guard(&self.node, needs_leader, answers)))

@@ -5,6 +5,8 @@ mod page;
 #[cfg(all(target_os = "linux", not(madsim)))]
 mod process;
 mod repairs;
+mod requests;
+mod storage;
 
 pub(super) use page::Page;
 
@@ -24,6 +26,10 @@ pub(super) fn render(node: &Handle, calls: &Calls) -> String {
     write_peers(&mut page, node);
     copies::write_metrics(&mut page, node);
     repairs::write_metrics(&mut page, node.metrics());
+    write_alarms(&mut page, node);
+    write_feature_gates(&mut page, node);
+    requests::write_metrics(&mut page, &node.meters().readings);
+    storage::write_metrics(&mut page, &node.meters().readings);
     calls.write_metrics(&mut page);
     #[cfg(all(target_os = "linux", not(madsim)))]
     process::write_metrics(&mut page);
@@ -68,6 +74,29 @@ fn write_cluster(page: &mut Page, node: &Handle) {
     ] {
         page.family(name, about, "gauge");
         page.sample(name, &format!("{label}=\"{value}\""), 1);
+    }
+}
+
+fn write_alarms(page: &mut Page, node: &Handle) {
+    let name = "etcd_debugging_server_alarms";
+    page.family(name, "1 while the alarm is raised for the member.", "gauge");
+    let members = node.members().iter().map(|member| member.id).collect();
+    for (kind, raised) in [("CORRUPT", node.corrupt_members()), ("NOSPACE", node.alarms())] {
+        for id in raised.union(&members) {
+            let labels = format!("alarm_type=\"{kind}\",server_id=\"{id:x}\"");
+            page.sample(name, &labels, u8::from(raised.contains(id)));
+        }
+    }
+}
+
+fn write_feature_gates(page: &mut Page, node: &Handle) {
+    let (name, checks) = ("etcd_server_feature_enabled", node.config().limits.checks);
+    page.family(name, "1 if the feature gate is enabled.", "gauge");
+    for (gate, is_enabled) in [
+        ("CompactHashCheck", checks.after_compaction.is_some()),
+        ("InitialCorruptCheck", checks.at_start),
+    ] {
+        page.sample(name, &format!("name=\"{gate}\",stage=\"ALPHA\""), u8::from(is_enabled));
     }
 }
 
@@ -250,6 +279,17 @@ fn write_peers(page: &mut Page, node: &Handle) {
         "To",
         PeerCounters::send_failures,
     );
+    write_metrics(
+        "etcd_network_peer_received_failures_total",
+        "Messages from a peer that were corrupt or rejected.",
+        "From",
+        PeerCounters::receive_failures,
+    );
+    let name = "etcd_network_disconnected_peers_total";
+    page.family(name, "Number of times that a peer's last stream to this member ended.", "counter");
+    for (peer, counts) in &peers {
+        page.sample(name, &format!("Local=\"{own:x}\",Remote=\"{peer:x}\""), counts.disconnects());
+    }
     let name = "etcd_network_peer_round_trip_time_seconds";
     page.family(name, "Heartbeat round-trip time to a peer, in seconds.", "histogram");
     for (peer, counts) in &peers {

@@ -106,7 +106,8 @@ impl watch_server::Watch for Watch {
         if asks_for_leader {
             answers.leader_lost = Some(Box::pin(require_leader::leader_lost(self.node.clone())));
         }
-        let body = Body::new(ChunkedBody::new(answers, Arc::clone(&self.writing)));
+        let body = ChunkedBody::new(answers, Arc::clone(&self.writing));
+        let body = Body::new(body.metered(self.node.meters()));
         let mut response = Response::new(empty());
         response.extensions_mut().insert(Written(Arc::new(Mutex::new(body))));
         Ok(response)
@@ -155,7 +156,9 @@ impl ResponseStream {
     fn poll_request(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Status>> {
         if self.authorizing.is_none() {
             let Some(requests) = &mut self.requests else { return Poll::Pending };
-            let Some(incoming) = ready!(Pin::new(requests).poll_next(cx)).transpose()? else {
+            let incoming = ready!(Pin::new(requests).poll_next(cx)).transpose();
+            let failures = &self.node.meters().readings.streams.watch_receive_failures;
+            let Some(incoming) = incoming.inspect_err(|error| failures.count(error))? else {
                 self.requests = None;
                 return Poll::Ready(Ok(()));
             };

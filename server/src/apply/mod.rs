@@ -8,7 +8,10 @@ use crate::command::{
     ProposalId, Rejected,
 };
 use crate::consensus::types::{Entry, Membership, Term};
-use crate::mvcc::{AppliedMark, ApplyResult, Changes, Cluster, HashKv, Store, StoreError, Writer};
+use crate::meters::Meters;
+use crate::mvcc::{
+    AppliedMark, ApplyResult, Changes, Cluster, EventKind, HashKv, Store, StoreError, Writer,
+};
 use crate::probe::Fact;
 use crate::{planted, probe};
 
@@ -33,6 +36,15 @@ pub struct Outcome {
     pub events: Vec<Changes>,
 }
 
+impl Outcome {
+    /// Returns the size of all keys and values that were put.
+    fn put_bytes(&self) -> usize {
+        let events = self.events.iter().flat_map(|(_, events)| events);
+        let puts = events.filter(|event| event.kind == EventKind::Put);
+        puts.map(|put| put.kv.key.len() + put.kv.value.len()).sum()
+    }
+}
+
 /// Applies committed entries as one atomic batch, and advances the applied index with them.
 ///
 /// Entries at or below the applied index are skipped. Until [`Store::flush`], only the WAL makes the batch durable.
@@ -50,18 +62,34 @@ impl Batch {
         let compacts = |decoded: &DecodedEntry| {
             matches!(decoded, DecodedEntry::Command(Command { body: Body::Compact(_), .. }))
         };
-        if self.decoded.iter().any(|(_, decoded)| compacts(decoded)) {
+        let has_compaction = self.decoded.iter().any(|(_, decoded)| compacts(decoded));
+        if has_compaction {
             store.publish_view()?;
         }
         let before = store.revision();
         let outcome = store.write(self.is_brief, |writer| {
             let mut outcome = Outcome::default();
+            let mut timer = store.meters.as_deref().map(Meters::batch);
             for (mark, decoded) in &self.decoded {
+                let answered = outcome.answers.len();
                 apply_entry(writer, *mark, decoded, &mut outcome)?;
+                if let Some(timer) = &mut timer
+                    && let Some((_, result)) = outcome.answers.get(answered)
+                    && let DecodedEntry::Command(command) | DecodedEntry::Members(_, command) =
+                        decoded
+                {
+                    timer.applied(&command.body, result);
+                }
                 probe::fact(Fact::Applied { index: mark.index, revision: writer.revision() });
             }
             Ok(outcome)
         })?;
+        if let Some(meters) = &store.meters {
+            meters.count_put_bytes(outcome.put_bytes());
+            if has_compaction && !store.is_removing() {
+                meters.compaction_finished();
+            }
+        }
         if probe::is_heard() {
             report_hash(store, before)?;
             store.report_digest();

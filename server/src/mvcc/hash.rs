@@ -46,6 +46,7 @@ impl Store {
     ///
     /// The result differs from the hash that etcd computes for the same data.
     pub fn hash_kv(&self, revision: i64) -> ApplyResult<HashKv> {
+        let _timer = self.meters.as_ref().map(|meters| meters.time(|it| &it.kv_hashes));
         if revision > 0
             && revision == self.compact_revision()
             && let Some(hashed) = self.hash_before_compaction(revision)?
@@ -88,6 +89,7 @@ impl Store {
 
     /// Returns a hash of the whole state, for detecting members that have diverged.
     pub fn state_hash(&self) -> Result<StateHash, StoreError> {
+        let _timer = self.meters.as_ref().map(|meters| meters.time(|it| &it.hashes));
         // The lock excludes the writer, so the records and the metadata are from the same applied index.
         let (readable, marks) = {
             let memory = self.memory()?;

@@ -22,6 +22,7 @@ use crate::auth::AuthState;
 use crate::command::{ProposalId, RangeRequest, RangeResponse, TxnRequest, TxnResponse};
 use crate::identity::Identity;
 use crate::limits::StoreLimits;
+use crate::meters::Meters;
 use crate::platform::StateFile;
 use crate::probe;
 pub(crate) use defragment::DefragState;
@@ -41,6 +42,8 @@ pub struct Store {
     wants_previous: AtomicBool,
     /// Serializes writes to the backend. Lock it before `memory`.
     storing: Mutex<()>,
+    /// Set while a running member owns the store.
+    pub(crate) meters: Option<Arc<Meters>>,
     /// Declared last, so that it is dropped after all views of it.
     storage: Box<dyn Storage>,
 }
@@ -77,6 +80,7 @@ impl Store {
             failure: Failure::default(),
             wants_previous: AtomicBool::new(true),
             storing: Mutex::new(()),
+            meters: None,
             storage,
         }
     }

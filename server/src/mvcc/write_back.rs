@@ -34,7 +34,7 @@ pub(crate) struct Unstored {
     digested: Option<i64>,
     records: Vec<(Revision, Bytes)>,
     /// Compacted records to remove.
-    removed: Vec<Revision>,
+    pub(crate) removed: Vec<Revision>,
     cluster: Option<Arc<Cluster>>,
     auth: Option<Arc<AuthState>>,
     proposals: Option<Arc<Proposals>>,

@@ -20,6 +20,7 @@ use crate::config::Config;
 use crate::consensus::TransferError;
 use crate::consensus::types::{Index, NodeId, Term};
 use crate::identity::Identity;
+use crate::meters::Meters;
 use crate::mvcc::Store;
 use crate::peer::{ByteBudget, Traffic};
 use crate::platform::{Platform, timeout};
@@ -80,6 +81,10 @@ impl Handle {
     /// Returns the member's metrics.
     pub fn metrics(&self) -> &Metrics {
         &self.0.metrics
+    }
+
+    pub(crate) fn meters(&self) -> &Arc<Meters> {
+        &self.0.meters
     }
 
     /// Returns the counters of messages to and from each peer.

@@ -281,7 +281,8 @@ impl<I: Inbox> Peer for PeerService<I> {
                     }
                 }
                 Some(frame) => {
-                    let message = self.decode(&frame.payload, from)?;
+                    let message =
+                        self.decode(&frame.payload, from).inspect_err(|_| counts.rejects())?;
                     counts.receives(frame.payload.len());
                     if !self.admits(&message, greeting.as_ref())? {
                         continue;

@@ -56,6 +56,9 @@ pub struct PeerCounters {
     sent_bytes: AtomicU64,
     send_failures: AtomicU64,
     received_bytes: AtomicU64,
+    receive_failures: AtomicU64,
+    /// Number of changes from disconnected to connected.
+    connections: AtomicU64,
     /// When the last frame from the peer arrived.
     heard_at: Mutex<Option<Instant>>,
     /// When the oldest unacknowledged heartbeat was sent.
@@ -93,7 +96,10 @@ impl PeerCounters {
     pub(super) fn connects(&self, now: Instant, own_url: Option<String>) -> Arc<Instant> {
         *self.own_url.lock().expect("lock poisoned") = own_url;
         let mut connected = self.connected.lock().expect("lock poisoned");
-        let since = connected.upgrade().unwrap_or_else(|| Arc::new(now));
+        let since = connected.upgrade().unwrap_or_else(|| {
+            self.connections.fetch_add(1, Ordering::Relaxed);
+            Arc::new(now)
+        });
         *connected = Arc::downgrade(&since);
         since
     }
@@ -120,6 +126,21 @@ impl PeerCounters {
     /// Records a received message.
     pub(super) fn receives(&self, bytes: usize) {
         self.received_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+    }
+
+    /// Records a received message that was corrupt or rejected.
+    pub(super) fn rejects(&self) {
+        self.receive_failures.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn receive_failures(&self) -> u64 {
+        self.receive_failures.load(Ordering::Relaxed)
+    }
+
+    /// Returns how often the peer's last inbound stream has ended.
+    pub(crate) fn disconnects(&self) -> u64 {
+        let connected = self.connected.lock().expect("lock poisoned");
+        self.connections.load(Ordering::Relaxed) - u64::from(connected.strong_count() > 0)
     }
 
     /// Resets the silence timer, when a frame arrives or the peer is added.

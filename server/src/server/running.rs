@@ -17,6 +17,7 @@ use crate::config::Config;
 use crate::consensus::types::NodeId;
 use crate::identity::Identity;
 use crate::limits::{DRAIN_TIMEOUT, LEASES_ASKED_MAX};
+use crate::meters::Meters;
 use crate::node::event::Event;
 use crate::node::event_loop::EventLoop;
 use crate::node::flow::range_pacing::RangePacer;
@@ -77,7 +78,9 @@ impl Running {
             members,
             others,
         } = components;
-        let Storage { wal, store, core, beginning, markers, policy_age } = storage;
+        let Storage { mut wal, mut store, core, beginning, markers, policy_age } = storage;
+        let meters = Meters::new(platform.clock.clone());
+        (wal.meters, store.meters) = (Some(meters.clone()), Some(meters.clone()));
         let owner = tasks.clone();
         let spawn = move |work: BoxFuture<'static, ()>| owner.spawn("peer connection", ok(work));
         let own =
@@ -114,7 +117,8 @@ impl Running {
             proposed: ByteBudget::new(config.limits.inbox_bytes),
             lessor,
             relay,
-            metrics: metrics.clone(),
+            metrics,
+            meters,
             traffic,
             peers: peers.clone(),
             authenticator: Authenticator::new(auth, platform.clone()),

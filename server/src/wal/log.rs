@@ -18,6 +18,7 @@ use super::record::RecordRef;
 use super::segment::{Segment, segment_path};
 use crate::consensus::types::{AppendBatch, HardState, Index, SnapshotMark};
 use crate::identity::{BootId, Identity};
+use crate::meters::Meters;
 use crate::platform::{Disk, File};
 use crate::{planted, probe};
 
@@ -99,6 +100,8 @@ pub struct Wal {
     next_cut: Index,
     last_index: Index,
     poisoned: bool,
+    /// Set while a running member owns the WAL.
+    pub(crate) meters: Option<Arc<Meters>>,
 }
 
 impl Wal {
@@ -205,9 +208,12 @@ impl Wal {
         let synced = if self.buffer.is_empty() {
             self.file.sync_data().await
         } else {
+            let len = self.buffer.len();
             let (offset, bytes) = self.take_buffer(self.must_read_back());
+            let timer = self.meters.as_ref().map(|meters| meters.wal_write(len));
             let written = || probe!("wal written, not yet synced");
             let done = self.file.write_and_sync(offset, bytes, written).await;
+            drop(timer);
             self.written_to_active(done)?
         };
         self.check_synced(synced)?;

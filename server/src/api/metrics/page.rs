@@ -1,8 +1,9 @@
 //! A writer for the Prometheus text format.
 
 use std::fmt::{Display, Write as _};
+use std::time::Duration;
 
-use crate::histogram::Histogram;
+use crate::histogram::{Distribution, Histogram, Summary};
 
 /// A metrics page under construction.
 #[derive(Default)]
@@ -29,10 +30,31 @@ impl Page {
 
     /// Writes the bucket, sum and count samples of a histogram.
     pub(in crate::api) fn times(&mut self, name: &str, labels: &str, times: &Histogram) {
-        let (sum, count) = times.sum_and_count();
+        self.distribution(name, labels, &times.distribution);
+    }
+
+    /// Writes a histogram without labels.
+    pub(super) fn histogram<const FIRST: u64, const N: usize>(
+        &mut self,
+        name: &str,
+        about: &str,
+        times: &Distribution<FIRST, N>,
+    ) {
+        self.family(name, about, "histogram");
+        self.distribution(name, "", times);
+    }
+
+    /// Writes the samples of a histogram: in milliseconds if its name says so, otherwise in seconds.
+    pub(super) fn distribution<const FIRST: u64, const N: usize>(
+        &mut self,
+        name: &str,
+        labels: &str,
+        times: &Distribution<FIRST, N>,
+    ) {
+        let unit = Duration::from_millis(if name.ends_with("_milliseconds") { 1 } else { 1000 });
+        let Summary { buckets, sum, count } = times.summary(unit);
         let comma = if labels.is_empty() { "" } else { "," };
-        let buckets =
-            times.cumulated().into_iter().map(|(bound, count)| (bound.to_string(), count));
+        let buckets = buckets.into_iter().map(|(bound, count)| (bound.to_string(), count));
         for (bound, count) in buckets.chain([("+Inf".to_owned(), count)]) {
             let labels = format!("{labels}{comma}le=\"{bound}\"");
             self.sample(&format!("{name}_bucket"), &labels, count);

@@ -26,6 +26,7 @@ use tonic::Status;
 
 use super::event_cache::{Part, Ring};
 use crate::api::ProtocolError;
+use crate::meters::{Meters, WatchChunk};
 use crate::platform::BoxFuture;
 use crate::transport::PREFIX_BYTES;
 use crate::watch::SharedEvent;
@@ -97,6 +98,8 @@ pub(super) struct ChunkedBody<S> {
     end: Option<Status>,
     is_over: bool,
     written_bytes: usize,
+    meters: Option<Arc<Meters>>,
+    chunk: WatchChunk,
 }
 
 impl<S: Stream<Item = Result<PendingResponse, Status>> + Unpin> ChunkedBody<S> {
@@ -111,7 +114,14 @@ impl<S: Stream<Item = Result<PendingResponse, Status>> + Unpin> ChunkedBody<S> {
             end: None,
             is_over: false,
             written_bytes: 0,
+            meters: None,
+            chunk: WatchChunk::default(),
         }
+    }
+
+    /// Records the time that each chunk takes in `meters`.
+    pub(super) fn metered(self, meters: &Arc<Meters>) -> ChunkedBody<S> {
+        ChunkedBody { meters: Some(Arc::clone(meters)), ..self }
     }
 
     /// Polls for the next response. Returns `None` once the stream has ended.
@@ -137,6 +147,7 @@ impl<S: Stream<Item = Result<PendingResponse, Status>> + Unpin> ChunkedBody<S> {
             // Check the size only after an event, so that the first event shares a chunk with its header.
             for part in self.rest.by_ref() {
                 part.write(&mut piece);
+                self.chunk.events += 1;
                 if piece.len() >= PIECE_BYTES {
                     return piece.freeze();
                 }
@@ -158,9 +169,15 @@ impl<S: Stream<Item = Result<PendingResponse, Status>> + Unpin> ChunkedBody<S> {
             answer.events.iter().map(|event| self.writing.ring.part(event)).collect();
         let length = answer.head.encoded_len() + parts.iter().map(Part::bytes).sum::<usize>();
         let Ok(told) = u32::try_from(length) else {
-            self.end = Some(ProtocolError::LongWatchResponse { bytes: length }.into());
+            let error = self.end.insert(ProtocolError::LongWatchResponse { bytes: length }.into());
+            if let Some(meters) = &self.meters {
+                meters.readings.streams.watch_send_failures.count(error);
+            }
             return;
         };
+        let is_control = answer.head.created || answer.head.canceled;
+        self.chunk.has_control |= is_control;
+        self.chunk.has_progress |= !is_control && parts.is_empty();
         piece.reserve((PREFIX_BYTES + length).min(2 * PIECE_BYTES));
         piece.put_u8(0);
         piece.put_u32(told);
@@ -195,6 +212,10 @@ impl<S: Stream<Item = Result<PendingResponse, Status>> + Unpin> http_body::Body 
                 };
                 this.first = Some(answer);
             }
+            this.chunk = WatchChunk {
+                began: this.meters.as_deref().map(Meters::now),
+                ..WatchChunk::default()
+            };
             // Continuing a response that spans several chunks also requires a turn.
             if this
                 .first
@@ -210,6 +231,9 @@ impl<S: Stream<Item = Result<PendingResponse, Status>> + Unpin> http_body::Body 
             this.turn = None;
         }
         let piece = this.piece(cx);
+        if let Some(meters) = &this.meters {
+            meters.watch_chunk_encoded(&this.chunk);
+        }
         this.written_bytes += piece.len();
         Poll::Ready(Some(Ok(Frame::data(piece))))
     }

@@ -68,10 +68,24 @@ impl Store {
     /// Writes buffered changes to the backend while reads and apply continue. Returns the last durable log entry.
     fn write_back(&self, is_durable: bool) -> Result<AppliedMark, StoreError> {
         let _storing = self.lock_storing();
-        let unstored = self.memory_mut()?.take_unstored(self.limits.compaction_step_records);
+        let meters = self.meters.as_deref();
+        let unstored = {
+            let mut memory = self.memory_mut()?;
+            let pruning = meters.filter(|_| memory.pruning.is_some());
+            let _timer = pruning.map(|meters| meters.time(|it| &it.compactions.index_steps));
+            memory.take_unstored(self.limits.compaction_step_records)
+        };
+        let removed = unstored.removed.len();
+        let timer = meters.filter(|_| removed > 0).map(|meters| meters.compaction_step(removed));
         let stored = self.or_fail(guarded(|| self.store(&unstored, is_durable)))?;
+        drop(timer);
         let mut memory = self.memory_mut()?;
         memory.is_stored(&unstored, stored);
+        if let Some(meters) = meters
+            && !memory.is_removing()
+        {
+            meters.compaction_finished();
+        }
         if is_durable {
             memory.durable = unstored.state.applied;
         }

@@ -28,6 +28,7 @@ impl EventLoop {
             self.node.shared.metrics.leader_changes.add(1);
         }
         if shown.leader != status.leader || shown.term != status.term {
+            self.node.shared.meters.set_leader(self.node.leads());
             tracing::info!(
                 term = status.term,
                 leader = format_args!("{:x}", status.leader),

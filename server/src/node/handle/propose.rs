@@ -5,6 +5,7 @@ use tokio::sync::oneshot;
 use super::Handle;
 use crate::auth::Caller;
 use crate::command::{Alarm, Applied, AuthError, Body, Draft, Proposable, ProposalId, Rejected};
+use crate::meters::Operation;
 use crate::node::event::{NodeError, Proposal};
 use crate::node::flow::inbox_budget;
 use crate::probe;
@@ -57,11 +58,13 @@ impl Handle {
     ) -> Result<Result<Applied, Rejected>, NodeError> {
         let draft = Draft::new(caller.header(ProposalId::default()), body);
         let (reply, answer) = oneshot::channel();
+        let timer = self.0.meters.request(Operation::of(body));
         let _pending = self.0.metrics.proposals_pending.enter();
         let answer = match inbox_budget::proposed(&self.0.proposed, Proposal { draft, reply }) {
             Ok(event) => self.ask(event, answer).await,
             Err(error) => Err(error),
         };
+        timer.finish(matches!(answer, Ok(Ok(_))));
         answer.and_then(|answer| answer).inspect_err(|_| self.0.metrics.proposals_failed.add(1))
     }
 }

@@ -10,6 +10,7 @@ use crate::command::{MemberChange, MemberChangeKind, MemberRecord};
 use crate::config::Config;
 use crate::consensus::types::NodeId;
 use crate::identity::Identity;
+use crate::meters::Meters;
 use crate::mvcc::Store;
 use crate::node::CorruptionReports;
 use crate::node::event::Event;
@@ -38,6 +39,7 @@ pub(crate) struct Shared {
     /// Lease requests to forward to the leader.
     pub(crate) relay: mpsc::Sender<LessorRequest>,
     pub(crate) metrics: Arc<Metrics>,
+    pub(crate) meters: Arc<Meters>,
     pub(crate) traffic: Traffic,
     pub(crate) peers: Peers,
     pub(crate) store: RwLock<Arc<Store>>,

@@ -195,6 +195,7 @@ fn export(shared: &Arc<Shared>, wanted: Export, tasks: &Tasks) {
     tasks.spawn("snapshot sender", async move {
         let began = shared.platform.clock.now();
         let is_keyless = shared.traffic.kind_of(to).is_some_and(|it| !it.rules().supplies_state);
+        let transfer = shared.meters.readings.snapshots_sent.begin(to);
         let (mut mark, chunks, read) = snapshot::read(&shared, is_keyless).await?;
         if mark.membership.voters.is_empty() {
             // The store has no membership until the first change, so use the initial members.
@@ -203,7 +204,9 @@ fn export(shared: &Arc<Shared>, wanted: Export, tasks: &Tasks) {
         let (ok, read) = tokio::join!(peers.send_snapshot(to, term, mark, chunks), read);
         if ok {
             probe!("snapshot sent");
-            shared.metrics.snapshots.took(shared.platform.clock.now() - began);
+            let took = shared.platform.clock.now() - began;
+            shared.metrics.snapshots.took(took);
+            transfer.succeed(took);
         }
         tracing::info!(to = format_args!("{to:x}"), ok, "snapshot sent");
         let read = mended(&shared, read).await;
@@ -238,11 +241,20 @@ fn write(shared: &Arc<Shared>, snapshot: Snapshot, given_up: oneshot::Receiver<(
     let Snapshot { message, chunks, reply } = snapshot;
     let shared = Arc::clone(shared);
     tasks.spawn("snapshot receiver", async move {
-        let Shared { platform, identity, config, .. } = &*shared;
+        let Shared { platform, identity, config, meters, .. } = &*shared;
+        let transfer = meters.readings.snapshots_received.begin(message.from);
+        let began = meters.now();
         let limits = config.limits.store;
         let (taker, taken) = mpsc::channel(1);
         let write = snapshot::write(platform, *identity, limits, taken, false);
-        let ((), written) = tokio::join!(forward(&*platform.clock, chunks, taker, given_up), write);
+        let receive = async {
+            forward(&*platform.clock, chunks, taker, given_up).await;
+            meters.now()
+        };
+        let (received, written) = tokio::join!(receive, write);
+        if written.is_ok() {
+            meters.snapshot_saved(transfer, began, received);
+        }
         let event = match written {
             Err(Fatal::Store(error)) if error.is_of_snapshot() => {
                 probe!("snapshot refused");
@@ -281,6 +293,7 @@ async fn forward(
 
 async fn install(shared: &Arc<Shared>, written: ReceivedSnapshot) -> Result<(), Fatal> {
     let ReceivedSnapshot { message, store, reply } = written;
+    let _installing = shared.meters.installing();
     let state = snapshot::install(shared, store).await?;
     if let MessageBody::Snapshot { mark } = &message.body {
         let applied = state.applied();

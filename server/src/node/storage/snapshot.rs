@@ -166,10 +166,11 @@ pub async fn put_in_place(disk: &Arc<dyn Disk>) -> Result<(), Fatal> {
 }
 
 /// Replaces the current store with `store`, which was imported into the temporary state file.
-pub(crate) async fn install(shared: &Shared, store: Store) -> Result<Arc<Store>, Fatal> {
+pub(crate) async fn install(shared: &Shared, mut store: Store) -> Result<Arc<Store>, Fatal> {
     let disk = &shared.platform.disk;
     put_in_place(disk).await?;
     store.tell_standing();
+    store.meters = Some(Arc::clone(&shared.meters));
     let store = Arc::new(store);
     if planted!("snapshot_gets_old_applied_index") {
         let (new, old) = (Arc::clone(&store), shared.store().applied());

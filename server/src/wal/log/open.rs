@@ -83,6 +83,7 @@ impl Wal {
             next_cut: 0,
             last_index: recovered.last_index(),
             poisoned: false,
+            meters: None,
         };
         if is_new {
             wal.begin_segment(1).await?;

@@ -13,9 +13,12 @@ const PREALLOCATION_DIVISOR: u64 = 32;
 
 impl Wal {
     pub(super) async fn write_out(&mut self) -> Result<(), WalError> {
+        let len = self.buffer.len();
         // Track the write for read-back verification, because a vote may be appended before the next sync.
         let (offset, bytes) = self.take_buffer(true);
+        let timer = self.meters.as_ref().map(|meters| meters.wal_write(len));
         let done = self.file.write_at(offset, bytes).await;
+        drop(timer);
         self.written_to_active(done)
     }
 

@@ -25,6 +25,7 @@ mod load;
 mod log_rotation;
 mod logs;
 mod members;
+mod metrics;
 mod mixed_versions;
 mod operator;
 mod peer_url_updates;
