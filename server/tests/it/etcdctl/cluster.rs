@@ -285,7 +285,8 @@ impl Cluster {
 
     /// Returns the `/metrics` response of member `n`.
     pub(crate) fn metrics(&self, n: usize) -> String {
-        get(self.members[n].client, "/metrics")
+        // With HTTP/1.1, etcd sends chunks, whose boundaries can split a line.
+        request(self.members[n].client, "GET /metrics HTTP/1.0")
     }
 
     /// Waits until every running member serves a linearizable read.
@@ -388,8 +389,12 @@ impl Cluster {
 
 /// Sends an HTTP/1.1 GET and returns the full response, including the headers.
 pub(crate) fn get(addr: SocketAddr, path: &str) -> String {
+    request(addr, &format!("GET {path} HTTP/1.1"))
+}
+
+fn request(addr: SocketAddr, line: &str) -> String {
     let mut connection = TcpStream::connect(addr).unwrap();
-    let request = format!("GET {path} HTTP/1.1\r\nhost: m1\r\nconnection: close\r\n\r\n");
+    let request = format!("{line}\r\nhost: m1\r\nconnection: close\r\n\r\n");
     connection.write_all(request.as_bytes()).unwrap();
     let mut page = String::new();
     connection.read_to_string(&mut page).unwrap();
