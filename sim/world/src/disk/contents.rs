@@ -92,10 +92,7 @@ impl FileContents {
     /// Reads the file from the device again: its durable bytes, and the operations that are still unsynced.
     pub(super) fn reload(&mut self) {
         if self.diverged {
-            self.cached.clone_from(&self.durable);
-            for op in &self.unsynced {
-                apply(&mut self.cached, &op.change);
-            }
+            self.rebuild_cache();
             (self.diverged, self.rotted) = (false, false);
         }
     }
@@ -116,10 +113,15 @@ impl FileContents {
         }
         self.unsynced.truncate(happened);
         if !self.diverged {
-            self.cached.clone_from(&self.durable);
-            for op in &self.unsynced {
-                apply(&mut self.cached, &op.change);
-            }
+            self.rebuild_cache();
+        }
+    }
+
+    /// Sets the cached bytes to the durable bytes with the unsynced operations applied.
+    fn rebuild_cache(&mut self) {
+        self.cached.clone_from(&self.durable);
+        for op in &self.unsynced {
+            apply(&mut self.cached, &op.change);
         }
     }
 }
