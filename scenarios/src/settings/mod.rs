@@ -23,7 +23,8 @@ pub use limits::LimitSettings;
 pub use network::NetworkSettings;
 pub use service::ServiceSettings;
 pub use traffic::{
-    Calls, KeyShape, KeySpace, LONGEST_VALUE, OpWeights, Traffic, Values, WatchSettings,
+    Calls, KeyShape, KeySpace, LONGEST_TTL, LONGEST_VALUE, OpWeights, Traffic, Values,
+    WatchSettings,
 };
 pub use value::{Keyed, Random, Sources, Value, wide};
 

@@ -20,6 +20,9 @@ use crate::number::Spread;
 use crate::reader::{Keys, Section};
 use crate::time::{Draw, MILLISECOND, SECOND};
 
+/// Maximum and default of `longest_ttl_s`, in seconds. Short enough that unrenewed leases expire during the run.
+pub const LONGEST_TTL: u64 = 8;
+
 settings! {
     /// The workload of the clients.
     #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,7 +82,7 @@ settings! {
         /// Number of further clients that use `mettle-client`, each with its own watch cache.
         cache_clients: T::Number = choice(0..=8, 0, Spread::Even),
         /// Maximum TTL, in seconds, of the leases that clients request.
-        longest_ttl_s: T::Number = choice(1..=8, 8, Spread::Even),
+        longest_ttl_s: T::Number = choice(1..=LONGEST_TTL, LONGEST_TTL, Spread::Even),
         /// The stream of a short-lived watcher stays open for 200 ms, and for up to this much more.
         watch_for_ns as "watch_for": T = draw_above_zero(Draw::exactly(4 * SECOND)),
     }

@@ -10,9 +10,6 @@ use super::Draw;
 /// A lease id that is never granted, so puts that use it are rejected.
 pub(super) const NO_SUCH_LEASE: i64 = 0x7e57;
 
-/// Maximum of the setting `longest_ttl_s`. Short enough that unrenewed leases expire during the run.
-pub const LONGEST_TTL: u64 = 8;
-
 /// Number of leased keys that a client chooses from: the first ones in key order among those that it has seen.
 const LEASED_KEYS: u64 = 4;
 

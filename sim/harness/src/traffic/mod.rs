@@ -25,7 +25,7 @@ mod write;
 
 pub use client_view::ClientView;
 pub use custom::Own;
-pub use lease::LONGEST_TTL;
+pub use mettle_scenarios::settings::LONGEST_TTL;
 pub use operation::{CallTimeout, LaneNumber, Operation, When};
 pub use record_replay::{Source, Watches, WorkloadRecorder, check};
 pub use watch::{ExtraWatcher, Start, Stop, WatchPlan, Watcher};
