@@ -14,6 +14,7 @@ pub mod apply;
 pub mod auth;
 pub mod bolt;
 pub mod command;
+mod compat;
 pub mod config;
 pub mod consensus;
 #[cfg(not(madsim))]

@@ -232,7 +232,7 @@ async fn begin(
     let traffic = service.traffic().clone();
     port.open(service);
     let storage = opened.begin(core_config(&config, &platform, identity), &platform).await?;
-    ballast.hold(&platform.disk).await;
+    ballast.reserve(&platform.disk).await?;
     let witnesses =
         members.iter().filter(|member| !member.is_learner && member.id != identity.member_id);
     let witnesses = witnesses.map(|member| member.id).collect();

@@ -213,6 +213,24 @@ fn an_initial_member_notifies_systemd_while_it_waits_for_peers() {
     member.wait().unwrap();
 }
 
+/// A file size limit below the ballast's size fails the write with EFBIG, although the disk has space.
+#[test]
+fn a_write_error_in_the_ballast_stops_the_member_with_its_cause() {
+    let dir = temp_dir("ballast-error");
+    let [client, peer] = std::array::from_fn(|_| format!("http://{}", free_addr()));
+    // 12 MiB, in blocks of 512 bytes.
+    let script = "ulimit -f 24576 && exec timeout 60 \"$0\" \"$@\"";
+    let output = Command::new("sh")
+        .args(["-c", script, env!("CARGO_BIN_EXE_mettled")])
+        .args(location_flags(&dir, &client, &peer))
+        .arg(format!("--initial-cluster=default={peer}"))
+        .output()
+        .unwrap();
+    let log = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success(), "{log}");
+    assert!(log.contains("cannot write the ballast file: File too large"), "{log}");
+}
+
 /// If the log driver hangs, log lines are dropped but the member keeps serving.
 #[test(slow)]
 fn a_member_serves_while_its_log_output_is_blocked() {

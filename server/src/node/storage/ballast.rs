@@ -11,8 +11,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::sync::Notify;
 
+use crate::node::Fatal;
 use crate::platform::{Disk, StateFile, blocking};
-use crate::probe;
+use crate::{planted, probe};
 
 /// Name of the ballast file in the data directory.
 pub const FILE: &str = "ballast";
@@ -58,13 +59,25 @@ impl Ballast {
         self.is_held.lock().expect("lock poisoned")
     }
 
-    /// Reserves the space if the disk has enough. Returns whether the ballast is now held.
-    pub async fn hold(self: &Arc<Ballast>, disk: &Arc<dyn Disk>) -> bool {
+    /// Reserves the space if the disk has enough. Returns whether the ballast is now held. Any other write error
+    /// is fatal, as it is for the WAL and the store: freeing space would not help.
+    pub(crate) async fn reserve(self: &Arc<Ballast>, disk: &Arc<dyn Disk>) -> Result<bool, Fatal> {
+        if self.is_held() {
+            return Ok(true);
+        }
         let ballast = self.clone();
-        self.is_held() || blocking(disk, move || ballast.fill()).await
+        let filled = blocking(disk, move || ballast.fill()).await;
+        if planted!("write_error_taken_for_full_disk") {
+            return Ok(filled.is_ok());
+        }
+        match filled {
+            Ok(()) => Ok(true),
+            Err(error) if is_out_of_space(&error) => Ok(false),
+            Err(error) => Err(Fatal::io("write the ballast file")(error)),
+        }
     }
 
-    fn fill(&self) -> bool {
+    fn fill(&self) -> io::Result<()> {
         let _filling = self.filling.lock().expect("lock poisoned");
         let zeros = vec![0; PIECE_BYTES.min(self.bytes) as usize];
         let filled = (0..self.bytes).step_by(PIECE_BYTES as usize).try_for_each(|offset| {
@@ -75,13 +88,13 @@ impl Ballast {
             let _ = self.file.set_len(0);
         }
         *self.held() = filled.is_ok();
-        filled.is_ok()
+        filled
     }
 
     /// Releases the ballast if `done` failed for lack of space, and returns whether to retry the operation.
     pub(crate) fn release_if_full<T>(&self, done: &io::Result<T>) -> bool {
         let Err(error) = done else { return false };
-        let is_full = matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
+        let is_full = is_out_of_space(error);
         // Wait for a concurrent fill: it either fails and frees its space, or succeeds and is released below.
         let _filled = is_full.then(|| self.filling.lock().expect("lock poisoned"));
         let mut is_held = self.held();
@@ -93,6 +106,10 @@ impl Ballast {
         }
         is_full
     }
+}
+
+fn is_out_of_space(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
 }
 
 #[cfg(all(test, not(madsim)))]

@@ -147,7 +147,7 @@ impl Writer {
             return Ok(true);
         }
         self.clear_out().await?;
-        let is_found = self.ballast.hold(&self.platform.disk).await;
+        let is_found = self.ballast.reserve(&self.platform.disk).await?;
         if is_found {
             probe!("disk has space again");
             tracing::info!("the disk has space again: accepting writes");

@@ -74,5 +74,5 @@ fn a_write_racing_with_a_fill_succeeds_on_retry() {
     let failed = std::iter::repeat_with(write).find(Result::is_err).unwrap();
     assert!(ballast.release_if_full(&failed));
     assert!(write().is_ok(), "a failed fill must free the space that it took");
-    assert!(!filling.join().unwrap() && !ballast.is_held());
+    assert!(filling.join().unwrap().is_err() && !ballast.is_held());
 }
