@@ -202,6 +202,11 @@ impl Cache {
         self.shared.store().header
     }
 
+    /// Returns the number of cached keys.
+    pub fn key_count(&self) -> usize {
+        self.shared.store().kvs.len()
+    }
+
     /// Returns the cache's position.
     pub fn position(&self) -> Position {
         let store = self.shared.store();

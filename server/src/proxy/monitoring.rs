@@ -65,6 +65,7 @@ async fn health(state: &State) -> (StatusCode, Json<Value>) {
 fn metrics(State { counters, cache, budget, .. }: &State) -> String {
     let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
     let all = [
+        ("etcd_grpc_proxy_cache_keys_total", "gauge", "Cached keys.", cache.key_count() as u64),
         (
             "etcd_grpc_proxy_cache_hits_total",
             "counter",

@@ -45,7 +45,7 @@ pub(super) struct Store {
     /// Earlier events came from an earlier watch, and are not given to new watchers.
     pub(super) verified_from: i64,
     pub(super) progress_count: u64,
-    kvs: BTreeMap<Bytes, KeyValue>,
+    pub(super) kvs: BTreeMap<Bytes, KeyValue>,
     bytes: usize,
     history: VecDeque<Revision>,
     history_bytes: usize,
