@@ -102,7 +102,7 @@ impl Membership {
             if self.removes_last_copy(node, &change) {
                 tracing::warn!(
                     "member removal rejected: no other reachable data voter has every committed write. Start or \
-                         add one, and retry when it has caught up"
+                     add one, and retry when it has caught up"
                 );
             }
             node.core.propose(command)
