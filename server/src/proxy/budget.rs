@@ -6,6 +6,7 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use tokio::sync::watch;
 use tonic::Status;
 
 use crate::api::Refusal;
@@ -25,15 +26,24 @@ const WAIT_MAX: Duration = Duration::from_secs(10);
 #[derive(Clone)]
 pub(super) struct Budget {
     bytes: ByteBudget,
-    /// Each waiter holds a clone of the inner `Arc`.
     waiters: Arc<Waiters>,
 }
 
 #[derive(Default)]
-struct Waiters(Arc<()>);
+struct Waiters {
+    /// Held by the oldest waiter.
+    front: tokio::sync::Mutex<()>,
+    /// Notified of each new waiter. Every waiter holds a receiver.
+    arrivals: watch::Sender<()>,
+}
 
 impl Budget {
-    pub(super) fn new(bytes: usize) -> Budget {
+    /// Sets a quarter aside for what no reservation covers: flow control windows, and the allocator's free memory.
+    pub(super) fn total(bytes: usize) -> Budget {
+        Budget::new(bytes - bytes / 4)
+    }
+
+    fn new(bytes: usize) -> Budget {
         Budget { bytes: ByteBudget::new(bytes), waiters: Arc::default() }
     }
 
@@ -47,12 +57,32 @@ impl Budget {
     }
 
     pub(super) fn has_waiters(&self) -> bool {
-        Arc::strong_count(&self.waiters.0) > 1
+        self.waiters.arrivals.receiver_count() > 0
     }
 
+    /// Serves the oldest waiter, so that none starves, and the newest, so that it need not outwait a burst of stalled calls.
     async fn wait(&self, bytes: usize) -> BytePermit {
-        let _waiting = Arc::clone(&self.waiters.0);
-        self.bytes.wait(bytes).await
+        if let Some(permit) = self.bytes.take(bytes) {
+            return permit;
+        }
+        self.waiters.arrivals.send_replace(());
+        let mut arrivals = self.waiters.arrivals.subscribe();
+        let as_oldest = async {
+            let _front = self.waiters.front.lock().await;
+            self.bytes.wait(bytes).await
+        };
+        let as_newest = async {
+            tokio::select! {
+                biased;
+                permit = self.bytes.wait(bytes) => Some(permit),
+                _ = arrivals.changed() => None,
+            }
+        };
+        tokio::select! {
+            biased;
+            permit = as_oldest => permit,
+            Some(permit) = as_newest => permit,
+        }
     }
 }
 

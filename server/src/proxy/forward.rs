@@ -24,8 +24,8 @@ use crate::transport::{PREFIX_BYTES, never_sent};
 /// Maximum attempts for a request that could not be sent, or a read whose response did not fit in memory.
 const ATTEMPTS_MAX: u32 = 4;
 
-/// The memory of a download: one message, and its stream's flow control window.
-const DOWNLOAD_BYTES: usize = 2 << 20;
+/// The memory of a download: a message on each side of the proxy, and its stream's flow control window.
+const DOWNLOAD_BYTES: usize = 3 << 20;
 
 /// The cluster, as a transport that acts for one caller. It ignores the headers of the requests that it is given.
 #[derive(Clone)]

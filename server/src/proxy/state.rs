@@ -63,7 +63,7 @@ impl State {
         State {
             namespace: Namespace::new(config.namespace.clone()),
             cache: Cache::new(client.clone(), cached, config.cache),
-            budget: Budget::new(setup.budget_bytes),
+            budget: Budget::total(setup.budget_bytes),
             setup,
             client,
             clock,

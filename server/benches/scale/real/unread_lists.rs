@@ -6,9 +6,10 @@ use futures_util::future::join_all;
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_server::limits::Limits;
+use mettle_server::transport::Channel;
 use tokio::time::{Instant, sleep};
-use tonic::Request;
 use tonic::client::Grpc;
+use tonic::{Request, Response, Status, Streaming};
 use tonic_prost::ProstCodec;
 
 use super::caches::Proxy;
@@ -17,12 +18,21 @@ use crate::members::calls::expect_ok;
 use crate::members::cluster::{Cluster, Setup};
 use crate::members::data;
 
-pub(crate) const LIMITS: &str = "the proxy reserves up to 256 MiB for unread responses (`--bound-answers-bytes`), and \
-half of that for one connection.";
+pub(crate) const LIMITS: &str =
+    "the proxy's budget for unread responses is 256 MiB (`--bound-answers-bytes`).";
 
 const LISTS: usize = 50;
 const KEYS: u64 = 12;
 const DURATION: Duration = Duration::from_secs(12);
+
+/// Reads only the headers of the response.
+async fn start_list(
+    channel: Channel,
+    list: pb::RangeRequest,
+) -> Result<Response<Streaming<pb::RangeResponse>>, Status> {
+    let path = "/etcdserverpb.KV/Range".parse().unwrap();
+    Grpc::new(channel).server_streaming(Request::new(list), path, ProstCodec::default()).await
+}
 
 pub(crate) async fn measure(setup: &Setup, rows: &Rows) {
     let cluster = Cluster::start(setup, "unread", 1).await;
@@ -36,15 +46,8 @@ pub(crate) async fn measure(setup: &Setup, rows: &Rows) {
         process.reset_peak();
         let before = process.memory();
         let channels: Vec<_> = (0..connections).map(|_| cluster.channel_to(proxy.addr)).collect();
-        let unread = channels.iter().cycle().take(LISTS).map(async |channel| {
-            let (path, codec) = (
-                "/etcdserverpb.KV/Range".parse().unwrap(),
-                ProstCodec::<_, pb::RangeResponse>::default(),
-            );
-            Grpc::new(channel.clone())
-                .server_streaming(Request::new(list.clone()), path, codec)
-                .await
-        });
+        let unread =
+            channels.iter().cycle().take(LISTS).map(|it| start_list(it.clone(), list.clone()));
         let other = async {
             let mut kv =
                 KvClient::new(cluster.channel_to(proxy.addr)).max_decoding_message_size(usize::MAX);

@@ -41,7 +41,7 @@ async fn unread(client: &Client, serializable: bool) -> Streaming<pb::RangeRespo
 #[tokio::main]
 async fn a_stalled_reader_loses_only_its_own_call() {
     let cluster = Cluster::start(Binary::Mettled, 1);
-    let proxy = Proxy::start(&cluster, &["--bound-answers-bytes=8000000"]);
+    let proxy = Proxy::start(&cluster, &["--bound-answers-bytes=12000000"]);
     let (slow, other) = (proxy.client(), proxy.client());
     let mut watch = Stream::open(&slow, "k").await;
     fill(&other, 3).await;
