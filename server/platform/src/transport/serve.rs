@@ -3,17 +3,19 @@
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{Either, Shared};
-use http::{Request, Response};
+use http::{Request, Response, Version};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use hyper_util::server::conn::auto;
+use tokio::io::AsyncReadExt as _;
 use tokio::sync::{Semaphore, oneshot};
 use tonic::body::Body;
 use tower_service::Service;
@@ -155,11 +157,13 @@ where
     let opening = stream.opening();
     let coalescer = Coalescer::new(settings.connection_window_bytes);
     let stream = coalescer.wrap(Box::new(stream));
+    let is_http2 = Arc::new(AtomicBool::new(false));
     let service = {
         let service = Mutex::new(service);
-        let (takes, opening) = (takes.clone(), opening.clone());
+        let (takes, opening, is_http2) = (takes.clone(), opening.clone(), is_http2.clone());
         service_fn(move |request: Request<Incoming>| {
             opening.finish();
+            is_http2.store(request.version() == Version::HTTP_2, Ordering::Relaxed);
             let request = request.map(|body| coalescer.track(body));
             let (takes, in_flight) = (takes.clone(), drain.track_call(request.uri().path()));
             let called = call(&mut *service.lock().expect("lock poisoned"), request);
@@ -180,10 +184,17 @@ where
         _ = stopped => {
             connection.as_mut().graceful_shutdown();
             let drained = clock.sleep(settings.drain_timeout);
+            let closed = async {
+                let ended = calls.run_with(corked.flushing(connection.as_mut())).await;
+                if ended.is_ok() && is_http2.load(Ordering::Relaxed) {
+                    linger(corked.clone()).await;
+                }
+                ended
+            };
             tokio::select! {
                 biased;
                 () = drained => Ok(()),
-                ended = calls.run_with(corked.flushing(connection.as_mut())) => ended,
+                ended = closed => ended,
             }
         }
         // Busy calls can exhaust tokio's cooperative scheduling budget, so the two branches above are polled first.
@@ -196,6 +207,13 @@ where
     if let Err(error) = ended {
         tracing::debug!(error = error::chain(&*error), "connection ended");
     }
+}
+
+/// Reads until the client closes. An HTTP/2 client sends window updates while it reads, and a closed socket would respond
+/// with a reset, which discards the rest of the last response.
+async fn linger(mut stream: Corked) {
+    let mut discarded = vec![0; 1024];
+    while stream.read(&mut discarded).await.is_ok_and(|bytes| bytes > 0) {}
 }
 
 /// Calls `service`, cloning it only if it is not ready: a clone updates a shared reference count in every layer.
