@@ -71,7 +71,8 @@ fn section(page: &mut String, head: &str, names: impl IntoIterator<Item = &'stat
     for name in names {
         let long = checks::in_verdict(name);
         // Prefer the bug that the fewest checks catch, since it is the most specific to this check.
-        let bugs = Bug::all().filter(|bug| bug.checkers().contains(&&*long));
+        let bugs =
+            Bug::all().filter(|bug| bug.test().is_none() && bug.checkers().contains(&&*long));
         let bug = bugs.min_by_key(|bug| bug.checkers().len());
         let bug = bug.map_or_else(String::new, |bug| format!("`{}`", bug.label()));
         writeln!(page, "| `{name}` | {} | {} | {bug} |", meaning(name).unwrap(), guarantee(name))

@@ -33,8 +33,9 @@ The first letter of an id gives the bug's origin:
 if no seed catches the bug, if an unlisted check reports it first, or if those seeds also fail without the bug. A bug
 whose scenario is a regression plan is searched for only with `--scenario`.
 
-Each bug has either a unit test, named in its row, or a [saved plan](../testing.md#saved-plans) that catches it. The
-[track record](track-record.md) shows how many random runs it takes to catch each bug.
+Each bug has either a [saved plan](../testing.md#saved-plans) that catches it, or a test of its fix, named in its row. For
+the latter, no run is known to catch the bug, and the checks are only expected to. The [track record](track-record.md)
+shows how many random runs it takes to catch each bug.
 
 | label | id | what the server does wrong | scenario | caught by | seeds |
 |---|---|---|---|---|---|
@@ -79,6 +80,7 @@ fn the_page_of_planted_bugs_is_current() {
         let (label, wrong, seeds) = (bug.label(), bug.wrong(), bug.seeds());
         let ids: Vec<&str> = bug.checkers().iter().copied().map(checks::id).collect();
         let ids = ids.join(", ");
+        let ids = if bug.test().is_some() { format!("expected: {ids}") } else { ids };
         let scenario = bug.test().map_or(bug.scenario().to_owned(), |it| format!("test `{it}`"));
         writeln!(page, "| `{label}` | {bug} | {wrong} | {scenario} | {ids} | {seeds} |").unwrap();
     }

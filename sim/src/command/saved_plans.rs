@@ -78,7 +78,7 @@ pub(super) fn kept_plans(args: &PlantedArgs) -> Result<u8, HarnessError> {
     let plans_of = |bug: Bug| bug.saved_plans().into_iter().map(move |path| (bug, path));
     let plans: Vec<(Bug, PathBuf)> = bugs.iter().copied().flat_map(plans_of).collect();
     for (bug, test) in bugs.iter().filter_map(|bug| Some((bug, bug.test()?))) {
-        console.text(&format!("{bug} has no saved plan: the unit test {test} covers it"));
+        console.text(&format!("{bug} has no saved plan: the test {test} covers it"));
     }
     let bar = console::spinner("{spinner} plans checked: {pos}");
     let mut rows = parent::all(&plans, args.hunt.jobs(), |(bug, path)| {
