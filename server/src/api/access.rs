@@ -108,7 +108,11 @@ async fn enforce<'a>(
     credentials: &'a Credentials,
     call: Call<'_>,
 ) -> Result<Permit<'a>, Refusal> {
-    let mut has_caught_up = node.has_unconfirmed_policy();
+    let mut has_caught_up = match call {
+        // An operator needs the status most without a quorum, and it reveals no more than the metrics do.
+        Call::Status(_) => node.is_replaying_history(),
+        _ => node.has_unconfirmed_policy(),
+    };
     if has_caught_up {
         node.read_index().await?;
     }

@@ -96,7 +96,7 @@ fn a_restarted_member_serves_nothing_until_it_has_confirmed_its_policy() {
     let root = enable(&cluster);
     let read = json!({ "key": b64("r"), "serializable": true }).to_string();
     cluster.kill(1);
-    // First the policy is only in the WAL, and then also in the store.
+    // A kill leaves the policy only in the WAL; a stop flushes what was applied.
     for end in [Cluster::kill, Cluster::stop] {
         end(&mut cluster, 0);
         restart(&mut cluster, 0, &[]);
@@ -106,6 +106,8 @@ fn a_restarted_member_serves_nothing_until_it_has_confirmed_its_policy() {
             let (head, body) = receive(send(root.to, "/v3/kv/range", &headers, &read));
             assert!(head.contains(" 504 "), "{head} {body}");
         }
+        let status = User::anonymous(&cluster, 0).result("maintenance/status", json!({}));
+        assert!(status == OK || status == ANONYMOUS, "the status needs no quorum: {status}");
     }
     restart(&mut cluster, 1, &[]);
     wait_until_ready(&cluster, 0..2);
