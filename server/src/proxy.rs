@@ -11,6 +11,7 @@ mod caller;
 pub mod command;
 mod config;
 mod forward;
+mod inflow;
 mod kv;
 mod method;
 mod monitoring;

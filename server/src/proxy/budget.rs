@@ -22,6 +22,9 @@ const COPIES: usize = 2;
 /// Time that a read waits for memory.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 
+/// Interval at which a waiter outside the queue tries again.
+const RETRY_DELAY: Duration = Duration::from_millis(20);
+
 /// A number of bytes, which its clones share.
 #[derive(Clone)]
 pub(super) struct Budget {
@@ -137,6 +140,18 @@ impl Reservation {
         let share = self.share.wait(bytes.saturating_mul(COPIES)).await;
         let total = self.total.wait(bytes.saturating_mul(COPIES)).await;
         *self.held() = Held { bytes, _permits: [Some(share), Some(total)] };
+    }
+
+    /// Like [`Reservation::wait`], for a future that may stop being polled. In the queue, it would be given memory that
+    /// no timeout reclaims.
+    pub(super) async fn wait_unqueued(&self, clock: &dyn Clock, bytes: usize) {
+        while !self.take(bytes) {
+            self.release();
+            let has_share = self.share.bytes.take(bytes.saturating_mul(COPIES)).is_some();
+            let exhausted = if has_share { &self.total } else { &self.share };
+            let _waiting = exhausted.waiters.arrivals.subscribe();
+            clock.sleep(RETRY_DELAY).await;
+        }
     }
 
     /// Waits for a limited time, before a read is made or repeated. Leaves room for its result to grow meanwhile.

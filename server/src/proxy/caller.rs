@@ -8,8 +8,8 @@ use mettle_client::Endpoint;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::budget::{Budget, Reservation};
+use super::method::Kind;
 use super::state::State;
-use crate::planted;
 
 /// The only headers of a caller that reach the cluster. Another could remove the token, as `Connection` does.
 static FORWARDED: [HeaderName; 5] = [
@@ -62,21 +62,30 @@ impl Caller {
         self.headers.get("hasleader").is_some_and(|value| value == "true")
     }
 
-    /// Returns the client's own connection to the member of `shared`, or `None` if there are too many.
-    pub(super) fn stream_connection(&self, shared: &Endpoint) -> Option<Arc<StreamConnection>> {
-        if planted!("proxy_stall_reaches_member") {
-            return None;
-        }
-        let mut last = self.connection.streams.lock().expect("lock poisoned");
-        last.upgrade().filter(|it| it.endpoint.is_same_member(shared)).or_else(|| {
-            let permit = Arc::clone(&self.state.stream_connections).try_acquire_owned().ok()?;
+    /// Returns the client's own connection to the member of `shared`. If there are too many, returns one that it shares
+    /// only with other streams of this kind.
+    pub(super) fn stream_connection(&self, shared: &Endpoint, kind: Kind) -> Arc<StreamConnection> {
+        let usable = |last: &Weak<StreamConnection>| {
+            last.upgrade().filter(|it| it.endpoint.is_same_member(shared))
+        };
+        let open = |last: &mut Weak<StreamConnection>, permit| {
             let new = Arc::new(StreamConnection {
                 endpoint: shared.separate(WINDOW_BYTES),
                 _permit: permit,
             });
             *last = Arc::downgrade(&new);
-            Some(new)
-        })
+            new
+        };
+        let mut own = self.connection.streams.lock().expect("lock poisoned");
+        if let Some(connection) = usable(&own) {
+            return connection;
+        }
+        if let Ok(permit) = Arc::clone(&self.state.stream_connections).try_acquire_owned() {
+            return open(&mut own, Some(permit));
+        }
+        let mut overflow = self.state.overflow_connections.lock().expect("lock poisoned");
+        let last = overflow.entry(kind).or_default();
+        usable(last).unwrap_or_else(|| open(last, None))
     }
 }
 
@@ -99,5 +108,5 @@ impl Connection {
 /// its window, or make the member close it, without harming other clients.
 pub(super) struct StreamConnection {
     pub(super) endpoint: Endpoint,
-    _permit: OwnedSemaphorePermit,
+    _permit: Option<OwnedSemaphorePermit>,
 }

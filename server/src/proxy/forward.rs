@@ -15,9 +15,11 @@ use tonic::{Code, Status};
 use tower_service::Service;
 
 use super::caller::{Caller, StreamConnection};
-use super::method::{self, AUTHENTICATE, Kind, RANGE};
+use super::inflow::reserving;
+use super::method::{self, AUTHENTICATE, Kind, RANGE, WATCH};
 use crate::api::{Refusal, STREAMS};
 use crate::command::AuthError;
+use crate::planted;
 use crate::platform::BoxFuture;
 use crate::transport::{PREFIX_BYTES, never_sent};
 
@@ -42,7 +44,11 @@ impl Service<Request<Body>> for Upstream {
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let (caller, (head, body)) = (Arc::clone(&self.0), request.into_parts());
-        Box::pin(async move { forward(&caller, head.uri.path(), body).await })
+        Box::pin(async move {
+            let response = forward(&caller, head.uri.path(), body).await?;
+            let is_watch = head.uri.path() == WATCH;
+            Ok(response.map(|body| if is_watch { reserving(body, caller) } else { body }))
+        })
     }
 }
 
@@ -125,9 +131,8 @@ async fn send(
     }
     let (client, kind) = (&caller.state.client, Kind::of(path));
     let shared = client.anonymous_endpoint().await?;
-    let own = matches!(kind, Kind::Download | Kind::Events)
-        .then(|| caller.stream_connection(&shared))
-        .flatten();
+    let own = (!kind.is_unary()).then(|| caller.stream_connection(&shared, kind));
+    let own = if planted!("proxy_stall_reaches_member") { None } else { own };
     let mut endpoint = own.as_ref().map_or(shared, |own| own.endpoint.clone());
     let response = endpoint.call(request).await;
     let failure = match &response {

@@ -8,11 +8,12 @@ use crate::transport::PREFIX_BYTES;
 
 pub(super) const AUTHENTICATE: &str = "/etcdserverpb.Auth/Authenticate";
 pub(super) const RANGE: &str = "/etcdserverpb.KV/Range";
+pub(super) const WATCH: &str = "/etcdserverpb.Watch/Watch";
 pub(super) const TIME_TO_LIVE: &str = "/etcdserverpb.Lease/LeaseTimeToLive";
 pub(super) const MEMBER_LIST: &str = "/etcdserverpb.Cluster/MemberList";
 
 /// The shape of a method's responses.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
     Unary,
     /// A unary call outside the KV service that changes keys.
@@ -35,7 +36,7 @@ impl Kind {
             | "/v3electionpb.Election/Proclaim"
             | "/v3electionpb.Election/Resign" => Kind::IndirectWrite,
             "/etcdserverpb.KV/RangeStream" | "/etcdserverpb.Maintenance/Snapshot" => Kind::Download,
-            "/etcdserverpb.Watch/Watch" | "/v3electionpb.Election/Observe" => Kind::Events,
+            WATCH | "/v3electionpb.Election/Observe" => Kind::Events,
             _ if path == "/grpc.health.v1.Health/Watch" || STREAMS.contains(&path) => Kind::Signals,
             _ => Kind::Unary,
         }

@@ -1,7 +1,8 @@
 //! The state that all requests of a proxy share.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Weak};
 
 use mettle_api::etcdserverpb::ResponseHeader;
 use mettle_client::{Cache, Client, KeyRange, Position};
@@ -9,7 +10,9 @@ use tokio::sync::{Mutex, Notify, Semaphore, watch};
 use tonic::Status;
 
 use super::budget::Budget;
+use super::caller::StreamConnection;
 use super::config::Setup;
+use super::method::Kind;
 use super::namespace::Namespace;
 use crate::platform::{Clock, timeout};
 
@@ -24,6 +27,7 @@ pub(super) struct State {
     pub(super) clock: Arc<dyn Clock>,
     pub(super) budget: Budget,
     pub(super) stream_connections: Arc<Semaphore>,
+    pub(super) overflow_connections: std::sync::Mutex<BTreeMap<Kind, Weak<StreamConnection>>>,
     /// Number of permission checks that have started for anonymous reads.
     pub(super) anonymous_checks: AtomicU64,
     /// The number and the result of the last one that has finished.
@@ -68,6 +72,7 @@ impl State {
             client,
             clock,
             stream_connections: Arc::new(Semaphore::new(STREAM_CONNECTIONS_MAX)),
+            overflow_connections: std::sync::Mutex::default(),
             anonymous_checks: AtomicU64::new(0),
             last_anonymous_check: Mutex::default(),
             policy: watch::Sender::new((Position::default(), Policy::Unknown)),

@@ -137,9 +137,13 @@ impl Forwarded {
         let _ = requests.try_send(pb::WatchRequest { request_union: remote.unsent.pop_front() });
         let mut client = WatchClient::new(Upstream(Arc::clone(&session.caller)))
             .max_decoding_message_size(state.setup.response_bytes);
+        let restores = state.cache.restores();
+        let responses = client.watch(ReceiverStream::new(queue)).await?.into_inner();
+        session.confirm_history().await;
+        remote.prune(session);
         Ok(Forwarded {
-            restores: state.cache.restores(),
-            responses: client.watch(ReceiverStream::new(queue)).await?.into_inner(),
+            restores,
+            responses,
             requests,
             remote,
             header: pb::ResponseHeader::default(),
@@ -167,7 +171,12 @@ impl Forwarded {
                 return Ok(cursors);
             }
             request = session.request(), if is_settled => self.handle(session, request?),
-            received = self.responses.message() => self.receive(session, received?.ok_or_else(ended)?)?,
+            received = self.responses.message() => {
+                self.receive(session, received?.ok_or_else(ended)?)?;
+                if session.outbox.is_empty() {
+                    session.caller.memory.release();
+                }
+            }
         }
         Ok(None)
     }

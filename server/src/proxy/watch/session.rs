@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use mettle_api::etcdserverpb as pb;
@@ -9,9 +10,10 @@ use mettle_api::etcdserverpb::watch_request::RequestUnion;
 use mettle_client::{Consistency, KeyRange};
 use tonic::{Code, Status, Streaming};
 
+use crate::platform::timeout;
 use crate::proxy::caller::Caller;
 use crate::proxy::permission::check;
-use crate::proxy::state::Policy;
+use crate::proxy::state::{Policy, State};
 use crate::watch::NO_WATCHER;
 
 /// Maximum concurrent permission checks of one stream.
@@ -19,6 +21,9 @@ const CHECKS_MAX: usize = 32;
 
 /// Progress requests beyond this many unanswered ones share a response.
 const PROGRESS_OWED_MAX: usize = 16;
+
+/// Time that a stream which moves to the cluster waits for a disconnected cache.
+const VERIFY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The watchers' positions in the cache, by id.
 pub(super) type Cursors = BTreeMap<i64, mettle_client::Watcher>;
@@ -148,6 +153,19 @@ impl Session {
                 ..response(header, id)
             }
         }));
+    }
+
+    /// Gives a disconnected cache time to notice a restore, before its watchers continue on the cluster's history.
+    pub(super) async fn confirm_history(&mut self) {
+        let State { cache, clock, .. } = &*self.caller.state;
+        if self.watchers.values().any(|it| it.restores.is_some()) {
+            let mut changes = cache.changes();
+            // A cache that has discarded its keys has nothing left to compare.
+            let is_unverified = || !cache.is_connected() && cache.header().revision > 0;
+            let verified = async { while is_unverified() && changes.changed().await.is_ok() {} };
+            let _ = timeout(&**clock, VERIFY_TIMEOUT, verified).await;
+        }
+        self.cancel_restored();
     }
 
     /// Authorizes all watchers again. Those without permission are cancelled, and lose their queued events.

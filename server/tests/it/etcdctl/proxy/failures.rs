@@ -114,3 +114,19 @@ async fn cached_reads_respect_revocations_and_the_size_limit() {
         assert_eq!(kv.range(list(true)).await.unwrap().into_inner().count, 0);
     }
 }
+
+#[test(needs(ETCDCTL), slow)]
+#[tokio::main]
+async fn forwarded_watchers_take_turns_with_a_small_budget() {
+    let cluster = Cluster::start(Binary::Mettled, 1);
+    let proxy = Proxy::start(&cluster, &["--bound-answers-bytes=3000000", "--cache-prefix=other"]);
+    let client = proxy.client();
+    let (mut first, mut second) =
+        (Stream::open(&client, "k").await, Stream::open(&client, "k").await);
+    for letter in ["x", "y"] {
+        let value = letter.repeat(1_000_000);
+        put(&client, "k", &value).await;
+        tokio::join!(first.expect(0, &value), second.expect(0, &value));
+    }
+    wait_until(|| proxy.metric("mettle_proxy_reserved_bytes") == 0).unwrap();
+}
