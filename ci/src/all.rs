@@ -96,7 +96,12 @@ impl Part {
 
 /// Runs the linters. Clippy takes minutes and would bury the other findings, so it runs only if the fast checks pass.
 fn lint(root: &Path) -> bool {
-    let format = cargo::run(root, "rustfmt", &["fmt", "--all", "--check"]);
+    let format = cargo::run(root, "rustfmt", &["fmt", "--all", "--check"])
+        & cargo::run(
+            root,
+            "rustfmt, ci/api",
+            &["fmt", "--check", "--manifest-path", api::MANIFEST],
+        );
     [format, tidy::run(root), python::lint(root)] == [true; 3] && cargo::clippy(root)
 }
 

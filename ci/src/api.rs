@@ -7,6 +7,9 @@ use crate::cargo::{self, cargo, target};
 use crate::releases::{RELEASES, export};
 use crate::tools::succeeds;
 
+/// The program is a workspace of its own, which keeps its dependencies out of the default build.
+pub(crate) const MANIFEST: &str = "ci/api/Cargo.toml";
+
 /// The tests that fail if a generated file that the comparison reads is out of date.
 const GENERATED: [&str; 3] = [
     "the_schema_is_current",
@@ -20,12 +23,13 @@ pub(crate) fn check(root: &Path) -> bool {
     let Some(releases) = releases else { return false };
     let gate = |action: &str| {
         let mut gate = cargo(root);
-        gate.args([action, "--quiet", "--locked", "--manifest-path", "ci/api/Cargo.toml"]);
+        gate.args([action, "--quiet", "--locked", "--manifest-path", MANIFEST]);
         gate.arg("--target-dir").arg(target(root));
         gate
     };
     let test = ["test", "--quiet", "--lib", "-p", "mettle-scenarios", "-p", "mettle-reports", "--"];
     cargo::run(root, "generated files", &[&test[..], &GENERATED].concat())
+        & succeeds(gate("clippy").args(["--all-targets", "--", "-D", "warnings"]))
         & succeeds(&mut gate("test"))
         & succeeds(gate("run").arg("--").arg(target(root)).arg(root).args(releases))
 }
