@@ -122,7 +122,7 @@ async fn watchdog(sending: Weak<Mutex<Sending>>, caller: Arc<Caller>, kind: Kind
         let limit = if kind.is_unary() { UNARY_TIMEOUT } else { STREAM_TIMEOUT };
         let limit = match kind {
             _ if memory.total.has_waiters() => limit / PRESSURE,
-            // As on a member, a watcher may pause for as long as that harms nobody.
+            // As on a member, a watcher may pause for as long as that delays no other call.
             Kind::Events if !memory.share.has_waiters() => continue,
             _ => limit,
         };
