@@ -1,7 +1,7 @@
 //! Per-peer traffic counters and liveness information.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, RwLock, Weak};
 use std::time::{Duration, Instant};
 
@@ -32,6 +32,12 @@ impl Traffic {
     /// Returns the count of copies in the latest greeting of `peer`.
     pub(crate) fn copies_counted_by(&self, peer: NodeId) -> Option<u32> {
         *self.0.read().expect("lock poisoned").get(&peer)?.copies.lock().expect("lock poisoned")
+    }
+
+    /// Returns whether the latest stream from `peer` came from a release that announces no kind.
+    pub(crate) fn omitted_kind(&self, peer: NodeId) -> bool {
+        let peers = self.0.read().expect("lock poisoned");
+        peers.get(&peer).is_some_and(|counts| counts.omitted_kind.load(Ordering::Relaxed))
     }
 
     /// Returns the time since the last frame from `peer`, or since it became a peer if it has sent none.
@@ -69,6 +75,8 @@ pub struct PeerCounters {
     own_url: Mutex<Option<String>>,
     /// The kind that the peer announced at the start of its latest stream.
     kind: Mutex<Option<MemberKind>>,
+    /// Whether that stream announced none, as opposed to there having been no stream.
+    omitted_kind: AtomicBool,
     /// The count of copies in the peer's latest greeting.
     copies: Mutex<Option<u32>>,
     /// Heartbeat round-trip times.
@@ -110,6 +118,7 @@ impl PeerCounters {
 
     pub(super) fn announces(&self, kind: Option<MemberKind>) {
         *self.kind.lock().expect("lock poisoned") = kind;
+        self.omitted_kind.store(kind.is_none(), Ordering::Relaxed);
     }
 
     /// Returns the kind that the peer announced last. `None` before its first stream, or if it runs an earlier release.

@@ -77,12 +77,9 @@ impl Handle {
         if planted!("first_user_needs_every_member") {
             return true;
         }
-        let was_seen_old = self.traffic().all().iter().any(|(id, counters)| {
-            *id == member.id && counters.received_bytes() > 0 && counters.kind().is_none()
-        });
         let store = self.store();
         let is_unstarted =
             member.name.is_empty() && !store.cluster().published.contains_key(&member.id);
-        was_seen_old || store.lineage().origin == 0 && !is_unstarted
+        self.traffic().omitted_kind(member.id) || store.lineage().origin == 0 && !is_unstarted
     }
 }
