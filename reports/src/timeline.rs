@@ -122,3 +122,54 @@ pub struct Stop {
     /// Whether an injected fault explains the exit.
     pub explained: bool,
 }
+
+/// An event or a period that the history does not show, for the report's page.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Annotation {
+    /// What it describes.
+    pub topic: Topic,
+    /// The member that it concerns, if any.
+    pub member: Option<u32>,
+    /// Start time (ns).
+    pub from_ns: u64,
+    /// End time (ns). `u64::MAX` if it lasted until the end of the run.
+    pub to_ns: u64,
+    /// A one-line description.
+    pub text: String,
+}
+
+impl Annotation {
+    /// Creates an annotation.
+    pub fn new(
+        topic: Topic,
+        member: Option<u32>,
+        time: std::ops::Range<u64>,
+        text: String,
+    ) -> Self {
+        Annotation { topic, member, from_ns: time.start, to_ns: time.end, text }
+    }
+}
+
+/// What an [`Annotation`] describes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Topic {
+    /// A login.
+    Login,
+    /// A change of users, roles or permissions.
+    Policy,
+    /// A user's request that was allowed or denied.
+    Request,
+    /// A client held a lock or led an election.
+    Lock,
+    /// The state of the proxy or of a cache client's process.
+    Proxy,
+    /// An epoch, or the time between two.
+    Epoch,
+    /// The operator had stopped the member, or its machine was unused.
+    Stopped,
+    /// The member was exempt from the timed availability checks.
+    Exempt,
+}

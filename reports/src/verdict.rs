@@ -15,6 +15,9 @@ pub use bucket::Bucket;
 /// The version of the `verdict.json` format.
 pub const VERSION: u32 = 1;
 
+/// The `checker` of a [note](Verdict::notes) that says what the run did not check.
+pub const NOT_CHECKED: &str = "not_checked";
+
 /// The overall result of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -18,13 +18,14 @@ use mettle_scenarios::plan::PlannedFault;
 
 use crate::disk::{DiskEffect, DiskHandle};
 use crate::member::Member;
+use crate::model::Model;
 use crate::recorder::Recorder;
 use crate::stream::FaultId;
 use crate::target::ResolvedTarget;
 
 /// The record of a run's faults and exemptions. Clones share the same state.
 #[derive(Clone, Debug, Default)]
-pub struct FaultLedger(Arc<Mutex<State>>);
+pub struct FaultLedger(Arc<Mutex<State>>, Model);
 
 #[derive(Debug, Default)]
 struct State {
@@ -101,6 +102,14 @@ pub enum Effect {
 }
 
 impl FaultLedger {
+    pub(crate) fn new(model: Model) -> FaultLedger {
+        FaultLedger(Arc::default(), model)
+    }
+
+    pub(crate) fn model(&self) -> &Model {
+        &self.1
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -3,7 +3,6 @@
 //! It starts the members, drives clients and faults, checks invariants while the run goes on, and passes the recorded
 //! history to the checker. With `cfg(madsim)` the members run in [`mettle_world`]; without it they are real processes.
 
-mod access;
 mod backup_file;
 pub mod child;
 pub mod client;
@@ -20,6 +19,7 @@ pub mod fault;
 pub mod fault_counters;
 pub mod invariant;
 pub mod machine;
+mod model;
 pub mod observe;
 pub mod outcome;
 pub mod planner;
@@ -31,6 +31,7 @@ pub mod sabotage;
 pub mod system;
 pub mod traffic;
 pub mod workload;
+mod workloads;
 
 pub use mettle_plans::{fault_budget, target};
 #[cfg(madsim)]

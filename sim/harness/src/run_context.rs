@@ -24,6 +24,7 @@ use crate::host::ClientNumber;
 #[cfg(not(madsim))]
 use crate::machine::{Cluster, Environment, Observer};
 use crate::member::Member;
+use crate::model::Model;
 #[cfg(madsim)]
 use crate::observe::Observer;
 use crate::observe::RunEvent;
@@ -32,6 +33,7 @@ use crate::stream::FaultId;
 use crate::target::{ClusterView, ResolvedTarget};
 use crate::trace::Kind;
 use crate::traffic::WorkloadRecorder;
+use mettle_platform::BoxFuture;
 
 /// The components of a run. Clones share the same state.
 #[derive(Clone)]
@@ -59,6 +61,46 @@ pub struct RunContext {
 }
 
 impl RunContext {
+    pub(crate) fn model(&self) -> &Model {
+        self.ledger.model()
+    }
+
+    /// Runs `task` in each epoch until it completes in one. It is cancelled when its epoch ends.
+    pub(crate) fn each_epoch<F, T>(&self, task: T) -> BoxFuture<'static, ()>
+    where
+        F: Future<Output = ()> + Send,
+        T: FnMut(RunContext) -> F + Send + 'static,
+    {
+        self.clone().each_epoch_until(false, task)
+    }
+
+    /// Like [`RunContext::each_epoch`], but does not wait for an epoch beyond the end of the traffic.
+    pub(crate) fn each_epoch_of_traffic<F, T>(&self, task: T) -> BoxFuture<'static, ()>
+    where
+        F: Future<Output = ()> + Send,
+        T: FnMut(RunContext) -> F + Send + 'static,
+    {
+        self.clone().each_epoch_until(true, task)
+    }
+
+    fn each_epoch_until<F, T>(self, ends_with_traffic: bool, mut task: T) -> BoxFuture<'static, ()>
+    where
+        F: Future<Output = ()> + Send,
+        T: FnMut(RunContext) -> F + Send + 'static,
+    {
+        Box::pin(async move {
+            loop {
+                let epoch = self.model().open_epoch();
+                tokio::select! {
+                    biased;
+                    () = self.model().epoch_changes(epoch) => {}
+                    () = async { task(self.clone()).await }, if epoch.is_some() => return,
+                    () = self.sleep_until(u64::MAX), if epoch.is_none() && ends_with_traffic => return,
+                }
+            }
+        })
+    }
+
     /// Sleeps until `at_ns` on the global clock, but no later than the end of the workload.
     pub async fn sleep_until(&self, at_ns: u64) {
         let at_ns = at_ns.min(self.plan.duration_ns);

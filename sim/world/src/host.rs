@@ -83,6 +83,12 @@ impl ClientNumber {
         }
     }
 
+    /// Returns host `number`, below 100, of the workloads other than keys and watches.
+    pub const fn auxiliary(number: u16) -> ClientNumber {
+        assert!(number < ClientNumber::FIRST_WATCHER, "there are at most 100 auxiliary hosts");
+        ClientNumber(ClientNumber::FIRST_OF_CROWD + number)
+    }
+
     /// Returns short-lived watch client `number`, counted from 0.
     pub const fn watcher(number: u16) -> ClientNumber {
         assert!(number < ClientNumber::WATCHERS, "there are at most 100 watchers");

@@ -138,6 +138,11 @@ impl Client {
         Client { proxy, process: self.recorder.indirect_process(), ..self }
     }
 
+    /// Returns whether the proxy chooses the member that serves this client.
+    pub(crate) fn is_indirect(&self) -> bool {
+        self.proxy.is_some()
+    }
+
     fn new_process(&self) -> u64 {
         if self.proxy.is_some() {
             self.recorder.indirect_process()

@@ -156,7 +156,7 @@ impl Attempt<'_> {
         self.directed(client, &first).await?;
         self.run.cluster.raise_all();
         if self.run.plan.traffic.access {
-            crate::access::finish(self.run, self.deadline_ns).await?;
+            crate::workloads::access::finish(self.run, self.deadline_ns).await?;
         }
         self.recover(client, self.members()).await?;
         if self.run.plan.replaces_members() {

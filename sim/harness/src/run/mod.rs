@@ -13,41 +13,22 @@
 //! A panic in a member ends the run. The outcome then contains everything up to the panic.
 
 #[cfg(madsim)]
-mod cache_clients;
-mod choices;
-mod clients;
-#[cfg(madsim)]
 mod inspect;
 #[cfg(madsim)]
-mod invalid_requests;
-#[cfg(madsim)]
 mod isolated_leader;
-mod lanes;
 #[cfg(madsim)]
 mod maintenance;
-mod operation_counts;
-#[cfg(madsim)]
-mod other_protocols;
 #[cfg(not(madsim))]
 mod processes;
 #[cfg(madsim)]
-mod proxy;
-mod racing;
-#[cfg(madsim)]
 mod replicas;
-#[cfg(madsim)]
-mod retention;
 mod rpc_listing;
-mod schedule;
 #[cfg(madsim)]
 mod server_log;
-#[cfg(madsim)]
-mod status_queries;
 #[cfg(all(test, madsim))]
 mod tests;
 #[cfg(madsim)]
 mod thread;
-mod watchers;
 
 #[cfg(not(madsim))]
 pub use processes::{run, run_with_flags};

@@ -8,7 +8,7 @@ use std::time::Duration;
 use mettle_reports::timeline::Timeline;
 use mettle_scenarios::Plan;
 
-use super::{clients, rpc_listing};
+use super::rpc_listing;
 use crate::custom::Custom;
 use crate::effects::FaultLedger;
 use crate::fault_budget::FaultBudget;
@@ -16,6 +16,7 @@ use crate::fault_counters::consequences;
 use crate::host::ClientNumber;
 use crate::machine::{Cluster, Environment, Observer, Server, Stalls};
 use crate::member::Member;
+use crate::model::Model;
 use crate::outcome::{Convergence, Outcome, Violation};
 use crate::recorder::{Breach, Recorder};
 use crate::run_context::RunContext;
@@ -76,7 +77,7 @@ async fn stages(
         members.chain([std::process::id()]).collect()
     })?;
     let (recorder, ledger, observer) =
-        (Recorder::default(), FaultLedger::default(), Observer::default());
+        (Recorder::default(), FaultLedger::new(Model::of(&plan)), Observer::default());
     rpc_listing::tell(&recorder, &environment.trace);
     let atlas = FaultBudget::new(plan.members, plan.unrestricted);
     let taping = WorkloadRecorder::new(plan.tape.is_none());
@@ -95,7 +96,7 @@ async fn stages(
     for member in Member::all(run.plan.members) {
         tokio::spawn(poll_status(run.clone(), member, stalls.clone()));
     }
-    let mut tasks = clients::start(&run, &|client| tokio::spawn(client));
+    let mut tasks = crate::workloads::start(&run, &|client| tokio::spawn(client));
     for planned in run.plan.faults.clone() {
         tasks.push(tokio::spawn(fault::run(run.clone(), planned)));
     }

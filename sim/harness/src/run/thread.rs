@@ -11,9 +11,7 @@ use mettle_reports::timeline::{Stop, Timeline};
 use mettle_scenarios::Plan;
 use rand::RngCore;
 
-use super::{
-    clients, inspect, isolated_leader, maintenance, replicas, retention, rpc_listing, server_log,
-};
+use super::{inspect, isolated_leader, maintenance, replicas, rpc_listing, server_log};
 use crate::cluster::Cluster;
 use crate::custom::Custom;
 use crate::effects::FaultLedger;
@@ -23,6 +21,7 @@ use crate::fault_budget::FaultBudget;
 use crate::fault_counters::consequences;
 use crate::host::ClientNumber;
 use crate::member::Member;
+use crate::model::Model;
 use crate::observe::Observer;
 use crate::outcome::{Convergence, EventHash, Outcome, Panic, RejoiningMember, Violation};
 use crate::recorder::{Breach, Recorder};
@@ -31,6 +30,7 @@ use crate::sabotage::leak;
 use crate::stream::{Fork, Streams};
 use crate::trace::Trace;
 use crate::traffic::WorkloadRecorder;
+use crate::workloads::retention;
 use crate::{converge, fault};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -137,7 +137,7 @@ async fn stages(parts: Parts, collected: Collected) {
         observer.keep_facts();
     }
     let cluster = Cluster::start(system, &plan, environment.clone(), &observer);
-    let (recorder, ledger) = (Recorder::default(), FaultLedger::default());
+    let (recorder, ledger) = (Recorder::default(), FaultLedger::new(Model::of(&plan)));
     rpc_listing::tell(&recorder, &environment.trace);
     let atlas = FaultBudget::new(plan.voters(), plan.unrestricted);
     let run = RunContext {
@@ -182,7 +182,7 @@ async fn with_traffic(run: &RunContext, node: &NodeHandle) -> Convergence {
             return Convergence::Missed { reason };
         }
     }
-    let mut tasks = clients::start(run, &|client| node.spawn(client));
+    let mut tasks = crate::workloads::start(run, &|client| node.spawn(client));
     for planned in run.plan.faults.clone() {
         tasks.push(tokio::spawn(fault::run(run.clone(), planned)));
     }

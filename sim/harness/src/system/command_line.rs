@@ -23,6 +23,17 @@ pub struct CommandLine {
 }
 
 impl CommandLine {
+    /// Returns the flags with which `member` founds a cluster of the first `founders` members.
+    pub(crate) fn initial(member: Member, founders: u32) -> CommandLine {
+        CommandLine {
+            peer_url: peer_url(member),
+            cluster: Member::all(founders).map(|it| (it, peer_url(it))).collect(),
+            existing: false,
+            token: Some("mettle-sim".to_owned()),
+            force: false,
+        }
+    }
+
     /// Returns the flags that name all members of the plan.
     pub(super) fn of(seat: &MemberSpec) -> CommandLine {
         let has_moved = |member| seat.has_moved && member == seat.member;
@@ -34,8 +45,7 @@ impl CommandLine {
             peer_url: url(seat.member),
             cluster: Member::all(listed).map(|member| (member, url(member))).collect(),
             existing: seat.joins,
-            token: Some("mettle-sim".to_owned()),
-            force: false,
+            ..CommandLine::initial(seat.member, 0)
         }
     }
 

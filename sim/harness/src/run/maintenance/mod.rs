@@ -39,7 +39,7 @@ pub(super) async fn run(run: &RunContext, node: &NodeHandle) -> (Convergence, Ve
         .map(|member| node.spawn(workload::client(run.clone(), writes.clone(), member)));
     let mut tasks: Vec<_> = clients.collect();
     if run.plan.traffic.access {
-        tasks.push(node.spawn(crate::access::run(run.clone())));
+        tasks.push(node.spawn(crate::workloads::access::run(run.clone())));
     }
     for planned in run.plan.faults.clone() {
         tasks.push(match planned.fault {

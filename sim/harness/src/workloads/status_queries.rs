@@ -10,6 +10,7 @@ use mettle_scenarios::checks;
 use rules::Rules;
 use tonic::{Code, Status};
 
+use super::Workload;
 use super::choices::drawn;
 use super::{invalid_requests, other_protocols};
 use crate::client::Client;
@@ -18,6 +19,11 @@ use crate::member::Member;
 use crate::recorder::Count;
 use crate::run_context::RunContext;
 use crate::stream::Stream;
+
+pub(super) const WORKLOAD: Workload = Workload {
+    is_requested: |plan| plan.traffic.calls.questions + plan.traffic.calls.wrong_questions > 0,
+    start: |run, tasks| tasks.foreground(run.each_epoch_of_traffic(ask)),
+};
 
 const SECOND_NS: u64 = 1_000_000_000;
 

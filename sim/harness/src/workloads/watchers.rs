@@ -1,5 +1,6 @@
 //! Watch clients. Each opens one stream after another, with several watchers per stream.
 
+use super::Workload;
 use super::choices::{LastWatch, Opening, Watched, begin};
 use super::racing;
 use crate::client::{Act, Client, TimedAct, WatchSession};
@@ -7,6 +8,15 @@ use crate::host::ClientNumber;
 use crate::run_context::RunContext;
 use crate::sabotage::sabotaged;
 use crate::traffic::{WatchPlan, Watcher, Watches};
+
+pub(super) const WORKLOAD: Workload = Workload {
+    is_requested: |plan| plan.traffic.watchers > 0,
+    start: |run, tasks| {
+        for number in 0..run.plan.traffic.watchers as u16 {
+            tasks.foreground(watch(run.clone(), number));
+        }
+    },
+};
 
 /// Pause between two streams (ns).
 const PAUSE_NS: u64 = 50_000_000;

@@ -5,9 +5,29 @@ use std::net::SocketAddr;
 use mettle_platform::transport::Settings;
 use mettle_server::proxy::{self, ProxyConfig};
 
+use super::Workload;
+use super::evidence::watch_all;
 use crate::client::{CacheClient, cache_options};
 use crate::host::{CLIENT_PORT, ClientNumber, Host};
+use crate::member::Member;
 use crate::run_context::RunContext;
+
+pub(super) const WORKLOAD: Workload = Workload {
+    is_requested: |plan| plan.traffic.calls.proxy_permille > 0,
+    start: |run, tasks| {
+        tasks.background(serve(run.clone()));
+        let number = ClientNumber::PROXY_EVIDENCE;
+        let mut first = Some(run.client(number).through_proxy());
+        tasks.background(run.each_epoch(move |run| {
+            let client = first.take().unwrap_or_else(|| run.client(number).through_proxy());
+            let recorder = run.recorder.clone();
+            recorder.cached(number, 0);
+            watch_all(run, client, Member::first(), move |revision| {
+                recorder.cached(number, revision)
+            })
+        }));
+    },
+};
 
 /// Serves until the run ends.
 pub(super) async fn serve(run: RunContext) {

@@ -14,6 +14,7 @@ use mettle_checker::history::{NOT_TAKEN, Outcome, Request};
 use mettle_scenarios::tape::Step;
 use tokio::sync::mpsc;
 
+use super::Workload;
 use super::choices::{another, drawn};
 use super::schedule::{Start, Starts, Taker};
 use super::{operation_counts, racing};
@@ -24,6 +25,15 @@ use crate::observe::RunEvent;
 use crate::recorder::{CallResult, Count};
 use crate::run_context::RunContext;
 use crate::traffic::{ClientView, Generator, LaneNumber, Operation, Own, Source, When};
+
+pub(super) const WORKLOAD: Workload = Workload {
+    is_requested: |plan| plan.traffic.clients > 0,
+    start: |run, tasks| {
+        for number in 1..=run.plan.traffic.clients as u16 {
+            tasks.foreground(operate(run.clone(), ClientNumber::traffic(number)));
+        }
+    },
+};
 
 /// Maximum number of operations in flight per open-loop client.
 const MOST_IN_FLIGHT: u16 = 256;

@@ -16,10 +16,16 @@ use std::sync::atomic::AtomicU32;
 use futures_util::future::{join, join_all};
 use mettle_server::platform::BoxFuture;
 
+use super::Workload;
 use crate::host::ClientNumber;
 use crate::run_context::RunContext;
 use crate::system::ACCESS_HOSTS;
 use actor::Actor;
+
+pub(super) const WORKLOAD: Workload = Workload {
+    is_requested: |plan| plan.traffic.access,
+    start: |run, tasks| tasks.foreground(run.each_epoch_of_traffic(self::run)),
+};
 pub(crate) use administrator::finish;
 
 /// Number of users. User n always has role n, and sometimes also a shared role, whose number is [`USERS`].

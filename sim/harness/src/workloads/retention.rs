@@ -13,10 +13,16 @@ use mettle_checker::service::Call;
 use mettle_scenarios::fault::{ClockFault, Fault};
 use mettle_scenarios::{Plan, checks};
 
+use super::Workload;
 use crate::host::ClientNumber;
 use crate::member::Member;
 use crate::outcome::Outcome;
 use crate::run_context::RunContext;
+
+pub(super) const WORKLOAD: Workload = Workload {
+    is_requested: |plan| kept_ns(plan).is_some(),
+    start: |run, tasks| tasks.background(run.each_epoch(watch)),
+};
 
 const SECOND_NS: u64 = 1_000_000_000;
 
@@ -27,13 +33,14 @@ const POLLS: u64 = 8;
 const ROUNDS: u64 = 4;
 
 /// Returns the retention period (ns), or `None` if automatic compaction is off.
-pub(super) fn kept_ns(plan: &Plan) -> Option<u64> {
+pub(crate) fn kept_ns(plan: &Plan) -> Option<u64> {
     let seconds = plan.cluster.retention_s;
     (seconds > 0).then_some(seconds * SECOND_NS)
 }
 
 /// Polls the members until the run ends, and checks that they do not compact too early.
-pub(super) async fn watch(run: RunContext, kept_ns: u64) {
+async fn watch(run: RunContext) {
+    let Some(kept_ns) = kept_ns(&run.plan) else { return };
     let client = run.client_beside(ClientNumber::COMPACTOR);
     // A member with a fast clock compacts early, so the check is off under clock drift.
     let is_checked = !run.plan.faults.iter().any(|planned| drifts(&planned.fault));
@@ -72,7 +79,7 @@ fn drifts(fault: &Fault) -> bool {
 }
 
 /// Checks that a healthy, idle cluster compacts up to its current revision in time.
-pub(super) async fn forgets(run: RunContext, kept_ns: u64) {
+pub(crate) async fn forgets(run: RunContext, kept_ns: u64) {
     let client = run.client_beside(ClientNumber::COMPACTOR);
     let (revision, until_ns) = (run.recorder.revision(), client.now_ns() + ROUNDS * kept_ns);
     let mut compacted = 0;
@@ -97,7 +104,7 @@ pub(super) async fn forgets(run: RunContext, kept_ns: u64) {
 
 /// Adds the automatic compactions to the history as calls with an unknown outcome: one for each compact revision that a
 /// watcher was cancelled with, and one for the final revision.
-pub(super) fn tell(run: &RunContext, kept_ns: u64, outcome: &mut Outcome) {
+pub(crate) fn tell(run: &RunContext, kept_ns: u64, outcome: &mut Outcome) {
     let compactions = outcome.records.iter().filter_map(reported_compaction);
     let mut compactions: Vec<i64> = compactions.chain([run.recorder.revision()]).collect();
     compactions.sort_unstable();

@@ -4,9 +4,19 @@ use std::time::Duration;
 
 use mettle_client::{Cache, Consistency, KeyRange};
 
+use super::Workload;
 use crate::client::{CacheClient, cache_options};
 use crate::host::ClientNumber;
 use crate::run_context::RunContext;
+
+pub(super) const WORKLOAD: Workload = Workload {
+    is_requested: |plan| plan.traffic.cache_clients > 0,
+    start: |run, tasks| {
+        for index in 0..run.plan.traffic.cache_clients as u16 {
+            tasks.foreground(operate(run.clone(), index));
+        }
+    },
+};
 
 /// Pause before a watcher that has fallen behind starts again.
 const PAUSE: Duration = Duration::from_millis(50);

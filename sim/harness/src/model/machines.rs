@@ -1,0 +1,108 @@
+//! The machines of a run, with their roles and flags, and the cluster's membership.
+
+use mettle_scenarios::plan::Plan;
+
+use super::Model;
+use crate::host::peer_url;
+use crate::member::Member;
+use crate::system::CommandLine;
+
+/// What a machine's member does. It never changes, even if the member is replaced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    Data,
+    Arbiter,
+    Replica,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Machine {
+    pub(crate) role: Role,
+    /// The flags of the next start.
+    pub(crate) flags: CommandLine,
+    /// Whether the operator wants the process to run.
+    pub(crate) is_enabled: bool,
+    /// Its entry in the member list, as the operator last saw it.
+    pub(crate) listed: Option<Listed>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Listed {
+    pub(crate) url: String,
+    pub(crate) is_learner: bool,
+}
+
+impl Machine {
+    pub(super) fn new(plan: &Plan, member: Member) -> Machine {
+        let role = match member.into() {
+            number if plan.arbiter() == Some(number) => Role::Arbiter,
+            number if plan.is_replica(number) => Role::Replica,
+            _ => Role::Data,
+        };
+        let listed = Some(Listed { url: peer_url(member), is_learner: role == Role::Replica });
+        Machine {
+            role,
+            flags: CommandLine::initial(member, plan.voters()),
+            is_enabled: true,
+            listed,
+        }
+    }
+
+    /// Returns whether clients know its address.
+    pub(crate) fn is_in_use(&self) -> bool {
+        self.is_enabled || self.listed.is_some()
+    }
+
+    /// Returns whether it belongs to the cluster and should run.
+    pub(crate) fn is_member(&self) -> bool {
+        self.is_enabled && self.listed.is_some()
+    }
+}
+
+impl Model {
+    pub(crate) fn machine(&self, member: Member) -> Machine {
+        self.state().machines[&member].clone()
+    }
+
+    pub(crate) fn update(&self, member: Member, change: impl FnOnce(&mut Machine)) {
+        change(self.state().machines.get_mut(&member).expect("every member has a machine"));
+    }
+
+    /// Returns the machines that satisfy a condition, in ascending order.
+    pub(crate) fn machines(&self, is_wanted: impl Fn(&Machine) -> bool) -> Vec<Member> {
+        let state = self.state();
+        state.machines.iter().filter(|(_, it)| is_wanted(it)).map(|(member, _)| *member).collect()
+    }
+
+    /// Returns the members of all roles that should run.
+    pub(crate) fn members(&self) -> Vec<Member> {
+        self.machines(Machine::is_member)
+    }
+
+    /// Returns the members that should serve keys.
+    pub(crate) fn serving(&self) -> Vec<Member> {
+        self.machines(|it| it.is_member() && it.role != Role::Arbiter)
+    }
+
+    /// Returns the machines to which clients send their requests. There is at least one.
+    pub(crate) fn endpoints(&self) -> Vec<Member> {
+        let known = self.machines(|it| it.is_in_use() && it.role != Role::Arbiter);
+        if known.is_empty() { vec![Member::first()] } else { known }
+    }
+
+    /// Returns the committed voters, including any that do not run.
+    pub(crate) fn voters(&self) -> Vec<Member> {
+        self.state().voters.last().map(|(_, voters)| voters.clone()).unwrap_or_default()
+    }
+
+    /// Returns each committed set of voters, with its start time (ns).
+    pub(crate) fn voter_history(&self) -> Vec<(u64, Vec<Member>)> {
+        self.state().voters.clone()
+    }
+
+    pub(crate) fn set_voters(&self, now_ns: u64, voters: Vec<Member>) {
+        if self.voters() != voters {
+            self.state().voters.push((now_ns, voters));
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! The permanent watchers of all keys, whose events show the checker which writes took effect.
+
+use mettle_checker::history::{Blob, WatchCreateRequest};
+use mettle_scenarios::time::MILLISECOND;
+
+use super::Workload;
+use crate::client::{Client, WatchOver, WatchSession};
+use crate::host::ClientNumber;
+use crate::member::Member;
+use crate::model::Role;
+use crate::run_context::RunContext;
+
+pub(super) const WORKLOAD: Workload = Workload {
+    is_requested: |plan| plan.traffic.evidence,
+    start: |run, tasks| {
+        for member in run.model().machines(|it| it.role != Role::Arbiter) {
+            let mut first = Some(run.direct_client(ClientNumber::evidence(member)));
+            tasks.background(run.each_epoch(move |run| {
+                let client = first
+                    .take()
+                    .unwrap_or_else(|| run.direct_client(ClientNumber::evidence(member)));
+                let recorder = run.recorder.clone();
+                watch_all(run, client, member, move |revision| recorder.delivered(member, revision))
+            }));
+        }
+    },
+};
+
+/// Watches all keys on one member until the run ends.
+pub(super) async fn watch_all(
+    run: RunContext,
+    mut client: Client,
+    member: Member,
+    delivered: impl Fn(i64) + Sync,
+) {
+    let until_ns = run.listens_until_ns();
+    let mut next = run.model().first_revision();
+    while run.environment.now_ns() < until_ns {
+        if !client.is_indirect() && !run.model().machine(member).is_in_use() {
+            client.pause(100 * MILLISECOND).await;
+            continue;
+        }
+        let everything = Blob::from(&[0u8]);
+        let request = WatchCreateRequest {
+            key: everything.clone(),
+            range_end: everything,
+            start_revision: next,
+            progress_notify: true,
+            prev_kv: true,
+            ..WatchCreateRequest::default()
+        };
+        let listen = WatchSession {
+            member,
+            requests: vec![request],
+            acts: Vec::new(),
+            until_ns,
+            cancel: false,
+            needs_leader: false,
+            deadline_ns: run.plan.traffic.deadline_ns,
+        };
+        let heard = client.listen(listen, |heard| delivered(heard[0].revision)).await[0];
+        next = next.max(heard.revision + 1);
+        if let WatchOver::Canceled(compacted) = heard.over {
+            next = next.max(compacted);
+        }
+        client.pause(100 * MILLISECOND).await;
+    }
+}

@@ -1,0 +1,84 @@
+//! The clients of a run. All workloads run side by side, and record into one history.
+//!
+//! To add one, write a module with a [`Workload`], and list it in [`ALL`].
+
+pub(crate) mod access;
+#[cfg(madsim)]
+mod cache_clients;
+mod choices;
+mod compaction;
+mod evidence;
+#[cfg(madsim)]
+mod invalid_requests;
+mod keys;
+mod operation_counts;
+#[cfg(madsim)]
+mod other_protocols;
+#[cfg(madsim)]
+mod proxy;
+mod racing;
+#[cfg(madsim)]
+pub(crate) mod retention;
+mod schedule;
+#[cfg(madsim)]
+mod status_queries;
+mod watchers;
+
+use mettle_scenarios::plan::Plan;
+use mettle_server::platform::BoxFuture;
+use tokio::task::JoinHandle;
+
+use crate::run_context::RunContext;
+
+/// The order determines a run's events, so append to keep saved plans valid.
+const ALL: &[Workload] = &[
+    keys::WORKLOAD,
+    watchers::WORKLOAD,
+    compaction::WORKLOAD,
+    #[cfg(madsim)]
+    retention::WORKLOAD,
+    #[cfg(madsim)]
+    status_queries::WORKLOAD,
+    evidence::WORKLOAD,
+    #[cfg(madsim)]
+    cache_clients::WORKLOAD,
+    #[cfg(madsim)]
+    proxy::WORKLOAD,
+    access::WORKLOAD,
+];
+
+/// A kind of client.
+struct Workload {
+    /// Whether the plan's settings ask for it. No workload excludes another.
+    is_requested: fn(&Plan) -> bool,
+    start: fn(&RunContext, &mut Tasks<'_>),
+}
+
+/// Spawns a task on the clients' node.
+type Spawn<'a> = &'a dyn Fn(BoxFuture<'static, ()>) -> JoinHandle<()>;
+
+struct Tasks<'a> {
+    spawn: Spawn<'a>,
+    awaited: Vec<JoinHandle<()>>,
+}
+
+impl Tasks<'_> {
+    /// Spawns a task that ends with the traffic. The converge phase begins after it.
+    fn foreground(&mut self, task: impl Future<Output = ()> + Send + 'static) {
+        self.awaited.push((self.spawn)(Box::pin(task)));
+    }
+
+    /// Spawns a task that may last until the end of the run.
+    fn background(&self, task: impl Future<Output = ()> + Send + 'static) {
+        (self.spawn)(Box::pin(task));
+    }
+}
+
+/// Starts the plan's workloads. Returns the tasks that end with the traffic.
+pub(crate) fn start(run: &RunContext, spawn: Spawn<'_>) -> Vec<JoinHandle<()>> {
+    let mut tasks = Tasks { spawn, awaited: Vec::new() };
+    for workload in ALL.iter().filter(|it| (it.is_requested)(&run.plan)) {
+        (workload.start)(run, &mut tasks);
+    }
+    tasks.awaited
+}
