@@ -9,6 +9,7 @@ pub mod directed;
 pub mod fault;
 pub mod file;
 pub mod invocation;
+pub mod needs;
 pub mod number;
 pub mod plan;
 pub mod planted;
