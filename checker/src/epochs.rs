@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::history::{Blob, Record, Request, RequestOp, Response, ResponseOp};
 use crate::verdict::{Check, Figures, Report, Verdict};
+use serde::{Deserialize, Serialize};
 
 /// Check name: an epoch never loses an acknowledged write, and starts with the writes that its reset requires.
 pub const DURABLE: &str = "epoch.durable";
@@ -18,7 +19,7 @@ pub const DURABLE: &str = "epoch.durable";
 pub const SINGLE: &str = "epoch.single";
 
 /// An operator action after which a new epoch may begin.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reset {
     /// The time of the action, in nanoseconds.
     pub at_ns: u64,
@@ -31,7 +32,8 @@ pub struct Reset {
 }
 
 /// The writes that a new epoch must start with.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Start {
     /// Exactly these writes, in this order.
     Snapshot(Vec<Blob>),

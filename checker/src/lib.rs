@@ -26,6 +26,7 @@ pub mod changes;
 mod check;
 mod cluster_settings;
 mod compat;
+pub mod context;
 pub mod display;
 mod early_expiry;
 pub mod epochs;

@@ -54,7 +54,27 @@ impl<W: Write> Writer<W> {
 impl History {
     /// Writes the entire history. Long histories include `called_before_ns` watermarks for incremental checking.
     pub fn write_to<W: Write>(&self, out: W) -> io::Result<W> {
-        let mut writer = Writer::new(out, &self.origin)?;
+        self.write_records(Writer::new(out, &self.origin)?)
+    }
+
+    /// Like [`History::write_to`], with one more field in the header line.
+    pub(crate) fn write_with<W: Write>(
+        &self,
+        context: &impl Serialize,
+        mut out: W,
+    ) -> io::Result<W> {
+        #[derive(Serialize)]
+        struct Header<'a, C> {
+            #[serde(flatten)]
+            origin: &'a Origin,
+            run_context: C,
+        }
+        serde_json::to_writer(&mut out, &Header { origin: &self.origin, run_context: context })?;
+        out.write_all(b"\n")?;
+        self.write_records(Writer { out })
+    }
+
+    fn write_records<W: Write>(&self, mut writer: Writer<W>) -> io::Result<W> {
         let mut left = vec![u64::MAX; self.records.len() / WATERMARK_INTERVAL + 1];
         for (portion, records) in self.records.chunks(WATERMARK_INTERVAL).enumerate().rev() {
             let own = records.iter().map(|record| record.call_ns).min().unwrap_or(u64::MAX);

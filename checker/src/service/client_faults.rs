@@ -31,7 +31,13 @@ impl Run<'_> {
         };
         let mut faults = self.exemptions.iter().filter(holds);
         faults.any(|exemption| {
-            covers(&exemption.scope) && exemption.scope.members().contains(&member)
+            let scope = &exemption.scope;
+            // A proxy or a library carries calls and streams on one connection, to any member.
+            if member == 0 {
+                !scope.is_of_cluster()
+            } else {
+                covers(scope) && scope.members().contains(&member)
+            }
         })
     }
 }

@@ -93,8 +93,10 @@ fn may_affect_successor(run: &Run<'_>, leader: &LeaderChange, exemption: &Exempt
 
 /// Checks the number of leader changes: each fault allows a few, plus more the longer it lasts. Single-member
 /// clusters are exempt, because the member elects itself immediately on every start.
-pub(super) fn bounded(run: &Run<'_>) -> ServiceCheck {
+pub(super) fn bounded(run: &Run<'_>, voters: &[(u64, Vec<u64>)]) -> ServiceCheck {
     let mut check = ServiceCheck::new(ELECTIONS);
+    let is_alone =
+        |at_ns| voters.iter().rfind(|it| it.0 <= at_ns).is_some_and(|it| it.1.len() == 1);
     if run.members == 1 {
         check.examined = run.leaders.len() as u64;
         return check;
@@ -106,6 +108,7 @@ pub(super) fn bounded(run: &Run<'_>) -> ServiceCheck {
             .leaders
             .iter()
             .filter(|change| from_ns <= change.at_ns && change.at_ns <= to_ns)
+            .filter(|change| !is_alone(change.at_ns))
             .collect();
         let held_ns = group.to_ns.min(run.end_ns).saturating_sub(from_ns);
         let most = group.count * run.settings.changes_per_fault

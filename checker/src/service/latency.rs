@@ -17,7 +17,9 @@ pub(super) fn checks(run: &Run<'_>, windows: &[Window]) -> Vec<ServiceCheck> {
     let (mut calls, mut quick) = (0, 0);
     let mut slowest: Option<(&Record, u64)> = None;
     for (record, window) in steady(run, windows) {
-        answered.look(unanswered(run, window, record));
+        if record.outcome != Outcome::Unknown || !run.client_gave_up_early(record) {
+            answered.look(unanswered(run, window, record));
+        }
         if is_refusal(record) {
             // Rejecting an invalid request counts as a response; other checks decide whether it is justified.
             let took_ns = record.return_ns.map_or(0, |return_ns| return_ns - record.call_ns);

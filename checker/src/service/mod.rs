@@ -186,14 +186,22 @@ pub struct Availability {
 }
 
 /// Runs the availability checks.
-pub fn check(given: &Run<'_>) -> Availability {
+pub fn check(run: &Run<'_>) -> Availability {
+    check_with_voters(run, &[(0, (1..=run.members).collect())])
+}
+
+/// Like [`check`], if not all members vote. `voters` has each set of voters with its start time (ns), in order.
+///
+/// Another member, such as a read replica, must serve while it is healthy and connected to the healthy quorum. Member 0
+/// stands for a proxy or a library, which must find such a member.
+pub fn check_with_voters(given: &Run<'_>, voters: &[(u64, Vec<u64>)]) -> Availability {
     let leaders = without_obsolete(given.leaders);
     let run = &Run { leaders: &leaders, ..*given };
-    let windows = windows::windows(run);
+    let windows = windows::windows(run, voters);
     let mut checks = latency::checks(run, &windows);
     checks.push(streams::check(run, &windows));
     checks.push(elections::uncaused(run, &windows));
-    checks.push(elections::bounded(given));
+    checks.push(elections::bounded(given, voters));
     checks.push(recovery::check(run, &windows));
     checks.push(pending::check(run, &windows));
     checks.push(staleness::check(run, &windows));

@@ -61,7 +61,7 @@ impl<'w> WindowSequence<'w> {
     /// Returns whether a quorum satisfies `keeps`. A member that just returned must catch up first, so it is excluded.
     fn keeps_quorum(&self, run: &Run<'_>, from_ns: u64) -> bool {
         let settled = (1..=run.members).filter(|member| self.keeps(run, *member, from_ns));
-        settled.count() as u64 > run.members / 2
+        self.0.iter().all(|window| window.is_quorum(settled.clone()))
     }
 }
 

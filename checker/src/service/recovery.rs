@@ -33,7 +33,8 @@ pub(super) fn check(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
         for record in asked {
             let ended_ns = run.ended_ns(record).unwrap_or(u64::MAX);
             done |= record.outcome == Outcome::Ok && ended_ns <= by_ns;
-            let is_late = by_ns.saturating_sub(ended_ns) <= run.settings.latency_ns;
+            let is_late = by_ns.saturating_sub(ended_ns)
+                <= run.settings.latency_ns.min(run.settings.recovery_ns / 5);
             if ended_ns <= by_ns && is_late && record.outcome != Outcome::Ok {
                 tried = Some(record);
             }

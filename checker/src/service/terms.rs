@@ -9,7 +9,8 @@ use crate::history::Response;
 /// Compares the term in each response header with the last election before the call.
 pub(super) fn check(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
     let mut check = ServiceCheck::new(TERM);
-    for (record, _) in steady(run, windows) {
+    // A cache responds with the term of its last event.
+    for (record, _) in steady(run, windows).filter(|(it, _)| it.member != 0) {
         let header = record.response.as_ref().and_then(Response::header);
         // Term 0 means that the history does not record terms.
         let Some(said) = header.map(|header| header.raft_term).filter(|term| *term != 0) else {

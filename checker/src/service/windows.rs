@@ -14,6 +14,9 @@ pub(super) struct Window {
     /// The end time (ns).
     pub(super) to_ns: u64,
     able: Members,
+    voters: Members,
+    /// Whether no member is merely slow. A proxy or a library must leave a member that fails, but may keep a slow one.
+    serves_indirect: bool,
     /// Since when each member has been continuously healthy (ns), by member index. Valid only for healthy members.
     able_since_ns: Vec<u64>,
     /// Whether all members are healthy.
@@ -25,7 +28,13 @@ pub(super) struct Window {
 impl Window {
     /// Returns whether a member is healthy in this window.
     pub(super) fn has(&self, member: u64) -> bool {
-        bit(member).is_some_and(|bit| self.able & bit != 0)
+        bit(member).map_or(member == 0 && self.serves_indirect, |bit| self.able & bit != 0)
+    }
+
+    /// Returns whether these members include a quorum of the voters.
+    pub(super) fn is_quorum(&self, members: impl Iterator<Item = u64>) -> bool {
+        (set(&members.collect::<Vec<_>>()) & self.voters).count_ones()
+            > self.voters.count_ones() / 2
     }
 
     /// Returns whether a member is stable at `at_ns`: healthy for at least the recovery timeout.
@@ -39,10 +48,10 @@ impl Window {
     /// Returns whether no other member could win an election at `at_ns`: for at least the recovery timeout, the leader
     /// has been in office and healthy, and a quorum has been healthy.
     pub(super) fn kept_quorum(&self, run: &Run<'_>, leader: &LeaderChange, at_ns: u64) -> bool {
-        let settled = (1..=run.members).filter(|one| self.is_stable(run, *one, at_ns)).count();
+        let settled = (1..=run.members).filter(|one| self.is_stable(run, *one, at_ns));
         let led_ns = at_ns.saturating_sub(leader.at_ns);
         self.is_stable(run, leader.member, at_ns)
-            && settled as u64 > run.members / 2
+            && self.is_quorum(settled)
             && led_ns >= run.settings.recovery_ns
     }
 
@@ -67,31 +76,33 @@ impl Window {
 }
 
 /// Returns the windows of a run, sorted by time.
-pub(super) fn windows(run: &Run<'_>) -> Vec<Window> {
+pub(super) fn windows(run: &Run<'_>, voters: &[(u64, Vec<u64>)]) -> Vec<Window> {
     let of_members = run.exemptions.iter().filter(|exemption| exemption.scope.is_of_cluster());
     let exemptions: Vec<Exemption> = of_members.map(lasting).collect();
     let mut edges: Vec<u64> = vec![0, run.end_ns];
     edges.extend(
         exemptions.iter().flat_map(|exemption| [exemption.interval.start, exemption.interval.end]),
     );
-    let degraded = |at: u64| {
-        exemptions.iter().any(|exemption| {
-            exemption.degrades() && exemption.interval.start <= at && at < exemption.interval.end
-        })
+    edges.extend(voters.iter().map(|(at_ns, _)| *at_ns));
+    let voters_at = |at_ns| voters.iter().rfind(|it| it.0 <= at_ns).map_or(0, |it| set(&it.1));
+    let active =
+        |at_ns| Vec::from_iter(exemptions.iter().filter(|it| it.interval.contains(&at_ns)));
+    let depends_on_leader = |at_ns: &u64| {
+        let holding = active(*at_ns);
+        holding.iter().any(|it| it.degrades()) || quorums(voters_at(*at_ns), &holding).len() > 1
     };
-    edges.extend(run.leaders.iter().map(|one| one.at_ns).filter(|at| degraded(*at)));
+    edges.extend(run.leaders.iter().map(|one| one.at_ns).filter(depends_on_leader));
     edges.retain(|edge| *edge <= run.end_ns);
     edges.sort_unstable();
     edges.dedup();
     let mut windows: Vec<Window> = Vec::new();
     for edge in edges.windows(2) {
         let (from_ns, to_ns) = (edge[0], edge[1]);
-        let holding = exemptions.iter().filter(|exemption| {
-            exemption.interval.start <= from_ns && from_ns < exemption.interval.end
-        });
-        let holding: Vec<&Exemption> = holding.collect();
-        let Some(able) = able(run.members, &holding) else { continue };
-        if has_unhealthy_leader(run, from_ns, able, &holding) {
+        let (holding, voters) = (active(from_ns), voters_at(from_ns));
+        let leader = run.leaders.iter().rfind(|it| it.at_ns <= from_ns).map(|it| it.member);
+        let Some(able) = able(run.members, voters, leader, &holding) else { continue };
+        let serves_indirect = holding.iter().all(|it| !it.degrades());
+        if has_unhealthy_leader(leader, voters, able, &holding) {
             continue;
         }
         let whole = u64::from(able.count_ones()) == run.members;
@@ -105,7 +116,16 @@ pub(super) fn windows(run: &Run<'_>) -> Vec<Window> {
             .collect();
         // Every fault start or end begins a new window, even if the healthy set is unchanged: the fault may have
         // changed the leader.
-        windows.push(Window { from_ns, to_ns, able, able_since_ns, whole, since });
+        windows.push(Window {
+            from_ns,
+            to_ns,
+            able,
+            voters,
+            serves_indirect,
+            able_since_ns,
+            whole,
+            since,
+        });
     }
     windows
 }
@@ -124,46 +144,62 @@ fn since(exemptions: &[Exemption], at_ns: u64) -> String {
         (_, Some(begun)) => format!("the {} began", begun.cause.what),
         (Some(over), None) => format!("the {} ended", over.cause.what),
         (None, None) if at_ns == 0 => "the run started".to_owned(),
-        (None, None) => "an election".to_owned(),
+        (None, None) => "a change of leader or voters".to_owned(),
     }
 }
 
-/// Returns the largest quorum with no fault on its members or on the links between them. Returns `None` if there is
-/// none, or if several are equally large, because it is then unknown which one will serve.
-fn able(members: u64, holding: &[&Exemption]) -> Option<Members> {
-    let everybody: Members = (1..=members).filter_map(bit).fold(0, |all, bit| all | bit);
-    let quorum = (members / 2 + 1) as u32;
-    let set = |some: &[u64]| some.iter().filter_map(|one| bit(*one)).fold(0, |all, bit| all | bit);
-    let struck = holding.iter().filter(|exemption| exemption.scope.receivers().is_empty());
-    let unstruck =
-        everybody & !struck.fold(0, |all, exemption| all | set(exemption.scope.members()));
-    let links: Vec<(Members, Members)> = holding
-        .iter()
-        .filter(|exemption| !exemption.scope.receivers().is_empty())
-        .map(|exemption| (set(exemption.scope.members()), set(exemption.scope.receivers())))
-        .collect();
-    let divided = |some: Members| {
-        links.iter().any(|(from, to)| {
-            let (from, to) = (some & from, some & to);
-            // A member has no link to itself.
-            from != 0 && to != 0 && (from != to || from.count_ones() > 1)
-        })
+/// Returns the healthy members: the largest connected quorum, and the non-voters that are connected to it. If several
+/// quorums are equally large, one with the leader must serve.
+fn able(
+    members: u64,
+    voters: Members,
+    leader: Option<u64>,
+    holding: &[&Exemption],
+) -> Option<Members> {
+    let quorum = match &quorums(voters, holding)[..] {
+        [only] => *only,
+        several => {
+            *several.iter().find(|it| leader.and_then(bit).is_some_and(|bit| *it & bit != 0))?
+        }
     };
-    let fits =
-        |some: &Members| some & !unstruck == 0 && some.count_ones() >= quorum && !divided(*some);
-    let all: Vec<Members> = (1..=everybody).filter(fits).collect();
-    let largest = all.iter().map(|some| some.count_ones()).max()?;
-    let mut best = all.into_iter().filter(|some| some.count_ones() == largest);
-    match (best.next(), best.next()) {
-        (Some(one), None) => Some(one),
-        _ => None,
-    }
+    let others = (1..=members)
+        .filter_map(bit)
+        .filter(|it| it & voters == 0 && is_healthy(quorum | it, holding));
+    Some(others.fold(quorum, |all, bit| all | bit))
+}
+
+/// Returns the largest healthy quorums.
+fn quorums(voters: Members, holding: &[&Exemption]) -> Vec<Members> {
+    let is_quorum =
+        |some: &Members| some & !voters == 0 && some.count_ones() > voters.count_ones() / 2;
+    let mut all =
+        Vec::from_iter((1..=voters).filter(is_quorum).filter(|it| is_healthy(*it, holding)));
+    let largest = all.iter().map(|some| some.count_ones()).max();
+    all.retain(|some| Some(some.count_ones()) == largest);
+    all
+}
+
+/// Returns whether no fault affects these members or the links between them.
+fn is_healthy(some: Members, holding: &[&Exemption]) -> bool {
+    holding.iter().all(|Exemption { scope, .. }| {
+        let (from, to) = (some & set(scope.members()), some & set(scope.receivers()));
+        // A member has no link to itself.
+        from == 0
+            || !scope.receivers().is_empty() && (to == 0 || from == to && from.is_power_of_two())
+    })
+}
+
+fn set(members: &[u64]) -> Members {
+    members.iter().filter_map(|one| bit(*one)).fold(0, |all, bit| all | bit)
 }
 
 /// Returns whether the leader is outside the healthy quorum, and no active fault forces it to lose leadership.
-fn has_unhealthy_leader(run: &Run<'_>, at_ns: u64, able: Members, holding: &[&Exemption]) -> bool {
-    let before = run.leaders.partition_point(|one| one.at_ns <= at_ns);
-    let leader = before.checked_sub(1).map(|last| run.leaders[last].member);
+fn has_unhealthy_leader(
+    leader: Option<u64>,
+    voters: Members,
+    able: Members,
+    holding: &[&Exemption],
+) -> bool {
     let Some(leader) = leader.filter(|leader| bit(*leader).is_some_and(|bit| able & bit == 0))
     else {
         return false;
@@ -175,11 +211,11 @@ fn has_unhealthy_leader(run: &Run<'_>, at_ns: u64, able: Members, holding: &[&Ex
         holding.iter().filter(struck).map(|exemption| exemption.degrades()).collect();
     // A slow leader also keeps its leadership during a partition that leaves it a quorum.
     !degrading.contains(&false)
-        || degrading.contains(&true) && reaches_quorum(run.members, leader, holding)
+        || degrading.contains(&true) && reaches_quorum(voters, leader, holding)
 }
 
 /// Returns whether the leader has two-way links, however slow, to enough members to form a quorum.
-fn reaches_quorum(members: u64, leader: u64, holding: &[&Exemption]) -> bool {
+fn reaches_quorum(voters: Members, leader: u64, holding: &[&Exemption]) -> bool {
     let parts = |exemption: &Exemption, other: u64| {
         if exemption.scope.receivers().is_empty() {
             return exemption.scope.members().contains(&leader)
@@ -193,7 +229,8 @@ fn reaches_quorum(members: u64, leader: u64, holding: &[&Exemption]) -> bool {
     let is_reached = |other: &u64| {
         holding.iter().all(|exemption| exemption.degrades() || !parts(exemption, *other))
     };
-    (1..=members).filter(is_reached).count() as u64 > members / 2
+    (set(&Vec::from_iter((1..=16).filter(is_reached))) & voters).count_ones()
+        > voters.count_ones() / 2
 }
 
 fn bit(member: u64) -> Option<Members> {

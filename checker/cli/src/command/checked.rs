@@ -43,10 +43,15 @@ impl Checked {
     /// Reads and checks the history at `path`.
     pub(crate) fn of(path: &Path, args: &Args, progress: &Progress<'_>) -> Self {
         progress.show("reading");
-        let input = import::open(path, args.format(), args.limits(), &args.settings());
-        let outcome = input.map(|input| {
+        let input = import::open_with_context(path, args.format(), args.limits(), &args.settings());
+        let outcome = input.map(|(input, context)| {
             progress.show(&format!("checking {} records", input.len()));
-            let report = mettle_check::check(&input, &args.options());
+            let report = match (&input, context) {
+                (Recording::Etcd { history, .. }, Some(context)) => {
+                    context.check(history, &args.options()).0
+                }
+                _ => mettle_check::check(&input, &args.options()),
+            };
             (input, report)
         });
         Checked { file: path.display().to_string(), outcome }

@@ -15,7 +15,7 @@ mod v1;
 pub use directory::histories;
 pub use etcd::read_report;
 pub use format::{About, Format};
-pub use read::{open, open_from, read, read_from};
+pub use read::{open, open_from, open_with_context, read, read_from};
 
 pub use crate::log::Logged;
 use crate::log::{Event, Log, Operations, Settings};

@@ -11,6 +11,7 @@ use super::format::{Format, Opened, text_limit};
 use super::source::{Source, Stream};
 use super::{Input, NO_HISTORY, Recording, bad, etcd};
 use crate::log::Settings;
+use mettle_checker::context::Context;
 
 /// Reads a history in `format`, or detects the format if that is `None`. The path `-` is standard input, and a
 /// directory must contain exactly one history. Rejects an etcd history that is malformed according to
@@ -21,13 +22,26 @@ pub fn open(
     limits: Limits,
     settings: &Settings,
 ) -> Result<Recording, ReadError> {
+    open_with_context(path, format, limits, settings).map(|(recording, _)| recording)
+}
+
+/// Like [`open`], and also returns the context in the header line of a simulator's history.
+pub fn open_with_context(
+    path: &Path,
+    format: Option<Format>,
+    limits: Limits,
+    settings: &Settings,
+) -> Result<(Recording, Option<Context>), ReadError> {
     let name = path.display().to_string();
-    if let Source::Stream(stream) = Source::open(path)? {
-        return content(Opened { name: &name, stream, limits, settings }, format);
+    if let Source::Stream(mut stream) = Source::open(path)? {
+        let context = context(&name, &mut stream)?;
+        return Ok((content(Opened { name: &name, stream, limits, settings }, format)?, context));
     }
     match &runs(path, format)?[..] {
-        [Run { file: Some((file, format)), .. }] => open(file, Some(*format), limits, settings),
-        [Run { directory, .. }] => etcd::read_directory(directory, limits),
+        [Run { file: Some((file, format)), .. }] => {
+            open_with_context(file, Some(*format), limits, settings)
+        }
+        [Run { directory, .. }] => Ok((etcd::read_directory(directory, limits)?, None)),
         all => {
             let cause =
                 format!("contains {} reports, such as {}", all.len(), all[0].directory.display());
@@ -60,6 +74,29 @@ pub fn read_from(
     limits: Limits,
 ) -> Result<Input, ReadError> {
     open_from(name, from, format, limits, &Settings::default())?.into_input(name)
+}
+
+/// Reads the context, if the stream begins with a header line that has one.
+fn context(name: &str, stream: &mut Stream) -> Result<Option<Context>, ReadError> {
+    const KEY: &[u8] = b"\"run_context\":";
+    const LINE_BYTES_MAX: u64 = 64 << 20;
+    fn first_line(head: &[u8]) -> &[u8] {
+        let text = head.strip_prefix("\u{feff}".as_bytes()).unwrap_or(head).trim_ascii_start();
+        text.split(|byte| b"\r\n".contains(byte)).next().unwrap_or_default()
+    }
+    let line = first_line(stream.head());
+    if !line.starts_with(b"{") || !line.windows(KEY.len()).any(|it| it == KEY) {
+        return Ok(None);
+    }
+    stream.widen(name, LINE_BYTES_MAX)?;
+    Context::from_header(first_line(stream.head())).map_err(|error| {
+        bad(
+            name,
+            Some(1),
+            format!("invalid `run_context`: {error}"),
+            "use the unmodified history of a report",
+        )
+    })
 }
 
 fn content(mut from: Opened<'_>, format: Option<Format>) -> Result<Recording, ReadError> {
