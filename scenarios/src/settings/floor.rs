@@ -146,3 +146,10 @@ impl FloorRule {
         }
     }
 }
+
+impl Floor {
+    /// The key in `traffic` for the number of `[[fault]]` tables, of which every step must run.
+    pub const WRITTEN_FAULTS: &str = "written_faults";
+    /// The key in `traffic` that is 1 if the scenario names its directed tests, so that each must run.
+    pub const NAMED_TESTS: &str = "named_tests";
+}

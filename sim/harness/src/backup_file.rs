@@ -87,3 +87,22 @@ pub(crate) fn read(saved: Vec<u8>) -> Result<(i64, Vec<Held>), String> {
     let held = held.into_iter().map(|(key, (value, numbers))| (key, value, numbers));
     Ok((reader.summary().revision, held.collect()))
 }
+
+/// Restores the file as `mettled snapshot restore` does.
+#[cfg(madsim)]
+pub(crate) async fn restore(
+    config: &mettle_server::config::Config,
+    platform: &mettle_platform::Platform,
+    saved: &[u8],
+) -> Result<(), String> {
+    let describe = |error: &dyn std::fmt::Display| format!("the restore failed: {error}");
+    let cluster_id = config.identity().map_err(|error| describe(&error))?.cluster_id;
+    let reader = Reader::open(saved.to_vec(), saved.len() as u64, SkippedChecks::default());
+    let (sender, chunks) = tokio::sync::mpsc::channel(saved.len());
+    let read = reader
+        .map_err(|error| describe(&error))?
+        .chunks(cluster_id, |chunk| sender.try_send(chunk).is_ok());
+    read.map_err(|error| describe(&error))?;
+    drop(sender);
+    mettle_server::server::restore(config, platform, chunks).await.map_err(|error| describe(&error))
+}

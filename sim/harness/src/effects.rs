@@ -1,6 +1,7 @@
 //! Tracks whether each planned fault fired and had an observable effect, and which availability checks it waives.
 
 mod exemptions;
+mod impairments;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -18,7 +19,7 @@ use mettle_scenarios::plan::PlannedFault;
 
 use crate::disk::{DiskEffect, DiskHandle};
 use crate::member::Member;
-use crate::model::Model;
+use crate::model::{Impairment, Model};
 use crate::recorder::Recorder;
 use crate::stream::FaultId;
 use crate::target::ResolvedTarget;
@@ -36,6 +37,10 @@ struct State {
     test: Option<usize>,
     fired: BTreeMap<u32, u64>,
     skipped: BTreeSet<u32>,
+    /// Why each action or directed test did not run.
+    reasons: BTreeMap<u32, String>,
+    /// The impairments that end with each span.
+    impaired: BTreeMap<usize, Vec<(Member, Impairment)>>,
     struck: BTreeMap<u32, Vec<Member>>,
     effects: BTreeMap<u32, Vec<Effect>>,
     #[cfg(madsim)]
@@ -121,6 +126,9 @@ impl FaultLedger {
         *state.fired.entry(id).or_default() += 1;
         state.struck.insert(id, resolved.group.clone());
         let place = state.spans.len();
+        state
+            .impaired
+            .insert(place, impairments::record(self.model(), planned, &resolved.group, now_ns));
         let earned = exemptions::of(planned, resolved, now_ns).into_iter();
         state.exemptions.extend(earned.map(|it| (Some(Until::Healed(place)), it)));
         state.spans.push(FaultSpan {
@@ -136,6 +144,10 @@ impl FaultLedger {
     /// Records that a fault is healed.
     pub fn healed(&self, span: Span, now_ns: u64) {
         self.state().spans[span.0].end_ns = Some(now_ns);
+        let impaired = self.state().impaired.remove(&span.0);
+        for (member, what) in impaired.into_iter().flatten() {
+            self.model().restore(member, what, now_ns);
+        }
         self.each_until(Until::Healed(span.0), |exemption| exemption.interval.end = now_ns);
     }
 
@@ -165,6 +177,12 @@ impl FaultLedger {
     pub(crate) fn test_began(&self, test: DirectedTest, start_ns: u64) {
         let mut state = self.state();
         state.test = Some(state.spans.len());
+        for member in self.model().members() {
+            self.model().set_impaired(member, Impairment::Targeted, true, start_ns);
+        }
+        if test == DirectedTest::FreedDisk {
+            self.model().impair(Member::first(), Impairment::NoSpace, start_ns);
+        }
         let (id, name) = (test.id(), test.name().to_owned());
         state.spans.push(FaultSpan { id, name, target: String::new(), start_ns, end_ns: None });
     }
@@ -174,6 +192,9 @@ impl FaultLedger {
         let mut state = self.state();
         let Some(index) = state.test.take() else { return };
         state.spans[index].end_ns = Some(now_ns);
+        for member in self.model().members() {
+            self.model().restore(member, Impairment::Stalled, now_ns);
+        }
         if state.spans[index].start_ns == now_ns && index + 1 == state.spans.len() {
             state.spans.pop();
         }
@@ -298,6 +319,20 @@ impl FaultLedger {
     /// Records that a fault was skipped, for example because it had no target or would exceed the fault budget.
     pub fn skipped(&self, id: u32) {
         self.state().skipped.insert(id);
+    }
+
+    pub(crate) fn skip(&self, id: u32, reason: &str) {
+        self.skipped(id);
+        self.explain(id, reason);
+    }
+
+    /// Records why an action or a directed test did not run.
+    pub(crate) fn explain(&self, id: u32, reason: &str) {
+        self.state().reasons.insert(id, reason.to_owned());
+    }
+
+    pub(crate) fn reason(&self, id: u32) -> Option<String> {
+        self.state().reasons.get(&id).cloned()
     }
 
     /// Returns the members that a fault affected. Empty until the fault fires.

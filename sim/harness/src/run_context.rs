@@ -24,7 +24,7 @@ use crate::host::ClientNumber;
 #[cfg(not(madsim))]
 use crate::machine::{Cluster, Environment, Observer};
 use crate::member::Member;
-use crate::model::Model;
+use crate::model::{Machine, Model};
 #[cfg(madsim)]
 use crate::observe::Observer;
 use crate::observe::RunEvent;
@@ -133,6 +133,12 @@ impl RunContext {
         faults.any(|fault| fault.damages() && !matches!(fault, Fault::Operator(_)))
     }
 
+    /// Returns whether faults have left no quorum of undamaged disks, as only an unrestricted plan allows.
+    pub(crate) fn lacks_intact_quorum(&self) -> bool {
+        let voters = self.model().listed_voters();
+        2 * voters.iter().filter(|it| self.atlas.is_whole(**it)).count() <= voters.len()
+    }
+
     /// Exempts members from the availability checks from `from_ns` until now, because of the current directed test.
     pub fn exempt_since(&self, members: &[Member], from_ns: u64) {
         self.ledger.froze(members, from_ns, self.environment.now_ns());
@@ -183,7 +189,7 @@ impl RunContext {
     pub fn view(&self) -> ClusterView {
         ClusterView {
             streams: self.environment.streams,
-            members: Member::all(self.plan.members).collect(),
+            members: self.model().machines(Machine::is_in_use),
             running: self.cluster.running(),
             leader: self.observer.leader(),
             struck: Vec::new(),
@@ -265,7 +271,7 @@ impl RunContext {
     /// Boots the host for the client `number`, and returns a client on it.
     pub fn client(&self, number: ClientNumber) -> Client {
         Client::new(self.client_env(number), number, self.plan.members, self.recorder.clone())
-            .served_by(self.plan.serving_members())
+            .with_model(self.model().clone())
     }
 
     /// Boots the host for the client `number`.

@@ -38,6 +38,14 @@ impl FaultBudget {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Adapts the budget to a cluster that now has this many voters.
+    pub fn resize(&self, voters: usize) {
+        let mut state = self.state();
+        if state.most < state.members && voters > 0 {
+            (state.members, state.most) = (voters, (voters - 1) / 2);
+        }
+    }
+
     /// Returns those of `members` whose replica may be damaged without exceeding the budget.
     pub fn open_to(&self, members: &[Member]) -> Vec<Member> {
         let state = self.state();

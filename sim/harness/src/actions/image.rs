@@ -70,7 +70,13 @@ async fn swap(run: &RunContext, planned: &PlannedFault, resolved: &ResolvedTarge
             disks.swap(id(planned), first, second);
         }
         // Corrupt sectors move with their disk, and so does the fault that explains them.
-        for fault in run.plan.faults.iter().map(id).filter(|it| disks.is_damaged(member, *it)) {
+        for fault in run
+            .ledger
+            .spans()
+            .iter()
+            .map(|it| FaultId(it.id))
+            .filter(|it| disks.is_damaged(member, *it))
+        {
             run.cluster.disk_fault(member, fault, FileClass::Any);
         }
     })

@@ -1,4 +1,4 @@
-//! Injects the planned faults and measures their effects, with one module per fault family.
+//! Runs the planned actions: faults, with one module per family, and operator steps, with one module each.
 //!
 //! Each planned fault runs as its own task. The task waits for the fault's start time and trigger, resolves the target
 //! (the current leader, a random follower), checks the fault budget, and injects the fault. It heals the fault after
@@ -14,7 +14,8 @@ mod client;
 mod disk;
 #[cfg(madsim)]
 mod image;
-mod operator;
+mod needs;
+pub(crate) mod operator;
 mod process;
 #[cfg(madsim)]
 mod repair;
@@ -30,23 +31,20 @@ use mettle_scenarios::plan::PlannedFault;
 
 use crate::machine;
 use crate::member::Member;
+use crate::model::Machine;
 use crate::run_context::RunContext;
 use crate::target::ResolvedTarget;
 use crate::trace::Kind;
 
-#[cfg(madsim)]
-pub(crate) use start::begin;
-
-// Former paths, kept for compatibility.
-#[doc(hidden)]
-pub use crate::{
-    effects::{Effect, Ledger, Span},
-    target::{ClusterView as Field, ResolvedTarget as Struck},
-};
-
 /// Runs one planned fault from its trigger until it is healed.
 pub async fn run(run: RunContext, planned: PlannedFault) {
+    #[cfg(madsim)]
+    if let Fault::Maintenance(action) = planned.fault {
+        return Box::pin(operator::maintenance::run(run, planned, action)).await;
+    }
     let Some(planned) = start::begin(&run, planned).await else { return };
+    #[cfg(madsim)]
+    let turn = operator::maintenance::shared_turn(&run, &planned).await;
     if run.environment.streams.has_forked(run.environment.now_ns()) {
         return;
     }
@@ -63,8 +61,8 @@ pub async fn run(run: RunContext, planned: PlannedFault) {
         Fault::Link(fault) => link::run(&run, &planned, &resolved, fault).await,
         Fault::Process(fault) => process::run(&run, &planned, &resolved, fault).await,
         Fault::Client(fault) => client::run(&run, &planned, &resolved, fault).await,
-        Fault::Maintenance(_) => unreachable!("maintenance actions are run by `run::maintenance`"),
-        Fault::Operator(act) => operator::run(&run, &planned, &resolved, *act).await,
+        Fault::Maintenance(_) => unreachable!("maintenance actions returned above"),
+        Fault::Operator(act) => Box::pin(operator::run(&run, &planned, &resolved, *act)).await,
         #[cfg(madsim)]
         Fault::Disk(fault) => disk::run(&run, &planned, &resolved, fault).await,
         #[cfg(madsim)]
@@ -79,13 +77,15 @@ pub async fn run(run: RunContext, planned: PlannedFault) {
         }
     }
     #[cfg(madsim)]
+    drop(turn);
+    #[cfg(madsim)]
     repair::watch(&run, &planned, &resolved.group, began_ns).await;
 }
 
 /// Records that a fault is skipped. `reason` goes into the trace, and so into the event hash.
 pub(crate) fn skip(run: &RunContext, planned: &PlannedFault, reason: &str) {
     run.note(Kind::Fault, format_args!("{} is skipped: {reason}", planned.id));
-    run.ledger.skipped(planned.id);
+    run.ledger.skip(planned.id, reason);
 }
 
 /// Resolves the fault's target in the current cluster state, or returns the reason to skip the fault.
@@ -99,7 +99,16 @@ fn resolve(run: &RunContext, planned: &PlannedFault) -> Result<ResolvedTarget, S
     }
     let candidates = view.running.clone();
     if planned.fault.damages() {
+        let voters = run.model().listed_voters().len();
+        run.atlas.resize(voters);
         view.running = run.atlas.open_to(&view.running);
+        // Without its data, such a member would found a cluster of its own. `wipe_data` covers that.
+        view.running.retain(|member| {
+            let Machine { flags, listed, .. } = run.model().machine(*member);
+            listed.is_some()
+                && !flags.force
+                && (flags.existing || flags.cluster.len().max(1) >= voters)
+        });
     }
     let no_target = || {
         if view.running.len() < candidates.len() {
@@ -112,16 +121,9 @@ fn resolve(run: &RunContext, planned: &PlannedFault) -> Result<ResolvedTarget, S
     if planned.fault == Fault::Image(ImageFault::Swap) {
         resolved = view.with_partner(planned.id, resolved, &candidates).ok_or_else(no_target)?;
     }
-    if let Some(why) = witness::missing(run, planned) {
-        return Err(why.to_owned());
-    }
-    #[cfg(madsim)]
-    if let Some(why) = operator::objection(run, planned) {
-        return Err(why.to_owned());
-    }
+    needs::check(run, planned, &resolved.group)?;
     if planned.fault.damages() {
-        let empty: Vec<Member> =
-            view.members.iter().copied().filter(|m| !run.observer.holds_a_log(*m)).collect();
+        let empty = needs::without_data(run);
         run.atlas.damage(&resolved.group, &empty).map_err(|too_many| too_many.to_string())?;
     }
     Ok(resolved)

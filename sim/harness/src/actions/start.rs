@@ -18,7 +18,17 @@ pub(crate) async fn begin(run: &RunContext, planned: PlannedFault) -> Option<Pla
             planned
         }
         Some(start) => {
-            waited(run, &planned, start).await?;
+            if waited(run, &planned, start).await.is_none() {
+                let awaited = start
+                    .after
+                    .as_ref()
+                    .map_or("the previous step".to_owned(), |it| format!("`{it}`"));
+                run.ledger.explain(
+                    planned.id,
+                    &format!("it was still waiting for {awaited} or its delay when its time ended"),
+                );
+                return None;
+            }
             PlannedFault { at_ns: run.environment.now_ns(), ..planned }
         }
     };

@@ -29,9 +29,7 @@ pub(super) fn missing(run: &RunContext, planned: &PlannedFault) -> Option<&'stat
         Fault::Image(ImageFault::Rollback { age_ns }) => {
             (0, age_ns + planned.duration_ns + RECONNECT_NS)
         }
-        Fault::Process(ProcessFault::AlterState { .. }) if run.plan.arbiter().is_some() => {
-            return Some("an arbiter cannot tell which of two states is right");
-        }
+
         Fault::Process(ProcessFault::AlterState { .. }) => {
             (CATCH_UP_NS, REPLACED_WITHIN_HEARTBEATS * run.plan.cluster.heartbeat_ms * 1_000_000)
         }

@@ -3,14 +3,18 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use mettle_checker::history::History;
+use mettle_checker::history::{self, History, PlainOp, Record, Request};
+use mettle_checker::service::Scope;
 use mettle_checker::service::{
     self, Availability, Exemption, Impact, LeaderChange, Run, ServiceSettings,
 };
+use mettle_reports::timeline::Topic;
 use mettle_reports::timeline::{Stop, Timeline};
 use mettle_scenarios::Plan;
 
 use crate::client::notices_silence_ns;
+use crate::member::Member;
+use crate::model::{Impairment, Model};
 use crate::outcome::{Outcome, RejoiningMember};
 use crate::sabotage::sabotaged;
 
@@ -28,12 +32,24 @@ const MIB_NS: u64 = 100 * MILLISECOND_NS;
 
 /// Number of simulated TCP windows per MiB.
 const WINDOWS: u64 = 4;
+/// The number of unanswered writes that count as a backlog, and the recovery timeouts allowed for draining it.
+const BACKLOG: usize = 64;
+const DRAIN_RECOVERIES: u64 = 4;
+/// The documented default of `--bound-arbiter-log-bytes`.
+const ARBITER_LOG_BYTES: usize = 16 << 20;
 
 /// Runs the availability checks on a finished run.
-pub(super) fn service_of(plan: &Plan, outcome: &Outcome, history: &History) -> Availability {
+pub(super) fn service_of(
+    plan: &Plan,
+    outcome: &Outcome,
+    history: &History,
+    model: &Model,
+) -> Availability {
     let Timeline { end_ns, leaders, stops, .. } = &outcome.timeline;
     let mut exemptions = outcome.exemptions.clone();
     let settings = settings(plan);
+    extend_until_drained(&mut exemptions, &history.records, &settings);
+    exemptions.extend(of_operator(model));
     let is_short = plan.unrestricted && too_few_are_left(plan.voters(), stops);
     let end = |stop: &Stop| {
         let mut obstacles = peer_downtimes(plan.voters(), stop, stops);
@@ -45,6 +61,20 @@ pub(super) fn service_of(plan: &Plan, outcome: &Outcome, history: &History) -> A
     let ends: Vec<Exemption> = stops.iter().chain(&late).map(end).collect();
     exemptions.extend(ends);
     exemptions.extend(too_slow(plan));
+    exemptions.extend(behind_arbiter(plan, outcome, &history.records));
+    for Exemption { scope, interval, cause } in &exemptions {
+        if let Scope::Members(members) | Scope::Links { from: members, .. } = scope {
+            let time = interval.start..interval.end.saturating_add(settings.recovery_ns);
+            for member in members {
+                model.annotate(
+                    Topic::Exempt,
+                    Some(Member::of(*member as u32)),
+                    time.clone(),
+                    cause.what.clone(),
+                );
+            }
+        }
+    }
     let leaders: Vec<LeaderChange> = leaders
         .iter()
         .map(|one| LeaderChange { at_ns: one.at_ns, member: one.member.into(), term: one.term })
@@ -52,17 +82,131 @@ pub(super) fn service_of(plan: &Plan, outcome: &Outcome, history: &History) -> A
     if sabotaged!("the service is not judged") {
         return Availability::default();
     }
-    service::check(&Run {
+    let run = Run {
         records: &history.records,
         calls: &outcome.calls,
-        // Read replicas belong to no quorum: voters must serve whatever happens to them.
-        members: plan.voters().into(),
+        members: plan.members.into(),
         exemptions: &exemptions,
         leaders: &leaders,
         candidacies: outcome.candidacies.as_deref(),
         end_ns: *end_ns,
         settings,
-    })
+    };
+    check_each_epoch(&run, model)
+}
+
+fn check_each_epoch(whole: &Run<'_>, model: &Model) -> Availability {
+    let voters = model
+        .voter_history()
+        .into_iter()
+        .map(|(at_ns, it)| (at_ns, it.into_iter().map(u64::from).collect()));
+    let (voters, mut sum) =
+        (Vec::from_iter(voters), Availability { checks: Vec::new(), exempt_permille: 1000 });
+    for epoch in model.epochs() {
+        let time = epoch.began_ns..epoch.ended_ns.unwrap_or(whole.end_ns);
+        let before = (time.start > 0)
+            .then(|| of_all(whole.members, 0..time.start, "change of epoch", Impact::Outage));
+        let candidacies = whole
+            .candidacies
+            .map(|all| Vec::from_iter(all.iter().copied().filter(|it| time.contains(&it.at_ns))));
+        let own = (time != (0..whole.end_ns)).then(|| epoch.records(whole.records));
+        let run = Run {
+            records: own.as_deref().unwrap_or(whole.records),
+            exemptions: &Vec::from_iter(whole.exemptions.iter().cloned().chain(before)),
+            leaders: &Vec::from_iter(
+                whole.leaders.iter().copied().filter(|it| time.contains(&it.at_ns)),
+            ),
+            candidacies: candidacies.as_deref(),
+            end_ns: time.end,
+            ..*whole
+        };
+        let mut part = service::check_with_voters(&run, &voters);
+        for (check, earlier) in part.checks.iter_mut().zip(sum.checks) {
+            check.examined += earlier.examined;
+            check.finding = earlier.finding.or(check.finding.take());
+        }
+        let checked = u64::from(1000 - part.exempt_permille) * time.end / whole.end_ns.max(1);
+        sum = Availability {
+            exempt_permille: sum.exempt_permille.saturating_sub(checked as u32),
+            ..part
+        };
+    }
+    sum
+}
+
+fn of_all(members: u64, time: Range<u64>, what: &str, impact: Impact) -> Exemption {
+    Exemption::of_members((1..=members).collect(), time, what.to_owned(), impact)
+}
+
+/// Exempts the members that the operator has stopped or displaced, or whose membership it has left uncertain.
+fn of_operator(model: &Model) -> Vec<Exemption> {
+    let kinds = [
+        (Impairment::Stopped, "stop"),
+        (Impairment::Displaced, "rejoin"),
+        (Impairment::ChangingMembership, "membership change"),
+    ];
+    let periods = kinds
+        .into_iter()
+        .flat_map(|(kind, what)| model.periods(kind).into_iter().map(move |it| (it, what)));
+    periods
+        .map(|((member, time), what)| {
+            Exemption::of_members(
+                vec![member.into()],
+                time,
+                format!("{what} of {member}"),
+                Impact::Outage,
+            )
+        })
+        .collect()
+}
+
+/// Extends a slowdown that leaves a backlog of unanswered writes until a new write succeeds, up to a limit.
+fn extend_until_drained(
+    exemptions: &mut [Exemption],
+    records: &[Record],
+    settings: &ServiceSettings,
+) {
+    let puts = || records.iter().filter(|it| matches!(it.request, Request::Put(_)));
+    for Exemption { interval, .. } in
+        exemptions.iter_mut().filter(|it| it.cause.impact == Impact::Slowdown)
+    {
+        let backlog =
+            puts().filter(|it| interval.contains(&it.call_ns) && it.return_ns.is_none()).count();
+        if backlog >= BACKLOG {
+            let served = puts()
+                .filter(|it| it.call_ns >= interval.end && it.outcome == history::Outcome::Ok);
+            let limit_ns = interval.end.saturating_add(DRAIN_RECOVERIES * settings.recovery_ns);
+            interval.end = served.filter_map(|it| it.return_ns).fold(limit_ns, u64::min);
+        }
+    }
+}
+
+/// Exempts the time for which an arbiter leads, if a member may have missed more writes than an arbiter's log keeps.
+fn behind_arbiter(plan: &Plan, outcome: &Outcome, records: &[Record]) -> Vec<Exemption> {
+    let bytes = |time: Range<u64>| -> usize {
+        let ops =
+            records.iter().filter(|it| time.contains(&it.call_ns)).flat_map(|it| it.request.ops());
+        ops.map(|op| if let PlainOp::Put(put) = op { put.value.len() } else { 0 }).sum()
+    };
+    let leaders = &outcome.timeline.leaders;
+    let led = leaders.iter().filter(|it| plan.arbiter() == Some(it.member));
+    let stuck = led.filter(|led| {
+        outcome.exemptions.iter().any(|it| {
+            bytes(it.interval.start..it.interval.end.min(led.at_ns)) > ARBITER_LOG_BYTES / 2
+        })
+    });
+    stuck
+        .map(|led| {
+            let end_ns =
+                leaders.iter().find(|it| it.at_ns > led.at_ns).map_or(u64::MAX, |it| it.at_ns);
+            of_all(
+                plan.members.into(),
+                led.at_ns..end_ns,
+                "wait behind the arbiter",
+                Impact::Outage,
+            )
+        })
+        .collect()
 }
 
 /// Exempts all members for the whole run if the election timeout is too short for the network latency.
@@ -73,12 +217,11 @@ fn too_slow(plan: &Plan) -> Option<Exemption> {
     let latency = plan.network.longest_latency();
     let round_trip_ns = 2 * (latency.base_ns + latency.jitter_ns);
     let is_slow = 10 * round_trip_ns > plan.cluster.election_ms * MILLISECOND_NS;
-    let what = "election timeout below ten round trips".to_owned();
     is_slow.then(|| {
-        Exemption::of_members(
-            (1..=plan.members.into()).collect(),
+        of_all(
+            plan.members.into(),
             0..u64::MAX,
-            what,
+            "election timeout below ten round trips",
             Impact::Slowdown,
         )
     })

@@ -26,6 +26,7 @@ use crate::outcome::{Convergence, Outcome};
 use crate::planner;
 use crate::response_coverage::seen;
 use crate::sabotage::sabotaged;
+use mettle_scenarios::settings::Floor;
 
 /// The checker results for a run, and the context needed to rank them.
 #[derive(Clone, Copy, Debug)]
@@ -44,6 +45,8 @@ pub(super) struct CheckResults<'a> {
     pub(super) scope: Scope,
     /// The name of the system.
     pub(super) system: &'a str,
+    /// Why each part that the scenario asks for did not run.
+    pub(super) unrun: &'a [String],
 }
 
 /// Computes the verdict of a run.
@@ -71,6 +74,9 @@ pub(super) fn verdict(
                 (Status::Unknown, format!("{doubt}; otherwise: {}", finding.reason));
         }
     }
+    findings.extend(
+        judged.unrun.iter().map(|reason| finding(Status::Unknown, "floor", reason.clone())),
+    );
     findings.extend(floor(plan, outcome, judged, &faults));
     findings.sort_by_key(|finding| finding.verdict);
     findings.iter_mut().for_each(name);
@@ -254,33 +260,27 @@ fn floor(
         ("faults fired", fired, plan.floor.faults_fired),
         ("watch events delivered", judgement.figures.events, plan.floor.watch_events),
     ];
-    let traffic = plan.floor.traffic.iter().map(|(word, floor)| {
-        (word.as_str(), outcome.traffic.get(word).copied().unwrap_or(0), *floor)
-    });
+    let traffic = plan
+        .floor
+        .traffic
+        .iter()
+        .filter(|(it, _)| ![Floor::WRITTEN_FAULTS, Floor::NAMED_TESTS].contains(&it.as_str()))
+        .map(|(word, floor)| {
+            (word.as_str(), outcome.traffic.get(word).copied().unwrap_or(0), *floor)
+        });
     reached
         .into_iter()
         .chain(traffic)
         .filter(|(_, reached, floor)| reached < floor)
         .map(|(what, reached, floor)| {
             let reason = format!(
-                "too little activity for a verdict: {reached} {what}, but the minimum is {floor}"
+                "too little activity for a verdict: {reached} {what}, but `[floor]` requires {floor}"
             );
             finding(Status::Unknown, "floor", reason)
         })
         .chain(unexamined)
-        .chain(impossible_tests(plan))
-        .collect()
-}
 
-/// Returns a finding for each directed test that the plan names but cannot run. A plan without a minimum activity is
-/// exempt, because the shrinker may remove a test's precondition before it removes the test.
-fn impossible_tests(plan: &Plan) -> impl Iterator<Item = Finding> {
-    let named = plan.directed_tests.iter().flatten().filter(|_| plan.floor.ok_operations > 0);
-    named.filter_map(|test| {
-        let need = planner::unmet_need(plan, *test)?.description();
-        let reason = format!("the directed test {} did not run: it needs {need}", test.name());
-        Some(finding(Status::Unknown, "floor", reason))
-    })
+        .collect()
 }
 
 /// Returns a finding for each history check that should have had something to examine, but did not.

@@ -5,6 +5,7 @@
 //! run hangs.
 
 mod availability;
+mod coverage;
 mod findings;
 mod report_dir;
 mod result;
@@ -21,15 +22,18 @@ use clap::{Args, Parser};
 use mettle_checker::ClusterSettings;
 use mettle_checker::access::{self, AccessHistory};
 use mettle_checker::history::{History, Origin, Record};
+use mettle_checker::{Options, context::Context};
 use mettle_reports::commands::Commands;
 use mettle_reports::verdict::Verdict;
 use mettle_scenarios::Plan;
 use mettle_scenarios::fault::{ClockFault, Fault, OperatorAction};
 
 use crate::custom::Custom;
+use crate::effects::FaultLedger;
 use crate::error::{EXIT_HARNESS, HarnessError};
 use crate::invariant::{Broken, Evidence, Invariant, ReportedFact};
 use crate::machine::{Real, Servers};
+use crate::model::{Impairment, Model};
 use crate::outcome::{Convergence, Outcome, Violation};
 use crate::stream::Fork;
 use crate::trace::{InspectOptions, Keep, Trace};
@@ -137,7 +141,7 @@ fn run_and_check(
     if let Some(tape) = &plan.tape {
         crate::traffic::check(tape).map_err(|reason| HarnessError::UnreadableTape { reason })?;
     }
-    let mut outcome = simulate(plan, args, custom, trace)?;
+    let (mut outcome, ledger) = simulate(plan, args, custom, trace)?;
     watchdog.ended()?;
     if let Some(error) = outcome.harness.take() {
         return Err(error);
@@ -158,13 +162,22 @@ fn run_and_check(
     let history = History { origin, records: std::mem::take(&mut outcome.records) };
     let broken = custom_violations(plan, custom, &history.records, &outcome.facts);
     outcome.violations.extend(broken);
-    let (verdict, placed) = check(plan, args, custom, &outcome, &history)?;
-    outcome.timeline.placed = placed;
+    let is_shared = matches!(&args.real, Some(Real { servers: Servers::Running(_), .. }));
+    let context = (!is_shared).then(|| context(plan, &outcome, ledger.model()));
+    let run = Finished {
+        plan,
+        outcome: &outcome,
+        history: &history,
+        ledger: &ledger,
+        context: context.as_ref(),
+    };
+    let (verdict, placed) = check(run, args, custom)?;
+
     let unwritten = args.report.as_ref().and_then(|report| {
         let defaults = || Commands { again: verdict.repro(), ..Commands::default() };
         let commands = args.commands.clone().unwrap_or_else(defaults);
         // The verdict is valid even if the report cannot be written.
-        report_dir::write(report, plan, &history, &outcome, &verdict, &commands).err()
+        report_dir::write(report, run, placed, &verdict, &commands).err()
     });
     let strikes = outcome.timeline.faults.into_iter().map(|span| FaultActivation {
         id: span.id,
@@ -181,19 +194,45 @@ fn run_and_check(
     })))
 }
 
+/// A run that has ended.
+#[derive(Clone, Copy)]
+struct Finished<'a> {
+    plan: &'a Plan,
+    outcome: &'a Outcome,
+    history: &'a History,
+    ledger: &'a FaultLedger,
+    /// `None` for an external cluster, whose faults and settings are unknown.
+    context: Option<&'a Context>,
+}
+
+/// Returns what the history checks must know from the cluster model.
+fn context(plan: &Plan, outcome: &Outcome, model: &Model) -> Context {
+    let first_ns = |what| model.periods(what).first().map(|(_, time)| time.start);
+    let mut context = Context::default();
+    context.election_timeout_ms = plan.cluster.election_ms;
+    context.clock_gain_ns = model.clock_gain_ns();
+    context.replaced =
+        model.is_any_impaired(&[Impairment::ChangingMembership, Impairment::Displaced], 0);
+    context.quota_from_ns = first_ns(Impairment::NoSpace);
+    context.corrupt_from_ns = first_ns(Impairment::CorruptAlarm);
+    context.epochs = model.epochs();
+    context.marker_prefix = model.marker_prefix().map(Into::into);
+    context.resets.clone_from(&outcome.resets);
+    context.access = model.earlier_access();
+    context.access.extend(model.open_epoch().map(|_| outcome.access.clone()));
+    context.access.retain(|it| *it != AccessHistory::default());
+    context
+}
+
 /// Checks the run. Returns the verdict, and the revisions inferred for writes with an unknown outcome.
 fn check(
-    plan: &Plan,
+    run: Finished<'_>,
     args: &ChildArgs,
     custom: &Custom,
-    outcome: &Outcome,
-    history: &History,
 ) -> Result<(Verdict, Vec<(i64, u64)>), HarnessError> {
-    let is_shared = matches!(&args.real, Some(Real { servers: Servers::Running(_), .. }));
-    let has_epochs = plan.has_maintenance() && !outcome.is_from_outside;
-    // The availability checks need to know the faults, which is impossible on an external cluster.
-    let availability = (!has_epochs && !is_shared && !plan.traffic.access)
-        .then(|| availability::service_of(plan, outcome, history));
+    let Finished { plan, outcome, history, ledger, context } = run;
+    let availability =
+        context.map(|_| availability::service_of(plan, outcome, history, ledger.model()));
     let exempt_permille = availability.as_ref().map(|it| it.exempt_permille);
     let service = availability.map(|it| it.checks).unwrap_or_default();
     let (scope, system) = match &args.real {
@@ -209,44 +248,29 @@ fn check(
         .any(|it| scope.counts(&mettle_scenarios::checks::long_name(it.rule)))
         || service.iter().any(|it| it.finding.is_some() && scope.counts(it.name));
     let most = if is_broken { STEPS_WHEN_BROKEN } else { u64::MAX };
-    let mut options = options(plan, args.steps.min(most));
-    // A run that ended early cannot be checked: its history may omit cluster resets or an in-flight auth change.
-    let is_complete =
-        !matches!(outcome.convergence, Convergence::NotReached | Convergence::CutShort);
-    let mut judgement = if has_epochs {
-        mettle_checker::epochs::check(
-            if is_complete { &history.records } else { &[] },
-            &outcome.resets,
-        )
-    } else if plan.traffic.access {
-        access::empty_report()
-    } else {
-        if is_shared {
-            options.cluster = unknown_cluster();
-        }
-        mettle_checker::check(history, &options)
+    let options = Options { steps: args.steps.min(most), ..Options::default() };
+    let (judgement, broken_at_ns) = match context {
+        Some(context) => context.check(history, &options),
+        None => (
+            mettle_checker::check(history, &Options { cluster: unknown_cluster(), ..options }),
+            BTreeMap::new(),
+        ),
     };
-    let mut broken_at_ns = BTreeMap::new();
-    if plan.traffic.access {
-        let none = AccessHistory::default();
-        broken_at_ns =
-            access::check(if is_complete { &outcome.access } else { &none }, &mut judgement);
-    }
     let judged = findings::CheckResults {
         judgement: &judgement,
         service: &service,
         exempt_permille,
         records: &history.records,
-        tells_facts: !outcome.is_from_outside
-            && !has_epochs
-            && custom.system.log_reader().is_some(),
+        tells_facts: !outcome.is_from_outside && custom.system.log_reader().is_some(),
         scope,
         system: &system,
+        unrun: &coverage::unrun(run),
     };
     let mut verdict = findings::verdict(plan, outcome, &judged)?;
     for finding in &mut verdict.findings {
         finding.at_ns = finding.at_ns.or(broken_at_ns.get(&*finding.checker).copied());
     }
+    coverage::describe(run, &mut verdict);
     Ok((verdict, judgement.placed))
 }
 
@@ -286,32 +310,6 @@ const STEPS: u64 = 20_000_000;
 /// requests produce histories on which the search can exhaust any budget, and the run fails either way.
 const STEPS_WHEN_BROKEN: u64 = 1_000_000;
 
-/// Returns the checker options for `plan`. The history is complete, because the cluster has no other clients. Quota
-/// errors are legal if the plan fills a disk or raises NOSPACE, and corruption errors if it raises CORRUPT.
-fn options(plan: &Plan, steps: u64) -> mettle_checker::Options {
-    let is_full =
-        |fault: &Fault| fault.fills_disk() || *fault == OperatorAction::AlarmNospace.into();
-    let quota = plan.faults.iter().any(|planned| is_full(&planned.fault));
-    let corrupt = plan.faults.iter().any(|it| it.fault == OperatorAction::AlarmCorrupt.into());
-    let replaced = plan.replaces_members();
-    let election_timeout_ms = plan.cluster.election_ms;
-    let defaults = ClusterSettings::default();
-    let cluster = ClusterSettings {
-        every_grant: true,
-        quota,
-        corrupt,
-        replaced,
-        election_timeout_ms,
-        ..defaults
-    };
-    // A lease expires by the leader's clock, so its timing cannot be checked under clock drift.
-    let drifts = |fault: &Fault| matches!(fault, Fault::Clock(ClockFault::ClockDrift { .. }));
-    let defaults = mettle_checker::Options::default();
-    let has_drift = plan.faults.iter().any(|planned| drifts(&planned.fault));
-    let lease_tolerance_ns = if has_drift { u64::MAX } else { defaults.lease_tolerance_ns };
-    mettle_checker::Options { steps, cluster, lease_tolerance_ns, ..defaults }
-}
-
 #[cfg(madsim)]
 #[allow(clippy::unnecessary_wraps, reason = "the variant for real processes can fail")]
 fn simulate(
@@ -319,11 +317,11 @@ fn simulate(
     args: &ChildArgs,
     custom: &Custom,
     trace: Trace,
-) -> Result<Outcome, HarnessError> {
+) -> Result<(Outcome, FaultLedger), HarnessError> {
     let (log, tape, custom) =
         (args.log.clone(), args.tape || args.report.is_some(), custom.clone());
     let options = crate::run::RunOptions { log, trace, tape, fork: args.fork, custom };
-    Ok(crate::run::run(plan, options))
+    Ok(crate::run::run_with_ledger(plan, options))
 }
 
 /// Runs the plan on real processes, because this build has no simulator.
@@ -333,15 +331,16 @@ fn simulate(
     args: &ChildArgs,
     custom: &Custom,
     trace: Trace,
-) -> Result<Outcome, HarnessError> {
+) -> Result<(Outcome, FaultLedger), HarnessError> {
     match args.real.clone().ok_or(HarnessError::NoRuntime)?.servers {
         Servers::Started { program, flags, data } => {
             let server = crate::machine::Server { program, data };
-            crate::run::run_with_flags(plan, custom.clone(), server, flags, trace)
+            crate::run::run_with_ledger(plan, custom.clone(), server, flags, trace)
                 .map_err(|cause| HarnessError::NoCluster { cause })
         }
         Servers::Running(cluster) => {
             crate::endpoints::run(plan, &cluster, args.report.as_deref(), trace)
+                .map(|it| (it, FaultLedger::default()))
         }
     }
 }

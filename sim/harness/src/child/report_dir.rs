@@ -17,12 +17,12 @@ use crate::outcome::Outcome;
 /// Writes the plan, history, trace, verdict, server log and HTML page of a run.
 pub(super) fn write(
     folder: &Path,
-    plan: &Plan,
-    history: &History,
-    outcome: &Outcome,
+    run: super::Finished<'_>,
+    placed: Vec<(i64, u64)>,
     verdict: &Verdict,
     commands: &Commands,
 ) -> Result<(), HarnessError> {
+    let super::Finished { plan, outcome, history, ledger, context } = run;
     let wrong = |path: &Path, cause| HarnessError::ReportUnwritten { path: path.to_owned(), cause };
     std::fs::create_dir_all(folder).map_err(|why| wrong(folder, why))?;
     let file = |name: &str, fill: &dyn Fn(&mut BufWriter<File>) -> io::Result<()>| {
@@ -35,7 +35,10 @@ pub(super) fn write(
         write().map_err(|why| wrong(&path, why))
     };
     file("plan.json", &|out| out.write_all(plan.print_with(&verdict.build).as_bytes()))?;
-    file("history.ndjson", &|out| history.write_to(out).map(drop))?;
+    file("history.ndjson", &|out| match context {
+        Some(context) => context.write(history, out).map(drop),
+        None => history.write_to(out).map(drop),
+    })?;
     file("trace.ndjson", &|out| {
         for line in &outcome.trace {
             serde_json::to_writer(&mut *out, line)?;
@@ -45,7 +48,15 @@ pub(super) fn write(
     })?;
     file("verdict.json", &|out| out.write_all(verdict.print().as_bytes()))?;
     file("log.txt", &|out| out.write_all(outcome.timeline.log.as_bytes()))?;
-    let page = html::page(plan, history, verdict, &timeline(outcome), commands);
+    let timeline = Timeline { placed, ..timeline(outcome) };
+    let page = html::annotated_page(
+        plan,
+        history,
+        verdict,
+        &timeline,
+        commands,
+        &ledger.model().annotations(),
+    );
     file("index.html", &|out| out.write_all(page.as_bytes()))
 }
 

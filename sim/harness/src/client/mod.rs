@@ -57,6 +57,7 @@ use tonic::{Status, Streaming};
 
 use crate::host::{ClientNumber, HTTP_PORT, Host};
 use crate::member::Member;
+use crate::model::Model;
 use crate::recorder::{CallResult, Count};
 use crate::trace::{Kind, Topic, Trace};
 use crate::traffic::CallTimeout;
@@ -89,8 +90,8 @@ pub struct Client {
     gateways: Vec<Channel>,
     /// The transport of the calls and watches in the history.
     transport: Transport,
-    /// The number of members that serve clients.
-    serving: u32,
+    /// Knows which machines serve clients.
+    model: Option<Model>,
     /// The channel to the proxy, if the calls and watches in the history go through it.
     proxy: Option<Channel>,
 }
@@ -111,7 +112,7 @@ impl Client {
         let channels = to_each(CLIENT_PORT);
         let gateways = if place.is_http_apart { to_each(HTTP_PORT) } else { channels.clone() };
         let process = recorder.process();
-        let (transport, serving) = (Transport::Grpc, members);
+        let (transport, model) = (Transport::Grpc, None);
         Client {
             place,
             number,
@@ -120,14 +121,14 @@ impl Client {
             channels,
             gateways,
             transport,
-            serving,
+            model,
             proxy: None,
         }
     }
 
-    /// Sends the calls and watches of the history only to the first `serving` members. The others are arbiters.
-    pub(crate) fn served_by(self, serving: u32) -> Client {
-        Client { serving, ..self }
+    /// Sends the calls and watches of the history only to machines that are in use and store keys.
+    pub(crate) fn with_model(self, model: Model) -> Client {
+        Client { model: Some(model), ..self }
     }
 
     /// Sends the calls and watches of the history to the proxy, whichever member they name.
@@ -151,12 +152,11 @@ impl Client {
         }
     }
 
-    /// Returns `member`, or a data member instead of an arbiter.
+    /// Returns `member`, or a data member instead of an arbiter or an unused machine.
     fn serving(&self, member: Member) -> Member {
-        if u32::from(member) <= self.serving {
-            member
-        } else {
-            Member::first().later(self.process, self.serving)
+        match self.model.as_ref().map(Model::endpoints) {
+            Some(known) if !known.contains(&member) => known[self.process as usize % known.len()],
+            _ => member,
         }
     }
 
@@ -174,6 +174,7 @@ impl Client {
             channels: self.channels.clone(),
             gateways: self.gateways.clone(),
             proxy: self.proxy.clone(),
+            model: self.model.clone(),
             ..*self
         }
     }

@@ -7,8 +7,8 @@
 //! - A fault crashes it at a probe, in the middle of a poll. [`Cluster::fence`] takes effect immediately, and the
 //!   supervisor drops the tasks later, because a task cannot drop itself.
 //! - `run` returns. The supervisor restarts the member after about a second, at most [`STARTS_PER_MINUTE_MAX`] times a
-//!   minute, and again when all faults have ended. A member that rejected its own disk stays down. In a maintenance run
-//!   every exit is followed by a restart (`Restart=always`).
+//!   minute, and again when all faults have ended. A member that rejected its own disk stays down. An exit that the
+//!   operator's actions explain is always followed by a restart (`Restart=always`).
 //!
 //! A paused member is resumed before it is killed. Otherwise its tasks would be dropped in the caller's context.
 
@@ -33,7 +33,9 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::disk::{DiskEffect, FileClass};
 use crate::environment::Environment;
+use crate::host::moved_peer_url;
 use crate::member::Member;
+use crate::model::{Machine, Model};
 use crate::observe::Observer;
 use crate::stream::{FaultId, Streams};
 use crate::system::{CommandLine, MemberSpec, System};
@@ -80,8 +82,7 @@ struct MemberProcess {
     stopping_boot: Option<u64>,
     /// The configuration for the next boot.
     seat: MemberSpec,
-    /// The flags that an operator has set.
-    flags: Option<CommandLine>,
+
     /// The fault that is removing this member from the cluster, which makes an exit expected.
     retired_by: Option<FaultId>,
 }
@@ -89,7 +90,7 @@ struct MemberProcess {
 /// The arguments of one boot.
 struct BootArgs {
     seat: MemberSpec,
-    flags: Option<CommandLine>,
+    flags: CommandLine,
     platform: Platform,
     stop: oneshot::Receiver<()>,
 }
@@ -129,10 +130,7 @@ impl Cluster {
             cluster.members().insert(number, member);
         }
         for number in Member::all(plan.voters()) {
-            // In a maintenance run the operator starts the initial members.
-            if !plan.has_maintenance() {
-                cluster.boot(number);
-            }
+            cluster.boot(number);
         }
         tokio::spawn(supervisor::run(cluster.clone(), receiver));
         cluster
@@ -155,12 +153,7 @@ impl Cluster {
                         std::future::pending::<()>().await;
                     }
                 };
-                let ended = match flags {
-                    Some(flags) => {
-                        system.run_with_flags(seat, flags, platform, Box::pin(stop)).await
-                    }
-                    None => system.run(seat, platform, Box::pin(stop)).await,
-                };
+                let ended = system.run_with_flags(seat, flags, platform, Box::pin(stop)).await;
                 environment.kill(number);
                 drop(events.send(Event::Ended { member: number, life, ended }));
             }
@@ -178,9 +171,13 @@ impl Cluster {
             stop: None,
             stopping_boot: None,
             seat,
-            flags: None,
+
             retired_by: None,
         }
+    }
+
+    fn model(&self) -> &Model {
+        self.0.observer.model()
     }
 
     fn members(&self) -> MutexGuard<'_, BTreeMap<Member, MemberProcess>> {
@@ -196,7 +193,8 @@ impl Cluster {
     pub fn boot(&self, number: Member) {
         let mut members = self.members();
         let member = members.get_mut(&number).expect("a member of the plan");
-        if member.condition != Condition::Down || !member.held_by.is_empty() {
+        let Machine { flags, is_enabled, .. } = self.model().machine(number);
+        if !is_enabled || member.condition != Condition::Down || !member.held_by.is_empty() {
             return;
         }
         member.condition = Condition::Up;
@@ -211,7 +209,7 @@ impl Cluster {
         member.stop = Some(stop);
         let seat = MemberSpec { life: member.life, ..member.seat.clone() };
         *member.next.lock().expect("no holder panics") =
-            Some(BootArgs { seat, flags: member.flags.clone(), platform, stop: stop_requested });
+            Some(BootArgs { seat, flags, platform, stop: stop_requested });
         self.note(number, format_args!("starts (boot {})", member.life));
         self.0.handle.restart(member.node);
     }
@@ -232,11 +230,14 @@ impl Cluster {
     /// Makes the member join an existing cluster, from its next start on.
     pub fn joins(&self, number: Member) {
         self.reseat(number, |seat| seat.joins = true);
+        let cluster = self.model().peer_urls();
+        self.model().update(number, |it| (it.flags.cluster, it.flags.existing) = (cluster, true));
     }
 
     /// Makes the member listen on a different peer port, from its next start on.
     pub fn moves(&self, number: Member) {
         self.reseat(number, |seat| seat.has_moved = true);
+        self.model().move_to(number, &moved_peer_url(number));
     }
 
     /// Sets or clears the member's backend quota, from its next start on.
@@ -251,7 +252,7 @@ impl Cluster {
 
     /// Sets the member's flags, from its next start on.
     pub fn set_command_line(&self, number: Member, flags: CommandLine) {
-        self.members().get_mut(&number).expect("a member of the plan").flags = Some(flags);
+        self.model().update(number, |it| it.flags = flags);
     }
 
     fn reseat(&self, number: Member, change: impl FnOnce(&mut MemberSpec)) {

@@ -8,7 +8,9 @@ use crate::disk::{DiskEffect, FileClass, PowerLoss, PowerLossEffect};
 use crate::environment::Environment;
 use crate::host::Host;
 use crate::member::Member;
+use crate::model::Impairment;
 use crate::stream::FaultId;
+use mettle_scenarios::directed::DirectedTest;
 
 impl Cluster {
     /// Kills the process; the page cache survives. The member stays down until [`Cluster::release`]. Returns `false` if
@@ -75,6 +77,17 @@ impl Cluster {
         if held {
             self.boot(number);
         }
+    }
+
+    /// Like [`Cluster::release`], and also starts a member that the supervisor has given up on.
+    pub(crate) fn restart(&self, number: Member, fault: FaultId) {
+        if let Some(member) = self.members().get_mut(&number) {
+            member.held_by.remove(&fault);
+            if member.condition == Condition::Gone {
+                (member.condition, member.refused) = (Condition::Down, false);
+            }
+        }
+        self.boot(number);
     }
 
     fn end<T>(&self, number: Member, fence: impl FnOnce(&Environment) -> T) -> Option<T> {
@@ -156,6 +169,15 @@ impl Cluster {
             self.0.handle.pause(member.node);
         }
         member.frozen_by.insert(fault, shown_ns);
+        // A planned fault records its own impairment. That of a directed test ends with the test.
+        if fault.0 >= DirectedTest::BareQuorum.id() {
+            self.model().set_impaired(
+                number,
+                Impairment::Stalled,
+                true,
+                self.0.environment.now_ns(),
+            );
+        }
         true
     }
 

@@ -9,6 +9,7 @@ use super::exit_cause::DiskImpact;
 use super::{Cluster, Condition, STARTS_PER_MINUTE_MAX};
 use crate::disk::FileClass;
 use crate::member::Member;
+use crate::model::Impairment;
 use crate::sabotage::sabotaged;
 use crate::system::{Cause, Ended};
 
@@ -68,7 +69,11 @@ impl Cluster {
             Ok(()) => ("stopped".to_owned(), false, Cause::Own),
             Err(Ended { reason, cause, for_good }) => (reason, for_good, cause),
         };
-        let always = self.members()[&number].seat.plan.has_maintenance();
+        let by_disk = self.explained(number, cause);
+        let is = |what| self.model().is_impaired(number, &[what], now_ns);
+        let always = self.model().epoch().is_none()
+            || is(Impairment::Displaced)
+            || !by_disk && is(Impairment::ChangingMembership);
         let last = {
             let mut members = self.members();
             let member = members.get_mut(&number).expect("a member of the plan");
@@ -94,8 +99,7 @@ impl Cluster {
             last
         };
         self.note(number, format_args!("exited: {reason}"));
-        // A maintenance run accepts any exit, and checks at its end which members must be serving.
-        let explained = always || self.explained(number, cause);
+        let explained = always || by_disk;
         let exit =
             Stop { member: number.into(), at_ns: now_ns, back_ns: None, reason, last, explained };
         self.0.exits.lock().expect("no holder panics").push(exit);

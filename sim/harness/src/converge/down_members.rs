@@ -22,7 +22,7 @@ fn needs_operator(member: Member, faults: &[FaultSpan]) -> bool {
 /// Returns the members that are permanently down and are not expected to repair themselves.
 pub(super) fn allowed_to_stay_down(run: &RunContext) -> Vec<Member> {
     let (exits, faults) = (run.cluster.exits(), run.ledger.spans());
-    let is_short = run.atlas.is_short(run.plan.voters());
+    let is_short = run.lacks_intact_quorum();
     let is_explained = |member: Member| {
         let is_last = |exit: &Stop| exit.member == u32::from(member) && exit.last;
         exits.iter().any(|exit| is_last(exit) && exit.explained)

@@ -7,12 +7,27 @@ use crate::member::Member;
 impl Attempt<'_> {
     /// Waits until every member reports no error and is healthy.
     pub(super) async fn upkeep(&self, client: &Client, members: &[Member]) -> Result<(), String> {
+        let is_copy =
+            |it: &&Member| self.run.model().machine(**it).role == crate::model::Role::Data;
+        let has_one_copy = members.iter().filter(is_copy).count() == 1;
         for member in members {
             loop {
                 let status = client.status(*member, self.call_ns()).await;
                 let is_learner = status.as_ref().is_ok_and(|it| it.is_learner);
-                let errors =
-                    status.map_or_else(|status| status.to_string(), |it| it.errors.join(", "));
+                let errors = status.map_or_else(
+                    |status| status.to_string(),
+                    |it| {
+                        let is_expected = |error: &&String| {
+                            has_one_copy && error.contains("only one current copy")
+                        };
+                        it.errors
+                            .iter()
+                            .filter(|it| !is_expected(it))
+                            .cloned()
+                            .collect::<Vec<_>>()
+                            .join(", ")
+                    },
+                );
                 if is_learner {
                     self.is_listed_as_learner(client, *member).await?;
                 }

@@ -32,7 +32,7 @@ pub(super) async fn look(
     let of = |member: Member| LeakContext {
         watchers: gone.iter().filter(|left| **left == member).count(),
         newcomers: run.recorder.watchers_since(member, left_ns - RETRY_NS),
-        lacks_peers: members.len() < run.plan.serving_members() as usize
+        lacks_peers: run.model().members().len() < run.model().peer_urls().len()
             || !run.cluster.gone().is_empty(),
     };
     if !members.is_empty() {

@@ -47,6 +47,7 @@ use self::script::Script;
 use crate::client::Client;
 use crate::host::peer_url;
 use crate::member::Member;
+use crate::model::{Impairment, Role};
 use crate::outcome::Convergence;
 use crate::run_context::RunContext;
 use mettle_scenarios::directed::DirectedTest;
@@ -58,7 +59,7 @@ const RETRY_NS: u64 = 100 * MILLISECOND_NS;
 /// Runs the converge phase until all steps succeed or one of them times out.
 pub async fn run(run: &RunContext, client: Client) -> Convergence {
     match run_steps(run, client).await {
-        Convergence::Missed { reason } if run.atlas.is_short(run.plan.voters()) => {
+        Convergence::Missed { reason } if run.lacks_intact_quorum() => {
             Convergence::NotOwed { reason }
         }
         Convergence::Missed { reason } => {
@@ -147,7 +148,7 @@ impl Attempt<'_> {
     async fn heal(&mut self, client: &mut Client) -> Result<(), String> {
         let tests = crate::planner::directed_tests(&self.run.plan);
         // `BareQuorum` and `IsolatedMember` run first, before members are restarted and learners are promoted.
-        let all_run = self.run.cluster.running().len() == self.run.plan.members as usize;
+        let all_run = self.run.cluster.running().len() == self.run.model().members().len();
         let (mut first, rest): (Vec<_>, Vec<_>) = tests.into_iter().partition(|test| {
             *test == DirectedTest::BareQuorum || *test == DirectedTest::IsolatedMember && all_run
         });
@@ -159,7 +160,7 @@ impl Attempt<'_> {
             crate::workloads::access::finish(self.run, self.deadline_ns).await?;
         }
         self.recover(client, self.members()).await?;
-        if self.run.plan.replaces_members() {
+        if self.run.model().is_any_impaired(&[Impairment::ChangingMembership], 0) {
             self.all_vote(client).await?;
         }
         self.directed(client, &rest).await
@@ -186,9 +187,7 @@ impl Attempt<'_> {
     /// the supervisor stopped restarting during a fault is started again, and is included.
     fn members(&self) -> Vec<Member> {
         let gone = down_members::allowed_to_stay_down(self.run);
-        Member::all(self.run.plan.serving_members())
-            .filter(|member| !gone.contains(member))
-            .collect()
+        self.run.model().serving().into_iter().filter(|member| !gone.contains(member)).collect()
     }
 
     fn call_ns(&self) -> u64 {
@@ -220,9 +219,14 @@ impl Attempt<'_> {
                 Ok(listed) => {
                     // Ignore learners that are allowed to stay down, since they cannot catch up.
                     let gone = down_members::allowed_to_stay_down(self.run);
-                    let voters =
-                        Member::all(self.run.plan.voters()).filter(|member| !gone.contains(member));
-                    let urls: Vec<String> = voters.map(peer_url).collect();
+                    let voters = self
+                        .run
+                        .model()
+                        .machines(|it| it.is_member() && it.role != Role::Replica)
+                        .into_iter()
+                        .filter(|member| !gone.contains(member));
+                    let urls: Vec<String> =
+                        voters.map(|it| self.run.model().machine(it).flags.peer_url).collect();
                     let is_due = |member: &Listed| {
                         member.is_learner && member.peer_urls.iter().any(|url| urls.contains(url))
                     };
@@ -268,7 +272,11 @@ impl Attempt<'_> {
             }
             client.pause(RETRY_NS).await;
         }
-        let Some(arbiter) = self.run.plan.arbiter().map(Member::of) else { return Ok(()) };
+        let Some(arbiter) =
+            self.run.model().machines(|it| it.is_member() && it.role == Role::Arbiter).pop()
+        else {
+            return Ok(());
+        };
         while !down_members::allowed_to_stay_down(self.run).contains(&arbiter) {
             // A linearizable read needs the arbiter to have caught up.
             let Err(status) = client.member_list(arbiter, true, self.call_ns()).await else {

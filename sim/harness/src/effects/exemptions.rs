@@ -6,6 +6,7 @@ use mettle_scenarios::plan::PlannedFault;
 
 use crate::member::Member;
 use crate::target::ResolvedTarget;
+use mettle_scenarios::fault::{Crash, Maintenance, ProcessFault};
 
 /// Returns the exemptions of a fault that starts at `start_ns`. They last until the fault is healed.
 pub(super) fn of(planned: &PlannedFault, target: &ResolvedTarget, start_ns: u64) -> Vec<Exemption> {
@@ -33,6 +34,16 @@ fn scopes(fault: &Fault, target: &ResolvedTarget) -> Vec<(Scope, Impact)> {
     let clients = (Scope::Clients(group.clone()), Outage);
     match fault.kind().hinders {
         FaultImpact::Nothing => Vec::new(),
+        // The model has the times at which these stop a member.
+        _ if matches!(
+            fault,
+            Fault::Maintenance(Maintenance::CopyData { .. } | Maintenance::SaveBackup { .. })
+        ) =>
+        {
+            Vec::new()
+        }
+        // A machine without power does not close its connections, so its clients keep using dead ones.
+        FaultImpact::Group if cuts_power(fault) => vec![(Scope::Members(group), Outage), clients],
         FaultImpact::Group => vec![(Scope::Members(group), Outage)],
         FaultImpact::GroupSlowed
             if matches!(fault, Fault::Operator(OperatorAction::MoveLeader)) =>
@@ -70,4 +81,19 @@ fn scopes(fault: &Fault, target: &ResolvedTarget) -> Vec<(Scope, Impact)> {
         FaultImpact::Calls => vec![(Scope::Calls(group), Outage)],
         FaultImpact::AllCalls => vec![(Scope::Calls(all), Outage)],
     }
+}
+
+fn cuts_power(fault: &Fault) -> bool {
+    let by_crash =
+        matches!(fault, Fault::Process(ProcessFault::CrashAt { by: Crash::PowerLoss, .. }));
+    by_crash
+        || [
+            "power_loss",
+            "power_loss_many",
+            "lost_unsynced",
+            "torn_write",
+            "lost_rename",
+            "crash_point",
+        ]
+        .contains(&fault.word())
 }

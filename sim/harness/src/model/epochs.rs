@@ -3,26 +3,10 @@
 //! An action that may discard acknowledged writes, such as a restore, ends the epoch. The next one *begins* once all
 //! running members share one history, and *opens* to the workloads once its store has been read.
 
+use mettle_checker::context::Epoch;
+
 use super::Model;
-
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Epoch {
-    pub(crate) began_ns: u64,
-    pub(crate) opened_ns: Option<u64>,
-    pub(crate) ended_ns: Option<u64>,
-    /// The record of the read that opened it, and the revision of that read. The first epoch begins empty.
-    pub(crate) store: Option<(u64, i64)>,
-    /// The record of a read at a revision that it must share with the epoch of this index.
-    pub(crate) inherited: Option<(u64, usize)>,
-    /// When the last watch cache had noticed it (ns). Until then, a cache may serve the previous epoch.
-    pub(crate) caches_ns: Option<u64>,
-}
-
-impl Epoch {
-    pub(super) fn first() -> Epoch {
-        Epoch { opened_ns: Some(0), caches_ns: Some(0), ..Epoch::default() }
-    }
-}
+use mettle_checker::access::AccessHistory;
 
 impl Model {
     pub(crate) fn epochs(&self) -> Vec<Epoch> {
@@ -46,7 +30,17 @@ impl Model {
     }
 
     pub(crate) fn begin_epoch(&self, began_ns: u64) {
-        self.state().epochs.push(Epoch { began_ns, ..Epoch::default() });
+        let mut epoch = Epoch::default();
+        epoch.began_ns = began_ns;
+        self.state().epochs.push(epoch);
+    }
+
+    pub(crate) fn keep_access(&self, of_epoch: AccessHistory) {
+        self.state().access.push(of_epoch);
+    }
+
+    pub(crate) fn earlier_access(&self) -> Vec<AccessHistory> {
+        self.state().access.clone()
     }
 
     /// Changes the latest epoch, unless it has ended.

@@ -7,6 +7,10 @@ use crate::member::Member;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Impairment {
+    /// It is the target of an action of any kind.
+    Targeted,
+    /// The operator is performing a maintenance action on it.
+    Maintained,
     /// Its process or one of its replication tasks is paused or throttled.
     Stalled,
     /// Its clock runs at the wrong rate.
@@ -68,6 +72,24 @@ impl Model {
     /// Like [`Model::is_impaired`], for any member.
     pub(crate) fn is_any_impaired(&self, kinds: &[Impairment], since_ns: u64) -> bool {
         self.state().impairments.iter().any(|it| it.time.end > since_ns && kinds.contains(&it.what))
+    }
+
+    /// Records that a fast clock gains up to this much time (ns).
+    pub(crate) fn add_clock_gain(&self, gain_ns: u64) {
+        self.state().clock_gain_ns += gain_ns;
+    }
+
+    pub(crate) fn clock_gain_ns(&self) -> u64 {
+        self.state().clock_gain_ns
+    }
+
+    /// Begins or ends an impairment that does not overlap with itself.
+    pub(crate) fn set_impaired(&self, member: Member, what: Impairment, is_on: bool, now_ns: u64) {
+        if !is_on {
+            self.restore(member, what, now_ns);
+        } else if !self.is_impaired(member, &[what], now_ns) {
+            self.impair(member, what, now_ns);
+        }
     }
 
     /// Returns every period of an impairment, in order of their starts.

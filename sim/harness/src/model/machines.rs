@@ -2,7 +2,7 @@
 
 use mettle_scenarios::plan::Plan;
 
-use super::Model;
+use super::{Impairment, Model};
 use crate::host::peer_url;
 use crate::member::Member;
 use crate::system::CommandLine;
@@ -33,19 +33,16 @@ pub(crate) struct Listed {
 }
 
 impl Machine {
-    pub(super) fn new(plan: &Plan, member: Member) -> Machine {
+    pub(super) fn new(plan: &Plan, member: Member, founders: u32) -> Machine {
         let role = match member.into() {
             number if plan.arbiter() == Some(number) => Role::Arbiter,
             number if plan.is_replica(number) => Role::Replica,
             _ => Role::Data,
         };
-        let listed = Some(Listed { url: peer_url(member), is_learner: role == Role::Replica });
-        Machine {
-            role,
-            flags: CommandLine::initial(member, plan.voters()),
-            is_enabled: true,
-            listed,
-        }
+        let is_enabled = role == Role::Replica || u32::from(member) <= founders;
+        let listed =
+            is_enabled.then(|| Listed { url: peer_url(member), is_learner: role == Role::Replica });
+        Machine { role, flags: CommandLine::initial(member, founders), is_enabled, listed }
     }
 
     /// Returns whether clients know its address.
@@ -66,6 +63,16 @@ impl Model {
 
     pub(crate) fn update(&self, member: Member, change: impl FnOnce(&mut Machine)) {
         change(self.state().machines.get_mut(&member).expect("every member has a machine"));
+    }
+
+    /// Changes a member's peer URL in its own flags and in the member list.
+    pub(crate) fn move_to(&self, member: Member, url: &str) {
+        self.update(member, |Machine { flags, listed, .. }| {
+            let own = flags.cluster.iter_mut().filter(|(it, _)| *it == member).map(|(_, url)| url);
+            let all =
+                own.chain([&mut flags.peer_url]).chain(listed.iter_mut().map(|it| &mut it.url));
+            all.for_each(|old| url.clone_into(old));
+        });
     }
 
     /// Returns the machines that satisfy a condition, in ascending order.
@@ -90,9 +97,35 @@ impl Model {
         if known.is_empty() { vec![Member::first()] } else { known }
     }
 
+    /// Returns the voters in the operator's member list.
+    pub(crate) fn listed_voters(&self) -> Vec<Member> {
+        self.machines(|it| it.listed.as_ref().is_some_and(|listed| !listed.is_learner))
+    }
+
+    /// Returns the operator's member list, as `--initial-cluster` needs it.
+    pub(crate) fn peer_urls(&self) -> Vec<(Member, String)> {
+        let state = self.state();
+        state
+            .machines
+            .iter()
+            .filter_map(|(member, it)| Some((*member, it.listed.clone()?.url)))
+            .collect()
+    }
+
     /// Returns the committed voters, including any that do not run.
     pub(crate) fn voters(&self) -> Vec<Member> {
         self.state().voters.last().map(|(_, voters)| voters.clone()).unwrap_or_default()
+    }
+
+    /// Returns a lower bound on the number of voters at any time after `since_ns`.
+    pub(crate) fn fewest_voters(&self, since_ns: u64) -> usize {
+        let history = self.voter_history();
+        let first = history.iter().rposition(|(at_ns, _)| *at_ns <= since_ns).unwrap_or(0);
+        let fewest = history[first..].iter().map(|(_, voters)| voters.len()).min().unwrap_or(1);
+        // A removal may be committed before a leader reports it.
+        let is_staying =
+            |it: &Member| !self.is_impaired(*it, &[Impairment::ChangingMembership], u64::MAX - 1);
+        fewest.min(self.voters().into_iter().filter(is_staying).count()).max(1)
     }
 
     /// Returns each committed set of voters, with its start time (ns).

@@ -9,16 +9,20 @@ mod epochs;
 mod impairments;
 mod machines;
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use mettle_checker::context::Epoch;
 use mettle_reports::timeline::{Annotation, Topic};
+use mettle_scenarios::fault::{Fault, Maintenance};
 use mettle_scenarios::plan::Plan;
 use tokio::sync::Notify;
 
 use crate::member::Member;
-pub(crate) use epochs::Epoch;
+use mettle_checker::access::AccessHistory;
+
 pub(crate) use impairments::Impairment;
 pub(crate) use machines::{Listed, Machine, Role};
 
@@ -40,16 +44,43 @@ struct State {
     epochs: Vec<Epoch>,
     impairments: Vec<impairments::Period>,
     has_reserved_keys: bool,
+    marker_prefix: Option<&'static str>,
     annotations: Vec<Annotation>,
     unchecked: Vec<String>,
+    /// The permissions and locks of the epochs that have ended.
+    access: Vec<AccessHistory>,
+    shared: Vec<Arc<dyn Any + Send + Sync>>,
+    /// The time that fast clocks may have gained (ns).
+    clock_gain_ns: u64,
 }
 
 impl Model {
     pub(crate) fn of(plan: &Plan) -> Model {
-        let machines = Member::all(plan.members).map(|it| (it, Machine::new(plan, it))).collect();
-        let voters = vec![(0, Member::all(plan.voters()).collect())];
-        let state = State { machines, voters, epochs: vec![Epoch::first()], ..State::default() };
-        Model { state: Arc::new(Mutex::new(state)), ..Model::default() }
+        let founders = plan.faults.iter().find_map(|planned| match planned.fault {
+            Fault::Maintenance(Maintenance::Found { founders }) => Some(founders),
+            _ => None,
+        });
+        let founders = founders.unwrap_or(u32::MAX).clamp(1, plan.voters());
+        let model = Model::default();
+        model.state().machines =
+            Member::all(plan.members).map(|it| (it, Machine::new(plan, it, founders))).collect();
+        model.set_voters(0, Member::all(founders).collect());
+        model.begin_epoch(0);
+        model.update_epoch(|first| (first.opened_ns, first.caches_ns) = (Some(0), Some(0)));
+        for unused in model.machines(|it| !it.is_enabled) {
+            model.impair(unused, Impairment::Stopped, 0);
+        }
+        model
+    }
+
+    /// Returns the run's only value of a type, through which actions or workloads share their own state.
+    pub(crate) fn shared<T: Any + Send + Sync>(&self, create: impl FnOnce() -> T) -> Arc<T> {
+        let known = self.state().shared.iter().find_map(|it| it.clone().downcast().ok());
+        known.unwrap_or_else(|| {
+            let new = Arc::new(create());
+            self.state().shared.push(new.clone());
+            new
+        })
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -63,6 +94,14 @@ impl Model {
 
     pub(crate) fn has_reserved_keys(&self) -> bool {
         self.state().has_reserved_keys
+    }
+
+    pub(crate) fn set_marker_prefix(&self, prefix: &'static str) {
+        self.state().marker_prefix = Some(prefix);
+    }
+
+    pub(crate) fn marker_prefix(&self) -> Option<&'static str> {
+        self.state().marker_prefix
     }
 
     /// Adds an event to the report's page.

@@ -24,9 +24,7 @@ pub(super) fn checks_of(fact: &Fact) -> &'static [&'static str] {
         Fact::Waits { .. } => &[checks::TIMEOUTS_DIFFER, checks::TIMEOUTS_IN_RANGE],
         Fact::Vouched { .. } => &[checks::COMMITS_COMPARED],
         Fact::Voted { .. } => &[checks::ONE_VOTE, checks::VOTE_DURABLE],
-        Fact::Committed { .. } => {
-            &[checks::COMMITTED_EQUAL, checks::COMMITTED_DURABLE, checks::LEADER_WRITES]
-        }
+        Fact::Committed { .. } => &[checks::COMMITTED_EQUAL, checks::COMMITTED_DURABLE],
         Fact::Applied { .. } => &[
             checks::APPLIED_COMMITTED,
             checks::APPLIED_EQUAL,

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use mettle_scenarios::checks;
 use mettle_server::probe::Fact;
 
+use super::check::{Check, Context, Event};
 use super::durable::MaybeViolation;
 use crate::member::Member;
 
@@ -34,6 +35,12 @@ impl CommittedConfigs {
             }
             _ => None,
         }
+    }
+}
+
+impl Check for CommittedConfigs {
+    fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
+        if let Event::Fact(fact) = event { self.hear(at.member, fact) } else { None }
     }
 }
 

@@ -8,8 +8,10 @@ use std::collections::BTreeMap;
 use mettle_scenarios::checks;
 use mettle_scenarios::checks::Cases;
 
+use super::check::{Check, Context, Event};
 use super::durable::MaybeViolation;
 use crate::member::Member;
+use mettle_server::probe::{Fact, MessageKind, MessageSummary, RaftEvent};
 
 /// Committed membership changes that have not been announced yet.
 #[derive(Debug, Default)]
@@ -50,6 +52,26 @@ impl UnannouncedChanges {
              index on its disk is only {durable}"
         );
         Some((checks::CONFIG_DURABLE, reason))
+    }
+}
+
+impl Check for UnannouncedChanges {
+    fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
+        let member = at.member;
+        match event {
+            Event::Starting => self.starts(member),
+            Event::Fact(Fact::ChangesMembers { index, .. }) => self.changes(member, index),
+            Event::Raft(&RaftEvent::Says(MessageSummary {
+                word: MessageKind::Heartbeat { commit, .. },
+                ..
+            })) => return self.tells(member, commit, || at.durable.commit_of(at.media, member)),
+            _ => {}
+        }
+        None
+    }
+
+    fn cases(&self) -> Option<&Cases> {
+        Some(&self.cases)
     }
 }
 

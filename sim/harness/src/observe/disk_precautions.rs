@@ -8,6 +8,7 @@ use mettle_scenarios::checks;
 use mettle_scenarios::checks::Cases;
 use mettle_server::probe::{Fact, MessageKind, MessageSummary, RaftEvent};
 
+use super::check::{Check, Context, Event};
 use super::disk_log::{WalSource, written};
 use super::durable::MaybeViolation;
 use crate::member::Member;
@@ -122,6 +123,24 @@ fn end(member: Member, media: &dyn WalSource) -> Option<End> {
         });
     });
     end
+}
+
+impl Check for DiskPrecautions {
+    fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
+        match event {
+            Event::Starting => self.starts(at.member),
+            Event::Raft(event) => self.talk(at.member, event, at.media),
+            Event::Fact(fact) if at.settings.takes_precautions => {
+                return self.hear(at.member, fact, at.durable.is_damaged(at.member), at.media);
+            }
+            _ => {}
+        }
+        None
+    }
+
+    fn cases(&self) -> Option<&Cases> {
+        Some(&self.cases)
+    }
 }
 
 #[cfg(test)]

@@ -132,7 +132,21 @@ impl Durable {
             self.absent.remove(&member);
         } else {
             self.absent.insert(member);
+            // A smaller cluster needs fewer copies of its old entries too.
+            let most = self.quorum();
+            self.committed.values_mut().for_each(|(_, quorum)| *quorum = most.min(*quorum));
         }
+    }
+
+    pub(super) fn set_voters(&mut self, voters: &[Member]) {
+        self.absent = self.voters().filter(|member| !voters.contains(member)).collect();
+    }
+
+    /// Forgets the previous epoch's entries.
+    #[cfg(madsim)]
+    pub(super) fn begin_epoch(&mut self, voters: &[Member]) {
+        (self.committed, self.lost, self.rejoining, self.broken) = Default::default();
+        self.set_voters(voters);
     }
 
     /// Returns the quorum size of the current voters.
@@ -302,11 +316,6 @@ impl Durable {
         let last = end.index.min(own.scan.last()).min(leaders.scan.last());
         let differs = |index: &u64| own.scan.entry(*index) != leaders.scan.entry(*index);
         (first..=last).find(differs).map_or(Ok(last.max(from)), Err)
-    }
-
-    /// Returns the state of each member's WAL as last read, without digests.
-    pub(super) fn logs(&self) -> Vec<(Member, LogState)> {
-        self.logs.iter().map(|(member, log)| (*member, log.end())).collect()
     }
 
     /// Returns what a member would recover from its WAL now, including bytes that are only in the page cache.

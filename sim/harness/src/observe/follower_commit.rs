@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use mettle_scenarios::checks;
 use mettle_server::probe::Fact;
 
+use super::check::{Check, Context, Event};
 use super::durable::MaybeViolation;
 use crate::member::Member;
 
@@ -47,6 +48,17 @@ impl CommitLimits {
                 );
                 return Some((checks::COMMITS_COMPARED, reason));
             }
+            _ => {}
+        }
+        None
+    }
+}
+
+impl Check for CommitLimits {
+    fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
+        match event {
+            Event::Starting => self.starts(at.member),
+            Event::Fact(fact) => return self.hear(at.member, fact),
             _ => {}
         }
         None

@@ -9,20 +9,22 @@ use mettle_scenarios::checks::Cases;
 use mettle_scenarios::{Plan, checks};
 use mettle_server::probe::{MessageKind, MessageSummary, RaftEvent, RaftState};
 
+use super::check::{Check, Context, Event};
 use super::durable::MaybeViolation;
 use crate::member::Member;
+use crate::model::Impairment;
 
 /// A follower that responded within this time counts as responsive. Simulated members allow four times as long.
 const RESPONSIVE_NS: u64 = 500_000_000;
 
+/// How long after late timers a leader may still act on what it saw under them (ns).
+const SETTLE_NS: u64 = 2_000_000_000;
 /// Maximum follower lag that is checked. This many entries of any size fit into the 128 MiB that a leader retains.
 const ENTRIES: u64 = 64;
 
 /// Each leader's view of its followers.
 #[derive(Debug, Default)]
 pub(super) struct FollowerRetention {
-    /// The end of the checked period (ns). After it, directed tests freeze members on purpose.
-    until_ns: u64,
     leaders: BTreeMap<Member, Leader>,
     /// Counts the truncations that exercised this check: those made while a responsive follower was lagging.
     pub(super) cases: Cases,
@@ -39,12 +41,6 @@ struct Leader {
 }
 
 impl FollowerRetention {
-    /// Creates the check. It is disabled if a fault can make a member's clock differ from the observer's.
-    pub(super) fn of(plan: &Plan) -> FollowerRetention {
-        let until_ns = if plan.holds_up_members() { 0 } else { plan.duration_ns };
-        FollowerRetention { until_ns, ..FollowerRetention::default() }
-    }
-
     /// Checks one Raft event of a member.
     pub(super) fn hear(
         &mut self,
@@ -57,7 +53,7 @@ impl FollowerRetention {
             RaftEvent::Hears(own, incoming) => (own, Some(*incoming)),
             _ => return None,
         };
-        if now_ns >= self.until_ns || own.leader != own.id {
+        if own.leader != own.id {
             return None;
         }
         let leader = self.leaders.entry(member).or_default();
@@ -107,6 +103,30 @@ impl Leader {
     }
 }
 
+impl Check for FollowerRetention {
+    fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
+        let Event::Raft(event @ (RaftEvent::Tick(own) | RaftEvent::Hears(own, _))) = event else {
+            return None;
+        };
+        if own.leader != own.id || at.settings.election_ns == 0 {
+            return None;
+        }
+        if at.model.is_impaired(
+            at.member,
+            Impairment::LATE_TIMERS,
+            at.now_ns.saturating_sub(SETTLE_NS),
+        ) {
+            self.leaders.remove(&at.member);
+            return None;
+        }
+        self.hear(at.now_ns, at.member, event)
+    }
+
+    fn cases(&self) -> Option<&Cases> {
+        Some(&self.cases)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -130,7 +150,7 @@ mod tests {
     #[test]
     fn truncation_past_a_responsive_follower_is_reported() {
         let is_found = |words: &[MessageKind], at_ns, own| {
-            let mut rule = FollowerRetention { until_ns: u64::MAX, ..FollowerRetention::default() };
+            let mut rule = FollowerRetention::default();
             for &word in words {
                 rule.hear(
                     0,

@@ -1,6 +1,7 @@
 //! Implements the server's hook: identifies the reporting member and passes its events to the checks.
 
 mod internal;
+mod membership;
 mod queries;
 
 use std::collections::BTreeMap;
@@ -14,6 +15,7 @@ use mettle_scenarios::fault::{MemberState, Trigger};
 use mettle_scenarios::planted::Plant;
 use mettle_server::probe::{self, Fact, Hook, MemberStatus, RaftEvent, StatePart, TracedMessage};
 
+use super::check::Event;
 use super::messages::{Link, Messages};
 use super::replaced::{NEW_STATE, Replacements};
 use super::states::{StateSet, States};
@@ -22,6 +24,7 @@ use super::{Leftovers, Rules, RunEvent, StatusTracker};
 use crate::environment::Environment;
 use crate::invariant::ReportedFact;
 use crate::member::Member;
+use crate::model::Model;
 use crate::sabotage::sabotaged;
 use crate::system::LogReader;
 use crate::trace::Topic;
@@ -35,6 +38,7 @@ pub struct Observer(Arc<Inner>);
 
 struct Inner {
     environment: Environment,
+    model: Model,
     plants: Vec<Plant>,
     /// Whether reading records costs simulated CPU time.
     charges: bool,
@@ -65,6 +69,8 @@ struct State {
     read: BTreeMap<Member, Vec<u64>>,
     /// The times at which each member recovered a non-empty WAL or started a new one (ns).
     began: BTreeMap<Member, Vec<u64>>,
+    /// When each member last logged why it waits (ns).
+    waiting: BTreeMap<Member, u64>,
     /// All reported facts. Collected only if a test has custom invariants.
     facts: Option<Vec<ReportedFact>>,
 }
@@ -95,9 +101,12 @@ pub enum TrapTarget {
 impl Observer {
     /// Creates the observer and installs it as the servers' hook, which can be done only once per process.
     pub fn new(environment: Environment, plan: &Plan, reader: Option<LogReader>) -> Observer {
-        let state = Mutex::new(State { rules: Rules::of(plan, reader), ..State::default() });
+        let rules = Rules::of(plan, reader);
+        let model = rules.model.clone();
+        let state = Mutex::new(State { rules, ..State::default() });
         let observer = Observer(Arc::new(Inner {
             environment,
+            model,
             plants: plan.plants.clone(),
             charges: plan.disk.record_ns > 0,
             reports_status: AtomicBool::new(false),
@@ -164,7 +173,7 @@ impl Hook for Observer {
             let hits = state.probes.entry(name).or_default();
             *hits += 1;
             let is_rare = *hits <= RARE_HITS || hits.is_power_of_two();
-            state.rules.reached(now_ns, member, name);
+            state.rules.check(now_ns, member, Event::Probe(name), &self.0.environment.disk);
             state.replacements.reached(member, name);
             if NEW_STATE.contains(&name) || name == "snapshot in place" {
                 state.internal.altered.remove(&member);
@@ -207,6 +216,9 @@ impl Hook for Observer {
             if matches!(fact, Fact::Digested { .. }) && state.internal.altered.contains(&member) {
                 return;
             }
+            if let Fact::Other { what: "waits", .. } = fact {
+                state.waiting.insert(member, now_ns);
+            }
             if let Fact::Recovered { .. } = fact {
                 state.read.entry(member).or_default().push(now_ns);
             }
@@ -231,7 +243,11 @@ impl Hook for Observer {
     fn talk(&self, talk: &RaftEvent<'_>) {
         let Some(member) = self.current_member() else { return };
         let now_ns = self.0.environment.now_ns();
-        self.state().rules.talk(now_ns, member, talk, &self.0.environment.disk);
+        let mut state = self.state();
+        if let RaftEvent::Tick(own) = talk {
+            state.track_voters(now_ns, member, own);
+        }
+        state.rules.talk(now_ns, member, talk, &self.0.environment.disk);
     }
 
     fn planted(&self, bug: &'static str) -> bool {

@@ -7,8 +7,12 @@ use std::collections::BTreeMap;
 use mettle_scenarios::fault::{DiskFault, Fault};
 use mettle_scenarios::{Plan, checks};
 
+use super::check::{Check, Context, Event};
 use super::durable::MaybeViolation;
 use crate::member::Member;
+use crate::model::Impairment;
+use mettle_scenarios::checks::Cases;
+use mettle_server::probe::Fact;
 
 /// Election timeouts for which a leader's disk may lack a committed entry. The leader should step down one timeout
 /// after its followers get ahead. The rest allows for slow ticks and for a disk that had just made progress.
@@ -17,26 +21,15 @@ const TIMEOUTS: u64 = 4;
 /// The committed entries that the leader's disk lacks, and since when.
 #[derive(Debug, Default)]
 pub(super) struct LeaderDiskLag {
-    /// How long the leader's disk may lack a committed entry (ns). `None` if faults slow down members or disks, since
-    /// another leader might then do no better.
-    limit_ns: Option<u64>,
+    /// How long the leader's disk may lack a committed entry (ns).
+    limit_ns: u64,
+    cases: Cases,
     leader: Option<(Member, u64)>,
     /// The commit time of each entry that the leader's disk lacks, by index.
     lacks: BTreeMap<u64, u64>,
 }
 
 impl LeaderDiskLag {
-    /// Derives the time limit from a plan.
-    pub(super) fn of(plan: &Plan) -> LeaderDiskLag {
-        let slows = |fault: &Fault| {
-            matches!(fault, Fault::Disk(DiskFault::SlowDisk { .. } | DiskFault::SlowSync { .. }))
-        };
-        let is_slow =
-            plan.holds_up_members() || plan.faults.iter().any(|planned| slows(&planned.fault));
-        let limit_ns = TIMEOUTS * plan.cluster.election_ms * 1_000_000;
-        LeaderDiskLag { limit_ns: (!is_slow).then_some(limit_ns), ..LeaderDiskLag::default() }
-    }
-
     /// Records a new leader.
     pub(super) fn leads(&mut self, now_ns: u64, member: Member) {
         self.leader = Some((member, now_ns));
@@ -45,7 +38,7 @@ impl LeaderDiskLag {
 
     /// Records the commit of `index`, and checks the lag of the leader's disk, which holds the log up to `last`.
     pub(super) fn committed(&mut self, now_ns: u64, index: u64, last: u64) -> MaybeViolation {
-        let (limit_ns, (leader, since_ns)) = (self.limit_ns?, self.leader?);
+        let (limit_ns, (leader, since_ns)) = (self.limit_ns, self.leader?);
         self.lacks.entry(index).or_insert(now_ns);
         self.lacks = self.lacks.split_off(&(last + 1));
         let (lacked, committed_ns) = self.lacks.first_key_value()?;
@@ -60,6 +53,34 @@ impl LeaderDiskLag {
     }
 }
 
+impl Check for LeaderDiskLag {
+    fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
+        const SLOW: &[Impairment] =
+            &[Impairment::Stalled, Impairment::ClockDrift, Impairment::SlowDisk];
+        let (Event::Fact(fact), leader) = (event, at.leader?) else { return None };
+        self.limit_ns = TIMEOUTS * at.settings.election_ns;
+        match fact {
+            Fact::BecameLeader { .. } if at.member == leader => self.leads(at.now_ns, leader),
+            Fact::Committed { index, .. } if self.limit_ns > 0 && at.durable.trusts(leader) => {
+                // A leader that is only slow still makes progress, and need not step down.
+                let since_ns = self.leader.map(|(_, since_ns)| since_ns);
+                if since_ns.is_some_and(|ns| !at.model.is_impaired(leader, SLOW, ns)) {
+                    let log = at.durable.log_of(at.media, leader)?;
+                    self.cases.add(checks::LEADER_WRITES, true);
+                    return self.committed(at.now_ns, index, log.last.max(log.start));
+                }
+                self.leads(at.now_ns, leader);
+            }
+            _ => {}
+        }
+        None
+    }
+
+    fn cases(&self) -> Option<&Cases> {
+        Some(&self.cases)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -67,7 +88,7 @@ mod tests {
     #[test]
     fn a_leader_that_writes_nothing_for_long_is_found() {
         let office = || {
-            let mut office = LeaderDiskLag { limit_ns: Some(100), ..LeaderDiskLag::default() };
+            let mut office = LeaderDiskLag { limit_ns: 100, ..LeaderDiskLag::default() };
             office.leads(1000, Member::new(2));
             assert_eq!(office.committed(1010, 7, 6), None);
             office
@@ -79,7 +100,5 @@ mod tests {
         let mut next = office();
         next.leads(1050, Member::new(1));
         assert_eq!(rule(next.committed(1111, 8, 6)), None, "the leader changed");
-        let mut slow = LeaderDiskLag { limit_ns: None, ..office() };
-        assert_eq!(rule(slow.committed(9999, 8, 6)), None, "disabled by slow disks");
     }
 }

@@ -2,62 +2,51 @@
 //!
 //! A log that grows without limit fills the disk and slows down every start.
 
-use mettle_scenarios::fault::Fault;
-use mettle_scenarios::{Plan, checks};
+use std::collections::BTreeMap;
 
+use mettle_scenarios::checks::{self, Cases};
+use mettle_server::probe::Fact;
+
+use super::check::{Check, Context, Event};
 use super::durable::MaybeViolation;
-use super::promises::LogState;
 use crate::member::Member;
+use crate::model::Impairment;
 
-/// How many entries a log may hold at the end of a run.
-///
-/// A log is truncated every `snapshot_count` entries, and keeps `catch_up_entries`. It also keeps entries for lagging
-/// followers, but there are none at the end of a run. More entries arrive while the state is being flushed, so the
-/// limit is a multiple of that sum, plus some slack.
+/// Limits the entries in each log at the end of a run.
 #[derive(Debug, Default)]
 pub(super) struct LogLength {
-    /// `None` if the plan has a disk fault, which could delay the flush.
-    most: Option<u64>,
+    /// The last entry that each member applied while a disk fault could delay its flush.
+    excused: BTreeMap<Member, u64>,
+    cases: Cases,
 }
 
-impl LogLength {
-    /// Derives the limit from a plan.
-    pub(super) fn of(plan: &Plan) -> LogLength {
-        let is_of_a_disk =
-            plan.faults.iter().any(|planned| matches!(planned.fault, Fault::Disk(_)));
-        let most = 4 * (plan.cluster.snapshot_count + plan.cluster.catch_up_entries) + 500;
-        LogLength { most: (!is_of_a_disk).then_some(most) }
-    }
-
-    /// Returns whether the check is enabled.
-    pub(super) fn is_enabled(&self) -> bool {
-        self.most.is_some()
-    }
-
-    /// Checks the length of a member's log at the end of the run.
-    pub(super) fn at_the_end(&self, member: Member, log: LogState) -> MaybeViolation {
-        let (most, entries) = (self.most?, log.last.saturating_sub(log.start));
-        (entries > most).then(|| {
+impl Check for LogLength {
+    fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
+        let Context { member, model, now_ns, .. } = *at;
+        if let Event::Fact(Fact::Applied { index, .. }) = event
+            && model.is_impaired(member, &[Impairment::FaultyDisk], now_ns)
+        {
+            self.excused.insert(member, index);
+        }
+        if !matches!(event, Event::End) {
+            return None;
+        }
+        let log = at.durable.log_of(at.media, member)?;
+        // More entries arrive while the state is flushed. No follower lags at the end of a run.
+        let most = 4 * at.settings.log_entries + 500;
+        let from = log.start.max(self.excused.get(&member).copied().unwrap_or(0));
+        self.cases.add(checks::LOGS_CUT, true);
+        (log.last > from + most).then(|| {
+            let (start, last, entries) = (log.start, log.last, log.last - log.start);
             let reason = format!(
-                "the log of {member} was not truncated: it holds {entries} entries (after index {} up to {}), \
-                 expected at most {most}",
-                log.start, log.last
+                "the log of {member} was not truncated: it holds {entries} entries (after index {start} up to {last}), \
+                 expected at most {most}"
             );
             (checks::LOGS_CUT, reason)
         })
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_untruncated_log_is_reported() {
-        let log = LogState { start: 100, last: 1_100, ..LogState::default() };
-        let found = |most| LogLength { most }.at_the_end(Member::new(1), log).map(|(rule, _)| rule);
-        assert_eq!(found(Some(1_000)), None);
-        assert_eq!(found(Some(999)), Some(checks::LOGS_CUT));
-        assert_eq!(found(None), None, "disabled by a disk fault");
+    fn cases(&self) -> Option<&Cases> {
+        Some(&self.cases)
     }
 }

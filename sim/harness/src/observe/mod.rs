@@ -7,12 +7,12 @@
 //! disk nor network.
 
 mod case_counts;
+mod check;
 mod committed_config;
 mod config_durability;
 mod disk_log;
 mod disk_precautions;
 mod durable;
-#[cfg(any(madsim, test))]
 mod false_alarms;
 mod follower_commit;
 mod follower_retention;

@@ -136,6 +136,13 @@ impl Promises {
         Some((checks::ACKNOWLEDGED_DURABLE, reason))
     }
 
+    /// Releases a member from the votes and acknowledgements of an epoch that has ended.
+    pub(super) fn release(&mut self, member: Member) {
+        let promise = self.of(member);
+        let Promise { survived, next, is_exempt, .. } = *promise;
+        *promise = Promise { survived, next, is_exempt, ..Promise::default() };
+    }
+
     /// Exempts a member whose disk a fault has made unreliable.
     pub(super) fn exempt(&mut self, member: Member) {
         self.of(member).is_exempt = true;

@@ -18,6 +18,7 @@ use mettle_server::probe::{MessageKind, MessageSummary, RaftEvent, RaftState};
 use self::leading::LeaderChecks;
 use self::serving::ServingChecks;
 use self::voting::VoteChecks;
+use super::check::{Check, Context, Event};
 use super::durable::MaybeViolation;
 use crate::member::Member;
 
@@ -211,4 +212,19 @@ fn check_response(step: &Step, outgoing: &[MessageSummary], cases: &mut Cases) -
             ),
         )
     })
+}
+
+impl Check for ProtocolChecks {
+    fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
+        match event {
+            Event::Starting => self.starts(at.member),
+            Event::Raft(event) => return self.hear(at.member, event),
+            _ => {}
+        }
+        None
+    }
+
+    fn cases(&self) -> Option<&Cases> {
+        Some(&self.cases)
+    }
 }

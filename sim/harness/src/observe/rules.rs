@@ -1,6 +1,8 @@
 //! The invariant checks: takes the members' events and collects violations. It uses no clock and no tasks.
 
 mod agreement;
+#[cfg(madsim)]
+mod epochs;
 mod on_disk;
 
 use std::collections::BTreeMap;
@@ -12,29 +14,28 @@ use mettle_scenarios::{Plan, checks};
 use mettle_server::probe::{Fact, RaftEvent};
 
 use super::case_counts::checks_of;
-use super::committed_config::CommittedConfigs;
-use super::config_durability::UnannouncedChanges;
+use super::check::{Checks, Context, Event, Settings};
 use super::disk_log::{EntryId, WalSource};
-use super::disk_precautions::DiskPrecautions;
 use super::durable::{Damage, Durable, MaybeViolation};
-#[cfg(madsim)]
-use super::false_alarms::FaultFreePeriod;
-use super::follower_commit::CommitLimits;
-use super::follower_retention::FollowerRetention;
-use super::leader_disk::LeaderDiskLag;
-use super::log_length::LogLength;
 use super::promises::Promises;
-use super::protocol::ProtocolChecks;
 use super::raft::Raft;
-use super::timeouts::Timeouts;
 #[cfg(madsim)]
 use super::wal_seal::{self, IdleWals};
 use crate::member::Member;
+use crate::model::Model;
 use crate::outcome::Violation;
 use crate::system::LogReader;
 
 /// Name and checksum of each part of a member's applied state.
 type StateParts = Vec<(&'static str, u32)>;
+
+/// The checks in [`Promises`] that compare a member only with its own disk.
+const OF_ONE_MEMBER: [&str; 4] = [
+    checks::VOTE_DURABLE,
+    checks::ACKNOWLEDGED_DURABLE,
+    checks::RECOVERY_WHOLE,
+    checks::APPLIED_IN_ORDER,
+];
 
 /// The state of all invariant checks, built from the events that members have reported.
 #[derive(Debug, Default)]
@@ -54,20 +55,20 @@ pub struct Rules {
     next_parts: StateParts,
     durable: Durable,
     promises: Promises,
-    care: DiskPrecautions,
+
     raft: Raft,
-    office: LeaderDiskLag,
-    length: LogLength,
-    talks: ProtocolChecks,
-    timeouts: Timeouts,
-    vouched: CommitLimits,
-    goes_by: CommittedConfigs,
-    remembered: UnannouncedChanges,
-    spared: FollowerRetention,
+    checks: Checks,
+    settings: Settings,
+    pub(super) model: Model,
+    /// Whether members may have different histories, so that each can be compared only with itself.
+    is_between_epochs: bool,
+    /// The highest index that may have been committed before the epoch began.
+    inherited_index: u64,
+    /// The highest term of the epoch in which a member has campaigned.
+    campaign_term: u64,
     #[cfg(madsim)]
     idle: IdleWals,
-    #[cfg(madsim)]
-    calm: FaultFreePeriod,
+
     cases: Cases,
     leaders: Vec<Leadership>,
     candidacies: Vec<Candidacy>,
@@ -80,29 +81,28 @@ impl Rules {
     /// Creates the checks for a cluster of `members` members. Without a WAL reader, the disk checks are disabled.
     pub fn new(members: u32, reader: Option<LogReader>) -> Rules {
         let durable = reader.map(|reader| Durable::new(members, reader)).unwrap_or_default();
-        let care = DiskPrecautions::new(reader.is_some_and(|reader| reader().is_wary()));
-        Rules { durable, care, ..Rules::default() }
+        let takes_precautions = reader.is_some_and(|reader| reader().is_wary());
+        Rules {
+            durable,
+            settings: Settings { takes_precautions, ..Settings::default() },
+            ..Rules::default()
+        }
     }
 
-    /// Creates the checks for a run, including those that depend on the plan's timing and faults.
+    /// Creates the checks for a run, including those that depend on the plan's settings.
     pub fn of(plan: &Plan, reader: Option<LogReader>) -> Rules {
         let mut rules = Rules::new(plan.members, reader);
         rules.durable.replicas = Member::all(plan.members).skip(plan.voters() as usize).collect();
-        Rules {
-            arbiter: plan.arbiter().map(Member::of),
-            office: LeaderDiskLag::of(plan),
-            length: LogLength::of(plan),
-            spared: FollowerRetention::of(plan),
-            #[cfg(madsim)]
-            calm: FaultFreePeriod::of(plan),
-            ..rules
-        }
+        rules.settings.read(plan);
+        let model = Model::of(plan);
+        rules.durable.set_voters(&model.voters());
+        Rules { arbiter: plan.arbiter().map(Member::of), model, ..rules }
     }
 
     /// Checks a fact that `member` reports at `now_ns` against earlier facts and the contents of the disks.
     pub fn hear(&mut self, now_ns: u64, member: Member, fact: Fact, media: &dyn WalSource) {
         for check in checks_of(&fact) {
-            self.cases.add(check, true);
+            self.cases.add(check, self.applies(check));
         }
         self.safety(now_ns, member, fact, media);
         let broken = match fact {
@@ -114,18 +114,7 @@ impl Rules {
                 self.hash(member, revision, compact_revision, hash)
             }
             Fact::Digested { index, digest } => self.digest(member, index, digest),
-            Fact::Waits { ticks, timeout_ticks } => {
-                self.timeouts.drawn(member, ticks, timeout_ticks)
-            }
-            Fact::Acknowledged { .. }
-            | Fact::Vouched { .. }
-            | Fact::ChangesMembers { .. }
-            | Fact::GoesBy { .. }
-            | Fact::Recovered { .. }
-            | Fact::SteppedDown { .. }
-            | Fact::BeginsNewLog
-            | Fact::StandsAt { .. }
-            | Fact::Other { .. } => None,
+            _ => None,
         };
         self.note(now_ns, broken);
         let broken = match fact {
@@ -136,14 +125,13 @@ impl Rules {
             _ => None,
         };
         self.note(now_ns, broken);
-        let broken = self.goes_by.hear(member, fact);
-        self.note(now_ns, broken);
-        let broken = self.vouched.hear(member, fact);
-        self.note(now_ns, broken);
-        self.lead(now_ns, member, fact, media);
+        match fact {
+            Fact::BecameLeader { term } => drop(self.in_office.insert(member, (term, now_ns))),
+            Fact::SteppedDown { .. } => drop(self.in_office.remove(&member)),
+            _ => {}
+        }
         self.promise(now_ns, member, fact, media);
-        let broken = self.care.hear(member, fact, self.durable.is_damaged(member), media);
-        self.note(now_ns, broken);
+        self.check(now_ns, member, Event::Fact(fact), media);
     }
 
     /// Checks a Raft event that `member` reports at `now_ns`.
@@ -155,17 +143,27 @@ impl Rules {
         media: &dyn WalSource,
     ) {
         self.candidacy(now_ns, member, talk);
-        self.care.talk(member, talk, media);
-        let broken = self.talks.hear(member, talk).or(self.spared.hear(now_ns, member, talk));
-        self.note(now_ns, broken);
-        self.beats(now_ns, member, talk, media);
+        self.check(now_ns, member, Event::Raft(talk), media);
     }
 
-    /// Checks a probe that `member` reaches at `now_ns`.
-    #[cfg(madsim)]
-    pub(super) fn reached(&mut self, now_ns: u64, member: Member, probe: &str) {
-        let broken = self.calm.reached(now_ns, member, probe);
-        self.note(now_ns, broken);
+    /// Passes an event to each [`Check`](super::check::Check).
+    pub(super) fn check(
+        &mut self,
+        now_ns: u64,
+        member: Member,
+        event: Event<'_>,
+        media: &dyn WalSource,
+    ) {
+        let leader = self.leader_now();
+        let Rules { model, settings, durable, .. } = self;
+        let mut at = Context { now_ns, member, leader, model, settings, durable, media };
+        for (rule, reason) in self.checks.on(event, &mut at, !self.is_between_epochs) {
+            self.violations.push(Violation { rule, reason, at_ns: now_ns });
+        }
+    }
+
+    fn applies(&self, rule: &str) -> bool {
+        !self.is_between_epochs || OF_ONE_MEMBER.contains(&rule)
     }
 
     /// Returns whether a member's WAL durably holds an entry or starts after a snapshot.
@@ -178,10 +176,10 @@ impl Rules {
     pub fn starts(&mut self, member: Member, media: &dyn WalSource) {
         self.in_office.remove(&member);
         self.committed_by.remove(&member);
-        self.vouched.starts(member);
-        self.remembered.starts(member);
-        self.talks.starts(member);
-        self.care.starts(member);
+        self.check(0, member, Event::Starting, media);
+        if self.is_between_epochs {
+            self.promises.release(member);
+        }
         if let Some(survived) = self.durable.readable(media, member) {
             self.promises.starts(member, survived);
         }
@@ -231,20 +229,23 @@ impl Rules {
 
     /// Runs the end-of-run checks on the final contents of the disks.
     pub fn end(&mut self, now_ns: u64, media: &dyn WalSource) {
-        self.cases.add(checks::LAST_LOOK, self.committed.len() as u64);
-        let broken = self.durable.at_the_end(media);
-        self.note(now_ns, broken);
-        let logs = self.durable.logs();
-        self.cases
-            .add(checks::LOGS_CUT, if self.length.is_enabled() { logs.len() as u64 } else { 0 });
-        for (member, log) in logs {
-            let broken = self.length.at_the_end(member, log);
+        self.check_disks(now_ns, media);
+        for member in self.model.members() {
+            self.check(now_ns, member, Event::End, media);
+        }
+    }
+
+    /// Checks that every entry that the epoch has committed is still durable.
+    fn check_disks(&mut self, now_ns: u64, media: &dyn WalSource) {
+        if !self.is_between_epochs {
+            self.cases.add(checks::LAST_LOOK, self.committed.len() as u64);
+            let broken = self.durable.at_the_end(media);
             self.note(now_ns, broken);
         }
     }
 
     fn note(&mut self, at_ns: u64, broken: MaybeViolation) {
-        if let Some((rule, reason)) = broken {
+        if let Some((rule, reason)) = broken.filter(|(rule, _)| self.applies(rule)) {
             self.violations.push(Violation { rule, reason, at_ns });
         }
     }
@@ -276,18 +277,12 @@ impl Rules {
 
     /// Returns how many times each check was evaluated in a situation where it could have failed.
     pub fn examined(&self) -> BTreeMap<&'static str, u64> {
-        let all = [
-            &self.cases,
-            &self.durable.cases,
-            &self.promises.cases,
-            &self.care.cases,
-            &self.talks.cases,
-            &self.remembered.cases,
-            &self.spared.cases,
-            #[cfg(madsim)]
-            &self.calm.cases,
-        ];
-        all.into_iter().flat_map(Cases::counts).collect()
+        let own = [&self.cases, &self.durable.cases, &self.promises.cases];
+        let mut sum = Cases::default();
+        for (check, cases) in own.into_iter().chain(self.checks.cases()).flat_map(Cases::counts) {
+            sum.add(check, cases);
+        }
+        sum.counts().collect()
     }
 
     /// Takes the record of which candidate started each term.

@@ -4,8 +4,10 @@
 
 use mettle_scenarios::checks;
 
+use super::check::{Check, Context, Event};
 use super::durable::MaybeViolation;
 use crate::member::Member;
+use mettle_server::probe::Fact;
 
 /// A correct server fails the check in at most one of this many runs. Only the first draws of a run count, so the rate
 /// does not grow with the length of the run.
@@ -59,6 +61,13 @@ impl Timeouts {
                 "election timeouts are not randomized: the first {draws} were all {ticks} ticks"
             ),
         ))
+    }
+}
+
+impl Check for Timeouts {
+    fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
+        let Event::Fact(Fact::Waits { ticks, timeout_ticks }) = event else { return None };
+        self.drawn(at.member, ticks, timeout_ticks)
     }
 }
 

@@ -60,9 +60,16 @@ struct State {
     indirect: BTreeSet<u64>,
     /// The revision that each watch cache has reached.
     caches: BTreeMap<ClientNumber, i64>,
+    /// The first record and the first stream of an epoch after the first.
+    epoch_start: Option<(u64, u64)>,
 }
 
 impl State {
+    /// Returns whether a response has a revision of the current epoch. A cache may not have noticed that epoch yet.
+    fn is_current(&self, process: u64, is_new: impl FnOnce((u64, u64)) -> bool) -> bool {
+        self.epoch_start.is_none_or(|start| is_new(start) && !self.indirect.contains(&process))
+    }
+
     /// Appends the record that `make` builds for the next id, notifies the listener and returns the id.
     fn push(&mut self, make: impl FnOnce(u64) -> Record) -> u64 {
         let id = self.tape.push(|id| {
@@ -153,6 +160,22 @@ impl Recorder {
         self.state().caches.iter().map(|(client, at)| (*client, *at)).find(|(_, at)| *at < revision)
     }
 
+    /// Returns the id of the next record.
+    #[cfg(madsim)]
+    pub(crate) fn next_id(&self) -> u64 {
+        self.state().tape.records().len() as u64
+    }
+
+    /// Forgets the revisions of the previous epoch. The new one is at `revision`.
+    #[cfg(madsim)]
+    pub(crate) fn open_epoch(&self, revision: i64) {
+        let start = (self.next_id(), self.stream());
+        let mut state = self.state();
+        state.epoch_start = Some(start);
+        state.steering.restart(revision);
+        state.access = AccessHistory::default();
+    }
+
     /// Allocates an id for a new watch stream.
     pub fn stream(&self) -> u64 {
         self.state().tape.stream()
@@ -183,7 +206,10 @@ impl Recorder {
         let mut state = self.state();
         state.counts.ended();
         state.tape.over(id, now_ns);
-        if let CallResult::Answered(response) = ending {
+        let process = state.tape.records()[id as usize].process;
+        if let CallResult::Answered(response) = ending
+            && state.is_current(process, |(first, _)| id >= first)
+        {
             state.steering.answered(response);
         }
         let outcome = state.tape.replace(id, |called| match ending {
@@ -221,7 +247,9 @@ impl Recorder {
     /// Records a response received on a watch stream.
     pub fn arrived(&self, on: WatchStream, now_ns: u64, response: WatchResponse) {
         let mut state = self.state();
-        state.steering.watched(&response);
+        if state.is_current(on.process, |(_, first)| on.stream >= first) {
+            state.steering.watched(&response);
+        }
         state.push(|id| Record::watch_response(on.record(id, now_ns), response));
     }
 
@@ -260,13 +288,20 @@ impl Recorder {
     /// Returns the highest revision that clients may compact. Unless the plan allows more, that is the revision which
     /// all watchers collecting checker evidence have reached.
     pub fn compactable(&self, plan: &Plan) -> i64 {
+        self.compactable_for(
+            plan,
+            &Vec::from_iter(
+                Member::all(plan.members).filter(|it| plan.arbiter() != Some((*it).into())),
+            ),
+        )
+    }
+
+    /// Like [`Recorder::compactable`], for the watchers at these members.
+    pub(crate) fn compactable_for(&self, plan: &Plan, members: &[Member]) -> i64 {
         if !plan.traffic.evidence || plan.traffic.compact_ahead {
             return self.revision();
         }
-        Member::all(plan.serving_members())
-            .map(|member| self.delivered_by(member))
-            .min()
-            .unwrap_or(0)
+        members.iter().map(|member| self.delivered_by(*member)).min().unwrap_or(0)
     }
 
     /// Returns the highest revision in `(after, to]` that is known to contain a delete.

@@ -21,6 +21,16 @@ pub(super) struct RevisionTracker {
 }
 
 impl RevisionTracker {
+    #[cfg(madsim)]
+    pub(super) fn restart(&mut self, revision: i64) {
+        *self = RevisionTracker {
+            revision,
+            compacted: revision,
+            writes: self.writes,
+            ..RevisionTracker::default()
+        };
+    }
+
     /// Updates the state for a request that is about to be sent.
     pub(super) fn asked(&mut self, request: &Request) {
         // A grant counts because revoking or expiring the lease later deletes its keys in one revision.

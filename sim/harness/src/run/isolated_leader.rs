@@ -3,10 +3,6 @@
 //! An isolated leader must step down within two election timeouts; after the first, peers that responded just before
 //! the partition still count as active. Members report when they gain and lose leadership, and the simulated network
 //! records whose bytes each member has read.
-//!
-//! The check is off if the plan pauses a member or skews its clock rate, and after the workload, when members are
-//! paused on purpose. It is also off if members are replaced, because the quorum size then varies; `observe/protocol`
-//! covers that.
 
 use std::time::Duration;
 
@@ -14,6 +10,7 @@ use mettle_scenarios::checks;
 
 use crate::host::Host;
 use crate::member::Member;
+use crate::model::Impairment;
 use crate::recorder::Breach;
 use crate::run_context::RunContext;
 
@@ -24,9 +21,7 @@ const TIMEOUTS: u64 = 3;
 pub(super) async fn watch(run: RunContext) {
     let election_ns = run.plan.cluster.election_ms * 1_000_000;
     let long_ns = TIMEOUTS * election_ns;
-    if run.plan.holds_up_members() || run.plan.replaces_members() {
-        return;
-    }
+
     loop {
         run.sleep(Duration::from_nanos(election_ns)).await;
         let now_ns = run.environment.now_ns();
@@ -34,10 +29,15 @@ pub(super) async fn watch(run: RunContext) {
             return;
         }
         for (member, (term, since_ns)) in run.observer.in_office() {
-            if !run.environment.is_alive(member) || now_ns < since_ns + long_ns {
+            let is_late = run.model().is_impaired(
+                member,
+                Impairment::LATE_TIMERS,
+                now_ns.saturating_sub(long_ns),
+            );
+            if is_late || !run.environment.is_alive(member) || now_ns < since_ns + long_ns {
                 continue;
             }
-            if run.plan.voters() > 1 {
+            if run.model().voters().len() > 1 {
                 run.looked(checks::ISOLATED_LEADER);
             }
             if let Some(reason) = silence(&run, member, term, now_ns - long_ns) {
@@ -55,7 +55,7 @@ pub(super) async fn watch(run: RunContext) {
 /// Describes the violation if the leader has not received traffic from a quorum since `since_ns`.
 fn silence(run: &RunContext, member: Member, term: u64, since_ns: u64) -> Option<String> {
     let peers = run.environment.net.heard_since(Host::Member(member), since_ns);
-    let needed = run.plan.voters() as usize / 2;
+    let needed = run.model().fewest_voters(since_ns) / 2;
     (peers < needed).then(|| {
         let long_ms = (run.environment.now_ns() - since_ns) / 1_000_000;
         format!(

@@ -16,8 +16,7 @@
 mod inspect;
 #[cfg(madsim)]
 mod isolated_leader;
-#[cfg(madsim)]
-mod maintenance;
+
 #[cfg(not(madsim))]
 mod processes;
 #[cfg(madsim)]
@@ -31,6 +30,10 @@ mod tests;
 mod thread;
 
 #[cfg(not(madsim))]
+pub(crate) use processes::run_with_ledger;
+#[cfg(not(madsim))]
 pub use processes::{run, run_with_flags};
+#[cfg(madsim)]
+pub(crate) use thread::run_with_ledger;
 #[cfg(madsim)]
 pub use thread::{RunOptions, run};

@@ -46,6 +46,17 @@ pub fn run_with_flags(
     flags: Vec<String>,
     trace: Trace,
 ) -> io::Result<Outcome> {
+    run_with_ledger(plan, custom, server, flags, trace).map(|(outcome, _)| outcome)
+}
+
+/// Like [`run_with_flags`], and also returns the ledger with the cluster model.
+pub(crate) fn run_with_ledger(
+    plan: &Plan,
+    custom: Custom,
+    server: Server,
+    flags: Vec<String>,
+    trace: Trace,
+) -> io::Result<(Outcome, FaultLedger)> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let outcome = runtime.block_on(stages(Arc::new(plan.clone()), custom, server, flags, trace));
     // Do not wait for the relays to drain.
@@ -59,7 +70,7 @@ async fn stages(
     server: Server,
     flags: Vec<String>,
     trace: Trace,
-) -> io::Result<Outcome> {
+) -> io::Result<(Outcome, FaultLedger)> {
     let has_regions = plan.network.longest_latency() != plan.network.latency;
     let has_caches = plan.traffic.cache_clients + plan.traffic.calls.proxy_permille > 0;
     if plan.has_roles() || has_regions || has_caches {
@@ -111,7 +122,7 @@ async fn stages(
     outcome.exemptions.extend(stalls.exemptions(run.plan.members));
     let stalled_ms = stalls.total_ns() / 1_000_000;
     outcome.consequences.insert("machine stalled_ms".to_owned(), stalled_ms);
-    Ok(outcome)
+    Ok((outcome, run.ledger))
 }
 
 /// Polls a member's `Status` and passes each response to the observer.

@@ -11,7 +11,8 @@ use mettle_reports::timeline::{Stop, Timeline};
 use mettle_scenarios::Plan;
 use rand::RngCore;
 
-use super::{inspect, isolated_leader, maintenance, replicas, rpc_listing, server_log};
+use super::{inspect, isolated_leader, replicas, rpc_listing, server_log};
+use crate::actions::operator::maintenance;
 use crate::cluster::Cluster;
 use crate::custom::Custom;
 use crate::effects::FaultLedger;
@@ -64,16 +65,20 @@ struct Collected {
 struct Conclusion {
     convergence: Convergence,
     sim_ns: u64,
-    resets: Vec<mettle_checker::epochs::Reset>,
 }
 
 /// Runs a plan. Call it at most once per process, because the server's hook can be set only once.
 pub fn run(plan: &Plan, options: RunOptions) -> Outcome {
+    run_with_ledger(plan, options).0
+}
+
+/// Like [`run`], and also returns the ledger with the cluster model.
+pub(crate) fn run_with_ledger(plan: &Plan, options: RunOptions) -> (Outcome, FaultLedger) {
     let log = server_log::hear(options.log.as_deref(), options.tape, options.trace.window());
     let collected = Collected::default();
-    // Access and maintenance runs have workloads of their own, which are drawn again from the seed.
-    let is_recordable = plan.tape.is_none() && !plan.traffic.access && !plan.has_maintenance();
-    let (trace, taping) = (options.trace, WorkloadRecorder::new(options.tape && is_recordable));
+
+    let (trace, taping) =
+        (options.trace, WorkloadRecorder::new(options.tape && plan.tape.is_none()));
     let (end, ended) = mpsc::channel();
     record_panics(collected.clone(), end.clone());
     #[allow(clippy::disallowed_methods, reason = "the one thread that all simulated tasks share")]
@@ -102,7 +107,7 @@ pub fn run(plan: &Plan, options: RunOptions) -> Outcome {
     if !has_returned && outcome.panic.is_none() {
         outcome.harness = Some(HarnessError::PanicOutside);
     }
-    outcome
+    (outcome, collected.run.get().map(|run| run.ledger.clone()).unwrap_or_default())
 }
 
 /// The inputs of the simulation thread.
@@ -131,13 +136,13 @@ async fn stages(parts: Parts, collected: Collected) {
     let environment = Environment::new(streams, config, trace);
     place_in_regions(&plan, &environment.net);
     let system = &custom.system;
-    let log_reader = system.log_reader().filter(|_| !plan.has_maintenance());
-    let observer = Observer::new(environment.clone(), &plan, log_reader);
+
+    let observer = Observer::new(environment.clone(), &plan, system.log_reader());
     if !custom.invariants.is_empty() {
         observer.keep_facts();
     }
     let cluster = Cluster::start(system, &plan, environment.clone(), &observer);
-    let (recorder, ledger) = (Recorder::default(), FaultLedger::new(Model::of(&plan)));
+    let (recorder, ledger) = (Recorder::default(), FaultLedger::new(observer.model().clone()));
     rpc_listing::tell(&recorder, &environment.trace);
     let atlas = FaultBudget::new(plan.voters(), plan.unrestricted);
     let run = RunContext {
@@ -155,14 +160,10 @@ async fn stages(parts: Parts, collected: Collected) {
     drop(collected.run.set(run.clone()));
     let node = Handle::current().create_node().name("clients").build();
     let housekeeping = tokio::spawn(housekeeping(run.clone()));
-    let (convergence, resets) = if run.plan.has_maintenance() {
-        maintenance::run(&run, &node).await
-    } else {
-        (with_traffic(&run, &node).await, Vec::new())
-    };
+    let convergence = with_traffic(&run, &node).await;
     housekeeping.abort();
     *collected.end.lock().expect("no holder panics") =
-        Conclusion { convergence, sim_ns: run.environment.now_ns(), resets };
+        Conclusion { convergence, sim_ns: run.environment.now_ns() };
     run.cluster.end_all();
     Handle::current().kill(node.id());
     // Let the executor drop the tasks of the killed nodes.
@@ -171,7 +172,7 @@ async fn stages(parts: Parts, collected: Collected) {
 
 /// Runs the clients and the faults, and then the converge phase.
 async fn with_traffic(run: &RunContext, node: &NodeHandle) -> Convergence {
-    let office = tokio::spawn(isolated_leader::watch(run.clone()));
+    let leader_check = tokio::spawn(run.each_epoch_of_traffic(isolated_leader::watch));
     if let Some(wait) = leak::wait().await {
         run.sleep(wait).await;
     }
@@ -184,6 +185,7 @@ async fn with_traffic(run: &RunContext, node: &NodeHandle) -> Convergence {
     }
     let mut tasks = crate::workloads::start(run, &|client| node.spawn(client));
     for planned in run.plan.faults.clone() {
+        maintenance::prepare(run, &planned);
         tasks.push(tokio::spawn(fault::run(run.clone(), planned)));
     }
     for task in tasks {
@@ -192,12 +194,15 @@ async fn with_traffic(run: &RunContext, node: &NodeHandle) -> Convergence {
     // With a short recorded workload, the clients finish before the plan's duration.
     run.sleep_until(run.plan.duration_ns).await;
     let convergence = converged(run, node).await;
-    office.abort();
+    leader_check.abort();
     convergence
 }
 
 /// Runs the final phase, which checks that the cluster recovers, on the clients' node.
 async fn converged(run: &RunContext, node: &NodeHandle) -> Convergence {
+    if let Some(result) = maintenance::conclude(run).await {
+        return result;
+    }
     let client = run.client(ClientNumber::CONVERGER);
     let phase = node.spawn({
         let run = run.clone();
@@ -269,7 +274,7 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
     let mut outcome = Outcome {
         panic,
         convergence: std::mem::take(&mut end.convergence),
-        resets: std::mem::take(&mut end.resets),
+
         timeline: Timeline { end_ns: end.sim_ns, ..Timeline::default() },
         ..Outcome::default()
     };
@@ -305,9 +310,9 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
         outcome.examined = rules.examined();
         outcome.candidacies = Some(rules.take_candidacies());
         (outcome.timeline.leaders, outcome.violations) = rules.take();
-        if plan.has_maintenance() {
-            // The observer's checks assume a single Raft log and a fixed set of machines.
-            (outcome.violations, outcome.examined) = (Vec::new(), BTreeMap::new());
+        if let Some(resets) = maintenance::resets(run) {
+            outcome.resets = resets;
+            run.model().set_marker_prefix(maintenance::MARKER_PREFIX);
         }
         outcome.examined.extend(run.recorder.take_cases());
         run.ledger.filled(disks, plan.members, &outcome.timeline.leaders);

@@ -20,6 +20,13 @@ pub(super) fn drawn(members: u32, stream: &mut Stream) -> Member {
     Member::of(1 + stream.below(members.into()) as u32)
 }
 
+/// Returns a random machine that serves clients.
+#[cfg(madsim)]
+pub(super) fn endpoint(run: &crate::run_context::RunContext, stream: &mut Stream) -> Member {
+    let known = run.model().endpoints();
+    known[stream.below(known.len() as u64) as usize]
+}
+
 /// One watcher's create request and its progress.
 #[derive(Clone, Debug)]
 pub(super) struct Watched {
@@ -124,12 +131,12 @@ fn started(recorder: &Recorder, request: &WatchCreateRequest, start: Start) -> W
 /// Chooses a revision to compact: usually a valid one, and occasionally one that the server must reject.
 pub(super) fn compact_revision(
     recorder: &Recorder,
-    plan: &Plan,
+    compactable: i64,
     stream: &mut Stream,
 ) -> Option<i64> {
     let compacted = recorder.compacted();
     let newest = recorder.revision();
-    let headroom = (recorder.compactable(plan) - compacted).max(0) as u64;
+    let headroom = (compactable - compacted).max(0) as u64;
     let kind = stream.below(20);
     let forward = 1 + stream.below(headroom.max(1)) as i64;
     match kind {

@@ -25,7 +25,11 @@ async fn compact(run: RunContext) {
             return;
         }
         let member = drawn(run.plan.members, &mut stream);
-        let Some(revision) = compact_revision(&run.recorder, &run.plan, &mut stream) else {
+        let Some(revision) = compact_revision(
+            &run.recorder,
+            run.recorder.compactable_for(&run.plan, &run.model().serving()),
+            &mut stream,
+        ) else {
             continue;
         };
         let physical = stream.below(2) == 0;

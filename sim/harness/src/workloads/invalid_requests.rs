@@ -5,9 +5,10 @@ use mettle_scenarios::checks;
 use mettle_scenarios::fault::OperatorAction;
 use tonic::{Code, Status};
 
-use super::choices::drawn;
+use super::choices::endpoint;
 use crate::client::{Client, MalformedRequest, Refusal, UNBUILT, UNFIT, WRONG};
 use crate::member::Member;
+use crate::model::Impairment;
 use crate::run_context::RunContext;
 use crate::stream::Stream;
 
@@ -23,23 +24,28 @@ pub(super) async fn ask(run: &RunContext, client: &Client) {
 async fn one_after_another(run: &RunContext, client: &Client) {
     let gap_ns = SECOND_NS / run.plan.traffic.calls.wrong_questions;
     let deadline_ns = run.plan.traffic.deadline_ns;
-    let downgrades =
-        run.plan.faults.iter().any(|one| one.fault == OperatorAction::Downgrade.into());
+
     for ordinal in 0.. {
         let mut stream = run.environment.streams.open("wrong-question", 0, ordinal);
         client.pause(stream.below(2 * gap_ns + 1)).await;
         if run.environment.now_ns() >= run.plan.duration_ns {
             return;
         }
-        let member = drawn(run.plan.serving_members(), &mut stream);
+        let member = endpoint(run, &mut stream);
         let unfit = match stream.below(5) {
             0 => one_of(&UNFIT, &mut stream),
             1 => MalformedRequest::Unbuilt(one_of(&UNBUILT, &mut stream)),
             _ => {
                 let (wrong, code, text) = one_of(&WRONG, &mut stream);
-                if !(downgrades && wrong.fits_a_downgrade()) {
+                let is_valid = || {
+                    wrong.fits_a_downgrade()
+                        && run.model().is_any_impaired(&[Impairment::Downgrading], 0)
+                };
+                if !is_valid() {
                     let response = client.ask_wrong(member, wrong, deadline_ns).await;
-                    check_error(run, member, response, (code, text));
+                    if !is_valid() {
+                        check_error(run, member, response, (code, text));
+                    }
                 }
                 continue;
             }
@@ -57,8 +63,7 @@ async fn one_after_another(run: &RunContext, client: &Client) {
 
 /// Starts a request and never completes its body, for as long as the workload lasts.
 async fn never_finish(run: &RunContext, client: &Client) {
-    let member =
-        drawn(run.plan.serving_members(), &mut run.environment.streams.open("slow-request", 0, 0));
+    let member = endpoint(run, &mut run.environment.streams.open("slow-request", 0, 0));
     // Wait until the member is listening.
     client.pause(run.plan.duration_ns / 10).await;
     let left_ns = run.plan.duration_ns.saturating_sub(run.environment.now_ns());

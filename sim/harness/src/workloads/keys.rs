@@ -46,7 +46,7 @@ pub(super) async fn operate(run: RunContext, number: ClientNumber) {
     let client = run.workload_client(number);
     let mut first = run.environment.streams.open("traffic-member", number.get().into(), 0);
     let member = drawn(run.plan.members, &mut first);
-    let shared = Shared { member, seen: ClientView::default() };
+    let shared = Shared { member, seen: ClientView::default(), epoch: 0 };
     let group = Lanes { run, number, shared: Arc::new(Mutex::new(shared)) };
     if group.run.plan.traffic.rate > 0 {
         group.open(client).await;
@@ -60,6 +60,8 @@ struct Shared {
     /// The member that all lanes call, unless a recorded workload names another.
     member: Member,
     seen: ClientView,
+    /// The epoch that `seen` belongs to.
+    epoch: usize,
 }
 
 /// The lanes of a client.
@@ -215,8 +217,18 @@ impl Lane {
     fn next(&mut self, ordered_ns: Option<u64>) -> Option<Next> {
         let run = &self.group.run;
         let mut shared = self.group.shared();
+        if let Some(epoch) = run.model().open_epoch().filter(|it| *it != shared.epoch) {
+            (shared.seen, shared.epoch) = (ClientView::default(), epoch);
+        }
         shared.seen.hear_compacted(run.recorder.compacted());
-        let operation = self.source.next_operation(&shared.seen)?;
+        let mut operation = self.source.next_operation(&shared.seen)?;
+        if run.model().has_reserved_keys() {
+            super::reserved_keys::spare(
+                run,
+                &mut operation.request,
+                !matches!(self.source, Source::Drawn(_)),
+            );
+        }
         let backoff_ns = std::mem::take(&mut self.backoff_ns);
         let at_ns = ordered_ns.unwrap_or_else(|| match operation.when {
             When::After(pause_ns) => {

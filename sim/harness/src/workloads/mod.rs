@@ -17,6 +17,7 @@ mod other_protocols;
 #[cfg(madsim)]
 mod proxy;
 mod racing;
+mod reserved_keys;
 #[cfg(madsim)]
 pub(crate) mod retention;
 mod schedule;

@@ -16,6 +16,7 @@ use mettle_scenarios::{Plan, checks};
 use super::Workload;
 use crate::host::ClientNumber;
 use crate::member::Member;
+use crate::model::Impairment;
 use crate::outcome::Outcome;
 use crate::run_context::RunContext;
 
@@ -42,10 +43,11 @@ pub(crate) fn kept_ns(plan: &Plan) -> Option<u64> {
 async fn watch(run: RunContext) {
     let Some(kept_ns) = kept_ns(&run.plan) else { return };
     let client = run.client_beside(ClientNumber::COMPACTOR);
-    // A member with a fast clock compacts early, so the check is off under clock drift.
-    let is_checked = !run.plan.faults.iter().any(|planned| drifts(&planned.fault));
+
     let (mut revisions, mut compacted) = (RevisionSamples::new(kept_ns), 0);
-    for member in Member::all(run.plan.serving_members()).cycle() {
+    for turn in 0.. {
+        let known = run.model().endpoints();
+        let member = known[turn % known.len()];
         client.pause(kept_ns / POLLS).await;
         let sent_ns = client.now_ns();
         // Listing alarms needs a quorum, so the header's revision includes all writes committed before `sent_ns`.
@@ -56,6 +58,10 @@ async fn watch(run: RunContext) {
         let hashed = client.hash_kv(member, 0, SECOND_NS).await;
         let Some(kept) = revisions.kept_from(client.now_ns()) else { continue };
         run.recorder.forgets_before(kept);
+        // A member with a fast clock compacts early.
+        let is_checked = !run
+            .model()
+            .is_any_impaired(&[Impairment::ClockDrift], sent_ns.saturating_sub(2 * kept_ns));
         if is_checked && hashed.is_ok() {
             run.looked(checks::RETENTION_KEPT);
         }
@@ -74,17 +80,17 @@ async fn watch(run: RunContext) {
     }
 }
 
-fn drifts(fault: &Fault) -> bool {
-    matches!(fault, Fault::Clock(ClockFault::ClockDrift { .. }))
-}
-
 /// Checks that a healthy, idle cluster compacts up to its current revision in time.
 pub(crate) async fn forgets(run: RunContext, kept_ns: u64) {
     let client = run.client_beside(ClientNumber::COMPACTOR);
     let (revision, until_ns) = (run.recorder.revision(), client.now_ns() + ROUNDS * kept_ns);
     let mut compacted = 0;
     while client.now_ns() < until_ns {
-        let Some(member) = run.cluster.running().first().copied() else { return };
+        let Some(member) =
+            run.model().serving().into_iter().find(|it| run.cluster.running().contains(it))
+        else {
+            return;
+        };
         if let Ok(answer) = client.hash_kv(member, 0, SECOND_NS).await {
             compacted = answer.compact_revision;
         }
@@ -103,10 +109,19 @@ pub(crate) async fn forgets(run: RunContext, kept_ns: u64) {
 }
 
 /// Adds the automatic compactions to the history as calls with an unknown outcome: one for each compact revision that a
-/// watcher was cancelled with, and one for the final revision.
+/// watcher was cancelled with, and one for the final revision of each epoch.
 pub(crate) fn tell(run: &RunContext, kept_ns: u64, outcome: &mut Outcome) {
+    let ended = run.model().epochs().into_iter().filter(|it| it.ended_ns.is_some());
+    let last = ended.filter_map(|epoch| {
+        epoch
+            .records(&outcome.records)
+            .iter()
+            .filter_map(|it| Some(it.response.as_ref()?.header()?.revision))
+            .max()
+    });
     let compactions = outcome.records.iter().filter_map(reported_compaction);
-    let mut compactions: Vec<i64> = compactions.chain([run.recorder.revision()]).collect();
+    let mut compactions: Vec<i64> =
+        compactions.chain(last).chain([run.recorder.revision()]).collect();
     compactions.sort_unstable();
     compactions.dedup();
     for revision in compactions {

@@ -11,7 +11,7 @@ use rules::Rules;
 use tonic::{Code, Status};
 
 use super::Workload;
-use super::choices::drawn;
+use super::choices::endpoint;
 use super::{invalid_requests, other_protocols};
 use crate::client::Client;
 use crate::host::ClientNumber;
@@ -49,7 +49,7 @@ async fn send_valid(run: &RunContext, client: &Client) {
         if run.environment.now_ns() >= run.plan.duration_ns {
             return;
         }
-        let member = drawn(run.plan.serving_members(), &mut stream);
+        let member = endpoint(run, &mut stream);
         let response = match run.environment.streams.open("rare-question", 0, ordinal).below(16) {
             0 => client.hash(member, run.plan.traffic.deadline_ns).await.map(QueryResponse::State),
             1 => {
@@ -71,6 +71,7 @@ async fn send_valid(run: &RunContext, client: &Client) {
         run.recorder.count(Count::QuestionsAnswered);
         #[cfg(madsim)]
         is_term_durable(run, member, &response);
+        rules.follow(run.model());
         let most = 1 + run.recorder.writes();
         for rule in rules.checks_for(&response) {
             run.looked(rule);

@@ -67,7 +67,8 @@ fn reset(run: &impl Run, planned: &PlannedFault, resolved: &ResolvedTarget, how:
     }
     if !resolved.link {
         for member in &resolved.group {
-            for client in ClientNumber::of_run(run.plan().traffic.clients) {
+            let auxiliary = (0..100).map(ClientNumber::auxiliary);
+            for client in ClientNumber::of_run(run.plan().traffic.clients).chain(auxiliary) {
                 hit += net.reset(id, Host::Member(*member), Host::Client(client), how);
             }
         }

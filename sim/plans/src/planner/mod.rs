@@ -25,6 +25,7 @@ use mettle_world::sabotaged;
 
 use crate::planner::fault_rules::{dropped, rules};
 use crate::stream::Streams;
+use mettle_scenarios::settings::Floor;
 
 pub use directed::{can_run, directed_tests, unmet_need};
 
@@ -40,6 +41,13 @@ pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant], probes: &[&str]) -
     let mut plan = uncompressed(short.as_ref().unwrap_or(scenario), seed, streams, plants, probes);
     if short.is_some() {
         short::compress(&mut plan);
+    }
+    // An explicit minimum says that some faults need not fire.
+    if scenario.floor.faults_fired.is_none() && !scenario.faults.is_empty() {
+        plan.floor.traffic.insert(Floor::WRITTEN_FAULTS.to_owned(), scenario.faults.len() as u64);
+    }
+    if matches!(&scenario.directed_tests, Selection::Named(tests) if !tests.is_empty()) {
+        plan.floor.traffic.insert(Floor::NAMED_TESTS.to_owned(), 1);
     }
     // `service.trials` also enables all directed tests, and a library user may set it after loading the scenario.
     let selection = match &scenario.directed_tests {
@@ -246,6 +254,11 @@ fn copies(fault: &PlannedFault, members: u32) -> u32 {
 /// Returns the number of the rule that generated the fault `id`, for any repetition and step.
 pub fn rule_of(id: u32) -> u32 {
     id % IDS_PER_STEP / IDS_PER_RULE
+}
+
+/// Returns the position of the fault `id` among the steps of its rule, from 0.
+pub fn step_of(id: u32) -> u32 {
+    id / IDS_PER_STEP
 }
 
 /// Appends a rule's faults, with all steps and with repetitions until the workload ends.

@@ -77,7 +77,7 @@ impl Operator<'_> {
     async fn disarm(&self, Alarm { kind, id, lingers_until_ns }: Alarm) -> bool {
         let run = self.run;
         let given_up_ns = run.plan.duration_ns + run.plan.converge_ns;
-        for member in Member::all(run.plan.serving_members()).cycle() {
+        for member in run.model().endpoints().into_iter().cycle() {
             if run.environment.now_ns() >= given_up_ns {
                 break;
             }
@@ -164,7 +164,7 @@ impl Operator<'_> {
             }
         };
         let mut shape = self.run.environment.streams.open("put under alarm", id, 0);
-        for member in Member::all(self.run.plan.serving_members()) {
+        for member in self.run.model().serving() {
             let request = forbidden(alarm.kind, format!("alarm.{id:x}.{member}"), &mut shape);
             let called = self.client.call(member, request, SECOND_NS / 2).await;
             if called.error().is_some_and(|error| error.contains(refusal)) {

@@ -14,7 +14,7 @@ pub(super) enum Changed<'c> {
     Added(u64),
     /// The member with this id was removed. Ids are never reused.
     Removed(u64),
-    /// The member with this id has a new peer URL. A member's peer URL changes at most once.
+    /// The member with this id has a new peer URL.
     Moved(u64, &'c str),
 }
 
@@ -40,8 +40,11 @@ impl Operator<'_> {
         whose: Member,
         changed: Changed<'_>,
     ) {
+        if self.run.model().epoch().is_none() {
+            return;
+        }
         let others =
-            Member::all(self.run.plan.members).filter(|other| ![at, whose].contains(other));
+            self.run.model().members().into_iter().filter(|other| ![at, whose].contains(other));
         let calls = others.map(async |other| {
             let listed = self.client.member_list(other, true, SECOND_NS).await;
             (other, listed)

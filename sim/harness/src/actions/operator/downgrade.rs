@@ -13,6 +13,7 @@ use tonic::Code;
 
 use super::{Operator, SECOND_NS};
 use crate::member::Member;
+use crate::model::Impairment;
 use crate::observe::{Segment, WalSource as _};
 use crate::run_context::RunContext;
 use crate::stream::FaultId;
@@ -22,20 +23,11 @@ const EARLIER: &str = "3.6.0";
 /// How long a member is down while its binary is replaced.
 const DOWN: Duration = Duration::from_millis(200);
 
-/// Returns the reason to skip the downgrade, if there is one.
-pub(super) fn objection(run: &RunContext, planned: &PlannedFault) -> Option<&'static str> {
-    let faults = || run.plan.faults.iter();
-    if faults().any(|other| other.fault.damages()) {
-        return Some("a member may lose the disk that it has said to be downgraded");
-    }
-    let is_second = faults().any(|other| other.fault == planned.fault && other.id < planned.id);
-    is_second.then_some("a late call of the first downgrade could cancel this one")
-}
-
 impl Operator<'_> {
     /// Downgrades and upgrades again, stopping early if the workload ends. Returns whether a member was downgraded.
     pub(super) async fn downgrade(&self, planned: &PlannedFault, group: &[Member]) -> bool {
         let (run, fault) = (self.run, FaultId(planned.id));
+        run.model().impair(group[0], Impairment::Downgrading, run.environment.now_ns());
         if !self.switches(DowngradeAction::Enable).await {
             return false;
         }
@@ -53,7 +45,9 @@ impl Operator<'_> {
         for member in group {
             self.replace_binary(*member, fault, false).await;
         }
-        self.switches(DowngradeAction::Cancel).await;
+        if self.switches(DowngradeAction::Cancel).await {
+            run.model().restore(group[0], Impairment::Downgrading, run.environment.now_ns());
+        }
         is_done
     }
 
@@ -63,7 +57,7 @@ impl Operator<'_> {
 
     /// Enables or cancels the downgrade, and retries until that is confirmed. Returns `false` if it never is.
     async fn switches(&self, action: DowngradeAction) -> bool {
-        for at in Member::all(self.run.plan.members).cycle().take_while(|_| self.has_time()) {
+        for at in self.run.model().endpoints().into_iter().cycle().take_while(|_| self.has_time()) {
             let response = self.client.downgrade(at, action, EARLIER, SECOND_NS).await;
             match response.map_err(|status| status.code()) {
                 // `FailedPrecondition` means that an earlier attempt succeeded.

@@ -5,6 +5,7 @@ use mettle_scenarios::checks;
 
 use super::{Operator, SECOND_NS};
 use crate::member::Member;
+use crate::model::Impairment;
 use crate::stream::FaultId;
 
 /// Number of election timeouts after which a leader stops contacting a removed member.
@@ -22,7 +23,11 @@ impl Operator<'_> {
     ) -> Option<u64> {
         let (run, since_ns) = (self.run, self.run.environment.now_ns());
         let is_drawn = run.environment.streams.open("missed removal", id.0.into(), 0).below(3) != 0;
-        if !is_drawn || run.plan_damages_disks() || !self.is_only_fault(id, since_ns) {
+        if !is_drawn
+            || run.model().members().iter().any(|it| *it != member && run.atlas.was_damaged(*it))
+            || run.model().is_impaired(member, &[Impairment::FaultyDisk], 0)
+            || !self.is_only_fault(id, since_ns)
+        {
             return None;
         }
         // A linearizable `MemberList` ensures that the member knows its peers and their URLs.

@@ -1,24 +1,26 @@
-//! Operator actions on a live cluster: leadership transfer, compaction, defragmentation, alarms, snapshot save and
-//! restore, member replacement, peer URL change, and downgrade.
+//! The operator. Its calls to a live cluster may overlap; its [`maintenance`] actions on machines run alone.
 
 mod alarm;
-mod backup;
 #[cfg(madsim)]
 mod change_visibility;
 #[cfg(madsim)]
-mod concurrent_changes;
-#[cfg(madsim)]
 mod downgrade;
 #[cfg(madsim)]
+pub(crate) mod maintenance;
+#[cfg(madsim)]
+mod membership;
+#[cfg(madsim)]
 mod missed_removal;
+mod move_leader;
+#[cfg(madsim)]
+mod move_member;
 #[cfg(madsim)]
 mod promotion;
 #[cfg(madsim)]
-mod relocate;
+mod replace_member;
 #[cfg(madsim)]
-mod replace;
-#[cfg(madsim)]
-mod restore;
+mod snapshot_restore;
+mod snapshot_save;
 
 use mettle_api::etcdserverpb::AlarmType;
 use mettle_checker::history::{CompactRequest, Request};
@@ -36,16 +38,6 @@ use crate::run_context::{HANDED_OVER, RunContext};
 use crate::target::ResolvedTarget;
 
 const SECOND_NS: u64 = 1_000_000_000;
-
-/// Returns the reason to skip an operator action now, if there is one. Returns `None` for all other faults.
-#[cfg(madsim)]
-pub(super) fn objection(run: &RunContext, planned: &PlannedFault) -> Option<&'static str> {
-    match planned.fault {
-        Fault::Operator(OperatorAction::MoveMember) => relocate::objection(run),
-        Fault::Operator(OperatorAction::Downgrade) => downgrade::objection(run, planned),
-        _ => None,
-    }
-}
 
 /// Performs the action and waits for it to finish.
 pub(super) async fn run(
@@ -91,7 +83,7 @@ pub(super) async fn run(
     // The restore runs on a spare machine after the fault has ended, so that it causes no exemption.
     if let Some(saved) = to_restore {
         #[cfg(madsim)]
-        restore::run(run, planned, &saved).await;
+        snapshot_restore::run(run, planned, &saved).await;
         #[cfg(not(madsim))]
         unreachable!("cannot restore a snapshot of {} bytes on real processes", saved.len());
     }
@@ -107,41 +99,9 @@ struct Operator<'r> {
 }
 
 impl Operator<'_> {
-    /// Transfers leadership to a random other member. That member may be down; the leader must then keep serving.
-    async fn move_leader(
-        &self,
-        planned: &PlannedFault,
-        resolved: &ResolvedTarget,
-    ) -> Result<(), Status> {
-        let leader = resolved.group[0];
-        let mut stream = self.run.environment.streams.open("heir", planned.id.into(), 0);
-        let candidates: Vec<Member> =
-            Member::all(self.run.plan.members).filter(|member| *member != leader).collect();
-        if candidates.is_empty() {
-            return Err(Status::failed_precondition("there is no other member"));
-        }
-        let transferee = candidates[stream.below(candidates.len() as u64) as usize];
-        let deadline_ns = self.run.plan.traffic.deadline_ns;
-        let transferee_id = self.client.listed_id(leader, transferee, SECOND_NS).await?;
-        let before = self.client.status(leader, deadline_ns).await?;
-        let order = self.client.move_leader(leader, transferee_id, deadline_ns);
-        self.run.judge_handover(leader, transferee, order).await?;
-        let after = self.client.status(leader, deadline_ns).await?;
-        self.run.looked(HANDED_OVER);
-        // `Status` reports the durable term, which can lag behind, so a changed leader also counts.
-        if after.raft_term <= before.raft_term && after.leader == before.leader {
-            let term = after.raft_term;
-            let reason = format!(
-                "MoveLeader succeeded on {leader}, but the leader and term {term} are unchanged"
-            );
-            self.run.broken(HANDED_OVER, reason);
-        }
-        Ok(())
-    }
-
     async fn compact(&mut self, at: Member) -> bool {
         let RunContext { plan, recorder, .. } = self.run;
-        let revision = recorder.compactable(plan);
+        let revision = recorder.compactable_for(plan, &self.run.model().serving());
         if revision <= recorder.compacted() {
             return false;
         }

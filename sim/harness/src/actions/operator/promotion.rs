@@ -6,6 +6,7 @@ use mettle_scenarios::fault::Fault;
 use super::{Operator, SECOND_NS};
 use crate::host::peer_url;
 use crate::member::Member;
+use crate::model::Impairment;
 
 /// Retry interval for a manual promotion (ns). It is short because the leader soon promotes the learner automatically.
 const RETRY_NS: u64 = SECOND_NS / 5;
@@ -14,7 +15,7 @@ impl Operator<'_> {
     /// Waits until the member is listed as a voter, or the workload ends. Until then, neither the observer nor the
     /// availability checks count the member towards a quorum.
     pub(super) async fn until_it_votes(&self, member: Member) {
-        let (run, url) = (self.run, peer_url(member));
+        let run = self.run;
         let mut stream = run.environment.streams.open("by hand", u32::from(member).into(), 0);
         let by_hand = stream.below(2) == 0;
         for attempt in 0.. {
@@ -22,9 +23,13 @@ impl Operator<'_> {
                 return;
             }
             let sent_ns = run.environment.now_ns();
-            let listed = self.member_at(self.helper(member, attempt), &url).await;
+            let listed = self.member_at(self.helper(member, attempt), member).await;
             // The list may show the voter that another replacement is removing. That one waits for the new member.
-            if self.is_being_replaced(member) {
+            if run.model().is_impaired(
+                member,
+                &[Impairment::ChangingMembership],
+                run.environment.now_ns(),
+            ) {
                 return;
             }
             let listed = listed.ok().flatten();
@@ -55,16 +60,6 @@ impl Operator<'_> {
                 _ => self.client.pause(SECOND_NS).await,
             }
         }
-    }
-
-    fn is_being_replaced(&self, member: Member) -> bool {
-        let (plan, ledger) = (&self.run.plan, &self.run.ledger);
-        let replaces = |id: u32| {
-            let fault = plan.faults.iter().find(|it| it.id == id).map(|it| &it.fault);
-            matches!(fault, Some(Fault::Operator(action)) if action.changes_members())
-                && ledger.struck(id).contains(&member)
-        };
-        ledger.spans().iter().any(|span| span.end_ns.is_none() && replaces(span.id))
     }
 
     /// Retries `MemberPromote` for about a second. A successful response must not list the member as a learner.

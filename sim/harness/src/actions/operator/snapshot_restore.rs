@@ -19,6 +19,7 @@ use mettle_server::server;
 use tokio::sync::{mpsc, oneshot};
 use tonic::Status;
 
+use crate::backup_file::restore;
 use crate::backup_file::{Held, read};
 use crate::disk::{Keep, PowerLoss};
 use crate::effects::Effect;
@@ -27,6 +28,7 @@ use crate::member::Member;
 use crate::run_context::RunContext;
 use crate::stream::FaultId;
 use crate::system::config;
+use mettle_api::etcdserverpb::auth_client::AuthClient;
 
 /// Member number of the first spare machine. Each fault uses its own.
 const FIRST_SPARE: u32 = 50;
@@ -94,20 +96,6 @@ fn alone(plan: &Plan, spare: Member) -> Config {
     Config { initial_cluster: vec![only], retention: None, ..config }
 }
 
-/// Restores the file as `mettled snapshot restore` does.
-async fn restore(config: &Config, platform: &Platform, saved: &[u8]) -> Result<(), String> {
-    let describe = |error: &dyn std::fmt::Display| format!("the restore failed: {error}");
-    let cluster_id = config.identity().map_err(|error| describe(&error))?.cluster_id;
-    let reader = Reader::open(saved.to_vec(), saved.len() as u64, SkippedChecks::default());
-    let (sender, chunks) = mpsc::channel(saved.len());
-    let read = reader
-        .map_err(|error| describe(&error))?
-        .chunks(cluster_id, |chunk| sender.try_send(chunk).is_ok());
-    read.map_err(|error| describe(&error))?;
-    drop(sender);
-    server::restore(config, platform, chunks).await.map_err(|error| describe(&error))
-}
-
 /// Starts the member, reads all keys at `revision`, and stops the member.
 async fn serve(
     config: &Config,
@@ -135,7 +123,7 @@ async fn read_all(
     revision: i64,
 ) -> Result<RangeResponse, Status> {
     let channel = Channel::new(platform.net.clone(), platform.clock.clone(), at, Settings::peer());
-    let mut client = KvClient::new(channel).max_decoding_message_size(usize::MAX);
+    let mut client = KvClient::new(channel.clone()).max_decoding_message_size(usize::MAX);
     let all = RangeRequest {
         key: vec![0].into(),
         range_end: vec![0].into(),
@@ -147,6 +135,15 @@ async fn read_all(
         platform.clock.sleep(Duration::from_millis(100)).await;
         let mut request = tonic::Request::new(all.clone());
         request.set_timeout(Duration::from_secs(5));
+        if response.as_ref().is_err_and(|it: &Status| it.message().ends_with("user name is empty"))
+        {
+            let login = AuthClient::new(channel.clone())
+                .authenticate(crate::workloads::access::root_login())
+                .await?;
+            request
+                .metadata_mut()
+                .insert("token", login.into_inner().token.parse().expect("a token is ASCII"));
+        }
         response = client.range(request).await;
         if response.is_ok() {
             break;

@@ -7,10 +7,10 @@ use mettle_scenarios::fault::{OPERATIONS_COUNTER, RECOVERY_COUNTER};
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::settings::Unsynced;
 
+use crate::actions::skip;
+use crate::actions::witness::missing_without_power;
 use crate::clock;
 use crate::effects::Effect;
-use crate::fault::skip;
-use crate::fault::witness::missing_without_power;
 use crate::member::Member;
 use crate::observe::RunEvent;
 use crate::run_context::RunContext;

@@ -8,9 +8,9 @@ use mettle_scenarios::fault::{StatePart, Task};
 use mettle_scenarios::plan::PlannedFault;
 use mettle_server::probe;
 
+use crate::actions::witness::REPLACED_WITHIN_HEARTBEATS;
 use crate::disk::{DiskEffect, FileClass};
 use crate::effects::Effect;
-use crate::fault::witness::REPLACED_WITHIN_HEARTBEATS;
 use crate::host::ClientNumber;
 use crate::member::Member;
 use crate::run_context::RunContext;

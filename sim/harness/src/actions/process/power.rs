@@ -6,10 +6,10 @@ use madsim::time::TimeHandle;
 use mettle_scenarios::fault::{Crash, Group, Target};
 use mettle_scenarios::plan::PlannedFault;
 
+use crate::actions::skip;
+use crate::actions::witness::missing_without_power;
 use crate::clock;
 use crate::effects::Effect;
-use crate::fault::skip;
-use crate::fault::witness::missing_without_power;
 use crate::member::Member;
 use crate::observe::{RunEvent, Trap, TrapTarget};
 use crate::run_context::RunContext;

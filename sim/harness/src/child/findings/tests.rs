@@ -49,6 +49,7 @@ fn judged(outcome: &Outcome, judgement: &Report) -> Result<Verdict, HarnessError
             exempt_permille: None,
             scope: Scope::All,
             system: "mettle",
+            unrun: &[],
         },
     )
 }
@@ -120,6 +121,7 @@ fn violations_are_ordered_by_time_with_availability_last() {
             exempt_permille: None,
             scope: Scope::All,
             system: "mettle",
+            unrun: &[],
         };
         let findings = verdict(&plan(), &outcome, &judged).unwrap().findings;
         findings.into_iter().map(|finding| finding.checker).collect::<Vec<_>>()

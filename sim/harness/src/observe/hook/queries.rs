@@ -174,6 +174,11 @@ impl Observer {
         self.state().began.get(&member)?.iter().copied().find(|began_ns| *began_ns >= since_ns)
     }
 
+    /// Returns whether a member has logged why it waits, at or after `since_ns`.
+    pub(crate) fn has_explained_wait(&self, member: Member, since_ns: u64) -> bool {
+        self.state().waiting.get(&member).is_some_and(|ns| *ns >= since_ns)
+    }
+
     /// Starts collecting all reported facts, for custom invariants.
     pub fn keep_facts(&self) {
         self.state().facts = Some(Vec::new());

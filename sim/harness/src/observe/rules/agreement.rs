@@ -66,8 +66,9 @@ impl Rules {
     /// durable, because it may reach the disk even if the fsync fails.
     pub(super) fn candidacy(&mut self, at_ns: u64, member: Member, talk: &RaftEvent<'_>) {
         if let RaftEvent::Says(MessageSummary { term, word: MessageKind::VoteGranted, .. }) = *talk
-            && self.candidacies.last().is_none_or(|last| last.term < term)
+            && self.campaign_term < term
         {
+            self.campaign_term = term;
             self.candidacies.push(Candidacy { at_ns, member: u32::from(member).into(), term });
         }
     }
@@ -104,7 +105,7 @@ impl Rules {
     pub(super) fn apply(&mut self, member: Member, index: u64, revision: i64) -> MaybeViolation {
         self.applied_by.insert(member, (index, revision));
         let committed = self.committed.last_key_value().map_or(0, |(index, _)| *index);
-        if index > committed {
+        if index > committed.max(self.inherited_index) {
             let reason = format!(
                 "{member} applied entry {index}, but the highest committed index is {committed}"
             );

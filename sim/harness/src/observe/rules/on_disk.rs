@@ -46,27 +46,6 @@ impl Rules {
         }
     }
 
-    /// Tracks the leaders, and checks that committed entries reach the leader's own disk.
-    pub(super) fn lead(&mut self, now_ns: u64, member: Member, fact: Fact, media: &dyn WalSource) {
-        match fact {
-            Fact::BecameLeader { term } => {
-                self.in_office.insert(member, (term, now_ns));
-                if self.leader_now() == Some(member) {
-                    self.office.leads(now_ns, member);
-                }
-            }
-            Fact::SteppedDown { .. } => drop(self.in_office.remove(&member)),
-            Fact::Committed { index, .. } => {
-                let leader = self.leader_now().filter(|leader| self.durable.trusts(*leader));
-                let log = leader.and_then(|leader| self.durable.log_of(media, leader));
-                let broken = log
-                    .and_then(|log| self.office.committed(now_ns, index, log.last.max(log.start)));
-                self.note(now_ns, broken);
-            }
-            _ => {}
-        }
-    }
-
     /// Returns the term that is durable on a member's disk, or `None` if it is unknown or the disk is damaged.
     #[cfg(madsim)]
     pub(in crate::observe) fn durable_term(
@@ -81,24 +60,6 @@ impl Rules {
         // Recovery also reads a term from the state file. That term is at most the last WAL entry's term, so the result
         // is unknown if the WAL has no entry.
         self.durable.last_entry(media, member).map(|last| last.term.max(log.term))
-    }
-
-    /// Checks the commit index in a heartbeat against the sender's disk.
-    pub(super) fn beats(
-        &mut self,
-        now_ns: u64,
-        member: Member,
-        talk: &RaftEvent<'_>,
-        media: &dyn WalSource,
-    ) {
-        let RaftEvent::Says(MessageSummary { word: MessageKind::Heartbeat { commit, .. }, .. }) =
-            *talk
-        else {
-            return;
-        };
-        let durable = &mut self.durable;
-        let broken = self.remembered.tells(member, commit, || durable.commit_of(media, member));
-        self.note(now_ns, broken);
     }
 
     /// Checks a member's votes, acknowledgements and recovered state against its disk.
@@ -140,10 +101,7 @@ impl Rules {
                     self.durable.replicas.contains(&member) && self.applied_by(member).is_none();
                 self.promises.begins_new_log(member, is_new || self.durable.is_damaged(member))
             }
-            Fact::ChangesMembers { index, .. } => {
-                self.remembered.changes(member, index);
-                None
-            }
+
             Fact::StandsAt { index } => {
                 self.promises.stands(member, index);
                 None

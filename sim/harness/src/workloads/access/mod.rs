@@ -69,3 +69,12 @@ fn key(slot: u8, name: &str) -> bytes::Bytes {
 fn slot_end(slot: u8) -> bytes::Bytes {
     if slot + 1 == SLOTS { "\0".into() } else { key(slot + 1, "") }
 }
+
+/// Returns root's login, for a member that has no certificates.
+#[cfg(madsim)]
+pub(crate) fn root_login() -> mettle_api::etcdserverpb::AuthenticateRequest {
+    mettle_api::etcdserverpb::AuthenticateRequest {
+        name: actor::ROOT.to_owned(),
+        password: actor::password(0),
+    }
+}

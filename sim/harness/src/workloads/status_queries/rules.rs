@@ -19,6 +19,7 @@ use mettle_scenarios::{Plan, checks};
 use super::{Health, NO_VERSION, QueryResponse};
 use crate::host::{client_url, moved_peer_url, peer_url};
 use crate::member::Member;
+use crate::model::{Impairment, Model};
 
 /// The violated check and a description, if there is a violation.
 type Broken = Option<(&'static str, String)>;
@@ -42,20 +43,18 @@ pub(super) struct Rules {
     /// The server version, and the member that first reported it.
     version: Option<(String, Member)>,
     election_ns: u64,
-    /// Whether the plan replaces members. Ids may then change, and one member may be missing from the list.
-    replaced: bool,
+    /// The machines whose member may have been added, removed or replaced.
+    changed: Vec<Member>,
 }
 
 impl Rules {
     pub(super) fn new(plan: &Plan) -> Rules {
-        let mut peers: BTreeMap<String, Member> =
+        let peers: BTreeMap<String, Member> =
             Member::all(plan.members).map(|member| (peer_url(member), member)).collect();
-        if plan.faults.iter().any(|planned| planned.fault == OperatorAction::MoveMember.into()) {
-            peers.extend(Member::all(plan.members).map(|member| (moved_peer_url(member), member)));
-        }
+
         let election_ns = plan.cluster.election_ms * 1_000_000;
         let (ids, hashes, leaders) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        let replaced = plan.replaces_members();
+
         Rules {
             peers,
             members: plan.members,
@@ -66,8 +65,24 @@ impl Rules {
             leaders,
             version: None,
             election_ns,
-            replaced,
+            changed: Vec::new(),
         }
+    }
+
+    /// Allows for what the operator has done so far.
+    pub(super) fn follow(&mut self, model: &Model) {
+        self.peers.extend(
+            model.periods(Impairment::Moving).into_iter().map(|(it, _)| (moved_peer_url(it), it)),
+        );
+        let is_changed = |it: &Member| {
+            model.machine(*it).listed.is_none()
+                || model.is_impaired(
+                    *it,
+                    &[Impairment::ChangingMembership, Impairment::Displaced],
+                    0,
+                )
+        };
+        self.changed = Member::all(self.members).filter(is_changed).collect();
     }
 
     /// Returns the checks that this response exercises, for coverage counting.
@@ -132,7 +147,7 @@ impl Rules {
                 format!("{first} and {member} both report the member id {id:016x}"),
             ));
         }
-        (ids > 1 && !self.replaced).then(|| {
+        (ids > 1 && !self.changed.contains(&member)).then(|| {
             (
                 checks::STABLE_IDS,
                 format!("{member} has changed its member id, and now reports {id:016x}"),
@@ -149,19 +164,18 @@ impl Rules {
             let name = name && listed.client_urls.iter().all(|url| own.contains(url));
             // A replacement member may still be a learner.
             let is_replica = u32::from(whose) > self.voters;
-            let role = listed.is_learner == is_replica || self.replaced && !is_replica;
+            let role =
+                listed.is_learner == is_replica || self.changed.contains(&whose) && !is_replica;
             (name && role).then_some(whose)
         };
         let mut found: Vec<Option<Member>> = response.members.iter().map(named).collect();
         // A member that lags may not know the replicas yet.
-        let unknown = Member::all(self.members).skip(self.voters as usize).map(Some);
+        let unknown = Member::all(self.members)
+            .filter(|it| u32::from(*it) > self.voters || self.changed.contains(it))
+            .map(Some);
         found.extend(unknown.filter(|replica| !found.contains(replica)).collect::<Vec<_>>());
         found.sort_unstable();
-        if self.replaced {
-            let missing = Member::all(self.members).find(|member| !found.contains(&Some(*member)));
-            found.extend(missing.map(Some));
-            found.sort_unstable();
-        }
+
         if !found.into_iter().eq(Member::all(self.members).map(Some)) {
             let listed = &response.members;
             return Some((
@@ -222,7 +236,7 @@ impl Rules {
             );
             return Some((checks::STATUS, reason));
         }
-        let all_ids_known = self.ids.len() == self.members as usize && !self.replaced;
+        let all_ids_known = self.ids.len() == self.members as usize && self.changed.is_empty();
         let unknown =
             response.leader != 0 && all_ids_known && !self.ids.contains_key(&response.leader);
         unknown.then(|| {

@@ -5,14 +5,23 @@ use std::collections::BTreeSet;
 use mettle_scenarios::checks;
 use mettle_server::node::storage::snapshot::STATE_FILE_NEW;
 
+use super::markers::{Ack, DIGITS, PREFIX, key};
 use super::site::Site;
-use super::workload::{Ack, DIGITS, PREFIX, key};
 use crate::member::Member;
 
 impl Site {
     /// Returns the writes found in the files that the member would open at startup.
     pub(super) fn held_by(&self, member: Member) -> BTreeSet<u32> {
-        self.search(member, |path| path.matches('/').count() <= 1 && *path != *STATE_FILE_NEW)
+        let mut held =
+            self.search(member, |path| path.matches('/').count() <= 1 && *path != *STATE_FILE_NEW);
+        // A rejected proposal also has the key, but only the acknowledged entry counts.
+        let (epoch, end) = (self.model().epochs().len() - 1, self.run.observer.log_end(member));
+        for ack in self.markers.acks() {
+            if end > 0 && ack.entry.is_some_and(|(of, index)| of == epoch && index > end) {
+                held.remove(&ack.number);
+            }
+        }
+        held
     }
 
     fn search(&self, member: Member, is_wanted: impl Fn(&str) -> bool) -> BTreeSet<u32> {
@@ -23,12 +32,12 @@ impl Site {
 
     /// Returns, for each machine, the writes in any of its files.
     fn all_copies(&self) -> Vec<BTreeSet<u32>> {
-        self.machines.keys().map(|member| self.search(*member, |_| true)).collect()
+        Member::all(self.run.plan.members).map(|member| self.search(member, |_| true)).collect()
     }
 
     /// Checks that every acknowledged write is on some disk, unless the operator or a fault removed it.
     pub(super) fn check_copies(&mut self) {
-        if self.machines.keys().any(|member| !self.run.atlas.is_whole(*member)) {
+        if Member::all(self.run.plan.members).any(|member| !self.run.atlas.is_whole(member)) {
             return self.note_removed();
         }
         let copies = self.all_copies();
@@ -40,7 +49,7 @@ impl Site {
                 && !copies.iter().any(|held| held.contains(&ack.number))
         };
         self.run.looked(checks::LAST_COPY);
-        if let Some(ack) = self.writes.acks().into_iter().find(is_gone) {
+        if let Some(ack) = self.markers.acks().into_iter().find(is_gone) {
             let reason = format!(
                 "{} acknowledged the write of {}, but no disk holds it now, and no operator action removed it",
                 ack.member,
@@ -60,7 +69,7 @@ impl Site {
     }
 
     pub(super) fn note_removed(&mut self) {
-        let acks = self.writes.acks();
+        let acks = self.markers.acks();
         let known: BTreeSet<u32> =
             self.all_copies().iter().flat_map(|held| committed(held, &acks)).collect();
         self.removed
@@ -77,7 +86,8 @@ pub(super) fn committed(held: &BTreeSet<u32>, acks: &[Ack]) -> Vec<u32> {
 }
 
 fn numbers(bytes: &[u8]) -> impl Iterator<Item = u32> {
-    let keys = bytes.windows(PREFIX.len() + DIGITS).filter(|window| window[0] == b'/');
+    let keys =
+        bytes.windows(PREFIX.len() + DIGITS).filter(|window| window[0] == PREFIX.as_bytes()[0]);
     keys.filter_map(|window| {
         str::from_utf8(window.strip_prefix(PREFIX.as_bytes())?).ok()?.parse().ok()
     })

@@ -11,9 +11,11 @@ use mettle_checker::history::Blob;
 
 use super::SECOND_NS;
 use super::copies::committed;
+use super::markers::{Markers, key};
 use super::site::Site;
-use super::workload::key;
 use crate::member::Member;
+use crate::model::Role;
+use crate::run_context::RunContext;
 
 /// Window before an action in which a witness must have acknowledged a write, and no fault may be active (ns).
 const BEFORE_NS: u64 = 3 * SECOND_NS;
@@ -21,13 +23,14 @@ const BEFORE_NS: u64 = 3 * SECOND_NS;
 const AFTER_NS: u64 = 6 * SECOND_NS;
 
 /// Records that a member has lost durable state, because its directory is new or was replaced.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Amnesia {
     since_ns: u64,
     /// A lower bound on the number of voters in the directory's member list. `None` for a new directory.
     voters: Option<usize>,
 }
 
+#[derive(Clone)]
 pub(super) struct Exposure {
     reset: Reset,
     witnessed: Option<Witnessed>,
@@ -45,73 +48,92 @@ struct Witnessed {
 
 impl Site {
     pub(super) fn forget(&mut self, member: Member, voters: Option<usize>) {
-        self.machine(member).amnesia = Some(Amnesia { since_ns: self.now_ns(), voters });
+        self.amnesia.insert(member, Amnesia { since_ns: self.now_ns(), voters });
         // If this member was forced into a new cluster but has not served yet, its writes need not survive.
         let pending = |reset: &&mut Reset| {
             reset.member == Some(member.into())
-                && self.writes.served_since(member, reset.at_ns).is_none()
+                && self.markers.served_since(member, reset.at_ns).is_none()
         };
-        for reset in self.exposures.iter_mut().map(|exposure| &mut exposure.reset).filter(pending) {
+        let mut exposures = std::mem::take(&mut self.markers.state().exposures);
+        for reset in exposures.iter_mut().map(|exposure| &mut exposure.reset).filter(pending) {
             (reset.member, reset.start) = (None, Start::Keeping(BTreeSet::new()));
         }
+        self.markers.state().exposures = exposures;
     }
 
     pub(super) fn amnesia(&self, member: Member) -> Option<Amnesia> {
-        let amnesia = self.machines[&member].amnesia;
-        amnesia.filter(|amnesia| self.writes.served_since(member, amnesia.since_ns).is_none())
+        let amnesia = self.amnesia.get(&member).copied();
+        amnesia.filter(|amnesia| self.markers.served_since(member, amnesia.since_ns).is_none())
+    }
+
+    fn voters(&self) -> usize {
+        self.model().listed_voters().len()
+    }
+
+    fn has_lost_data(&self) -> bool {
+        !self.markers.state().exposures.is_empty()
     }
 
     /// Returns a lower bound on the number of voters in a member's configuration: the smallest size of the cluster
     /// since shortly before the member last served.
     pub(super) fn fewest_voters(&self, member: Member) -> usize {
-        let acks = self.writes.acks();
-        let last_ns = acks.iter().rfind(|ack| ack.member == member).map_or(0, |ack| ack.call_ns);
-        let since =
-            self.sizes.iter().filter(|(_, at_ns)| **at_ns >= last_ns.saturating_sub(BEFORE_NS));
+        let last_ns = self
+            .markers
+            .acks()
+            .iter()
+            .rfind(|ack| ack.member == member)
+            .map_or(0, |ack| ack.call_ns);
+        let fewest =
+            self.model().fewest_voters(last_ns.saturating_sub(BEFORE_NS)).min(self.voters());
         let put_back = self.amnesia(member).and_then(|amnesia| amnesia.voters);
-        let fewest = since.map(|(size, _)| *size).chain(put_back).fold(self.voters(), usize::min);
         // Once an action may have lost data, the member may be in a different cluster than the operator assumes.
-        if self.exposures.is_empty() { fewest } else { 1 }
+        if self.has_lost_data() { 1 } else { put_back.map_or(fewest, |it| it.min(fewest)) }
     }
 
-    fn expose(&mut self, start: Start, member: Option<Member>, overlaps: bool) -> &mut Exposure {
-        let overlaps = overlaps || !self.exposures.is_empty() || !self.is_sound;
+    fn expose(
+        &mut self,
+        start: Start,
+        member: Option<Member>,
+        overlaps: bool,
+        witnessed: Option<Witnessed>,
+    ) {
+        super::epochs::end(&self.run);
+        let overlaps = overlaps || self.has_lost_data() || !self.is_sound;
         let reset = Reset { at_ns: self.now_ns(), start, member: member.map(u64::from), overlaps };
-        self.exposures.push(Exposure { reset, witnessed: None });
+        self.markers.state().exposures.push(Exposure { reset, witnessed });
         self.is_sound = false;
-        self.exposures.last_mut().expect("it was just added")
     }
 
     pub(super) fn expose_forced(&mut self, member: Member) {
         let held = self.held_by(member);
-        let acks = self.writes.acks().into_iter().filter(|ack| held.contains(&ack.number));
+        let acks = self.markers.acks().into_iter().filter(|ack| held.contains(&ack.number));
         let kept = acks.map(|ack| key(ack.number)).collect();
-        self.sizes.insert(1, self.now_ns());
-        self.expose(Start::Keeping(kept), Some(member), true);
+
+        self.expose(Start::Keeping(kept), Some(member), true, None);
     }
 
     /// Records a restore. `overlaps` means that the old and new voters differ, so both clusters can have a quorum.
     pub(super) fn expose_restored(&mut self, group: &[Member], saved: Vec<Blob>, overlaps: bool) {
         let is_lagging = |member: &Member| self.fewest_voters(*member) < self.voters();
         let overlaps = overlaps || self.in_service().iter().chain(group).any(is_lagging);
-        self.expose(Start::Snapshot(saved), None, overlaps);
+        self.expose(Start::Snapshot(saved), None, overlaps, None);
     }
 
     /// Records the data loss that is permitted after an action has replaced the directories of `group`.
     pub(super) fn assess(&mut self, group: &[Member]) {
         let amnesiacs: Vec<_> =
-            self.machines.keys().filter_map(|it| Some((*it, self.amnesia(*it)?))).collect();
+            self.amnesia.keys().filter_map(|it| Some((*it, self.amnesia(*it)?))).collect();
         let is_amnesiac = |member: &Member| amnesiacs.iter().any(|(other, _)| other == member);
-        let voters = self.roster.iter().filter(|(_, listed)| !listed.is_learner).map(|(it, _)| it);
-        let healthy = voters.filter(|member| !is_amnesiac(member)).count();
-        self.is_sound &= group.is_empty() || healthy > self.voters() / 2;
-        let forced: Vec<_> =
-            group.iter().copied().filter(|it| self.machines[it].flags.force).collect();
+        let (model, voters) = (self.model().clone(), self.model().listed_voters());
+        let healthy = voters.iter().filter(|it| !is_amnesiac(it) && model.machine(**it).is_enabled);
+        let has_keys = healthy.clone().any(|it| model.machine(*it).role == Role::Data);
+        self.is_sound &= group.is_empty() || has_keys && healthy.count() > voters.len() / 2;
+        let forced: Vec<_> = group.iter().copied().filter(|it| self.flags(*it).force).collect();
         for member in forced {
             self.expose_forced(member);
         }
         let quorum = |(member, amnesia): &(Member, Amnesia)| {
-            let flags = &self.machines[member].flags;
+            let flags = self.flags(*member);
             let founders = if flags.existing { self.voters() } else { flags.cluster.len() };
             amnesia.voters.unwrap_or(usize::MAX).min(founders.max(1)) / 2 + 1
         };
@@ -121,11 +143,11 @@ impl Site {
         let copies: Vec<_> =
             amnesiacs.iter().filter(|(_, it)| it.voters.is_some()).map(|(it, _)| *it).collect();
         // Intact members detect an empty directory, but may form a quorum with an old copy.
-        let accomplices = self.machines.keys().filter(|member| {
-            is_amnesiac(member) || !copies.is_empty() && self.roster.contains_key(member)
+        let accomplices = Member::all(self.run.plan.members).filter(|member| {
+            is_amnesiac(member) || !copies.is_empty() && model.machine(*member).listed.is_some()
         });
-        let held: Vec<_> = accomplices.map(|member| self.held_by(*member)).collect();
-        let acks = self.writes.acks();
+        let held: Vec<_> = accomplices.map(|member| self.held_by(member)).collect();
+        let acks = self.markers.acks();
         let is_kept =
             |number: &u32| held.iter().filter(|held| !held.contains(number)).count() < quorum;
         let kept: BTreeSet<_> =
@@ -137,17 +159,17 @@ impl Site {
         let is_witness = |member: &&Member| {
             running.contains(member)
                 && !is_amnesiac(member)
-                && self.writes.served_since(**member, now_ns.saturating_sub(BEFORE_NS)).is_some()
+                && self.markers.served_since(**member, now_ns.saturating_sub(BEFORE_NS)).is_some()
         };
         // A witness connects only to the peer URLs in its own member list.
         let is_listed = |(member, _): &(Member, Amnesia)| {
-            self.roster
-                .get(member)
-                .is_some_and(|listed| listed.url == self.machines[member].flags.peer_url)
+            model
+                .machine(*member)
+                .listed
+                .is_some_and(|listed| listed.url == self.flags(*member).peer_url)
         };
-        let is_plain = self.exposures.is_empty() && amnesiacs.iter().all(is_listed);
-        let witnesses =
-            self.roster.iter().filter(|(_, it)| is_plain && !it.is_learner).map(|(it, _)| it);
+        let is_plain = !self.has_lost_data() && amnesiacs.iter().all(is_listed);
+        let witnesses = voters.iter().filter(|_| is_plain);
         let held = witnesses
             .filter(is_witness)
             .flat_map(|member| committed(&self.held_by(*member), &acks));
@@ -156,35 +178,28 @@ impl Site {
         let witnessed = Witnessed { writes, action, until_ns, copies };
         // Each disjoint quorum can start its own epoch, for example each empty member whose flags list only itself.
         for _ in 0..(group.len() / quorum).max(1) {
-            self.expose(Start::Keeping(kept.clone()), None, true).witnessed =
-                Some(witnessed.clone());
+            self.expose(Start::Keeping(kept.clone()), None, true, Some(witnessed.clone()));
         }
     }
+}
 
-    /// Returns whether no other fault or action disturbed the witnesses, and the old copies caught up in time.
-    fn is_undisturbed(&self, at_ns: u64, witnessed: &Witnessed) -> bool {
-        let Witnessed { action, until_ns, copies, .. } = witnessed;
-        let disturbs = self.run.ledger.spans().into_iter().any(|span| {
-            span.id != *action
-                && span.start_ns < *until_ns
-                && span.end_ns.is_none_or(|end_ns| end_ns + BEFORE_NS > at_ns)
-        });
-        let has_caught_up = |member: &Member| {
-            self.writes.served_since(*member, at_ns).is_some_and(|ns| ns < *until_ns)
-        };
-        !disturbs && copies.iter().all(has_caught_up)
-    }
-
-    pub(super) fn resets(&self) -> Vec<Reset> {
-        let reset = |Exposure { reset, witnessed }: &Exposure| {
-            let mut reset = reset.clone();
-            if let (Start::Keeping(kept), Some(witnessed)) = (&mut reset.start, witnessed)
-                && self.is_undisturbed(reset.at_ns, witnessed)
-            {
-                kept.extend(witnessed.writes.iter().cloned());
+/// Returns the resets. A witness's writes must survive if no other action disturbed it, and the old copies caught up.
+pub(super) fn resets(run: &RunContext, markers: &Markers) -> Vec<Reset> {
+    let (exposures, spans) = (markers.state().exposures.clone(), run.ledger.spans());
+    let reset = |Exposure { mut reset, witnessed }| {
+        if let (Start::Keeping(kept), Some(Witnessed { writes, action, until_ns, copies })) =
+            (&mut reset.start, witnessed)
+        {
+            let mut others = spans.iter().filter(|it| it.id != action && it.start_ns < until_ns);
+            let is_disturbed =
+                others.any(|it| it.end_ns.is_none_or(|ns| ns + BEFORE_NS > reset.at_ns));
+            let has_caught_up =
+                |it| markers.served_since(it, reset.at_ns).is_some_and(|ns| ns < until_ns);
+            if !is_disturbed && copies.into_iter().all(has_caught_up) {
+                kept.extend(writes);
             }
-            reset
-        };
-        self.exposures.iter().map(reset).collect()
-    }
+        }
+        reset
+    };
+    exposures.into_iter().map(reset).collect()
 }

@@ -1,4 +1,4 @@
-//! The final checks of a maintenance run. After all faults, each member must serve or log why it cannot.
+//! The operator's final checks. After all faults, each member must serve or log why it cannot.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,82 +9,124 @@ use mettle_scenarios::checks;
 
 use super::SECOND_NS;
 use super::site::Site;
+use super::site::{list_at, set_list};
+use super::{epochs, force_new_cluster, restore_backup};
+use crate::backup_file;
 use crate::member::Member;
+use crate::model::Role;
 use crate::outcome::Convergence;
 
-/// The hook event that the server emits whenever it logs why it is waiting (`server/src/node/wait_reasons.rs`).
-const WAITS: &str = "waits";
 /// A waiting member repeats its log message at least this often (ns).
 const REMINDER_NS: u64 = 15 * SECOND_NS;
 /// Time allowed for separated members to reconnect.
 const RECONNECT_TIME: Duration = Duration::from_secs(4);
 
 impl Site {
-    pub(super) async fn conclude(&mut self) -> Convergence {
-        let began_ns = self.now_ns();
-        self.run.observer.keep_facts();
-        self.run.sleep(RECONNECT_TIME).await;
-        let members = self.in_service();
-        let mut serving = self.probe(&members).await;
-        while serving.len() < members.len()
-            && self.now_ns() < began_ns + self.run.plan.converge_ns.max(REMINDER_NS)
-        {
-            self.run.sleep(Duration::from_secs(2)).await;
-            serving = self.probe(&members).await;
+    /// Returns `Ok` if one cluster is left in an open epoch.
+    pub(super) async fn conclude(&mut self) -> Result<(), Convergence> {
+        let (run, began_ns) = (self.run.clone(), self.now_ns());
+        run.cluster.raise_all();
+        if run.model().epoch().is_none() {
+            run.sleep(RECONNECT_TIME).await;
         }
+        let (serving, silent) = loop {
+            let (mut silent, gone) = (self.in_service(), run.cluster.gone());
+            let serving = self.probe(&silent).await;
+            // The converge phase decides whether damage excuses a member that stays down.
+            silent.retain(|it| !serving.contains_key(it) && !gone.contains(it));
+            let waited_ns = self.now_ns() - began_ns;
+            match silent.iter().find(|it| self.must_serve(**it)) {
+                Some(member) if waited_ns > run.plan.converge_ns => {
+                    let reason = format!(
+                        "{member} does not serve writes, although the operator left it a quorum"
+                    );
+                    return Err(if run.lacks_intact_quorum() {
+                        Convergence::NotOwed { reason }
+                    } else {
+                        Convergence::Missed { reason }
+                    });
+                }
+                None if silent.is_empty() || waited_ns > REMINDER_NS => break (serving, silent),
+                _ => run.sleep(Duration::from_secs(1)).await,
+            }
+        };
         self.check_copies();
         self.check_one_cluster(&serving).await;
-        let silent: Vec<_> =
-            members.into_iter().filter(|member| !serving.contains_key(member)).collect();
         self.check_explained(&silent);
-        if let Some(member) = self.required_to_serve(&silent) {
-            let reason = format!(
-                "{member} does not serve writes, although no operator action cost the cluster its quorum"
-            );
-            return Convergence::Missed { reason };
-        }
-        if let Some(member) = self.restored_quorum.iter().find(|it| silent.contains(it)) {
-            let reason =
-                format!("{member} does not serve writes, although it is in a restored quorum");
-            return Convergence::Missed { reason };
-        }
-        if serving.is_empty() {
+        if serving.keys().all(|it| run.model().machine(*it).role == Role::Arbiter) {
             self.check_recoverable().await;
+        } else {
+            self.abandon(&silent);
         }
-        Convergence::Converged {
-            after_ns: self.now_ns() - began_ns,
-            revision: self.run.recorder.revision(),
+        self.keep_one_cluster().await
+    }
+
+    /// Stops the machines outside the first cluster that serves, and opens its epoch.
+    async fn keep_one_cluster(&self) -> Result<(), Convergence> {
+        let Site { run, client, markers, .. } = self;
+        let candidates = run.model().machines(|it| it.is_enabled && it.role != Role::Arbiter);
+        for at in candidates.repeat(5) {
+            if run.model().machine(at).is_enabled
+                && let Some((listed, outsiders)) = epochs::survey(run, client, markers, at).await
+                && !outsiders.contains(&at)
+            {
+                set_list(run, &listed);
+                if run.model().epoch().is_none() {
+                    self.abandon(&outsiders);
+                    epochs::begin(run, None);
+                }
+                epochs::open(run, client, markers, at).await;
+                if run.model().open_epoch().is_some() {
+                    return Ok(());
+                }
+            }
+            run.sleep(Duration::from_secs(1)).await;
         }
+        let reason = "the operator's actions left no cluster that serves".to_owned();
+        Err(
+            if self.is_sound
+                && !candidates.is_empty()
+                && self.must_serve(candidates[0])
+                && !run.lacks_intact_quorum()
+            {
+                Convergence::Missed { reason }
+            } else {
+                Convergence::NotOwed { reason }
+            },
+        )
+    }
+
+    fn abandon(&self, members: &[Member]) {
+        for member in members {
+            self.model().not_checked(format!(
+                "the final state of {member}, which the operator's actions left outside the cluster"
+            ));
+        }
+        self.kill(members);
     }
 
     /// Sends a write to each member. Returns those that acknowledge it, with their cluster ids.
     async fn probe(&self, members: &[Member]) -> BTreeMap<Member, u64> {
-        let write = async |member: &Member| {
-            self.writes.write(&mut self.client.beside(), *member, 2 * SECOND_NS).await
-        };
-        let acks = join_all(members.iter().map(write)).await;
+        let acks =
+            join_all(members.iter().map(|it| self.markers.write(&self.run, &self.client, *it)))
+                .await;
         acks.into_iter().flatten().map(|ack| (ack.member, ack.cluster)).collect()
     }
 
-    /// Returns a member of `silent` that should be serving without operator help, if there is one.
-    fn required_to_serve(&self, silent: &[Member]) -> Option<Member> {
+    /// Returns whether a member must serve without the operator's help.
+    fn must_serve(&self, member: Member) -> bool {
         // A joining member waits for enough of its peers, so a voter that never starts can block it.
-        let is_absent = |(member, listed): (&Member, &super::site::Listed)| {
-            !listed.is_learner && !self.machines[member].is_enabled
-        };
-        let is_owed = self.is_sound && !self.roster.iter().any(is_absent);
-        silent.iter().copied().find(|member| is_owed && self.roster.contains_key(member))
+        let members = self.model().members();
+        let is_complete = self.model().listed_voters().iter().all(|it| members.contains(it));
+        self.is_sound && is_complete && members.contains(&member)
+            || self.restored_quorum.contains(&member)
     }
 
     fn check_explained(&self, silent: &[Member]) {
         let since_ns = self.now_ns().saturating_sub(REMINDER_NS);
-        let (facts, exits) = (self.run.observer.take_facts(), self.run.cluster.exits());
+        let exits = self.run.cluster.exits();
         for &member in silent {
-            let waits = facts.iter().any(|event| {
-                event.member == member
-                    && event.at_ns >= since_ns
-                    && matches!(event.fact, Fact::Other { what: WAITS, .. })
-            });
+            let waits = self.run.observer.has_explained_wait(member, since_ns);
             let refuses =
                 exits.iter().any(|exit| exit.member == u32::from(member) && exit.at_ns >= since_ns);
             self.run.looked(checks::SAYS_WHY);
@@ -101,10 +143,12 @@ impl Site {
     async fn check_one_cluster(&self, serving: &BTreeMap<Member, u64>) {
         let mut lists = BTreeMap::new();
         for &member in serving.keys() {
-            lists.extend(self.list_at(member).await.map(|listed| (member, listed)));
+            lists.extend(
+                list_at(&self.run, &self.client, member).await.map(|listed| (member, listed)),
+            );
         }
         for (lone, _) in lists.iter().filter(|(_, listed)| listed.len() == 1) {
-            let url = &self.machines[lone].flags.peer_url;
+            let url = &self.flags(*lone).peer_url;
             let rival = lists.iter().find(|(other, listed)| {
                 *other != lone
                     && serving[other] == serving[lone]
@@ -124,23 +168,28 @@ impl Site {
     /// Follows the documented disaster recovery: stops all members and tries `--force-new-cluster` on each, starting
     /// with the one that holds the most writes. If every attempt fails, salvages that member's directory.
     async fn check_recoverable(&mut self) {
-        let mut members = self.in_service();
-        members.retain(|member| !self.held_by(*member).is_empty());
+        let mut members = self.model().machines(|it| it.is_enabled && it.role == Role::Data);
+        members
+            .retain(|member| self.run.atlas.is_whole(*member) && !self.held_by(*member).is_empty());
         members.sort_by_cached_key(|member| std::cmp::Reverse(self.held_by(*member).len()));
         for &member in &members {
             self.run.looked(checks::RECOVERABLE);
             // `--force-new-cluster` takes effect again only after a start without it.
             self.kill(&self.in_service());
-            self.machine(member).flags.force = false;
+            self.model().update(member, |it| it.flags.force = false);
             self.start(&[member]);
             self.run.sleep(Duration::from_secs(1)).await;
-            if self.force(member, false, true).await {
+            if force_new_cluster::run(self, member, false, true).await {
                 return;
             }
         }
         let Some(&member) = members.first() else { return };
         self.kill(&self.in_service());
-        if self.salvage(member).await {
+        let salvaged = self.command(member, async |config, platform| {
+            backup_file::salvage(&config, platform).await?.file.ok()
+        });
+        self.backup = salvaged.await.map(|file| (file, None));
+        if restore_backup::run(self, &[member], true, true).await {
             self.run.sleep(RECONNECT_TIME).await;
         }
         if self.probe(&[member]).await.is_empty() {

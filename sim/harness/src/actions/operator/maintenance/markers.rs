@@ -1,100 +1,185 @@
-//! The workload of a maintenance run: one client per machine adds keys or reads, and every response lists all keys.
+//! Markers: keys that are written once and never deleted. Each response lists them all, and so shows which history a
+//! member serves, even while there are two.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use mettle_checker::history::{Blob, PutRequest, RangeRequest, Request, RequestOp, TxnRequest};
+use mettle_checker::history::{
+    Blob, PutRequest, RangeRequest, Request, RequestOp, Response, TxnRequest,
+};
 
+use super::data_loss::Exposure;
+use super::{SECOND_NS, epochs};
 use crate::client::Client;
 use crate::host::ClientNumber;
 use crate::member::Member;
+use crate::model::{Impairment, Role};
 use crate::run_context::RunContext;
 
-/// Every key begins with this, and ends with [`DIGITS`] digits.
-pub(super) const PREFIX: &str = "/w/";
+/// Every marker begins with this, and ends with [`DIGITS`] digits.
+pub(crate) const PREFIX: &str = "!w/";
 pub(super) const DIGITS: usize = 6;
-/// Minimum mean pause between requests (ns). It limits the number of keys, and so the size of the responses.
-const PACE_MIN_NS: u64 = 200_000_000;
+const HOST: ClientNumber = ClientNumber::auxiliary(90);
+/// Mean pause between a machine's requests (ns). It limits the number of keys, and so the size of the responses.
+const PACE_NS: u64 = 400_000_000;
 
 pub(super) fn key(number: u32) -> Blob {
     Blob::from(format!("{PREFIX}{number:0DIGITS$}"))
 }
 
-/// An acknowledged write.
+/// An acknowledged marker.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Ack {
     pub(super) number: u32,
     pub(super) member: Member,
     pub(super) cluster: u64,
+    /// The epoch and the index of its log entry, if they are known.
+    pub(super) entry: Option<(usize, u64)>,
     pub(super) call_ns: u64,
     pub(super) return_ns: u64,
 }
 
-/// The writes of a run. Clones share them.
-#[derive(Clone, Default)]
-pub(super) struct Writes(Arc<Mutex<(u32, Vec<Ack>)>>);
+#[derive(Default)]
+pub(super) struct Markers(Mutex<State>);
 
-impl Writes {
-    fn lock(&self) -> MutexGuard<'_, (u32, Vec<Ack>)> {
+#[derive(Default)]
+pub(super) struct State {
+    sent: u32,
+    is_stopped: bool,
+    acks: Vec<Ack>,
+    /// The call and return times of the requests that show a member to be in a working cluster (ns).
+    served: BTreeMap<Member, Vec<(u64, u64)>>,
+    /// When the operator last displaced each member that has not served since (ns).
+    displaced: BTreeMap<Member, u64>,
+    pub(super) exposures: Vec<Exposure>,
+}
+
+impl Markers {
+    /// Starts one client per machine, and the task that begins and opens epochs.
+    pub(super) fn start(run: &RunContext) -> Arc<Markers> {
+        run.model().reserve_keys();
+        let markers = run.model().shared(Markers::default);
+        for member in Member::all(run.plan.members) {
+            tokio::spawn(markers.clone().client(run.clone(), run.client_beside(HOST), member));
+        }
+        tokio::spawn(epochs::advance(run.clone(), run.client_beside(HOST), markers.clone()));
+        markers
+    }
+
+    pub(super) fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().expect("no holder panics")
     }
 
-    /// Returns the acknowledged writes, in response order.
+    pub(super) fn has_started(&self) -> bool {
+        self.state().sent > 0
+    }
+
+    pub(super) fn stop(&self) {
+        self.state().is_stopped = true;
+    }
+
+    pub(super) fn is_stopped(&self) -> bool {
+        self.state().is_stopped
+    }
+
+    /// Returns the acknowledged markers, in response order.
     pub(super) fn acks(&self) -> Vec<Ack> {
-        self.lock().1.clone()
+        self.state().acks.clone()
     }
 
-    /// Returns when a member first acknowledged a write that was sent at `since_ns` or later.
+    /// Returns when a member first served a request that was sent at `since_ns` or later.
     pub(super) fn served_since(&self, member: Member, since_ns: u64) -> Option<u64> {
-        let is_it = |ack: &&Ack| ack.member == member && ack.call_ns >= since_ns;
-        self.lock().1.iter().find(is_it).map(|ack| ack.return_ns)
+        self.state().served.get(&member)?.iter().find(|it| it.0 >= since_ns).map(|it| it.1)
     }
 
+    /// Records that a member may refuse to run or wait, until it serves again.
+    pub(super) fn displace(&self, run: &RunContext, member: Member) {
+        let now_ns = run.environment.now_ns();
+        self.state().displaced.insert(member, now_ns);
+        run.model().set_impaired(member, Impairment::Displaced, true, now_ns);
+    }
+
+    fn served(&self, run: &RunContext, member: Member, call_ns: u64) {
+        let (mut state, model, now_ns) = (self.state(), run.model(), run.environment.now_ns());
+        state.served.entry(member).or_default().push((call_ns, now_ns));
+        if state.displaced.get(&member).is_some_and(|ns| *ns < call_ns)
+            && model.machine(member).is_member()
+        {
+            state.displaced.remove(&member);
+            model.restore(member, Impairment::Displaced, now_ns);
+            if run.atlas.is_whole(member) {
+                run.observer.disk_repaired(member);
+            }
+        }
+        if model.voters().contains(&member)
+            && !model.is_impaired(member, &[Impairment::ChangingMembership], call_ns)
+            && model.machine(member).is_member()
+        {
+            run.observer.has_vote(member, true);
+        }
+    }
+
+    /// Writes a new marker through a member. An arbiter is asked for the member list instead, and has no number.
     pub(super) async fn write(
         &self,
-        client: &mut Client,
+        run: &RunContext,
+        client: &Client,
         member: Member,
-        deadline_ns: u64,
     ) -> Option<Ack> {
-        let number = {
-            let mut writes = self.lock();
-            writes.0 += 1;
-            writes.0
-        };
-        let put = PutRequest { key: key(number), value: key(number), ..PutRequest::default() };
-        let success = vec![RequestOp::Put(put), RequestOp::Range(all_keys())];
-        let (request, call_ns) = (TxnRequest { success, ..TxnRequest::default() }, client.now_ns());
-        let called = client.call(member, Request::Txn(request), deadline_ns).await;
-        let cluster = called.response()?.header()?.cluster_id;
-        let ack = Ack { number, member, cluster, call_ns, return_ns: client.now_ns() };
-        self.lock().1.push(ack);
+        let (call_ns, deadline_ns) = (client.now_ns(), run.plan.traffic.deadline_ns.max(SECOND_NS));
+        let mut ack = Ack { number: 0, member, cluster: 0, entry: None, call_ns, return_ns: 0 };
+        if run.model().machine(member).role == Role::Arbiter {
+            ack.cluster =
+                client.member_list(member, true, deadline_ns).await.ok()?.header?.cluster_id;
+        } else {
+            self.state().sent += 1;
+            ack.number = self.state().sent;
+            let put = PutRequest {
+                key: key(ack.number),
+                value: key(ack.number),
+                ..PutRequest::default()
+            };
+            let success = vec![RequestOp::Put(put), RequestOp::Range(all_keys())];
+            let request = Request::Txn(TxnRequest { success, ..TxnRequest::default() });
+            let header =
+                client.beside().call(member, request, deadline_ns).await.response()?.header()?;
+            let entry = run.model().epoch().zip(run.observer.index_of(header.revision));
+            ack = Ack { cluster: header.cluster_id, entry, return_ns: client.now_ns(), ..ack };
+            self.state().acks.push(ack);
+        }
+        self.served(run, member, call_ns);
         Some(ack)
     }
+
+    async fn client(self: Arc<Markers>, run: RunContext, client: Client, member: Member) {
+        let mut stream = run.environment.streams.open("maintenance client", member.into(), 0);
+        while !self.is_stopped() {
+            let machine = run.model().machine(member);
+            let is_served = if !machine.is_enabled || !run.environment.is_alive(member) {
+                false
+            } else if machine.role != Role::Arbiter && stream.below(4) == 0 {
+                read(&client, member).await.is_some()
+            } else {
+                self.write(&run, &client, member).await.is_some()
+            };
+            // Retry quickly after a failure, so that requests reach a member just after it starts.
+            client.pause(1 + stream.below(if is_served { 2 * PACE_NS } else { PACE_NS / 3 })).await;
+        }
+    }
+}
+
+/// Returns the markers that a linearizable read finds.
+pub(super) async fn read(client: &Client, member: Member) -> Option<Vec<Blob>> {
+    let called = client.beside().call(member, Request::Range(all_keys()), 2 * SECOND_NS).await;
+    let Response::Range(range) = called.response()? else { return None };
+    Some(range.kvs.iter().map(|kv| kv.key.clone()).collect())
 }
 
 fn all_keys() -> RangeRequest {
     RangeRequest {
         key: PREFIX.into(),
-        range_end: "/w0".into(),
+        range_end: "!w0".into(),
         keys_only: true,
         ..RangeRequest::default()
-    }
-}
-
-/// Sends requests to one machine until the workload ends.
-pub(super) async fn client(run: RunContext, writes: Writes, member: Member) {
-    let mut client = run.client(ClientNumber::traffic(member.number().into()));
-    let mut stream = run.environment.streams.open("maintenance client", member.into(), 0);
-    let (pace_ns, deadline_ns) =
-        (run.plan.traffic.pace_ns.max(PACE_MIN_NS), run.plan.traffic.deadline_ns);
-    while client.now_ns() < run.plan.duration_ns {
-        let is_served = if !run.environment.is_alive(member) {
-            false
-        } else if stream.below(4) == 0 {
-            client.call(member, Request::Range(all_keys()), deadline_ns).await.response().is_some()
-        } else {
-            writes.write(&mut client, member, deadline_ns).await.is_some()
-        };
-        // Retry quickly after a failure, so that requests reach a member just after it starts.
-        client.pause(1 + stream.below(if is_served { 2 * pace_ns } else { PACE_MIN_NS / 2 })).await;
     }
 }

@@ -1,0 +1,29 @@
+//! Adds a member on a free machine, which may have hosted another member before.
+
+use super::site::Site;
+use crate::actions::operator::membership::{Change, Goal};
+use crate::member::Member;
+use crate::model::Listed;
+use crate::system::CommandLine;
+
+pub(super) async fn run(site: &mut Site, member: Member, as_learner: bool, absent: bool) -> bool {
+    site.kill(&[member]);
+    site.copies.remove(&member);
+    site.discard(&[member]);
+    site.model().update(member, |it| {
+        it.flags = CommandLine { token: site.token.clone(), ..CommandLine::initial(member, 0) }
+    });
+    let change = Change { as_learner, ..Change::of(member) };
+    let Some(Change { is_learner, .. }) = site.change(change, Goal::Added).await else {
+        site.amnesia.remove(&member);
+        return false;
+    };
+    site.model().update(member, |it| {
+        it.listed = Some(Listed { url: it.flags.peer_url.clone(), is_learner })
+    });
+    site.run.cluster.joins(member);
+    if !absent {
+        site.start(&[member]);
+    }
+    true
+}

@@ -1,0 +1,58 @@
+//! Restarts a member with `--force-new-cluster`. The action takes effect if the member then acknowledges a write.
+
+use mettle_scenarios::checks;
+
+use super::epochs;
+use super::site::Site;
+use super::site::{POLL, RETRY_NS, list_at};
+use crate::member::Member;
+
+pub(super) async fn run(
+    site: &mut Site,
+    member: Member,
+    keep_flag: bool,
+    stop_others: bool,
+) -> bool {
+    site.stop(&if stop_others { site.in_service() } else { vec![member] }).await;
+    site.run.sleep_until(site.now_ns() + site.action.duration_ns).await;
+    let (is_first, has_data) = (site.forced.insert(member), !site.held_by(member).is_empty());
+    let parent = site.model().open_epoch().filter(|_| site.amnesia(member).is_none());
+    let inherited = parent.zip(site.run.observer.revision_of(member));
+    let alone = [(member, site.flags(member).peer_url)];
+    site.model().update(member, |it| it.flags.force = true);
+    site.expose_forced(member);
+    site.markers.displace(&site.run, member);
+    // The flag acts once, and etcd ignores it in an empty directory.
+    let is_certain = is_first && has_data;
+    if is_certain && site.in_service().is_empty() {
+        site.declare(&alone);
+        epochs::begin(&site.run, inherited);
+    }
+    site.start(&[member]);
+    let (until_ns, mut is_served) = (site.now_ns() + RETRY_NS, false);
+    while !is_served && site.now_ns() < until_ns {
+        site.run.sleep(4 * POLL).await;
+        is_served = site.markers.write(&site.run, &site.client, member).await.is_some();
+    }
+    let listed = if is_served { list_at(&site.run, &site.client, member).await } else { None };
+    let size = listed.map_or(0, |it| it.len());
+    if is_certain && size > 0 {
+        site.run.looked(checks::FORCED_ALONE);
+        if size > 1 {
+            site.run.broken(
+                checks::FORCED_ALONE,
+                format!("{member} lists {size} members after --force-new-cluster"),
+            );
+        }
+    }
+    if (is_served || stop_others) && size <= 1 {
+        site.declare(&alone);
+    }
+    site.is_sound = is_served && site.model().epoch().is_some();
+    if !is_served {
+        epochs::end(&site.run);
+    }
+    // This affects only the next start. The running process keeps its arguments.
+    site.model().update(member, |it| it.flags.force = keep_flag);
+    is_served
+}

@@ -1,0 +1,67 @@
+//! Restores members from the latest snapshot, with the server's own code.
+
+use super::markers::PREFIX;
+use super::site::Site;
+use super::{add_member, epochs, save_backup};
+use crate::backup_file::{read, restore};
+use crate::member::Member;
+use crate::model::Role;
+use crate::system::CommandLine;
+
+pub(super) async fn run(site: &mut Site, group: &[Member], new_token: bool, alone: bool) -> bool {
+    let with_role = |role| site.model().machines(|it| it.is_enabled && it.role == role);
+    let (sources, replicas) = (with_role(Role::Data), with_role(Role::Replica));
+    for source in sources {
+        if site.backup.is_none() {
+            save_backup::run(site, source, false).await;
+        }
+    }
+    let Some((file, parent)) = site.backup.clone() else { return false };
+    let (revision, mut keys) = read(file.clone()).expect("the file was read when it was saved");
+    keys.retain(|(key, ..)| key.starts_with(PREFIX.as_bytes()));
+    keys.sort_by_key(|(.., [created, ..])| *created);
+    // A replica is not a founder, so it is added to the restored cluster afterwards.
+    let group = &Vec::from_iter(group.iter().copied().filter(|it| !replicas.contains(it)));
+    site.kill(&[group, &replicas[..]].concat());
+    epochs::end(&site.run);
+    let mut cluster = if alone { Vec::new() } else { site.model().peer_urls() };
+    cluster
+        .retain(|(it, _)| !group.contains(it) && site.model().machine(*it).role != Role::Replica);
+    cluster.extend(group.iter().map(|member| (*member, site.flags(*member).peer_url)));
+    if new_token {
+        site.token = Some(format!("restored-{}", site.action.id));
+    }
+    site.discard(group);
+    let mut failed = Vec::new();
+    for &member in group {
+        let (cluster, token, file) = (cluster.clone(), site.token.clone(), file.clone());
+        site.model().update(member, |it| {
+            it.flags =
+                CommandLine { cluster, token, existing: false, force: false, ..it.flags.clone() }
+        });
+        let command = site.command(member, async move |config, platform| {
+            restore(&config, platform, &file).await.ok()
+        });
+        failed.extend(command.await.is_none().then_some(member));
+    }
+    let voters = site.model().listed_voters();
+    let keeps_members =
+        cluster.len() == voters.len() && cluster.iter().all(|(it, _)| voters.contains(it));
+    site.expose_restored(group, keys.into_iter().map(|(key, ..)| key).collect(), !keeps_members);
+    site.declare(&cluster);
+    site.assess(&failed);
+    if failed.is_empty() && group.len() > cluster.len() / 2 {
+        if site.in_service().is_empty() {
+            epochs::begin(&site.run, parent.map(|epoch| (epoch, revision)));
+            site.is_sound = true;
+        }
+        if cluster.len() > 1 {
+            site.restored_quorum.clone_from(group);
+        }
+    }
+    site.start_later(group).await;
+    for replica in replicas {
+        add_member::run(site, replica, true, false).await;
+    }
+    true
+}

@@ -1,0 +1,11 @@
+//! Deletes data directories, regardless of the fault budget.
+
+use super::site::Site;
+use crate::member::Member;
+
+pub(super) async fn run(site: &mut Site, group: &[Member]) -> bool {
+    site.kill(group);
+    site.discard(group);
+    site.assess(group);
+    site.start_later(group).await
+}

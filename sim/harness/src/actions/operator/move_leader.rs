@@ -1,0 +1,43 @@
+//! Transfers leadership, and checks that a successful call changed the leader.
+
+use mettle_scenarios::checks::HANDED_OVER;
+use mettle_scenarios::plan::PlannedFault;
+use tonic::Status;
+
+use super::{Operator, SECOND_NS};
+use crate::member::Member;
+use crate::target::ResolvedTarget;
+
+impl Operator<'_> {
+    /// Transfers leadership to a random other member. That member may be down; the leader must then keep serving.
+    pub(super) async fn move_leader(
+        &self,
+        planned: &PlannedFault,
+        resolved: &ResolvedTarget,
+    ) -> Result<(), Status> {
+        let leader = resolved.group[0];
+        let mut stream = self.run.environment.streams.open("heir", planned.id.into(), 0);
+        let candidates: Vec<Member> =
+            self.run.model().members().into_iter().filter(|member| *member != leader).collect();
+        if candidates.is_empty() {
+            return Err(Status::failed_precondition("there is no other member"));
+        }
+        let transferee = candidates[stream.below(candidates.len() as u64) as usize];
+        let deadline_ns = self.run.plan.traffic.deadline_ns;
+        let transferee_id = self.client.listed_id(leader, transferee, SECOND_NS).await?;
+        let before = self.client.status(leader, deadline_ns).await?;
+        let order = self.client.move_leader(leader, transferee_id, deadline_ns);
+        self.run.judge_handover(leader, transferee, order).await?;
+        let after = self.client.status(leader, deadline_ns).await?;
+        self.run.looked(HANDED_OVER);
+        // `Status` reports the durable term, which can lag behind, so a changed leader also counts.
+        if after.raft_term <= before.raft_term && after.leader == before.leader {
+            let term = after.raft_term;
+            let reason = format!(
+                "MoveLeader succeeded on {leader}, but the leader and term {term} are unchanged"
+            );
+            self.run.broken(HANDED_OVER, reason);
+        }
+        Ok(())
+    }
+}

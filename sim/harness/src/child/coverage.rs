@@ -1,0 +1,115 @@
+//! Says what a run covered, and what it left out.
+
+use std::collections::BTreeMap;
+
+use mettle_checker::display::time;
+use mettle_plans::planner::{rule_of, step_of, unmet_need};
+use mettle_reports::timeline::Topic;
+use mettle_reports::verdict::{Finding, NOT_CHECKED, Status, Verdict};
+use mettle_scenarios::settings::Floor;
+
+use super::Finished;
+use crate::model::Impairment;
+use crate::outcome::Convergence;
+
+/// Returns a reason for each step and directed test that the scenario's author wrote, and that never ran.
+pub(super) fn unrun(run: Finished<'_>) -> Vec<String> {
+    let Finished { plan, outcome, ledger, .. } = run;
+    let required = |key| plan.floor.traffic.get(key).copied().unwrap_or(0);
+    let mut steps: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (planned, count) in plan.faults.iter().zip(&outcome.faults) {
+        steps
+            .entry((rule_of(planned.id), step_of(planned.id)))
+            .or_default()
+            .push((planned, count.fired));
+    }
+    steps.retain(|(rule, _), repeats| {
+        (1..=required(Floor::WRITTEN_FAULTS)).contains(&(*rule).into())
+            && repeats.iter().all(|(_, fired)| *fired == 0)
+    });
+    let steps = steps.into_iter().map(|((rule, step), repeats)| {
+        let (planned, _) = repeats[0];
+        let reason = ledger
+            .reason(planned.id)
+            .unwrap_or("its target never reached the state that it acts on".to_owned());
+        format!(
+            "step {} of [[fault]] {rule} (`{}`) did not run: {reason}",
+            step + 1,
+            planned.fault.word()
+        )
+    });
+    steps.chain(skipped_tests(run).filter(|_| required(Floor::NAMED_TESTS) > 0)).collect()
+}
+
+fn skipped_tests(
+    Finished { plan, outcome, ledger, .. }: Finished<'_>,
+) -> impl Iterator<Item = String> {
+    let tests = plan
+        .directed_tests
+        .iter()
+        .flatten()
+        .filter(|test| !outcome.timeline.faults.iter().any(|it| it.id == test.id()));
+    tests.map(|test| {
+        let need = unmet_need(plan, *test).map(|need| format!("it needs {}", need.description()));
+        let reason = need
+            .or(ledger.reason(test.id()))
+            .unwrap_or("the cluster did not get that far".to_owned());
+        format!("the directed test {} did not run: {reason}", test.name())
+    })
+}
+
+/// Adds the run's features and omissions to its verdict, and its epochs and stopped members to its page.
+pub(super) fn describe(run: Finished<'_>, verdict: &mut Verdict) {
+    let (Finished { plan, outcome, .. }, model) = (run, run.ledger.model());
+    let epochs = Vec::from_iter((1..).zip(model.epochs()).filter(|(_, it)| it.opened_ns.is_some()));
+    for (index, (number, epoch)) in epochs.iter().enumerate() {
+        if epochs[0].1.ended_ns.is_some() {
+            model.annotate(
+                Topic::Epoch,
+                None,
+                epoch.began_ns..epoch.ended_ns.unwrap_or(u64::MAX),
+                format!("epoch {number}"),
+            );
+        }
+        let next_ns = epochs
+            .get(index + 1)
+            .and_then(|(_, next)| next.opened_ns)
+            .unwrap_or(outcome.timeline.end_ns);
+        if let Some(ended_ns) = epoch.ended_ns {
+            let (from, to) = (time(ended_ns), time(next_ns));
+            model.not_checked(format!("keys, watches, leases and availability between epochs, from {from} to {to}; marker keys and each member's WAL and messages were checked"));
+        }
+    }
+    for (member, time) in model.periods(Impairment::Stopped) {
+        model.annotate(Topic::Stopped, Some(member), time, "stopped by the operator".to_owned());
+    }
+    if let Convergence::NotOwed { reason } = &outcome.convergence {
+        model.not_checked(format!("the final state, because no intact quorum was left: {reason}"));
+    }
+    if run.context.is_none() {
+        model.not_checked("availability, because the cluster's faults are unknown".to_owned());
+    }
+    let skipped = skipped_tests(run).filter(|_| verdict.verdict == Status::Pass);
+    let note = |reason| Finding {
+        verdict: Status::Unknown,
+        checker: NOT_CHECKED.to_owned(),
+        reason,
+        at_ns: None,
+        records: Vec::new(),
+    };
+    verdict.notes.extend(model.unchecked().into_iter().chain(skipped).map(note));
+    let features = [
+        ("auth", run.context.is_some_and(|it| !it.access.is_empty())),
+        ("proxy", plan.traffic.calls.proxy_permille > 0),
+        ("caches", plan.traffic.cache_clients > 0),
+        ("arbiter", plan.arbiter().is_some()),
+        ("replicas", plan.voters() < plan.members),
+        ("regions", plan.network.longest_latency() != plan.network.latency),
+        ("redb", plan.limits.redb > 0),
+        ("single_member", plan.members == 1),
+        ("new_epoch", epochs.len() > 1),
+    ];
+    verdict.seen.extend(
+        features.into_iter().filter(|it| it.1).map(|(name, _)| (format!("feature {name}"), 1)),
+    );
+}
