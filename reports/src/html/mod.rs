@@ -14,7 +14,7 @@ use mettle_scenarios::Plan;
 use serde::Serialize;
 
 use crate::commands::Commands;
-use crate::timeline::Timeline;
+use crate::timeline::{Annotation, Timeline};
 use crate::verdict::Verdict;
 
 /// A kind of result that a later command can add to an existing page.
@@ -34,7 +34,21 @@ pub fn page(
     timeline: &Timeline,
     commands: &Commands,
 ) -> String {
-    data::collect(plan, history, verdict, timeline, commands).render()
+    annotated_page(plan, history, verdict, timeline, commands, &[])
+}
+
+/// Renders the page with events and periods that the history does not show.
+pub fn annotated_page(
+    plan: &Plan,
+    history: &History,
+    verdict: &Verdict,
+    timeline: &Timeline,
+    commands: &Commands,
+    annotations: &[Annotation],
+) -> String {
+    let mut page = data::collect(plan, history, verdict, timeline, commands);
+    page.run["annotations"] = serde_json::json!(annotations);
+    page.render()
 }
 
 /// Renders the page of a system other than etcd, whose operations the caller has formatted as `rows`.
