@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use crate::error::{LoadError, nearest};
-use crate::scenario::{Scenario, load_judged, parse_judged};
+use crate::reader::Layers;
+use crate::scenario::{Scenario, name_of, read, text_of};
 
 /// The directory of the shipped scenarios, relative to the workspace root.
-pub const FOLDER: &str = "scenarios";
+pub const FOLDER: &str = crate::file::FOLDER;
 
 /// An alias for a scenario directory, and the directory that it refers to.
 const RENAMED: (&str, &str) = ("planted/by-hand", "planted/reference");
@@ -96,17 +97,16 @@ impl<'a> Catalog<'a> {
         })
     }
 
-    /// Reads a scenario that [`Catalog::find`] returned. See [`load_judged`].
+    /// Reads a scenario that [`Catalog::find`] returned. See [`load_judged`](crate::load_judged).
     pub fn load(
         self,
         path: &Path,
         probes: &[&str],
         guarantees: &[&str],
     ) -> Result<Scenario, LoadError> {
-        match self.built_in(path) {
-            Some(text) => parse_judged(path, text, probes, guarantees),
-            None => load_judged(path, probes, guarantees),
-        }
+        let text = self.built_in(path).map_or_else(|| text_of(path), |it| Ok(it.to_owned()))?;
+        let layers = Layers::load(&path.display().to_string(), &text, &|base| self.read(base))?;
+        read(&layers, probes, &name_of(path), Some(guarantees))
     }
 
     /// Returns the text of a file, on disk or built in.

@@ -74,7 +74,7 @@ enum Odds {
 /// A precondition that a plan must meet for a directed test to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Need {
-    /// At least three members.
+    /// At least three voters.
     ThreeMembers,
     /// Lease traffic.
     Leases,
@@ -96,7 +96,7 @@ impl Need {
     /// Describes the precondition in terms of scenario keys.
     pub fn description(self) -> &'static str {
         match self {
-            Need::ThreeMembers => "3 or 5 members",
+            Need::ThreeMembers => "at least 3 voters",
             Need::Leases => "lease traffic",
             Need::IntactDisks => "no fault that damages a disk",
             Need::WalBitRot => "a `bit_rot` fault in the WAL",

@@ -4,6 +4,9 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::Path;
 
+/// The directory in which scenarios are looked up by name.
+pub(crate) const FOLDER: &str = "scenarios";
+
 /// The size limit of a scenario.
 pub const SCENARIO_BYTES_MAX: u64 = 16 << 20;
 /// The size limit of a plan, which may list every operation of a run.

@@ -23,7 +23,7 @@ use crate::directed::DirectedTest;
 use crate::error::{Diagnostic, excerpt};
 use crate::fault::{ClockFault, Fault, Group, ProcessFault, Start, Target, Task, Trigger};
 use crate::retired;
-use crate::settings::{LimitSettings, ServiceSettings};
+use crate::settings::{LimitSettings, MEMBERS_MAX, ServiceSettings};
 use crate::tape::Tape;
 
 // Former paths, kept for compatibility.
@@ -51,7 +51,7 @@ pub struct Plan {
     pub title: String,
     /// The seed of every random stream in the run.
     pub seed: u64,
-    /// The number of members: 1, 3 or 5. They are named `m1`, `m2`, ….
+    /// The number of members, from 1 to 7. They are named `m1`, `m2`, ….
     pub members: u32,
     /// The duration of the traffic and the faults. Afterwards all faults are healed, and the members must converge.
     pub duration_ns: u64,
@@ -102,7 +102,7 @@ struct Envelope {
 }
 
 impl Plan {
-    /// Returns whether this is a maintenance run. See [`Maintenance`](crate::fault::Maintenance).
+    /// Returns whether the plan has a [`Maintenance`](crate::fault::Maintenance) action.
     pub fn has_maintenance(&self) -> bool {
         self.faults.iter().any(|planned| matches!(planned.fault, Fault::Maintenance(_)))
     }
@@ -262,12 +262,15 @@ impl Plan {
 
     /// Rejects an unsupported cluster size, and references to members that do not exist.
     fn check(&self) -> Result<(), (String, &'static str)> {
-        if ![1, 3, 5].contains(&self.members) {
-            return Err((format!("unsupported cluster size {}", self.members), "write 1, 3 or 5"));
+        if !(1..=MEMBERS_MAX).contains(&self.members) {
+            return Err((format!("unsupported cluster size {}", self.members), "write 1 to 7"));
+        }
+        for PlannedFault { fault, target, .. } in &self.faults {
+            target.check_client(fault.word(), |group| self.has_target(group))?;
         }
         let groups = self.faults.iter().flat_map(|fault| fault.target.groups());
         let faulted = groups.filter_map(|group| match group {
-            Group::Member(number) => Some(number),
+            Group::Member(number) if !group.is_client() => Some(number),
             _ => None,
         });
         let planted = self.plants.iter().filter_map(|plant| plant.member);

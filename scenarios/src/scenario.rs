@@ -8,13 +8,11 @@ mod scripted_workload;
 use std::cell::RefCell;
 use std::path::Path;
 
-use toml::de::DeTable;
-
 use crate::directed::Selection;
 use crate::error::{Diagnostic, LoadError};
 use crate::fault::ScenarioContext;
 use crate::number::Number;
-use crate::reader::{Keys, Section, Source};
+use crate::reader::{Keys, Layers, Section, Source};
 use crate::settings::{
     Cluster, ClusterSettings, DiskSettings, LimitSettings, NetworkSettings, ServiceSettings,
     Traffic, TrafficTable,
@@ -53,7 +51,7 @@ pub struct Scenario {
     pub seeds: Vec<u64>,
     /// Whether faults may damage the data of a quorum. Members may then stop, but must not return wrong data.
     pub unrestricted: bool,
-    /// The number of members: 1, 3 or 5.
+    /// The number of members, from 1 to 7.
     pub members: Number,
     /// The members' configuration.
     pub cluster: ClusterSettings<Draw>,
@@ -99,22 +97,18 @@ pub fn load_judged(
     read_file(path, probes, Some(guarantees))
 }
 
-/// Like [`load_judged`], for a file whose text is already in memory.
-pub(crate) fn parse_judged(
-    path: &Path,
-    text: &str,
-    probes: &[&str],
-    guarantees: &[&str],
-) -> Result<Scenario, LoadError> {
-    let file = path.display().to_string();
-    read(&file, text, probes, &name_of(path), Some(guarantees))
-}
-
 fn read_file(
     path: &Path,
     probes: &[&str],
     guarantees: Option<&[&str]>,
 ) -> Result<Scenario, LoadError> {
+    let layers =
+        Layers::load(&path.display().to_string(), &text_of(path)?, &crate::file::read_text)?;
+    read(&layers, probes, &name_of(path), guarantees)
+}
+
+/// Returns the text of a scenario file.
+pub(crate) fn text_of(path: &Path) -> Result<String, LoadError> {
     let file = path.display().to_string();
     let bytes = crate::file::read(path).map_err(|reason| LoadError::Unreadable {
         file: file.clone(),
@@ -126,7 +120,7 @@ fn read_file(
         Diagnostic::at(&file, &text, at..at + 1, "invalid UTF-8".to_owned())
             .remedy("save the file as UTF-8")
     })?;
-    read(&file, &text, probes, &name_of(path), guarantees)
+    Ok(text)
 }
 
 /// Returns a scenario's name: its directory and its file name without extension.
@@ -140,23 +134,19 @@ pub fn name_of(path: &Path) -> String {
 
 /// Parses a scenario from its text. `file` is the name to show in errors.
 pub fn parse(file: &str, name: &str, text: &str, probes: &[&str]) -> Result<Scenario, LoadError> {
-    read(file, text, probes, name, None)
+    read(&Layers::load(file, text, &crate::file::read_text)?, probes, name, None)
 }
 
-fn read(
-    file: &str,
-    text: &str,
+pub(crate) fn read(
+    layers: &Layers,
     probes: &[&str],
     name: &str,
     guarantees: Option<&[&str]>,
 ) -> Result<Scenario, LoadError> {
     let warnings = &RefCell::default();
-    let source = Source { file, text, probes, warnings };
-    let table = DeTable::parse(text).map_err(|error| {
-        Diagnostic::at(file, text, error.span().unwrap_or(0..0), error.message().trim().to_owned())
-            .remedy("correct the TOML syntax")
-    })?;
-    let root = Section::new(source, "the scenario", 0..0, table.get_ref());
+    let source = Source { layers, probes, warnings };
+    let table = layers.merged()?;
+    let root = Section::new(source, "the scenario", 0..0, &table);
     let allowed: Vec<&str> = schema::keys().iter().map(|spec| spec.key).collect();
     root.only(&allowed)?;
     let title = root.required("title")?;
@@ -167,7 +157,15 @@ fn read(
     let TrafficTable { duration_ns, drawn, traffic } =
         Keys::read(root.section("traffic", "[traffic]")?.as_ref(), Traffic::read)?;
     let unrestricted = root.flag("unrestricted")?.unwrap_or(false);
-    let context = ScenarioContext { members: members.most() as u32, duration_ns, unrestricted };
+    let context = ScenarioContext {
+        members: members.most() as u32,
+        voters: (members.most() - cluster.replicas.least()) as u32,
+        has_proxy: traffic.calls.proxy_permille.most() > 0,
+        has_cache: traffic.cache_clients.most() > 0,
+        duration_ns,
+        unrestricted,
+    };
+    let round_trip_ns = network.longest_round_trip_ns();
     let faults = FaultRule::all(&root, context)?;
     let swarm = root.section("swarm", "[swarm]")?;
     let mut scenario = Scenario {
@@ -182,7 +180,9 @@ fn read(
         limits: Keys::read(root.section("limits", "[limits]")?.as_ref(), LimitSettings::read_keys)?,
         network,
         disk: Keys::read(root.section("disk", "[disk]")?.as_ref(), DiskSettings::read_keys)?,
-        service: Keys::read(root.section("service", "[service]")?.as_ref(), ServiceSettings::read)?,
+        service: Keys::read(root.section("service", "[service]")?.as_ref(), |keys| {
+            ServiceSettings::read(keys, round_trip_ns)
+        })?,
         floor: Keys::read(root.section("floor", "[floor]")?.as_ref(), FloorRule::read_keys)?,
         duration_ns,
         traffic,
@@ -193,8 +193,9 @@ fn read(
         warnings: Vec::new(),
     };
     scenario.tape = scripted_workload::read(&root, &scenario, drawn)?;
-    contradictions::access_run(&root, &scenario)?;
-    contradictions::roles(&root, &scenario)?;
+    if let Some(swarm) = &mut scenario.swarm {
+        swarm.defer_to_fixed_features(&root)?;
+    }
     root.advise(contradictions::check(&root, &scenario))?;
     root.advise(ineffective_faults::check(&root, &scenario))?;
     if let Some(guarantees) = guarantees {

@@ -5,9 +5,12 @@
 
 mod aimed;
 mod fault_rules;
+mod features;
 mod leader_churn;
 mod maintenance;
 mod mix;
+
+pub use features::Feature;
 
 use fault_rules::{deposes_leader, repeated, rule, with_restart, with_second_kill};
 
@@ -44,7 +47,7 @@ settings! {
         /// Number of further faults, each of which waits for a state of a member or for a probe. Consecutive seeds
         /// try every pair of a trigger and a kind of fault before they repeat one.
         aimed: u64 = number(0..=32, 0),
-        /// Chance in 1000 that a run is short: about 5 s, with faults and timeouts a quarter as long, and
+        /// Chance in 1000 that a run is short: faults end after about 5 s, times are a quarter as long, and there are
         /// frequent snapshots. No run is short if a `[[fault]]` may start after 20 s.
         short_permille: u32 = permille(0),
     }
@@ -53,7 +56,8 @@ settings! {
 impl Swarm {
     pub(crate) fn read(keys: &mut Keys<'_>) -> Result<Swarm, LoadError> {
         let words = fault::words();
-        let swarm = Swarm::read_keys(keys)?;
+        let mut swarm = Swarm::read_keys(keys)?;
+        swarm.read_features(keys)?;
         let is_left = |word: &&str| swarm.draws(word);
         match keys.written() {
             Some(section) if !words.iter().any(is_left) => Err(section
@@ -67,7 +71,7 @@ impl Swarm {
     /// Returns whether `only` and `without` allow the fault named `word`.
     pub(crate) fn draws(&self, word: &str) -> bool {
         let has = |words: &[String]| words.iter().any(|one| one == word);
-        // A maintenance action changes the workload and the checker of the entire run, so `only` must list it.
+        // A maintenance action may discard data, so a swarm must ask for it.
         let is_default = self.only.is_empty() && !fault::Maintenance::has_word(word);
         (is_default || has(&self.only)) && !has(&self.without)
     }

@@ -8,7 +8,7 @@ title = "A follower is partitioned"
 why = "The other members stay available, the follower catches up, and no acknowledged write is lost."
 
 [cluster]
-members = 3                       # 1, 3 or 5
+members = 3                       # 1 to 7
 
 [traffic]
 duration = "30s"                  # how long the workload and the faults last

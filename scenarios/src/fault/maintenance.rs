@@ -1,14 +1,13 @@
 //! Operator actions on machines, flags and data directories.
 //!
-//! A plan with any of these actions is a *maintenance run*. `members` is then the number of machines, and the cluster
-//! may use only some of them. The actions run one at a time. Some, such as a restore, may legitimately lose writes; the
-//! checker's `epochs` module decides which writes must survive.
+//! `members` is the number of machines, and the cluster may use only some of them. The actions run one at a time,
+//! beside all other faults. Some, such as a restore, may lose writes and so start a new epoch.
 
 use serde::{Deserialize, Serialize};
 
 use super::kind::{Family, Kind, Lasts, ProcessState, Targets};
 use super::{Fault, FaultImpact};
-use crate::settings::Value;
+use crate::settings::{MEMBERS_MAX, Value};
 use crate::time::{Draw, SECOND};
 
 /// An operator action.
@@ -118,11 +117,13 @@ const DOWNTIME: Kind = Kind {
 
 static FOUND: Kind = Kind {
     word: "found",
-    about: "Bootstraps the cluster on only the first `founders` machines, regardless of `at`. The other machines are \
-            free for `add_member`.",
+    about: "Bootstraps the cluster on only the first `founders` machines, at time 0. The other voters' machines are \
+            free for `add_member`. Read replicas join at the start.",
     effect: "the initial members started",
     hinders: FaultImpact::Nothing,
-    read: |keys| Ok(Maintenance::Found { founders: keys.count("founders", 1..=5, 1)? }.into()),
+    read: |keys| {
+        Ok(Maintenance::Found { founders: keys.count("founders", 1..=MEMBERS_MAX, 1)? }.into())
+    },
     ..INSTANT
 };
 

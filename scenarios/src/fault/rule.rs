@@ -56,6 +56,12 @@ pub struct FaultRule {
 pub(crate) struct ScenarioContext {
     /// The largest cluster size that the scenario can draw.
     pub(crate) members: u32,
+    /// The largest number of voters that the scenario can draw.
+    pub(crate) voters: u32,
+    /// Whether a run can have the proxy.
+    pub(crate) has_proxy: bool,
+    /// Whether a run can have a cache client.
+    pub(crate) has_cache: bool,
     /// The duration of the traffic.
     pub(crate) duration_ns: u64,
     /// Whether faults may exceed the fault budget and damage the data of a quorum.
@@ -94,6 +100,7 @@ impl FaultRule {
         let default_at = match after {
             // The trigger can occur at any time, so wait from the start of the run.
             Some(_) => Draw::exactly(0),
+            None if kind.word == "found" => Draw::exactly(0),
             None => Draw::between(duration_ns / 10, duration_ns * 7 / 10),
         };
         let rule = FaultRule {
@@ -113,6 +120,7 @@ impl FaultRule {
         check::target(section, &rule, context, false)?;
         section.advise(check::spans(section, &rule, context))?;
         check::times(section, &rule, context)?;
+        check::founders(section, &rule, context)?;
         Ok(rule)
     }
 
@@ -140,6 +148,7 @@ impl FaultRule {
             then: Vec::new(),
         };
         check::target(section, &rule, context, true)?;
+        check::founders(section, &rule, context)?;
         section.advise(check::spans(section, &rule, context))?;
         Ok(rule)
     }

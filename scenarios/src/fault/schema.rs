@@ -8,8 +8,7 @@ use crate::reader::{Keys, defined, table};
 /// Returns the schema definitions for faults, by name.
 pub(crate) fn definitions() -> Map<String, Json> {
     let group = defined("group");
-    let members: Vec<String> = (1..=5).map(|number| format!("m{number}")).collect();
-    let groups = members.iter().map(String::as_str).chain(Group::WORDS).collect::<Vec<_>>();
+    let groups = Group::names();
     let link = json!({
         "type": "object",
         "properties": { "from": group, "to": group },

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::LoadError;
 use crate::reader::{Located, Section};
+use crate::settings::MEMBERS_MAX;
 
 /// The target of a fault. It is resolved to running members when the fault fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,9 +57,31 @@ pub enum Group {
 }
 
 impl Group {
-    /// The names of all groups, other than `m1`, `m2`, ….
+    /// The process of `mettled proxy`: `proxy`.
+    pub const PROXY: Group = Group::Member(255);
+    /// The process of a client with a watch cache: `cache`.
+    pub const CACHE: Group = Group::Member(240);
+
+    /// The kinds of faults that can target [`Group::PROXY`] and [`Group::CACHE`].
+    pub(crate) const CLIENT_FAULTS: [&'static str; 3] = ["kill", "pause", "isolate"];
+
+    /// The names of all groups of members, other than `m1`, `m2`, ….
     pub const WORDS: [&'static str; 8] =
         ["leader", "follower", "any", "minority", "majority", "some", "all", "struck"];
+
+    /// Returns whether this is the proxy or a cache client, and so no member.
+    pub fn is_client(self) -> bool {
+        matches!(self, Group::PROXY | Group::CACHE)
+    }
+
+    /// Returns every name that a scenario accepts.
+    pub(crate) fn names() -> Vec<String> {
+        let members = (1..=MEMBERS_MAX).map(|number| Group::Member(number).into());
+        members
+            .chain(Group::WORDS.map(String::from))
+            .chain([Group::PROXY, Group::CACHE].map(String::from))
+            .collect()
+    }
 }
 
 impl Target {
@@ -86,6 +109,33 @@ impl Target {
         group(section, &word).map(|group| Some(Target::Group(group)))
     }
 
+    /// Returns a problem and its remedy if the target names a client process that a fault of this `kind` cannot hit.
+    pub(crate) fn check_client(
+        self,
+        kind: &str,
+        exists: impl Fn(Group) -> bool,
+    ) -> Result<(), (String, &'static str)> {
+        let Some(group) = self.groups().into_iter().find(|it| it.is_client()) else {
+            return Ok(());
+        };
+        if self != Target::Group(group) {
+            Err((
+                format!("`{group}` cannot be part of a pair or a link"),
+                "give it a fault of its own",
+            ))
+        } else if !Group::CLIENT_FAULTS.contains(&kind) {
+            Err((format!("`{kind}` cannot target `{group}`"), "use `kill`, `pause` or `isolate`"))
+        } else if exists(group) {
+            Ok(())
+        } else {
+            let remedy = match group {
+                Group::PROXY => "raise `proxy_permille` in [traffic.calls]",
+                _ => "raise `cache_clients` in [traffic]",
+            };
+            Err((format!("the target is `{group}`, but no such process runs"), remedy))
+        }
+    }
+
     /// Returns the groups that the target consists of.
     pub fn groups(self) -> Vec<Group> {
         match self {
@@ -97,13 +147,16 @@ impl Target {
 }
 
 fn group(section: &Section<'_>, word: &Located<&str>) -> Result<Group, LoadError> {
-    let words: Vec<&str> = ["m1", "m2", "m3", "m4", "m5"].into_iter().chain(Group::WORDS).collect();
+    let names = Group::names();
+    let words: Vec<&str> = names.iter().map(String::as_str).collect();
     word.value.parse().map_err(|_| section.unknown_word("target", word, &words))
 }
 
 impl fmt::Display for Group {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
+        match *self {
+            Group::PROXY => f.write_str("proxy"),
+            Group::CACHE => f.write_str("cache"),
             Group::Member(number) => write!(f, "m{number}"),
             Group::Leader => f.write_str("leader"),
             Group::Follower => f.write_str("follower"),
@@ -159,8 +212,12 @@ impl FromStr for Group {
             "some" => Group::Some,
             "all" => Group::All,
             "struck" => Group::Struck,
+            "proxy" => Group::PROXY,
+            "cache" => Group::CACHE,
             _ => match word.strip_prefix('m').and_then(|digits| digits.parse().ok()) {
-                Some(number) if number > 0 && word == format!("m{number}") => Group::Member(number),
+                Some(number) if number > 0 && word == Group::Member(number).to_string() => {
+                    Group::Member(number)
+                }
                 _ => return Err(UnknownGroup(word.to_owned())),
             },
         })

@@ -26,7 +26,7 @@ pub(super) fn check(plan: &Plan) -> Result<(), Excess> {
         (json!(plan.network), Keys::forms(NetworkSettings::read_keys)),
         (json!(plan.disk), Keys::forms(DiskSettings::read_keys)),
         (json!(plan.traffic), Keys::forms(Traffic::read)),
-        (json!(plan.service), Keys::forms(ServiceSettings::read)),
+        (json!(plan.service), Keys::forms(ServiceSettings::read_keys)),
     ];
     let faults = plan.faults.iter().map(|it| (json!(it), Keys::forms(it.fault.kind().read)));
     for (table, keys) in tables.into_iter().chain(faults) {

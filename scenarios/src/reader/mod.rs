@@ -3,6 +3,7 @@
 mod json;
 mod key_spec;
 mod keys;
+mod layers;
 mod numbers;
 mod strings;
 
@@ -17,12 +18,12 @@ use crate::retired;
 
 pub(crate) use key_spec::{Form, KeySpec, defined, definitions, table};
 pub(crate) use keys::Keys;
+pub(crate) use layers::Layers;
 
 /// The file being parsed, and the context that its tables share.
 #[derive(Clone, Copy)]
 pub(crate) struct Source<'s> {
-    pub(crate) file: &'s str,
-    pub(crate) text: &'s str,
+    pub(crate) layers: &'s Layers,
     /// The names of the probes that the server defines.
     pub(crate) probes: &'s [&'s str],
     /// The problems found so far that do not prevent a run.
@@ -31,7 +32,7 @@ pub(crate) struct Source<'s> {
 
 impl Source<'_> {
     pub(crate) fn complain(&self, span: Range<usize>, problem: impl Into<String>) -> Diagnostic {
-        Diagnostic::at(self.file, self.text, span, problem.into())
+        self.layers.complain(span, problem.into())
     }
 }
 
@@ -100,6 +101,16 @@ impl<'s> Section<'s> {
 
     pub(crate) fn has(&self, key: &str) -> bool {
         self.find(key).is_some()
+    }
+
+    /// Returns whether the value of `key` comes from a file that the scenario extends.
+    pub(crate) fn is_inherited(&self, key: &str) -> bool {
+        self.find(key).is_some_and(|value| self.source.layers.is_inherited(&value.span()))
+    }
+
+    /// Returns whether the scenario's own file has `key`.
+    pub(crate) fn sets(&self, key: &str) -> bool {
+        self.has(key) && !self.is_inherited(key)
     }
 
     fn find(&self, key: &str) -> Option<&'s Spanned<DeValue<'s>>> {

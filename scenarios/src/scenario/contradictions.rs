@@ -1,9 +1,7 @@
 //! Detects settings in different tables that contradict each other, so that no run can pass.
 
 use super::Scenario;
-use crate::directed::Selection;
 use crate::error::{Diagnostic, LoadError};
-use crate::fault::Maintenance;
 use crate::reader::Section;
 use crate::settings::Count;
 use crate::time::{MILLISECOND, written};
@@ -70,50 +68,6 @@ pub(super) fn check(root: &Section<'_>, scenario: &Scenario) -> Result<(), LoadE
             .into());
     }
     Ok(())
-}
-
-/// Rejects settings that would be ignored because `access` selects the authentication and lock workload.
-pub(super) fn access_run(root: &Section<'_>, scenario: &Scenario) -> Result<(), LoadError> {
-    let Some(traffic) = root.section("traffic", "[traffic]")?.filter(|_| scenario.traffic.access)
-    else {
-        return Ok(());
-    };
-    let other = if scenario.tape.is_some() {
-        "a scripted workload"
-    } else if scenario.directed_tests != Selection::None {
-        "directed tests"
-    } else {
-        return Ok(());
-    };
-    Err(traffic
-        .complain("access", format!("an access run cannot have {other}"))
-        .remedy("write two scenarios")
-        .into())
-}
-
-/// Rejects an arbiter or read replicas in a run that assumes that all members are alike.
-pub(super) fn roles(root: &Section<'_>, scenario: &Scenario) -> Result<(), LoadError> {
-    let key = match (scenario.cluster.arbiter.most(), scenario.cluster.replicas.most()) {
-        (0, 0) => return Ok(()),
-        (0, _) => "replicas",
-        _ => "arbiter",
-    };
-    let written = scenario.faults.iter().map(|rule| rule.fault.word());
-    let drawn = scenario.swarm.iter().flat_map(|swarm| &swarm.only).map(String::as_str);
-    let other = if written.chain(drawn).any(Maintenance::has_word) {
-        "maintenance actions"
-    } else if scenario.traffic.access {
-        "the access workload"
-    } else if scenario.directed_tests != Selection::None || scenario.service.trials {
-        "directed tests"
-    } else {
-        return Ok(());
-    };
-    let cluster = root.section("cluster", "[cluster]")?.expect("the table has this key");
-    Err(cluster
-        .complain(key, format!("`{key}` cannot be combined with {other}"))
-        .remedy("write two scenarios")
-        .into())
 }
 
 /// Rejects a name in `not_examined` that is not one of the `known` checks.

@@ -73,10 +73,14 @@ fn trigger(scenario: &Scenario, rule: &FaultRule) -> Option<Problem> {
             "the fault waits for a compaction, but compaction is disabled",
             "raise `compact_every` in [traffic], or add a `compact` fault",
         )),
-        "member added" if !may_come("replace_member") && !may_come("retire_member") => Some((
-            "the fault waits for a new member, but no fault adds one",
-            "add a `replace_member` or `retire_member` fault",
-        )),
+        "member added"
+            if !["replace_member", "retire_member", "add_member"].into_iter().any(may_come) =>
+        {
+            Some((
+                "the fault waits for a new member, but no fault adds one",
+                "add a `replace_member` or `retire_member` fault",
+            ))
+        }
         "state defragmented" if !may_come("defragment") => Some((
             "the fault waits for a defragmentation, but no fault starts one",
             "add a `defragment` fault",

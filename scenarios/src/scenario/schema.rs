@@ -21,6 +21,7 @@ pub(crate) fn keys() -> Vec<KeySpec> {
     vec![
         KeySpec::needed("title", Form::Text),
         KeySpec::needed("why", Form::Text),
+        KeySpec::of("extends", Form::Text),
         KeySpec::of("seeds", Form::Defined("seeds")),
         KeySpec::of("unrestricted", Form::Flag).with_default("false".to_owned()),
         KeySpec::of(directed::KEY, Form::Defined(directed::KEY)),
@@ -33,7 +34,7 @@ pub(crate) fn keys() -> Vec<KeySpec> {
         KeySpec::of("operation", Form::Defined("operations")),
         KeySpec::of("watch", Form::Defined("watches")),
         KeySpec::of("fault", Form::Defined("faults")),
-        settings("service", Keys::forms(ServiceSettings::read)),
+        settings("service", Keys::forms(ServiceSettings::read_keys)),
         settings("floor", Keys::forms(FloorRule::read_keys)),
     ]
 }
@@ -57,6 +58,9 @@ pub fn schema() -> String {
     all.insert(directed::KEY.to_owned(), json!({ "anyOf": [{ "enum": Selection::WORDS }, tests] }));
     let mut schema = table(&keys());
     schema["$schema"] = "http://json-schema.org/draft-07/schema#".into();
+    // A file that extends another may inherit the required keys.
+    let required = std::mem::replace(&mut schema["required"], json!([]));
+    schema["anyOf"] = json!([{ "required": required }, { "required": ["extends"] }]);
     schema["title"] = "Mettle simulator scenario".into();
     schema["definitions"] = all.into();
     let mut text = String::new();

@@ -9,6 +9,7 @@ use serde_json::{Value as Json, json};
 use super::Scenario;
 use crate::error::LoadError;
 use crate::reader::{Form, KeySpec, Section, table};
+use crate::settings::MEMBERS_MAX;
 use crate::tape::{Step, StepName, StepPurpose, Tape, Watch};
 use crate::time::written;
 
@@ -43,7 +44,7 @@ const LAST_WATCHER: u64 = 99;
 fn common_keys() -> Vec<KeySpec> {
     vec![
         KeySpec::needed("at", Form::Time),
-        KeySpec::of("member", Form::Whole(1..=5)).with_default("1".to_owned()),
+        KeySpec::of("member", Form::Whole(1..=MEMBERS_MAX.into())).with_default("1".to_owned()),
     ]
 }
 
@@ -137,7 +138,7 @@ fn in_order<'s>(
 
 /// Reads the member that receives the request. It must exist in the smallest cluster that the scenario can draw.
 fn member(section: &Section<'_>, scenario: &Scenario) -> Result<u32, LoadError> {
-    let member = section.number("member", 1..=5)?.unwrap_or(1);
+    let member = section.number("member", 1..=MEMBERS_MAX.into())?.unwrap_or(1);
     let members = scenario.members.least();
     if member > members {
         return Err(section

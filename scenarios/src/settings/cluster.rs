@@ -9,6 +9,9 @@ use crate::number::{Number, Spread};
 use crate::reader::{Keys, Section};
 use crate::time::{Draw, SECOND};
 
+/// The largest cluster size, including an arbiter and read replicas.
+pub const MEMBERS_MAX: u32 = 7;
+
 /// The minimum election timeout, in heartbeat intervals.
 const MIN_ELECTION_HEARTBEATS: u64 = 5;
 
@@ -35,10 +38,10 @@ settings! {
         catch_up_entries: T::Number = choice(0..=1_000_000, 100, Spread::Wide),
         /// `--auto-compaction-retention` in seconds. With 0, the clients compact instead.
         retention_s as "retention": T::Number = choice(0..=3600, 0, Spread::Wide),
-        /// 1: the last member is an arbiter (`--arbiter`).
+        /// 1: the last voter is an arbiter (`--arbiter`).
         arbiter: T::Number = choice(0..=1, 0, Spread::Even),
         /// Number of members, counted from the last, that are read replicas (`--read-replica`).
-        replicas: T::Number = choice(0..=4, 0, Spread::Even),
+        replicas: T::Number = choice(0..=6, 0, Spread::Even),
     }
 }
 
@@ -76,18 +79,24 @@ impl Cluster {
                 .remedy("add `[cluster]` with `members = 3`")
                 .into());
         };
-        let cluster = Keys::read(Some(&section), Cluster::read)?;
+        let mut cluster = Keys::read(Some(&section), Cluster::read)?;
+        if section.is_inherited("members") {
+            // Keep the inherited sizes that have room for the roles.
+            let needed =
+                1 + 2 * cluster.settings.arbiter.least() + cluster.settings.replicas.least();
+            cluster.members = cluster.members.within(needed, u64::MAX).unwrap_or(cluster.members);
+        }
         cluster.check(&section)?;
         Ok(cluster)
     }
 
     pub(crate) fn read(keys: &mut Keys<'_>) -> Result<Cluster, LoadError> {
         let cluster = Cluster {
-            members: keys.choice("members", 1..=5, 3, Spread::Even)?,
+            members: keys.choice("members", 1..=MEMBERS_MAX.into(), 3, Spread::Even)?,
             settings: ClusterSettings::read_keys(keys)?,
             converge_ns: keys.time_above_zero("converge_within", 60 * SECOND)?,
         };
-        keys.describe("members", "Number of members: 1, 3 or 5.");
+        keys.describe("members", "Number of members, including an arbiter and read replicas.");
         keys.describe(
             "converge_within",
             "Time after the traffic within which all members must agree.",
@@ -97,21 +106,8 @@ impl Cluster {
 
     fn check(&self, section: &Section<'_>) -> Result<(), LoadError> {
         let Cluster { members, settings, .. } = self;
-        let possible = (members.least()..=members.most())
-            .filter(|number| members.within(*number, *number).is_some());
-        if let Some(wrong) = possible.into_iter().find(|number| ![1, 3, 5].contains(number)) {
-            return Err(section
-                .complain("members", format!("unsupported cluster size {wrong}"))
-                .remedy("write 1, 3 or 5, or a list of them")
-                .into());
-        }
-        let (arbiters, replicas) = (settings.arbiter.most(), settings.replicas.most());
-        if arbiters > 0 && replicas > 0 {
-            return Err(section
-                .complain("replicas", "a scenario cannot have both an arbiter and read replicas")
-                .remedy("write two scenarios")
-                .into());
-        }
+        // The planner lowers drawn roles to what the drawn size allows.
+        let (arbiters, replicas) = (settings.arbiter.least(), settings.replicas.least());
         if arbiters + replicas >= members.least() {
             let key = if arbiters > 0 { "arbiter" } else { "replicas" };
             return Err(section

@@ -15,7 +15,7 @@ mod service;
 mod traffic;
 mod value;
 
-pub use cluster::ClusterSettings;
+pub use cluster::{ClusterSettings, MEMBERS_MAX};
 pub use disk::{DiskSettings, Keep, TornFiles, Unsynced};
 pub use floor::{Count, Floor, FloorRule};
 pub use latency::Latency;

@@ -28,11 +28,11 @@ settings! {
         /// Chance in 1000 that a connection of a killed process loses some of its data in flight.
         #[serde(default, skip_serializing_if = "is_zero")]
         tail_lost_permille: T::Count = chance(0),
-        /// Round trip between regions A (`m1`, `m4`) and B (`m2`, `m5`), instead of twice `base`; 0 for one region.
+        /// Round trip between regions A (`m1`, `m4`, `m7`) and B (`m2`, `m5`), instead of twice `base`; 0 for one region.
         /// A client is always in the region of the member that it calls.
         #[serde(default, skip_serializing_if = "is_zero")]
         round_trip_ab_ns as "round_trip_ab": T = draw(Draw::exactly(0)),
-        /// Round trip between regions A and C (`m3`).
+        /// Round trip between regions A and C (`m3`, `m6`).
         #[serde(default, skip_serializing_if = "is_zero")]
         round_trip_ac_ns as "round_trip_ac": T = draw(Draw::exactly(0)),
         /// Round trip between regions B and C.
@@ -54,6 +54,14 @@ const ONE_SITE: Latency<Draw> = Latency {
 };
 
 impl NetworkSettings<Draw> {
+    /// Returns the longest round trip between regions that a seed can draw, or 0 for one region.
+    pub(crate) fn longest_round_trip_ns(&self) -> u64 {
+        self.round_trip_ab_ns
+            .max_ns
+            .max(self.round_trip_ac_ns.max_ns)
+            .max(self.round_trip_bc_ns.max_ns)
+    }
+
     /// Draws the values that are ranges or lists.
     pub fn draw(&self, random: &mut impl Random, keyed: &mut impl Keyed) -> NetworkSettings {
         self.drawn("", random, keyed)

@@ -15,9 +15,9 @@ settings! {
     #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(default, deny_unknown_fields)]
     pub struct ServiceSettings {
-        /// Maximum latency of a request in a steady window.
+        /// Maximum latency of a request in a steady window. With regions, the default grows by seven round trips.
         latency_ns as "latency": u64 = time_above_zero(SECOND),
-        /// Maximum 90th percentile of latency in steady windows.
+        /// Maximum 90th percentile of latency in steady windows. With regions, the default grows by three round trips.
         usual_latency_ns as "usual_latency": u64 = time_above_zero(250 * MILLISECOND),
         /// Election timeouts within which a write must succeed once a quorum can communicate.
         recovery: u64 = number(1..=100, 5),
@@ -33,8 +33,31 @@ settings! {
 }
 
 impl ServiceSettings {
-    pub(crate) fn read(keys: &mut Keys<'_>) -> Result<ServiceSettings, LoadError> {
-        let service = ServiceSettings::read_keys(keys)?;
+    /// Returns these limits for members that are up to `round_trip_ns` further apart. A request may travel to the
+    /// leader, wait for the round under way, and then need a round of its own.
+    #[must_use]
+    pub fn across_regions(&self, round_trip_ns: u64) -> ServiceSettings {
+        ServiceSettings {
+            latency_ns: self.latency_ns + 7 * round_trip_ns,
+            usual_latency_ns: self.usual_latency_ns + 3 * round_trip_ns,
+            ..self.clone()
+        }
+    }
+
+    /// Reads the table. The default latencies allow for `round_trip_ns` between regions.
+    pub(crate) fn read(
+        keys: &mut Keys<'_>,
+        round_trip_ns: u64,
+    ) -> Result<ServiceSettings, LoadError> {
+        let mut service = ServiceSettings::read_keys(keys)?;
+        let raised = service.across_regions(round_trip_ns);
+        let is_default = |key| keys.written().is_none_or(|section| !section.has(key));
+        if is_default("latency") {
+            service.latency_ns = raised.latency_ns;
+        }
+        if is_default("usual_latency") {
+            service.usual_latency_ns = raised.usual_latency_ns;
+        }
         match keys.written() {
             Some(section) if service.pending_ns > MAX_PENDING_NS => Err(section
                 .complain("pending", "`pending` exceeds its maximum of 1s")
@@ -60,6 +83,6 @@ impl ServiceSettings {
 
 impl Default for ServiceSettings {
     fn default() -> ServiceSettings {
-        Keys::defaults(ServiceSettings::read)
+        Keys::defaults(ServiceSettings::read_keys)
     }
 }

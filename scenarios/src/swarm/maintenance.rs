@@ -1,7 +1,9 @@
 //! Maintenance actions in a swarm: the initial cluster size, and the steps that typically follow each action.
 
-use crate::fault::{Fault, FaultRule, Group, Maintenance, ProcessFault, Target};
-use crate::settings::{Random as _, Sources};
+use super::fault_rules::rule;
+use super::{Feature, Swarm, draw};
+use crate::fault::{self, Fault, FaultRule, Group, Maintenance, ProcessFault, Target};
+use crate::settings::{Random, Sources};
 use crate::time::{Draw, SECOND};
 
 /// The name of the bootstrap action. It is drawn once per seed, separately from the other faults.
@@ -9,15 +11,86 @@ pub(super) const FOUND: &str = "found";
 
 const ADD_VOTER: Maintenance = Maintenance::AddMember { learner: false, absent: false };
 
+/// Keeps the random streams of added actions apart from those of the swarm's other faults.
+const FIRST_ORDINAL: u64 = 3000;
+
+impl Swarm {
+    /// Draws the actions that `maintenance_permille` adds to this seed.
+    pub fn maintenance(
+        &self,
+        voters: u32,
+        duration_ns: u64,
+        sources: &impl Sources,
+    ) -> Vec<FaultRule> {
+        if !self.adds(Feature::Maintenance, sources) {
+            return Vec::new();
+        }
+        let allows = |word: &str| !self.without.iter().any(|it| it == word);
+        let mut random = sources.source("swarm maintenance", 0);
+        let mut rules = Vec::new();
+        if random.between(0, 1) == 0 && voters > 1 {
+            let founders = random.between(1, u64::from(voters) - 1) as u32;
+            let left_free = u32::from(random.between(0, 3) == 0);
+            rules.extend(found(founders, (voters - founders - left_free) as usize, duration_ns));
+        }
+        let recovers = random.between(0, 1) == 0;
+        if recovers {
+            rules.push(recovery(voters, duration_ns, &mut random));
+        }
+        let kinds = || {
+            fault::all()
+                .map(|(_, kind)| kind)
+                .filter(|it| Maintenance::has_word(it.word) && it.word != FOUND && allows(it.word))
+        };
+        let others = random.between(0, 1) + u64::from(!recovers);
+        rules.extend((FIRST_ORDINAL..FIRST_ORDINAL + others).filter_map(|ordinal| {
+            let kind = kinds().max_by_key(|kind| draw(sources, kind, "bid", ordinal, u64::MAX))?;
+            let draw = |what: &str, most| draw(sources, kind, what, ordinal, most);
+            let rule = rule(kind, voters, duration_ns, &[], draw)?;
+            Some(with_follow_up(FaultRule { at: early(duration_ns), ..rule }, draw))
+        }));
+        rules.retain(|rule| rule.steps().all(|step| allows(step.fault.word())));
+        rules
+    }
+}
+
+/// Start times that leave some writes before an action, and time for faults after it.
+fn early(duration_ns: u64) -> Draw {
+    Draw::between(duration_ns / 6, duration_ns / 2)
+}
+
+/// Draws a disaster recovery that leaves no member in the old epoch, so that every check applies to the new one.
+fn recovery(voters: u32, duration_ns: u64, random: &mut impl Random) -> FaultRule {
+    let mut coin = || random.between(0, 1) == 0;
+    let (first, then) = if coin() {
+        let restore = Maintenance::RestoreBackup { new_token: coin(), alone: false };
+        (
+            Maintenance::SaveBackup { offline: coin() },
+            vec![step(restore.into(), Group::All, Draw::between(0, 2 * SECOND))],
+        )
+    } else {
+        let added = if coin() { voters as usize - 1 } else { 0 };
+        (Maintenance::ForceNewCluster { keep_flag: false, stop_others: true }, additions(added))
+    };
+    FaultRule { at: early(duration_ns), then, ..step(first.into(), Group::Any, Draw::exactly(0)) }
+}
+
+fn additions(count: usize) -> Vec<FaultRule> {
+    vec![step(ADD_VOTER.into(), Group::Any, Draw::between(0, SECOND)); count]
+}
+
 /// Draws the initial cluster. A single initial member usually gets two or four more members early in the run.
 pub(super) fn founding(members: u32, duration_ns: u64, sources: &impl Sources) -> Vec<FaultRule> {
     let shapes = [(1, 0), (1, 2), (1, 2), (1, 2), (1, 4), (3, 0), (3, 0), (3, 2), (5, 0)];
     let drawn = sources.source("swarm founding", 0).between(0, shapes.len() as u64 - 1);
     let (founders, added) = shapes[drawn as usize];
-    let found = Maintenance::Found { founders: founders.min(members) };
+    Vec::from_iter(found(founders.min(members), added, duration_ns))
+}
+
+fn found(founders: u32, added: usize, duration_ns: u64) -> Option<FaultRule> {
+    let found = Maintenance::Found { founders };
     let rule = FaultRule::drawn(found.into(), Target::Group(Group::Any), duration_ns, false);
-    let then = vec![step(ADD_VOTER.into(), Group::Any, Draw::between(0, SECOND)); added];
-    Vec::from_iter(rule.map(|rule| FaultRule { at: Draw::exactly(0), then, ..rule }))
+    rule.map(|rule| FaultRule { at: Draw::exactly(0), then: additions(added), ..rule })
 }
 
 /// Adds the follow-up steps that an action needs to be a useful test. Other faults can occur between the steps.

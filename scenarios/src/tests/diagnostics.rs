@@ -127,7 +127,7 @@ fn wrong_types_and_negative_numbers_are_refused() {
             scenarios/x.toml:4:11: `members` is negative
               4 | members = -3
                 |           ^^
-              remedy: write a number from 1 to 5
+              remedy: write a number from 1 to 7
         "#]],
     );
     refused(
@@ -185,7 +185,7 @@ fn targets_that_are_not_there_are_refused() {
             scenarios/x.toml:7:10: unknown target `laeder`
               7 | target = "laeder"
                 |          ^^^^^^^^
-              allowed: m1, m2, m3, m4, m5, leader, follower, any, minority, majority, some, all, struck
+              allowed: m1, m2, m3, m4, m5, m6, m7, leader, follower, any, minority, majority, some, all, struck, proxy, cache
               remedy: did you mean `leader`?
         "#]],
     );
@@ -297,10 +297,10 @@ fn times_that_make_no_sense_are_refused() {
 #[test]
 fn numbers_that_cannot_be_drawn_are_refused() {
     refused(
-        "[cluster]\nmembers = [1, 4]",
+        "[cluster]\nmembers = [1, 8]",
         expect![[r#"
             scenarios/x.toml:4:11: unsupported cluster size 4
-              4 | members = [1, 4]
+              4 | members = [1, 8]
                 |           ^^^^^^
               remedy: write 1, 3 or 5, or a list of them
         "#]],

@@ -15,6 +15,7 @@ also be a range (`\"5s..20s\"`, `\"1..40\"`) or, for a number, a list (`[1, 4, 1
 | top-level key | meaning |
 |---|---|
 | `title`, `why` | What the scenario shows, and why it is worth running. |
+| `extends` | The name or relative path of a scenario whose keys this one [inherits](../scenarios.md#extend-a-scenario). |
 | `seeds` | The three seeds that `cargo ci all scenarios` runs. Default: `[1, 2, 3]`. |
 | `unrestricted` | Whether faults may damage a quorum of disks. Members may then stop, but must not return wrong data. |
 | `directed_tests` | `\"none\"` (default), `\"basic\"`, `\"all\"`, or a list of [directed tests](directed-tests.md). |

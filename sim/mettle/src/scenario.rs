@@ -6,7 +6,8 @@ use mettle_libc::Event;
 use mettle_scenarios::directed::Selection;
 use mettle_scenarios::fault::{self, Fault, Kind, ProcessFault, Trigger};
 use mettle_scenarios::number::Number;
-use mettle_scenarios::settings::Floor;
+use mettle_scenarios::settings::{Floor, MEMBERS_MAX};
+use mettle_scenarios::swarm::Feature;
 use mettle_scenarios::tape::{Step, StepName, StepPurpose, Tape};
 use mettle_scenarios::{Plan, Scenario, nearest};
 use mettle_world::stream::Streams;
@@ -103,6 +104,23 @@ fn swarm_text(list: &str, members: u32) -> Result<String, String> {
     ))
 }
 
+fn reject_server_features(scenario: &Scenario) -> Result<(), String> {
+    let steps = scenario.faults.iter().flat_map(fault::FaultRule::steps);
+    let what = if scenario.tape.is_some()
+        || scenario.directed_tests != Selection::None
+        || scenario.service.trials
+    {
+        "scripted operations and directed tests"
+    } else if scenario.swarm.as_ref().is_some_and(|it| it.permille(Feature::Maintenance) > 0) {
+        "maintenance actions"
+    } else if steps.flat_map(|rule| rule.target.groups()).any(fault::Group::is_client) {
+        "the targets `proxy` and `cache`"
+    } else {
+        return Ok(());
+    };
+    Err(format!("{what} apply only to Mettle's own server"))
+}
+
 /// Loads the scenario of the test `name`, and rejects what only Mettle's own server can run.
 pub(crate) fn load(
     source: &Source,
@@ -110,9 +128,9 @@ pub(crate) fn load(
     members: u32,
     clients: u16,
 ) -> Result<Scenario, String> {
-    if ![1, 3, 5].contains(&members) || !(1..100).contains(&clients) {
+    if !(1..=MEMBERS_MAX).contains(&members) || !(1..100).contains(&clients) {
         return Err(format!(
-            "a simulation has 1, 3 or 5 nodes and 1 to 99 clients, not {members} and {clients}"
+            "a simulation has 1 to {MEMBERS_MAX} nodes and 1 to 99 clients, not {members} and {clients}"
         ));
     }
     let parse =
@@ -128,14 +146,7 @@ pub(crate) fn load(
             "the test has {members} nodes: write `members = {members}` in the scenario's [cluster]"
         ));
     }
-    if scenario.tape.is_some()
-        || scenario.directed_tests != Selection::None
-        || scenario.service.trials
-    {
-        return Err(
-            "scripted operations and directed tests apply only to Mettle's own server".to_owned()
-        );
-    }
+    reject_server_features(&scenario)?;
     for rule in scenario.faults.iter().flat_map(fault::FaultRule::steps) {
         require_supported(rule.fault.word())?;
         if let Some(trigger @ (Trigger::State(_) | Trigger::Revision(_))) = &rule.after {
@@ -156,6 +167,9 @@ pub(crate) fn load(
     // Other systems have their own timeouts.
     scenario.warnings.retain(|warning| !warning.to_string().contains("`election`"));
     scenario.traffic.clients = Number::One(clients.into());
+    // Other systems have neither process, so a swarm must draw no fault for them.
+    (scenario.traffic.calls.proxy_permille, scenario.traffic.cache_clients) =
+        (Number::One(0), Number::One(0));
     let steps = scenario.duration_ns / scenario.traffic.pace_ns.min_ns.max(1) * u64::from(clients);
     if steps > STEPS_MAX {
         return Err(format!(
@@ -167,7 +181,7 @@ pub(crate) fn load(
 
 /// Draws the plan of one seed, with all its operations.
 pub(crate) fn plan(scenario: &Scenario, seed: u64, workload: &dyn Workload) -> Plan {
-    let mut plan = mettle_plans::planner::plan(scenario, seed, &[], &PROBES);
+    let mut plan = mettle_plans::planner::without_quiet_period(scenario, seed, &[], &PROBES);
     // The planner thins out a swarm's traffic to suit Mettle's own server.
     let mut stream = Streams::new(seed).open("plan pace", 0, 0);
     plan.traffic.pace_ns = scenario.traffic.pace_ns.draw(&mut stream);
@@ -270,7 +284,7 @@ mod tests {
             faults("stall_task"),
             "the fault `stall_task` applies only to Mettle's own server"
         );
-        assert!(error(Source::default(), 2).starts_with("a simulation has 1, 3 or 5 nodes"));
+        assert!(error(Source::default(), 8).starts_with("a simulation has 1 to 7 nodes"));
         let text =
             |rest: &str| Source::Scenario(format!("title = 't'\nwhy = 'w'\n[cluster]\n{rest}"));
         assert!(error(text(""), 5).contains("write `members = 5`"));

@@ -36,7 +36,7 @@ impl Cluster {
 pub struct Sim(Test);
 
 impl Sim {
-    /// Creates a cluster of 1, 3 or 5 nodes. Each process runs `start` on a multi-threaded tokio runtime.
+    /// Creates a cluster of 1 to 7 nodes. Each process runs `start` on a multi-threaded tokio runtime.
     ///
     /// The future should not end. If it does, the process exits, and starts again half a second later.
     #[track_caller]

@@ -3,8 +3,8 @@
 use super::{FaultRule, MAX_REPEATS, ScenarioContext, is_single};
 use crate::error::LoadError;
 use crate::fault::{
-    ClientFault, ClockFault, CutFault, Fault, Group, ImageFault, Link, ProcessFault, Target,
-    Targets,
+    ClientFault, ClockFault, CutFault, Fault, Group, ImageFault, Link, Maintenance, ProcessFault,
+    Target, Targets,
 };
 use crate::reader::Section;
 use crate::time::{Draw, written};
@@ -22,6 +22,12 @@ pub(super) fn target(
     let complain = |problem: String, remedy: &str| {
         Err(LoadError::from(section.complain("target", problem).remedy(remedy)))
     };
+    if rule.target.groups().into_iter().any(Group::is_client) {
+        let exists =
+            |group| if group == Group::PROXY { context.has_proxy } else { context.has_cache };
+        let checked = rule.target.check_client(rule.fault.word(), exists);
+        return checked.or_else(|(problem, remedy)| complain(problem, remedy));
+    }
     let targets = rule.fault.kind().targets;
     for group in rule.target.groups() {
         match group {
@@ -73,6 +79,31 @@ pub(super) fn target(
     }))
 }
 
+/// Rejects more founders than voters, and warns of a start time that `found` would ignore.
+pub(super) fn founders(
+    section: &Section<'_>,
+    rule: &FaultRule,
+    context: ScenarioContext,
+) -> Checked {
+    let Fault::Maintenance(Maintenance::Found { founders }) = rule.fault else { return Ok(()) };
+    if rule.at.max_ns > 0 {
+        section.warn(
+            section
+                .complain("at", "`found` acts at time 0, whatever `at` says")
+                .remedy("remove `at`; to postpone a step of `then`, give it a `delay`"),
+        );
+    }
+    if founders <= context.voters {
+        return Ok(());
+    }
+    let problem =
+        format!("`founders` is {founders}, but the number of voters is {}", context.voters);
+    Err(section
+        .complain("founders", problem)
+        .remedy("lower `founders`, or raise `members` in [cluster]")
+        .into())
+}
+
 /// Describes the problem if the fault always exceeds the fault budget, so that every run would skip it.
 fn damage(rule: &FaultRule, context: ScenarioContext) -> Option<String> {
     let ScenarioContext { members, unrestricted, .. } = context;
@@ -104,7 +135,8 @@ pub(super) fn fits(rule: &FaultRule, members: u32) -> bool {
         Group::Minority | Group::Follower => members > 1,
         _ => true,
     };
-    members >= needs(rule) && rule.target.groups().into_iter().all(there)
+    rule.target.groups().into_iter().all(Group::is_client)
+        || members >= needs(rule) && rule.target.groups().into_iter().all(there)
 }
 
 /// Returns the minimum cluster size for the fault.

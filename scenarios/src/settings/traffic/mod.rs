@@ -74,7 +74,8 @@ settings! {
         progress_every_ns as "progress_every": T = draw(Draw::exactly(2 * SECOND)),
         /// Whether each member has a permanent watcher of all keys, with previous values.
         evidence: bool = flag(true),
-        /// Whether to run the workload for [authentication and locks](../simulator.md#access-runs) instead.
+        /// Whether authentication is on, and the [workloads](../simulator.md#workloads) for permissions and locks run
+        /// beside the others.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         access: bool = flag(false),
         /// In a closed loop, clients start their requests at multiples of this time; 0 for no alignment.
@@ -102,7 +103,10 @@ impl Traffic<Draw> {
     pub(crate) fn read(keys: &mut Keys<'_>) -> Result<TrafficTable, LoadError> {
         let duration_ns = keys.time_above_zero("duration", 30 * SECOND)?;
         let drawn = keys.flag("drawn", true)?;
-        keys.describe("duration", "How long the traffic and the faults last.");
+        keys.describe(
+            "duration",
+            "How long the traffic and the faults last. A swarm adds a quiet period.",
+        );
         keys.describe(
             "drawn",
             "Whether the seed draws operations and watches. A file that lists any has only those.",
@@ -116,7 +120,7 @@ impl Traffic<Draw> {
 
     /// Rejects combinations of keys that contradict each other.
     fn check(&self, section: &Section<'_>) -> Result<(), LoadError> {
-        let closed = ["depth", "pace", "together"].into_iter().find(|key| section.has(key));
+        let closed = ["depth", "pace", "together"].into_iter().find(|key| section.sets(key));
         if let Some(key) = closed
             && self.rate.least() > 0
         {

@@ -10,6 +10,8 @@ use crate::stream::Streams;
 pub fn directed_tests(plan: &Plan) -> Vec<DirectedTest> {
     let selection = match &plan.directed_tests {
         Some(tests) => Selection::Named(tests.clone()),
+        // The builds that wrote no list ran no test in such a plan.
+        None if plan.has_maintenance() || plan.traffic.access => Selection::None,
         None if plan.service.trials => Selection::All,
         None => Selection::Basic,
     };
@@ -22,7 +24,7 @@ pub fn directed_tests(plan: &Plan) -> Vec<DirectedTest> {
 pub(super) fn draw(plan: &Plan, selection: &Selection, streams: Streams) -> Vec<DirectedTest> {
     let is_drawn = |test: DirectedTest| {
         let mut stream = streams.open(test.stream(), 0, 0);
-        can_run(plan, test) && test.is_drawn(plan.members, &mut stream)
+        can_run(plan, test) && test.is_drawn(plan.voters(), &mut stream)
     };
     let is_selected = |test: &DirectedTest| match selection {
         Selection::None => false,
@@ -30,9 +32,7 @@ pub(super) fn draw(plan: &Plan, selection: &Selection, streams: Streams) -> Vec<
         Selection::All => is_drawn(*test),
         Selection::Named(tests) => tests.contains(test),
     };
-    // Skip them in maintenance runs (no converge phase) and access control runs (the history is not checked).
-    let all = if plan.has_maintenance() || plan.traffic.access { &[] } else { DirectedTest::ALL };
-    all.iter().copied().filter(is_selected).collect()
+    DirectedTest::ALL.iter().copied().filter(is_selected).collect()
 }
 
 /// Returns whether the plan meets all preconditions of the test.
@@ -44,7 +44,7 @@ pub fn can_run(plan: &Plan, test: DirectedTest) -> bool {
 pub fn unmet_need(plan: &Plan, test: DirectedTest) -> Option<Need> {
     let has = |is_it: fn(&Fault) -> bool| plan.faults.iter().any(|planned| is_it(&planned.fault));
     test.needs().iter().copied().find(|need| !match need {
-        Need::ThreeMembers => plan.members >= 3,
+        Need::ThreeMembers => plan.voters() >= 3,
         Need::Leases => plan.traffic.weights.lease > 0,
         // Operator faults do not count, because a replaced member gets a new disk.
         Need::IntactDisks => !has(|fault| fault.damages() && !matches!(fault, Fault::Operator(_))),

@@ -3,41 +3,53 @@
 use mettle_scenarios::Scenario;
 use mettle_scenarios::fault::{Fault, FaultRule, Group, ImageFault, ProcessFault, Target};
 
+use super::Numbers;
 use crate::stream::Streams;
 
-/// Returns the scenario's explicit fault rules, followed by those that its swarm draws.
-pub(super) fn rules(
+/// The fault rules of one run.
+pub(super) struct Rules {
+    /// The scenario's explicit rules, followed by those that its swarm draws.
+    pub(super) kept: Vec<FaultRule>,
+    /// The names of the faults that the swarm drew but that are impossible in this run.
+    pub(super) dropped: Vec<String>,
+}
+
+impl Rules {
+    pub(super) fn draw(
+        scenario: &Scenario,
+        numbers: &Numbers,
+        streams: Streams,
+        probes: &[&str],
+    ) -> Rules {
+        let (mut kept, mut left_out) = with_witnesses(drawn(scenario, numbers, streams, probes));
+        let mut is_founded = scenario.faults.iter().any(|rule| rule.fault.word() == "found");
+        left_out.extend(kept.extract_if(.., |rule| match rule.fault.word() {
+            "found" => std::mem::replace(&mut is_founded, true),
+            // No earlier release can open an arbiter's state.
+            "downgrade" => numbers.cluster.arbiter > 0,
+            _ => false,
+        }));
+        let unfit = kept.iter().filter(|rule| numbers.unmet_need(rule).is_some());
+        let dropped = unfit.chain(&left_out).map(|rule| rule.fault.word().to_owned()).collect();
+        Rules { kept: scenario.faults.iter().cloned().chain(kept).collect(), dropped }
+    }
+}
+
+fn drawn(
     scenario: &Scenario,
-    members: u32,
+    numbers: &Numbers,
     streams: Streams,
     probes: &[&str],
 ) -> Vec<FaultRule> {
-    let (kept, _) = with_witnesses(drawn(scenario, members, streams, probes));
-    scenario.faults.iter().cloned().chain(kept).collect()
-}
-
-/// Returns the names of the faults that the swarm drew but that are impossible in this run.
-pub(super) fn dropped(
-    scenario: &Scenario,
-    members: u32,
-    streams: Streams,
-    probes: &[&str],
-) -> Vec<String> {
-    let (kept, left_out) = with_witnesses(drawn(scenario, members, streams, probes));
-    let unfit = kept.iter().filter(|rule| !rule.fits(members));
-    unfit.chain(&left_out).map(|rule| rule.fault.word().to_owned()).collect()
-}
-
-fn drawn(scenario: &Scenario, members: u32, streams: Streams, probes: &[&str]) -> Vec<FaultRule> {
     let Some(swarm) = &scenario.swarm else { return Vec::new() };
-    let mut rules = swarm.faults(members, scenario.duration_ns, probes, &streams);
-    rules.extend(swarm.aimed_faults(
-        members,
-        scenario.duration_ns,
-        probes,
-        &streams,
-        streams.seed(),
-    ));
+    let (members, duration_ns) = (numbers.members, scenario.duration_ns);
+    let mut rules = swarm.faults(members, duration_ns, probes, &streams);
+    rules.extend(swarm.aimed_faults(members, duration_ns, probes, &streams, streams.seed()));
+    rules.extend(swarm.maintenance(numbers.voters(), duration_ns, &streams));
+    for process in [Group::PROXY, Group::CACHE] {
+        let faults = swarm.client_faults(process, duration_ns, &streams);
+        rules.extend(faults.into_iter().filter(|rule| numbers.unmet_need(rule).is_none()));
+    }
     rules
 }
 
@@ -76,10 +88,10 @@ mod tests {
         let swarm = mettle_scenarios::load(path.as_ref(), NAMES).unwrap();
         let mut all = Vec::new();
         for streams in (1..200).map(Streams::new) {
-            let possible =
-                rules(&swarm, 3, streams, NAMES).iter().filter(|rule| rule.fits(3)).count();
-            let words = dropped(&swarm, 3, streams, NAMES);
-            let wanted = swarm.faults.len() + drawn(&swarm, 3, streams, NAMES).len();
+            let numbers = super::super::numbers(&swarm, streams);
+            let Rules { kept, dropped: words } = Rules::draw(&swarm, &numbers, streams, NAMES);
+            let possible = kept.iter().filter(|rule| rule.fits(numbers.members)).count();
+            let wanted = swarm.faults.len() + drawn(&swarm, &numbers, streams, NAMES).len();
             assert_eq!(possible + words.len(), wanted);
             all.extend(words);
         }

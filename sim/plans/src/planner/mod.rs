@@ -7,23 +7,27 @@
 mod capacity;
 mod directed;
 mod fault_rules;
+mod quiet;
 mod scripted;
 mod short;
+mod topology;
 
 use std::collections::BTreeMap;
 
 use mettle_scenarios::Scenario;
 use mettle_scenarios::directed::Selection;
-use mettle_scenarios::fault::{Fault, FaultRule, Group, ImageFault, Start, Target};
+use mettle_scenarios::fault::{Fault, FaultRule, Group, ImageFault, Maintenance, Start, Target};
 use mettle_scenarios::plan::{self, Plan, PlannedFault};
 use mettle_scenarios::planted::Plant;
 use mettle_scenarios::settings::{
-    ClusterSettings, DiskSettings, Keyed, LimitSettings, NetworkSettings, OpWeights, Traffic,
+    ClusterSettings, DiskSettings, Keyed, LimitSettings, NetworkSettings, OpWeights,
+    ServiceSettings, Traffic,
 };
+use mettle_scenarios::swarm::Feature;
 
 use mettle_world::sabotaged;
 
-use crate::planner::fault_rules::{dropped, rules};
+use crate::planner::fault_rules::Rules;
 use crate::stream::Streams;
 use mettle_scenarios::settings::Floor;
 
@@ -36,6 +40,21 @@ const IDS_PER_STEP: u32 = 10_000_000;
 
 /// Draws the plan of a run. `probes` are those at which a swarm may aim its faults.
 pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant], probes: &[&str]) -> Plan {
+    let mut plan = without_quiet_period(scenario, seed, plants, probes);
+    // A script has no operations for the added time.
+    if scenario.swarm.is_some() && scenario.tape.is_none() {
+        quiet::append(&mut plan);
+    }
+    plan
+}
+
+/// Like [`plan`], but a swarm's faults last until the traffic ends. For a harness without timed availability checks.
+pub fn without_quiet_period(
+    scenario: &Scenario,
+    seed: u64,
+    plants: &[Plant],
+    probes: &[&str],
+) -> Plan {
     let streams = streams(scenario, seed);
     let short = short::scenario(scenario, streams);
     let mut plan = uncompressed(short.as_ref().unwrap_or(scenario), seed, streams, plants, probes);
@@ -71,27 +90,19 @@ fn uncompressed(
     plants: &[Plant],
     probes: &[&str],
 ) -> Plan {
-    let Numbers { members, cluster, limits, network, disk, mut traffic, open: _ } =
-        numbers(scenario, streams);
+    let numbers = numbers(scenario, streams);
+    let (rules, voters) = (Rules::draw(scenario, &numbers, streams, probes), numbers.voters());
+    let faults = faults(&rules.kept, &numbers, scenario.duration_ns, streams);
+    let Numbers { members, cluster, limits, network, disk, mut traffic, service, open: _ } =
+        numbers;
     if scenario.swarm.is_some() {
         capacity::cap_load(&mut traffic, scenario.duration_ns, &limits, &disk, &network);
-    }
-    let faults = faults(scenario, members, streams, probes);
-    if scenario.swarm.is_some() {
+
         // These leave hundreds of writes with unknown outcomes, so add watchers to learn which were applied.
         traffic.evidence |=
             faults.iter().any(|it| matches!(it.fault.word(), "overload" | "abandon"));
     }
-    let has_maintenance = faults.iter().any(|it| matches!(it.fault, Fault::Maintenance(_)));
-    if has_maintenance || traffic.access {
-        // These runs have their own workloads, without watchers.
-        (traffic.evidence, traffic.watchers) = (false, 0);
-    }
-    let fired = least_fired(
-        &faults,
-        members.saturating_sub(cluster.replicas as u32).max(1),
-        scenario.unrestricted,
-    );
+    let fired = least_fired(&faults, voters, scenario.unrestricted);
     let floor = if let Some(tape) = &scenario.tape {
         scripted::cover(&mut traffic, tape);
         scripted::floor(&scenario.floor, fired)
@@ -116,10 +127,10 @@ fn uncompressed(
         network,
         disk,
         traffic,
-        service: scenario.service.clone(),
+        service,
         floor,
         faults,
-        dropped: dropped(scenario, members, streams, probes),
+        dropped: rules.dropped,
         directed_tests: None,
         tape: scenario.tape.clone(),
     }
@@ -131,7 +142,8 @@ const DRAWN_MOST: usize = 6;
 /// Summarizes the values that `seed` draws for the scenario's ranges. Returns `None` if the scenario has no ranges.
 pub fn drawn(scenario: &Scenario, seed: u64, probes: &[&str]) -> Option<String> {
     let streams = streams(scenario, seed);
-    let Numbers { members, open, .. } = numbers(scenario, streams);
+    let numbers = numbers(scenario, streams);
+    let open = &numbers.open;
     let is_shown =
         |key: &str| open.drawn.len() <= DRAWN_MOST || ["members", "clients"].contains(&key);
     let shown = open.drawn.iter().filter(|(key, _)| is_shown(key));
@@ -139,12 +151,22 @@ pub fn drawn(scenario: &Scenario, seed: u64, probes: &[&str]) -> Option<String> 
     if words.len() < open.drawn.len() {
         words.push(format!("{} more in plan.json", open.drawn.len() - words.len()));
     }
-    let rules = rules(scenario, members, streams, probes);
-    let without = rules.iter().filter(|rule| !rule.fits(members));
-    words.extend(without.map(|rule| format!("no {}, which needs more members", rule.fault.word())));
+    let rules = Rules::draw(scenario, &numbers, streams, probes).kept;
+    words.extend(rules.iter().filter_map(|rule| {
+        Some(format!("no {}, which needs {}", rule.fault.word(), numbers.unmet_need(rule)?))
+    }));
     if scenario.swarm.is_some() {
         let plan = plan(scenario, seed, &[], probes);
-        words.extend((plan.duration_ns < scenario.duration_ns).then(|| "a short run".to_owned()));
+        let features = [
+            (plan.arbiter().is_some(), "an arbiter"),
+            (plan.voters() < plan.members, "replicas"),
+            (plan.network.longest_latency() != plan.network.latency, "regions"),
+            (plan.traffic.access, "access"),
+            (plan.has_target(Group::PROXY), "the proxy"),
+            (plan.has_target(Group::CACHE), "caches"),
+            (short::scenario(scenario, streams).is_some(), "a short run"),
+        ];
+        words.extend(features.iter().filter(|(has, _)| *has).map(|(_, word)| (*word).to_owned()));
         let mut kinds: BTreeMap<&str, usize> = BTreeMap::new();
         for planned in &plan.faults {
             *kinds.entry(planned.fault.word()).or_default() += 1;
@@ -164,25 +186,57 @@ struct Numbers {
     network: NetworkSettings,
     disk: DiskSettings,
     traffic: Traffic,
+    service: ServiceSettings,
     open: Open,
+}
+
+impl Numbers {
+    fn voters(&self) -> u32 {
+        self.members.saturating_sub(self.cluster.replicas as u32).max(1)
+    }
+
+    /// Returns what a fault or one of its steps needs, if this run lacks it.
+    fn unmet_need(&self, rule: &FaultRule) -> Option<&'static str> {
+        let process = |step: &FaultRule| match step.target {
+            Target::Group(Group::PROXY) if self.traffic.calls.proxy_permille == 0 => {
+                Some("the proxy")
+            }
+            Target::Group(Group::CACHE) if self.traffic.cache_clients == 0 => {
+                Some("a cache client")
+            }
+            _ => None,
+        };
+        if rule.fits(self.members) { rule.steps().find_map(process) } else { Some("more members") }
+    }
 }
 
 fn numbers(scenario: &Scenario, streams: Streams) -> Numbers {
     let mut open = Open { streams, fault: 0, drawn: Vec::new() };
     let members = scenario.members.draw("members", &mut open) as u32;
-    let cluster = scenario.cluster.draw(&mut open);
+    let mut cluster = scenario.cluster.draw(&mut open);
+    topology::fit_roles(&mut cluster, &scenario.cluster, members.into());
     let mut times = streams.open("plan traffic", 0, 0);
     let mut traffic = scenario.traffic.draw(&mut times, &mut open);
     if sabotaged!("clients have the usual mix") {
         traffic.weights = OpWeights::usual();
     }
     let limits = scenario.limits.draw(&mut open);
-    let network = scenario.network.draw(&mut streams.open("plan network", 0, 0), &mut open);
+    let mut network = scenario.network.draw(&mut streams.open("plan network", 0, 0), &mut open);
     let disk = scenario.disk.draw(&mut streams.open("plan disk", 0, 0), &mut open);
+    let mut service = scenario.service.clone();
     if let Some(swarm) = &scenario.swarm {
         swarm.mix(&mut traffic, &streams);
+        traffic.access |= swarm.adds(Feature::Access, &streams);
+        if members > 1 && swarm.adds(Feature::Regions, &streams) {
+            let factor = short::scenario(scenario, streams).map_or(1, |_| short::FACTOR);
+            let round_trip_ns = topology::draw_regions(&mut network, factor, streams);
+            cluster.election_ms = cluster.election_ms.max(topology::least_election_ms(&network));
+            service = service.across_regions(round_trip_ns);
+            // Twice, because a short run halves the deadline.
+            traffic.deadline_ns += 2 * (service.latency_ns - scenario.service.latency_ns);
+        }
     }
-    Numbers { members, cluster, limits, network, disk, traffic, open }
+    Numbers { members, cluster, limits, network, disk, traffic, service, open }
 }
 
 /// Draws each ranged setting from a random stream named after its key, and records the values.
@@ -204,18 +258,22 @@ impl Keyed for Open {
     }
 }
 
-/// Expands the fault rules that are possible with `members` members, and sorts the faults by time.
+/// Expands the fault rules that are possible in this run, and sorts the faults by time.
 fn faults(
-    scenario: &Scenario,
-    members: u32,
+    rules: &[FaultRule],
+    numbers: &Numbers,
+    duration_ns: u64,
     streams: Streams,
-    probes: &[&str],
 ) -> Vec<PlannedFault> {
     let mut faults = Vec::new();
-    let rules = rules(scenario, members, streams, probes);
-    let possible = (1u32..).zip(&rules).filter(|(_, rule)| rule.fits(members));
-    for (number, rule) in possible {
-        expand(number, rule, scenario.duration_ns, streams, &mut faults);
+    for (number, rule) in (1u32..).zip(rules).filter(|(_, rule)| numbers.unmet_need(rule).is_none())
+    {
+        expand(number, rule, duration_ns, streams, &mut faults);
+    }
+    for planned in &mut faults {
+        if let Fault::Maintenance(Maintenance::Found { founders }) = &mut planned.fault {
+            *founders = numbers.voters().min(*founders);
+        }
     }
     faults.sort_by_key(|fault| (fault.at_ns, fault.id));
     faults
@@ -246,7 +304,7 @@ fn copies(fault: &PlannedFault, members: u32) -> u32 {
         _ if !fault.fault.damages() => 0,
         _ if fault.fault == Fault::Image(ImageFault::Swap) => 2,
         Target::Group(Group::Any | Group::Leader | Group::Follower | Group::Member(_)) => 1,
-        Target::Group(Group::Minority) => (members - 1) / 2,
+        Target::Group(Group::Minority) => members / 2,
         _ => members,
     }
 }
@@ -305,3 +363,6 @@ fn expand(
         at_ns = next_ns;
     }
 }
+
+#[cfg(test)]
+mod tests;

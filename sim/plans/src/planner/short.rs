@@ -5,11 +5,12 @@
 use mettle_scenarios::{Plan, Scenario};
 use serde_json::Value;
 
+use super::topology::least_election_ms;
 use crate::stream::Streams;
 
 /// The time for which a short plan is drawn, and the factor by which it is then compressed.
 const DRAWN_NS: u64 = 20_000_000_000;
-const FACTOR: u64 = 4;
+pub(super) const FACTOR: u64 = 4;
 
 /// The shortest timeouts that the default latencies of network and disk allow.
 const HEARTBEAT_MS_MIN: u64 = 20;
@@ -32,14 +33,17 @@ pub(super) fn compress(plan: &mut Plan) {
     plan.faults.sort_by_key(|fault| (fault.at_ns, fault.id));
     let cluster = &mut plan.cluster;
     let shorter = |ms: u64, least: u64| (ms / FACTOR).max(least).min(ms);
-    cluster.election_ms = shorter(cluster.election_ms, ELECTION_MS_MIN);
+    cluster.election_ms =
+        shorter(cluster.election_ms, ELECTION_MS_MIN.max(least_election_ms(&plan.network)));
     cluster.heartbeat_ms =
         shorter(cluster.heartbeat_ms, HEARTBEAT_MS_MIN).min(cluster.election_ms / 5);
     // Startup does not get faster, and most faults need a cluster that has formed.
     let startup_ns = 2 * cluster.election_ms * 1_000_000;
     plan.duration_ns += startup_ns;
     for fault in &mut plan.faults {
-        fault.at_ns += startup_ns;
+        if fault.fault.word() != "found" {
+            fault.at_ns += startup_ns;
+        }
         if let Some(start) = &mut fault.start {
             start.until_ns += startup_ns;
         }
@@ -84,7 +88,8 @@ mod tests {
     fn a_share_of_the_seeds_is_short_and_keeps_its_faults() {
         let text = "title = 't'\nwhy = 'w'\n[cluster]\n[swarm]\nshort_permille = 750\n[traffic]\nduration = '60s'";
         let swarm = mettle_scenarios::parse("x", "x", text, &[]).unwrap();
-        let plans = (0..100).map(|seed| crate::planner::plan(&swarm, seed, &[], &[]));
+        let plans =
+            (0..100).map(|seed| crate::planner::without_quiet_period(&swarm, seed, &[], &[]));
         let short: Vec<Plan> = plans.filter(|plan| plan.duration_ns == 5_500_000_000).collect();
         assert!((60..90).contains(&short.len()), "{}", short.len());
         assert!(short.iter().map(|plan| plan.faults.len()).sum::<usize>() > 4 * short.len());

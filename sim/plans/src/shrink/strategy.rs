@@ -9,7 +9,7 @@
 
 use mettle_reports::verdict::Bucket;
 use mettle_scenarios::Plan;
-use mettle_scenarios::fault::Group;
+use mettle_scenarios::fault::{Fault, Group, Maintenance};
 use mettle_scenarios::time::{MILLISECOND, SECOND};
 
 use super::part::{
@@ -207,16 +207,25 @@ fn takes_long(smallest: &Smallest) -> bool {
 
 /// Returns the plan for a smaller cluster, if possible. Requests to removed members move to the remaining ones.
 fn members(plan: &Plan, members: u32) -> Option<Plan> {
-    let is_gone = |group: Group| matches!(group, Group::Member(number) if number > members);
+    let is_gone = |group: Group| matches!(group, Group::Member(number) if number > members && !group.is_client());
     let mut groups = plan.faults.iter().flat_map(|fault| fault.target.groups());
     let planted = plan.plants.iter().filter_map(|plant| plant.member);
-    if ![1, 3, 5].contains(&members)
+    let voters = members.saturating_sub(plan.cluster.replicas as u32);
+    // A system that was tested with an odd number of voters need not support an even one.
+    let becomes_even = voters.is_multiple_of(2) && !plan.voters().is_multiple_of(2);
+    if u64::from(voters) <= plan.cluster.arbiter
+        || becomes_even
         || groups.any(is_gone)
         || planted.max().is_some_and(|member| member > members)
     {
         return None;
     }
     let mut plan = Plan { members, ..plan.clone() };
+    for planned in &mut plan.faults {
+        if let Fault::Maintenance(Maintenance::Found { founders }) = &mut planned.fault {
+            *founders = voters.min(*founders);
+        }
+    }
     if let Some(tape) = &mut plan.tape {
         tape.move_to(members);
     }

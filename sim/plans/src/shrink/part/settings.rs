@@ -98,7 +98,13 @@ fn changed(plan: &Plan, changes: &[impl Fn(&mut Plan)]) -> Plan {
     for change in changes {
         change(&mut plan);
     }
-    plan
+    // The faults of the proxy or a cache client go with their process.
+    let orphans = plan
+        .faults
+        .iter()
+        .filter(|it| !it.target.groups().iter().all(|group| plan.has_target(*group)));
+    let ids: Vec<u32> = orphans.map(|fault| fault.id).collect();
+    if ids.is_empty() { plan } else { super::faults::without(&plan, &ids) }
 }
 
 impl BackgroundTraffic {

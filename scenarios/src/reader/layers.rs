@@ -1,0 +1,127 @@
+//! `extends`: loads the files that a scenario builds on, and overlays their tables.
+
+use std::io;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+use crate::error::{Diagnostic, LoadError};
+use crate::file::FOLDER;
+
+/// The maximum number of files in a chain of `extends`.
+const LAYERS_MAX: usize = 8;
+
+/// Returns the text of a scenario file.
+pub(crate) type ReadFile<'a> = &'a dyn Fn(&Path) -> io::Result<String>;
+
+/// A scenario file, followed by the files that it extends.
+pub(crate) struct Layers(Vec<Layer>);
+
+struct Layer {
+    file: String,
+    /// The text after `offset` spaces. The spans of all layers are thus disjoint, and a span identifies its file.
+    padded: String,
+    offset: usize,
+}
+
+impl Layers {
+    /// Follows `extends` from the given file.
+    pub(crate) fn load(file: &str, text: &str, read: ReadFile<'_>) -> Result<Layers, LoadError> {
+        let mut layers = Vec::new();
+        let mut next = Some(Layer { file: file.to_owned(), padded: text.to_owned(), offset: 0 });
+        while let Some(layer) = next {
+            next = layer.base(layers.len() + 1, read)?;
+            layers.push(layer);
+        }
+        Ok(Layers(layers))
+    }
+
+    /// Returns the top-level table, in which each file overrides those that it extends.
+    pub(crate) fn merged(&self) -> Result<DeTable<'_>, LoadError> {
+        let mut table = self.0[0].parse()?;
+        for layer in &self.0[1..] {
+            inherit(&mut table, layer.parse()?);
+        }
+        Ok(table)
+    }
+
+    pub(super) fn is_inherited(&self, span: &Range<usize>) -> bool {
+        self.0.get(1).is_some_and(|base| base.offset <= span.start)
+    }
+
+    pub(super) fn complain(&self, span: Range<usize>, problem: String) -> Diagnostic {
+        let layer = self.0.iter().rfind(|layer| layer.offset <= span.start);
+        layer.expect("the first offset is 0").complain(span, problem)
+    }
+}
+
+impl Layer {
+    fn complain(&self, span: Range<usize>, problem: String) -> Diagnostic {
+        let [start, end] = [span.start, span.end].map(|at| at.saturating_sub(self.offset));
+        Diagnostic::at(&self.file, &self.padded[self.offset..], start..end, problem)
+    }
+
+    fn parse(&self) -> Result<DeTable<'_>, LoadError> {
+        DeTable::parse(&self.padded).map(Spanned::into_inner).map_err(|error| {
+            self.complain(error.span().unwrap_or(0..0), error.message().trim().to_owned())
+                .remedy("correct the TOML syntax")
+                .into()
+        })
+    }
+
+    /// Reads the file that this one extends. `depth` counts the files so far.
+    fn base(&self, depth: usize, read: ReadFile<'_>) -> Result<Option<Layer>, LoadError> {
+        let table = self.parse()?;
+        let Some(value) = table.get("extends") else { return Ok(None) };
+        let reject =
+            |problem, remedy: &str| Err(self.complain(value.span(), problem).remedy(remedy).into());
+        let remedy =
+            "write a name such as \"swarm/everything\", or a relative path that ends in .toml";
+        let DeValue::String(name) = value.get_ref() else {
+            return reject("`extends` is not a string".to_owned(), remedy);
+        };
+        if depth == LAYERS_MAX {
+            let problem =
+                format!("`extends` forms a cycle, or a chain of more than {LAYERS_MAX} files");
+            return reject(problem, "remove one `extends`");
+        }
+        let path = locate(Path::new(&self.file), Path::new(name.as_ref()));
+        match read(&path) {
+            Ok(text) => {
+                let offset = self.padded.len() + 1;
+                let padded = " ".repeat(offset) + text.trim_start_matches('\u{feff}');
+                Ok(Some(Layer { file: path.display().to_string(), padded, offset }))
+            }
+            Err(cause) => reject(format!("cannot read {}: {cause}", path.display()), remedy),
+        }
+    }
+}
+
+/// Resolves the value of `extends` in `file`. A name is first looked up in the directory of scenarios that holds `file`.
+fn locate(file: &Path, name: &Path) -> PathBuf {
+    if name.extension().is_some_and(|it| it == "toml") {
+        return file.with_file_name(name);
+    }
+    let name = name.with_added_extension("toml");
+    let mut nearby =
+        file.ancestors().skip(1).filter(|it| it.ends_with(FOLDER)).map(|it| it.join(&name));
+    nearby.find(|path| path.is_file()).unwrap_or_else(|| Path::new(FOLDER).join(&name))
+}
+
+/// Adds the keys of `base` that `table` lacks. `weights` is one value, because a weight that it omits is 0.
+fn inherit<'s>(table: &mut DeTable<'s>, base: DeTable<'s>) {
+    for (key, value) in base {
+        let word: &str = key.get_ref();
+        let Some(own) = table.get_mut(word) else {
+            table.insert(key, value);
+            continue;
+        };
+        if let (DeValue::Table(own), DeValue::Table(base)) = (own.get_mut(), value.into_inner())
+            && word != "weights"
+        {
+            inherit(own, base);
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! The features that a swarm adds to a share of its runs, and the faults of client processes.
+
+use super::fault_rules::{repeated, rule};
+use super::{LONGEST_REPEATED, Swarm, draw};
+use crate::error::LoadError;
+use crate::fault::{self, FaultRule, Group, Target};
+use crate::reader::{Keys, Section};
+use crate::settings::{Random as _, Sources};
+
+/// A feature that each seed draws independently of the others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Feature {
+    /// Authentication, with the workloads for permissions and locks.
+    Access,
+    /// Members in three regions.
+    Regions,
+    /// Maintenance actions.
+    Maintenance,
+}
+
+/// The key and the description of each feature, in the order of [`Feature`].
+const KEYS: [(&str, &str); 3] = [
+    (
+        "access_permille",
+        "Chance in 1000 that a run has `access`, unless `[traffic]` sets that key.",
+    ),
+    (
+        "regions_permille",
+        "Chance in 1000 that a run has three regions, unless `[network]` sets a round trip. Its election timeout, \
+         deadline and latency limits grow to fit.",
+    ),
+    (
+        "maintenance_permille",
+        "Chance in 1000 that a run has up to three further maintenance actions, whatever `only` lists. Half of \
+         these runs start with fewer voters.",
+    ),
+];
+
+impl Swarm {
+    /// Reads the chances of the features. `Swarm` is a released type that cannot gain a field, so `without` stores
+    /// them as entries `KEY=CHANCE`, which match no fault.
+    pub(super) fn read_features(&mut self, keys: &mut Keys<'_>) -> Result<(), LoadError> {
+        for (key, description) in KEYS {
+            let permille = keys.permille(key, 0)?;
+            keys.describe(key, description);
+            self.without.extend((permille > 0).then(|| format!("{key}={permille}")));
+        }
+        Ok(())
+    }
+
+    /// Returns the chance in 1000 that a seed adds the feature.
+    pub fn permille(&self, feature: Feature) -> u64 {
+        let (key, _) = KEYS[feature as usize];
+        let chance = |entry: &String| entry.strip_prefix(key)?.strip_prefix('=')?.parse().ok();
+        self.without.iter().find_map(chance).unwrap_or(0)
+    }
+
+    /// Returns whether this seed adds the feature.
+    pub fn adds(&self, feature: Feature, sources: &impl Sources) -> bool {
+        sources.source("swarm feature", feature as u64).between(0, 999) < self.permille(feature)
+    }
+
+    /// Stops drawing the features that the scenario turns on or off for all runs.
+    pub(crate) fn defer_to_fixed_features(&mut self, root: &Section<'_>) -> Result<(), LoadError> {
+        for (feature, table, fixed) in [
+            (Feature::Access, "traffic", "access"),
+            (Feature::Regions, "network", "round_trip_ab"),
+            (Feature::Regions, "network", "round_trip_ac"),
+            (Feature::Regions, "network", "round_trip_bc"),
+        ] {
+            let (key, _) = KEYS[feature as usize];
+            if root.section(table, table)?.is_some_and(|it| it.has(fixed)) {
+                self.without.retain(|entry| !entry.starts_with(key));
+                if let Some(swarm) = root.section("swarm", "[swarm]")?.filter(|it| it.sets(key)) {
+                    let problem =
+                        format!("`{key}` has no effect, because [{table}] sets `{fixed}`");
+                    root.warn(swarm.complain(key, problem).remedy("remove one of them"));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Draws the faults of `process`, which is [`Group::PROXY`] or [`Group::CACHE`].
+    pub fn client_faults(
+        &self,
+        process: Group,
+        duration_ns: u64,
+        sources: &impl Sources,
+    ) -> Vec<FaultRule> {
+        let allowed = Group::CLIENT_FAULTS
+            .into_iter()
+            .filter(|word| self.faults.most() > 0 && self.draws(word));
+        let drawn = allowed.filter_map(fault::named).filter_map(|(_, kind)| {
+            let draw =
+                |what: &str, most| draw(sources, kind, &format!("{process} {what}"), 0, most);
+            let rule = rule(kind, 1, duration_ns, &[], draw).filter(|_| draw("drawn", 2) == 0)?;
+            let rule = FaultRule { target: Target::Group(process), ..rule };
+            let repeats = draw("repeats", 999) < u64::from(self.repeated_permille);
+            Some(if repeats { repeated(rule, LONGEST_REPEATED, draw) } else { rule })
+        });
+        drawn.collect()
+    }
+}
