@@ -3,11 +3,13 @@
 //! A lock alone does not guarantee exclusion, because a paused holder can lose its lease without noticing. So holders
 //! write under a *fence*: a transaction that compares the create revision of their key, which is their *token*.
 
+use serde::{Deserialize, Serialize};
+
 use super::{AccessHistory, Cases, EXCLUSIVE, Failure, LEADER_ORDER, LEASE_ALIVE};
 use crate::display::time;
 
 /// A successful `Lock` or `Campaign` call, and what the holder then wrote.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tenure {
     /// A description of the call, its client and its member, for violation messages.
     pub what: String,
@@ -24,7 +26,7 @@ pub struct Tenure {
 }
 
 /// A successful fenced write.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FencedWrite {
     /// When the request was sent (ns).
     pub call_ns: u64,

@@ -10,8 +10,12 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
 pub use locks::{FencedWrite, Tenure};
-pub use permissions::{Attempt, Change, Need, READ, Setting, WRITE};
+pub use permissions::{
+    Attempt, Change, LOCK_SLOT, NO_PASSWORD, Need, READ, Setting, WRITE, slot_range,
+};
 
 use crate::verdict::{Check, Figures, Report, Verdict};
 
@@ -27,7 +31,7 @@ pub const LEASE_ALIVE: &str = "lock.lease_alive";
 pub const LEADER_ORDER: &str = "lock.leader_order";
 
 /// The auth, lock and election operations that the clients of a run recorded.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessHistory {
     /// The changes to the policy that may have taken effect.
     pub changes: Vec<Change>,
@@ -72,7 +76,6 @@ pub fn check(history: &AccessHistory, report: &mut Report) -> BTreeMap<&'static 
         }
         report.checks.push(Check { name, verdict, examined });
     }
-    report.figures.ok += history.operations();
     broken_at_ns
 }
 

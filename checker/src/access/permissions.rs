@@ -3,6 +3,8 @@
 //! Each [`Setting`] is treated as an independent register, so a request may be explained by a combination of values
 //! that never existed at the same time. The checks can therefore miss a violation, but never report a false one.
 
+use serde::{Deserialize, Serialize};
+
 use super::{ALLOWED, AccessHistory, Cases, DENIED, Failure};
 use crate::display::time;
 
@@ -10,9 +12,28 @@ use crate::display::time;
 pub const READ: u32 = 1;
 /// The bit of [`Setting::Permission`] that allows writes.
 pub const WRITE: u32 = 2;
+/// The value of [`Setting::Password`] while its user does not exist.
+pub const NO_PASSWORD: u32 = u32::MAX;
+/// The slot of locks and elections. The slots below it are adjacent, and the last of them has no upper end.
+pub const LOCK_SLOT: u8 = 4;
+
+/// Returns the `key` and `range_end` of a slot.
+pub fn slot_range(slot: u8) -> [String; 2] {
+    match LOCK_SLOT.saturating_sub(slot) {
+        0 => ["!L/".to_owned(), "!L0".to_owned()],
+        1 => [format!("!a/{slot}"), "\0".to_owned()],
+        _ => [format!("!a/{slot}"), format!("!a/{}", slot + 1)],
+    }
+}
+
+fn describe_slot(slot: u8) -> String {
+    let [key, end] = slot_range(slot);
+    format!("the keys {} {key}", if end == "\0" { "from" } else { "under" })
+}
 
 /// One variable of the auth policy. Each starts with the value 0.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 #[allow(missing_docs, reason = "users, roles and slots are numbers")]
 pub enum Setting {
     /// 1 if authentication is enabled.
@@ -25,8 +46,27 @@ pub enum Setting {
     Password { user: u8 },
 }
 
+impl Setting {
+    /// Describes the setting with this value, as in `u1 has role r3`.
+    pub fn describe(self, value: u32) -> String {
+        match (self, value) {
+            (Setting::Enabled, 0) => "authentication is off".to_owned(),
+            (Setting::Enabled, _) => "authentication is on".to_owned(),
+            (Setting::Permission { role, slot }, _) => {
+                let verb =
+                    ["not access", "only read", "only write", "read and write"][value as usize % 4];
+                format!("role r{role} may {verb} {}", describe_slot(slot))
+            }
+            (Setting::Role { user, role }, 0) => format!("u{user} lacks role r{role}"),
+            (Setting::Role { user, role }, _) => format!("u{user} has role r{role}"),
+            (Setting::Password { user }, NO_PASSWORD) => format!("u{user} is deleted"),
+            (Setting::Password { user }, _) => format!("u{user} has password {value}"),
+        }
+    }
+}
+
 /// A request to change a setting.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {
     /// The setting.
     pub setting: Setting,
@@ -39,7 +79,8 @@ pub struct Change {
 }
 
 /// A permission that a request needs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Need {
     /// To read a slot.
     Read(u8),
@@ -50,7 +91,7 @@ pub enum Need {
 }
 
 /// A request that was allowed or denied.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attempt {
     /// A description of the request, its user and its member, for violation messages.
     pub what: String,
@@ -113,23 +154,23 @@ impl Window<'_> {
     }
 
     /// Returns the credential or permission that the request definitely lacked, if any.
-    fn obstacle(&self) -> Option<String> {
+    fn obstacle(&self) -> Option<&'static str> {
         if !self.has(Setting::Enabled, 1, true) {
             return None;
         }
         let Some((user, password)) = self.attempt.user else {
-            return Some("credentials".to_owned());
+            return Some("credentials");
         };
         let is_irrevocable = self.attempt.is_signed && self.attempt.needs.is_empty();
         if !is_irrevocable
             && !self.values(Setting::Password { user }).any(|value| value == password)
         {
-            return Some("the current password".to_owned());
+            return Some("the current password");
         }
         Some(match self.attempt.needs.iter().find(|need| !self.meets(user, **need, false))? {
-            Need::Read(slot) => format!("read permission on slot {slot}"),
-            Need::Write(slot) => format!("write permission on slot {slot}"),
-            Need::Admin => "the role root".to_owned(),
+            Need::Read(_) => "read permission",
+            Need::Write(_) => "write permission",
+            Need::Admin => "the role root",
         })
     }
 
@@ -141,9 +182,35 @@ impl Window<'_> {
         !self.has(Setting::Enabled, 1, false) || self.attempt.user.is_some_and(is_entitled)
     }
 
+    /// Returns the settings that decide the request.
+    fn relevant(&self) -> Vec<Setting> {
+        let Some((user, _)) = self.attempt.user else { return vec![Setting::Enabled] };
+        let mut settings = vec![Setting::Password { user }];
+        for &Change { setting, .. } in self.changes {
+            let Setting::Role { user: holder, role } = setting else { continue };
+            if holder != user || settings.contains(&setting) {
+                continue;
+            }
+            settings.push(setting);
+            for need in self.attempt.needs.iter().filter(|_| self.has(setting, 1, false)) {
+                if let Need::Read(slot) | Need::Write(slot) = *need {
+                    settings.push(Setting::Permission { role, slot });
+                }
+            }
+        }
+        settings.dedup();
+        settings
+    }
+
     fn describe(&self) -> String {
         let Attempt { what, since_ns, return_ns, .. } = self.attempt;
-        format!("{what}, between {} and {}", time(*since_ns), time(*return_ns))
+        let policy = self.relevant().into_iter().map(|setting| {
+            let mut values: Vec<_> = self.values(setting).map(|it| setting.describe(it)).collect();
+            values.dedup();
+            values.join(" or ")
+        });
+        let policy = policy.collect::<Vec<_>>().join("; ");
+        format!("{what}. The policy between {} and {}: {policy}", time(*since_ns), time(*return_ns))
     }
 }
 

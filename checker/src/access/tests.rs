@@ -109,3 +109,13 @@ fn the_reported_leader_never_goes_back() {
     assert_eq!(reported(vec![(21, 2)], vec![]), [LEADER_ORDER]);
     assert_eq!(reported(vec![], vec![vec![3, 2]]), [LEADER_ORDER]);
 }
+
+#[test]
+fn a_violation_names_the_keys_and_the_policy() {
+    let attempts = vec![attempt(&[Need::Read(0)], true, 26)];
+    let saved = serde_json::to_string(&AccessHistory { attempts, ..policy(Some(25)) }).unwrap();
+    let mut report = empty_report();
+    check(&serde_json::from_str(&saved).unwrap(), &mut report);
+    let text = format!("{:?}", report.verdict);
+    assert!(text.contains("u0 has role r0; role r0 may not access the keys under !a/0"), "{text}");
+}

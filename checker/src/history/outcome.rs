@@ -22,6 +22,7 @@ pub const REFUSALS: &[(&str, &str)] = &[
     ("PermissionDenied", "etcdserver: permission denied"),
     ("InvalidArgument", "etcdserver: user name is empty"),
     ("Unauthenticated", "etcdserver: invalid auth token"),
+    ("InvalidArgument", "etcdserver: revision of auth store is old"),
     ("DataLoss", "etcdserver: corrupt cluster"),
 ];
 

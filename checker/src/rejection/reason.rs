@@ -38,6 +38,7 @@ pub(super) fn reason(request: &Request, text: &str, settings: &ClusterSettings) 
         }
         "etcdserver: permission denied"
         | "etcdserver: user name is empty"
+        | "etcdserver: revision of auth store is old"
         | "etcdserver: invalid auth token" => {
             Reason::Setting { option: "auth", believed: settings.auth }
         }

@@ -16,7 +16,8 @@ const DUPLICATE_ID: &str = "mvcc: duplicate watch ID provided on the WatchStream
 const EMPTY_RANGE: &str = "mvcc: watcher range is empty";
 const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 /// The cancel reasons that occur only when auth is enabled.
-const AUTH: [&str; 3] = [
+const AUTH: [&str; 4] = [
+    "etcdserver: revision of auth store is old",
     "etcdserver: permission denied",
     "etcdserver: invalid auth token",
     "etcdserver: user name is empty",

@@ -13,7 +13,8 @@ use serde::Serialize;
 use crate::response_coverage::{ANSWERS, refusal};
 
 /// Authentication errors. They occur only in access control runs, whose calls are not in the history.
-const NOT_SERVED: [&str; 3] = [
+const NOT_SERVED: [&str; 4] = [
+    "etcdserver: revision of auth store is old",
     "etcdserver: permission denied",
     "etcdserver: user name is empty",
     "etcdserver: invalid auth token",
