@@ -78,7 +78,7 @@ impl Tokens {
     /// flood of logins does not log out other users.
     pub(super) fn with(&self, index: u64, login: &Login) -> Tokens {
         let mut next = self.clone();
-        if self.logins.len() >= TOKENS_MAX {
+        if self.logins.len() >= crate::threshold!(TOKENS_MAX, 2) {
             let mut count_and_oldest = BTreeMap::new();
             for (&index, login) in &self.logins {
                 count_and_oldest.entry(&login.user).or_insert((0_usize, index)).0 += 1;
