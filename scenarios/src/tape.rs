@@ -91,6 +91,18 @@ pub struct Step {
     pub request: Value,
 }
 
+impl Step {
+    /// The `op` of the operations of the permission and lock workloads.
+    pub const ACCESS: &str = "access";
+    /// The client numbers of those operations.
+    pub const ACCESS_CLIENTS: std::ops::Range<u16> = 257..296;
+
+    /// Returns whether the step belongs to the permission and lock workloads, and not to a client of keys.
+    pub fn is_access(&self) -> bool {
+        self.op == Step::ACCESS
+    }
+}
+
 /// The purpose of an operation, which determines how its response is handled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

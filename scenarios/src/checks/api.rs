@@ -69,4 +69,12 @@ checks! {
     DISARM_ONE: "alarm.disarm_one", Response, "who disarms one alarm disarms no other";
     /// An alarm is reported with its own type.
     ALARM_TYPE: "alarm.type", Response, "an alarm is told as what it is";
+    /// A client whose user always has every permission is never denied.
+    AUTH_ENTITLED: "auth.entitled", Response, "an entitled client is not denied";
+    /// A member keeps accepting a simple token that is in use there.
+    AUTH_TOKEN_KEPT: "auth.token_kept", Response, "a token in use stays valid";
+    /// A quorum can add the first users and roles while another member is down.
+    AUTH_SET_UP: "auth.set_up", Unavailability, "a quorum can set up authentication";
+    /// A waiter that gives up leaves the queue of its lock, even if it has repeated its call.
+    LOCK_WAITER_LEAVES: "lock.waiter_leaves", Unavailability, "a waiter that gives up leaves the queue";
 }

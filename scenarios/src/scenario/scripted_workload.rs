@@ -14,7 +14,7 @@ use crate::tape::{Step, StepName, StepPurpose, Tape, Watch};
 use crate::time::written;
 
 /// The request types. An operation has exactly one of them as a key.
-const REQUESTS: [&str; 9] = [
+const REQUESTS: [&str; 10] = [
     "range",
     "put",
     "delete_range",
@@ -24,6 +24,7 @@ const REQUESTS: [&str; 9] = [
     "lease_keep_alive",
     "lease_time_to_live",
     "lease_leases",
+    Step::ACCESS,
 ];
 
 const AIMS: [(&str, StepPurpose); 4] = [
@@ -165,6 +166,12 @@ fn steps(root: &Section<'_>, scenario: &Scenario) -> Result<Vec<Step>, LoadError
                 .into());
         }
         let (op, request) = request(&section)?;
+        if op == Step::ACCESS && !scenario.traffic.access {
+            return Err(section
+                .complain(op, "the operation needs users and roles")
+                .remedy("write `access = true` in [traffic]")
+                .into());
+        }
         steps.push(Step {
             name,
             member: member(&section, scenario)?,
@@ -183,9 +190,14 @@ fn steps(root: &Section<'_>, scenario: &Scenario) -> Result<Vec<Step>, LoadError
 /// Returns the operation's explicit name. By default, it is numbered after the last operation in `earlier` that belongs
 /// to lane 0 of the same client.
 fn name(section: &Section<'_>, earlier: &BTreeSet<StepName>) -> Result<StepName, LoadError> {
-    let client = section.number("client", 1..=u64::from(CLIENTS))?;
+    let clients = if section.has(Step::ACCESS) { Step::ACCESS_CLIENTS } else { 1..CLIENTS + 1 };
+    let client = section.number("client", 1..=clients.len() as u64)?;
     let Some(text) = section.string("name")? else {
-        let first = StepName { client: client.unwrap_or(1) as u16, lane: 0, ordinal: 0 };
+        let first = StepName {
+            client: clients.start - 1 + client.unwrap_or(1) as u16,
+            lane: 0,
+            ordinal: 0,
+        };
         let last = earlier.range(first..StepName { lane: 1, ..first }).next_back();
         let ordinal = last.map_or(1, |last| last.ordinal.saturating_add(1));
         return Ok(StepName { ordinal, ..first });
@@ -200,8 +212,9 @@ fn name(section: &Section<'_>, earlier: &BTreeSet<StepName>) -> Result<StepName,
     let name = text.value.parse::<StepName>();
     let name =
         name.map_err(|problem| refuse(problem, "correct `name`, or use `client` instead"))?;
-    if !(1..=CLIENTS).contains(&name.client) || name.lane >= LANES {
-        let remedy = format!("use a client from 1 to {CLIENTS} and a lane below {LANES}");
+    if !clients.contains(&name.client) || name.lane >= LANES {
+        let (first, last) = (clients.start, clients.end - 1);
+        let remedy = format!("use a client from {first} to {last} and a lane below {LANES}");
         return Err(refuse(format!("the client or lane in `{name}` is out of range"), &remedy));
     }
     Ok(name)

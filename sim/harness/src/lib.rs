@@ -4,6 +4,7 @@
 //! history to the checker. With `cfg(madsim)` the members run in [`mettle_world`]; without it they are real processes.
 
 mod actions;
+mod accounts;
 mod backup_file;
 pub mod child;
 pub mod client;

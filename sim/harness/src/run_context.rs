@@ -247,12 +247,20 @@ impl RunContext {
         shared.entry(number).or_insert_with(|| self.client(number)).beside()
     }
 
-    /// Like [`RunContext::client`], for a client or watcher of the workload, which may go through the proxy.
+    /// Like [`RunContext::client`], for a client or watcher of the workload, which draws its route and credentials.
     pub(crate) fn workload_client(&self, number: ClientNumber) -> Client {
         let mut stream = self.environment.streams.open("client proxy", number.get().into(), 0);
         let uses_proxy =
             cfg!(madsim) && stream.below(1000) < self.plan.traffic.calls.proxy_permille;
-        if uses_proxy { self.client(number).through_proxy() } else { self.direct_client(number) }
+        let mut client = if uses_proxy {
+            self.client(number).through_proxy()
+        } else {
+            self.direct_client(number)
+        };
+        if stream.below(2) == 0 {
+            client.set_credentials(client::Credentials::App);
+        }
+        client
     }
 
     /// Like [`RunContext::client`], for a client that draws its transport.

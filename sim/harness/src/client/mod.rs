@@ -11,6 +11,7 @@ mod admin;
 #[cfg(madsim)]
 mod cache;
 mod connection;
+mod credentials;
 mod from_wire;
 #[cfg(madsim)]
 mod invalid_arguments;
@@ -34,6 +35,7 @@ mod watch_progress;
 #[cfg(madsim)]
 pub(crate) use cache::{CacheClient, cache_options};
 pub use connection::notices_silence_ns;
+pub(crate) use credentials::Credentials;
 #[cfg(madsim)]
 pub use invalid_arguments::{Refusal, WRONG};
 #[cfg(madsim)]
@@ -94,6 +96,9 @@ pub struct Client {
     model: Option<Model>,
     /// The channel to the proxy, if the calls and watches in the history go through it.
     proxy: Option<Channel>,
+    credentials: Credentials,
+    /// Why the server last cancelled a watcher of this client.
+    pub(crate) cancel_reason: String,
 }
 
 impl Client {
@@ -123,6 +128,8 @@ impl Client {
             transport,
             model,
             proxy: None,
+            credentials: Credentials::Root,
+            cancel_reason: String::new(),
         }
     }
 
@@ -175,6 +182,8 @@ impl Client {
             gateways: self.gateways.clone(),
             proxy: self.proxy.clone(),
             model: self.model.clone(),
+            credentials: self.credentials.clone(),
+            cancel_reason: String::new(),
             ..*self
         }
     }
@@ -200,15 +209,19 @@ impl Client {
     }
 
     /// Returns the connection to `member`, for calls that the history does not record.
-    pub(crate) fn channel(&self, member: Member) -> Channel {
-        self.channels[member.index()].clone()
+    pub(crate) fn channel(&self, member: Member) -> Converted {
+        Converted(self.channels[member.index()].clone(), Transport::Grpc, self.token(true))
     }
 
     /// Returns the connection to `member` in this client's transport.
-    fn converted(&self, member: Member) -> Converted {
+    pub(crate) fn converted(&self, member: Member) -> Converted {
         let channels =
             if self.transport == Transport::Json { &self.gateways } else { &self.channels };
-        Converted(self.proxy.as_ref().unwrap_or(&channels[member.index()]).clone(), self.transport)
+        Converted(
+            self.proxy.as_ref().unwrap_or(&channels[member.index()]).clone(),
+            self.transport,
+            self.token(self.takes_certificate()),
+        )
     }
 
     /// Sends `request` to `member` once, records it in the history and returns the outcome.
@@ -226,7 +239,11 @@ impl Client {
     ) -> Called {
         let (op, member) = (request.op().name(), self.serving(member));
         let id = self.recorder.called(self.process, member, self.now_ns(), request.clone());
-        self.recorder.waits(id, patience.deadline_ns, patience.abandoned_ns.is_some());
+        let presented = self.present(member);
+        let is_local = matches!(&request, Request::Range(range) if range.serializable);
+        let may_fail = patience.abandoned_ns.is_some()
+            || is_local && presented.is_new() && !self.is_indirect();
+        self.recorder.waits(id, patience.deadline_ns, may_fail);
         self.note(format_args!("{} calls {id} {op} at {member}", self.number));
         let deadline = Duration::from_nanos(patience.deadline_ns);
         // Use RangeStream for every second eligible range request.
@@ -241,6 +258,13 @@ impl Client {
                 })
             }
         };
+        match &answer {
+            Ok((Response::Put(_) | Response::Range(_), _)) if !is_local => {
+                self.accepted(&presented)
+            }
+            Ok(_) => {}
+            Err(status) => self.rejected(&presented, op, status.message()),
+        }
         let ending = match answer {
             Ok((response, dial)) => {
                 // The proxy may switch members, so its reads on one connection need not be monotonic.
@@ -262,6 +286,19 @@ impl Client {
             self.process = self.new_process();
         }
         Called { outcome, ending }
+    }
+
+    /// Records a write that a call to the Lock or Election service may make. Returns the function to call with
+    /// whether it may have been made. The response reveals neither its revision nor its latency.
+    pub(crate) fn implied(&self, member: Member, request: Request) -> impl FnOnce(bool) + use<> {
+        let (recorder, call_ns) = (self.recorder.clone(), self.now_ns());
+        let id = recorder.called(self.new_process(), member, call_ns, request);
+        recorder.waits(id, 0, true);
+        move |is_possible| {
+            let error = error_answer(&Status::cancelled("implied by a lock or an election"));
+            let ending = if is_possible { CallResult::Refused } else { CallResult::NeverSent };
+            recorder.ended(id, call_ns, &ending(error));
+        }
     }
 
     /// Describes a call that is not in the history, for the event list that a replay prints.

@@ -56,7 +56,8 @@ impl Client {
             Form::AuthStatus => {
                 let asked = timed(pb::AuthStatusRequest {}, Duration::from_nanos(deadline_ns));
                 let told = AuthClient::new(self.channel(at)).auth_status(asked).await?.into_inner();
-                told.header.filter(|_| !told.enabled).map(|header| header.revision)
+                let is_expected = !told.enabled || self.recorder.accounts().may_be_enabled();
+                told.header.filter(|_| is_expected).map(|header| header.revision)
             }
         })
     }

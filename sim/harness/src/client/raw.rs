@@ -10,13 +10,13 @@ use http::{HeaderMap, Request};
 use http_body::Frame;
 use http_body_util::{BodyExt as _, Full, StreamBody};
 use mettle_platform::timeout;
-use mettle_platform::transport::{Channel, is_grpc};
+use mettle_platform::transport::is_grpc;
 use tonic::body::Body;
 use tonic::codegen::Service as _;
 use tonic::{Code, Status};
 
-use super::Client;
 pub(super) use super::transport::gzip;
+use super::{Client, Converted, Transport};
 use crate::member::Member;
 
 /// Path of the gRPC `Range` method.
@@ -63,14 +63,18 @@ impl Client {
         request: Request<Body>,
         deadline_ns: u64,
     ) -> Result<Bytes, Status> {
-        let channels = if is_grpc(request.headers()) { &self.channels } else { &self.gateways };
-        self.raw_over(channels[at.index()].clone(), request, deadline_ns).await
+        let channel = if is_grpc(request.headers()) {
+            self.channel(at)
+        } else {
+            Converted(self.gateways[at.index()].clone(), Transport::Grpc, self.token(false))
+        };
+        self.raw_over(channel, request, deadline_ns).await
     }
 
     /// Sends `request` over `channel`. Returns the full response body or the error.
     pub(super) async fn raw_over(
         &self,
-        mut channel: Channel,
+        mut channel: Converted,
         request: Request<Body>,
         deadline_ns: u64,
     ) -> Result<Bytes, Status> {

@@ -16,7 +16,7 @@ use http::{HeaderMap, HeaderValue, Request, Response};
 use http_body::Frame;
 use http_body_util::{BodyExt as _, StreamBody};
 use mettle_platform::BoxFuture;
-use mettle_platform::transport::{Channel, PREFIX_BYTES};
+use mettle_platform::transport::{Channel, PREFIX_BYTES, is_grpc};
 use prost::Message as _;
 use prost_reflect::{DescriptorPool, DynamicMessage, MethodDescriptor};
 use serde_json::Value;
@@ -51,9 +51,13 @@ static DESCRIPTORS: LazyLock<DescriptorPool> = LazyLock::new(|| {
     DescriptorPool::decode(mettle_api::DESCRIPTORS).expect("the descriptors are valid")
 });
 
-/// A channel that converts each call to a transport.
+/// A channel that converts each call to a transport, and adds the auth token.
 #[derive(Clone)]
-pub(super) struct Converted(pub(super) Channel, pub(super) Transport);
+pub(crate) struct Converted(
+    pub(super) Channel,
+    pub(super) Transport,
+    pub(super) Option<HeaderValue>,
+);
 
 impl Service<Request<Body>> for Converted {
     type Response = Response<Body>;
@@ -64,7 +68,13 @@ impl Service<Request<Body>> for Converted {
         self.0.poll_ready(cx)
     }
 
-    fn call(&mut self, request: Request<Body>) -> Self::Future {
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+        if let Some(token) = &self.2 {
+            let is_json = self.1 == Transport::Json || !is_grpc(request.headers());
+            request
+                .headers_mut()
+                .insert(if is_json { "authorization" } else { "token" }, token.clone());
+        }
         match self.1 {
             Transport::Grpc => self.0.call(request),
             Transport::Gzip => Box::pin(with_gzip(self.0.clone(), request)),

@@ -14,6 +14,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 use tonic::metadata::MetadataValue;
 
+use super::credentials::Presented;
 use super::watch_progress::{StreamWatchers, WatchOver, WatcherProgress};
 use super::{Client, error_answer, from_wire, to_wire};
 use crate::member::Member;
@@ -79,9 +80,10 @@ impl Client {
         let (asks, asked) = mpsc::channel(REQUEST_QUEUE_LEN);
         let watching = StreamWatchers::default();
         let mut line = OpenStream {
-            client: self,
+            presented: self.present(self.serving(member)),
             member: self.serving(member),
             stream: self.recorder.stream(),
+            client: self,
             asks: Some(asks),
             watching,
             needs_leader,
@@ -138,7 +140,8 @@ const CANCEL_WAIT_NS: u64 = 200_000_000;
 
 /// An open watch stream.
 struct OpenStream<'a> {
-    client: &'a Client,
+    client: &'a mut Client,
+    presented: Presented,
     member: Member,
     stream: u64,
     /// The queue of outgoing requests; `None` once the client has half-closed the stream.
@@ -247,6 +250,7 @@ impl OpenStream<'_> {
             let at_ns = self.now_ns();
             self.client.recorder.broken(Breach { rule: checks::NO_LEADER_UNASKED, reason, at_ns });
         }
+        let error = error.filter(|error| !self.client.must_reopen(&error.message));
         self.client.recorder.stream_over(self.on(), self.now_ns(), error);
         self.watching.heard
     }
@@ -284,6 +288,10 @@ impl OpenStream<'_> {
             Ok(None) => return Step::Over(Some(ended("Ok", "the server ended the stream"))),
             Err(status) => return Step::Over(Some(error_answer(&status))),
         };
+        if answer.canceled {
+            self.client.rejected(&self.presented, "watch", &answer.cancel_reason);
+            self.client.cancel_reason.clone_from(&answer.cancel_reason);
+        }
         let recorder = &self.client.recorder;
         if answer.fragment {
             recorder.count(Count::Fragments);

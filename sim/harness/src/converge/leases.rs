@@ -152,7 +152,7 @@ impl Attempt<'_> {
     }
 
     /// Waits until all leases have expired, so that no expiry deletes keys during the later steps.
-    async fn leases_expire(&self, client: &mut Client) -> Result<(), String> {
+    pub(super) async fn leases_expire(&self, client: &mut Client) -> Result<(), String> {
         let Some(&member) = self.members().first() else { return Ok(()) };
         let until_ns = self.run.environment.now_ns() + LONGEST_TTL * SECOND_NS + EXPIRY_WITHIN_NS;
         loop {

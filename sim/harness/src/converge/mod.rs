@@ -84,6 +84,10 @@ async fn run_steps(run: &RunContext, mut client: Client) -> Convergence {
             return Convergence::Missed { reason };
         }
         attempt.restart_deadline();
+    } else if run.model().has_reserved_keys()
+        && let Err(reason) = attempt.leases_expire(&mut client).await
+    {
+        return Convergence::Missed { reason };
     }
     let members = attempt.members();
     if members.is_empty() {
@@ -156,9 +160,7 @@ impl Attempt<'_> {
         first.reverse();
         self.directed(client, &first).await?;
         self.run.cluster.raise_all();
-        if self.run.plan.traffic.access {
-            crate::workloads::access::finish(self.run, self.deadline_ns).await?;
-        }
+
         self.recover(client, self.members()).await?;
         if self.run.model().is_any_impaired(&[Impairment::ChangingMembership], 0) {
             self.all_vote(client).await?;

@@ -32,6 +32,7 @@ pub use counts::Count;
 pub use listener::RecordUpdate;
 pub use values::Values;
 
+use crate::accounts::Accounts;
 use crate::host::ClientNumber;
 use crate::member::Member;
 use crate::sabotage::sabotaged;
@@ -45,6 +46,7 @@ use store::RecordStore;
 pub struct Recorder {
     state: Arc<Mutex<State>>,
     values: Values,
+    accounts: Arc<Accounts>,
 }
 
 #[derive(Debug, Default)]
@@ -348,12 +350,14 @@ impl Recorder {
 
     /// Returns the number of operations so far, by outcome.
     pub fn operations(&self) -> Operations {
-        let state = self.state();
-        let recorded = state.tape.operations();
-        Operations { ok: recorded.ok + state.access.operations(), ..recorded }
+        self.state().tape.operations()
     }
 
-    /// Gives `with` access to the separate history that is kept in runs that test access control.
+    pub(crate) fn accounts(&self) -> &Accounts {
+        &self.accounts
+    }
+
+    /// Gives `with` the policy changes, authorizations and lock holders of the current epoch.
     pub fn access<T>(&self, with: impl FnOnce(&mut AccessHistory) -> T) -> T {
         with(&mut self.state().access)
     }

@@ -6,13 +6,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use mettle_platform::{BoxFuture, Listener, Net, Stream, TlsSession};
+use mettle_scenarios::tape::Step;
 
 use crate::host::{ClientNumber, Host};
 
-/// The client hosts of the access workload, which get no certificate. Lower numbers belong to a maintenance run.
-pub(crate) const ACCESS_HOSTS: std::ops::Range<u16> = 20..40;
-
-/// Wraps a member's network, so that connections from all other workloads have the common name `root`.
+/// Wraps a member's network, so that connections from all clients but those of users have the common name `root`.
 pub(super) fn with_root_certificates(net: Arc<dyn Net>) -> Arc<dyn Net> {
     Arc::new(Certified(net))
 }
@@ -45,7 +43,7 @@ impl Listener for CertifiedListener {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(Box<dyn Stream>, SocketAddr)>> {
         Box::pin(async move {
             let (stream, from) = self.inner.accept().await?;
-            let is_harness = |number: ClientNumber| !ACCESS_HOSTS.contains(&number.get());
+            let is_harness = |number: ClientNumber| !Step::ACCESS_CLIENTS.contains(&number.get());
             let is_root =
                 matches!(Host::of(from.ip()), Some(Host::Client(number)) if is_harness(number));
             self.session = is_root.then(TlsSession::default);

@@ -9,7 +9,6 @@ mod mettle;
 mod service_rules;
 mod signer;
 
-pub(crate) use certificate::ACCESS_HOSTS;
 pub use command_line::CommandLine;
 pub use mettle::{METTLE, Mettle, NOTE_AFTER, config};
 pub use service_rules::WithServiceRules;

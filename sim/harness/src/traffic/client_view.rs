@@ -76,7 +76,9 @@ impl ClientView {
 
     /// Returns the key at index `place` among those that had a lease when this client last saw them.
     pub fn leased(&self, place: usize) -> Option<&Blob> {
-        let mut leased = self.keys.values().filter(|kv| kv.lease != 0);
+        // Other workloads rely on nobody else writing their keys.
+        let is_reserved = |key: &Blob| matches!(key.as_slice(), [b'!', _, b'/', ..]);
+        let mut leased = self.keys.values().filter(|kv| kv.lease != 0 && !is_reserved(&kv.key));
         leased.nth(place).map(|kv| &kv.key)
     }
 

@@ -7,6 +7,7 @@
 //!
 //! A generated workload can be recorded, and replayed instead of generated; see `record_replay`.
 
+pub(crate) mod access;
 mod client_view;
 mod custom;
 mod invalid;

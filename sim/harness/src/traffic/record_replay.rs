@@ -73,7 +73,13 @@ impl WorkloadRecorder {
     /// Takes the recorded workload.
     pub fn take(&self) -> Option<Tape> {
         let tape = self.0.as_ref()?;
-        Some(std::mem::take(&mut tape.lock().unwrap_or_else(PoisonError::into_inner)))
+        let mut tape: Tape =
+            std::mem::take(&mut tape.lock().unwrap_or_else(PoisonError::into_inner));
+        // These steps are all recorded at the start.
+        if tape.steps.iter().any(Step::is_access) {
+            tape.steps.sort_by_key(|step| step.at_ns);
+        }
+        Some(tape)
     }
 }
 
@@ -188,7 +194,11 @@ pub fn check(tape: &Tape) -> Result<(), String> {
                 "the step name is a duplicate, or its client number is 0".to_owned(),
             ));
         }
-        operation(step, &nothing).map_err(wrong)?;
+        if step.is_access() {
+            super::access::Operation::of(step).map_err(wrong)?;
+        } else {
+            operation(step, &nothing).map_err(wrong)?;
+        }
     }
     for watch in &tape.watches {
         let Watch { watcher, ordinal, .. } = watch;

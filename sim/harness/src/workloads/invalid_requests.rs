@@ -81,6 +81,15 @@ fn check_error(
     response: Result<(), Status>,
     (code, text): Refusal,
 ) {
+    // A login without a name fails for another reason once authentication is on.
+    let is_login = text.ends_with("is not enabled") && run.recorder.accounts().may_be_enabled();
+    let (code, text) = match &response {
+        Err(status) if is_login && status.code() != code => (
+            Code::InvalidArgument,
+            "etcdserver: authentication failed, invalid user ID or password",
+        ),
+        _ => (code, text),
+    };
     let Some(is_right) = is_refused(&response, code, text) else { return };
     run.looked(checks::ERROR_SPECIFIC);
     if !is_right {

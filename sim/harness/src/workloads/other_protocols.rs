@@ -3,6 +3,7 @@
 use mettle_scenarios::checks;
 
 use super::invalid_requests::rejects_request;
+use crate::accounts::{is_denial, is_stale_token};
 use crate::client::{Client, Form, REFLECTION};
 use crate::member::Member;
 use crate::run_context::RunContext;
@@ -25,12 +26,20 @@ pub(super) async fn ask(run: &RunContext, client: &Client, member: Member, strea
 /// Checks that the response's revision is at least the highest one that any client had seen before the request.
 async fn read(run: &RunContext, client: &Client, member: Member, form: Form) {
     let least = run.recorder.revision();
+    let had_token = run.recorder.accounts().root.login().token.is_some();
     let reported = client.revision_in(form, member, run.plan.traffic.deadline_ns).await;
-    let wrong = match reported {
+    let accounts = run.recorder.accounts();
+    let needs_login = |error| {
+        matches!(form, Form::Json)
+            && accounts.may_be_enabled()
+            && (is_stale_token(error) || !had_token && is_denial(error))
+    };
+    let wrong = match &reported {
+        Err(status) if needs_login(status.message()) => return accounts.root.renew(),
         Err(status) if !rejects_request(status.code()) => return,
         Err(status) => Some(format!("was rejected: {}", status.message())),
         Ok(None) => Some("got a response in a different encoding".to_owned()),
-        Ok(Some(reported)) => (reported < least).then(|| {
+        Ok(Some(reported)) => (*reported < least).then(|| {
             format!("returned revision {reported}, but a client had already seen revision {least}")
         }),
     };

@@ -41,6 +41,8 @@ pub(super) async fn serve(run: RunContext) {
         cache_prefix: ["", "", "k"][stream.below(3) as usize].into(),
         cache: cache_options(&env, &mut stream),
         progress_interval: std::time::Duration::from_secs(1),
+        // The cache reads with the root certificate of its host, which callers must not inherit.
+        has_certificate: run.plan.traffic.access,
         ..ProxyConfig::default()
     };
     Box::pin(proxy::run(config, client, env.clock, (listener, Settings::client_api()), None)).await;

@@ -6,7 +6,7 @@ use mettle_scenarios::tape::Tape;
 
 /// Raises the numbers of clients, concurrent calls per client and watchers to what the script `tape` needs.
 pub(super) fn cover(traffic: &mut Traffic, tape: &Tape) {
-    for step in &tape.steps {
+    for step in tape.steps.iter().filter(|step| !step.is_access()) {
         traffic.clients = traffic.clients.max(u64::from(step.name.client));
         // An open loop creates lanes on demand.
         if traffic.rate == 0 {

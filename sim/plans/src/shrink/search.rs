@@ -117,6 +117,18 @@ impl<'t> Search<'t> {
         self.grace_ns = Some(grace_ns);
     }
 
+    /// Returns how long after its traffic a candidate is cut short (ns).
+    fn beyond_ns(&self) -> Option<u64> {
+        let Smallest { plan, found } = &self.smallest;
+        Some(found.at_ns?.saturating_sub(plan.duration_ns) + self.grace_ns?)
+    }
+
+    /// Returns whether the smallest plan fails when it is run like a candidate.
+    pub(super) fn still_fails(&mut self) -> Result<bool, Stop> {
+        let plan = |_| Some(self.smallest.plan.clone());
+        Ok(self.evaluator.first(1, &plan, self.beyond_ns())?.is_some())
+    }
+
     /// Returns the smallest plan, followed by ever larger fallbacks. Only the last is known to fail as a full run: the
     /// others may have been cut short, and the checker can reach another verdict on the full history.
     pub fn fallbacks(&self) -> Vec<Smallest> {
@@ -155,9 +167,7 @@ impl<'t> Search<'t> {
             let plan = change(from, place % changes).filter(|plan| *plan != from.plan)?;
             Some(Plan { seed: plan.seed.wrapping_add((place / changes) as u64), ..plan })
         };
-        let late_ns = from.found.at_ns.map(|at_ns| at_ns.saturating_sub(from.plan.duration_ns));
-        let beyond_ns = late_ns.zip(self.grace_ns).map(|(late_ns, grace_ns)| late_ns + grace_ns);
-        let hit = self.evaluator.first(changes * self.seeds, &changed, beyond_ns)?;
+        let hit = self.evaluator.first(changes * self.seeds, &changed, self.beyond_ns())?;
         let Some(hit) = hit else { return Ok(None) };
         let before = std::mem::replace(&mut self.smallest, hit.smallest);
         let is_far = self.earlier.last().is_none_or(|last| 2 * before.size() < last.size());

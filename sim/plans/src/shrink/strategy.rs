@@ -10,6 +10,8 @@
 use mettle_reports::verdict::Bucket;
 use mettle_scenarios::Plan;
 use mettle_scenarios::fault::{Fault, Group, Maintenance};
+
+use mettle_scenarios::tape::Step;
 use mettle_scenarios::time::{MILLISECOND, SECOND};
 
 use super::part::{
@@ -69,15 +71,16 @@ const CLIENTS: Number = Number {
     set: |plan, clients| {
         let mut plan = plan.clone();
         plan.traffic.clients = clients;
-        let steps = plan.tape.iter().flat_map(|tape| &tape.steps);
-        let most = steps.map(|step| u64::from(step.name.client)).max();
-        most.is_none_or(|most| most <= clients).then_some(plan)
+        last_client(&plan).is_none_or(|most| most <= clients).then_some(plan)
     },
-    hint: |smallest| {
-        let steps = smallest.plan.tape.iter().flat_map(|tape| &tape.steps);
-        steps.map(|step| u64::from(step.name.client)).max()
-    },
+    hint: |smallest| last_client(&smallest.plan),
 };
+
+/// Returns the highest number of a client of keys that has a recorded operation.
+fn last_client(plan: &Plan) -> Option<u64> {
+    let steps = plan.tape.iter().flat_map(|tape| &tape.steps);
+    steps.filter(|step| !step.is_access()).map(|step| step.name.client.into()).max()
+}
 
 const KEYS: Number = Number {
     least: 1,
@@ -112,6 +115,11 @@ pub fn shrink(search: &mut Search<'_>, bucket: &Bucket) -> Result<(), Stop> {
     let is_service = bucket.checker.starts_with("service.");
     let waits_ns = if is_service { search.smallest.plan.traffic.deadline_ns + SECOND } else { 0 };
     search.cut_runs_short(GRACE_NS + waits_ns);
+    if !search.still_fails()? {
+        // The check needs a full run, so it would seem to pass for every candidate.
+        search.make_runs_whole()?;
+        return settle(search, bucket);
+    }
     settle(search, bucket)?;
     let left = search.smallest.plan.clone();
     search.make_runs_whole()?;
@@ -141,6 +149,7 @@ fn rounds(search: &mut Search<'_>, bucket: &Bucket, mut most: usize) -> Result<(
     let settings = Settings { defaults: defaults(search.smallest.plan.seed) };
     loop {
         let before = search.smallest.plan.clone();
+        search.take(2, |from, place| one_workload(&from.plan, place == 0))?;
         remove_in_bulk(search)?;
         search.lower(DURATION)?;
         search.clear(&Steps)?;
@@ -156,6 +165,7 @@ fn rounds(search: &mut Search<'_>, bucket: &Bucket, mut most: usize) -> Result<(
         search.thin(&Watches, most)?;
         search.thin(&Skipped, most)?;
         search.thin(&BackgroundTraffic, most)?;
+        search.take(2, |from, place| without_role(&from.plan, place == 0))?;
         for number in [MEMBERS, CLIENTS, WATCHERS] {
             search.lower(number)?;
         }
@@ -229,5 +239,20 @@ fn members(plan: &Plan, members: u32) -> Option<Plan> {
     if let Some(tape) = &mut plan.tape {
         tape.move_to(members);
     }
+    Some(plan)
+}
+
+/// Returns the plan with its arbiter, or else its read replicas, turned into ordinary members.
+fn without_role(plan: &Plan, arbiter: bool) -> Option<Plan> {
+    let mut plan = plan.clone();
+    let count = if arbiter { &mut plan.cluster.arbiter } else { &mut plan.cluster.replicas };
+    (std::mem::take(count) > 0).then_some(plan)
+}
+
+/// Returns the plan with only its operations on permissions and locks, or only the others, if it has the former.
+fn one_workload(plan: &Plan, access: bool) -> Option<Plan> {
+    let mut plan = plan.clone();
+    let tape = plan.tape.as_mut().filter(|tape| tape.steps.iter().any(Step::is_access))?;
+    tape.steps.retain(|step| step.is_access() == access);
     Some(plan)
 }

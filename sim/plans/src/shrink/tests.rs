@@ -231,3 +231,32 @@ fn fallbacks_are_few_and_end_at_the_first_plan() {
     search.make_runs_whole().unwrap();
     assert_eq!(steps(&search), [100]);
 }
+
+/// A check that examines only full runs. Counts the runs that were cut short.
+struct NeedsFullRun(usize);
+
+impl Evaluator for NeedsFullRun {
+    fn first(
+        &mut self,
+        candidates: usize,
+        plan: Candidate<'_>,
+        beyond_ns: Option<u64>,
+    ) -> Result<Option<Hit>, Stop> {
+        if beyond_ns.is_some() {
+            self.0 += candidates;
+            return Ok(None);
+        }
+        Ok((0..candidates).find_map(|place| Some(Hit { place, smallest: timed(plan(place)?) })))
+    }
+}
+
+#[test]
+fn a_check_that_needs_a_full_run_gets_one_and_unneeded_features_go() {
+    let (mut begin, mut evaluator) = (plan(), NeedsFullRun(0));
+    (begin.traffic.access, begin.cluster.arbiter) = (true, 1);
+    let mut search = Search::new(timed(begin), &mut evaluator);
+    strategy::shrink(&mut search, &bucket()).unwrap();
+    let plan = search.smallest.plan;
+    assert_eq!((plan.faults.len(), plan.traffic.access, plan.members), (0, false, 1));
+    assert_eq!(evaluator.0, 1);
+}

@@ -149,6 +149,14 @@ impl Ending<'_> {
         }
         row(&mut page, "report", &page_at(folder, &found.checker));
         row(&mut story, "report", &page_at(folder, &found.checker));
+        if runs.undecided > 0 {
+            let some = super::super::sweep::count(runs.undecided, "candidate");
+            row(
+                &mut page,
+                "warning",
+                &format!("{some} could not be checked, so a smaller run may fail too"),
+            );
+        }
         if let Some(error) = &runs.failed {
             row(&mut page, "warning", &format!("a candidate ended without a verdict: {error}"));
         }
@@ -315,7 +323,10 @@ fn operations(folder: &Path, plan: &Plan) -> Vec<(u64, String)> {
         let (asked, answer) = (display::describe(&record), display::answer(&record));
         (record.call_ns, format!("{asked} at m{}: {answer}", record.member))
     };
-    records.into_iter().filter(is_traffic).map(line).collect()
+    // Policy changes, logins and waits for a lock are not in the history.
+    let steps = plan.tape.iter().flat_map(|tape| &tape.steps).filter(|step| step.is_access());
+    let steps = steps.map(|step| (step.at_ns, format!("{} at m{}", step.request, step.member)));
+    records.into_iter().filter(is_traffic).map(line).chain(steps).collect()
 }
 
 #[cfg(test)]

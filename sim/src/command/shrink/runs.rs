@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use indicatif::ProgressBar;
-use mettle_reports::verdict::Bucket;
+use mettle_reports::verdict::{Bucket, Finding, Status};
 use mettle_scenarios::Plan;
 
 use super::super::sweep::hash;
@@ -16,6 +16,7 @@ use super::clock::Clock;
 use super::journal::Journal;
 use super::plan_size::PlanSize;
 use super::scenario_file::is_readable;
+use crate::child::Judged;
 use crate::console;
 use crate::error::HarnessError;
 use crate::parent::{self, Interrupt, Program, RunJob};
@@ -53,6 +54,8 @@ pub(super) struct Runs {
     pub(super) tried: u64,
     /// Number of child processes started.
     pub(super) started: u64,
+    /// Number of candidates on which the check reached no verdict.
+    pub(super) undecided: u64,
     /// The most recent harness error. A candidate with an error counts as not reproducing the failure.
     pub(super) failed: Option<HarnessError>,
     stop: Interrupt,
@@ -65,6 +68,8 @@ struct Ended {
     plan: Plan,
     found: Result<Option<Found>, HarnessError>,
     is_new: bool,
+    /// Whether the check reached no verdict. The candidate is then neither taken nor saved as passing.
+    is_undecided: bool,
 }
 
 impl Runs {
@@ -85,6 +90,7 @@ impl Runs {
             clock,
             tried: 0,
             started: 0,
+            undecided: 0,
             failed: None,
             stop: Interrupt::install()?,
             bar: console::spinner("{spinner} {pos} tried in {elapsed}; smallest: {msg}"),
@@ -120,24 +126,43 @@ impl Runs {
         let cut_ns = beyond_ns.map(|beyond_ns| plan.duration_ns + beyond_ns);
         let hash = hash(format!("{cut_ns:?} {}", plan.print()).as_bytes());
         if let Some(found) = self.journal.known(&hash) {
-            return Some(Ended { hash, plan, found: Ok(found.clone()), is_new: false });
+            return Some(Ended {
+                hash,
+                plan,
+                found: Ok(found.clone()),
+                is_new: false,
+                is_undecided: false,
+            });
         }
         let mut job = RunJob::by(self.bounds.program, plan.clone());
         job.steps = Some(STEPS);
         job.look = Some(InspectOptions { cut_ns, ..InspectOptions::default() }.argument());
         job.seconds = self.clock.for_candidates().map(|left| left.as_secs() + 1);
-        let (judged, _) = parent::run_judged(&job);
+        let mut judged = parent::run_judged(&job).0;
+        let is_open =
+            |it: &Finding| it.verdict == Status::Unknown && it.checker == self.bucket.checker;
+        let is_undecided = |it: &Judged| it.verdict.findings.iter().any(is_open);
+        if cut_ns.is_some() && judged.as_ref().is_ok_and(is_undecided) {
+            // The final reads of a full run often decide what became of unanswered writes.
+            job.look = None;
+            judged = parent::run_judged(&job).0;
+        }
+        let is_undecided = judged.as_ref().is_ok_and(is_undecided);
         if judged.is_err() && self.is_late() {
             return None;
         }
         let found = judged.map(|judged| Found::of(&judged.verdict, judged.strikes, &self.bucket));
-        Some(Ended { hash, plan, found, is_new: true })
+        Some(Ended { hash, plan, found, is_new: true, is_undecided })
     }
 
     /// Records a candidate's result, and returns the candidate if it reproduced the failure.
     fn record(&mut self, ended: Ended) -> Option<Smallest> {
-        let Ended { hash, plan, found, is_new } = ended;
+        let Ended { hash, plan, found, is_new, is_undecided } = ended;
         self.started += u64::from(is_new);
+        if is_undecided && matches!(found, Ok(None)) {
+            self.undecided += 1;
+            return None;
+        }
         let kept = found.and_then(|found| {
             self.journal.keep(hash, found.clone())?;
             Ok(found)

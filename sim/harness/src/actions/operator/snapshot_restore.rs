@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use mettle_api::etcdserverpb::kv_client::KvClient;
+use mettle_api::etcdserverpb::{AuthenticateRequest, auth_client::AuthClient};
 use mettle_api::etcdserverpb::{RangeRequest, RangeResponse};
 use mettle_checker::history::Blob;
 use mettle_platform::transport::{Channel, Settings};
@@ -20,6 +21,7 @@ use tokio::sync::{mpsc, oneshot};
 use tonic::Status;
 
 use crate::backup_file::restore;
+use crate::accounts::{ROOT, is_denial, password};
 use crate::backup_file::{Held, read};
 use crate::disk::{Keep, PowerLoss};
 use crate::effects::Effect;
@@ -135,14 +137,11 @@ async fn read_all(
         platform.clock.sleep(Duration::from_millis(100)).await;
         let mut request = tonic::Request::new(all.clone());
         request.set_timeout(Duration::from_secs(5));
-        if response.as_ref().is_err_and(|it: &Status| it.message().ends_with("user name is empty"))
-        {
-            let login = AuthClient::new(channel.clone())
-                .authenticate(crate::workloads::access::root_login())
-                .await?;
-            request
-                .metadata_mut()
-                .insert("token", login.into_inner().token.parse().expect("a token is ASCII"));
+        if response.is_err_and(|status| is_denial(status.message())) {
+            let login = AuthenticateRequest { name: ROOT.to_owned(), password: password(0) };
+            let token =
+                AuthClient::new(channel.clone()).authenticate(login).await?.into_inner().token;
+            request.metadata_mut().insert("token", token.parse().expect("a token is ASCII"));
         }
         response = client.range(request).await;
         if response.is_ok() {

@@ -1,280 +1,286 @@
-//! The auth workload's administrator: creates users and roles, changes them, and disables authentication at the end.
+//! Root's part: creates users and roles, enables authentication, and changes the policy.
 
-use std::collections::VecDeque;
-use std::sync::atomic::Ordering;
-
+use futures_util::future::try_join_all;
 use mettle_api::authpb::Permission;
 use mettle_api::authpb::permission::Type;
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::auth_client::AuthClient;
-use mettle_api::etcdserverpb::lease_client::LeaseClient;
-use mettle_checker::access::{Change, READ, Setting, WRITE};
+use mettle_checker::access::{Change, LOCK_SLOT, NO_PASSWORD, READ, Setting, WRITE, slot_range};
 use mettle_platform::transport::never_sent;
+use mettle_reports::timeline::Topic;
+use mettle_scenarios::checks;
 use tonic::{Code, Status};
 
-use super::actor::{Actor, ROOT, call, password};
-use super::contenders::{LOCK_KEYS, LOCKER};
-use super::{Passwords, SLOTS, USERS, key, slot_end};
-use crate::host::ClientNumber;
-use crate::run_context::RunContext;
-use crate::system::ACCESS_HOSTS;
+use super::MS;
+use super::actor::{Actor, call};
+use crate::accounts::{APP, ROOT, is_denial, is_stale_token, password};
+use crate::model::Impairment;
+use crate::traffic::access::{Action, USERS};
 
-pub(super) fn user_name(user: u8) -> String {
-    format!("u{user}")
-}
-
-fn role_name(role: u8) -> String {
-    format!("r{role}")
-}
-
-/// The value of [`Setting::Password`] while its user does not exist.
-const NO_PASSWORD: u32 = u32::MAX;
-
-/// A change of the policy. Each is safe to retry.
+/// One call that changes the policy. Each is safe to retry.
+#[derive(Clone, Copy)]
 enum Step {
-    AddUser(String),
-    AddRole(String),
+    AddAccount(&'static str),
+    AddAppRole,
+    /// Grants an account the role of the same name.
+    GrantOwnRole(&'static str),
+    GrantAllKeys,
+    /// Adds a user with this password version.
+    AddUser(u8, u32),
+    AddRole(u8),
     DeleteUser(u8),
     DeleteRole(u8),
-    /// Adds a deleted user again, with this password.
-    AddUserAgain(u8, u32),
-    /// Grants a user the role of the same name.
-    GrantOwnRole(&'static str),
-    GrantLockKeys,
     Set(Setting, u32),
 }
 
 impl Step {
     /// Returns the settings that the step changes, with their new values.
-    fn changes(&self) -> Vec<(Setting, u32)> {
-        match *self {
+    fn changes(self) -> Vec<(Setting, u32)> {
+        match self {
             Step::Set(setting, value) => vec![(setting, value)],
-            Step::AddUserAgain(user, password) => vec![(Setting::Password { user }, password)],
+            Step::AddUser(user, password) => vec![(Setting::Password { user }, password)],
             Step::DeleteUser(user) => {
-                let roles = (0..=USERS).map(|role| (Setting::Role { user, role }, 0));
-                roles.chain([(Setting::Password { user }, NO_PASSWORD)]).collect()
+                let [own, shared] = [user, USERS].map(|role| (Setting::Role { user, role }, 0));
+                vec![(Setting::Password { user }, NO_PASSWORD), own, shared]
             }
             Step::DeleteRole(role) => {
-                let holders = (0..USERS).map(|user| (Setting::Role { user, role }, 0));
-                let slots = (0..SLOTS).map(|slot| (Setting::Permission { role, slot }, 0));
-                holders.chain(slots).collect()
+                let holders = (0..USERS).filter(|user| [*user, USERS].contains(&role));
+                let slots = (0..=LOCK_SLOT).map(|slot| (Setting::Permission { role, slot }, 0));
+                holders.map(|user| (Setting::Role { user, role }, 0)).chain(slots).collect()
             }
-            Step::AddUser(_) | Step::AddRole(_) | Step::GrantOwnRole(_) | Step::GrantLockKeys => {
-                Vec::new()
-            }
+            _ => Vec::new(),
         }
     }
 
-    /// Returns whether the step succeeded, or failed only because the requested state already held.
-    fn has_taken_effect(&self, result: &Result<(), Status>) -> bool {
-        let deletes = matches!(self, Step::DeleteUser(_) | Step::DeleteRole(_));
-        let is_done = |text: &str| {
-            text.ends_with("already exists")
-                || text.contains("is not granted")
-                || deletes && text.ends_with("not found")
+    /// Returns whether an error says that the requested state already holds.
+    fn is_redundant(self, error: &str) -> bool {
+        error.ends_with("already exists")
+            || error.contains("is not granted")
+            || matches!(self, Step::DeleteUser(_) | Step::DeleteRole(_))
+                && error.ends_with("not found")
+    }
+}
+
+impl Actor {
+    /// Creates the users and roles, and enables authentication. Fails if the traffic ends first.
+    pub(super) async fn set_up(&mut self) -> Result<(), Status> {
+        if self.run.recorder.accounts().may_be_enabled() {
+            let inherited =
+                Change { setting: Setting::Enabled, value: 1, call_ns: 0, return_ns: None };
+            self.run.recorder.access(|it| it.changes.push(inherited));
+        }
+        let mut stream = self.run.environment.streams.open("access policy", 0, 0);
+        let mut added = vec![
+            Step::AddAccount(ROOT),
+            Step::AddAccount(APP),
+            Step::AddAppRole,
+            Step::AddRole(USERS),
+        ];
+        let mut granted =
+            vec![Step::GrantOwnRole(ROOT), Step::GrantOwnRole(APP), Step::GrantAllKeys];
+        for role in 0..USERS {
+            added.extend([Step::AddUser(role, 0), Step::AddRole(role)]);
+            granted.push(Step::Set(Setting::Role { user: role, role }, 1));
+            for slot in 0..=LOCK_SLOT {
+                let bits = if slot == LOCK_SLOT { 3 } else { stream.below(5).min(3) as u32 };
+                granted.extend(
+                    (bits > 0).then_some(Step::Set(Setting::Permission { role, slot }, bits)),
+                );
+            }
+        }
+        // Once authentication is on, concurrent changes make each other retry, up to eight times.
+        for steps in added.chunks(7).chain(granted.chunks(7)) {
+            self.find_member().await?;
+            try_join_all(steps.iter().map(|step| {
+                let mut root = self.root();
+                async move { root.complete(*step).await }
+            }))
+            .await?;
+        }
+        self.run.recorder.accounts().enabling();
+        self.in_order(&[Step::Set(Setting::Enabled, 1)]).await?;
+        self.run.recorder.accounts().root.renew();
+        self.run.recorder.accounts().app.renew();
+        Ok(())
+    }
+
+    pub(super) async fn change(&mut self, user: Option<u8>, action: Action) -> Result<(), Status> {
+        let changing = self.shared().changing.clone();
+        let _held = changing.lock().await;
+        let (role, user) = (user.unwrap_or(USERS), user.unwrap_or(0));
+        let password = self.shared().passwords[usize::from(user)] + 1;
+        let grant = Step::Set(Setting::Role { user, role }, 1);
+        let steps = match action {
+            Action::Permit { slot, read, write } => vec![Step::Set(
+                Setting::Permission { role, slot },
+                u32::from(read) * READ + u32::from(write) * WRITE,
+            )],
+            Action::SharedRole(has) => {
+                vec![Step::Set(Setting::Role { user, role: USERS }, has.into())]
+            }
+            Action::ChangePassword => vec![Step::Set(Setting::Password { user }, password)],
+            Action::ReplaceUser => {
+                vec![Step::DeleteUser(user), Step::AddUser(user, password), grant]
+            }
+            _ => vec![Step::DeleteRole(role), Step::AddRole(role), grant],
         };
-        result.as_ref().err().is_none_or(|status| is_done(status.message()))
+        self.find_member().await?;
+        self.in_order(&steps).await
     }
-}
 
-/// Creates the users and roles, and enables authentication. Returns `false` if the workload ended first.
-pub(super) async fn set_up(root: &mut Actor) -> bool {
-    let users = (0..USERS).map(user_name).chain([ROOT, LOCKER].map(str::to_owned));
-    let roles = (0..=USERS).map(role_name).chain([LOCKER.to_owned()]);
-    let mut steps: Vec<_> = users.map(Step::AddUser).chain(roles.map(Step::AddRole)).collect();
-    steps.extend([Step::GrantOwnRole(ROOT), Step::GrantOwnRole(LOCKER), Step::GrantLockKeys]);
-    for user in 0..USERS {
-        steps.push(Step::Set(Setting::Role { user, role: user }, 1));
-        for slot in 0..SLOTS {
-            steps.push(Step::Set(Setting::Permission { role: user, slot }, root.below(4).into()));
+    async fn in_order(&mut self, steps: &[Step]) -> Result<(), Status> {
+        for &step in steps {
+            let header = self.complete(step).await?;
+            let mut shared = self.shared();
+            shared.acknowledged.extend(header.map(|it| (it.revision, self.now_ns())));
+            if let Step::Set(Setting::Password { user }, version) | Step::AddUser(user, version) =
+                step
+            {
+                shared.passwords[usize::from(user)] = version;
+            }
         }
+        Ok(())
     }
-    steps.push(Step::Set(Setting::Enabled, 1));
-    for step in steps {
-        while !perform(root, &step).await {
-            // The member may have applied `Enabled` although the call failed.
-            let _ = root.ensure_token().await;
-            if !root.next_turn(200).await {
-                return false;
+
+    /// Turns to a member that has just responded, because after a timeout a setting's value stays unknown.
+    async fn find_member(&mut self) -> Result<(), Status> {
+        while !self.is_over() {
+            if self.catch_up().await.is_some() {
+                return Ok(());
+            }
+            self.client.pause(50 * MS).await;
+            self.move_on();
+        }
+        Err(Status::cancelled("the traffic has ended"))
+    }
+
+    /// Retries a step until it has taken effect.
+    async fn complete(&mut self, step: Step) -> Result<Option<pb::ResponseHeader>, Status> {
+        loop {
+            match self.try_once(step).await {
+                Err(status) if status.code() != Code::FailedPrecondition => {
+                    if is_denial(status.message()) || is_stale_token(status.message()) {
+                        self.run.recorder.accounts().root.renew();
+                    }
+                    self.client.pause(100 * MS).await;
+                    self.find_member().await?;
+                }
+                result => return result,
             }
         }
     }
-    true
-}
 
-/// Sends a step, and records its changes unless it certainly had no effect. Returns whether it has taken effect.
-async fn perform(root: &mut Actor, step: &Step) -> bool {
-    let (call_ns, changes) = (root.now_ns(), step.changes());
-    for (setting, value) in &changes {
-        root.client.list(root.member, format_args!("root sets {setting:?} to {value}"));
-    }
-    let result = send(root, step).await;
-    let has_failed = |status: &Status| {
-        never_sent(status)
-            || status.code() == Code::Unauthenticated
-            || status.message().ends_with("auth store is old")
-    };
-    let return_ns = step.has_taken_effect(&result).then(|| root.now_ns());
-    if !result.as_ref().is_err_and(has_failed) {
-        let changes = changes.into_iter().map(|(setting, value)| Change {
-            setting,
-            value,
-            call_ns,
-            return_ns,
-        });
-        root.run.recorder.access(|it| it.changes.extend(changes));
-    }
-    return_ns.is_some()
-}
-
-async fn send(root: &mut Actor, step: &Step) -> Result<(), Status> {
-    match step {
-        Step::AddUser(name) => add_user(root, name.clone(), password(0)).await,
-        Step::AddUserAgain(user, number) => {
-            add_user(root, user_name(*user), password(*number)).await
-        }
-        Step::DeleteUser(user) => {
-            let request = pb::AuthUserDeleteRequest { name: user_name(*user) };
-            call!(root, AuthClient.user_delete, request).map(drop)
-        }
-        Step::DeleteRole(role) => {
-            let request = pb::AuthRoleDeleteRequest { role: role_name(*role) };
-            call!(root, AuthClient.role_delete, request).map(drop)
-        }
-        Step::AddRole(name) => {
-            call!(root, AuthClient.role_add, pb::AuthRoleAddRequest { name: name.clone() })
-                .map(drop)
-        }
-        Step::GrantOwnRole(name) => grant_role(root, (*name).to_owned(), (*name).to_owned()).await,
-        Step::GrantLockKeys => {
-            let [key, range_end] = LOCK_KEYS.map(Into::into);
-            let permission = Permission { perm_type: Type::Readwrite.into(), key, range_end };
-            grant_permission(root, LOCKER.to_owned(), permission).await
-        }
-        Step::Set(setting, value) => set(root, *setting, *value).await,
-    }
-}
-
-async fn add_user(root: &mut Actor, name: String, password: String) -> Result<(), Status> {
-    let request = pb::AuthUserAddRequest { name, password, ..Default::default() };
-    call!(root, AuthClient.user_add, request).map(drop)
-}
-
-async fn grant_role(root: &mut Actor, user: String, role: String) -> Result<(), Status> {
-    call!(root, AuthClient.user_grant_role, pb::AuthUserGrantRoleRequest { user, role }).map(drop)
-}
-
-async fn grant_permission(root: &mut Actor, name: String, perm: Permission) -> Result<(), Status> {
-    let request = pb::AuthRoleGrantPermissionRequest { name, perm: Some(perm) };
-    call!(root, AuthClient.role_grant_permission, request).map(drop)
-}
-
-async fn set(root: &mut Actor, setting: Setting, value: u32) -> Result<(), Status> {
-    match (setting, value) {
-        (Setting::Enabled, _) => {
-            call!(root, AuthClient.auth_enable, pb::AuthEnableRequest {}).map(drop)
-        }
-        (Setting::Permission { role, slot }, 0) => {
-            let (role, key, range_end) = (role_name(role), key(slot, ""), slot_end(slot));
-            let request = pb::AuthRoleRevokePermissionRequest { role, key, range_end };
-            call!(root, AuthClient.role_revoke_permission, request).map(drop)
-        }
-        (Setting::Permission { role, slot }, bits) => {
-            let kind = match bits {
-                READ => Type::Read,
-                WRITE => Type::Write,
-                _ => Type::Readwrite,
-            };
-            let perm = Permission {
-                perm_type: kind.into(),
-                key: key(slot, ""),
-                range_end: slot_end(slot),
-            };
-            grant_permission(root, role_name(role), perm).await
-        }
-        (Setting::Role { user, role }, 0) => {
-            let request =
-                pb::AuthUserRevokeRoleRequest { name: user_name(user), role: role_name(role) };
-            call!(root, AuthClient.user_revoke_role, request).map(drop)
-        }
-        (Setting::Role { user, role }, _) => {
-            grant_role(root, user_name(user), role_name(role)).await
-        }
-        (Setting::Password { user }, number) => {
-            let (name, password) = (user_name(user), password(number));
-            let request =
-                pb::AuthUserChangePasswordRequest { name, password, ..Default::default() };
-            call!(root, AuthClient.user_change_password, request).map(drop)
-        }
-    }
-}
-
-/// Changes permissions, roles and passwords until the workload ends.
-pub(super) async fn change_policy(mut root: Actor, passwords: Passwords) {
-    let mut steps = VecDeque::new();
-    while root.next_turn(if steps.is_empty() { 500 } else { 150 }).await {
-        // After a timeout the setting's value is unknown, so send changes only to a member that has just responded.
-        if root.catch_up().await.is_none() {
-            continue;
-        }
-        if steps.is_empty() {
-            steps.extend(draw(&mut root, &passwords));
-        }
-        if perform(&mut root, &steps[0]).await
-            && let Some(
-                Step::Set(Setting::Password { user }, number) | Step::AddUserAgain(user, number),
-            ) = steps.pop_front()
+    /// Sends a step. Its changes are recorded first, so that the history can be checked at any moment.
+    async fn try_once(&self, step: Step) -> Result<Option<pb::ResponseHeader>, Status> {
+        let (run, call_ns) = (&self.run, self.now_ns());
+        let change = |(setting, value)| Change { setting, value, call_ns, return_ns: None };
+        let sent: Vec<Change> = step.changes().into_iter().map(change).collect();
+        run.recorder.access(|it| it.changes.extend(&sent));
+        let result = self
+            .send_step(step)
+            .await
+            .or_else(|it| if step.is_redundant(it.message()) { Ok(None) } else { Err(it) });
+        let error = result.as_ref().map_or_else(Status::message, |_| "");
+        if matches!(step, Step::AddAccount(_))
+            && !run.model().is_any_impaired(&[Impairment::Downgrading], 0)
         {
-            passwords[usize::from(user)].store(number, Ordering::Relaxed);
-        }
-    }
-}
-
-/// Draws a change. A deleted user or role is added again, and must have lost all that it had.
-fn draw(root: &mut Actor, passwords: &Passwords) -> Vec<Step> {
-    let (user, role, slot) = (root.below(USERS), root.below(USERS + 1), root.below(SLOTS));
-    let password = passwords[usize::from(user)].load(Ordering::Relaxed) + 1;
-    let grant = |user, role| Step::Set(Setting::Role { user, role }, 1);
-    let permit = Step::Set(Setting::Permission { role, slot }, root.below(4).into());
-    match root.below(12) {
-        0 => vec![Step::Set(Setting::Password { user }, password)],
-        1 | 2 => vec![Step::Set(Setting::Role { user, role: USERS }, root.below(2).into())],
-        3 => vec![Step::DeleteUser(user), Step::AddUserAgain(user, password), grant(user, user)],
-        4 => {
-            let holder = if role == USERS { user } else { role };
-            vec![
-                Step::DeleteRole(role),
-                Step::AddRole(role_name(role)),
-                permit,
-                grant(holder, role),
-            ]
-        }
-        _ => vec![permit],
-    }
-}
-
-/// Disables authentication and revokes all leases, so that the converge phase finds an ordinary, idle cluster.
-pub(crate) async fn finish(run: &RunContext, deadline_ns: u64) -> Result<(), String> {
-    let mut root = Actor::root(run, ClientNumber::traffic(ACCESS_HOSTS.start));
-    loop {
-        root.next_turn(200).await;
-        match disable(&mut root).await {
-            Err(status) if root.now_ns() >= deadline_ns => {
-                return Err(format!("root could not disable authentication: {}", status.message()));
+            run.looked(checks::AUTH_SET_UP);
+            if error.ends_with("unhealthy cluster") {
+                run.broken(
+                    checks::AUTH_SET_UP,
+                    format!(
+                        "a member with a quorum refused the first user: {} returned {error:?}",
+                        self.member
+                    ),
+                );
             }
-            Err(_) => {}
-            Ok(()) => return Ok(()),
         }
+        if result.as_ref().is_err_and(never_sent)
+            || is_stale_token(error)
+            || error.ends_with("too many requests")
+        {
+            run.recorder.access(|it| it.changes.retain(|it| !sent.contains(it)));
+            return result;
+        }
+        let return_ns = result.is_ok().then(|| self.now_ns());
+        run.recorder.access(|it| {
+            it.changes
+                .iter_mut()
+                .filter(|it| sent.contains(it))
+                .for_each(|it| it.return_ns = return_ns)
+        });
+        let text = match (step, sent.first()) {
+            (Step::DeleteRole(role), _) => format!("role r{role} is deleted"),
+            (_, Some(first)) => first.setting.describe(first.value),
+            (_, None) => return result,
+        };
+        self.client.list(self.member, format_args!("policy: {text}"));
+        self.annotate(
+            Topic::Policy,
+            call_ns,
+            if result.is_ok() { text } else { text + " (outcome unknown)" },
+        );
+        result
+    }
+
+    async fn send_step(&self, step: Step) -> Result<Option<pb::ResponseHeader>, Status> {
+        macro_rules! send {
+            ($method:ident, $request:expr) => {
+                call!(self, AuthClient.$method, $request)?.into_inner().header
+            };
+        }
+        let (u, r) = (|user| self.name('u', user), |role| self.name('r', role));
+        let add = |name, version| pb::AuthUserAddRequest {
+            name,
+            password: password(version),
+            ..Default::default()
+        };
+        let grant = |user, role| pb::AuthUserGrantRoleRequest { user, role };
+        Ok(match step {
+            Step::AddAccount(name) => send!(user_add, add(name.into(), 0)),
+            Step::AddUser(user, version) => send!(user_add, add(u(user), version)),
+            Step::AddAppRole => send!(role_add, pb::AuthRoleAddRequest { name: APP.into() }),
+            Step::AddRole(role) => send!(role_add, pb::AuthRoleAddRequest { name: r(role) }),
+            Step::GrantOwnRole(name) => send!(user_grant_role, grant(name.into(), name.into())),
+            Step::GrantAllKeys => send!(
+                role_grant_permission,
+                permit(APP.into(), READ | WRITE, ["\0".into(), "\0".into()])
+            ),
+            Step::DeleteUser(it) => send!(user_delete, pb::AuthUserDeleteRequest { name: u(it) }),
+            Step::DeleteRole(it) => send!(role_delete, pb::AuthRoleDeleteRequest { role: r(it) }),
+            Step::Set(Setting::Enabled, _) => send!(auth_enable, pb::AuthEnableRequest {}),
+            Step::Set(Setting::Permission { role, slot }, 0) => {
+                let [key, range_end] = slot_range(slot).map(Into::into);
+                let request = pb::AuthRoleRevokePermissionRequest { role: r(role), key, range_end };
+                send!(role_revoke_permission, request)
+            }
+            Step::Set(Setting::Permission { role, slot }, bits) => {
+                send!(role_grant_permission, permit(r(role), bits, slot_range(slot)))
+            }
+            Step::Set(Setting::Role { user, role }, 0) => send!(
+                user_revoke_role,
+                pb::AuthUserRevokeRoleRequest { name: u(user), role: r(role) }
+            ),
+            Step::Set(Setting::Role { user, role }, _) => {
+                send!(user_grant_role, grant(u(user), r(role)))
+            }
+            Step::Set(Setting::Password { user }, version) => {
+                let (name, password) = (u(user), password(version));
+                let request =
+                    pb::AuthUserChangePasswordRequest { name, password, ..Default::default() };
+                send!(user_change_password, request)
+            }
+        })
     }
 }
 
-async fn disable(root: &mut Actor) -> Result<(), Status> {
-    root.ensure_token().await?;
-    call!(root, AuthClient.auth_disable, pb::AuthDisableRequest {})?;
-    for lease in
-        call!(root, LeaseClient.lease_leases, pb::LeaseLeasesRequest {})?.into_inner().leases
-    {
-        call!(root, LeaseClient.lease_revoke, pb::LeaseRevokeRequest { id: lease.id })?;
-    }
-    Ok(())
+fn permit(name: String, bits: u32, range: [String; 2]) -> pb::AuthRoleGrantPermissionRequest {
+    let kind = match bits {
+        READ => Type::Read,
+        WRITE => Type::Write,
+        _ => Type::Readwrite,
+    };
+    let [key, range_end] = range.map(Into::into);
+    let perm = Some(Permission { perm_type: kind.into(), key, range_end });
+    pb::AuthRoleGrantPermissionRequest { name, perm }
 }

@@ -1,149 +1,237 @@
-//! Clients that compete for a lock, and one that observes its holder. `Lock` and `Campaign` share a name and a queue.
+//! Users who compete for a lock or observe its holder. `Lock` and `Campaign` share a name and a queue.
 
-use bytes::Bytes;
 use futures_util::future::join;
-use mettle_api::etcdserverpb::compare::{CompareTarget, TargetUnion};
-use mettle_api::etcdserverpb::kv_client::KvClient;
-use mettle_api::etcdserverpb::lease_client::LeaseClient;
-use mettle_api::etcdserverpb::request_op::Request::RequestPut;
-use mettle_api::etcdserverpb::{self as pb};
-use mettle_api::v3electionpb::election_client::ElectionClient;
-use mettle_api::v3electionpb::{self as election};
-use mettle_api::v3lockpb::lock_client::LockClient;
-use mettle_api::v3lockpb::{self as lock};
-use mettle_checker::access::{FencedWrite, Tenure};
+use mettle_api::v3electionpb::{self as election, election_client::ElectionClient};
+use mettle_api::v3lockpb::{self as lock, lock_client::LockClient};
+use mettle_checker::access::Need::{Read, Write};
+use mettle_checker::access::{FencedWrite, LOCK_SLOT, Tenure};
+use mettle_checker::history::{
+    DeleteRangeRequest, KeyValue, LeaseRequest, PutRequest, RangeRequest, Request, RequestOp,
+    Response,
+};
+use mettle_platform::transport::never_sent;
+use mettle_reports::timeline::Topic;
+use mettle_scenarios::checks;
 use tonic::Status;
 
-use super::MILLISECOND_NS;
+use super::MS;
 use super::actor::{Actor, call};
+use super::requests::if_created;
 
-/// The user, and role, of all contenders.
-pub(super) const LOCKER: &str = "locker";
-/// The key range that holds the lock's queue and the key that the lock guards. It sorts before the users' key ranges.
-pub(super) const LOCK_KEYS: [&str; 2] = ["/L/", "/L0"];
-const NAME: &str = "/L/lock";
-const GUARDED: &str = "/L/guarded";
-
-/// TTL of a contender's lease, in seconds. It is never renewed, so a fault can outlast it.
-const TTL: i64 = 3;
-
-/// Takes the lock again and again, until the workload ends.
-pub(super) async fn contend(root: Actor) {
-    let (mut actor, mut revoker) = (root.beside(LOCKER), root);
-    while actor.next_turn(200).await {
-        let _ = take_turn(&mut actor, &mut revoker).await;
-    }
+fn delete(key: &str) -> DeleteRangeRequest {
+    DeleteRangeRequest { key: key.into(), ..DeleteRangeRequest::default() }
 }
 
-async fn take_turn(actor: &mut Actor, revoker: &mut Actor) -> Result<(), Status> {
-    actor.ensure_token().await?;
-    let grant = pb::LeaseGrantRequest { ttl: TTL, id: 0 };
-    let lease = call!(actor, LeaseClient.lease_grant, grant)?.into_inner().id;
-    let (campaigns, is_revoked) = (actor.below(2) == 0, actor.below(4) == 0);
-    // The lease may end while its contender waits.
-    let revocation = async {
-        if !is_revoked || !revoker.next_turn(150).await {
-            return None;
-        }
-        revoker.ensure_token().await.ok()?;
-        let revoked =
-            call!(revoker, LeaseClient.lease_revoke, pb::LeaseRevokeRequest { id: lease });
-        Some(revoked.ok()?.into_inner().header?.revision)
-    };
-    let (acquired, lease_ended) = join(acquire(actor, lease, campaigns), revocation).await;
-    let (mut tenure, key) = acquired?;
-    tenure.lease_ended = lease_ended;
-    let held = hold(actor, &mut tenure, &key).await;
-    let leader = election::LeaderKey {
-        name: NAME.into(),
-        key: key.clone(),
-        rev: tenure.token.unwrap_or(-1),
-        lease,
-    };
-    actor.run.recorder.access(|history| history.tenures.push(tenure));
-    held?;
-    if !campaigns {
-        return call!(actor, LockClient.unlock, lock::UnlockRequest { key }).map(drop);
-    }
-    let proclaim = election::ProclaimRequest { leader: Some(leader.clone()), value: "new".into() };
-    call!(actor, ElectionClient.proclaim, proclaim)?;
-    call!(actor, ElectionClient.resign, election::ResignRequest { leader: Some(leader) }).map(drop)
+fn was_sent<T>(result: &Result<T, Status>) -> bool {
+    !result.as_ref().is_err_and(never_sent)
 }
 
-/// Waits for the lock. Returns a record of this acquisition, and the key that represents ownership.
-async fn acquire(
-    actor: &mut Actor,
-    lease: i64,
-    campaigns: bool,
-) -> Result<(Tenure, Bytes), Status> {
-    let (header, key, token) = if campaigns {
-        let request = election::CampaignRequest { name: NAME.into(), lease, value: "first".into() };
-        let response = call!(actor, ElectionClient.campaign, request)?.into_inner();
-        let leader = response.leader.unwrap_or_default();
-        (response.header, leader.key, Some(leader.rev))
-    } else {
-        let response =
-            call!(actor, LockClient.lock, lock::LockRequest { name: NAME.into(), lease })?
-                .into_inner();
-        (response.header, response.key, None)
-    };
-    let what = actor.describe(if campaigns { "Campaign" } else { "Lock" });
-    let revision = header.unwrap_or_default().revision;
-    Ok((Tenure { what, token, revision, return_ns: actor.now_ns(), ..Tenure::default() }, key))
-}
-
-/// Writes through random members, in transactions that succeed only while the lock's ownership key `key` exists.
-async fn hold(actor: &mut Actor, tenure: &mut Tenure, key: &Bytes) -> Result<(), Status> {
-    if tenure.token.is_none() {
-        let own = call!(
-            actor,
-            KvClient.range,
-            pb::RangeRequest { key: key.clone(), ..Default::default() }
-        )?;
-        tenure.token = own.into_inner().kvs.first().map(|kv| kv.create_revision);
+impl Actor {
+    fn lock_name(&self) -> String {
+        format!("!L/lock{}", self.epoch)
     }
-    let Some(token) = tenure.token else { return Ok(()) };
-    let fence = pb::Compare {
-        key: key.clone(),
-        target: CompareTarget::Create.into(),
-        target_union: Some(TargetUnion::CreateRevision(token)),
-        ..Default::default()
-    };
-    let put = RequestPut(pb::PutRequest { key: GUARDED.into(), ..Default::default() });
-    let success = vec![pb::RequestOp { request: Some(put) }];
-    let request = pb::TxnRequest { compare: vec![fence], success, failure: vec![] };
-    for _ in 0..=actor.below(3) {
-        // Rarely, the holder pauses for about as long as its lease lasts.
-        let most_ms = if actor.below(40) == 0 { 2000 * TTL as u64 } else { 100 };
-        actor.next_turn(most_ms).await;
-        let call_ns = actor.now_ns();
-        let done = call!(actor, KvClient.txn, request.clone())?.into_inner();
-        let revision = done.header.unwrap_or_default().revision;
-        tenure.writes.extend(done.succeeded.then_some(FencedWrite { call_ns, revision }));
-    }
-    Ok(())
-}
 
-/// Queries and observes the leader of the Election service until the workload ends.
-pub(super) async fn observe(root: Actor) {
-    let mut actor = root.beside(LOCKER);
-    let request = election::LeaderRequest { name: NAME.into() };
-    while actor.next_turn(300).await {
-        if actor.ensure_token().await.is_err() {
-            continue;
+    async fn get(&mut self, key: &str) -> Result<Option<KeyValue>, Status> {
+        let get = RangeRequest { key: key.into(), ..RangeRequest::default() };
+        let Response::Range(mut found) = self.send(Request::Range(get)).await? else {
+            return Ok(None);
+        };
+        Ok(found.kvs.pop())
+    }
+
+    /// Revokes a lease, and returns the revision.
+    async fn revoke(&mut self, id: i64) -> Option<i64> {
+        Some(self.send(Request::LeaseRevoke(LeaseRequest { id })).await.ok()?.header()?.revision)
+    }
+
+    /// Waits for the lock `name`.
+    async fn acquire(&self, name: &str, lease: i64, campaign: bool) -> Result<Tenure, Status> {
+        let (key, call_ns) = (format!("{name}/{lease:x}"), self.now_ns());
+        let (what, value) = if campaign {
+            (format!("Campaign {name}"), "first")
+        } else {
+            (format!("Lock {name}"), "")
+        };
+        let joined = self.client.implied(
+            self.member,
+            Request::Put(PutRequest { value: value.into(), ..self.put(&key, lease) }),
+        );
+        let left = self.client.implied(self.member, Request::DeleteRange(delete(&key)));
+        let name = name.to_owned().into();
+        let result = if campaign {
+            let request = election::CampaignRequest { name, lease, value: value.into() };
+            call!(self, ElectionClient.campaign, request)
+                .map(tonic::Response::into_inner)
+                .map(|it| (it.header, it.leader.map(|it| it.rev)))
+        } else {
+            call!(self, LockClient.lock, lock::LockRequest { name, lease })
+                .map(|it| (it.into_inner().header, None))
+        };
+        joined(was_sent(&result));
+        left(was_sent(&result) && result.is_err());
+        let (header, token) =
+            self.decided(&what, vec![Read(LOCK_SLOT), Write(LOCK_SLOT)], call_ns, result)?;
+        let revision = header.unwrap_or_default().revision;
+        self.delivered(&what, vec![Read(LOCK_SLOT)], revision);
+        Ok(Tenure {
+            what: self.describe(&what),
+            token,
+            revision,
+            return_ns: self.now_ns(),
+            ..Tenure::default()
+        })
+    }
+
+    pub(super) async fn take_turn(
+        &mut self,
+        campaign: bool,
+        hold_ms: u16,
+        revoke_ms: Option<u16>,
+    ) -> Result<(), Status> {
+        let (name, lease, mut root) = (self.lock_name(), self.grant(3).await?, self.root());
+        let revocation = async {
+            root.client.pause(u64::from(revoke_ms?) * MS).await;
+            root.move_on();
+            root.revoke(lease).await
+        };
+        let (acquired, lease_ended) = join(self.acquire(&name, lease, campaign), revocation).await;
+        let result = async {
+            let (tenure, key) = (Tenure { lease_ended, ..acquired? }, format!("{name}/{lease:x}"));
+            let (from_ns, text) = (tenure.return_ns, format!("{} holds {key}", tenure.what));
+            let held = self.hold(tenure, &key, hold_ms).await;
+            self.annotate(Topic::Lock, from_ns, text);
+            self.release(&key, lease, held?, campaign).await
         }
-        let call_ns = actor.now_ns();
-        if let Ok(response) = call!(actor, ElectionClient.leader, request.clone()) {
-            let token = response.into_inner().kv.unwrap_or_default().create_revision;
-            actor.run.recorder.access(|history| history.leaders.push((call_ns, token)));
+        .await;
+        if lease_ended.is_none() {
+            root.revoke(lease).await;
         }
-        let Ok(responses) = call!(actor, ElectionClient.observe, request.clone()) else { continue };
-        let (mut responses, mut tokens) = (responses.into_inner(), Vec::new());
-        while tokens.len() < 8
-            && let Ok(response) = actor.client.first(&mut responses, 500 * MILLISECOND_NS).await
-        {
-            tokens.push(response.kv.unwrap_or_default().create_revision);
+        result
+    }
+
+    /// Writes through two members, in transactions that succeed only while `key` exists. Returns its create revision.
+    async fn hold(&mut self, tenure: Tenure, key: &str, hold_ms: u16) -> Result<i64, Status> {
+        let (recorder, known) = (self.run.recorder.clone(), tenure.token);
+        let index = recorder.access(|it| {
+            it.tenures.push(tenure);
+            it.tenures.len() - 1
+        });
+        // The read also shows the checker when the key was put.
+        let token = known.or(self.get(key).await?.map(|it| it.create_revision));
+        recorder.access(|it| it.tenures.get_mut(index).map(|it| it.token = token));
+        let token = token.ok_or_else(|| Status::aborted("the lease has ended"))?;
+        for pause_ms in [0, hold_ms] {
+            self.run.sleep_until(self.after(pause_ms)).await;
+            self.move_on();
+            let (call_ns, put) = (self.now_ns(), RequestOp::Put(self.put("!L/guarded", 0)));
+            if let Response::Txn(done) =
+                self.send(Request::Txn(if_created(key, token, put))).await?
+                && done.succeeded
+            {
+                let write =
+                    FencedWrite { call_ns, revision: done.header.unwrap_or_default().revision };
+                recorder.access(|it| it.tenures.get_mut(index).map(|it| it.writes.push(write)));
+            }
         }
-        actor.run.recorder.access(|history| history.observed.push(tokens));
+        Ok(token)
+    }
+
+    async fn release(
+        &mut self,
+        key: &str,
+        lease: i64,
+        rev: i64,
+        campaign: bool,
+    ) -> Result<(), Status> {
+        if !campaign {
+            self.client.implied(self.member, Request::DeleteRange(delete(key)))(true);
+            return call!(
+                self,
+                LockClient.unlock,
+                lock::UnlockRequest { key: key.to_owned().into() }
+            )
+            .map(drop);
+        }
+        // The name and the lease are optional. etcd needs the lease.
+        let mut leader =
+            election::LeaderKey { key: key.to_owned().into(), rev, ..Default::default() };
+        if rev % 2 == 0 || !cfg!(madsim) {
+            (leader.name, leader.lease) = (self.lock_name().into(), lease);
+        }
+        let put = RequestOp::Put(PutRequest { value: "new".into(), ..self.put(key, lease) });
+        self.client.implied(self.member, Request::Txn(if_created(key, rev, put)))(true);
+        let proclaim =
+            election::ProclaimRequest { leader: Some(leader.clone()), value: "new".into() };
+        call!(self, ElectionClient.proclaim, proclaim)?;
+        self.get(key).await?;
+        let resign = if_created(key, rev, RequestOp::DeleteRange(delete(key)));
+        self.client.implied(self.member, Request::Txn(resign))(true);
+        call!(self, ElectionClient.resign, election::ResignRequest { leader: Some(leader) })
+            .map(drop)
+    }
+
+    /// Queues behind a key that stays, gives up, and checks that the waiter's key goes long before its lease ends.
+    pub(super) async fn give_up(&mut self, campaign: bool, retries: bool) -> Result<(), Status> {
+        let (mut root, began_ns, elections) =
+            (self.root(), self.now_ns(), self.run.observer.leader_changes());
+        let lease = root.grant(8).await?;
+        let name = format!("!L/taken{lease:x}");
+        let key = format!("{name}/{lease:x}");
+        let result = async {
+   root.send(Request::Put(root.put(&format!("{name}/holder"), lease))).await?;
+   let retry = async { self.client.pause(50 * MS).await; self.acquire(&name, lease, campaign).await };
+   let queued = tokio::select! {
+                biased;
+                ended = self.acquire(&name, lease, campaign) => return ended.map(drop),
+                ended = retry, if retries => return ended.map(drop),
+                queued = async { self.client.pause(200 * MS).await; root.get(&key).await } => queued?,
+   };
+   // A member repeats a rejected deletion after an election timeout.
+   let (left_ns, limit_ms) = (self.now_ns(), 2 * self.run.plan.cluster.election_ms + 500);
+   while queued.as_ref().is_some_and(|it| it.version > i64::from(retries)) {
+    self.client.pause(200 * MS).await;
+    let (waited_ms, stored) = ((self.now_ns() - left_ns) / MS, root.get(&key).await?);
+    if !self.is_undisturbed(self.member, began_ns) || self.run.observer.leader_changes() != elections { break; }
+    self.run.looked(checks::LOCK_WAITER_LEAVES);
+    if stored.is_none() { break; }
+    if waited_ms > limit_ms {
+     let what = self.describe("the wait");
+     self.run.broken(checks::LOCK_WAITER_LEAVES, format!("a waiter that gave up is still queued: {key} exists {waited_ms} ms after {what} was cancelled"));
+     break;
+    }
+   }
+   Ok(())
+  }.await;
+        root.revoke(lease).await;
+        result
+    }
+
+    /// Observes the election, and asks another member for the leader after each change.
+    pub(super) async fn observe(&mut self, ms: u16) -> Result<(), Status> {
+        let (recorder, call_ns, until_ns) =
+            (self.run.recorder.clone(), self.now_ns(), self.after(ms));
+        let request = election::LeaderRequest { name: self.lock_name().into() };
+        let (what, needs) = (format!("Observe {}", self.lock_name()), || vec![Read(LOCK_SLOT)]);
+        self.deadline_ns = self.deadline_ns.max(u64::from(ms) * MS);
+        let opened = call!(self, ElectionClient.observe, request.clone());
+        let mut responses = self.decided(&what, needs(), call_ns, opened)?.into_inner();
+        let index = recorder.access(|it| {
+            it.observed.push(Vec::new());
+            it.observed.len() - 1
+        });
+        while self.now_ns() < until_ns {
+            let next =
+                self.client.first(&mut responses, until_ns.saturating_sub(self.now_ns())).await?;
+            let (kv, call_ns) = (next.kv.unwrap_or_default(), self.now_ns());
+            recorder.access(|it| it.observed.get_mut(index).map(|it| it.push(kv.create_revision)));
+            self.delivered(&what, needs(), kv.mod_revision);
+            let mut root = self.root();
+            root.move_on();
+            if let Ok(response) = call!(root, ElectionClient.leader, request.clone()) {
+                let token = response.into_inner().kv.unwrap_or_default().create_revision;
+                recorder.access(|it| it.leaders.push((call_ns, token)));
+            }
+        }
+        Ok(())
     }
 }

@@ -1,80 +1,118 @@
-//! The workload of an access run (`traffic.access`): authentication, changing permissions, locks and elections.
+//! Authentication, changing permissions, locks and elections (`traffic.access`), beside the other workloads.
 //!
-//! An administrator creates users and roles, enables authentication, and keeps changing the policy. Users send requests
-//! that are allowed or denied, and contenders take turns at one lock. `mettle_checker::access` checks what they saw.
-//! The Lock service writes keys that no client can record, so the other history checks do not apply to such a run.
+//! Root creates users and roles, enables authentication for the rest of the run, and keeps changing the policy. Users
+//! send requests that are allowed or denied, and take turns at a lock. Their calls are in the run's history, and
+//! `mettle_checker::access` checks the decisions. Each epoch has new users, roles and locks, so it does not matter
+//! which ones its store has inherited.
 
 mod actor;
 mod administrator;
 mod contenders;
 mod requests;
-mod users;
+mod tokens;
 
-use std::sync::Arc;
-use std::sync::atomic::AtomicU32;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex};
 
-use futures_util::future::{join, join_all};
-use mettle_server::platform::BoxFuture;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use mettle_scenarios::tape::Step;
+use tonic::Status;
 
-use super::Workload;
+use super::{Tasks, Workload};
+use crate::accounts::{APP, ROOT, is_stale_token};
 use crate::host::ClientNumber;
+use crate::member::Member;
 use crate::run_context::RunContext;
-use crate::system::ACCESS_HOSTS;
+use crate::traffic::access::{Action, Operation, draw};
 use actor::Actor;
 
-pub(super) const WORKLOAD: Workload = Workload {
-    is_requested: |plan| plan.traffic.access,
-    start: |run, tasks| tasks.foreground(run.each_epoch_of_traffic(self::run)),
-};
-pub(crate) use administrator::finish;
+pub(super) const WORKLOAD: Workload = Workload { is_requested: |plan| plan.traffic.access, start };
 
-/// Number of users. User n always has role n, and sometimes also a shared role, whose number is [`USERS`].
-const USERS: u8 = 3;
-/// Number of slots: adjacent key ranges, the last of which has no upper end.
-const SLOTS: u8 = 4;
-/// Number of clients that contend for the lock.
-const CONTENDERS: u16 = 3;
+const MS: u64 = 1_000_000;
 
-const MILLISECOND_NS: u64 = 1_000_000;
+/// The steps that a client has yet to begin.
+type Queue = Mutex<VecDeque<(Step, Operation)>>;
 
-/// Each user's password version, as of the last acknowledged password change.
-type Passwords = Arc<[AtomicU32; USERS as usize]>;
-
-/// Runs the workload until the plan's duration has elapsed.
-pub(crate) async fn run(run: RunContext) {
-    let mut numbers = ACCESS_HOSTS.map(ClientNumber::traffic);
-    let mut actor = || Actor::root(&run, numbers.next().expect("each client has a host"));
-    let (mut root, passwords) = (actor(), Passwords::default());
-    if !administrator::set_up(&mut root).await {
-        return;
+fn start(run: &RunContext, tasks: &mut Tasks<'_>) {
+    run.model().reserve_keys();
+    let steps = match &run.plan.tape {
+        Some(tape) => tape.steps.iter().filter(|step| step.is_access()).cloned().collect(),
+        None => draw(&run.plan, run.environment.streams),
+    };
+    let (mut queues, mut set_up_ns) = (BTreeMap::<u16, Queue>::new(), 0);
+    for step in steps {
+        run.taping.called(Some(step.clone()), Member::of(step.member));
+        let operation = Operation::of(&step).expect("the recorded workload was validated");
+        if matches!(operation.action, Action::SetUp) {
+            set_up_ns = step.at_ns;
+        }
+        let queue = queues.entry(step.name.client - Step::ACCESS_CLIENTS.start + 1).or_default();
+        queue.get_mut().expect("no holder panics").push_back((step, operation));
     }
-    let mut clients: Vec<BoxFuture<'static, ()>> = vec![Box::pin(contenders::observe(actor()))];
-    for user in (0..USERS).map(Some).chain([None]) {
-        clients.push(Box::pin(users::act(actor(), user, passwords.clone())));
+    let queues = Arc::new(queues);
+    for name in [ROOT, APP] {
+        tasks.background(tokens::keep_valid(run.clone(), name));
     }
-    for _ in 0..CONTENDERS {
-        clients.push(Box::pin(contenders::contend(actor())));
-    }
-    let clients = join_all(clients.into_iter().map(tokio::spawn));
-    let (ended, ()) = join(clients, administrator::change_policy(root, passwords)).await;
-    assert!(ended.iter().all(Result::is_ok), "a client task panicked or was cancelled");
+    tasks.foreground(run.each_epoch_of_traffic(move |run| {
+        let queues = queues.clone();
+        async move {
+            run.sleep_until(set_up_ns).await;
+            let mut root = Actor::new(&run);
+            if root.set_up().await.is_ok() {
+                let clients = queues
+                    .iter()
+                    .map(|(host, queue)| operate(root.on(ClientNumber::auxiliary(*host)), queue));
+                clients.collect::<FuturesUnordered<_>>().count().await;
+            }
+        }
+    }));
 }
 
-/// Returns the key `name` in a slot. With an empty name, this is the slot's first key.
-fn key(slot: u8, name: &str) -> bytes::Bytes {
-    format!("/a/{slot}{name}").into()
-}
-
-/// Returns the `range_end` of a slot.
-fn slot_end(slot: u8) -> bytes::Bytes {
-    if slot + 1 == SLOTS { "\0".into() } else { key(slot + 1, "") }
-}
-
-/// Returns root's login, for a member that has no certificates.
-#[cfg(madsim)]
-pub(crate) fn root_login() -> mettle_api::etcdserverpb::AuthenticateRequest {
-    mettle_api::etcdserverpb::AuthenticateRequest {
-        name: actor::ROOT.to_owned(),
-        password: actor::password(0),
+async fn operate(mut actor: Actor, queue: &Queue) {
+    let queue = || queue.lock().expect("no holder panics");
+    loop {
+        let Some((step, operation)) = queue().front().cloned() else { return };
+        actor.run.sleep_until(step.at_ns).await;
+        if actor.is_over() {
+            return;
+        }
+        queue().pop_front();
+        actor.aim(step.member);
+        (actor.user, actor.deadline_ns) = (operation.user, step.deadline_ns);
+        // A user whose token is rejected logs in again, and retries once.
+        for _ in 0..2 {
+            match Box::pin(perform(&mut actor, operation.action)).await {
+                Err(status) if is_stale_token(status.message()) => actor.forget_token(),
+                _ => break,
+            }
+        }
     }
 }
+
+async fn perform(actor: &mut Actor, action: Action) -> Result<(), Status> {
+    match action {
+        Action::SetUp => return Ok(()),
+        Action::Permit { .. }
+        | Action::SharedRole(_)
+        | Action::ChangePassword
+        | Action::ReplaceUser
+        | Action::ReplaceRole => return actor.root().change(actor.user, action).await,
+        Action::Login(offset) => return actor.log_in(offset).await,
+        _ => actor.ensure_token().await?,
+    }
+    match action {
+        Action::Lease { slot, call } => actor.use_lease(slot, call).await,
+        Action::MemberList { linearizable } => actor.list_members(linearizable).await,
+        Action::Admin(number) => actor.act_as_root(number).await,
+        Action::Watch { from, to, ms } => actor.watch(from, to, ms).await,
+        Action::Reconnect { ms } => actor.reconnect(ms).await,
+        Action::Lock { campaign, hold_ms, revoke_ms } => {
+            actor.take_turn(campaign, hold_ms, revoke_ms).await
+        }
+        Action::Observe { ms } => actor.observe(ms).await,
+        Action::GiveUp { campaign, retries } => actor.give_up(campaign, retries).await,
+        _ => actor.use_keys(action).await,
+    }
+}
+

@@ -1,331 +1,259 @@
-//! The requests that users send in the auth workload, and the permissions that etcd documents for each.
+//! The requests that users send, and the permissions that etcd documents for each.
 
-use futures_util::{StreamExt as _, stream};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use futures_util::future::join;
+use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::auth_client::AuthClient;
 use mettle_api::etcdserverpb::cluster_client::ClusterClient;
 use mettle_api::etcdserverpb::kv_client::KvClient;
-use mettle_api::etcdserverpb::lease_client::LeaseClient;
 use mettle_api::etcdserverpb::maintenance_client::MaintenanceClient;
-use mettle_api::etcdserverpb::request_op::Request::{
-    RequestDeleteRange, RequestPut, RequestRange, RequestTxn,
+use mettle_checker::access::Need::{Admin, Read, Write};
+use mettle_checker::access::{LOCK_SLOT, slot_range};
+use mettle_checker::display;
+use mettle_checker::history::{
+    Blob, Compare, CompareResult, DeleteRangeRequest, LeaseRequest, LeaseTimeToLiveRequest,
+    Operand, PutRequest, RangeRequest, Record, Request, RequestOp, Response, TxnRequest,
+    WatchCreateRequest,
 };
-use mettle_api::etcdserverpb::watch_client::WatchClient;
-use mettle_api::etcdserverpb::watch_request::RequestUnion;
-use mettle_api::etcdserverpb::{self as pb};
-use mettle_checker::access::Need::{self, Admin, Read, Write};
 use tonic::Status;
 
-use super::actor::{Actor, ROOT, call, password};
-use super::{SLOTS, key, slot_end};
+use super::MS;
+use super::actor::{Actor, call};
+use crate::accounts::{ROOT, password};
+use crate::client::{Credentials, WatchSession};
+use crate::traffic::access::{Action, LeaseCall};
 
-/// A request. Its numbers identify key ranges (slots). `leased` is the slot of a key that root attached to its lease.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Request {
-    Range {
-        from: u8,
-        to: u8,
-        serializable: bool,
-    },
-    Put {
-        slot: u8,
-        prev_kv: bool,
-    },
-    DeleteRange {
-        slot: u8,
-        prev_kv: bool,
-    },
-    /// The comparison always holds, so the branch with the nested transaction never runs.
-    Txn {
-        compare: u8,
-        write: u8,
-        deletes: bool,
-        nested_read: u8,
-    },
-    Watch {
-        from: u8,
-        to: u8,
-    },
-    PutWithLease {
-        slot: u8,
-        leased: u8,
-    },
-    LeaseRevoke {
-        leased: u8,
-    },
-    LeaseKeepAlive {
-        leased: u8,
-    },
-    LeaseKeys {
-        leased: u8,
-    },
-    /// Reads the member list, which needs a login but no permission.
-    MemberList {
-        linearizable: bool,
-    },
-    Admin(AdminCall),
+fn key(slot: u8, name: &str) -> String {
+    format!("{}/{name}", slot_range(slot)[0])
 }
 
-/// A call that only root may make, and that changes nothing.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum AdminCall {
-    Hash,
-    UserGet,
-    UserList,
-    UserDelete,
-    RoleGet,
-    RoleList,
-    RoleDelete,
-    HashKv,
-    Compact,
-    MemberRemove,
-    GrantRole,
-    ChangePassword,
+fn range(from: u8, to: u8, serializable: bool) -> RangeRequest {
+    let ([key, _], [_, end]) = (slot_range(from), slot_range(to));
+    RangeRequest {
+        key: key.into(),
+        range_end: end.into(),
+        limit: 4,
+        keys_only: true,
+        serializable,
+        ..RangeRequest::default()
+    }
 }
 
-impl Request {
-    pub(super) fn draw(actor: &mut Actor) -> Request {
-        use AdminCall::{
-            ChangePassword, Compact, GrantRole, Hash, HashKv, MemberRemove, RoleDelete, RoleGet,
-            RoleList, UserDelete, UserGet, UserList,
-        };
-        let [slot, other, leased] = [(); 3].map(|()| actor.below(SLOTS));
-        let (from, to, flag) = (slot.min(other), slot.max(other), actor.below(2) == 0);
-        let calls = [
-            Hash,
-            HashKv,
-            UserGet,
-            UserList,
-            UserDelete,
-            RoleGet,
-            RoleList,
-            RoleDelete,
-            Compact,
-            MemberRemove,
-            GrantRole,
-            ChangePassword,
-        ];
-        match actor.below(15) {
-            0 | 1 => Request::Range { from, to, serializable: flag },
-            2 | 3 => Request::Put { slot, prev_kv: flag },
-            4 => Request::DeleteRange { slot, prev_kv: flag },
-            5 | 11 => {
-                Request::Txn { compare: slot, write: other, deletes: flag, nested_read: leased }
-            }
-            6 => Request::Watch { from, to },
-            7 => Request::PutWithLease { slot, leased },
-            8 => Request::LeaseRevoke { leased },
-            9 => Request::LeaseKeepAlive { leased },
-            10 => Request::LeaseKeys { leased },
-            12 => Request::MemberList { linearizable: flag },
-            _ => Request::Admin(calls[usize::from(actor.below(calls.len() as u8))]),
-        }
-    }
+/// Builds a transaction that runs `op` if `key` has this create revision.
+pub(super) fn if_created(key: &str, revision: i64, op: RequestOp) -> TxnRequest {
+    let (result, operand) = (CompareResult::Equal, Operand::CreateRevision(revision));
+    let compare = vec![Compare { key: key.into(), range_end: Blob::default(), result, operand }];
+    TxnRequest { compare, success: vec![op], failure: vec![] }
+}
 
-    pub(super) fn needs(self) -> Vec<Need> {
-        match self {
-            Request::Range { from, to, .. } | Request::Watch { from, to } => {
-                (from..=to).map(Read).collect()
-            }
-            Request::Put { slot, prev_kv } | Request::DeleteRange { slot, prev_kv } => {
-                [Write(slot)].into_iter().chain(prev_kv.then_some(Read(slot))).collect()
-            }
-            Request::Txn { compare, write, nested_read, .. } => {
-                vec![Read(compare), Write(write), Read(nested_read)]
-            }
-            Request::PutWithLease { slot, leased } => vec![Write(slot), Write(leased)],
-            Request::LeaseRevoke { leased } | Request::LeaseKeepAlive { leased } => {
-                vec![Write(leased)]
-            }
-            Request::LeaseKeys { leased } => vec![Read(leased)],
-            Request::MemberList { .. } => Vec::new(),
-            Request::Admin(_) => vec![Admin],
-        }
-    }
+fn describe(request: &Request) -> String {
+    let text = display::describe(&Record::called(0, 0, 0, 0, request.clone()));
+    text.rsplit_once(" by ").map_or(&*text, |(request, _)| request).to_owned()
+}
 
-    /// Returns whether a member may authorize the request from its local state, which can be stale.
-    pub(super) fn is_local(self) -> bool {
-        match self {
-            Request::Range { serializable, .. } => serializable,
-            Request::MemberList { linearizable } => !linearizable,
-            Request::Watch { .. }
-            | Request::Admin(_)
-            | Request::LeaseKeepAlive { .. }
-            | Request::LeaseKeys { .. } => true,
-            _ => false,
-        }
-    }
-
-    /// Grants the request's lease as `root` and attaches a fresh key. Returns the lease id, or 0 if none is needed.
-    pub(super) async fn prepare(self, root: &mut Actor) -> Result<i64, Status> {
-        let (Request::PutWithLease { leased, .. }
-        | Request::LeaseRevoke { leased }
-        | Request::LeaseKeepAlive { leased }
-        | Request::LeaseKeys { leased }) = self
-        else {
-            return Ok(0);
-        };
-        root.ensure_token().await?;
-        let grant = pb::LeaseGrantRequest { ttl: 3600, id: 0 };
-        let lease = call!(root, LeaseClient.lease_grant, grant)?.into_inner().id;
-        let put = pb::PutRequest {
-            key: key(leased, &format!("/z{lease:x}")),
-            lease,
-            ..Default::default()
-        };
-        call!(root, KvClient.put, put).map(|_| lease)
-    }
-
-    pub(super) async fn clean_up(root: &mut Actor, id: i64) {
-        if id != 0 {
-            let _ = call!(root, LeaseClient.lease_revoke, pb::LeaseRevokeRequest { id });
-        }
-    }
-
-    pub(super) async fn send(self, actor: &mut Actor, lease: i64) -> Result<(), Status> {
-        let put = |slot, prev_kv| pb::PutRequest {
-            key: key(slot, "/k"),
+impl Actor {
+    pub(super) async fn use_keys(&mut self, action: Action) -> Result<(), Status> {
+        let put = |slot, prev_kv| PutRequest { prev_kv, ..self.put(&key(slot, "k"), 0) };
+        let delete = |slot, prev_kv| DeleteRangeRequest {
+            key: key(slot, "k").into(),
+            range_end: key(slot, "l").into(),
             prev_kv,
-            lease,
-            ..Default::default()
         };
-        let ops = |request| vec![pb::RequestOp { request: Some(request) }];
-        match self {
-            Request::Range { from, to, serializable } => {
-                call!(actor, KvClient.range, range(from, to, serializable)).map(drop)
+        let writes =
+            |slot, reads| if reads { vec![Write(slot), Read(slot)] } else { vec![Write(slot)] };
+        let (request, needs) = match action {
+            Action::Range { from, to, serializable } => {
+                (Request::Range(range(from, to, serializable)), (from..=to).map(Read).collect())
             }
-            Request::Put { slot, prev_kv } => {
-                call!(actor, KvClient.put, put(slot, prev_kv)).map(drop)
+            Action::Put { slot, prev_kv } => {
+                (Request::Put(put(slot, prev_kv)), writes(slot, prev_kv))
             }
-            Request::PutWithLease { slot, .. } => {
-                call!(actor, KvClient.put, put(slot, false)).map(drop)
+            Action::Delete { slot, prev_kv } => {
+                (Request::DeleteRange(delete(slot, prev_kv)), writes(slot, prev_kv))
             }
-            Request::DeleteRange { slot, prev_kv } => {
-                call!(actor, KvClient.delete_range, delete(slot, prev_kv)).map(drop)
-            }
-            Request::Txn { compare, write, deletes, nested_read } => {
-                let success = ops(RequestRange(range(nested_read, nested_read, false)));
-                let request = pb::TxnRequest {
-                    compare: vec![pb::Compare {
-                        key: key(compare, "/absent"),
-                        ..Default::default()
-                    }],
-                    success: ops(if deletes {
-                        RequestDeleteRange(delete(write, false))
-                    } else {
-                        RequestPut(put(write, false))
-                    }),
-                    failure: ops(RequestTxn(pb::TxnRequest { success, ..Default::default() })),
-                };
-                call!(actor, KvClient.txn, request).map(drop)
-            }
-            Request::Watch { from, to } => {
-                let result = watch(actor, from, to).await;
-                actor.note("watch", result)
-            }
-            Request::LeaseRevoke { .. } => {
-                call!(actor, LeaseClient.lease_revoke, pb::LeaseRevokeRequest { id: lease })
-                    .map(drop)
-            }
-            Request::LeaseKeepAlive { .. } => {
-                let result = keep_alive(actor, lease).await;
-                actor.note("lease_keep_alive", result)
-            }
-            Request::LeaseKeys { .. } => {
-                let request = pb::LeaseTimeToLiveRequest { id: lease, keys: true };
-                let keys = call!(actor, LeaseClient.lease_time_to_live, request)?.into_inner().keys;
-                if keys.is_empty() {
-                    Err(Status::not_found("the lease has no keys"))
+            Action::Txn { compare, write, deletes, nested_read } => {
+                let op = if deletes {
+                    RequestOp::DeleteRange(delete(write, false))
                 } else {
-                    Ok(())
-                }
-            }
-            Request::MemberList { linearizable } => {
-                let request = pb::MemberListRequest { linearizable };
-                call!(actor, ClusterClient.member_list, request).map(drop)
-            }
-            Request::Admin(call) => call.send(actor).await,
-        }
-    }
-}
-
-fn range(from: u8, to: u8, serializable: bool) -> pb::RangeRequest {
-    let (key, range_end) = (key(from, ""), slot_end(to));
-    pb::RangeRequest { key, range_end, count_only: true, serializable, ..Default::default() }
-}
-
-fn delete(slot: u8, prev_kv: bool) -> pb::DeleteRangeRequest {
-    pb::DeleteRangeRequest { key: key(slot, "/k"), range_end: key(slot, "/l"), prev_kv }
-}
-
-async fn watch(actor: &Actor, from: u8, to: u8) -> Result<(), Status> {
-    let create = pb::WatchCreateRequest {
-        key: key(from, ""),
-        range_end: slot_end(to),
-        ..Default::default()
-    };
-    let create = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-    let requests = actor.request(stream::iter([create]).chain(stream::pending()));
-    let mut responses = WatchClient::new(actor.channel()).watch(requests).await?.into_inner();
-    let response = actor.client.first(&mut responses, actor.run.plan.traffic.deadline_ns).await?;
-    if response.canceled { Err(Status::aborted(response.cancel_reason)) } else { Ok(()) }
-}
-
-async fn keep_alive(actor: &Actor, id: i64) -> Result<(), Status> {
-    let requests =
-        actor.request(stream::iter([pb::LeaseKeepAliveRequest { id }]).chain(stream::pending()));
-    let mut responses =
-        LeaseClient::new(actor.channel()).lease_keep_alive(requests).await?.into_inner();
-    let response = actor.client.first(&mut responses, actor.run.plan.traffic.deadline_ns).await?;
-    if response.ttl > 0 { Ok(()) } else { Err(Status::not_found("the lease has ended")) }
-}
-
-impl AdminCall {
-    async fn send(self, actor: &mut Actor) -> Result<(), Status> {
-        // The user exists, because "user name not found" is also how a deleted caller is denied.
-        let (name, role) = (ROOT.to_owned(), "absent".to_owned());
-        match self {
-            AdminCall::Hash => call!(actor, MaintenanceClient.hash, pb::HashRequest {}).map(drop),
-            AdminCall::HashKv => {
-                call!(actor, MaintenanceClient.hash_kv, pb::HashKvRequest::default()).map(drop)
-            }
-            AdminCall::Compact => {
-                let request = pb::CompactionRequest { revision: i64::MAX, physical: false };
-                call!(actor, KvClient.compact, request).map(drop)
-            }
-            AdminCall::MemberRemove => {
-                call!(actor, ClusterClient.member_remove, pb::MemberRemoveRequest { id: 1 })
-                    .map(drop)
-            }
-            AdminCall::GrantRole => {
-                let request = pb::AuthUserGrantRoleRequest { user: name, role };
-                call!(actor, AuthClient.user_grant_role, request).map(drop)
-            }
-            AdminCall::ChangePassword => {
-                let request = pb::AuthUserChangePasswordRequest {
-                    name,
-                    password: password(0),
-                    ..Default::default()
+                    RequestOp::Put(put(write, false))
                 };
-                call!(actor, AuthClient.user_change_password, request).map(drop)
+                let success = vec![RequestOp::Range(range(nested_read, nested_read, false))];
+                let failure = vec![RequestOp::Txn(TxnRequest { success, ..TxnRequest::default() })];
+                let txn = TxnRequest { failure, ..if_created(&key(compare, "absent"), 0, op) };
+                (Request::Txn(txn), vec![Read(compare), Write(write), Read(nested_read)])
             }
-            AdminCall::UserGet => {
-                call!(actor, AuthClient.user_get, pb::AuthUserGetRequest { name }).map(drop)
-            }
-            AdminCall::UserList => {
-                call!(actor, AuthClient.user_list, pb::AuthUserListRequest {}).map(drop)
-            }
-            AdminCall::UserDelete => {
-                call!(actor, AuthClient.user_delete, pb::AuthUserDeleteRequest { name }).map(drop)
-            }
-            AdminCall::RoleGet => {
-                call!(actor, AuthClient.role_get, pb::AuthRoleGetRequest { role }).map(drop)
-            }
-            AdminCall::RoleList => {
-                call!(actor, AuthClient.role_list, pb::AuthRoleListRequest {}).map(drop)
-            }
-            AdminCall::RoleDelete => {
-                call!(actor, AuthClient.role_delete, pb::AuthRoleDeleteRequest { role }).map(drop)
-            }
+            other => unreachable!("{other:?} is not a call of the KV service"),
+        };
+        let (what, call_ns, started_ns) =
+            (describe(&request), self.now_ns(), self.started_ns(self.member));
+        let result = self.send(request).await;
+        let since_ns = match &result {
+            _ if !matches!(action, Action::Range { serializable: true, .. }) => call_ns,
+            _ if self.client.is_indirect() => 0,
+            // A member's policy is no older than its keys, nor, if it has any, than its process.
+            Ok(read) => read
+                .header()
+                .and_then(|it| self.policy_at(it.revision))
+                .map_or(0, |ns| ns.max(started_ns)),
+            Err(_) => started_ns,
+        };
+        self.decided(&what, needs, since_ns, result).map(drop)
+    }
+
+    pub(super) async fn reconnect(&mut self, ms: u16) -> Result<(), Status> {
+        let (mut seen_ns, until_ns) = (self.now_ns(), self.after(ms));
+        while self.now_ns() < until_ns {
+            self.client.pause(10 * MS).await;
+            let mut members = self.run.model().endpoints().into_iter();
+            let Some(member) = members.find(|it| self.started_ns(*it) > seen_ns) else { continue };
+            (self.member, seen_ns) = (member, self.now_ns());
+            let reads = (0..LOCK_SLOT).map(|slot| {
+                let mut reader = self.beside();
+                async move {
+                    reader
+                        .use_keys(Action::Range { from: slot, to: slot, serializable: true })
+                        .await
+                }
+            });
+            futures_util::future::join_all(reads).await;
         }
+        Ok(())
+    }
+
+    pub(super) async fn use_lease(&mut self, slot: u8, call: LeaseCall) -> Result<(), Status> {
+        let mut root = self.root();
+        let id = root.grant(4).await?;
+        let leased = key(slot, &format!("z{id:x}"));
+        root.send(Request::Put(root.put(&leased, id))).await?;
+        let (request, needs) = match call {
+            LeaseCall::Put(other) => {
+                (Request::Put(self.put(&key(other, "k"), id)), vec![Write(other), Write(slot)])
+            }
+            LeaseCall::Revoke => (Request::LeaseRevoke(LeaseRequest { id }), vec![Write(slot)]),
+            LeaseCall::KeepAlive => {
+                (Request::LeaseKeepAlive(LeaseRequest { id }), vec![Write(slot)])
+            }
+            LeaseCall::Keys => (
+                Request::LeaseTimeToLive(LeaseTimeToLiveRequest { id, keys: true }),
+                vec![Read(slot)],
+            ),
+        };
+        let (what, call_ns) =
+            (format!("{} (the lease has {leased})", describe(&request)), self.now_ns());
+        let is_local = matches!(call, LeaseCall::KeepAlive | LeaseCall::Keys);
+        let before = if is_local { self.catch_up().await } else { None };
+        let result = self.send(request).await;
+        let since_ns = if is_local { self.current_since(before).await } else { call_ns };
+        let result = match result {
+            // A lease that has ended needs no permission.
+            Ok(Response::LeaseKeepAlive(it)) if it.ttl <= 0 => Ok(()),
+            Ok(Response::LeaseTimeToLive(it)) if it.keys.is_empty() => Ok(()),
+            result => self.decided(&what, needs, since_ns, result).map(drop),
+        };
+        root.send(Request::LeaseRevoke(LeaseRequest { id })).await.ok();
+        result
+    }
+
+    pub(super) async fn watch(&mut self, from: u8, to: u8, ms: u16) -> Result<(), Status> {
+        let RangeRequest { key: first, range_end, .. } = range(from, to, false);
+        let request = WatchCreateRequest { key: first, range_end, ..WatchCreateRequest::default() };
+        let (what, needs) =
+            (describe(&Request::WatchCreate(request.clone())), || (from..=to).map(Read).collect());
+        let before = self.catch_up().await;
+        let session = WatchSession {
+            member: self.member,
+            requests: vec![request],
+            acts: Vec::new(),
+            until_ns: self.after(ms.max(100)),
+            cancel: false,
+            needs_leader: false,
+            deadline_ns: self.deadline_ns,
+        };
+        let (mut client, mut writer, until_ns) =
+            (self.client.beside(), self.root(), AtomicU64::new(self.after(ms)));
+        let (mut events, mut policy) = (0, None);
+        let watching = async {
+            let listening = client.listen(session, |all| {
+                let current = self.policy_at(all[0].revision);
+                if std::mem::replace(&mut events, all[0].events) < events && policy != current {
+                    policy = current;
+                    self.delivered(&what, needs(), all[0].revision);
+                }
+            });
+            let is_created = Box::pin(listening).await[0].created;
+            until_ns.store(0, Relaxed);
+            is_created
+        };
+        let writing = async {
+            writer.client.set_credentials(Credentials::App);
+            while writer.after(400) < until_ns.load(Relaxed) {
+                writer.client.pause(400 * MS).await;
+                writer.send(Request::Put(writer.put(&key(from, "w"), 0))).await.ok();
+            }
+        };
+        if !join(watching, writing).await.0 {
+            return Ok(());
+        }
+        let result = if client.cancel_reason.is_empty() {
+            Ok(())
+        } else {
+            Err(Status::aborted(client.cancel_reason))
+        };
+        self.decided(&what, needs(), self.current_since(before).await, result)
+    }
+
+    /// Reads the member list, which needs a login but no permission. The proxy would list only itself.
+    pub(super) async fn list_members(&self, linearizable: bool) -> Result<(), Status> {
+        let call_ns = self.now_ns();
+        let before = if linearizable { None } else { self.catch_up().await };
+        let result =
+            call!(self, ClusterClient.member_list, pb::MemberListRequest { linearizable }, channel);
+        let since_ns = if linearizable { call_ns } else { self.current_since(before).await };
+        self.decided("member list", vec![], since_ns, result).map(drop)
+    }
+
+    /// Makes a call that only root may make, and that would change nothing.
+    pub(super) async fn act_as_root(&self, number: u8) -> Result<(), Status> {
+        /// Why such a call fails once it is authorized.
+        const FUTILE: [&str; 4] = [
+            "role name not found",
+            "member not found",
+            "future revision",
+            "invalid auth management",
+        ];
+        macro_rules! send {
+            ($client:ident.$method:ident, $request:expr) => {
+                (stringify!($method), call!(self, $client.$method, $request).map(drop))
+            };
+        }
+        // The user exists, because "user name not found" is also how a deleted caller is denied.
+        let (name, role, before) = (ROOT.to_owned(), "absent".to_owned(), self.catch_up().await);
+        let (what, result) = match number {
+            0 => send!(MaintenanceClient.hash, pb::HashRequest {}),
+            1 => send!(MaintenanceClient.hash_kv, pb::HashKvRequest::default()),
+            2 => send!(
+                KvClient.compact,
+                pb::CompactionRequest { revision: i64::MAX, physical: false }
+            ),
+            3 => send!(ClusterClient.member_remove, pb::MemberRemoveRequest { id: 1 }),
+            4 => {
+                send!(AuthClient.user_grant_role, pb::AuthUserGrantRoleRequest { user: name, role })
+            }
+            5 => send!(AuthClient.user_get, pb::AuthUserGetRequest { name }),
+            6 => send!(AuthClient.user_list, pb::AuthUserListRequest {}),
+            7 => send!(AuthClient.user_delete, pb::AuthUserDeleteRequest { name }),
+            8 => send!(AuthClient.role_get, pb::AuthRoleGetRequest { role }),
+            9 => send!(AuthClient.role_list, pb::AuthRoleListRequest {}),
+            10 => send!(AuthClient.role_delete, pb::AuthRoleDeleteRequest { role }),
+            _ => {
+                let (password, hashed_password) = (password(0), String::new());
+                let request = pb::AuthUserChangePasswordRequest { name, password, hashed_password };
+                send!(AuthClient.user_change_password, request)
+            }
+        };
+        let is_futile = |status: &Status| FUTILE.iter().any(|it| status.message().ends_with(it));
+        let result = result.or_else(|it| if is_futile(&it) { Ok(()) } else { Err(it) });
+        self.decided(what, vec![Admin], self.current_since(before).await, result)
     }
 }

@@ -11,7 +11,7 @@ use crate::planner;
 pub(in super::super) struct BackgroundTraffic;
 
 /// Each function turns off one kind of background traffic.
-const BACKGROUND_TRAFFIC: [fn(&mut Plan); 7] = [
+const BACKGROUND_TRAFFIC: [fn(&mut Plan); 8] = [
     |plan| (plan.traffic.calls.questions, plan.traffic.calls.wrong_questions) = (0, 0),
     |plan| plan.traffic.progress_every_ns = 0,
     |plan| plan.traffic.compact_every_ns = 0,
@@ -19,6 +19,12 @@ const BACKGROUND_TRAFFIC: [fn(&mut Plan); 7] = [
     |plan| plan.traffic.evidence = false,
     |plan| plan.traffic.cache_clients = 0,
     |plan| plan.traffic.calls.proxy_permille = 0,
+    |plan| {
+        plan.traffic.access = false;
+        if let Some(tape) = &mut plan.tape {
+            tape.steps.retain(|step| !step.is_access());
+        }
+    },
 ];
 
 /// Settings that differ from the defaults. Removing one resets it.
