@@ -31,9 +31,9 @@ pub(super) const GUARANTEE: WatchGuarantee = WatchGuarantee::of(Guarantee {
     survives_inferred_start: true,
 });
 
-/// Returns whether a cancel reason is an auth error.
+/// Returns whether a cancel reason is an auth error. etcd puts `rpc error: code = … desc =` before it.
 pub(super) fn is_auth(reason: &str) -> bool {
-    AUTH.iter().any(|text| reason.starts_with(text))
+    AUTH.iter().any(|text| reason.contains(text))
 }
 
 /// Returns whether the requested key range is empty. An empty `key` means the smallest key.
