@@ -3,8 +3,8 @@
 //! It starts the members, drives clients and faults, checks invariants while the run goes on, and passes the recorded
 //! history to the checker. With `cfg(madsim)` the members run in [`mettle_world`]; without it they are real processes.
 
-mod actions;
 mod accounts;
+mod actions;
 mod backup_file;
 pub mod child;
 pub mod client;

@@ -23,7 +23,6 @@ use super::scope::Scope;
 use crate::error::HarnessError;
 use crate::observe::ALWAYS_EXAMINED;
 use crate::outcome::{Convergence, Outcome};
-use crate::planner;
 use crate::response_coverage::seen;
 use crate::sabotage::sabotaged;
 use mettle_scenarios::settings::Floor;

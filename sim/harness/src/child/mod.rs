@@ -20,13 +20,12 @@ use std::sync::Arc;
 
 use clap::{Args, Parser};
 use mettle_checker::ClusterSettings;
-use mettle_checker::access::{self, AccessHistory};
+use mettle_checker::access::AccessHistory;
 use mettle_checker::history::{History, Origin, Record};
 use mettle_checker::{Options, context::Context};
 use mettle_reports::commands::Commands;
 use mettle_reports::verdict::Verdict;
 use mettle_scenarios::Plan;
-use mettle_scenarios::fault::{ClockFault, Fault, OperatorAction};
 
 use crate::custom::Custom;
 use crate::effects::FaultLedger;
@@ -34,7 +33,7 @@ use crate::error::{EXIT_HARNESS, HarnessError};
 use crate::invariant::{Broken, Evidence, Invariant, ReportedFact};
 use crate::machine::{Real, Servers};
 use crate::model::{Impairment, Model};
-use crate::outcome::{Convergence, Outcome, Violation};
+use crate::outcome::{Outcome, Violation};
 use crate::stream::Fork;
 use crate::trace::{InspectOptions, Keep, Trace};
 pub use result::{ChildResult, FaultActivation, Judged};

@@ -4,12 +4,10 @@ use std::fs::File;
 use std::io::{self, BufWriter, Write as _};
 use std::path::Path;
 
-use mettle_checker::history::History;
 use mettle_reports::commands::Commands;
 use mettle_reports::html;
 use mettle_reports::timeline::{Stop, Timeline};
 use mettle_reports::verdict::Verdict;
-use mettle_scenarios::Plan;
 
 use crate::error::HarnessError;
 use crate::outcome::Outcome;

@@ -45,7 +45,6 @@ use mettle_checker::history::{Blob, PutRequest, Request};
 
 use self::script::Script;
 use crate::client::Client;
-use crate::host::peer_url;
 use crate::member::Member;
 use crate::model::{Impairment, Role};
 use crate::outcome::Convergence;

@@ -7,7 +7,6 @@ use mettle_scenarios::checks::Cases;
 
 use super::check::{Check, Context, Event};
 use super::durable::MaybeViolation;
-use crate::member::Member;
 use crate::model::Impairment;
 
 /// Probes that a member can reach only because of a fault.

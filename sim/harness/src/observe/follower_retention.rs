@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use mettle_scenarios::checks;
 use mettle_scenarios::checks::Cases;
-use mettle_scenarios::{Plan, checks};
 use mettle_server::probe::{MessageKind, MessageSummary, RaftEvent, RaftState};
 
 use super::check::{Check, Context, Event};

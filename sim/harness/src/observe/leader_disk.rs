@@ -4,8 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use mettle_scenarios::fault::{DiskFault, Fault};
-use mettle_scenarios::{Plan, checks};
+use mettle_scenarios::checks;
 
 use super::check::{Check, Context, Event};
 use super::durable::MaybeViolation;

@@ -1,6 +1,5 @@
 //! The simulation thread: creates the runtime, runs the phases of a plan, and collects the outcome.
 
-use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, mpsc};
 use std::time::Duration;
@@ -22,7 +21,6 @@ use crate::fault_budget::FaultBudget;
 use crate::fault_counters::consequences;
 use crate::host::ClientNumber;
 use crate::member::Member;
-use crate::model::Model;
 use crate::observe::Observer;
 use crate::outcome::{Convergence, EventHash, Outcome, Panic, RejoiningMember, Violation};
 use crate::recorder::{Breach, Recorder};

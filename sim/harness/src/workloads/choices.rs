@@ -1,7 +1,6 @@
 //! Client choices that depend on the history so far: the member to call, and the revisions to watch and compact.
 
 use mettle_checker::history::WatchCreateRequest;
-use mettle_scenarios::Plan;
 
 use crate::client::{WatchOver, WatcherProgress};
 use crate::member::Member;

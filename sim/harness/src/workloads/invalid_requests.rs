@@ -2,7 +2,6 @@
 
 use futures_util::future::join;
 use mettle_scenarios::checks;
-use mettle_scenarios::fault::OperatorAction;
 use tonic::{Code, Status};
 
 use super::choices::endpoint;

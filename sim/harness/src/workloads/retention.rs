@@ -10,12 +10,10 @@ use mettle_api::etcdserverpb::AlarmType;
 use mettle_api::etcdserverpb::alarm_request::AlarmAction;
 use mettle_checker::history::{CompactRequest, Record, Request, Response};
 use mettle_checker::service::Call;
-use mettle_scenarios::fault::{ClockFault, Fault};
 use mettle_scenarios::{Plan, checks};
 
 use super::Workload;
 use crate::host::ClientNumber;
-use crate::member::Member;
 use crate::model::Impairment;
 use crate::outcome::Outcome;
 use crate::run_context::RunContext;

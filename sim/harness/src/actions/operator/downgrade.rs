@@ -15,7 +15,6 @@ use super::{Operator, SECOND_NS};
 use crate::member::Member;
 use crate::model::Impairment;
 use crate::observe::{Segment, WalSource as _};
-use crate::run_context::RunContext;
 use crate::stream::FaultId;
 
 /// The storage version to downgrade to.

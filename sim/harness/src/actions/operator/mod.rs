@@ -24,8 +24,6 @@ mod snapshot_save;
 
 use mettle_api::etcdserverpb::AlarmType;
 use mettle_checker::history::{CompactRequest, Request};
-#[cfg(madsim)]
-use mettle_scenarios::fault::Fault;
 use mettle_scenarios::fault::OperatorAction;
 use mettle_scenarios::plan::PlannedFault;
 use tonic::Status;
@@ -34,7 +32,7 @@ use crate::client::Client;
 use crate::effects::Effect;
 use crate::host::ClientNumber;
 use crate::member::Member;
-use crate::run_context::{HANDED_OVER, RunContext};
+use crate::run_context::RunContext;
 use crate::target::ResolvedTarget;
 
 const SECOND_NS: u64 = 1_000_000_000;

@@ -1,10 +1,8 @@
 //! Waits for a new learner to become a voter, and checks its promotion.
 
 use mettle_scenarios::checks;
-use mettle_scenarios::fault::Fault;
 
 use super::{Operator, SECOND_NS};
-use crate::host::peer_url;
 use crate::member::Member;
 use crate::model::Impairment;
 

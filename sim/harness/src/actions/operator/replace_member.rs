@@ -1,21 +1,15 @@
 //! Replaces a failed or retired member: removes it, adds a new member with the same peer URL, and starts that member
 //! with an empty disk.
 
-use mettle_api::etcdserverpb::{Member as Listed, MemberAddResponse};
-use mettle_scenarios::checks;
 use mettle_scenarios::plan::PlannedFault;
-use tonic::Status;
 
-use super::change_visibility::Changed;
 use super::membership::{Change, Goal};
 use super::{Operator, SECOND_NS};
 use crate::disk::FileClass;
 use crate::effects::Effect;
-use crate::host::peer_url;
 use crate::member::Member;
 use crate::observe::Damage;
 use crate::stream::FaultId;
-use crate::trace::Kind;
 
 /// Delay before a late new member starts, in election timeouts.
 const LATE: u64 = 5;

@@ -15,13 +15,12 @@ use mettle_platform::{Platform, timeout};
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::{Plan, checks};
 use mettle_server::config::{Config, InitialMember};
-use mettle_server::etcd_file::{Reader, SkippedChecks};
 use mettle_server::server;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 use tonic::Status;
 
-use crate::backup_file::restore;
 use crate::accounts::{ROOT, is_denial, password};
+use crate::backup_file::restore;
 use crate::backup_file::{Held, read};
 use crate::disk::{Keep, PowerLoss};
 use crate::effects::Effect;
@@ -30,7 +29,6 @@ use crate::member::Member;
 use crate::run_context::RunContext;
 use crate::stream::FaultId;
 use crate::system::config;
-use mettle_api::etcdserverpb::auth_client::AuthClient;
 
 /// Member number of the first spare machine. Each fault uses its own.
 const FIRST_SPARE: u32 = 50;

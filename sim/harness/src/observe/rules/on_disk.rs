@@ -1,7 +1,7 @@
 //! Checks the members' events against the durable contents of their disks.
 
 use mettle_scenarios::checks;
-use mettle_server::probe::{Fact, MessageKind, MessageSummary, RaftEvent};
+use mettle_server::probe::Fact;
 
 use super::Rules;
 use crate::member::Member;

@@ -115,4 +115,3 @@ async fn perform(actor: &mut Actor, action: Action) -> Result<(), Status> {
         _ => actor.use_keys(action).await,
     }
 }
-

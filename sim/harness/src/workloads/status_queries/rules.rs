@@ -13,7 +13,6 @@
 use std::collections::BTreeMap;
 
 use mettle_api::etcdserverpb as pb;
-use mettle_scenarios::fault::OperatorAction;
 use mettle_scenarios::{Plan, checks};
 
 use super::{Health, NO_VERSION, QueryResponse};

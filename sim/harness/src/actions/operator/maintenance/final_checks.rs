@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use mettle_platform::hook::Fact;
 use mettle_scenarios::checks;
 
 use super::SECOND_NS;
