@@ -153,10 +153,10 @@ impl Observer {
     }
 
     /// Records that a member is about to start, and notes the WAL contents that it must recover.
-    pub fn starts(&self, member: Member) {
+    pub fn starts(&self, member: Member, boot: u64) {
         let mut state = self.state();
         state.rules.starts(member, &self.0.environment.disk);
-        state.standings.starts(member);
+        state.standings.starts(member, boot as u32);
         state.replacements.starts(member, self.0.environment.now_ns());
         let entered = state.states.starts(member);
         let due = state.waits.due(Some(member), |waited| super::enters(waited, entered));
