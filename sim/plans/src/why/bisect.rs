@@ -4,7 +4,7 @@
 //! those passes, the bisection resumes after that time, with all continuations at each step.
 
 /// Precision of the result (ns).
-const NEAR_NS: u64 = 1_000_000;
+pub(super) const NEAR_NS: u64 = 1_000_000;
 
 /// Bounds on the time at which a failure became inevitable. Both are `None` if time ran out too early.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -45,7 +45,7 @@ pub struct AnalyzedFault {
     pub target: String,
     /// Start time (ns).
     pub start_ns: u64,
-    /// Whether some continuation avoids the failure once this fault is removed; `None` until analyzed.
+    /// Whether the failure needs this fault; `None` if the runs could not tell a cause from a shift in timing.
     pub decided: Option<bool>,
 }
 
@@ -105,10 +105,10 @@ impl Cause {
 impl fmt::Display for AnalyzedFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let AnalyzedFault { name, target, start_ns, decided, .. } = self;
-        let part = if *decided == Some(true) {
-            "cause: removing it lets the run pass"
-        } else {
-            "not a cause: the run fails without it"
+        let part = match decided {
+            Some(true) => "cause: removing it lets the run pass",
+            Some(false) => "not a cause: the run can fail without it",
+            None => "undecided: a cause, or only a shift in timing",
         };
         write!(f, "{:>12}  {:<32} {part}", time(*start_ns), format!("{name} of {target}"))
     }

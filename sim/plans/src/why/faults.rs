@@ -4,11 +4,11 @@
 //! as the removed one.
 //!
 //! Most faults are irrelevant, so they are removed in groups. A group is bisected only if removing it lets some
-//! continuation avoid the failure.
+//! continuation avoid the failure. The faults that remain may only shift the timing, which [`timing`] tests.
 
 use mettle_scenarios::Plan;
 
-use super::{AnalyzedFault, Continuations, Sample, all_fail};
+use super::{AnalyzedFault, Continuations, Sample, all_fail, timing};
 use crate::shrink::{FaultActivation, without};
 
 /// Determines, for each fault that fired by `until_ns`, whether every continuation still fails without it. Returns the
@@ -17,6 +17,7 @@ pub(super) fn asked<C: Continuations>(
     plan: &Plan,
     strikes: &[FaultActivation],
     until_ns: u64,
+    jump_ns: u64,
     futures: &mut C,
 ) -> Result<(Vec<AnalyzedFault>, usize), C::Error> {
     let mut asked = Vec::new();
@@ -34,10 +35,23 @@ pub(super) fn asked<C: Continuations>(
         });
     }
     asked.sort_by_key(|fault| (fault.start_ns, fault.id));
-    decide(&mut asked, &mut |ids| all_fail(futures, &without(plan, ids), until_ns, Sample::All))?;
+    // An irrelevant fault stays removed, so that it cannot stand in for a cause later.
+    let mut plan = plan.clone();
+    decide(&mut asked, &mut |ids| {
+        let smaller = without(&plan, ids);
+        let fails = all_fail(futures, &smaller, until_ns, Sample::All)?;
+        if fails == Some(true) {
+            plan = smaller;
+        }
+        Ok(fails)
+    })?;
     let struck = asked.len();
     asked.retain(|fault| fault.decided.is_some());
     let not_asked = struck - asked.len();
+    timing::confirm(&mut asked, futures.number(), jump_ns, |ids, variation| {
+        let plan = Plan { seed: plan.seed.wrapping_add(variation), ..without(&plan, ids) };
+        Ok(futures.count(&plan, until_ns, 1, |_| true)?.map(|failing| failing > 0))
+    })?;
     Ok((asked, not_asked))
 }
 

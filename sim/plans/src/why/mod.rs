@@ -11,6 +11,7 @@
 mod bisect;
 mod cause;
 mod faults;
+mod timing;
 
 use std::cell::RefCell;
 
@@ -21,7 +22,7 @@ use bisect::Sample;
 pub use cause::{AnalyzedFault, Before, Cause};
 
 /// Fraction of the time limit for the bisection over time. The rest is for analyzing the faults.
-const INSTANT_SHARE: f64 = 0.6;
+const INSTANT_SHARE: f64 = 0.5;
 
 /// Number of continuations for a quick bisection step.
 const FEW: usize = 3;
@@ -68,9 +69,16 @@ pub fn analyze<C: Continuations>(
         }
         None => None,
     };
+    // A fault that starts in the millisecond in which the failure rate jumps from none to all has already been compared.
+    let jump_ns = before
+        .zip(instant.certain_ns)
+        .filter(|(before, certain_ns)| {
+            before.failing == Some(0) && certain_ns - before.at_ns <= bisect::NEAR_NS
+        })
+        .map_or(u64::MAX, |(before, _)| before.at_ns);
     // If the failure never became inevitable, analyze the faults at the time of its detection.
     let (faults, not_asked) =
-        faults::asked(plan, strikes, instant.certain_ns.unwrap_or(end_ns), runs)?;
+        faults::asked(plan, strikes, instant.certain_ns.unwrap_or(end_ns), jump_ns, runs)?;
     let futures = size(runs, instant.asked) as u64;
     Ok(Cause { certain_ns: instant.certain_ns, futures, before, faults, not_asked })
 }
