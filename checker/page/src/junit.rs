@@ -50,6 +50,16 @@ pub struct Problem {
 
 /// Returns the complete XML document. Each suite records the `build` that produced it.
 pub fn document(name: &str, build: &str, suites: &[Suite]) -> String {
+    document_with_output(name, build, suites, &|_| None)
+}
+
+/// Like [`document`], with the text that `output` returns for a case as its `system-out`.
+pub fn document_with_output(
+    name: &str,
+    build: &str,
+    suites: &[Suite],
+    output: &dyn Fn(&Case) -> Option<String>,
+) -> String {
     let all = totals(suites.iter().flat_map(|suite| &suite.cases));
     let mut out = format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites name=\"{}\" {all}>\n",
@@ -68,13 +78,13 @@ pub fn document(name: &str, build: &str, suites: &[Suite]) -> String {
             "    <properties><property name=\"build\" value=\"{}\"/></properties>",
             xml(build)
         );
-        out.extend(cases.iter().map(case));
+        out.extend(cases.iter().map(|it| case(it, output(it))));
         out += "  </testsuite>\n";
     }
     out + "</testsuites>\n"
 }
 
-fn case(Case { class, name, seconds, status }: &Case) -> String {
+fn case(Case { class, name, seconds, status }: &Case, output: Option<String>) -> String {
     let head = format!(
         "    <testcase classname=\"{}\" name=\"{}\"{}",
         xml(class),
@@ -85,12 +95,15 @@ fn case(Case { class, name, seconds, status }: &Case) -> String {
         let message = xml(text.lines().next().unwrap_or_default());
         format!("<{element} type=\"{}\" message=\"{message}\">{}</{element}>", xml(kind), xml(text))
     };
-    let inner = match status {
-        Status::Pass => return head + "/>\n",
-        Status::Skipped => "<skipped/>".to_owned(),
-        Status::Failure(problem) => element("failure", problem),
-        Status::Error(problem) => element("error", problem),
+    let result = match status {
+        Status::Pass if output.is_none() => return head + "/>\n",
+        Status::Pass => None,
+        Status::Skipped => Some("<skipped/>".to_owned()),
+        Status::Failure(problem) => Some(element("failure", problem)),
+        Status::Error(problem) => Some(element("error", problem)),
     };
+    let output = output.map(|text| format!("<system-out>{}</system-out>", xml(&text)));
+    let inner = result.into_iter().chain(output).collect::<Vec<_>>().join("\n      ");
     format!("{head}>\n      {inner}\n    </testcase>\n")
 }
 

@@ -1,6 +1,7 @@
 // Record layout: along a time or revision axis, grouped by client or by member.
 let axis = "time", grouping = "client";
 const clients = RUN.lanes.map((lane) => ({ ...lane, records: [] }));
+for (const record of records) clients[record.client].proxied ||= isProxied(record);
 let lanes = clients;
 const extent = { time: [0, RUN.end], revision: [0, 1] };
 if (RUN.part) extent.time = [...RUN.part];
@@ -34,7 +35,7 @@ function placeByRevision() {
 function byMember() {
   const groups = new Map();
   for (const record of [...records].sort((a, b) => a.from - b.from)) {
-    const watch = record.kind === 5, name = (record.member ? "m" + record.member : "?") + (watch ? " watch" : "");
+    const watch = record.kind === 5, name = (endpoint(record) || "?") + (watch ? " watch" : "");
     if (!groups.has(name)) groups.set(name, { name, watch, order: record.member * 2 + (watch ? 1 : 0), rows: [] });
     const { rows } = groups.get(name);
     let row = watch ? 0 : rows.findIndex((row) => row.last <= record.from);

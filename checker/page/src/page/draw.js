@@ -73,6 +73,7 @@ function draw() {
   if (rows.faults.length) faults.forEach(drawFault);
   drawMessages();
   if (rows.members.length) members.forEach(drawMember);
+  rows.topics.forEach(drawTopic);
   drawThreads();
   lanes.forEach((lane, at) => (lane.watch ? drawWatch : drawLane)(lane, rows.lanes[at]));
   drawEvidence();
@@ -152,6 +153,7 @@ function drawMember(member, at) {
   pen.fillStyle = ink.faint;
   box(GUTTER, row.y, toX(RUN.end) - GUTTER, row.h); pen.fill();
   member.was.forEach((now) => drawRole(now, row));
+  drawExempt(member, row);
   drawSteps(member, row);
   for (const down of member.down) {
     const left = toX(down.start), right = Math.max(toX(down.end), left + 3);
@@ -201,6 +203,7 @@ const fitting = (choices, room) => choices.find((words) => pen.measureText(words
 
 /** Draws one period of a member's role: a coloured bar for leaders and candidates, only a label for followers. */
 function drawRole(now, row) {
+  if (now.end <= now.at) return;
   const left = Math.max(toX(now.at), GUTTER), right = toX(now.end), middle = row.y + row.h / 2;
   if (right < GUTTER || left > view.width) return;
   const { role, term, leader, life, overruled, end } = now;
@@ -233,7 +236,8 @@ function drawRole(now, row) {
 
 /** Draws an operation's path from its client to the member and back. */
 function thread(record) {
-  const from = rows.lanes[record.lane], to = rows.members[record.member - 1];
+  const from = rows.lanes[record.lane],
+    to = isProxied(record) ? rows.topics[topicRows.findIndex(({ topic }) => topic === "proxy")] : rows.members[record.member - 1];
   if (!to) return;
   const foot = from.y, head = to.y + to.h;
   const start = toX(record.call);
@@ -380,6 +384,7 @@ function drawArrival(record, x, y, heavy) {
 function drawNames() {
   const right = GUTTER - 10;
   if (rows.faults.length) text("faults", right, rows.faults[0].y + 9, ink.quiet, "right");
+  rows.topics.forEach((row, at) => text(topicRows[at].name, right, row.y + 9, ink.quiet, "right"));
   pen.font = "600 " + FONT;
   rows.members.forEach((row, at) => text("m" + members[at].number, right, row.y + row.h / 2, ink.ink, "right"));
   pen.font = FONT;
@@ -387,7 +392,7 @@ function drawNames() {
     const row = rows.lanes[at];
     if (row.h < 9 && at % Math.ceil(12 / row.h)) return;
     const held = view.held?.lane === at || view.hover?.lane === at;
-    text(lane.name, right, row.y + row.h / 2, held ? ink.ink : ink.quiet, "right", right);
+    text(lane.name + (lane.proxied ? " ⇢" : ""), right, row.y + row.h / 2, held ? ink.ink : ink.quiet, "right", right);
   });
 }
 
@@ -409,11 +414,15 @@ function countBins(columns) {
 }
 const mapExtent = () => axis === "time" ? [0, RUN.end || 1] : extent.revision;
 
+/** Labels the overview's y axis at `y` pixels from its top. */
+const tick = (y, words) => el("scales").append(make("span", { textContent: words, style: `top: ${y}px` }));
+
 function drawMap() {
   const width = map.clientWidth, height = 46, [first, last] = mapExtent(), time = axis === "time";
   const whole = height + (time && hasLatency ? STRIP : 0);
   map.style.height = whole + "px";
   fit(map, mapPen, width, whole);
+  el("scales").replaceChildren();
   if (whole > height) drawLatency(height, width);
   const place = (at) => (at - first) / (last - first) * width;
   for (const fault of time ? faults : []) {
@@ -425,6 +434,9 @@ function drawMap() {
   const counts = countBins(Math.ceil(width / 3)), columns = counts[0].length, step = width / columns;
   let most = 1;
   for (let at = 0; at < columns; at += 1) most = Math.max(most, counts[0][at] + counts[1][at] + counts[2][at]);
+  const perSecond = most / ((last - first) / columns / SECOND);
+  tick(8, time && !RUN.counted ? `${count(Number(perSecond.toPrecision(2)))} op/s` : `${count(most)} op`);
+  tick(height - 1, "0");
   for (let at = 0; at < columns; at += 1) {
     let y = height;
     for (const [out, colour] of [[0, ink.ok], [1, ink.fail], [2, ink.unknown]]) {

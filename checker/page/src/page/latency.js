@@ -1,5 +1,5 @@
 // The latency strip below the overview. Faults that affect clients show up here first.
-const STRIP = 30;
+const STRIP = 52;
 const hasLatency = !RUN.counted && !RUN.overview && records.some((record) => record.kind !== 5 && record.ret > record.call);
 let latencies = null;
 /** Returns the median and p99 latency for each column, or null for columns without responses. */
@@ -20,7 +20,8 @@ function drawLatency(top, width) {
   if (!known.length) return;
   mapPen.fillStyle = ink.card; mapPen.fillRect(0, top, width, 1);
   const low = Math.log(Math.max(Math.min(...known), 1000)), high = Math.max(Math.log(Math.max(...known, 1000)), low + 1);
-  const toY = (ns) => top + STRIP - 3 - (Math.log(Math.max(ns, 1000)) - low) / (high - low) * (STRIP - 8);
+  const toY = (ns) => top + STRIP - 3 - (Math.log(Math.max(ns, 1000)) - low) / (high - low) * (STRIP - 16);
+  for (const ns of [low, (low + high) / 2, high].map(Math.exp)) tick(toY(ns), span(Math.round(ns)));
   columns.forEach((column, at) => {
     if (!column) return;
     const [median, most] = column.map(toY);

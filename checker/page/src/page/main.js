@@ -48,7 +48,7 @@ function legend() {
     context.lineWidth = 1.8; context.beginPath(); context.moveTo(15, 3); context.lineTo(23, 11); context.moveTo(23, 3); context.lineTo(15, 11); context.stroke();
   });
   if (watched) entry("watch progress or create response", (context) => { context.strokeStyle = ink.watch; context.beginPath(); context.arc(13, 7, 3, 0, 7); context.stroke(); });
-  if (hasLatency) entry("overview: latency, median and p99", (context) => {
+  if (hasLatency) entry("overview: latency, median and p99 (log scale)", (context) => {
     context.fillStyle = ink.read; context.fillRect(4, 2, 4, 8); context.fillRect(11, 4, 4, 7); context.fillRect(18, 1, 4, 10);
     context.fillStyle = ink.ok; for (const x of [4, 11, 18]) context.fillRect(x, 10, 4, 2);
   });
@@ -74,8 +74,13 @@ function legend() {
   if (!found.every(isInside)) entry("overview: violation visible to clients", stroke(ink.bad));
   const band = (alpha) => (context) => { context.globalAlpha = alpha; fill(ink.process)(context); };
   if (faults.length) entry("fault", band(0.25));
-  if (needed) entry("fault not required for the failure", band(0.07));
-  if (faults.length) entry("down or paused", (context) => { context.fillStyle = hatch(ink.down); context.fillRect(2, 2, 22, 10); });
+  if (faults.some(isUnneeded)) entry("fault not required for the failure", band(0.07));
+  if (ofTopic("exempt").length) entry("exempt from the timed availability checks", (context) => { context.fillStyle = ink.doubt; context.fillRect(2, 6, 22, 2); });
+  if (ofTopic("request").length) entry("request", stroke(ink.ok));
+  if (annotations.some(isDenied)) entry("denied request", stroke(ink.unknown));
+  if (leadUp.length) entry("listed with the finding", (context) => { context.strokeStyle = ink.ink; context.strokeRect(2.5, 2.5, 21, 9); });
+  if (clients.some((lane) => lane.proxied)) el("legend").append(make("span", { textContent: "⇢ client of the proxy" }));
+  if (members.some(({ down }) => down.length)) entry("down or paused", (context) => { context.fillStyle = hatch(ink.down); context.fillRect(2, 2, 22, 10); });
   if (evidence.length) entry(RUN.verdict === "unknown" ? "inconclusive" : "evidence", (context) => { context.strokeStyle = marking(); context.lineWidth = 2; context.strokeRect(3, 3, 20, 8); });
 }
 
@@ -159,6 +164,7 @@ function listen() {
 
 fillHead();
 fillFindings();
+fillNotes();
 fillWhy();
 fillTools();
 layout();

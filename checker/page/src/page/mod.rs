@@ -15,8 +15,9 @@ use crate::scene::Scene;
 const FRAME: &str = include_str!("page.html");
 const STYLE: &str = include_str!("page.css");
 /// The scripts, in the order in which they run.
-const SCRIPTS: [&str; 13] = [
+const SCRIPTS: [&str; 14] = [
     include_str!("model.js"),
+    include_str!("annotations.js"),
     include_str!("axis.js"),
     include_str!("view.js"),
     include_str!("messages.js"),

@@ -2,9 +2,12 @@
 const RUN = JSON.parse(document.getElementById("run").textContent);
 /** Data about a simulator run. The defaults apply to a standalone history. */
 const run = { leaders: [], roles: [], progress: [], courses: {}, stops: [], probes: {}, traffic_end_ns: null, log: "",
-  messages: { sent: [], words: [], whole: [] }, guarantees: [], commands: {}, ...RUN.run };
+  messages: { sent: [], words: [], whole: [] }, guarantees: [], commands: {}, annotations: [], ids: {}, notes: [], not_checked: [],
+  proxy: false, ...RUN.run };
 /** Results that the `why` and `shrink` commands added to the page later. */
 const [WHY, SHRUNK] = ["why", "shrunk"].map((id) => JSON.parse(document.getElementById(id).textContent));
+for (const result of [WHY, SHRUNK]) if (result) result.checker = run.ids[result.checker] ?? result.checker;
+const longName = (id) => Object.keys(run.ids).find((name) => run.ids[name] === id) ?? id;
 /** The checker whose finding is shown first: from the URL, or else from `why` or `shrink`. */
 const wanted = new URLSearchParams(location.hash.slice(1)).get("finding") ?? WHY?.checker ?? SHRUNK?.checker;
 {
@@ -15,7 +18,7 @@ const wanted = new URLSearchParams(location.hash.slice(1)).get("finding") ?? WHY
     Object.assign(RUN, { checker: wanted, violation: finding.at_ns });
   }
 }
-run.course = run.courses[RUN.findings[0]?.checker] ?? [];
+run.course = run.courses[longName(RUN.findings[0]?.checker)] ?? [];
 const C = RUN.records;
 const KINDS = C.kinds;
 const OP_NAMES = C.ops.map(([name]) => name), KIND_OF = C.ops.map(([, kind]) => kind);
@@ -41,7 +44,10 @@ const say = (record) => record.rev === null ? record.told
 /** Returns the keys that a record changed, with old and new values. Omitted keys are only counted. */
 const changed = (record) => record.diff.map(([key, was, at, now]) => key < 0 ? { more: was } : {
   key: WORDS[key], before: was < 0 ? "absent" : `${WORDS[was]} @${at}`, after: now < 0 ? "deleted" : WORDS[now] });
-const who = (record) => "c" + record.process + (record.member ? ` → m${record.member}` : "");
+const isProxied = (record) => run.proxy && record.member === 0;
+/** Returns where a record's request was sent, or "" if that is unknown. */
+const endpoint = (record) => record.member ? "m" + record.member : isProxied(record) ? "proxy" : "";
+const who = (record) => "c" + record.process + (endpoint(record) && ` → ${endpoint(record)}`);
 const byId = new Map(records.map((record) => [record.id, record]));
 {
   // Draw an operation of unknown outcome for as long as its client waited.
@@ -58,25 +64,34 @@ const evidence = [...new Set(RUN.findings[0]?.records ?? [])].map((id) => byId.g
 const faults = RUN.faults.map((fault) => ({ ...fault, instant: fault.end === fault.start, end: fault.end ?? RUN.end,
   words: fault.name.replaceAll("_", " ") + (fault.family || RUN.counted ? "" : " (unknown fault type)") }))
   .sort((a, b) => a.start - b.start);
-const members = Array.from({ length: RUN.members }, (_, at) => ({ number: at + 1, was: [], steps: [], down: [], stops: [] }));
+const annotations = run.annotations.map(({ from_ns: start, to_ns: end, ...note }) => ({ ...note, start, end: Math.max(start, Math.min(end, RUN.end)) }))
+  .sort((a, b) => a.start - b.start);
+const ofTopic = (topic) => annotations.filter((note) => note.topic === topic);
+// Machines that join later have higher numbers than the plan's members.
+const machines = run.roles.reduce((most, { member }) => Math.max(most, member), RUN.members);
+const members = Array.from({ length: machines }, (_, at) => ({ number: at + 1, was: [], steps: [], down: [], stops: [] }));
 const named = (target) => [...target.split(/[|>]/)[0].matchAll(/\bm(\d+)\b/g)].map((match) => Number(match[1]));
 for (const fault of faults) {
   if (fault.meanwhile === "running") continue;
   for (const number of named(fault.target)) members[number - 1]?.down.push(fault);
 }
 for (const { member, at_ns: at, reason } of run.stops) members[member - 1]?.stops.push({ at, reason });
+for (const note of ofTopic("stopped")) members[note.member - 1]?.down.push({ ...note, words: note.text, meanwhile: "down" });
+for (const member of members) member.exempt = ofTopic("exempt").filter((note) => (note.member ?? member.number) === member.number);
+const epochs = ofTopic("epoch"), epochAt = (at) => epochs.findLast((note) => note.start <= at);
 // Each member's own view of its role, until its next role change or crash. Two members may both claim to lead.
 for (const { at_ns: at, member, role, term, leader, life } of run.roles) {
-  const newer = role === "leader" ? run.leaders.find((other) => other.term > term) : null;
+  const newer = role === "leader" ? run.leaders.find((other) => other.term > term && epochAt(other.at_ns) === epochAt(at)) : null;
   members[member - 1]?.was.push({ at, role, term, leader, life, end: RUN.end, overruled: newer?.at_ns ?? RUN.end });
 }
 for (const { was, down } of members) was.forEach((now, place) => {
-  const ends = down.filter((fault) => fault.meanwhile === "down" && fault.start > now.at).map((fault) => fault.start);
+  const ends = down.filter((fault) => fault.meanwhile === "down" && (fault.topic ? fault.end : fault.start) > now.at)
+    .map((fault) => Math.max(fault.start, now.at));
   now.end = Math.min(now.end, was[place + 1]?.at ?? RUN.end, ...ends);
 });
 for (const [at, member, commit, durable] of run.progress) members[member - 1]?.steps.push({ at, commit, durable });
 /** Returns whether a checker inspects members' internal state, as opposed to the client history. */
-const isObserved = (checker) => checker.startsWith("observe.");
+const isObserved = (checker) => longName(checker).startsWith("observe.");
 /** Each checker with the time of its first finding. */
 const firstFound = [...new Map(RUN.findings.filter((finding) => finding.at_ns !== null)
   .map((finding) => [finding.checker, finding.at_ns]).reverse())];

@@ -34,6 +34,14 @@ function copied(button, text) {
   navigator.clipboard?.writeText(text).then(() => say("Copied"), () => say("Copy failed"));
 }
 
+/** Lists what the run did not check, and then the findings that do not affect its verdict. */
+function fillNotes() {
+  const line = (name) => (words) => make("p", {}, make("b", { textContent: name }), words);
+  el("notes").append(...run.not_checked.map(line("not checked")));
+  if (run.notes.length) el("notes").append(make("details", {}, make("summary", { textContent: `Notes: ${run.notes.length}` }), ...run.notes.map(line("note"))));
+  el("notes").hidden = !el("notes").children.length;
+}
+
 function fillFindings() {
   if (!RUN.findings.length) return;
   el("findings").hidden = false;
@@ -89,10 +97,11 @@ function findingCard(finding, mark) {
   return card;
 }
 /** Builds a row for an event that is not an operation, such as a fault, election or stop. */
-function momentRow({ at_ns: at, words }) {
+function momentRow({ at_ns: at, words, topic }) {
+  const tag = topic ? make("b", { textContent: topic.name + " ", style: `color: var(--${topic.colour})` }) : "";
   const row = make("button", { type: "button", title: "Go to this time" }, make("span"),
     make("span", { className: "when", textContent: clock(at, SECOND / 1e6) }),
-    make("span", { className: "moment", textContent: words }));
+    make("span", { className: "moment" }, tag, words));
   row.addEventListener("click", () => visit(at));
   return row;
 }
@@ -153,7 +162,7 @@ let filterCount = 0;
 function filtered() {
   applyFilter();
   filterCount += 1;
-  el("count").textContent = shown === records.length ? `${count(shown)} records` : `${count(shown)} of ${count(records.length)}`;
+  el("count").textContent = shown === records.length ? `${count(shown)} record${shown === 1 ? "" : "s"}` : `${count(shown)} of ${count(records.length)}`;
   redraw();
 }
 
@@ -190,6 +199,8 @@ function describeMember({ member, time }) {
   const parts = [make("b", { textContent: `m${member.number}${life ? ` · boot ${life}` : ""}` }), ` ${words}`];
   const step = member.steps.findLast((step) => step.at <= time);
   if (step) parts.push(make("div", { className: "dim", textContent: `entries committed up to ${step.commit}, durable up to ${step.durable}` }));
+  const exempt = member.exempt.filter((note) => note.start <= time && time <= note.end);
+  parts.push(...exempt.map((note) => make("div", { textContent: "exempt: " + note.text })));
   if (stop) parts.push(make("div", { textContent: "stopped: " + stop.reason }));
   return parts;
 }
@@ -203,7 +214,7 @@ function tip(found, x, y) {
   box.hidden = !found;
   if (!found) return;
   box.replaceChildren(...(found.record ? describe(found.record) : found.fault ? describeFault(found)
-    : found.message ? describeMessage(found.message) : describeMember(found)));
+    : found.note ? describeNote(found.note) : found.message ? describeMessage(found.message) : describeMember(found)));
   const { width, height } = box.getBoundingClientRect();
   box.style.left = Math.min(x + 14, window.innerWidth - width - 8) + "px";
   box.style.top = (y + 18 + height > window.innerHeight ? y - height - 12 : y + 18) + "px";
@@ -228,7 +239,7 @@ function hold(record) {
     const { processes } = clients[record.client], most = 8;
     if (processes.length > 1) add("same lane", processes.slice(0, most).map((one) => "c" + one).join(", ")
       + (processes.length > most ? ` and ${processes.length - most} more` : ""));
-    add("member", record.member ? "m" + record.member : "");
+    add("member", endpoint(record));
     add("called", clock(record.call, 1e-9 * SECOND));
     add("returned", record.ret === null ? "never" : clock(record.ret, 1e-9 * SECOND));
     if (record.ret !== null && record.ret > record.call) add("took", span(record.ret - record.call));

@@ -34,6 +34,7 @@ function fillTabs() {
   const { guarantees, probes, log } = run;
   const held = guarantees.length && addTab(RUN.verdict === "pass" ? "Checks passed" : "Checks", guarantees.length, showGuarantees);
   const said = log && addTab("Member logs", logLines().length, showLog);
+  if (annotations.length) addTab("Events", annotations.length, showAnnotations);
   const reached = Object.entries(probes).sort();
   if (reached.length) addTab("Coverage probes hit", reached.length, (panel) => panel.append(make("div", { className: "columns" },
     ...reached.map(([name, times]) => make("p", {}, make("span", { textContent: name }), make("span", { textContent: count(times) }))))));
@@ -45,8 +46,8 @@ function fillTabs() {
 const parts = (name) => name.split(/(?<=[._])/).flatMap((part) => [make("wbr"), part]);
 
 function showGuarantees(panel) {
-  const line = ({ name, question, examined, found }) => make("tr", { className: found ? "found" : "" },
-    make("td", { textContent: found ? "✕" : "✓" }), make("td", {}, ...parts(name)), make("td", { textContent: question }),
+  const line = ({ id, question, examined, found }) => make("tr", { className: found ? "found" : "" },
+    make("td", { textContent: found ? "✕" : "✓" }), make("td", {}, ...parts(id)), make("td", { textContent: question }),
     make("td", { textContent: count(examined) }));
   panel.append(make("table", { className: "guarantees" },
     make("thead", {}, make("tr", {}, ...["", "check", "description", "cases checked"].map((head) => make("th", { textContent: head })))),

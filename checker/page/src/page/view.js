@@ -2,7 +2,7 @@
 const GUTTER = 74;
 const view = { from: extent.time[0], to: extent.time[1], width: 800, height: 0, hover: null, held: null, filtered: false,
   spread: false, message: null, moment: null };
-const rows = { axis: { y: 0, h: 24 }, phase: null, faults: [], members: [], lanes: [], bottom: 0 };
+const rows = { axis: { y: 0, h: 24 }, phase: null, faults: [], members: [], topics: [], lanes: [], bottom: 0 };
 
 /** Packs faults and their labels into as few tracks as the current zoom allows. Returns the number of tracks. */
 function pack() {
@@ -28,7 +28,8 @@ function layout() {
   rows.phase = time && run.traffic_end_ns !== null && run.traffic_end_ns < RUN.end ? put(15) : null;
   rows.faults = time ? Array.from({ length: pack() }, () => put(18, 3)) : [];
   y += rows.faults.length ? 9 : 0;
-  rows.members = time ? members.map(() => put(run.roles.length ? 26 : 20, view.spread ? 44 : run.progress.length ? 13 : 4)) : [];
+  rows.members = time ? members.map(() => put(run.roles.length ? 26 : 20, view.spread ? 44 : run.progress.length ? 16 : 4)) : [];
+  rows.topics = time ? topicRows.map(({ tracks }) => put(tracks.length * TRACK_HEIGHT, 4)) : [];
   y += rows.members.length ? 9 : 0;
   const height = Math.max(3, Math.min(24, Math.floor(1600 / lanes.length)));
   rows.lanes = lanes.map((lane, at) => {
@@ -88,7 +89,7 @@ function firstFrom(lane, ns) {
   return low;
 }
 
-/** Returns the record, fault, message or member at a canvas position. */
+/** Returns the record, fault, annotation, message or member at a canvas position. */
 function under(x, y) {
   if (x < GUTTER) return null;
   const time = toTime(x), slack = 4 / scale();
@@ -99,6 +100,8 @@ function under(x, y) {
   for (const [at, row] of rows.members.entries()) {
     if (y >= row.y && y < row.y + row.h) return { member: members[at], time };
   }
+  const note = noteAt(time, y, slack);
+  if (note) return { note };
   const [first, last] = [rows.members[0], rows.members.at(-1)];
   const message = first && y > first.y && y < last.y && messageAt(x, y);
   if (message) return { message };

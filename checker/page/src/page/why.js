@@ -1,11 +1,16 @@
 // Shows the results of `why` and `shrink`: when the failure became inevitable, and which faults it requires.
-/** The ids of the faults required for the failure; null if not analysed, or if no single fault is required. */
-const needed = (() => {
-  if (SHRUNK) return new Set(SHRUNK.faults);
-  const decided = WHY ? WHY.faults.filter((fault) => fault.decided).map((fault) => fault.id) : [];
-  return decided.length ? new Set(decided) : null;
-})();
-const strengthOf = (fault) => needed && !needed.has(fault.id) ? 0.28 : 1;
+/** The kinds of fault in the shrunk run. It may fail at another repetition of a fault than this run does. */
+const keptKinds = new Set(faults.filter((fault) => SHRUNK?.faults.includes(fault.id)).map((fault) => fault.name));
+/** Returns whether `why` or `shrink` showed that the first finding does not need a fault. */
+function isUnneeded(fault) {
+  if (WHY?.checker === RUN.checker) {
+    const analyzed = WHY.faults.find(({ id }) => id === fault.id);
+    if (analyzed) return analyzed.decided === false;
+    if (fault.start > (WHY.certain_ns ?? Infinity)) return true;
+  }
+  return SHRUNK?.checker === RUN.checker && !keptKinds.has(fault.name);
+}
+const strengthOf = (fault) => isUnneeded(fault) ? 0.28 : 1;
 
 /** Renders the analysis results and the suggested next commands. */
 function fillWhy() {
@@ -37,8 +42,10 @@ function toldWhy() {
     : certain - before.at_ns > SECOND / 50 ? `The ${checker} failure became inevitable between ${clock(before.at_ns)} and ${clock(certain)}, when ${all}.`
     : `The ${checker} failure became inevitable at ${clock(certain, SECOND / 1e6)}${seen === null ? "" : `, ${span(seen - certain)} before it was detected`}: ${all}`
       + `${before.failing === null ? "" : `, compared with ${before.failing} of ${futures} when starting ${span(certain - before.at_ns)} earlier`}.`;
-  const by = decided.length ? ` Caused by ${decided.map((fault) => `${fault.name.replaceAll("_", " ")} on ${fault.target} at ${clock(fault.start_ns)}`).join(", ")}.`
-    : faults.length && !WHY.not_asked ? " No single fault was decisive." : "";
+  const open = faults.filter((fault) => fault.decided === null);
+  const list = (some) => some.map((fault) => `${fault.name.replaceAll("_", " ")} on ${fault.target} at ${clock(fault.start_ns)}`).join(", ");
+  const by = (decided.length ? ` Caused by ${list(decided)}.` : "") + (open.length ? ` Either a cause or a shift in timing: ${list(open)}.` : "")
+    || (faults.length && !WHY.not_asked ? " It also occurs without these faults." : "");
   const told = make("p", {}, since + by);
   if (certain) {
     const show = make("button", { type: "button", textContent: "Show" });
