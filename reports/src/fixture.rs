@@ -163,3 +163,13 @@ pub(crate) fn plan() -> Plan {
         tape: None,
     }
 }
+
+pub(crate) fn not_checked() -> Finding {
+    Finding {
+        verdict: Status::Pass,
+        checker: crate::verdict::NOT_CHECKED.to_owned(),
+        reason: "12.0 s to 14.5 s: two epochs".to_owned(),
+        at_ns: None,
+        records: vec![],
+    }
+}

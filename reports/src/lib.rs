@@ -6,6 +6,7 @@
 //! | [`guarantees`] | the checks that ran, with their case counts | the terminal and HTML reports |
 //! | [`summary`] | the one-line JSON object of `run --json` | scripts |
 //! | [`text`] | the terminal report | `run` |
+//! | [`sweep`] | failure groups, the coverage matrix and their page | `sweep`, the nightly run |
 //! | [`program`] | `program.json`, the test that made a report | `cargo mettle`, `cargo sim` |
 //! | [`html`] | `index.html`, a self-contained page | a browser |
 //!
@@ -19,6 +20,7 @@ pub mod guarantees;
 pub mod html;
 pub mod program;
 pub mod summary;
+pub mod sweep;
 pub mod text;
 pub mod timeline;
 pub mod verdict;

@@ -87,7 +87,8 @@ pub fn page(summary: &RunSummary, history: Option<&History>, screen: &Screen) ->
     page.head(verdict);
     let Some((first, further)) = verdict.findings.split_first() else {
         page.figures(summary);
-        page.further("note", verdict.notes.iter(), FURTHER_MAX);
+        page.not_checked(verdict, usize::MAX);
+        page.further("note", verdict.other_notes(), FURTHER_MAX);
         page.report(summary);
         return page.text;
     };
@@ -113,6 +114,7 @@ pub fn page(summary: &RunSummary, history: Option<&History>, screen: &Screen) ->
         further.iter().filter(counts).filter(|finding| !is_printed(finding)),
         most,
     );
+    page.not_checked(verdict, 1);
     page.cost(summary);
     page.report(summary);
     page.commands(summary);
@@ -291,6 +293,20 @@ impl Page<'_> {
         }
     }
 
+    /// Writes up to `most` of the parts of the run that were not checked, and counts the others.
+    fn not_checked(&mut self, verdict: &Verdict, most: usize) {
+        for reason in verdict.not_checked().take(most) {
+            // The label fills its column, so the text starts one column later.
+            let mut name = "not checked";
+            for line in display::folded(reason, self.screen.width - VALUE - 1) {
+                self.unwrapped(std::mem::take(&mut name), &format!(" {line}"));
+            }
+        }
+        if let more @ 1.. = verdict.not_checked().skip(most).count() {
+            self.unwrapped("", &format!(" and {more} more in the report"));
+        }
+    }
+
     /// Writes the statistics of a failing run: duration, operations, faults and elections.
     fn cost(&mut self, summary: &RunSummary) {
         let Verdict { sim_seconds, operations, faults, leaders, .. } = &summary.verdict;
@@ -298,9 +314,13 @@ impl Page<'_> {
         self.row(
             "run",
             &format!(
-                "{sim_seconds:.1} s in {:.1} s; {} operations ok, {} fail, {} unknown; {fired} \
-                 faults, {leaders} elections",
-                summary.wall_seconds, operations.ok, operations.fail, operations.unknown,
+                "{sim_seconds:.1} s in {:.1} s; {} ok, {} fail, {} unknown; {}, {}",
+                summary.wall_seconds,
+                display::count(operations.ok as usize, "operation"),
+                operations.fail,
+                operations.unknown,
+                display::count(fired as usize, "fault"),
+                display::count(*leaders as usize, "election"),
             ),
         );
     }
@@ -335,7 +355,11 @@ impl Page<'_> {
             self.row("directed", &verdict.directed_tests.join(", "));
         }
         let reached = verdict.probes.values().filter(|count| **count > 0).count();
-        let probes = if is_real { String::new() } else { format!(", {reached} probes reached") };
+        let probes = if is_real {
+            String::new()
+        } else {
+            format!(", {} reached", display::count(reached, "probe"))
+        };
         self.row("leaders", &format!("{} elected{probes}", verdict.leaders));
         let exempt = verdict.exempt_permille.filter(|_| verdict.examined.contains_key(ANSWERED));
         let exempt = exempt.map_or_else(String::new, |permille| {

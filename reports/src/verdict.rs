@@ -11,6 +11,7 @@ use mettle_checker::build::Build;
 use serde::{Deserialize, Serialize};
 
 pub use bucket::Bucket;
+pub(crate) use bucket::QUOTING;
 
 /// The version of the `verdict.json` format.
 pub const VERSION: u32 = 1;
@@ -181,6 +182,23 @@ fn is_zero(count: &u64) -> bool {
 }
 
 impl Verdict {
+    /// Returns a description of each part of the run that was not checked.
+    pub fn not_checked(&self) -> impl Iterator<Item = &str> {
+        self.notes.iter().filter(|note| note.checker == NOT_CHECKED).map(|note| &*note.reason)
+    }
+
+    /// Returns the notes other than those of [`Verdict::not_checked`].
+    pub(crate) fn other_notes(&self) -> impl Iterator<Item = &Finding> {
+        self.notes.iter().filter(|note| note.checker != NOT_CHECKED)
+    }
+
+    /// Returns the features that the run used, such as `auth`.
+    pub(crate) fn features(&self) -> impl Iterator<Item = &str> {
+        let seen = self.seen.iter().filter(|(_, count)| **count > 0);
+        let directed = (!self.directed_tests.is_empty()).then_some("directed_tests");
+        seen.filter_map(|(name, _)| name.strip_prefix("feature ")).chain(directed)
+    }
+
     /// Annotates a reproduction command with the build that it needs, if the build is known.
     pub fn with_build(&self, command: &str) -> String {
         self.build.as_ref().map_or_else(|| command.to_owned(), |build| build.annotate(command))

@@ -62,7 +62,7 @@ pub(super) fn html(title: &str, files: &[File]) -> String {
          first, were reached by {}.</p><p class=\"quiet\">Open a module to see the missed lines, \
          in red. Planted bugs, and code outside the simulated build, are not counted.</p></div>\
          </header>\n{sections}</body></html>\n",
-        include_str!("../page.css"),
+        mettle_reports::sweep::page::STYLE,
         share(&core(files)).0,
         escaped(title),
     )

@@ -1,6 +1,7 @@
 //! The JUnit file of a nightly run: a test case for each part, each planted bug and each group of failures.
 
 use mettle_page::junit::{self, Case, Problem, Status, Suite};
+use mettle_reports::sweep::groups;
 
 use super::record::{NightlyRun, Outcome, Part};
 
@@ -19,9 +20,10 @@ pub(super) fn text(nightly: &NightlyRun) -> String {
     } else if nightly.groups.is_empty() {
         add("sweep", "fresh seeds".to_owned(), Status::Pass);
     }
-    for group in &nightly.groups {
-        let text = format!("{} times, first: {}\n{}", group.count, group.reason, group.repro);
-        add("sweep", format!("{}: {}", group.checker, group.sentence), failure(text));
+    for group in groups(&nightly.groups) {
+        let first = &group.messages[0];
+        let text = format!("{} × {}\n{}", group.count, first.reason, first.repro);
+        add("sweep", group.title, failure(text));
     }
     for canary in &nightly.canaries {
         let why = canary.complaint.as_deref().unwrap_or("not caught");

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
 use clap::Args;
+use mettle_reports::sweep::groups;
 
-use super::groups::Group;
 use super::record::{NightlyRun, Outcome, Sweep, Unreached};
 use super::{files, page, terminal};
 
@@ -51,9 +51,8 @@ fn load(args: &MergeArgs) -> Result<Vec<NightlyRun>, String> {
             continue;
         };
         let prefix = format!("{}/{}/nightly/", args.run, entry.file_name().display());
-        for Group { report, small, .. } in &mut shard.groups {
-            let links = report.iter_mut().chain(small.iter_mut().map(|it| &mut it.report));
-            links.for_each(|link| link.insert_str(0, &prefix));
+        for failure in &mut shard.groups {
+            failure.relink(|path| format!("{prefix}{path}"));
         }
         shards.push(shard);
     }
@@ -90,19 +89,9 @@ fn add(mut all: NightlyRun, shard: NightlyRun) -> NightlyRun {
     all.date = all.date.min(shard.date);
     all.seconds = all.seconds.max(shard.seconds);
     all.sweep = add_sweeps(all.sweep, shard.sweep);
-    for group in shard.groups {
-        let is_same = |it: &&mut Group| {
-            (&it.verdict, &it.checker, &it.sentence)
-                == (&group.verdict, &group.checker, &group.sentence)
-        };
-        match all.groups.iter_mut().find(is_same) {
-            Some(known) if known.small.is_none() && group.small.is_some() => {
-                *known = Group { count: known.count + group.count, ..group };
-            }
-            Some(known) => known.count += group.count,
-            None => all.groups.push(group),
-        }
-    }
+    all.groups.extend(shard.groups);
+    all.groups = groups(&all.groups).into_iter().flat_map(|it| it.messages).collect();
+    all.coverage.merge(&shard.coverage);
     if let Some(score) = shard.mutants {
         all.mutants.get_or_insert_default().add(score);
     }
@@ -164,8 +153,9 @@ fn common_gaps(a: &Unreached, b: &Unreached) -> Unreached {
 
 #[cfg(test)]
 mod tests {
+    use mettle_reports::sweep::{Failure, Shrunk};
+
     use super::*;
-    use crate::nightly::groups::Shrunk;
     use crate::nightly::record::{Canary, Part};
 
     fn shard(name: &str, unreached: &[&str]) -> NightlyRun {
@@ -218,9 +208,11 @@ mod tests {
         let directory = std::env::temp_dir().join(format!("mettle-merge-{}", std::process::id()));
         for number in [1, 2] {
             let mut nightly = shard(&format!("{number}/2"), &[]);
-            let small = Shrunk { report: "../shrunk/x".into(), ..Shrunk::default() };
+            let small = Shrunk::new(1, 1, true, "../shrunk/x", "");
             let (report, small) = (Some("reports/x".into()), (number == 2).then_some(small));
-            nightly.groups.push(Group { count: number, report, small, ..Group::default() });
+            let mut failure = Failure::default();
+            (failure.count, failure.report, failure.small) = (number, report, small);
+            nightly.groups.push(failure);
             nightly.sweep.failed = number;
             let own = directory.join(format!("run/s{number}/nightly"));
             std::fs::create_dir_all(&own).unwrap();

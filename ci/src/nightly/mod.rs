@@ -13,7 +13,6 @@
 mod canaries;
 mod clock;
 mod files;
-mod groups;
 mod junit;
 pub(crate) mod merge;
 mod page;

@@ -1,12 +1,11 @@
 //! Renders a nightly run as a self-contained HTML page: verdict, trend, failures, coverage gaps and canaries.
 
-use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::Path;
 
 use mettle_checker::display::xml as escaped;
+use mettle_reports::sweep::page::{self, list};
 
-use super::groups::Group;
 use super::record::{NightlyRun, Outcome, Part};
 use crate::mutants::Score;
 
@@ -26,41 +25,34 @@ pub(super) fn load_recent(directory: &Path) -> Vec<NightlyRun> {
 
 /// Renders the page. The slice holds the runs for the trend charts, including this one.
 pub(super) fn text(nightly: &NightlyRun, nightlies: &[NightlyRun]) -> String {
-    let NightlyRun { verdict, date, .. } = nightly;
+    let NightlyRun { verdict, date, sweep, .. } = nightly;
     let sections = [
-        head(nightly),
         trends(nightlies),
-        failures(nightly),
+        page::sections(&nightly.groups, &nightly.coverage),
         unreached(nightly),
         nightly.mutants.as_ref().map(mutants).unwrap_or_default(),
         canaries(nightly),
         parts(nightly),
         speed(nightly),
     ];
-    format!(
-        "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\n\
-         <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
-         <title>{verdict}: nightly run {date}</title>\n<style>\n{}</style></head><body>\n{}</body></html>\n",
-        include_str!("../page.css"),
-        sections.concat(),
-    )
-}
-
-fn head(nightly: &NightlyRun) -> String {
-    let NightlyRun { verdict, date, sweep, .. } = nightly;
     let missed = nightly.canaries.iter().filter(|canary| !canary.caught);
     let missed = missed.map(|canary| format!("Missed: the planted bug {}", canary.bug));
     let failed = nightly.failed_parts().map(|part| format!("Failed: {}", part.name));
-    let causes = nightly.incomplete_reason().into_iter().chain(missed).chain(failed);
-    let why = causes.map(|why| format!("<p class=\"bad\">{}</p>", escaped(&why)));
-    let why = why.collect::<Vec<_>>().concat();
-    format!(
-        "<header><span class=\"verdict {verdict}\">{verdict}</span><div><h1>Nightly run {date}</h1>\
-         <p class=\"quiet\">{:.0} minutes; {} runs, {} failed, {} undecided</p>{why}</div></header>\n",
+    let problems: Vec<_> =
+        nightly.incomplete_reason().into_iter().chain(missed).chain(failed).collect();
+    let subtitle = format!(
+        "{:.0} minutes; {} runs, {} failed, {} undecided",
         nightly.seconds / 60.0,
         sweep.runs,
         sweep.failed,
-        sweep.undecided,
+        sweep.undecided
+    );
+    page::document(
+        verdict,
+        &format!("Nightly run {date}"),
+        &subtitle,
+        &problems,
+        &sections.concat(),
     )
 }
 
@@ -123,47 +115,8 @@ fn trend(name: &str, nightlies: &[NightlyRun], value: impl Fn(&NightlyRun) -> f6
     )
 }
 
-fn failures(nightly: &NightlyRun) -> String {
-    let mut groups: Vec<&Group> = nightly.groups.iter().collect();
-    groups.sort_by_key(|group| (group.is_undecided(), std::cmp::Reverse(group.count)));
-    let articles: String = groups.into_iter().map(article).collect();
-    let none = if articles.is_empty() { "<p class=\"good\">None.</p>" } else { "" };
-    format!("<section><h2>Failures with fresh seeds</h2>{none}{articles}</section>\n")
-}
-
-fn article(group: &Group) -> String {
-    let (class, label) = if group.is_undecided() {
-        ("doubt", "undecided".to_owned())
-    } else {
-        ("bad", group.verdict.replace('_', " "))
-    };
-    let report = group.report.as_ref().map_or(String::new(), |report| {
-        format!("; <a href=\"{0}/index.html\">its report</a>", escaped(report))
-    });
-    let small = group.small.as_ref().map_or(String::new(), |small| {
-        let (size_text, directory, repro) =
-            (small.size_text(), escaped(&small.report), escaped(&small.repro));
-        format!(
-            "<p>Shrunk to <a href=\"{directory}/index.html\">{size_text}</a></p>\
-             <pre><code>{repro}</code></pre>"
-        )
-    });
-    format!(
-        "<article><p><b class=\"{class}\">{} × {}</b> <span class=\"quiet\">{label}</span></p>\
-         <p>{}</p>{small}<p class=\"quiet\">first seed {}{report}</p><pre><code>{}</code></pre>\
-         <details><summary>Full message of the first failure</summary><p>{}</p></details></article>",
-        group.count,
-        escaped(&group.checker),
-        escaped(&group.sentence),
-        group.first_seed,
-        escaped(&group.repro),
-        escaped(&group.reason),
-    )
-}
-
 fn mutants(score: &Score) -> String {
-    let lists =
-        score.survivors.iter().map(|(class, it)| list(class.name(), &it.iter().cloned().collect()));
+    let lists = score.survivors.iter().map(|(class, it)| list(class.name(), it));
     format!(
         "<section><h2>Mutants <span class=\"quiet\">mechanical changes to the server</span></h2>\
          <p>{}</p>{}</section>\n",
@@ -242,19 +195,9 @@ fn unreached(nightly: &NightlyRun) -> String {
     format!("<section><h2>Not covered by this run</h2>{gaps}{lists}</section>\n")
 }
 
-fn list(title: &str, names: &BTreeSet<String>) -> String {
-    if names.is_empty() {
-        return String::new();
-    }
-    let names: Vec<String> = names.iter().map(|name| escaped(name)).collect();
-    let (count, items) = (names.len(), names.join("</li><li>"));
-    format!("<details><summary>{title}: {count}</summary><ul><li>{items}</li></ul></details>")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::nightly::groups::Shrunk;
     use crate::nightly::record::Canary;
 
     fn nightly(date: &str, verdict: &str) -> NightlyRun {
@@ -264,15 +207,12 @@ mod tests {
     #[test]
     fn a_page_has_verdict_trend_failures_and_canaries() {
         let mut today = nightly("2026-12-18", "red");
-        today.groups.push(Group {
-            verdict: "broken".into(),
-            checker: "header".into(),
-            sentence: "revision N < N".into(),
-            count: 3,
-            repro: "cargo sim run x --seed 7".into(),
-            small: Some(Shrunk { report: "reports/x-7-small".into(), ..Shrunk::default() }),
-            ..Group::default()
+        let failure = serde_json::json!({
+            "verdict": "broken", "checker": "header", "reason": "revision N < N", "count": 3,
+            "repro": "cargo sim run x --seed 7",
+            "small": mettle_reports::sweep::Shrunk::new(0, 0, true, "reports/x-7-small", ""),
         });
+        today.groups.push(serde_json::from_value(failure).unwrap());
         today.canaries.push(Canary { bug: "R2".into(), ..Canary::default() });
         let name = "real processes".into();
         today.processes = Part { name, outcome: Outcome::Fail, ..Part::default() };

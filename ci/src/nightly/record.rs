@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use mettle_reports::sweep::{Coverage, Failure};
 use serde::{Deserialize, Serialize};
 
-use super::groups::Group;
 use crate::mutants::Score;
 
 /// A sweep of at least this many seeds must reach every required situation, exercise every run-time check and call
@@ -33,7 +33,9 @@ pub(super) struct NightlyRun {
     /// The elapsed time.
     pub(super) seconds: f64,
     pub(super) sweep: Sweep,
-    pub(super) groups: Vec<Group>,
+    /// The failures by message, with paths relative to the page.
+    pub(super) groups: Vec<Failure>,
+    pub(super) coverage: Coverage,
     pub(super) canaries: Vec<Canary>,
     /// The score of a fresh sample of mutants. A short run has none.
     pub(super) mutants: Option<Score>,

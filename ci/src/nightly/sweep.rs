@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::process::Stdio;
 
+use mettle_reports::sweep::{Coverage, Group};
 use serde::Deserialize;
 
 use super::OUTPUT_DIR;
-use super::groups::{self, Bucket};
 use super::record::{NightlyRun, Sweep, Unreached};
 use super::steps::Sweeper;
 
@@ -28,7 +28,8 @@ struct Summary {
     runs_per_core_hour: f64,
     sim_seconds_per_cpu_second: f64,
     peak_mb: f64,
-    buckets: Vec<Bucket>,
+    groups: Vec<Group>,
+    coverage: Coverage,
     faults: Vec<Fault>,
     faults_without_effect: Vec<String>,
     unreached: Unreached,
@@ -98,7 +99,18 @@ fn record(summary: Summary, nightly: &mut NightlyRun) {
         peak_mb: summary.peak_mb,
         unreached,
     };
-    nightly.groups = groups::of(summary.buckets);
+    nightly.coverage = summary.coverage;
+    nightly.groups = summary.groups.into_iter().flat_map(|it| it.messages).collect();
+    for failure in &mut nightly.groups {
+        failure.relink(link);
+    }
+}
+
+/// Converts a path relative to the workspace root into a link from the nightly page.
+fn link(path: &str) -> String {
+    // The link stays inside `target`, so that it also works in a copy of that directory.
+    let beside = || format!("../{}", path.strip_prefix("target/").unwrap_or(path));
+    path.strip_prefix(OUTPUT_DIR).map_or_else(beside, |rest| rest[1..].to_owned())
 }
 
 #[cfg(test)]
@@ -109,17 +121,12 @@ mod tests {
 
     #[test]
     fn a_summary_becomes_counts_gaps_and_groups() {
-        let bucket = |seed, report: Option<&str>, shrunk| {
-            json!({
-                "checker": "observe.one_leader_per_term", "clause": "two lead", "count": 2, "shrunk": shrunk,
-                "first": { "seed": seed, "verdict": "broken", "reason": "why", "report": report, "repro": "again" },
-            })
-        };
         let shrunk = json!({ "left": { "faults": 1, "operations": 2 }, "complete": true, "report": "target/shrunk/x", "repro": "small" });
+        let failure = json!({ "checker": "raft.one_leader", "count": 4, "report": "target/nightly/reports/x", "small": shrunk });
         let summary = json!({
             "runs": 10, "seeds": "100..106", "repeated": 1, "pass": 5, "unknown": 1, "ok_operations": 9,
             "runs_per_core_hour": 3600.0, "sim_seconds_per_cpu_second": 2.0, "peak_mb": 1.0,
-            "buckets": [bucket(100, None, json!("no time")), bucket(104, Some("target/nightly/reports/x"), shrunk)],
+            "groups": [{ "title": "", "count": 4, "messages": [failure] }], "coverage": {},
             "faults": [{ "name": "kill", "fired": 3 }], "faults_without_effect": ["kill"], "unreached": {},
         });
         let mut nightly = NightlyRun { shard: Some("1/2".to_owned()), ..NightlyRun::default() };
@@ -132,10 +139,6 @@ mod tests {
             (&*group.checker, group.count, group.report.as_deref()),
             ("raft.one_leader", 4, Some("reports/x"))
         );
-        let small = group.small.as_ref().unwrap();
-        assert_eq!(
-            (&*small.report, small.size_text()),
-            ("../shrunk/x", "1 fault, 2 operations".into())
-        );
+        assert_eq!(json!(group.small)["report"], "../shrunk/x");
     }
 }

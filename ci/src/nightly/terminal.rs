@@ -77,10 +77,12 @@ fn text(nightly: &NightlyRun) -> String {
     let missed = missed.map(|it| (format!("missed {}: {}", it.bug, it.wrong), &it.repro));
     let failed = nightly.failed_parts();
     let failed = failed.map(|Part { name, repro, .. }| (format!("failed {name}"), repro));
-    let groups = nightly.groups.iter().map(|it| {
+    let groups = mettle_reports::sweep::groups(&nightly.groups);
+    let groups = groups.iter().map(|group| {
+        let it = &group.messages[0];
         let small = it.small.as_ref().map(|small| format!(" (shrunk to {})", small.size_text()));
         let small = small.unwrap_or_default();
-        (format!("{} × {}: {}{small}", it.count, it.checker, it.sentence), &it.repro)
+        (format!("{} × {}{small}", group.count, group.title), &it.repro)
     });
     let bad: Vec<_> = missed.chain(failed).chain(groups).collect();
     for (what, repro) in bad.iter().take(GROUPS) {
@@ -93,6 +95,7 @@ fn text(nightly: &NightlyRun) -> String {
         let more = if others.is_empty() { "" } else { "; see the page for more gaps" };
         lines.push(format!("  coverage   {gap}{more}"));
     }
+    lines.extend(nightly.coverage.lines().iter().map(|line| format!("  {line}")));
     lines.extend(nightly.incomplete_reason().map(|why| format!("  {why}")));
     lines.join("\n")
 }

@@ -28,6 +28,12 @@ struct Run<'a> {
     probes: &'a BTreeMap<String, u64>,
     /// The events that led to each check's first finding, by check name.
     courses: BTreeMap<&'a str, Vec<TimelineEvent>>,
+    /// The id of each failed check, by its long name.
+    ids: BTreeMap<&'a str, &'a str>,
+    not_checked: Vec<&'a str>,
+    notes: Vec<String>,
+    /// Whether records without a member went through the proxy.
+    proxy: bool,
     traffic_end_ns: u64,
     messages: Messages<'a>,
     guarantees: Vec<CheckResult<'a>>,
@@ -66,6 +72,13 @@ pub(super) fn collect<'a>(
         timeline,
         probes: &verdict.probes,
         courses: courses(verdict, timeline, history),
+        ids: verdict.findings.iter().map(|it| (&*it.checker, id(&it.checker))).collect(),
+        not_checked: verdict.not_checked().collect(),
+        notes: verdict
+            .other_notes()
+            .map(|it| format!("{}: {}", id(&it.checker), it.reason))
+            .collect(),
+        proxy: verdict.features().any(|feature| feature == "proxy"),
         traffic_end_ns: plan.duration_ns,
         messages: near(&timeline.messages, &moments(verdict, timeline, history), timeline.end_ns),
         guarantees: examined(verdict),

@@ -125,3 +125,23 @@ fn processes_at_the_same_time_never_share_a_lane() {
     assert_eq!(lanes.len(), 3);
     assert!(lanes.iter().all(|lane| lane.processes.len() == 20));
 }
+
+#[test]
+fn annotations_and_unchecked_periods_reach_the_page() {
+    let mut verdict = broken().verdict;
+    verdict.notes.push(crate::fixture::not_checked());
+    let login =
+        super::Annotation::new(crate::timeline::Topic::Login, Some(2), 5..9, "</script>".into());
+    let page = super::annotated_page(
+        &plan(),
+        &history(),
+        &verdict,
+        &Timeline::default(),
+        &Commands::default(),
+        &[login],
+    );
+    let run = &data(&page)["run"];
+    assert_eq!(run["annotations"][0]["text"], "</script>");
+    assert_eq!(run["not_checked"][0], verdict.notes[0].reason);
+    assert_eq!(run["notes"], serde_json::json!([]));
+}

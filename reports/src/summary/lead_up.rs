@@ -110,7 +110,8 @@ pub(crate) fn operation(record: &Record) -> String {
     };
     let (who, call) = (display::who(record.process), display::request(&record.request));
     let answer = display::answer(record);
-    format!("#{} {who} at m{}: {call} → {outcome}{answer}", record.id, record.member)
+    let place = if record.member == 0 { String::new() } else { format!(" at m{}", record.member) };
+    format!("#{} {who}{place}: {call} → {outcome}{answer}", record.id)
 }
 
 #[cfg(test)]

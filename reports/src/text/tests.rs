@@ -138,3 +138,13 @@ fn one_line_names_the_report_only_of_a_failure() {
          target/reports/faults-leader-partition-7"
     );
 }
+
+#[test]
+fn every_verdict_says_what_was_not_checked() {
+    for mut summary in [passed(), broken()] {
+        summary.verdict.notes.push(crate::fixture::not_checked());
+        let text = page(&summary, None, &Screen { palette: Palette::plain(), width: 100 });
+        assert!(text.contains("\n  not checked 12.0 s to 14.5 s: two epochs\n"), "{text}");
+        assert!(!text.contains("not_checked"), "{text}");
+    }
+}

@@ -39,7 +39,7 @@ impl Finding {
 }
 
 /// Checks whose message ends by quoting the server's error or panic. Only that quote distinguishes their findings.
-const QUOTING: [&str; 2] = ["members_stay_up", "no_panic"];
+pub(crate) const QUOTING: [&str; 2] = ["members_stay_up", "no_panic"];
 
 /// The prefixes that start an operation's description in a message. A description ends with its client, as in `by c3`.
 const OPERATIONS: [&str; 11] = [

@@ -51,7 +51,7 @@ pub(crate) struct SweepArgs {
     /// Write the results to this file as JUnit XML: one suite per scenario, one case per seed
     #[arg(long, value_name = "FILE")]
     pub(crate) junit: Option<PathBuf>,
-    /// Parent directory of the failure reports [default: target/reports]
+    /// Directory of the failure reports and of the page, sweep.html [default: target/reports]
     #[arg(long, value_name = "DIR")]
     pub(crate) report_dir: Option<PathBuf>,
     /// Print one JSON object on stdout, and all other output on stderr
@@ -65,6 +65,9 @@ pub(crate) struct MergeArgs {
     /// Checkpoint files that the shards of one sweep wrote with --checkpoint
     #[arg(required = true, value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
+    /// Directory of the page, sweep.html [default: target/reports]
+    #[arg(long, value_name = "DIR")]
+    pub(crate) report_dir: Option<PathBuf>,
     /// Write the results to this file as JUnit XML: one suite per scenario, one case per seed
     #[arg(long, value_name = "FILE")]
     pub(crate) junit: Option<PathBuf>,

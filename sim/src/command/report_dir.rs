@@ -10,7 +10,7 @@ use serde::Serialize;
 use crate::error::HarnessError;
 
 /// Default parent of report directories, relative to the current directory.
-const REPORTS: &str = "target/reports";
+pub(super) const REPORTS: &str = "target/reports";
 
 /// Returns the default report directory for a plan.
 pub(super) fn report_folder(plan: &Plan) -> PathBuf {

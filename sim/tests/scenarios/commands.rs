@@ -158,7 +158,14 @@ const SHARDS: &[Line] = &[
         code: 0,
         expected: &[Stdout("resuming from kept/1: 2 runs already done")],
     },
-    Line { words: "merge kept/1", code: 3, expected: &[Stdout("shard 2/2 is missing")] },
+    Line {
+        words: "merge kept/1",
+        code: 3,
+        expected: &[
+            Stdout("shard 2/2 is missing"),
+            File("target/reports/sweep.html", "shard 2/2 is missing"),
+        ],
+    },
     Line {
         words: "sweep smoke/basic-1 --seeds 1..4 --shard 2/2 --checkpoint kept/2 --same 100% --junit 2.xml",
         code: 0,
@@ -201,6 +208,8 @@ const SWEEP_SHRINKS: &[Line] = &[Line {
     expected: &[
         File("failed/planted-ack-before-durable-1-R2/verdict.json", "\"broken\""),
         Stdout(" run target/shrunk/planted-ack-before-durable-1-R2/plan.json"),
+        Stdout("page failed/sweep.html"),
+        File("failed/sweep.html", "\"../target/shrunk/planted-ack-before-durable-1-R2/index.html"),
         File("target/shrunk/planted-ack-before-durable-1-R2/verdict.json", "\"broken\""),
     ],
 }];

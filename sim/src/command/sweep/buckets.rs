@@ -11,7 +11,9 @@ use std::collections::btree_map::{BTreeMap, Entry};
 use std::fmt::Write as _;
 use std::path::Path;
 
+use mettle_reports::sweep;
 use mettle_reports::verdict::{Bucket, Finding};
+use mettle_scenarios::checks::id;
 use serde::Serialize;
 
 use super::super::report_dir::page_at;
@@ -177,10 +179,24 @@ impl Buckets {
     }
 }
 
-/// Returns a notice if some buckets have no report because of the limits. Harness errors are not counted.
-pub(super) fn unreported(groups: &[Group]) -> Option<String> {
-    let lacks = |group: &&Group| group.first.report.is_none() && group.first.verdict != "error";
-    let lacking = groups.iter().filter(lacks).count() as u64;
+/// Combines the buckets that probably have one cause.
+pub(super) fn by_cause(buckets: &[Group]) -> Vec<sweep::Group> {
+    sweep::groups(&buckets.iter().map(Group::failure).collect::<Vec<_>>())
+}
+
+/// Formats one entry of the sweep's summary for each cause.
+pub(super) fn entries(buckets: &[Group]) -> Vec<String> {
+    let entry = |group: &sweep::Group| {
+        let example = buckets.iter().find(|it| it.first.repro == group.messages[0].repro);
+        example.expect("a group's example is that of a bucket").entry(group)
+    };
+    by_cause(buckets).iter().map(entry).collect()
+}
+
+/// Returns a notice if some groups have no report because of the limits. Harness errors are not counted.
+pub(super) fn unreported(buckets: &[Group]) -> Option<String> {
+    let lacks = |example: &sweep::Failure| example.report.is_none() && example.verdict != "error";
+    let lacking = by_cause(buckets).iter().filter(|it| lacks(&it.messages[0])).count() as u64;
     (lacking > 0).then(|| {
         format!(
             "no report for {} below: the limits are {REPORTS_PER_MESSAGE} reports per message and \
@@ -195,10 +211,14 @@ impl ShrinkOutcome {
     pub(super) fn line(&self, kind: &Kind) -> String {
         match self {
             ShrinkOutcome::Run(shrunk) => {
-                format!("shrunk: {}: {}; {}", kind.bucket, shrunk.left, shrunk.repro)
+                format!("shrunk: {}: {}; {}", id(&kind.bucket.checker), shrunk.left, shrunk.repro)
             }
             ShrinkOutcome::None(why) => {
-                format!("not shrunk: {}: {}", kind.bucket, why.lines().next().unwrap_or_default())
+                format!(
+                    "not shrunk: {}: {}",
+                    id(&kind.bucket.checker),
+                    why.lines().next().unwrap_or_default()
+                )
             }
         }
     }
@@ -212,10 +232,28 @@ impl Group {
         report.as_deref().filter(|_| is_open).map(|report| (report, checker.as_str()))
     }
 
-    /// Formats the bucket for the sweep's summary.
-    pub(super) fn entry(&self) -> String {
-        let Group { kind, count: all, first, shrunk } = self;
-        let mut entry = format!("\n{}  {}  {}", first.verdict, count(*all, "run"), kind.bucket);
+    /// Converts the bucket for grouping by cause.
+    pub(super) fn failure(&self) -> sweep::Failure {
+        let Failure { verdict, seed, reason, repro, report, .. } = &self.first;
+        let mut failure = sweep::Failure::new(verdict, &self.kind.bucket, *seed, reason, repro);
+        (failure.count, failure.report) = (self.count, report.clone());
+        if let Some(ShrinkOutcome::Run(it)) = &self.shrunk {
+            failure.small = Some(sweep::Shrunk::new(
+                it.left.faults as usize,
+                it.left.operations as usize,
+                it.complete,
+                &it.report,
+                &it.repro,
+            ));
+        }
+        failure
+    }
+
+    /// Formats `group`, whose example is that of this bucket.
+    fn entry(&self, group: &sweep::Group) -> String {
+        let Group { kind, first, shrunk, .. } = self;
+        let mut entry =
+            format!("\n{}  {}  {}", first.verdict, count(group.count, "run"), group.title);
         let mut row = |name: &str, value: &str| {
             let _ = write!(entry, "\n  {name:<11}{value}");
         };
@@ -239,6 +277,9 @@ impl Group {
             }
             Some(ShrinkOutcome::None(why)) => row("not shrunk", why),
             None => {}
+        }
+        if let others @ 1.. = group.messages.len() as u64 - 1 {
+            row("also", &format!("{}, on the page", count(others, "other message")));
         }
         entry
     }

@@ -5,11 +5,16 @@ use std::collections::BTreeMap;
 use mettle_checker::build::Build;
 use mettle_page::junit::{self, Case, Problem, Status, Suite};
 
-use super::run_result::Ended;
+use super::run_result::{Ended, Judged};
 
-/// The test cases so far, by scenario and seed.
+/// The test cases so far.
 #[derive(Debug, Default)]
-pub(super) struct Junit(BTreeMap<String, BTreeMap<u64, Case>>);
+pub(super) struct Junit {
+    /// By scenario and seed.
+    cases: BTreeMap<String, BTreeMap<u64, Case>>,
+    /// What each run did not check, by the class and name of its case.
+    not_checked: BTreeMap<(String, String), Vec<String>>,
+}
 
 impl Junit {
     pub(super) fn add(&mut self, ended: &Ended) {
@@ -19,8 +24,14 @@ impl Junit {
             if verdict == "error" { Status::Error(problem) } else { Status::Failure(problem) }
         });
         let (class, name) = (ended.scenario.clone(), format!("seed {}", ended.seed));
+        if let Judged::Verdict(verdict) = &ended.judged {
+            for reason in verdict.not_checked() {
+                let lines = self.not_checked.entry((class.clone(), name.clone())).or_default();
+                lines.push(format!("not checked: {reason}"));
+            }
+        }
         let case = Case { class, name, seconds: Some(ended.cpu_seconds), status };
-        self.0.entry(ended.scenario.clone()).or_default().insert(ended.seed, case);
+        self.cases.entry(ended.scenario.clone()).or_default().insert(ended.seed, case);
     }
 
     /// Returns the XML. A `shortfall` of the sweep as a whole adds an error case, so that CI does not show a pass.
@@ -31,18 +42,21 @@ impl Junit {
                 Case { class: "sweep".into(), name: "complete".into(), seconds: None, status };
             Suite { name: "sweep".into(), cases: vec![case] }
         });
-        let scenarios = self.0.iter().map(|(name, cases)| Suite {
+        let scenarios = self.cases.iter().map(|(name, cases)| Suite {
             name: name.clone(),
             cases: cases.values().cloned().collect(),
         });
         let suites: Vec<Suite> = incomplete.into_iter().chain(scenarios).collect();
-        junit::document("cargo sim sweep", &Build::current().long(), &suites)
+        let output = |case: &Case| {
+            Some(self.not_checked.get(&(case.class.clone(), case.name.clone()))?.join("\n"))
+        };
+        junit::document_with_output("cargo sim sweep", &Build::current().long(), &suites, &output)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::run_result::Judged;
+
     use super::*;
 
     #[test]

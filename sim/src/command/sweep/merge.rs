@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use super::checkpoint::{self, Checkpoint, Header};
+use super::output;
 use super::tally::{Tally, count};
 use crate::args::MergeArgs;
 use crate::console::Console;
@@ -30,7 +31,7 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<u8, HarnessError> {
             return Err(refused("another file holds the same shard"));
         }
     }
-    let page = pages(first, &shares);
+    let notices = notices(first, &shares);
     let mut made = BTreeSet::new();
     for (kept, ended) in
         shares.values().flat_map(|kept| kept.ended.iter().map(move |ended| (kept, ended)))
@@ -48,15 +49,8 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<u8, HarnessError> {
     for ended in shares.values().flat_map(|kept| &kept.ended) {
         tally.add(ended);
     }
-    let summary = tally.summary();
-    console.text(&summary.page());
-    for line in &page {
-        console.text(line);
-    }
-    for group in &summary.buckets {
-        console.text(&group.entry());
-    }
-    console.object(&summary)?;
+    let page = output::page_path(args.report_dir.as_deref(), Shard::WHOLE);
+    console.object(&output::show(&tally, tally.summary(), &notices, &page, console))?;
     tally.write_junit(args.junit.as_ref())?;
     Ok(tally.exit_code())
 }
@@ -74,7 +68,7 @@ fn wanted(shares: &BTreeMap<Shard, Checkpoint>) -> u64 {
 }
 
 /// Returns notices about shards that are missing, stopped early, or come from different builds.
-fn pages(first: &Path, shares: &BTreeMap<Shard, Checkpoint>) -> Vec<String> {
+fn notices(first: &Path, shares: &BTreeMap<Shard, Checkpoint>) -> Vec<String> {
     let mut lines = Vec::new();
     let of = shares.keys().next().map_or(0, |shard| shard.of);
     for number in 1..=of {

@@ -11,6 +11,7 @@ mod input;
 mod junit;
 mod limits;
 mod merge;
+mod output;
 mod run_result;
 mod shrink_queue;
 mod tally;
@@ -48,6 +49,9 @@ pub(crate) fn sweep(args: &SweepArgs) -> Result<u8, HarnessError> {
     tally.listed = seeds.has_gaps().then(|| seeds.to_string());
     // Overwrite the JUnit file now, so that a killed sweep does not leave an earlier passing result behind.
     tally.write_junit(args.junit.as_ref())?;
+    let page = output::page_path(args.report_dir.as_deref(), args.shard);
+    // Likewise for the page, if there is one.
+    let _ = std::fs::remove_file(&page);
     let mut done = BTreeSet::new();
     let mut keeper = None;
     if let Some(file) = &args.keep {
@@ -77,16 +81,12 @@ pub(crate) fn sweep(args: &SweepArgs) -> Result<u8, HarnessError> {
     if args.shrink && written.is_ok() && !tally.was_interrupted() {
         shrink_queue::shrink_rest(&mut summary.buckets, jobs, console)?;
     }
-    console.text(&summary.page());
-    if let Some(hint) = tally.hint(args.keep.is_some()).filter(|_| written.is_ok()) {
-        console.text(&format!("  {hint}"));
-    }
-    for group in &summary.buckets {
-        console.text(&group.entry());
-    }
+    let hint =
+        tally.hint(args.keep.is_some()).filter(|_| written.is_ok()).map(|it| format!("  {it}"));
+    let object = output::show(&tally, summary, hint.as_slice(), &page, console);
     tally.write_junit(args.junit.as_ref())?;
     written?;
-    console.object(&summary)?;
+    console.object(&object)?;
     Ok(tally.exit_code())
 }
 

@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 
 use mettle_checker::build::Build;
+use mettle_reports::sweep::Coverage;
 use mettle_reports::verdict::{FaultCount, Status, Verdict};
 
 use super::buckets::{Buckets, Kind, Placement, ShrinkOutcome};
@@ -15,7 +16,7 @@ use super::junit::Junit;
 use super::limits::Stopped;
 use super::run_result::{Ended, Judged};
 use crate::error::{EXIT_HARNESS, HarnessError};
-use summary::Summary;
+pub(super) use summary::Summary;
 
 /// A kind of fault that fired this often in a sweep without any effect indicates a harness bug.
 const FIRED_ENOUGH: u64 = 30;
@@ -47,6 +48,7 @@ pub(super) struct Tally {
     examined: BTreeMap<String, u64>,
     seen: BTreeMap<String, u64>,
     buckets: Buckets,
+    coverage: Coverage,
     /// Per-run results, collected only with `--junit`.
     junit: Option<Junit>,
 }
@@ -117,7 +119,7 @@ impl Tally {
     }
 
     /// Returns the reason why the sweep does not pass even if all its runs did, if there is one.
-    fn shortfall(&self) -> Option<String> {
+    pub(super) fn shortfall(&self) -> Option<String> {
         let (missing, without_effect) = (self.missing(), self.without_effect());
         if self.left() > 0 {
             Some(format!(
@@ -135,6 +137,7 @@ impl Tally {
 
     fn count(&mut self, verdict: &Verdict) {
         *self.words.entry(verdict.verdict).or_default() += 1;
+        self.coverage.add(verdict);
         self.ok_operations += verdict.operations.ok;
         self.sim_seconds += verdict.sim_seconds;
         for fault in &verdict.faults {
@@ -240,6 +243,8 @@ impl Tally {
             unreached: self.unreached(),
             missing: self.missing(),
             build: Build::current(),
+            coverage: self.coverage.clone(),
+            gaps: self.coverage.gaps(),
         }
     }
 }

@@ -37,8 +37,8 @@ fn each_bucket_keeps_one_report() {
     let groups = buckets.groups();
     assert_eq!(groups.iter().map(|group| group.count).collect::<Vec<_>>(), [3, 1, 1]);
     assert_eq!(
-        groups[0].entry(),
-        "\nerror  3 runs  harness: no event in …\n\
+        entries(&groups)[0],
+        "\nerror  4 runs  harness: stuck: no event in 10 s\n\
          \x20 faults     kill\n\
          \x20 first      test/x seed 4\n\
          \x20 reason     stuck: no event in 10 s\n\

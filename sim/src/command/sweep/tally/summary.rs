@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use mettle_checker::build::Build;
+use mettle_reports::sweep::Coverage;
 use mettle_reports::verdict::FaultCount;
 use serde::Serialize;
 
@@ -11,7 +12,7 @@ use super::super::coverage::{Pairs, Unreached};
 use super::super::limits::Stopped;
 use super::count;
 
-/// The output of `--json`.
+/// The totals of a sweep.
 #[derive(Debug, Serialize)]
 pub(in super::super) struct Summary {
     pub(super) runs: u64,
@@ -48,6 +49,9 @@ pub(in super::super) struct Summary {
     /// The coverage that a sweep of this size requires but lacks. If there is any, the sweep's result is unknown.
     pub(super) missing: Vec<String>,
     pub(super) build: Build,
+    pub(in super::super) coverage: Coverage,
+    /// The empty cells of the matrix that no declared need explains.
+    pub(super) gaps: Vec<String>,
 }
 
 impl Summary {
@@ -92,6 +96,7 @@ impl Summary {
             let names = self.missing.join(", ");
             lines.push(format!("unknown: required coverage is missing: {names}"));
         }
+        lines.extend(self.coverage.lines().iter().map(|line| format!("  {line}")));
         lines.extend(self.unreached.lines(self.runs).iter().map(|line| format!("  {line}")));
         lines.push(format!(
             "  {} ok; {:.0} runs per core-hour, {:.1} simulated seconds per CPU-second, peak {:.0} MB",

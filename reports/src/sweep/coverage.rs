@@ -1,0 +1,180 @@
+//! Counts the cases of many runs by feature, fault family and check family.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
+
+use mettle_checker::display::count;
+use mettle_scenarios::{checks, fault};
+use serde::{Deserialize, Serialize};
+
+use super::dimensions::{self, ANY, FEATURES, RUNS, SINGLE_MEMBER};
+use crate::verdict::{Operations, Verdict};
+
+/// The number of gaps that the terminal names.
+const GAPS_SHOWN: usize = 4;
+
+/// Each check's id by its long name. A search for each check of each run would slow a long sweep's merge.
+static IDS: LazyLock<BTreeMap<String, &str>> =
+    LazyLock::new(|| checks::all().map(|it| (checks::long_name(it.rule), it.id)).collect());
+
+/// What a set of runs checked.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Coverage {
+    pub(super) runs: u64,
+    pub(super) runs_with_several_members: u64,
+    /// The runs with a "not checked" note.
+    pub(super) runs_not_fully_checked: u64,
+    /// Client operations of any outcome.
+    pub(super) operations: u64,
+    pub(super) checks: BTreeMap<String, CheckTotals>,
+    /// Cases by feature, then by fault family or second feature, then by check family.
+    matrix: BTreeMap<String, BTreeMap<String, BTreeMap<String, u64>>>,
+}
+
+/// The cases of one check, and the runs that had any.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct CheckTotals {
+    pub(super) runs: u64,
+    pub(super) runs_with_several_members: u64,
+    pub(super) cases: u64,
+}
+
+impl Coverage {
+    /// Counts one run.
+    pub fn add(&mut self, verdict: &Verdict) {
+        let features: BTreeSet<&str> = verdict.features().collect();
+        let several = u64::from(!features.contains(SINGLE_MEMBER));
+        let Operations { ok, fail, unknown } = verdict.operations;
+        self.runs += 1;
+        self.runs_with_several_members += several;
+        self.runs_not_fully_checked += u64::from(verdict.not_checked().next().is_some());
+        self.operations += ok + fail + unknown;
+        let mut columns = BTreeMap::from([(RUNS, 1)]);
+        for (name, &cases) in &verdict.examined {
+            let (id, runs) = (IDS.get(name).copied().unwrap_or(name), u64::from(cases > 0));
+            self.add_check(
+                id,
+                CheckTotals { runs, runs_with_several_members: runs * several, cases },
+            );
+            *columns.entry(dimensions::check_family(id)).or_default() += cases;
+        }
+        let fired =
+            verdict.faults.iter().filter(|it| it.fired > 0).filter_map(|it| fault::named(&it.name));
+        let faults: BTreeSet<String> =
+            fired.map(|(family, _)| dimensions::fault_family(family)).collect();
+        for feature in features.iter().copied().chain([ANY]) {
+            for fault in faults.iter().map(String::as_str).chain([ANY]) {
+                self.add_row(feature, fault, columns.iter().map(|(name, cases)| (*name, *cases)));
+            }
+        }
+        for feature in &features {
+            for other in &features {
+                self.add_row(feature, other, [(RUNS, 1)]);
+            }
+        }
+    }
+
+    /// Adds the counts of other runs.
+    pub fn merge(&mut self, other: &Coverage) {
+        self.runs += other.runs;
+        self.runs_with_several_members += other.runs_with_several_members;
+        self.runs_not_fully_checked += other.runs_not_fully_checked;
+        self.operations += other.operations;
+        for (id, totals) in &other.checks {
+            self.add_check(id, *totals);
+        }
+        for (feature, rows) in &other.matrix {
+            for (with, row) in rows {
+                self.add_row(
+                    feature,
+                    with,
+                    row.iter().map(|(name, cases)| (name.as_str(), *cases)),
+                );
+            }
+        }
+    }
+
+    fn add_check(&mut self, id: &str, more: CheckTotals) {
+        let totals = self.checks.entry(id.to_owned()).or_default();
+        totals.runs += more.runs;
+        totals.runs_with_several_members += more.runs_with_several_members;
+        totals.cases += more.cases;
+    }
+
+    fn add_row<'a>(
+        &mut self,
+        feature: &str,
+        with: &str,
+        counts: impl IntoIterator<Item = (&'a str, u64)>,
+    ) {
+        let row =
+            self.matrix.entry(feature.to_owned()).or_default().entry(with.to_owned()).or_default();
+        for (column, count) in counts {
+            *row.entry(column.to_owned()).or_default() += count;
+        }
+    }
+
+    pub(super) fn cell(&self, [feature, with, column]: [&str; 3]) -> u64 {
+        self.matrix.get(feature).and_then(|rows| rows.get(with)?.get(column)).copied().unwrap_or(0)
+    }
+
+    /// Returns `any`, the expected features, and any others that a run reported.
+    pub(super) fn feature_rows(&self) -> Vec<&str> {
+        let others = self
+            .matrix
+            .keys()
+            .map(String::as_str)
+            .filter(|it| *it != ANY && !FEATURES.contains(it));
+        [ANY].into_iter().chain(FEATURES).chain(others).collect()
+    }
+
+    /// Describes the empty cells that no declared need explains, the widest first. A gap within a wider one is omitted.
+    pub fn gaps(&self) -> Vec<String> {
+        let (features, faults, columns) =
+            (self.feature_rows(), dimensions::fault_rows(), dimensions::columns());
+        let mut cells = Vec::new();
+        for (at, &feature) in features.iter().enumerate() {
+            for fault in &faults {
+                cells.extend(columns.iter().map(|column| [feature, fault, column]));
+            }
+            cells.extend(features[..at].iter().skip(1).map(|other| [other, feature, RUNS]));
+        }
+        cells.retain(|cell| self.cell(*cell) == 0 && dimensions::need(*cell).is_none());
+        let is_open = |part: &&str| [ANY, RUNS].contains(part);
+        cells.sort_by_key(|cell| cell.iter().filter(|part| !is_open(part)).count());
+        let mut gaps: Vec<[&str; 3]> = Vec::new();
+        for cell in cells {
+            if !gaps.iter().any(|wider| wider.iter().all(|it| is_open(it) || cell.contains(it))) {
+                gaps.push(cell);
+            }
+        }
+        gaps.into_iter().map(describe).collect()
+    }
+
+    /// Returns lines for the terminal: how many runs were not fully checked, and the first gaps.
+    pub fn lines(&self) -> Vec<String> {
+        let (mut lines, gaps) = (Vec::new(), self.gaps());
+        if self.runs_not_fully_checked > 0 {
+            lines.push(format!(
+                "not checked: parts of {}",
+                count(self.runs_not_fully_checked as usize, "run")
+            ));
+        }
+        if !gaps.is_empty() {
+            let first = gaps[..gaps.len().min(GAPS_SHOWN)].join("; ");
+            let more = if gaps.len() > GAPS_SHOWN { "; more on the page" } else { "" };
+            lines.push(format!("{} in the matrix: {first}{more}", count(gaps.len(), "gap")));
+        }
+        lines
+    }
+}
+
+fn describe([feature, with, column]: [&str; 3]) -> String {
+    let what = if column == RUNS { "no run".to_owned() } else { format!("no case for {column}") };
+    match (feature, with) {
+        (ANY, ANY) => what,
+        (ANY, one) | (one, ANY) => format!("{what} with {one}"),
+        _ => format!("{what} with {feature} and {with}"),
+    }
+}

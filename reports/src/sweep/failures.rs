@@ -1,0 +1,157 @@
+//! Groups failures by check and kind of violation. One bug shows with many faults, and with several messages.
+
+use std::cmp::Reverse;
+
+use mettle_checker::{anomaly, display};
+use mettle_scenarios::checks;
+use serde::{Deserialize, Serialize};
+
+use crate::verdict::{Bucket, QUOTING};
+
+/// The maximum length of a title that quotes a message, in characters.
+const TITLE_CHARS: usize = 160;
+
+/// The failed runs with the same check and message, and one example.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Failure {
+    /// The name of the verdict, or `error` if the harness failed.
+    pub verdict: String,
+    /// The check's id.
+    pub checker: String,
+    /// The message without the values that vary between runs.
+    pub sentence: String,
+    /// The number of runs.
+    pub count: u64,
+    /// The example's seed.
+    pub first_seed: u64,
+    /// The example's message.
+    pub reason: String,
+    /// The command that reproduces the example.
+    pub repro: String,
+    /// The example's report directory.
+    pub report: Option<String>,
+    /// The example after shrinking.
+    pub small: Option<Shrunk>,
+}
+
+/// A failed run that `shrink` has reduced.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Shrunk {
+    left: Size,
+    complete: bool,
+    pub(super) report: String,
+    pub(super) repro: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Size {
+    faults: usize,
+    operations: usize,
+}
+
+/// The failures that probably have one cause.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Group {
+    /// The check and the kind of violation, such as `epoch.durable: lost write`.
+    pub title: String,
+    /// The number of runs.
+    pub count: u64,
+    /// One entry per message, starting with the best example. Never empty.
+    pub messages: Vec<Failure>,
+}
+
+impl Shrunk {
+    /// Describes a shrunk run. It is `complete` if every remaining fault and operation is necessary.
+    pub fn new(
+        faults: usize,
+        operations: usize,
+        complete: bool,
+        report: &str,
+        repro: &str,
+    ) -> Self {
+        Shrunk {
+            left: Size { faults, operations },
+            complete,
+            report: report.into(),
+            repro: repro.into(),
+        }
+    }
+
+    /// Formats the size, such as `1 fault, 2 operations`.
+    pub fn size_text(&self) -> String {
+        let end = if self.complete { "" } else { ", may shrink further" };
+        format!(
+            "{}, {}{end}",
+            display::count(self.left.faults, "fault"),
+            display::count(self.left.operations, "operation")
+        )
+    }
+}
+
+impl Failure {
+    /// Describes one failed run without a report.
+    pub fn new(verdict: &str, bucket: &Bucket, seed: u64, reason: &str, repro: &str) -> Self {
+        Failure {
+            verdict: verdict.into(),
+            checker: checks::id(&bucket.checker).into(),
+            sentence: bucket.clause.clone(),
+            count: 1,
+            first_seed: seed,
+            reason: reason.into(),
+            repro: repro.into(),
+            report: None,
+            small: None,
+        }
+    }
+
+    /// Rewrites the paths of the reports, to make them relative to a page.
+    pub fn relink(&mut self, link: impl Fn(&str) -> String) {
+        for path in self.report.iter_mut().chain(self.small.iter_mut().map(|it| &mut it.report)) {
+            *path = link(path);
+        }
+    }
+
+    /// Returns the kind of violation, unless only the message tells causes apart, as with two panics.
+    fn anomaly(&self) -> Option<&str> {
+        let is_generic = self.verdict == "error" || QUOTING.contains(&&*self.checker);
+        anomaly::split(&self.reason).0.filter(|_| !is_generic)
+    }
+
+    fn cause(&self) -> [&str; 3] {
+        [&self.verdict, &self.checker, self.anomaly().unwrap_or(&self.sentence)]
+    }
+
+    fn title(&self) -> String {
+        let what = self.anomaly().or(self.reason.lines().next()).unwrap_or_default();
+        format!("{}: {}", self.checker, display::fitted(what, TITLE_CHARS))
+    }
+}
+
+/// Groups failures, the most frequent first and undecided runs last. An example is a shrunk run if possible, or else
+/// a run with a report.
+pub fn groups(failures: &[Failure]) -> Vec<Group> {
+    let mut failures = failures.to_vec();
+    failures.sort_by_key(|it| (it.small.is_none(), it.report.is_none(), it.first_seed));
+    let mut groups: Vec<Group> = Vec::new();
+    for failure in failures {
+        let Some(group) = groups.iter_mut().find(|it| it.messages[0].cause() == failure.cause())
+        else {
+            groups.push(Group {
+                title: failure.title(),
+                count: failure.count,
+                messages: vec![failure],
+            });
+            continue;
+        };
+        group.count += failure.count;
+        match group.messages.iter_mut().find(|it| it.sentence == failure.sentence) {
+            Some(known) => known.count += failure.count,
+            None => group.messages.push(failure),
+        }
+    }
+    groups.sort_by_key(|it| (it.messages[0].verdict == "unknown", Reverse(it.count)));
+    groups
+}

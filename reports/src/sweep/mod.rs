@@ -1,0 +1,13 @@
+//! The results of many runs: failures by group, the coverage matrix, and the page that shows both.
+
+mod coverage;
+mod dimensions;
+#[cfg(test)]
+mod exclusions;
+mod failures;
+pub mod page;
+#[cfg(test)]
+mod tests;
+
+pub use coverage::Coverage;
+pub use failures::{Failure, Group, Shrunk, groups};

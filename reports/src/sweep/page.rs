@@ -1,0 +1,190 @@
+//! Renders the sections of a sweep's page. The nightly run adds its own to them.
+
+use std::fmt::Write as _;
+
+use mettle_checker::display::{count, xml};
+
+use super::dimensions::{self, ANY, RUNS};
+use super::{Coverage, Failure, Group, groups};
+use crate::checks::meaning;
+
+/// The style sheet of the page.
+pub const STYLE: &str = include_str!("page.css");
+
+/// Returns a self-contained page. `problems` are listed in its header. Only `sections` is HTML.
+pub fn document(
+    verdict: &str,
+    title: &str,
+    subtitle: &str,
+    problems: &[String],
+    sections: &str,
+) -> String {
+    let [verdict, title, subtitle] = [verdict, title, subtitle].map(xml);
+    let problems = joined(problems.iter().map(|it| format!("<p class=\"bad\">{}</p>", xml(it))));
+    format!(
+        "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\n\
+         <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
+         <title>{verdict}: {title}</title>\n<style>\n{STYLE}</style></head><body>\n\
+         <header><span class=\"verdict {verdict}\">{verdict}</span><div><h1>{title}</h1>\
+         <p class=\"quiet\">{subtitle}</p>{problems}</div></header>\n{sections}</body></html>\n"
+    )
+}
+
+/// Renders the failures by group, the matrix and the table of checks. Report paths must be relative to the page.
+pub fn sections(failures: &[Failure], coverage: &Coverage) -> String {
+    let articles = joined(groups(failures).iter().map(article));
+    let none = if articles.is_empty() { "<p class=\"good\">None.</p>" } else { "" };
+    format!(
+        "<section><h2>Failures</h2>{none}{articles}</section>\n{}{}",
+        matrix(coverage),
+        checks(coverage)
+    )
+}
+
+/// Renders a collapsed list, or nothing if it is empty.
+pub fn list<'a>(title: &str, items: impl IntoIterator<Item = &'a String>) -> String {
+    let items: Vec<String> = items.into_iter().map(|it| format!("<li>{}</li>", xml(it))).collect();
+    if items.is_empty() {
+        return String::new();
+    }
+    details(&format!("{title}: {}", items.len()), &format!("<ul>{}</ul>", items.concat()))
+}
+
+fn details(summary: &str, body: &str) -> String {
+    format!("<details><summary>{}</summary>{body}</details>", xml(summary))
+}
+
+fn joined(parts: impl Iterator<Item = String>) -> String {
+    parts.collect()
+}
+
+fn article(group: &Group) -> String {
+    let (first, others) = (&group.messages[0], &group.messages[1..]);
+    let class = if first.verdict == "unknown" { "doubt" } else { "bad" };
+    let rule = meaning(&first.checker)
+        .map_or_else(String::new, |it| format!("<p class=\"quiet\">The check: {}</p>", xml(it)));
+    let others = match others.len() {
+        0 => String::new(),
+        number => details(&count(number, "other message"), &joined(others.iter().map(example))),
+    };
+    format!(
+        "<article><p><b class=\"{class}\">{} × {}</b> <span class=\"quiet\">{}</span></p>{rule}{}{others}</article>",
+        group.count,
+        xml(&group.title),
+        xml(&first.verdict.replace('_', " ")),
+        example(first)
+    )
+}
+
+fn example(failure: &Failure) -> String {
+    let command = |text: &str| format!("<pre><code>{}</code></pre>", xml(text));
+    let report = joined(failure.report.iter().map(|it| format!("; {}", link(it, "its report"))));
+    let small = failure.small.iter().map(|it| {
+        format!("<p>Shrunk to {}</p>{}", link(&it.report, &it.size_text()), command(&it.repro))
+    });
+    format!(
+        "<p>{}</p><p class=\"quiet\">{} like this; seed {}{report}</p>{}{}",
+        xml(&failure.reason),
+        count(failure.count as usize, "run"),
+        failure.first_seed,
+        command(&failure.repro),
+        joined(small)
+    )
+}
+
+/// Links to a report. The path is percent-encoded, so that it cannot be read as a scheme or a fragment.
+fn link(directory: &str, text: &str) -> String {
+    let encode = |byte: u8| {
+        if byte.is_ascii_alphanumeric() || b"/-._".contains(&byte) {
+            char::from(byte).to_string()
+        } else {
+            format!("%{byte:02X}")
+        }
+    };
+    format!("<a href=\"{}/index.html\">{text}</a>", joined(directory.bytes().map(encode)))
+}
+
+fn matrix(coverage: &Coverage) -> String {
+    let (features, faults, columns) =
+        (coverage.feature_rows(), dimensions::fault_rows(), dimensions::columns());
+    let faults: Vec<&str> = faults.iter().map(String::as_str).collect();
+    let by_fault =
+        |feature| table(coverage, &faults, &columns, |fault, check| [feature, fault, check]);
+    let runs = |with| table(coverage, &features[1..], with, |feature, with| [feature, with, RUNS]);
+    let used = features[1..].iter().filter(|it| coverage.cell([it, ANY, RUNS]) > 0);
+    let needs = dimensions::NEEDS.map(|([one, other], why)| format!("{one} and {other}: {why}"));
+    format!(
+        "<section><h2>Matrix</h2><p class=\"quiet\">A cell counts the cases of a check family in the runs that had a \
+         feature, or in which a fault fired. An empty cell is a declared need (n/a) or a gap.</p>{}{}\
+         <h3>Cases by feature</h3>{}<h3>Cases by fault</h3>{}{}\
+         <h3>Runs by feature and fault</h3>{}<h3>Runs with two features</h3>{}</section>\n",
+        list("Gaps", &coverage.gaps()),
+        list("Declared needs", &needs),
+        table(coverage, &features, &columns, |feature, check| [feature, ANY, check]),
+        by_fault(ANY),
+        joined(used.map(|it| details(&format!("Only runs with {it}"), &by_fault(it)))),
+        runs(&faults[1..]),
+        runs(&features[1..]),
+    )
+}
+
+fn table<'a>(
+    coverage: &Coverage,
+    rows: &[&'a str],
+    columns: &[&'a str],
+    key: impl Fn(&'a str, &'a str) -> [&'a str; 3],
+) -> String {
+    let head = |name: &&str| format!("<th>{}</th>", xml(&name.replace('_', " ")));
+    let cell = |key| match (coverage.cell(key), dimensions::need(key)) {
+        (0, Some(why)) => format!("<td class=\"quiet\" title=\"{}\">n/a</td>", xml(why)),
+        (0, None) => "<td class=\"gap\">gap</td>".to_owned(),
+        (cases, _) => format!("<td title=\"{cases}\">{}</td>", rounded(cases)),
+    };
+    let mut html = format!(
+        "<div class=\"matrix\"><table><tr><th></th>{}</tr>",
+        joined(columns.iter().map(head))
+    );
+    for row in rows {
+        let cells = joined(columns.iter().map(|column| cell(key(row, column))));
+        let _ = write!(html, "<tr>{}{cells}</tr>", head(row));
+    }
+    html + "</table></div>"
+}
+
+fn rounded(number: u64) -> String {
+    match number {
+        0..10_000 => number.to_string(),
+        10_000..10_000_000 => format!("{}k", number / 1000),
+        _ => format!("{}M", number / 1_000_000),
+    }
+}
+
+fn checks(coverage: &Coverage) -> String {
+    let share = |part: u64, all: u64| format!("{part} ({} %)", part * 100 / all.max(1));
+    let rows = coverage.checks.iter().map(|(id, totals)| {
+        format!(
+            "<tr><th title=\"{}\">{}</th><td>{}</td><td>{}</td><td>{}</td><td>{}</td></tr>",
+            xml(meaning(id).unwrap_or_default()),
+            xml(id),
+            dimensions::check_family(id),
+            share(totals.runs, coverage.runs),
+            share(totals.runs_with_several_members, coverage.runs_with_several_members),
+            totals.cases
+        )
+    });
+    let table = format!(
+        "<div class=\"matrix\"><table><tr><th>check</th><th>family</th><th>runs with cases</th>\
+         <th>of runs with several members</th><th>cases</th></tr>{}</table></div>",
+        joined(rows)
+    );
+    format!(
+        "<section><h2>Checks</h2><p>{} and {} in {}, {} of them with several members. \
+         {} had a part that was not checked.</p>{}</section>\n",
+        count(coverage.checks.values().map(|it| it.cases as usize).sum(), "case"),
+        count(coverage.operations as usize, "operation"),
+        count(coverage.runs as usize, "run"),
+        coverage.runs_with_several_members,
+        count(coverage.runs_not_fully_checked as usize, "run"),
+        details(&count(coverage.checks.len(), "check"), &table),
+    )
+}

@@ -1,0 +1,88 @@
+//! Tests of failure groups, the matrix and the page.
+
+use super::*;
+use crate::fixture;
+use crate::verdict::{Finding, Verdict};
+
+fn failure(checker: &str, seed: u64, reason: &str) -> Failure {
+    let finding = Finding {
+        checker: checker.into(),
+        reason: reason.into(),
+        ..fixture::broken().verdict.findings.remove(0)
+    };
+    Failure::new("broken", &finding.bucket(), seed, reason, "run <x>")
+}
+
+/// Returns a run with network and process faults, and three cases of one check.
+fn run(features: &[&str], check: &str) -> Verdict {
+    let seen = features.iter().map(|it| (format!("feature {it}"), 1)).collect();
+    Verdict { seen, examined: [(check.into(), 3)].into(), ..fixture::passed().verdict }
+}
+
+fn coverage(runs: &[Verdict]) -> Coverage {
+    let mut all = Coverage::default();
+    for run in runs {
+        all.add(run);
+    }
+    all
+}
+
+#[test]
+fn messages_of_one_violation_form_one_group_and_panics_do_not() {
+    let all = groups(&[
+        failure("no_panic", 1, "panic: m1 panicked: gone"),
+        failure("no_panic", 2, "panic: m1 panicked: overflow"),
+        failure("epoch.durable", 5, "lost write: m1 returned 97 keys without /w/1"),
+        failure("epoch.durable", 3, "lost write: m2 returned 5 keys without /w/7"),
+        failure("epoch.durable", 4, "lost write: two writes claim revision 7"),
+    ]);
+    assert_eq!((all.len(), &*all[0].title, all[0].count), (3, "epoch.durable: lost write", 3));
+    assert_eq!(
+        all[0].messages.iter().map(|it| (it.first_seed, it.count)).collect::<Vec<_>>(),
+        [(3, 2), (4, 1)]
+    );
+    assert_eq!(all[2].title, "no_panic: panic: m1 panicked: overflow");
+}
+
+#[test]
+fn an_empty_cell_is_a_need_or_part_of_one_gap() {
+    let mut unfired = run(&["arbiter"], "lease");
+    unfired.faults[0].fired = 0;
+    let gaps = coverage(&[
+        run(&["single_member"], "lease"),
+        run(&["auth"], "auth.denied"),
+        run(&["arbiter"], "auth.denied"),
+        unfired,
+    ])
+    .gaps();
+    let about = |word| gaps.iter().filter(|it| it.contains(word)).collect::<Vec<_>>();
+    assert_eq!(about("proxy"), ["no run with proxy"]);
+    assert_eq!(
+        about("arbiter"),
+        ["no run with auth and arbiter", "no case for leases with arbiter and network faults"]
+    );
+    assert_eq!(about("with auth")[0], "no case for leases with auth");
+}
+
+#[test]
+fn merged_shards_count_like_one_sweep() {
+    let check = "observe.one_leader_per_term";
+    let mut runs = [run(&["single_member"], check), run(&["auth"], check), run(&["auth"], "lease")];
+    runs[1].notes.push(fixture::not_checked());
+    let mut all = coverage(&runs[..1]);
+    all.merge(&coverage(&runs[1..]));
+    assert_eq!(all, coverage(&runs));
+    let totals = all.checks["raft.one_leader"];
+    assert_eq!((totals.runs, totals.runs_with_several_members, totals.cases), (2, 1, 6));
+    assert_eq!((all.operations, all.cell(["auth", "process faults", "raft"])), (3 * 1224, 3));
+    assert_eq!(all.lines()[0], "not checked: parts of 1 run");
+}
+
+#[test]
+fn text_stays_text() {
+    let failure = Failure { report: Some("javascript:<x>#".into()), ..failure("<x>", 1, "<x>") };
+    let sections = page::sections(&[failure], &coverage(&[run(&["<x>"], "<x>")]));
+    let page = page::document("<x>", "<x>", "<x>", &["<x>".into()], &sections);
+    assert!(!page.contains("<x>") && !page.contains("http"));
+    assert!(page.contains("href=\"javascript%3A%3Cx%3E%23/index.html\""));
+}
