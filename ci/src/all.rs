@@ -6,7 +6,10 @@ use std::path::Path;
 use anstream::eprintln;
 use clap::ValueEnum;
 
-use crate::{api, cargo, determinism, fresh_seeds, install, manual, python, tidy, tools, upgrade};
+use crate::{
+    api, cargo, determinism, fresh_seeds, install, manual, python, released_plans, tidy, tools,
+    upgrade,
+};
 
 /// A part of `cargo ci all`. The parts run in the order declared here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -27,6 +30,8 @@ pub(crate) enum Part {
     Etcd,
     /// A rolling upgrade from each release under load, a rollback, and that release's example
     Upgrade,
+    /// Each release's regression plans pass as it stored them, and its other plans and scenarios load
+    Plans,
     /// Unit tests in the simulated build
     UnitSim,
     /// Every shipped scenario with all its seeds
@@ -79,6 +84,7 @@ impl Part {
             ),
             Part::Etcd => tools::with_etcd_3_5(root),
             Part::Upgrade => upgrade::check(root),
+            Part::Plans => released_plans::check(root),
             Part::UnitSim => cargo::simulated_unit_tests(root),
             Part::Scenarios => group(scenarios),
             Part::Same => determinism::same(root),

@@ -15,6 +15,7 @@ mod measured;
 mod mutants;
 mod nightly;
 mod python;
+mod released_plans;
 mod releases;
 mod shard;
 mod tidy;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::error::{LoadError, nearest};
 use crate::reader::Layers;
-use crate::scenario::{Scenario, name_of, read, text_of};
+use crate::scenario::{CheckScript, Scenario, name_of, read, text_of};
 
 /// The directory of the shipped scenarios, relative to the workspace root.
 pub const FOLDER: &str = crate::file::FOLDER;
@@ -104,9 +104,29 @@ impl<'a> Catalog<'a> {
         probes: &[&str],
         guarantees: &[&str],
     ) -> Result<Scenario, LoadError> {
+        self.load_with(path, probes, guarantees, |_| Ok(()))
+    }
+
+    /// Like [`Catalog::load`], but also rejects each scripted request that fails `check_script`, with its line.
+    pub fn load_with(
+        self,
+        path: &Path,
+        probes: &[&str],
+        guarantees: &[&str],
+        check_script: CheckScript,
+    ) -> Result<Scenario, LoadError> {
+        read(&self.layers(path)?, probes, &name_of(path), Some(guarantees), check_script)
+    }
+
+    /// Like [`Catalog::read`], but a valid scenario is followed by the text of the files that it extends.
+    pub fn read_with_bases(self, path: &Path) -> std::io::Result<String> {
+        let layers = if crate::file::is_plan(path) { None } else { self.layers(path).ok() };
+        layers.map_or_else(|| self.read(path), |layers| Ok(layers.text()))
+    }
+
+    fn layers(self, path: &Path) -> Result<Layers, LoadError> {
         let text = self.built_in(path).map_or_else(|| text_of(path), |it| Ok(it.to_owned()))?;
-        let layers = Layers::load(&path.display().to_string(), &text, &|base| self.read(base))?;
-        read(&layers, probes, &name_of(path), Some(guarantees))
+        Layers::load(&path.display().to_string(), &text, &|base| self.read(base))
     }
 
     /// Returns the text of a file, on disk or built in.

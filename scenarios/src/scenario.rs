@@ -2,6 +2,7 @@
 
 mod contradictions;
 mod ineffective_faults;
+mod ineffective_keys;
 mod schema;
 mod scripted_workload;
 
@@ -37,6 +38,9 @@ pub type TrafficDraw = Traffic<Draw>;
 
 /// The number of seeds that a scenario lists for `cargo ci all scenarios`.
 pub const FIXED_SEEDS: usize = 3;
+
+/// Validates the requests of a scripted workload, which only a harness can interpret.
+pub type CheckScript = fn(&Tape) -> Result<(), String>;
 
 /// One scenario file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -104,7 +108,7 @@ fn read_file(
 ) -> Result<Scenario, LoadError> {
     let layers =
         Layers::load(&path.display().to_string(), &text_of(path)?, &crate::file::read_text)?;
-    read(&layers, probes, &name_of(path), guarantees)
+    read(&layers, probes, &name_of(path), guarantees, |_| Ok(()))
 }
 
 /// Returns the text of a scenario file.
@@ -134,7 +138,7 @@ pub fn name_of(path: &Path) -> String {
 
 /// Parses a scenario from its text. `file` is the name to show in errors.
 pub fn parse(file: &str, name: &str, text: &str, probes: &[&str]) -> Result<Scenario, LoadError> {
-    read(&Layers::load(file, text, &crate::file::read_text)?, probes, name, None)
+    read(&Layers::load(file, text, &crate::file::read_text)?, probes, name, None, |_| Ok(()))
 }
 
 pub(crate) fn read(
@@ -142,6 +146,7 @@ pub(crate) fn read(
     probes: &[&str],
     name: &str,
     guarantees: Option<&[&str]>,
+    check_script: CheckScript,
 ) -> Result<Scenario, LoadError> {
     let warnings = &RefCell::default();
     let source = Source { layers, probes, warnings };
@@ -192,12 +197,13 @@ pub(crate) fn read(
         directed_tests: Selection::read(&root)?,
         warnings: Vec::new(),
     };
-    scenario.tape = scripted_workload::read(&root, &scenario, drawn)?;
+    scenario.tape = scripted_workload::read(&root, &scenario, drawn, check_script)?;
     if let Some(swarm) = &mut scenario.swarm {
         swarm.defer_to_fixed_features(&root)?;
     }
     root.advise(contradictions::check(&root, &scenario))?;
     root.advise(ineffective_faults::check(&root, &scenario))?;
+    ineffective_keys::check(&root, &scenario)?;
     if let Some(guarantees) = guarantees {
         contradictions::guarantees(&root, guarantees)?;
     }

@@ -35,7 +35,8 @@ pub fn page() -> String {
     write!(
         page,
         "\nGroups: {}. `struck` means the members that the previous step, or the awaited fault, affected. \
-        Outside `[[fault.then]]`, it also means the member that raised the trigger.\n\n\
+        Outside `[[fault.then]]`, it also means the member that raised the trigger. `kill`, `pause` and \
+        `isolate` also accept `proxy` and `cache`, the processes of the proxy and of a cache client.\n\n\
         Triggers: {}.\n\n\
         A fault that corrupts or deletes durable data counts against the *fault budget*: at most a minority of the \
         members may have damaged data at a time. A fault that would exceed the budget is skipped and counted, unless \
@@ -50,7 +51,8 @@ pub fn page() -> String {
     let mut family_before = "";
     for (family, kind) in all() {
         if family.name != family_before {
-            write!(page, "\n## {}\n\n{TABLE}", family.name)
+            let about = if family.name == "maintenance" { MAINTENANCE } else { "" };
+            write!(page, "\n## {}\n\n{about}{TABLE}", family.name)
                 .expect("writing to a String cannot fail");
             family_before = family.name;
         }
@@ -58,6 +60,9 @@ pub fn page() -> String {
     }
     page
 }
+
+const MAINTENANCE: &str = "These actions combine with all faults and workloads. One that may lose writes starts a new \
+[epoch](../simulator.md#epochs).\n\n";
 
 const TABLE: &str = "\
 | fault | description | parameters and defaults | default target | default duration | counts as effective if |

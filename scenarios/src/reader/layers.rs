@@ -47,6 +47,11 @@ impl Layers {
         Ok(table)
     }
 
+    /// Returns the text of all files.
+    pub(crate) fn text(&self) -> String {
+        self.0.iter().map(|layer| &layer.padded[layer.offset..]).collect()
+    }
+
     pub(super) fn is_inherited(&self, span: &Range<usize>) -> bool {
         self.0.get(1).is_some_and(|base| base.offset <= span.start)
     }

@@ -1,12 +1,12 @@
 //! Parses `[[operation]]` and `[[watch]]`: a scripted workload that replaces the generated traffic.
 //!
-//! Request and watch bodies are not validated here. The simulator validates them before a run.
+//! Request and watch bodies are validated by a function that the simulator supplies.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value as Json, json};
 
-use super::Scenario;
+use super::{CheckScript, Scenario};
 use crate::error::LoadError;
 use crate::reader::{Form, KeySpec, Section, table};
 use crate::settings::MEMBERS_MAX;
@@ -14,11 +14,12 @@ use crate::tape::{Step, StepName, StepPurpose, Tape, Watch};
 use crate::time::written;
 
 /// The request types. An operation has exactly one of them as a key.
-const REQUESTS: [&str; 10] = [
+const REQUESTS: [&str; 11] = [
     "range",
     "put",
     "delete_range",
     "txn",
+    "compact",
     "lease_grant",
     "lease_revoke",
     "lease_keep_alive",
@@ -89,8 +90,9 @@ pub(super) fn read(
     root: &Section<'_>,
     scenario: &Scenario,
     drawn: bool,
+    check: CheckScript,
 ) -> Result<Option<Tape>, LoadError> {
-    let (steps, watches) = (steps(root, scenario)?, watches(root, scenario)?);
+    let (steps, watches) = (steps(root, scenario, check)?, watches(root, scenario, check)?);
     if drawn && steps.is_empty() && watches.is_empty() {
         return Ok(None);
     }
@@ -153,7 +155,11 @@ fn member(section: &Section<'_>, scenario: &Scenario) -> Result<u32, LoadError> 
     Ok(member as u32)
 }
 
-fn steps(root: &Section<'_>, scenario: &Scenario) -> Result<Vec<Step>, LoadError> {
+fn steps(
+    root: &Section<'_>,
+    scenario: &Scenario,
+    check: CheckScript,
+) -> Result<Vec<Step>, LoadError> {
     let (mut steps, mut names) = (Vec::new(), BTreeSet::new());
     for (at_ns, section) in in_order(root, "operation", &operation_keys(), scenario.duration_ns)? {
         let name = name(&section, &names)?;
@@ -172,7 +178,7 @@ fn steps(root: &Section<'_>, scenario: &Scenario) -> Result<Vec<Step>, LoadError
                 .remedy("write `access = true` in [traffic]")
                 .into());
         }
-        steps.push(Step {
+        let step = Step {
             name,
             member: member(&section, scenario)?,
             at_ns,
@@ -182,7 +188,11 @@ fn steps(root: &Section<'_>, scenario: &Scenario) -> Result<Vec<Step>, LoadError
             aim: section.word("aim", &AIMS)?.unwrap_or_default(),
             op: op.to_owned(),
             request,
-        });
+        };
+        let alone = Tape { steps: vec![step], ..Tape::default() };
+        check(&alone)
+            .map_err(|problem| section.complain(op, problem).remedy("correct the request"))?;
+        steps.extend(alone.steps);
     }
     Ok(steps)
 }
@@ -241,7 +251,11 @@ fn request(section: &Section<'_>) -> Result<(&'static str, Json), LoadError> {
     })
 }
 
-fn watches(root: &Section<'_>, scenario: &Scenario) -> Result<Vec<Watch>, LoadError> {
+fn watches(
+    root: &Section<'_>,
+    scenario: &Scenario,
+    check: CheckScript,
+) -> Result<Vec<Watch>, LoadError> {
     let mut watches = Vec::new();
     let mut ordinals: BTreeMap<u16, u64> = BTreeMap::new();
     for (at_ns, section) in in_order(root, "watch", &watch_keys(), scenario.duration_ns)? {
@@ -251,11 +265,27 @@ fn watches(root: &Section<'_>, scenario: &Scenario) -> Result<Vec<Watch>, LoadEr
                 .remedy("add `watch = { request = { key = \"a\" } }`")
                 .into());
         };
+        let beside = watch["beside"].as_array().into_iter().flatten();
+        let has_two_starts = |it: &Json| {
+            it["request"]["start_revision"].as_i64().is_some_and(|revision| revision != 0)
+                && it.get("start").is_some_and(|start| start != "now")
+        };
+        if beside.chain([&watch]).any(has_two_starts) {
+            section.warn(
+                section
+                    .complain("watch", "`start` overrides `start_revision`")
+                    .remedy("remove one of them"),
+            );
+        }
         let watcher = section.number("watcher", 0..=LAST_WATCHER)?.unwrap_or(0) as u16;
         let member = member(&section, scenario)?;
         let ordinal = ordinals.entry(watcher).or_default();
         *ordinal += 1;
-        watches.push(Watch { watcher, ordinal: *ordinal, member, at_ns, watch });
+        let watch = Watch { watcher, ordinal: *ordinal, member, at_ns, watch };
+        let alone = Tape { watches: vec![watch], ..Tape::default() };
+        check(&alone)
+            .map_err(|problem| section.complain("watch", problem).remedy("correct the watch"))?;
+        watches.extend(alone.watches);
     }
     Ok(watches)
 }

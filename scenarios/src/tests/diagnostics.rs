@@ -299,10 +299,10 @@ fn numbers_that_cannot_be_drawn_are_refused() {
     refused(
         "[cluster]\nmembers = [1, 8]",
         expect![[r#"
-            scenarios/x.toml:4:11: unsupported cluster size 4
+            scenarios/x.toml:4:15: `members` is out of range
               4 | members = [1, 8]
-                |           ^^^^^^
-              remedy: write 1, 3 or 5, or a list of them
+                |               ^
+              remedy: write a number from 1 to 7
         "#]],
     );
     refused(

@@ -53,7 +53,7 @@ fn a_fault_of_watchers_needs_one() {
     let (head, slow) = ("[cluster]\n[traffic]\nwatchers = 0\n", "[[fault]]\nkind = 'slow_watcher'");
     refused(&format!("{head}evidence = false\n{slow}"), "has no watchers");
     loads(&format!("{head}{slow}"));
-    loads(&format!("{head}evidence = false\n[swarm]\n{slow}"));
+    refused(&format!("[swarm]\n{slow}\n{head}evidence = false"), "a swarm draws it");
 }
 
 #[test]

@@ -144,10 +144,6 @@ fn settings_that_no_run_could_pass_are_reported() {
                 "[cluster]\nheartbeat = '1500us'",
                 "`heartbeat` is 1500us, which is not a whole number of milliseconds",
             ),
-            (
-                "directed_tests = 'all'\n[cluster]\nmembers = 3\n[traffic]\naccess = true",
-                "an access run cannot have directed tests",
-            ),
             ("[cluster]\nconverge_within = '0s'", "`converge_within` is zero"),
             ("[cluster]\nmembers = []", "`members` is a list"),
             (
@@ -191,4 +187,44 @@ fn invalid_utf8_is_rejected_with_its_location() {
     std::fs::remove_file(&path).unwrap();
     assert!(error.contains(":2:8: invalid UTF-8"), "{error}");
     assert!(error.contains("remedy: save the file as UTF-8"), "{error}");
+}
+
+#[test]
+fn keys_that_other_settings_defeat_are_reported() {
+    reported(
+        "",
+        &[
+            (
+                "[cluster]\n[traffic.calls]\nholders_permille = 5",
+                "warning: `holders_permille` has no effect",
+            ),
+            (
+                "[cluster]\n[traffic]\nrate = 5\nwatchers = 0\ncalls.racing_permille = 5",
+                "warning: `racing_permille` has no effect",
+            ),
+            (
+                "[cluster]\nretention = 3\n[traffic]\ncompact_every = '1s'",
+                "warning: `compact_every` has no effect",
+            ),
+            ("[cluster]\n[limits]\ntoken_ttl_s = 5", "warning: `token_ttl_s` has no effect"),
+            ("[cluster]\n[traffic]\ndrawn = false\nkeys = 5", "warning: `keys` has no effect"),
+            ("[cluster]\n[[fault]]\nkind = 'found'\nat = '1s'", "warning: `found` acts at time 0"),
+            (
+                "[cluster]\nreplicas = 1\n[[fault]]\nkind = 'found'\nfounders = 3",
+                "`founders` is 3, but the number of voters is 2",
+            ),
+            (
+                "[cluster]\n[[fault]]\nkind = 'kill'\ntarget = 'proxy'",
+                "the target is `proxy`, but no such process runs",
+            ),
+            (
+                "[cluster]\n[[fault]]\nkind = 'wipe'\ntarget = 'cache'",
+                "`wipe` cannot target `cache`",
+            ),
+            (
+                "[cluster]\n[[fault]]\nkind = 'kill'\ntarget = ['m1', 'cache']",
+                "`cache` cannot be part of a pair",
+            ),
+        ],
+    );
 }

@@ -2,6 +2,7 @@
 
 mod compatibility;
 mod diagnostics;
+mod extends;
 mod ineffective_faults;
 mod invalid_input;
 mod keys;
@@ -141,6 +142,16 @@ fn the_documented_examples_load() {
         std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/scenarios.md"))
             .unwrap();
     let examples = page.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next());
-    let read = examples.map(|example| parse("scenarios.md", "guide", example, &PROBES).unwrap());
-    assert_eq!(read.map(|scenario| scenario.faults.len()).collect::<Vec<_>>(), [0, 1, 2, 1]);
+    let read = examples.map(|example| {
+        parse(concat!(env!("CARGO_MANIFEST_DIR"), "/guide.toml"), "guide", example, &PROBES)
+            .unwrap()
+    });
+    assert_eq!(read.map(|scenario| scenario.faults.len()).collect::<Vec<_>>(), [0, 1, 2, 1, 0]);
+}
+
+#[test]
+fn only_default_latency_limits_follow_the_round_trips() {
+    let text = "title = 'a'\nwhy = 'b'\nnetwork.round_trip_bc = '200ms'\nservice.latency = '1s'\n[cluster]";
+    let service = parse("s.toml", "s", text, &PROBES).unwrap().service;
+    assert_eq!((service.latency_ns, service.usual_latency_ns), (SECOND, 850 * MILLISECOND));
 }

@@ -14,7 +14,7 @@ use crate::error::HarnessError;
 
 /// Loads a scenario from the [`catalog`] and prints its warnings.
 pub(super) fn load(path: &Path) -> Result<Scenario, LoadError> {
-    let scenario = catalog().load(path, NAMES, &CHECKERS)?;
+    let scenario = catalog().load_with(path, NAMES, &CHECKERS, crate::traffic::check)?;
     for warning in &scenario.warnings {
         warn(&format!("warning: {warning}"));
     }

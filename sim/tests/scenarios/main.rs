@@ -11,6 +11,7 @@
 mod builds;
 mod commands;
 mod guide;
+mod keys;
 mod manual;
 mod recorded_workload;
 mod regions;
@@ -57,6 +58,7 @@ fn fast() -> Vec<Test> {
         Test::new("commands::the scenario guide works", guide::first_scenario),
         Test::new("commands::a slow request is refused", simulator::refuses_a_slow_request),
         Test::new("commands::a fork keeps earlier events", why::fork_keeps_earlier_events),
+        Test::new("keys::every key has a row", keys::all_have_a_row),
         Test::new("regions::a write takes one round trip", regions::writes_take_one_round_trip),
         Test::new("tape::a step can be removed", || {
             recorded_workload::without_one_step("smoke/basic-3", 1)
@@ -78,9 +80,10 @@ fn fast() -> Vec<Test> {
     tests
 }
 
-/// Returns one test per shipped scenario, which runs all its seeds.
+/// Returns one test per shipped scenario, which runs all its seeds, and the test of all keys.
 fn scenarios() -> Vec<Test> {
-    shipped().into_iter().map(test_of).collect()
+    let keys = Test::new("scenario::every key takes effect", keys::all_take_effect);
+    shipped().into_iter().map(test_of).chain([keys]).collect()
 }
 
 /// Returns the tests that planted bugs are caught by their saved plans, scenarios and reference scenarios.

@@ -25,10 +25,16 @@ impl Workspace {
         Ok(Workspace(folder))
     }
 
-    /// Runs `cargo sim` with these arguments, and checks its exit code.
-    pub(super) fn run(&self, words: &str, code: i32) -> Result<CommandOutput, Failed> {
+    /// Returns the command for `cargo sim` with these arguments.
+    pub(super) fn command(&self, words: &str) -> Result<Command, Failed> {
         let mut command = Command::new(simulator()?);
         command.args(words.split_whitespace()).current_dir(&self.0).stdin(Stdio::null());
+        Ok(command)
+    }
+
+    /// Runs `cargo sim` with these arguments, and checks its exit code.
+    pub(super) fn run(&self, words: &str, code: i32) -> Result<CommandOutput, Failed> {
+        let mut command = self.command(words)?;
         let output = command.output()?;
         if output.status.code() != Some(code) {
             return Err(

@@ -29,6 +29,7 @@ pub(super) fn written(request: &Request, seen: &ClientView) -> (String, Value) {
         Request::Put(put) => json(put),
         Request::DeleteRange(delete) => json(delete),
         Request::Txn(txn) => json(txn),
+        Request::Compact(compact) => json(compact),
         Request::LeaseGrant(grant) => json(grant),
         Request::LeaseRevoke(lease) | Request::LeaseKeepAlive(lease) => json(lease),
         Request::LeaseTimeToLive(lease) => json(lease),
@@ -59,13 +60,14 @@ pub(super) fn read(op: &str, content: &Value, seen: &ClientView) -> Result<Reque
         "put" => parsed(content).map(Request::Put),
         "delete_range" => parsed(content).map(Request::DeleteRange),
         "txn" => parsed(content).map(Request::Txn),
+        "compact" => parsed(content).map(Request::Compact),
         "lease_grant" => parsed(content).map(Request::LeaseGrant),
         "lease_revoke" => parsed(content).map(Request::LeaseRevoke),
         "lease_keep_alive" => parsed(content).map(Request::LeaseKeepAlive),
         "lease_time_to_live" => parsed(content).map(Request::LeaseTimeToLive),
         "lease_leases" => parsed(content).map(Request::LeaseLeases),
         _ => Err(format!(
-            "unknown operation `{op}`; use range, put, delete_range, txn or a lease operation such as lease_grant"
+            "unknown operation `{op}`; use range, put, delete_range, txn, compact or a lease operation such as lease_grant"
         )),
     }
 }

@@ -25,7 +25,7 @@ pub struct Watcher {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct WatchPlan {
-    /// The create request. `stream` and `start_revision` are set when it is sent.
+    /// The create request. `stream` is set when it is sent, and so is `start_revision` if `start` chooses one.
     pub request: WatchCreateRequest,
     /// How to choose the start revision.
     #[serde(default)]
@@ -61,7 +61,7 @@ const fn default_listen_ns() -> u64 {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ExtraWatcher {
-    /// The create request. `stream` and `start_revision` are set when it is sent.
+    /// The create request. `stream` is set when it is sent, and so is `start_revision` if `start` chooses one.
     pub request: WatchCreateRequest,
     /// How to choose the start revision.
     #[serde(default)]

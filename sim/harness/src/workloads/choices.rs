@@ -116,7 +116,7 @@ fn started(recorder: &Recorder, request: &WatchCreateRequest, start: Start) -> W
     let compacted = recorder.compacted().max(1);
     let revision = recorder.revision().max(1);
     let start_revision = match start {
-        Start::Now | Start::Resume => 0,
+        Start::Now | Start::Resume => request.start_revision,
         Start::Compacted => compacted,
         Start::Past(permille) => {
             compacted + (revision - compacted).max(0) * i64::from(permille) / 1000

@@ -3,6 +3,7 @@
 use mettle_scenarios::Plan;
 use mettle_scenarios::directed::{DirectedTest, Need, Selection};
 use mettle_scenarios::fault::{DiskFault, Fault, FileClass};
+use mettle_scenarios::settings::ServiceSettings;
 
 use crate::stream::Streams;
 
@@ -12,6 +13,8 @@ pub fn directed_tests(plan: &Plan) -> Vec<DirectedTest> {
         Some(tests) => Selection::Named(tests.clone()),
         // The builds that wrote no list ran no test in such a plan.
         None if plan.has_maintenance() || plan.traffic.access => Selection::None,
+        // A tighter limit was chosen for the plan's own faults. A test that stops the leader cannot meet it.
+        None if plan.service.recovery < ServiceSettings::default().recovery => Selection::None,
         None if plan.service.trials => Selection::All,
         None => Selection::Basic,
     };

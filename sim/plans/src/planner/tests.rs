@@ -59,9 +59,13 @@ fn every_swarm_draws_valid_plans_that_end_quietly() {
 }
 
 #[test]
-fn an_access_plan_has_only_the_directed_tests_that_it_lists() {
-    let text = "title = 't'\nwhy = 'w'\ntraffic.access = true\nservice.trials = true\n[cluster]";
-    let listed = plan(&mettle_scenarios::parse("x", "x", text, &[]).unwrap(), 1, &[], &[]);
-    assert_ne!(directed_tests(&listed), []);
-    assert_eq!(directed_tests(&Plan { directed_tests: None, ..listed }), []);
+fn some_plans_have_only_the_directed_tests_that_they_list() {
+    for key in
+        ["traffic.access = true", "fault = [{ kind = 'save_backup' }]", "service.recovery = 1"]
+    {
+        let text = format!("title = 't'\nwhy = 'w'\n{key}\nservice.trials = true\n[cluster]");
+        let listed = plan(&mettle_scenarios::parse("x", "x", &text, &[]).unwrap(), 1, &[], &[]);
+        assert_ne!(directed_tests(&listed), []);
+        assert_eq!(directed_tests(&Plan { directed_tests: None, ..listed }), []);
+    }
 }

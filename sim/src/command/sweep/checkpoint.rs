@@ -95,7 +95,7 @@ struct End {
 
 /// Returns the hash of a scenario or plan file, as 32 hex digits.
 pub(in super::super) fn hash_of(path: &Path) -> Result<String, HarnessError> {
-    let text = catalog().read(path);
+    let text = catalog().read_with_bases(path);
     Ok(hash(text.map_err(|cause| HarnessError::Path { path: path.to_owned(), cause })?.as_bytes()))
 }
 
