@@ -293,7 +293,7 @@ impl RunContext {
             trace: self.environment.trace.clone(),
             election_ms: self.plan.cluster.election_ms,
             // The plan's limits do not apply to real processes.
-            is_http_apart: cfg!(madsim) && self.plan.limits.http_apart == 1,
+            is_http_apart: cfg!(madsim) && crate::system::is_http_apart(&self.plan),
         }
     }
 }

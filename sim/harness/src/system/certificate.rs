@@ -6,13 +6,20 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use mettle_platform::{BoxFuture, Listener, Net, Stream, TlsSession};
+use mettle_scenarios::plan::Plan;
 use mettle_scenarios::tape::Step;
 
-use crate::host::{ClientNumber, Host};
+use crate::host::{ClientNumber, HTTP_PORT, Host};
 
 /// Wraps a member's network, so that connections from all clients but those of users have the common name `root`.
 pub(super) fn with_root_certificates(net: Arc<dyn Net>) -> Arc<dyn Net> {
     Arc::new(Certified(net))
+}
+
+/// Returns whether the JSON gateway has its own port. With authentication it needs one that asks for no certificate,
+/// because it rejects those with a common name.
+pub(crate) fn is_http_apart(plan: &Plan) -> bool {
+    plan.limits.http_apart == 1 || plan.traffic.access
 }
 
 struct Certified(Arc<dyn Net>);
@@ -21,6 +28,9 @@ impl Net for Certified {
     fn listen(&self, addr: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {
         Box::pin(async move {
             let inner = self.0.listen(addr).await?;
+            if addr.port() == HTTP_PORT {
+                return Ok(inner);
+            }
             Ok(Box::new(CertifiedListener { inner, session: None }) as Box<dyn Listener>)
         })
     }

@@ -204,7 +204,7 @@ pub fn config(plan: &Plan, number: Member, life: u64) -> Config {
         name: format!("{number}"),
         listen_client: vec![client],
         listen_client_http: Vec::from_iter(
-            (drawn.http_apart == 1).then(|| addr(number, HTTP_PORT)),
+            super::is_http_apart(plan).then(|| addr(number, HTTP_PORT)),
         ),
         listen_peer: vec![peer],
         listen_metrics: vec![],

@@ -9,6 +9,7 @@ mod mettle;
 mod service_rules;
 mod signer;
 
+pub(crate) use certificate::is_http_apart;
 pub use command_line::CommandLine;
 pub use mettle::{METTLE, Mettle, NOTE_AFTER, config};
 pub use service_rules::WithServiceRules;

@@ -33,6 +33,10 @@ pub(super) async fn keep_valid(run: RunContext, name: &str) {
                 *account.login() = Login { token: Some(token), ..Login::default() };
                 actor.annotate(Topic::Login, call_ns, format!("{name} logs in"));
             }
+            // A restored store may predate authentication.
+            Err(status) if status.code() == tonic::Code::FailedPrecondition => {
+                *account.login() = Login::default()
+            }
             Err(_) => actor.move_on(),
         }
         actor.client.pause(150 * MS).await;
