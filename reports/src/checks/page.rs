@@ -22,12 +22,12 @@ a pass says nothing about a check without one.
 const HISTORY: &str = "\
 ## Checks of a history
 
-These use only what clients saw, so [`mettle-check`](checker.md) applies them to any etcd. In a
-[maintenance run](simulator.md#maintenance-runs), the `epoch` checks replace the others.";
+These use only what clients saw, so [`mettle-check`](checker.md) applies them to any etcd. They apply within each
+[epoch](simulator.md#epochs), and the `epoch` checks apply across them.";
 
 const ACCESS: &str = "## Authorization and locks
 
-In an [access run](simulator.md#access-runs), these replace the checks of the history and of availability.";
+These have cases when the [access workload](simulator.md#workloads) runs.";
 
 const AVAILABILITY: &str = "\
 ## Checks of availability

@@ -49,4 +49,8 @@ checks! {
     SAYS_WHY: "operator.says_why", Unavailability, "a member that does not serve says why";
     /// If no member serves, `--force-new-cluster` or `--salvage` brings one back.
     RECOVERABLE: "operator.recoverable", Unavailability, "the operator has a way out";
+    /// Beside an arbiter, a leader reports in `Status` that it has the only reachable copy of the keys.
+    SINGLE_COPY: "arbiter.single_copy", Response, "a single copy is reported";
+    /// A data member is removed only if another one has every committed entry.
+    REMOVAL_KEEPS_COPY: "arbiter.removal_keeps_copy", LostWrite, "a removal keeps a current copy";
 }

@@ -269,6 +269,10 @@ fn check(
     for finding in &mut verdict.findings {
         finding.at_ns = finding.at_ns.or(broken_at_ns.get(&*finding.checker).copied());
     }
+    if let Some(first) = verdict.findings.first() {
+        verdict.course =
+            mettle_reports::summary::course(first, &outcome.timeline, &history.records);
+    }
     coverage::describe(run, &mut verdict);
     Ok((verdict, judgement.placed))
 }

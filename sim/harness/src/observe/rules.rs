@@ -105,6 +105,15 @@ impl Rules {
             self.cases.add(check, self.applies(check));
         }
         self.safety(now_ns, member, fact, media);
+        // A forced member appends and commits the removal of its peers before Raft starts.
+        if matches!(fact, Fact::Applied { .. })
+            && self.inherited_index > 0
+            && self.committed.is_empty()
+        {
+            self.inherited_index = self
+                .inherited_index
+                .max(self.durable.log_of(media, member).map_or(0, |log| log.last));
+        }
         let broken = match fact {
             Fact::BecameLeader { term } => self.leader(now_ns, member, term),
             Fact::Voted { term, candidate } => self.vote(member, term, candidate),

@@ -7,6 +7,8 @@ pub(crate) mod access;
 mod cache_clients;
 mod choices;
 mod compaction;
+#[cfg(madsim)]
+mod copy_monitor;
 mod evidence;
 #[cfg(madsim)]
 mod invalid_requests;
@@ -46,6 +48,8 @@ const ALL: &[Workload] = &[
     #[cfg(madsim)]
     proxy::WORKLOAD,
     access::WORKLOAD,
+    #[cfg(madsim)]
+    copy_monitor::WORKLOAD,
 ];
 
 /// A kind of client.

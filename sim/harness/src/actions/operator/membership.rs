@@ -118,9 +118,11 @@ impl Operator<'_> {
                 return Ok(true);
             }
             (Some(old), _) => {
+                let committed = self.run.observer.last_committed();
                 let calls = asked.map(|at| self.client.member_remove(at, old.id, CALL_TIMEOUT_NS));
                 let (at, removed) = self.send(change, asked, calls).await;
                 if removed.is_ok() {
+                    self.check_copy_remains(member, committed);
                     self.is_listed_everywhere(at, member, Changed::Removed(old.id)).await;
                 }
                 removed.map(|()| false)
@@ -156,6 +158,21 @@ impl Operator<'_> {
         self.is_listed(&added, &url, is_learner);
         self.check_promotion_rejected(at, &added).await;
         Ok(change.old.is_none())
+    }
+
+    /// Checks that a removal left a data voter with the entries up to `committed`.
+    fn check_copy_remains(&self, removed: Member, committed: u64) {
+        let (run, model) = (self.run, self.run.model());
+        let mut copies = model.machines(|it| it.listed.is_some() && it.role == Role::Data);
+        if !copies.contains(&removed) || model.epoch().is_none() {
+            return;
+        }
+        copies.retain(|it| *it != removed);
+        run.looked(checks::REMOVAL_KEEPS_COPY);
+        if copies.iter().all(|it| run.atlas.is_whole(*it) && run.observer.log_end(*it) < committed)
+        {
+            run.broken(checks::REMOVAL_KEEPS_COPY, format!("{removed} was removed, although no other data member has committed entry {committed}"));
+        }
     }
 
     /// Awaits the first call, or both. Returns a member and its result, preferring success.

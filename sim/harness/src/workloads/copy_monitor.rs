@@ -1,0 +1,57 @@
+//! Checks that a leader reports when it has the only reachable copy of the keys, as it can beside an arbiter.
+
+use std::time::Duration;
+
+use mettle_scenarios::checks;
+
+use super::Workload;
+use crate::host::ClientNumber;
+use crate::model::{Impairment, Role};
+use crate::run_context::RunContext;
+
+pub(super) const WORKLOAD: Workload = Workload {
+    is_requested: |plan| plan.arbiter().is_some(),
+    start: |run, tasks| tasks.background(run.each_epoch(monitor)),
+};
+
+/// The election timeouts within which the manual promises the report.
+const TIMEOUTS: u64 = 4;
+
+async fn monitor(run: RunContext) {
+    let (client, model) = (run.client_beside(ClientNumber::auxiliary(91)), run.model());
+    let election_ns = run.plan.cluster.election_ms * 1_000_000;
+    // The only running data voter with its term, and the boot numbers, which reveal a brief start of another.
+    let sample = || {
+        let (copies, arbiters): (Vec<_>, Vec<_>) =
+            model.voters().into_iter().partition(|it| model.machine(*it).role == Role::Data);
+        let running =
+            Vec::from_iter(copies.iter().copied().filter(|it| run.environment.is_alive(*it)));
+        let ([only], [_]) = (&running[..], &arbiters[..]) else { return None };
+        Some((
+            *only,
+            *run.observer.in_office().get(only)?,
+            Vec::from_iter(copies.iter().map(|it| run.cluster.life(*it))),
+        ))
+    };
+    let (mut known, mut since_ns) = (None, 0);
+    loop {
+        run.sleep(Duration::from_nanos(election_ns / 2)).await;
+        if sample() != known {
+            (known, since_ns) = (sample(), client.now_ns());
+        }
+        if let Some((leader, ..)) = known
+            && client.now_ns() >= since_ns + TIMEOUTS * election_ns
+            && let Ok(status) = client.status(leader, election_ns).await
+            && sample() == known
+            && !model.is_impaired(leader, &[Impairment::Targeted], since_ns)
+        {
+            run.looked(checks::SINGLE_COPY);
+            if !status.errors.iter().any(|it| it.contains("one current copy")) {
+                let reason = format!(
+                    "{leader} has been the only running data voter for {TIMEOUTS} election timeouts, but its Status does not say so"
+                );
+                return run.broken(checks::SINGLE_COPY, reason);
+            }
+        }
+    }
+}
