@@ -34,7 +34,8 @@ const AVAILABILITY: &str = "\
 
 An *exemption* suspends these checks for some members, links or clients, during one interval and for one cause: a fault, a
 directed test, or the restart of a member. A *steady window* begins five election timeouts after a quorum is free of
-exemptions. Each verdict reports the share of the run outside steady windows. The limits are the keys of
+exemptions, and after any backlog has drained, for which it has twenty more. It covers that quorum, its read replicas, and
+the clients of a proxy or a library. Each verdict reports the share of the run outside steady windows. The limits are the keys of
 [`[service]`](reference/scenario-keys.md#service).";
 
 const RUN_TIME: &str = "\
