@@ -180,11 +180,13 @@ impl Actor {
         let result = async {
    root.send(Request::Put(root.put(&format!("{name}/holder"), lease))).await?;
    let retry = async { self.client.pause(50 * MS).await; self.acquire(&name, lease, campaign).await };
-   let queued = tokio::select! {
+   // A process whose call may be dropped makes no further call.
+let mut reader = self.root();
+let queued = tokio::select! {
                 biased;
                 ended = self.acquire(&name, lease, campaign) => return ended.map(drop),
                 ended = retry, if retries => return ended.map(drop),
-                queued = async { self.client.pause(200 * MS).await; root.get(&key).await } => queued?,
+                queued = async { self.client.pause(200 * MS).await; reader.get(&key).await } => queued?,
    };
    // A member repeats a rejected deletion after an election timeout.
    let (left_ns, limit_ms) = (self.now_ns(), 2 * self.run.plan.cluster.election_ms + 500);
