@@ -180,22 +180,30 @@ impl FaultLedger {
         for member in self.model().members() {
             self.model().set_impaired(member, Impairment::Targeted, true, start_ns);
         }
-        if test == DirectedTest::FreedDisk {
-            self.model().impair(Member::first(), Impairment::NoSpace, start_ns);
-        }
         let (id, name) = (test.id(), test.name().to_owned());
         state.spans.push(FaultSpan { id, name, target: String::new(), start_ns, end_ns: None });
     }
 
-    /// Closes the interval of the current directed test. A test that took no time was skipped, and is removed.
-    pub(crate) fn test_ended(&self, now_ns: u64) {
+    /// Records impairments that last until the current directed test ends.
+    #[cfg(madsim)]
+    pub(crate) fn test_impairs(&self, member: Member, kinds: &[Impairment], now_ns: u64) {
         let mut state = self.state();
-        let Some(index) = state.test.take() else { return };
-        state.spans[index].end_ns = Some(now_ns);
+        let index = state.test.expect("a directed test is running");
+        for &what in kinds {
+            self.model().impair(member, what, now_ns);
+            state.impaired.entry(index).or_default().push((member, what));
+        }
+    }
+
+    /// Closes the interval of the current directed test, or removes it if the test was skipped.
+    pub(crate) fn test_ended(&self, now_ns: u64, is_skipped: bool) {
+        let Some(index) = self.state().test.take() else { return };
+        self.healed(Span(index), now_ns);
+        let mut state = self.state();
         for member in self.model().members() {
             self.model().restore(member, Impairment::Stalled, now_ns);
         }
-        if state.spans[index].start_ns == now_ns && index + 1 == state.spans.len() {
+        if is_skipped && index + 1 == state.spans.len() {
             state.spans.pop();
         }
     }

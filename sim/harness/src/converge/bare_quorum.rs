@@ -5,27 +5,21 @@
 
 use mettle_scenarios::directed::DirectedTest;
 
-use super::{Attempt, Script};
+use super::Attempt;
+use super::steps::{Abort, Outcome, Test};
 use crate::client::Client;
 use crate::member::Member;
+use crate::model::Role;
 use crate::run_context::RunContext;
 use crate::stream::{FaultId, Stream};
 
 const FREEZE: FaultId = FaultId(DirectedTest::BareQuorum.id());
 
-pub(super) struct BareQuorum;
-
-impl Script for BareQuorum {
-    async fn run(
-        attempt: &mut Attempt<'_>,
-        client: &mut Client,
-        _: &mut Stream,
-    ) -> Result<(), String> {
-        let Some(core) = MinimalQuorum::raise(attempt.run) else { return Ok(()) };
-        let progress = core.progress(attempt.run, client).await;
-        core.release(attempt.run);
-        progress
-    }
+pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
+    let core = MinimalQuorum::raise(test.run).ok_or(Abort::Needs("a quorum of intact voters"))?;
+    let progress = core.progress(test.run, client).await;
+    core.release(test.run);
+    Ok(progress?)
 }
 
 /// A minimal quorum of running members, with the frozen members and the time at which they were frozen.
@@ -40,13 +34,14 @@ impl MinimalQuorum {
     /// Picks a random quorum of members with intact disks, starts them, and freezes the others. Returns `None` if a
     /// quorum needs every member, or if too few disks are intact.
     pub fn raise(run: &RunContext) -> Option<MinimalQuorum> {
-        let refused = run.cluster.refused();
-        let is_whole = |member: &Member| !refused.contains(member) && run.atlas.is_whole(*member);
-        let whole: Vec<Member> = Member::all(run.plan.members).filter(is_whole).collect();
+        let (refused, voters) = (run.cluster.refused(), run.model().voters());
+        let (mut whole, mut rest) = (run.model().members(), run.model().members());
+        whole.retain(|it| voters.contains(it) && !refused.contains(it) && run.atlas.is_whole(*it));
+        // A repaired arbiter may lack the entries that a data member has missed, and it cannot send a snapshot.
+        whole.retain(|it| run.role_of(*it) != Role::Arbiter || !run.atlas.was_damaged(*it));
         let mut stream = run.environment.streams_now().open("converge core", 0, 0);
-        let members = drawn(run.plan.members, whole, &mut stream)?;
-        let rest: Vec<Member> =
-            Member::all(run.plan.members).filter(|member| !members.contains(member)).collect();
+        let members = drawn(run.all_voters().len() as u32, whole, &mut stream)?;
+        rest.retain(|member| !members.contains(member));
         for member in &rest {
             run.cluster.set_aside(*member, FREEZE);
         }
@@ -62,7 +57,7 @@ impl MinimalQuorum {
         self.writes(run, client, "after the faults were healed").await?;
         let tries_transfer =
             run.environment.streams_now().open("converge heir", 0, 0).below(3) == 0;
-        if tries_transfer && run.custom.system.has_hashes() {
+        if tries_transfer && !self.rest.is_empty() && run.custom.system.has_hashes() {
             self.transfer_to_frozen(run, client).await;
             self.writes(run, client, "after a leadership transfer to a frozen member").await?;
         }

@@ -14,32 +14,18 @@ impl Attempt<'_> {
             loop {
                 let status = client.status(*member, self.call_ns()).await;
                 let is_learner = status.as_ref().is_ok_and(|it| it.is_learner);
-                let errors = status.map_or_else(
-                    |status| status.to_string(),
-                    |it| {
-                        let is_expected = |error: &&String| {
-                            has_one_copy && error.contains("only one current copy")
-                        };
-                        it.errors
-                            .iter()
-                            .filter(|it| !is_expected(it))
-                            .cloned()
-                            .collect::<Vec<_>>()
-                            .join(", ")
-                    },
-                );
+                let mut errors = status.map_or_else(|it| vec![it.to_string()], |it| it.errors);
+                errors.retain(|it| !(has_one_copy && it.contains("only one current copy")));
+                let errors = errors.join(", ");
                 if is_learner {
                     self.is_listed_as_learner(client, *member).await?;
                 }
                 if errors.is_empty() {
                     break;
                 }
-                if self.late() {
-                    return Err(format!(
-                        "Status at {member} reports an error with no fault active: {errors}"
-                    ));
-                }
-                client.pause(RETRY_NS).await;
+                let reason =
+                    format!("Status at {member} reports an error with no fault active: {errors}");
+                self.retry(client, reason).await?;
             }
         }
         #[cfg(madsim)]
@@ -85,12 +71,10 @@ impl Attempt<'_> {
                     Ok(response) => format!("{:?}", response.members),
                     Err(status) => status.message().to_owned(),
                 };
-                if self.late() {
-                    return Err(format!(
-                        "MemberList at {at} does not show {member} with client URL {url}: {listed}"
-                    ));
-                }
-                client.pause(RETRY_NS).await;
+                let reason = format!(
+                    "MemberList at {at} does not show {member} with client URL {url}: {listed}"
+                );
+                self.retry(client, reason).await?;
             }
         }
         Ok(())

@@ -6,12 +6,10 @@ use mettle_checker::history::{
 };
 use mettle_scenarios::checks;
 
-use super::{Attempt, MILLISECOND_NS, RETRY_NS};
+use super::{Attempt, RETRY_NS, SECOND_NS};
 use crate::client::Client;
 use crate::member::Member;
 use crate::traffic::LONGEST_TTL;
-
-const SECOND_NS: u64 = 1_000 * MILLISECOND_NS;
 
 /// Maximum time from the end of a lease's TTL to its revocation. It allows for new leaders, each of which extends
 /// leases by an election timeout.
@@ -136,18 +134,13 @@ impl Attempt<'_> {
     ) -> Result<Response, String> {
         loop {
             let called = client.call(member, request.clone(), self.call_ns()).await;
-            let Some(error) = called.error() else {
-                return Ok(called
-                    .response()
-                    .expect("a call without an error has a response")
-                    .clone());
-            };
-            if self.late() {
-                return Err(format!(
-                    "a request to {member} kept failing with no fault active: {error}"
-                ));
+            if let Some(response) = called.response() {
+                return Ok(response.clone());
             }
-            client.pause(RETRY_NS).await;
+            let error = called.error().unwrap_or_default();
+            let reason =
+                format!("a request to {member} kept failing with no fault active: {error}");
+            self.retry(client, reason).await?;
         }
     }
 

@@ -2,9 +2,9 @@
 
 use mettle_scenarios::checks;
 
-use super::{Attempt, MILLISECOND_NS, RETRY_NS, Script};
+use super::steps::{Outcome, Test};
+use super::{MILLISECOND_NS, TIMEOUT_NS};
 use crate::client::Client;
-use crate::stream::Stream;
 
 /// Election timeouts after which a leader must have completed or aborted a leadership transfer.
 const ELECTIONS: u64 = 2;
@@ -12,72 +12,45 @@ const ELECTIONS: u64 = 2;
 /// Client round trips per transfer: connecting, looking up the transferee's id, and `MoveLeader`.
 const ROUND_TRIPS: u64 = 3;
 
-/// Timeout of a `Defragment` call, which rewrites the state file and takes seconds on a slow disk.
-pub(super) const TIMEOUT_NS: u64 = 30_000_000_000;
-
-pub(super) struct LeaderTransfer;
-
-impl Script for LeaderTransfer {
-    async fn run(
-        attempt: &mut Attempt<'_>,
-        client: &mut Client,
-        _: &mut Stream,
-    ) -> Result<(), String> {
-        let Some((leader, successor)) = attempt.leader_and_follower() else { return Ok(()) };
-        loop {
-            let from_ns = attempt.run.environment.now_ns();
-            let order = client.hand_over(leader, successor, attempt.call_ns());
-            let result = attempt.run.judge_handover(leader, successor, order).await;
-            let now_ns = attempt.run.environment.now_ns();
-            attempt.run.ledger.asked("leadership transfer", leader, from_ns, now_ns);
-            let took_ms = (now_ns - from_ns) / MILLISECOND_NS;
-            let latency = attempt.run.plan.network.latency;
-            let latency_ns = 2 * (latency.base_ns + latency.jitter_ns + latency.tail_ns);
-            let limit_ms = ELECTIONS * attempt.run.plan.cluster.election_ms;
-            attempt.run.looked(checks::TRANSFER_PROMPT);
-            if took_ms > limit_ms + ROUND_TRIPS * latency_ns / MILLISECOND_NS {
-                let outcome = if result.is_ok() { "succeed" } else { "fail" };
-                let reason = format!(
-                    "MoveLeader from {leader} to {successor} took {took_ms} ms to {outcome}; expected at most \
-                     {limit_ms} ms plus network latency"
-                );
-                attempt.run.broken(checks::TRANSFER_PROMPT, reason);
-            }
-            let Err(status) = result else { return Ok(()) };
-            // Do not retry if the leader has changed.
-            if attempt.run.observer.leader() != Some(leader) {
-                return Ok(());
-            }
-            if attempt.late() {
-                let why = status.message();
-                return Err(format!("{leader} did not transfer leadership to {successor}: {why}"));
-            }
-            client.pause(RETRY_NS).await;
+pub(crate) async fn leader_transfer(test: &mut Test<'_>, client: &mut Client) -> Outcome {
+    let (leader, successor) = test.leader_and_successor()?;
+    loop {
+        let from_ns = test.run.environment.now_ns();
+        let order = client.hand_over(leader, successor, test.call_ns());
+        let result = test.run.judge_handover(leader, successor, order).await;
+        let now_ns = test.run.environment.now_ns();
+        test.run.ledger.asked("leadership transfer", leader, from_ns, now_ns);
+        let took_ms = (now_ns - from_ns) / MILLISECOND_NS;
+        let network_ms = ROUND_TRIPS * 2 * test.run.worst_latency_ns() / MILLISECOND_NS;
+        let limit_ms = ELECTIONS * test.run.plan.cluster.election_ms;
+        let outcome = if result.is_ok() { "succeed" } else { "fail" };
+        let reason = format!(
+            "MoveLeader from {leader} to {successor} took {took_ms} ms to {outcome}; expected at most \
+                 {limit_ms} ms plus network latency"
+        );
+        test.run.verify(checks::TRANSFER_PROMPT, took_ms <= limit_ms + network_ms, reason);
+        let Err(status) = result else { return Ok(()) };
+        // Do not retry if the leader has changed.
+        if test.run.observer.leader() != Some(leader) {
+            return Ok(());
         }
+        let why = status.message();
+        let reason = format!("{leader} did not transfer leadership to {successor}: {why}");
+        test.retry(client, reason).await?;
     }
 }
 
 /// Defragments every member twice. The second round detects anything that the first left behind.
-pub(super) struct Defragment;
-
-impl Script for Defragment {
-    async fn run(
-        attempt: &mut Attempt<'_>,
-        client: &mut Client,
-        _: &mut Stream,
-    ) -> Result<(), String> {
-        let members = &attempt.members();
-        for member in members.iter().chain(members) {
-            let from_ns = attempt.run.environment.now_ns();
-            while let Err(status) = client.defragment(*member, TIMEOUT_NS).await {
-                if attempt.late() {
-                    return Err(format!("Defragment failed at {member}: {}", status.message()));
-                }
-                client.pause(RETRY_NS).await;
-            }
-            let now_ns = attempt.run.environment.now_ns();
-            attempt.run.ledger.asked("defragmentation", *member, from_ns, now_ns);
+pub(crate) async fn defragment(test: &mut Test<'_>, client: &mut Client) -> Outcome {
+    let members = &test.members();
+    for member in members.iter().chain(members) {
+        let from_ns = test.run.environment.now_ns();
+        while let Err(status) = client.defragment(*member, TIMEOUT_NS).await {
+            let reason = format!("Defragment failed at {member}: {}", status.message());
+            test.retry(client, reason).await?;
         }
-        Ok(())
+        let now_ns = test.run.environment.now_ns();
+        test.run.ledger.asked("defragmentation", *member, from_ns, now_ns);
     }
+    Ok(())
 }

@@ -33,6 +33,7 @@ mod leases;
 mod maintenance_calls;
 mod reads;
 mod script;
+mod steps;
 mod watch_progress;
 
 pub use bare_quorum::MinimalQuorum;
@@ -43,7 +44,6 @@ use mettle_api::etcdserverpb::Member as Listed;
 use mettle_api::health::health_check_response::ServingStatus;
 use mettle_checker::history::{Blob, PutRequest, Request};
 
-use self::script::Script;
 use crate::client::Client;
 use crate::member::Member;
 use crate::model::{Impairment, Role};
@@ -52,12 +52,15 @@ use crate::run_context::RunContext;
 use mettle_scenarios::directed::DirectedTest;
 
 const MILLISECOND_NS: u64 = 1_000_000;
+const SECOND_NS: u64 = 1_000 * MILLISECOND_NS;
+/// Timeout of slow calls. It exceeds the server's proposal timeout, and a defragmentation on a slow disk.
+const TIMEOUT_NS: u64 = 30 * SECOND_NS;
 /// Delay before a failed step is retried.
 const RETRY_NS: u64 = 100 * MILLISECOND_NS;
 
 /// Runs the converge phase until all steps succeed or one of them times out.
 pub async fn run(run: &RunContext, client: Client) -> Convergence {
-    match run_steps(run, client).await {
+    match run_steps(run, client).await.unwrap_or_else(|reason| Convergence::Missed { reason }) {
         Convergence::Missed { reason } if run.lacks_intact_quorum() => {
             Convergence::NotOwed { reason }
         }
@@ -71,49 +74,35 @@ pub async fn run(run: &RunContext, client: Client) -> Convergence {
     }
 }
 
-async fn run_steps(run: &RunContext, mut client: Client) -> Convergence {
+/// An error describes the step that missed its deadline.
+async fn run_steps(run: &RunContext, mut client: Client) -> Result<Convergence, String> {
     let began_ns = run.environment.now_ns();
     let deadline_ns = began_ns + run.plan.converge_ns;
     let mut attempt = Attempt { run, deadline_ns, puts: 0 };
-    if let Err(reason) = attempt.heal(&mut client).await {
-        return Convergence::Missed { reason };
-    }
+    attempt.heal(&mut client).await?;
     if run.plan.traffic.weights.lease > 0 {
-        if let Err(reason) = attempt.leases(&mut client).await {
-            return Convergence::Missed { reason };
-        }
+        attempt.leases(&mut client).await?;
         attempt.restart_deadline();
-    } else if run.model().has_reserved_keys()
-        && let Err(reason) = attempt.leases_expire(&mut client).await
-    {
-        return Convergence::Missed { reason };
+    } else if run.model().has_reserved_keys() {
+        attempt.leases_expire(&mut client).await?;
     }
     let members = attempt.members();
     if members.is_empty() {
-        return Convergence::Missed { reason: "all members are permanently down".to_owned() };
+        return Err("all members are permanently down".to_owned());
     }
-    let revision = match attempt.read(&mut client, &members).await {
-        Ok(revision) => revision,
-        Err(reason) => return Convergence::Missed { reason },
-    };
+    let revision = attempt.read(&mut client, &members).await?;
     let revision = if run.custom.system.has_hashes() {
         match attempt.hashes(&mut client, &members, revision).await {
             Ok(revision) => revision,
-            Err(convergence) => return convergence,
+            Err(convergence) => return Ok(convergence),
         }
     } else {
         revision
     };
-    if let Err(reason) = attempt.watched(&client, &members, revision).await {
-        return Convergence::Missed { reason };
-    }
-    if let Err(reason) = attempt.followers(&client, revision).await {
-        return Convergence::Missed { reason };
-    }
-    if run.custom.system.has_hashes()
-        && let Err(reason) = attempt.upkeep(&client, &members).await
-    {
-        return Convergence::Missed { reason };
+    attempt.watched(&client, &members, revision).await?;
+    attempt.followers(&client, revision).await?;
+    if run.custom.system.has_hashes() {
+        attempt.upkeep(&client, &members).await?;
     }
     let quiet_ns = run.environment.now_ns();
     let due = watch_progress::due(&members, run.has_early_notices());
@@ -123,12 +112,10 @@ async fn run_steps(run: &RunContext, mut client: Client) -> Convergence {
     #[cfg(not(madsim))]
     listening.await;
     for member in &members {
-        if let Err(reason) = attempt.read_own(&mut client, *member, revision).await {
-            return Convergence::Missed { reason };
-        }
+        attempt.read_own(&mut client, *member, revision).await?;
     }
     run.recorder.quiesced(quiet_ns, run.environment.now_ns());
-    Convergence::Converged { after_ns: quiet_ns - began_ns, revision }
+    Ok(Convergence::Converged { after_ns: quiet_ns - began_ns, revision })
 }
 
 /// Length of the final idle period, which is ample for pending watch events to arrive.
@@ -140,7 +127,7 @@ fn put(key: &str, value: String) -> Request {
     Request::Put(PutRequest { key, value, ..PutRequest::default() })
 }
 
-struct Attempt<'a> {
+pub(crate) struct Attempt<'a> {
     run: &'a RunContext,
     deadline_ns: u64,
     puts: u32,
@@ -151,7 +138,7 @@ impl Attempt<'_> {
     async fn heal(&mut self, client: &mut Client) -> Result<(), String> {
         let tests = crate::planner::directed_tests(&self.run.plan);
         // `BareQuorum` and `IsolatedMember` run first, before members are restarted and learners are promoted.
-        let all_run = self.run.cluster.running().len() == self.run.model().members().len();
+        let all_run = self.run.are_all_running();
         let (mut first, rest): (Vec<_>, Vec<_>) = tests.into_iter().partition(|test| {
             *test == DirectedTest::BareQuorum || *test == DirectedTest::IsolatedMember && all_run
         });
@@ -160,7 +147,8 @@ impl Attempt<'_> {
         self.directed(client, &first).await?;
         self.run.cluster.raise_all();
 
-        self.recover(client, self.members()).await?;
+        // The tests count on the vote of an arbiter.
+        self.recover(client, if rest.is_empty() { self.members() } else { self.all() }).await?;
         if self.run.model().is_any_impaired(&[Impairment::ChangingMembership], 0) {
             self.all_vote(client).await?;
         }
@@ -184,11 +172,29 @@ impl Attempt<'_> {
         self.run.environment.now_ns() >= self.deadline_ns
     }
 
-    /// Returns the members that must converge: all except an arbiter and those that may stay down. A member that
-    /// the supervisor stopped restarting during a fault is started again, and is included.
-    fn members(&self) -> Vec<Member> {
+    /// Waits before the next attempt, or fails with `reason` if the deadline has passed.
+    async fn retry(&self, client: &Client, reason: String) -> Result<(), String> {
+        if self.late() {
+            return Err(reason);
+        }
+        client.pause(RETRY_NS).await;
+        Ok(())
+    }
+
+    /// Returns the members that must converge: all except those that may stay down. A member that the supervisor
+    /// stopped restarting during a fault is started again, and is included.
+    fn all(&self) -> Vec<Member> {
         let gone = down_members::allowed_to_stay_down(self.run);
-        self.run.model().serving().into_iter().filter(|member| !gone.contains(member)).collect()
+        self.run.model().members().into_iter().filter(|member| !gone.contains(member)).collect()
+    }
+
+    /// Returns those of [`Attempt::all`] that serve keys.
+    fn members(&self) -> Vec<Member> {
+        self.all().into_iter().filter(|it| self.run.role_of(*it) != Role::Arbiter).collect()
+    }
+
+    fn with_role(&self, role: Role) -> Vec<Member> {
+        self.all().into_iter().filter(|it| self.run.role_of(*it) == role).collect()
     }
 
     fn call_ns(&self) -> u64 {
@@ -197,6 +203,9 @@ impl Attempt<'_> {
 
     /// Retries a put through `member` until it succeeds, the member may stay down, or the deadline passes.
     async fn progress(&mut self, client: &mut Client, member: Member) -> Result<(), String> {
+        if self.run.role_of(member) == Role::Arbiter {
+            return self.arbiter_catches_up(client).await;
+        }
         loop {
             self.puts += 1;
             let put = put("converge", format!("converge.{}", self.puts));
@@ -205,10 +214,8 @@ impl Attempt<'_> {
             if !self.members().contains(&member) {
                 return Ok(());
             }
-            if self.late() {
-                return Err(format!("no put through {member} succeeded; last error: {error}"));
-            }
-            client.pause(RETRY_NS).await;
+            let reason = format!("no put through {member} succeeded; last error: {error}");
+            self.retry(client, reason).await?;
         }
     }
 
@@ -219,13 +226,8 @@ impl Attempt<'_> {
             let missing = match client.member_list(member, true, self.call_ns()).await {
                 Ok(listed) => {
                     // Ignore learners that are allowed to stay down, since they cannot catch up.
-                    let gone = down_members::allowed_to_stay_down(self.run);
-                    let voters = self
-                        .run
-                        .model()
-                        .machines(|it| it.is_member() && it.role != Role::Replica)
-                        .into_iter()
-                        .filter(|member| !gone.contains(member));
+                    let voters =
+                        self.all().into_iter().filter(|it| self.run.role_of(*it) != Role::Replica);
                     let urls: Vec<String> =
                         voters.map(|it| self.run.model().machine(it).flags.peer_url).collect();
                     let is_due = |member: &Listed| {
@@ -238,10 +240,7 @@ impl Attempt<'_> {
                 }
                 Err(status) => format!("MemberList failed at {member}: {}", status.message()),
             };
-            if self.late() {
-                return Err(missing);
-            }
-            client.pause(RETRY_NS).await;
+            self.retry(client, missing).await?;
         }
     }
 
@@ -254,10 +253,8 @@ impl Attempt<'_> {
                 if response.is_ok_and(|health| health.status == serving) {
                     break;
                 }
-                if self.late() {
-                    return Err(format!("{member} did not report healthy before the deadline"));
-                }
-                client.pause(RETRY_NS).await;
+                let reason = format!("{member} did not report healthy before the deadline");
+                self.retry(client, reason).await?;
             }
         }
         Ok(())
@@ -266,30 +263,22 @@ impl Attempt<'_> {
     /// Waits until every watch cache has reached `revision`, and an arbiter has applied what is committed.
     async fn followers(&self, client: &Client, revision: i64) -> Result<(), String> {
         while let Some((number, reached)) = self.run.recorder.cache_behind(revision) {
-            if self.late() {
-                return Err(format!(
-                    "the watch cache of {number} is at revision {reached}, expected {revision}"
-                ));
-            }
-            client.pause(RETRY_NS).await;
+            let reason = format!(
+                "the watch cache of {number} is at revision {reached}, expected {revision}"
+            );
+            self.retry(client, reason).await?;
         }
-        let Some(arbiter) =
-            self.run.model().machines(|it| it.is_member() && it.role == Role::Arbiter).pop()
-        else {
-            return Ok(());
-        };
-        while !down_members::allowed_to_stay_down(self.run).contains(&arbiter) {
+        self.arbiter_catches_up(client).await
+    }
+
+    async fn arbiter_catches_up(&self, client: &Client) -> Result<(), String> {
+        while let Some(arbiter) = self.with_role(Role::Arbiter).pop() {
             // A linearizable read needs the arbiter to have caught up.
             let Err(status) = client.member_list(arbiter, true, self.call_ns()).await else {
                 break;
             };
-            if self.late() {
-                return Err(format!(
-                    "the arbiter {arbiter} has not caught up: {}",
-                    status.message()
-                ));
-            }
-            client.pause(RETRY_NS).await;
+            let reason = format!("the arbiter {arbiter} has not caught up: {}", status.message());
+            self.retry(client, reason).await?;
         }
         Ok(())
     }
@@ -307,14 +296,12 @@ impl Attempt<'_> {
         loop {
             let behind = members.iter().find(|m| self.run.recorder.delivered_by(**m) < revision);
             let Some(member) = behind else { return Ok(()) };
-            if self.late() {
-                let delivered = self.run.recorder.delivered_by(*member);
-                return Err(format!(
-                    "the watch on all keys at {member} received events only up to revision \
+            let delivered = self.run.recorder.delivered_by(*member);
+            let reason = format!(
+                "the watch on all keys at {member} received events only up to revision \
                      {delivered}, expected {revision}"
-                ));
-            }
-            client.pause(RETRY_NS).await;
+            );
+            self.retry(client, reason).await?;
         }
     }
 }

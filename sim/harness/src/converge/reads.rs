@@ -2,7 +2,7 @@
 
 use mettle_checker::history::{Blob, RangeRequest, Request, Response};
 
-use super::{Attempt, RETRY_NS};
+use super::Attempt;
 use crate::client::Client;
 use crate::member::Member;
 
@@ -37,10 +37,7 @@ impl Attempt<'_> {
                     let error = called.error().unwrap_or_default();
                     format!("no read of all keys through {member} succeeded; last error: {error}")
                 };
-                if self.late() {
-                    return Err(missing);
-                }
-                client.pause(RETRY_NS).await;
+                self.retry(client, missing).await?;
             }
         }
         Ok(revision)
@@ -77,13 +74,10 @@ impl Attempt<'_> {
             };
             let called = client.call(member, Request::Range(range), self.call_ns()).await;
             let Some(Response::Range(answer)) = called.response() else {
-                if self.late() {
-                    let error = called.error().unwrap_or_default();
-                    return Err(format!(
-                        "no serializable read at {member} succeeded; last error: {error}"
-                    ));
-                }
-                client.pause(RETRY_NS).await;
+                let error = called.error().unwrap_or_default();
+                let reason =
+                    format!("no serializable read at {member} succeeded; last error: {error}");
+                self.retry(client, reason).await?;
                 continue;
             };
             if revision == 0 {

@@ -1,108 +1,135 @@
 //! Runs the [directed tests](mettle_scenarios::directed) of a plan.
 //!
-//! To add one, add its row to the table in `scenarios/src/directed/`, and implement [`Script`] under `directed/`.
+//! To add one, add its row to the table in `scenarios/src/directed/`, write an async function under `directed/`, and
+//! list it here.
 
 use futures_util::future::BoxFuture;
-use mettle_scenarios::directed::DirectedTest;
+use mettle_plans::planner::meets;
+use mettle_scenarios::directed::{DirectedTest, Need};
 
-use super::Attempt;
-use super::bare_quorum::BareQuorum;
-use super::maintenance_calls::{Defragment, LeaderTransfer};
+use super::steps::{Abort, Outcome, Test, require};
+use super::{Attempt, RETRY_NS};
 use crate::client::Client;
-use crate::member::Member;
-use crate::planner;
+use crate::model::{Impairment, Role};
 use crate::run_context::RunContext;
-use crate::stream::Stream;
+use crate::stream::{FaultId, Stream};
 use crate::trace::Kind;
 
-/// The steps of a directed test.
-pub(super) trait Script {
-    /// Injects the test's faults, checks the responses, and heals the faults. Returns `Ok` immediately if the test's
-    /// preconditions do not hold. An error describes how the cluster failed to recover.
-    fn run(
-        attempt: &mut Attempt<'_>,
-        client: &mut Client,
-        stream: &mut Stream,
-    ) -> impl Future<Output = Result<(), String>> + Send;
+type Script = for<'a> fn(&'a mut Test<'_>, &'a mut Client) -> BoxFuture<'a, Outcome>;
+
+macro_rules! scripts {
+    (anywhere { $($any:ident => $a:ident::$f:ident,)* } simulated { $($sim:ident => $s:ident::$g:ident,)* }) => {
+        fn script(test: DirectedTest) -> Option<Script> {
+            match test {
+                $(DirectedTest::$any => Some(|test, client| Box::pin(super::$a::$f(test, client))),)*
+                $(#[cfg(madsim)]
+                DirectedTest::$sim => Some(|test, client| Box::pin(super::directed::$s::$g(test, client))),)*
+                #[cfg(not(madsim))]
+                _ => None,
+            }
+        }
+    };
 }
 
-/// A type-erased [`Script`].
-pub(super) type Runner = for<'a> fn(
-    &'a mut Attempt<'_>,
-    &'a mut Client,
-    &'a mut Stream,
-) -> BoxFuture<'a, Result<(), String>>;
-
-pub(super) fn runner<'a, S: Script + 'static>(
-    attempt: &'a mut Attempt<'_>,
-    client: &'a mut Client,
-    stream: &'a mut Stream,
-) -> BoxFuture<'a, Result<(), String>> {
-    Box::pin(S::run(attempt, client, stream))
-}
-
-fn script(test: DirectedTest) -> Option<Runner> {
-    match test {
-        DirectedTest::BareQuorum => Some(runner::<BareQuorum>),
-        DirectedTest::LeaderTransfer => Some(runner::<LeaderTransfer>),
-        DirectedTest::Defragment => Some(runner::<Defragment>),
-        #[cfg(madsim)]
-        _ => super::directed::script(test),
-        #[cfg(not(madsim))]
-        _ => None,
+scripts! {
+    anywhere {
+        BareQuorum => bare_quorum::run,
+        LeaderTransfer => maintenance_calls::leader_transfer,
+        Defragment => maintenance_calls::defragment,
+    }
+    simulated {
+        IsolatedMember => isolated_member::run,
+        CorruptWalTail => corrupt_wal_tail::run,
+        HalfClosedWatch => half_closed_watch::run,
+        BusyDisks => busy_disks::run,
+        ReelectedLeader => reelected_leader::run,
+        LeaseAcrossTransfers => lease_across_transfers::run,
+        LostCommitNotice => lost_commit_notice::run,
+        LostFollowerMessages => lost_follower_messages::run,
+        OverwrittenTail => overwritten_tail::run,
+        InterruptedSnapshot => interrupted_snapshot::run,
+        LongRead => long_read::run,
+        DeposedLeader => deposed_leader::run,
+        InvalidMemberChanges => member_changes::invalid_member_changes,
+        UnsafeMemberChange => member_changes::unsafe_member_change,
+        AbsentVoters => member_changes::absent_voters,
+        OverQuota => over_quota::run,
+        WalBackpressure => backpressure::wal_backpressure,
+        OutboxBackpressure => backpressure::outbox_backpressure,
+        FailedTransfer => backpressure::failed_transfer,
+        DiskStallHealth => disk_stall_health::run,
+        FreedDisk => freed_disk::run,
+        GracefulStop => graceful_stop::run,
+        LeaseCheckpoint => lease_checkpoint::run,
+        SuspendedLeader => suspended_leader::run,
+        LaggingLeaseReader => lagging_lease_reader::run,
+        LastMomentRenewal => last_moment_renewal::run,
+        BriefLeaderLoss => brief_leader_loss::run,
+        Salvage => salvage::run,
+        ReclaimedSpace => reclaimed_space::run,
     }
 }
 
-/// Returns a test's random stream, or `None` if the run cannot support the test. The stream's initial draw, which
-/// decides whether the test is selected, has already been consumed.
-pub(super) fn stream(run: &RunContext, test: DirectedTest) -> Option<Stream> {
-    // Only these two tests work with a system that implements just the key-value and lease APIs.
+/// Checks a test's declared needs. Returns its script, and its stream after the draw that selects the test.
+pub(super) fn prepare(run: &RunContext, test: DirectedTest) -> Outcome<(Script, Stream)> {
+    let script = script(test).ok_or(Abort::Needs("a simulated cluster"))?;
     let is_supported = run.custom.system.has_hashes()
         || matches!(test, DirectedTest::BareQuorum | DirectedTest::LaggingLeaseReader);
+    require(is_supported, "a system with etcd's maintenance API")?;
+    for &need in test.needs() {
+        let is_met = match need {
+            Need::ThreeMembers => run.all_voters().len() >= 3,
+            Need::IntactDisks => !run.model().is_any_impaired(&[Impairment::Damaged], 0),
+            // These only narrow the draw, because the tests inject their own faults.
+            Need::WalBitRot | Need::DiskFull => true,
+            Need::Leases | Need::ShortLog | Need::SmallResponses | Need::SmallOutbox => {
+                meets(&run.plan, need)
+            }
+        };
+        require(is_met, need.description())?;
+    }
     let mut stream = run.environment.streams_now().open(test.stream(), 0, 0);
-    test.is_drawn(run.plan.members, &mut stream);
-    (is_supported && planner::can_run(&run.plan, test)).then_some(stream)
+    test.is_drawn(run.all_voters().len() as u32, &mut stream);
+    Ok((script, stream))
 }
 
 impl Attempt<'_> {
-    /// Runs the tests in order, records each in the timeline, and restarts the deadline after each.
+    /// Runs the tests in order. Each gets a span in the timeline, or a reason why it was skipped.
     pub(super) async fn directed(
         &mut self,
         client: &mut Client,
         tests: &[DirectedTest],
     ) -> Result<(), String> {
-        let run = self.run;
         for &test in tests {
-            let (Some(script), Some(mut stream)) = (script(test), stream(run, test)) else {
-                continue;
-            };
-            run.note(Kind::Fault, format_args!("directed test {} begins", test.name()));
-            run.ledger.test_began(test, run.environment.now_ns());
-            let result = script(self, client, &mut stream).await;
-            run.ledger.test_ended(run.environment.now_ns());
-            run.note(Kind::Fault, format_args!("directed test {} ends", test.name()));
-            result?;
-            self.restart_deadline();
+            match self.run_test(client, test).await {
+                Ok(()) => {}
+                Err(Abort::Needs(what)) => {
+                    self.run.ledger.explain(test.id(), &format!("it needs {what}"))
+                }
+                Err(Abort::Failed(reason)) => return Err(reason),
+            }
         }
         Ok(())
     }
 
-    /// Returns whether all members take part, that is, none is allowed to stay down.
-    #[cfg(madsim)]
-    pub(super) fn has_all_members(&self) -> bool {
-        self.members().len() == self.run.plan.members as usize
-    }
-
-    /// Returns the leader, if all members take part.
-    #[cfg(madsim)]
-    pub(super) fn leader_of_all(&self) -> Option<Member> {
-        self.run.observer.leader().filter(|_| self.has_all_members())
-    }
-
-    /// Returns the leader and the first other member.
-    pub(super) fn leader_and_follower(&self) -> Option<(Member, Member)> {
-        let members = self.members();
-        let leader = self.run.observer.leader().filter(|leader| members.contains(leader))?;
-        Some((leader, members.into_iter().find(|member| *member != leader)?))
+    async fn run_test(&mut self, client: &mut Client, name: DirectedTest) -> Outcome {
+        let run = self.run;
+        let (script, stream) = prepare(run, name)?;
+        // An arbiter leads only until it has handed over.
+        let until_ns = run.environment.now_ns() + 4 * run.election_ns();
+        while run.observer.leader().is_some_and(|it| run.role_of(it) == Role::Arbiter)
+            && run.environment.now_ns() < until_ns
+        {
+            client.pause(RETRY_NS).await;
+        }
+        run.note(Kind::Fault, format_args!("directed test {} begins", name.name()));
+        run.ledger.test_began(name, run.environment.now_ns());
+        let mut test = Test { attempt: Attempt { ..*self }, stream, fault: FaultId(name.id()) };
+        let outcome = script(&mut test, client).await;
+        run.ledger.test_ended(run.environment.now_ns(), matches!(outcome, Err(Abort::Needs(_))));
+        run.note(Kind::Fault, format_args!("directed test {} ends", name.name()));
+        *self = test.attempt;
+        self.restart_deadline();
+        outcome
     }
 }

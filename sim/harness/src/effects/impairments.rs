@@ -18,7 +18,10 @@ pub(super) fn record(
     if let Fault::Clock(ClockFault::ClockDrift { ppm, way: Way::Ahead }) = planned.fault {
         model.add_clock_gain(planned.duration_ns.div_ceil(1_000_000) * u64::from(ppm));
     }
+    // A member that the operator replaces gets a new disk.
+    let damages = planned.fault.damages() && !matches!(planned.fault, Fault::Operator(_));
     let kinds = of(&planned.fault).iter().chain(&[Impairment::Targeted]);
+    let kinds = kinds.chain(damages.then_some(&Impairment::Damaged));
     let all: Vec<_> = kinds.flat_map(|what| group.iter().map(|member| (*member, *what))).collect();
     for (member, what) in &all {
         model.impair(*member, *what, now_ns);

@@ -19,6 +19,8 @@ pub(crate) enum Impairment {
     SlowDisk,
     /// Its disk has a fault of any kind.
     FaultyDisk,
+    /// A fault is damaging its files. The damage may be found at any later time.
+    Damaged,
     /// Its disk may be full, or it may have a NOSPACE alarm.
     NoSpace,
     /// It may have a CORRUPT alarm.

@@ -2,7 +2,6 @@
 
 mod crash_probes;
 
-pub(crate) use mettle_plans::planner::can_run;
 pub use mettle_plans::planner::{directed_tests, rule_of};
 use mettle_scenarios::planted::Plant;
 use mettle_scenarios::{Plan, Scenario};

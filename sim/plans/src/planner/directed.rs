@@ -45,8 +45,13 @@ pub fn can_run(plan: &Plan, test: DirectedTest) -> bool {
 
 /// Returns the first precondition of the test that the plan does not meet.
 pub fn unmet_need(plan: &Plan, test: DirectedTest) -> Option<Need> {
+    test.needs().iter().copied().find(|need| !meets(plan, *need))
+}
+
+/// Returns whether the plan meets a precondition.
+pub fn meets(plan: &Plan, need: Need) -> bool {
     let has = |is_it: fn(&Fault) -> bool| plan.faults.iter().any(|planned| is_it(&planned.fault));
-    test.needs().iter().copied().find(|need| !match need {
+    match need {
         Need::ThreeMembers => plan.voters() >= 3,
         Need::Leases => plan.traffic.weights.lease > 0,
         // Operator faults do not count, because a replaced member gets a new disk.
@@ -57,12 +62,11 @@ pub fn unmet_need(plan: &Plan, test: DirectedTest) -> Option<Need> {
                 Fault::Disk(DiskFault::BitRot { files: FileClass::Wal | FileClass::Any, .. })
             )
         }),
-        // The checker accepts out-of-space errors only if the plan has this fault.
         Need::DiskFull => has(|fault| matches!(fault, Fault::Disk(DiskFault::DiskFull { .. }))),
         Need::ShortLog => plan.cluster.snapshot_count + plan.cluster.catch_up_entries <= 392,
         Need::SmallResponses => plan.limits.response_bytes <= 12 << 10,
         Need::SmallOutbox => plan.limits.outbox_bytes < 34 << 10,
-    })
+    }
 }
 
 #[cfg(test)]

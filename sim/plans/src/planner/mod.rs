@@ -31,7 +31,7 @@ use crate::planner::fault_rules::Rules;
 use crate::stream::Streams;
 use mettle_scenarios::settings::Floor;
 
-pub use directed::{can_run, directed_tests, unmet_need};
+pub use directed::{can_run, directed_tests, meets, unmet_need};
 
 /// Number of fault ids reserved for the repetitions of one rule.
 const IDS_PER_RULE: u32 = 1000;

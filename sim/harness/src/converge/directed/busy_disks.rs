@@ -3,21 +3,9 @@
 //! The disks are always busy but never stalled. Each member has two writers so that its disk is never idle, because an
 //! idle moment would hide a stall detector that mistakes a busy disk for a stalled one.
 
-use std::time::Duration;
-
-use futures_util::future::{join, join_all};
 use mettle_api::health::health_check_response::ServingStatus;
-use mettle_scenarios::checks;
-use mettle_scenarios::directed::DirectedTest;
 
-use crate::client::Client;
-use crate::converge::{Attempt, MILLISECOND_NS, RETRY_NS, Script, put};
-use crate::disk::DiskFault;
-use crate::member::Member;
-use crate::run_context::RunContext;
-use crate::stream::{FaultId, Stream};
-
-const FAULT: FaultId = FaultId(DirectedTest::BusyDisks.id());
+use super::prelude::*;
 
 /// Number of slowed fsyncs that fit into one heartbeat interval.
 const SYNCS_A_HEARTBEAT: u64 = 3;
@@ -28,33 +16,20 @@ const WRITERS: u32 = 2;
 /// Duration of the writes, in election timeouts. A disk counts as stalled after one timeout without progress.
 const ELECTIONS: u64 = 3;
 
-pub(super) struct BusyDisks;
+pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
+    let (run, members) = (test.run, &test.members());
 
-impl Script for BusyDisks {
-    async fn run(
-        attempt: &mut Attempt<'_>,
-        client: &mut Client,
-        _: &mut Stream,
-    ) -> Result<(), String> {
-        let (run, members) = (attempt.run, &attempt.members());
-
-        let (cluster, disks) = (&run.plan.cluster, &run.environment.disk);
-        let least_ns = cluster.heartbeat_ms * MILLISECOND_NS / SYNCS_A_HEARTBEAT;
-        let election_ns = cluster.election_ms * MILLISECOND_NS;
-        let until_ns = run.environment.now_ns() + ELECTIONS * election_ns;
-        for member in members {
-            disks.inject(FAULT, *member, DiskFault::SyncsAtLeast { least_ns });
-        }
-        let writers =
-            members.iter().flat_map(|member| (0..WRITERS).map(move |number| (*member, number)));
-        let writes =
-            writers.map(|(member, number)| write(run, client.beside(), member, number, until_ns));
-        let health_checks =
-            members.iter().map(|member| check_health(run, client, *member, 2 * election_ns));
-        join(join_all(writes), join_all(health_checks)).await;
-        disks.heal(FAULT);
-        Ok(())
-    }
+    let least_ns = run.plan.cluster.heartbeat_ms * MILLISECOND_NS / SYNCS_A_HEARTBEAT;
+    let until_ns = run.environment.now_ns() + ELECTIONS * run.election_ns();
+    test.break_disks(&test.all(), DiskFault::SyncsAtLeast { least_ns });
+    let writers =
+        members.iter().flat_map(|member| (0..WRITERS).map(move |number| (*member, number)));
+    let writes =
+        writers.map(|(member, number)| write(run, client.beside(), member, number, until_ns));
+    let health_checks = members.iter().map(|member| check_health(run, client, *member));
+    join(join_all(writes), join_all(health_checks)).await;
+    run.environment.disk.heal(test.fault);
+    Ok(())
 }
 
 /// Writes sequentially through `member` until `until_ns`.
@@ -68,23 +43,25 @@ async fn write(run: &RunContext, mut client: Client, member: Member, number: u32
     }
 }
 
-/// Checks the member's health after `after_ns`. Retries once, because the reported status can lag.
-async fn check_health(run: &RunContext, client: &Client, member: Member, after_ns: u64) {
-    run.sleep(Duration::from_nanos(after_ns)).await;
+/// Checks the member's health after two election timeouts. Retries once, because the reported status can lag.
+async fn check_health(run: &RunContext, client: &Client, member: Member) {
+    let (from_ns, needed) = (client.now_ns(), [Some(member), run.observer.leader()]);
+    run.sleep_ns(2 * run.election_ns()).await;
     for _ in 0..2 {
         let health = client.health(member, run.plan.traffic.deadline_ns).await;
-        if health.is_ok() {
-            run.looked(checks::BUSY_DISK);
-        }
-        // A failed call is no violation: a member that has just found corruption rejects all requests.
-        if health.is_ok_and(|health| health.status != i32::from(ServingStatus::Serving)) {
-            run.sleep(Duration::from_nanos(RETRY_NS)).await;
-        } else {
+        // A member that finds earlier damage rejects all requests and restarts. Until it has a leader again, it is
+        // rightly unhealthy, and so are its followers.
+        let is_repairing = run.cluster.exits().iter().any(|exit| {
+            let is_recent = exit.back_ns.is_none_or(|back_ns| back_ns >= from_ns);
+            exit.explained && is_recent && needed.contains(&Some(Member::of(exit.member)))
+        });
+        let Some(health) = health.ok().filter(|_| !is_repairing) else { return };
+        run.looked(checks::BUSY_DISK);
+        if health.status() == ServingStatus::Serving {
             return;
         }
+        run.sleep_ns(RETRY_NS).await;
     }
-    run.broken(
-        checks::BUSY_DISK,
-        format!("{member} reported unhealthy although its slow disk kept making progress"),
-    );
+    let reason = format!("{member} reported unhealthy although its slow disk kept making progress");
+    run.broken(checks::BUSY_DISK, reason);
 }

@@ -1,18 +1,13 @@
 //! Directed test: a stopped member's last acknowledged WAL write is corrupted. The member must be repaired.
 //!
 //! Only the seal record after that write shows that it was durable and not torn. The observer checks how the member
-//! recovers this WAL. The test needs a plan with WAL bit rot, and targets a member whose disk was already damaged.
+//! recovers this WAL. The test targets a member whose disk was already damaged.
 
 use std::ops::Range;
-use std::time::Duration;
 
-use mettle_scenarios::directed::DirectedTest;
-
-use crate::client::Client;
-use crate::converge::{Attempt, MILLISECOND_NS, Script};
+use super::prelude::*;
 use crate::disk::{FileClass, Volume};
 use crate::observe::Damage;
-use crate::stream::{FaultId, Stream};
 
 const FAULT: FaultId = FaultId(DirectedTest::CorruptWalTail.id());
 
@@ -25,40 +20,29 @@ const PAGE: usize = 4096;
 /// Position of the first batch's magic number in a segment. Stale batches in a recycled segment have a different one.
 const MAGIC: Range<usize> = 60..64;
 
-pub(super) struct CorruptWalTail;
-
-impl Script for CorruptWalTail {
-    async fn run(
-        attempt: &mut Attempt<'_>,
-        client: &mut Client,
-        _: &mut Stream,
-    ) -> Result<(), String> {
-        let (run, members) = (attempt.run, attempt.members());
-        if !attempt.has_all_members() || run.atlas.is_short(run.plan.members) {
-            return Ok(());
-        }
-        let damaged = members.iter().copied().find(|member| !run.atlas.is_whole(*member));
-        let repaired = members.iter().copied().find(|member| run.atlas.was_damaged(*member));
-        let Some(member) = damaged.or(repaired) else { return Ok(()) };
-        if run.atlas.damage(&[member], &[]).is_err() {
-            return Ok(());
-        }
-        run.sleep(Duration::from_nanos(SEALED_NS)).await;
-        let from_ns = run.environment.now_ns();
-        if !run.cluster.kill(member, FAULT) {
-            return Ok(());
-        }
-        run.observer.disk_damaged(member, Damage::FromNowOn);
-        run.environment.disk.with(member, corrupt);
-        run.cluster.disk_fault(member, FAULT, FileClass::Wal);
-        run.cluster.release(member, FAULT);
-        let mut recovered = attempt.recover(client, members.clone()).await;
-        if recovered.is_ok() {
-            recovered = attempt.all_vote(client).await;
-        }
-        run.exempt_since(&members, from_ns);
-        recovered
+pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
+    let (run, members) = (test.run, test.all());
+    test.require_all().and(test.require_spare_voter())?;
+    require(!run.lacks_intact_quorum(), "a quorum of intact voters")?;
+    let damaged = members.iter().copied().find(|member| !run.atlas.is_whole(*member));
+    let repaired = members.iter().copied().find(|member| run.atlas.was_damaged(*member));
+    let member = damaged.or(repaired).ok_or(Abort::Needs("a disk that a fault has damaged"))?;
+    let absent = Vec::from_iter(run.all_voters().into_iter().filter(|it| !members.contains(it)));
+    require(run.atlas.damage(&[member], &absent).is_ok(), "room in the fault budget")?;
+    run.sleep_ns(SEALED_NS).await;
+    let from_ns = run.environment.now_ns();
+    require(run.cluster.kill(member, FAULT), "the damaged member to be running")?;
+    run.ledger.test_impairs(member, &[Impairment::FaultyDisk, Impairment::Damaged], from_ns);
+    run.observer.disk_damaged(member, Damage::FromNowOn);
+    run.environment.disk.with(member, corrupt);
+    run.cluster.disk_fault(member, FAULT, FileClass::Wal);
+    run.cluster.release(member, FAULT);
+    let mut recovered = test.attempt.recover(client, members).await;
+    if recovered.is_ok() {
+        recovered = test.all_vote(client).await;
     }
+    run.exempt_all_since(from_ns);
+    Ok(recovered?)
 }
 
 /// Flips a bit in the second-to-last write of the last segment. The last write is the seal.

@@ -1,9 +1,6 @@
 //! Sends a write that a directed test delays, and detects whether the member left it pending.
 
-use crate::client::Client;
-use crate::converge::{MILLISECOND_NS, put};
-use crate::member::Member;
-use crate::run_context::RunContext;
+use super::prelude::*;
 
 /// The outcome and end time of a write.
 pub(super) struct Ended {
@@ -19,10 +16,7 @@ pub(super) async fn write(
     key: &str,
     value: String,
 ) -> Ended {
-    let (service, election_ns) = (&run.plan.service, run.plan.cluster.election_ms * MILLISECOND_NS);
-    let limit_ns = service.recovery * election_ns + service.pending_ns;
-    let mut writer = client.beside();
-    let called = writer.call(at, put(key, value), limit_ns).await;
+    let called = client.beside().call(at, put(key, value), run.response_limit_ns()).await;
     Ended { has_response: called.response().is_some(), at_ns: run.environment.now_ns() }
 }
 
@@ -37,7 +31,7 @@ impl Ended {
         rule: &'static str,
         later: &Ended,
     ) -> Option<u64> {
-        let limit_ns = run.plan.cluster.election_ms * MILLISECOND_NS + run.plan.service.pending_ns;
+        let limit_ns = run.election_ns() + run.plan.service.pending_ns;
         let is_left =
             later.has_response && !self.has_response && self.at_ns > later.at_ns + limit_ns;
         if is_left || (later.has_response && self.has_response) {

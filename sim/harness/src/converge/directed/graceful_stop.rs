@@ -5,16 +5,7 @@
 //! - All other members are frozen, so the leader must exit without a successor.
 //! - A minority with complete logs is frozen beforehand. The observer checks that the leader picks a responsive member.
 
-use std::time::Duration;
-
-use mettle_scenarios::checks;
-use mettle_scenarios::directed::DirectedTest;
-
-use crate::client::Client;
-use crate::converge::{Attempt, MILLISECOND_NS, Script};
-use crate::member::Member;
-use crate::run_context::RunContext;
-use crate::stream::{FaultId, Stream};
+use super::prelude::*;
 
 /// With a probability of one in this number, all other members are frozen during the stop.
 const ALONE_ONE_IN: u64 = 3;
@@ -36,74 +27,56 @@ const FLUSH_NS: u64 = 3_000 * MILLISECOND_NS;
 /// Interval at which the test polls for the leader's exit.
 const POLL: Duration = Duration::from_millis(10);
 
-pub(super) struct GracefulStop;
+pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
+    let run = test.run;
 
-impl Script for GracefulStop {
-    async fn run(
-        attempt: &mut Attempt<'_>,
-        client: &mut Client,
-        stream: &mut Stream,
-    ) -> Result<(), String> {
-        let run = attempt.run;
-
-        let is_alone = stream.below(ALONE_ONE_IN) == 0;
-        if !is_alone && stream.below(SILENT_ONE_IN) == 0 {
-            let members = attempt.members();
-            stop_with_frozen_minority(run, &members).await;
-            attempt.recover(client, members).await?;
+    let leader_of_running = |test: &Test<'_>| {
+        require(run.are_all_running(), "all members to be running").and(test.leader_and_successor())
+    };
+    let is_alone = test.stream.below(ALONE_ONE_IN) == 0;
+    if !is_alone && test.stream.below(SILENT_ONE_IN) == 0 {
+        if let Ok((leader, _)) = leader_of_running(test) {
+            stop_with_frozen_minority(test, leader).await;
         }
-        for _ in 0..LEADERS {
-            let members = attempt.members();
-            let all_running = run.cluster.running().len() == run.plan.members as usize;
-            let Some(leader) = run.observer.leader().filter(|_| all_running) else { return Ok(()) };
-            let from_ns = run.environment.now_ns();
-            let frozen = || members.iter().filter(|it| is_alone && **it != leader);
-            for member in frozen() {
-                run.cluster.pause(*member, FAULT);
-            }
-            let left_no_successor = stop(run, leader).await;
-            if !is_alone {
-                run.looked(checks::TRANSFER_ON_STOP);
-            }
-            for member in frozen() {
-                run.cluster.resume(*member, FAULT);
-            }
-            run.cluster.release(leader, FAULT);
-            run.exempt_since(&members, from_ns);
-            attempt.recover(client, members).await?;
-            if is_alone || !left_no_successor {
-                return Ok(());
-            }
-        }
-        let reason =
-            format!("{LEADERS} consecutive leaders stopped without transferring leadership");
-        run.broken(checks::TRANSFER_ON_STOP, reason);
-        Ok(())
+        test.recover(client, test.all()).await?;
     }
+    for _ in 0..LEADERS {
+        let (leader, _) = leader_of_running(test)?;
+        let from_ns = run.environment.now_ns();
+        let frozen = if is_alone { without(&test.all(), leader) } else { Vec::new() };
+        test.pause(&frozen);
+        let left_no_successor = stop(run, leader).await;
+        if !is_alone {
+            run.looked(checks::TRANSFER_ON_STOP);
+        }
+        test.resume(&frozen);
+        run.cluster.release(leader, FAULT);
+        test.recover_all(client, from_ns).await?;
+        if is_alone || !left_no_successor {
+            return Ok(());
+        }
+    }
+    let reason = format!("{LEADERS} consecutive leaders stopped without transferring leadership");
+    run.broken(checks::TRANSFER_ON_STOP, reason);
+    Ok(())
 }
 
 /// Freezes the largest possible minority, stops the leader after 1.5 election timeouts, and then resumes all members.
-async fn stop_with_frozen_minority(run: &RunContext, members: &[Member]) {
-    let all_running = run.cluster.running().len() == run.plan.members as usize;
-    let Some(leader) = run.observer.leader().filter(|_| all_running) else { return };
-    let from_ns = run.environment.now_ns();
-    let minority = members.len().saturating_sub(1) / 2;
-    let silent = || members.iter().filter(|it| **it != leader).take(minority);
-    for member in silent() {
-        run.cluster.pause(*member, FAULT);
-    }
+async fn stop_with_frozen_minority(test: &Test<'_>, leader: Member) {
+    let (run, from_ns) = (test.run, test.run.environment.now_ns());
+    let mut silent = without(&test.voters(), leader);
+    silent.truncate(test.spare_voters());
+    test.pause(&silent);
     run.sleep(Duration::from_millis(run.plan.cluster.election_ms * 3 / 2)).await;
     stop(run, leader).await;
-    for member in silent() {
-        run.cluster.resume(*member, FAULT);
-    }
+    test.resume(&silent);
     run.cluster.release(leader, FAULT);
-    run.exempt_since(members, from_ns);
+    run.exempt_all_since(from_ns);
 }
 
 /// Stops the leader gracefully. Returns whether it exited within an election timeout and no successor was elected.
 async fn stop(run: &RunContext, leader: Member) -> bool {
-    let election_ns = run.plan.cluster.election_ms * MILLISECOND_NS;
+    let election_ns = run.election_ns();
     let (from_ns, changes) = (run.environment.now_ns(), run.observer.leader_changes());
     if !run.cluster.stop(leader, FAULT) {
         return false;
@@ -113,10 +86,9 @@ async fn stop(run: &RunContext, leader: Member) -> bool {
     while run.cluster.running().contains(&leader) {
         if took_ns() > ELECTIONS * election_ns + FLUSH_NS {
             let after_ms = took_ns() / MILLISECOND_NS;
-            run.broken(
-                checks::STOPS_IN_TIME,
-                format!("{leader} was still running {after_ms} ms after it was asked to stop"),
-            );
+            let reason =
+                format!("{leader} was still running {after_ms} ms after it was asked to stop");
+            run.broken(checks::STOPS_IN_TIME, reason);
             run.cluster.kill(leader, FAULT);
             return false;
         }

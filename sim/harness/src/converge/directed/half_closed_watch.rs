@@ -3,17 +3,8 @@
 //! The member must reject a negative start revision, ignore an empty request, and keep the valid watch running. A
 //! control stream on the same connection shows that the member was able to deliver events.
 
-use std::time::Duration;
-
-use futures_util::future::join3;
-use mettle_checker::history::{Blob, Response, WatchCreateRequest};
-use mettle_scenarios::checks;
-
-use crate::client::{Act, Client, TimedAct, WatchOver, WatchSession};
-use crate::converge::{Attempt, MILLISECOND_NS, Script, put};
-use crate::member::Member;
-use crate::run_context::RunContext;
-use crate::stream::Stream;
+use super::prelude::*;
+use crate::client::{Act, TimedAct};
 
 /// The key that is watched.
 const KEY: &str = "converge.manners";
@@ -27,29 +18,18 @@ const WRITE_DELAY: Duration = Duration::from_millis(50);
 /// How long the streams stay open. The control stream must receive the event within half of this time.
 const LISTEN_NS: u64 = 400 * MILLISECOND_NS;
 
-pub(super) struct HalfClosedWatch;
-
-impl Script for HalfClosedWatch {
-    async fn run(
-        attempt: &mut Attempt<'_>,
-        client: &mut Client,
-        stream: &mut Stream,
-    ) -> Result<(), String> {
-        let (run, members) = (attempt.run, &attempt.members());
-        if members.is_empty() {
+pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
+    let run = test.run;
+    let member = test.pick(&test.members())?;
+    for number in 1..=TRIES {
+        let Some(wrong) = find_violation(run, client, member, number).await? else {
             return Ok(());
+        };
+        if number == TRIES {
+            run.broken(checks::WATCH_HALF_CLOSE, format!("{member} {wrong}"));
         }
-        let member = members[stream.below(members.len() as u64) as usize];
-        for number in 1..=TRIES {
-            let Some(wrong) = find_violation(run, client, member, number).await else {
-                return Ok(());
-            };
-            if number == TRIES {
-                run.broken(checks::WATCH_HALF_CLOSE, format!("{member} {wrong}"));
-            }
-        }
-        Ok(())
     }
+    Ok(())
 }
 
 /// Runs one attempt, and returns what the member did wrong, if anything.
@@ -58,34 +38,29 @@ async fn find_violation(
     client: &Client,
     member: Member,
     number: u32,
-) -> Option<&'static str> {
+) -> Outcome<Option<&'static str>> {
     let deadline_ns = run.plan.traffic.deadline_ns;
     let write = async |name: &str| {
         let put = put(KEY, format!("manners.{number}.{name}"));
         client.beside().call(member, put, deadline_ns).await
     };
-    let before = write("before").await.response().and_then(Response::header)?.revision;
-    let until_ns = client.now_ns() + LISTEN_NS;
+    let called = write("before").await;
+    let before = called.response().and_then(Response::header).ok_or(NO_RESPONSE)?.revision;
+    let listen_ns = LISTEN_NS + 4 * run.region_trip_ns();
+    let until_ns = client.now_ns() + listen_ns;
     let from = |start_revision| WatchCreateRequest {
         key: Blob::from(KEY),
         start_revision,
         ..Default::default()
     };
-    let plain = WatchSession {
-        member,
-        requests: vec![from(before + 1)],
-        acts: Vec::new(),
-        until_ns,
-        cancel: false,
-        needs_leader: false,
-        deadline_ns,
-    };
+    let mut plain = leader_watch(member, until_ns, deadline_ns);
+    (plain.requests, plain.needs_leader) = (vec![from(before + 1)], false);
     let acts = [Act::Nonsense, Act::Close].map(|act| TimedAct { at_ns: 0, act }).into();
     let unusual =
         WatchSession { requests: vec![from(before + 1), from(-1)], acts, ..plain.clone() };
     let (mut one, mut other, mut control_delivered) = (client.beside(), client.beside(), false);
     let plain = one.listen(plain, |heard| {
-        let is_early = client.now_ns() + LISTEN_NS / 2 <= until_ns;
+        let is_early = client.now_ns() + listen_ns / 2 <= until_ns;
         control_delivered |= is_early && heard.iter().any(|heard| heard.events > 0);
     });
     let written = async {
@@ -93,12 +68,13 @@ async fn find_violation(
         write("after").await
     };
     let (plain, unusual, _) = Box::pin(join3(plain, other.listen(unusual, |_| {}), written)).await;
-    let ([plain], [valid, refused]) = (&plain[..], &unusual[..]) else { return None };
-    if !control_delivered || plain.over != WatchOver::Left {
-        return None;
-    }
+    let ([plain], [valid, refused]) = (&plain[..], &unusual[..]) else { return Err(NO_RESPONSE) };
+    require(
+        control_delivered && plain.over == WatchOver::Left,
+        "a timely event on a normal watch",
+    )?;
     run.looked(checks::WATCH_HALF_CLOSE);
-    if valid.over != WatchOver::Left {
+    Ok(if valid.over != WatchOver::Left {
         Some("ended a watch after its client sent an empty request and half-closed the stream")
     } else if valid.events == 0 {
         Some(
@@ -107,5 +83,5 @@ async fn find_violation(
     } else {
         (refused.over != WatchOver::Canceled(0))
             .then_some("did not reject a watch with a negative start revision")
-    }
+    })
 }

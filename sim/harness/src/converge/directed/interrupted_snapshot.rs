@@ -6,18 +6,10 @@
 
 mod refused_connections;
 
-use std::time::Duration;
-
-use futures_util::future::join_all;
-use mettle_scenarios::directed::DirectedTest;
 use mettle_scenarios::fault::Trigger;
 
-use crate::client::Client;
-use crate::converge::{Attempt, MILLISECOND_NS, Script, put};
-use crate::member::Member;
+use super::prelude::*;
 use crate::observe::RunEvent;
-use crate::run_context::RunContext;
-use crate::stream::{FaultId, Stream};
 
 /// With a probability of one in this number, connections fail and no member is killed.
 const REFUSED_ONE_IN: u64 = 5;
@@ -39,51 +31,36 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum delay from the start of the snapshot to the kill. A small snapshot is installed within this time.
 const WITHIN_NS: u64 = 12 * MILLISECOND_NS;
 
-/// Downtime of the killed member.
-const DOWN: Duration = Duration::from_millis(300);
-
-pub(super) struct InterruptedSnapshot;
-
-impl Script for InterruptedSnapshot {
-    async fn run(
-        attempt: &mut Attempt<'_>,
-        client: &mut Client,
-        stream: &mut Stream,
-    ) -> Result<(), String> {
-        let run = attempt.run;
-        let writes = run.plan.cluster.snapshot_count + run.plan.cluster.catch_up_entries + WRITERS;
-        let Some((leader, behind)) =
-            attempt.leader_and_follower().filter(|_| attempt.has_all_members())
-        else {
-            return Ok(());
-        };
-        let from_ns = run.environment.now_ns();
-        run.cluster.kill(behind, FAULT);
-        let writers = (0..WRITERS)
-            .map(|writer| write(run, client.beside(), leader, writer, writes / WRITERS));
-        join_all(writers).await;
-        let passed = Duration::from_nanos(run.environment.now_ns() - from_ns);
-        run.sleep(AWAY.saturating_sub(passed)).await;
-        let requested = run.observer.wait_for(RunEvent::Trigger(Trigger::Probe(NEEDED.to_owned())));
-        run.cluster.release(behind, FAULT);
-        let is_requested = tokio::select! {
-            biased;
-            _ = requested => true,
-            () = run.sleep(TIMEOUT) => false,
-        };
-        if stream.below(REFUSED_ONE_IN) == 0 && is_requested && !run.plan_damages_disks() {
-            refused_connections::refuse(run, leader, behind).await;
-            run.exempt_since(&[leader, behind], from_ns);
-            return attempt.recover(client, vec![behind]).await;
-        }
-        run.sleep(Duration::from_nanos(stream.below(WITHIN_NS))).await;
-        let ends = if stream.below(2) == 0 { behind } else { leader };
-        run.cluster.kill(ends, FAULT);
-        run.sleep(DOWN).await;
-        run.cluster.release(ends, FAULT);
-        run.exempt_since(&[leader, behind], from_ns);
-        attempt.recover(client, vec![behind]).await
+pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
+    let run = test.run;
+    let writes = run.plan.cluster.snapshot_count + run.plan.cluster.catch_up_entries + WRITERS;
+    test.require_all().and(test.require_spare_voter())?;
+    let (leader, follower) = test.leader_and_successor()?;
+    let behind = test.vary_role(follower, test.all())?;
+    let from_ns = run.environment.now_ns();
+    run.cluster.kill(behind, FAULT);
+    let writers =
+        (0..WRITERS).map(|writer| write(run, client.beside(), leader, writer, writes / WRITERS));
+    join_all(writers).await;
+    let passed = Duration::from_nanos(run.environment.now_ns() - from_ns);
+    run.sleep(AWAY.saturating_sub(passed)).await;
+    let requested = run.observer.wait_for(RunEvent::Trigger(Trigger::Probe(NEEDED.to_owned())));
+    run.cluster.release(behind, FAULT);
+    let is_requested = tokio::select! {
+        biased;
+        _ = requested => true,
+        () = run.sleep(TIMEOUT) => false,
+    };
+    let is_intact = !run.model().is_any_impaired(&[Impairment::Damaged], 0);
+    if test.stream.below(REFUSED_ONE_IN) == 0 && is_requested && is_intact {
+        refused_connections::refuse(run, leader, behind).await;
+    } else {
+        run.sleep_ns(test.stream.below(WITHIN_NS + 2 * run.region_trip_ns())).await;
+        let ends = if test.stream.below(2) == 0 { behind } else { leader };
+        test.crash(ends).await;
     }
+    run.exempt_since(&[leader, behind], from_ns);
+    test.recover(client, vec![behind]).await
 }
 
 async fn write(run: &RunContext, mut client: Client, at: Member, writer: u64, writes: u64) {

@@ -3,26 +3,15 @@
 //! It must end watch and keep-alive streams that have `hasleader`, reject such reads, and report unhealthy. Random
 //! faults rarely isolate a member for long enough to test this.
 
-use std::time::Duration;
-
 use mettle_api::etcdserverpb::LeaseKeepAliveResponse;
 use mettle_api::health::health_check_response::ServingStatus;
-use mettle_checker::history::{Blob, WatchCreateRequest};
-use mettle_scenarios::checks;
-use mettle_scenarios::directed::DirectedTest;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tonic::Streaming;
 
-use crate::client::{Client, WatchOver, WatchSession};
-use crate::converge::{Attempt, MILLISECOND_NS, Script};
-use crate::member::Member;
-use crate::run_context::RunContext;
-use crate::stream::{FaultId, Stream};
+use super::prelude::*;
 
 const FREEZE: FaultId = FaultId(DirectedTest::IsolatedMember.id());
-
-const SECOND_NS: u64 = 1_000 * MILLISECOND_NS;
 
 /// Election timeouts allowed until the streams end. A leader notices a lost quorum within two, and ends the streams
 /// after three more.
@@ -35,49 +24,43 @@ pub struct Isolation {
     rest: Vec<Member>,
 }
 
-pub(super) struct IsolatedMember;
-
-impl Script for IsolatedMember {
-    async fn run(
-        attempt: &mut Attempt<'_>,
-        client: &mut Client,
-        stream: &mut Stream,
-    ) -> Result<(), String> {
-        let run = attempt.run;
-        let Some(alone) = Isolation::among_all(run, stream) else { return Ok(()) };
-        let (listens, listened) = oneshot::channel();
-        let listener = tokio::spawn({
-            let (run, alone, client) = (run.clone(), alone.clone(), client.beside());
-            async move {
-                alone.listen(&run, &client, listens).await;
-                client
-            }
-        });
-        alone.freeze(run, listened, listener).await;
-        run.cluster.raise_all();
-        attempt.recover(client, attempt.members()).await
-    }
+pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
+    let run = test.run;
+    let alone = Isolation::among_all(run, &mut test.stream)?;
+    let (listens, listened) = oneshot::channel();
+    let listener = tokio::spawn({
+        let (run, alone, client) = (run.clone(), alone.clone(), client.beside());
+        async move {
+            alone.listen(&run, &client, listens).await;
+            client
+        }
+    });
+    alone.freeze(run, listened, listener).await;
+    run.cluster.raise_all();
+    test.recover(client, test.all()).await
 }
 
 impl Isolation {
     /// Picks the member at random, if the plan includes this test and all members are running.
     pub fn drawn(run: &RunContext) -> Option<Isolation> {
         let test = DirectedTest::IsolatedMember;
-        let mut stream = crate::converge::script::stream(run, test)?;
+        let (_, mut stream) = crate::converge::script::prepare(run, test).ok()?;
         Isolation::among_all(run, &mut stream)
+            .ok()
             .filter(|_| crate::planner::directed_tests(&run.plan).contains(&test))
     }
 
-    fn among_all(run: &RunContext, stream: &mut Stream) -> Option<Isolation> {
-        let member = Member::of(1 + stream.below(run.plan.members.into()) as u32);
-        let rest = Member::all(run.plan.members).filter(|other| *other != member).collect();
-        (run.cluster.running().len() == run.plan.members as usize)
-            .then_some(Isolation { member, rest })
+    fn among_all(run: &RunContext, stream: &mut Stream) -> Outcome<Isolation> {
+        let serving = run.model().serving();
+        require(run.are_all_running() && !serving.is_empty(), "all members to be running")?;
+        let member = serving[stream.below(serving.len() as u64) as usize];
+        require(run.model().voters() != [member], "a second voter")?;
+        Ok(Isolation { member, rest: without(&run.model().members(), member) })
     }
 
     /// Returns the time within which the member must end its streams (ns).
     fn timeout_ns(run: &RunContext) -> u64 {
-        ELECTIONS * run.plan.cluster.election_ms * MILLISECOND_NS + 2 * SECOND_NS
+        ELECTIONS * run.election_ns() + 2 * SECOND_NS
     }
 
     /// Freezes the other members once `listens` signals that the watch exists, then waits for the checks in `listener`.
@@ -108,16 +91,7 @@ impl Isolation {
         while run.environment.now_ns() < given_up_ns {
             let renewals = client.idle_renewals(self.member, run.plan.traffic.deadline_ns).await;
             let until_ns = run.environment.now_ns() + Isolation::timeout_ns(run);
-            let request = WatchCreateRequest { key: Blob::from("converge"), ..Default::default() };
-            let listen = WatchSession {
-                member: self.member,
-                requests: vec![request],
-                acts: Vec::new(),
-                until_ns,
-                cancel: false,
-                needs_leader: true,
-                deadline_ns: run.plan.traffic.deadline_ns,
-            };
+            let listen = leader_watch(self.member, until_ns, run.plan.traffic.deadline_ns);
             let mut beside = client.beside();
             let heard = beside.listen(listen, |heard| {
                 if heard.first().is_some_and(|heard| heard.created)
@@ -143,15 +117,10 @@ impl Isolation {
         until_ns: u64,
     ) {
         let member = self.member;
-        run.looked(checks::NO_LEADER_REPORTED);
-        if !is_over {
-            run.broken(
-                checks::NO_LEADER_REPORTED,
-                format!(
-                    "{member} did not end a watch with `hasleader` while all its peers were frozen"
-                ),
-            );
-        }
+        let reason = format!(
+            "{member} did not end a watch with `hasleader` while all its peers were frozen"
+        );
+        run.verify(checks::NO_LEADER_REPORTED, is_over, reason);
         // Poll, because the watch may have ended for another reason before the member noticed the lost quorum.
         while self.serves(client).await {
             if run.environment.now_ns() >= until_ns {
@@ -192,24 +161,21 @@ impl Isolation {
         }
         run.looked(checks::NO_LEADER_REPORTED);
         if client.reads_with_leader(member, SECOND_NS).await && knows().await {
-            run.broken(
-                checks::NO_LEADER_REPORTED,
-                format!("{member} served a read with `hasleader` although it had no leader"),
-            );
+            let reason =
+                format!("{member} served a read with `hasleader` although it had no leader");
+            run.broken(checks::NO_LEADER_REPORTED, reason);
         }
         let Some(mut renewals) = renewals else { return };
         let stays_open = tokio::select! {
             biased;
             _ = renewals.message() => false,
-            () = run.sleep(Duration::from_nanos(Isolation::timeout_ns(run))) => true,
+            () = run.sleep_ns(Isolation::timeout_ns(run)) => true,
         };
         if stays_open && knows().await {
-            run.broken(
-                checks::NO_LEADER_REPORTED,
-                format!(
-                    "{member} had no leader but did not end a keep-alive stream with `hasleader`"
-                ),
+            let reason = format!(
+                "{member} had no leader but did not end a keep-alive stream with `hasleader`"
             );
+            run.broken(checks::NO_LEADER_REPORTED, reason);
         }
     }
 

@@ -1,11 +1,8 @@
 //! Checks keep-alive streams that carry many requests. etcd clients renew all their leases over one stream.
 
-use mettle_scenarios::checks;
 use tonic::Code;
 
-use crate::client::Client;
-use crate::member::Member;
-use crate::run_context::RunContext;
+use super::prelude::*;
 
 /// This many consecutive failures are a violation. A single stream may fail by chance.
 const TRIES: u32 = 3;

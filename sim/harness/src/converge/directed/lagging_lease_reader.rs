@@ -3,19 +3,7 @@
 //! It gets a `LeaseTimeToLive` request before it can have applied the puts, so it must not respond from its local
 //! state.
 
-use std::time::Duration;
-
-use futures_util::future::join;
-use mettle_checker::history::{Blob, LeaseTimeToLiveRequest, PutRequest, Request, Response};
-use mettle_scenarios::checks;
-use mettle_scenarios::directed::DirectedTest;
-
-use crate::client::Client;
-use crate::converge::{Attempt, Script};
-use crate::member::Member;
-use crate::stream::{FaultId, Stream};
-
-const FREEZE: FaultId = FaultId(DirectedTest::LaggingLeaseReader.id());
+use super::prelude::*;
 
 /// Number of times that the follower is frozen.
 const FREEZES: u32 = 5;
@@ -26,65 +14,53 @@ const MISSED: u32 = 3;
 /// Time for the request to reach the frozen follower before it resumes.
 const REQUEST_DELAY: Duration = Duration::from_millis(6);
 
-pub(super) struct LaggingLeaseReader;
-
-impl Script for LaggingLeaseReader {
-    async fn run(
-        attempt: &mut Attempt<'_>,
-        client: &mut Client,
-        _: &mut Stream,
-    ) -> Result<(), String> {
-        let run = attempt.run;
-        let Some((leader, away)) = attempt.leader_and_follower() else { return Ok(()) };
-        if attempt.members().len() <= run.plan.members as usize / 2 + 1 {
-            // Skip the test: freezing that follower would lose the quorum.
+pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
+    let run = test.run;
+    test.require_spare_voter()?;
+    let (leader, follower) = test.leader_and_successor()?;
+    let away = test.vary_role(follower, test.members())?;
+    let id = test.granted(client, leader).await?;
+    for time in 0..FREEZES {
+        let from_ns = run.environment.now_ns();
+        run.cluster.pause(away, test.fault);
+        let last = put_with(test, client, leader, id, time).await;
+        let query = time_to_live(id, true);
+        let resumes = async {
+            run.sleep(REQUEST_DELAY).await;
+            run.cluster.resume(away, test.fault);
+        };
+        let (called, ()) = join(client.call(away, query, test.call_ns()), resumes).await;
+        run.exempt_since(&[away], from_ns);
+        let Some(Response::LeaseTimeToLive(listed)) = called.response() else { continue };
+        let Some(key) = last.filter(|_| listed.ttl > 0) else { continue };
+        run.looked(checks::LEASE_KEYS);
+        if !listed.keys.contains(&key) {
+            let reason = format!(
+                "LeaseTimeToLive at {away} omitted {key:?} from lease {id:x}, although its put was \
+                 acknowledged before the request"
+            );
+            run.broken(checks::LEASE_KEYS, reason);
             return Ok(());
         }
-        let id = attempt.granted(client, leader).await?;
-        for time in 0..FREEZES {
-            let from_ns = run.environment.now_ns();
-            run.cluster.pause(away, FREEZE);
-            let last = attempt.put_with(client, leader, id, time).await;
-            let query = Request::LeaseTimeToLive(LeaseTimeToLiveRequest { id, keys: true });
-            let resumes = async {
-                run.sleep(REQUEST_DELAY).await;
-                run.cluster.resume(away, FREEZE);
-            };
-            let (called, ()) = join(client.call(away, query, attempt.call_ns()), resumes).await;
-            run.exempt_since(&[away], from_ns);
-            let Some(Response::LeaseTimeToLive(listed)) = called.response() else { continue };
-            let Some(key) = last.filter(|_| listed.ttl > 0) else { continue };
-            run.looked(checks::LEASE_KEYS);
-            if !listed.keys.contains(&key) {
-                let reason = format!(
-                    "LeaseTimeToLive at {away} omitted {key:?} from lease {id:x}, although its put was \
-                     acknowledged before the request"
-                );
-                run.broken(checks::LEASE_KEYS, reason);
-                return Ok(());
-            }
-        }
-        Ok(())
     }
+    Ok(())
 }
 
-impl Attempt<'_> {
-    /// Puts keys attached to `lease`. Returns the last key if its put was acknowledged.
-    async fn put_with(
-        &self,
-        client: &mut Client,
-        at: Member,
-        lease: i64,
-        time: u32,
-    ) -> Option<Blob> {
-        let mut last = None;
-        for number in 0..MISSED {
-            let key = Blob::from(format!("converge.away.{time}.{number}"));
-            let value = Blob::from(format!("away.{lease:x}.{time}.{number}"));
-            let put = PutRequest { key: key.clone(), value, lease, ..PutRequest::default() };
-            let called = client.call(at, Request::Put(put), self.call_ns()).await;
-            last = called.error().is_none().then_some(key);
-        }
-        last
+/// Puts keys attached to `lease`. Returns the last key if its put was acknowledged.
+async fn put_with(
+    test: &Test<'_>,
+    client: &mut Client,
+    at: Member,
+    lease: i64,
+    time: u32,
+) -> Option<Blob> {
+    let mut last = None;
+    for number in 0..MISSED {
+        let key = Blob::from(format!("converge.away.{time}.{number}"));
+        let value = Blob::from(format!("away.{lease:x}.{time}.{number}"));
+        let put = PutRequest { key: key.clone(), value, lease, ..PutRequest::default() };
+        let called = client.call(at, Request::Put(put), test.call_ns()).await;
+        last = called.error().is_none().then_some(key);
     }
+    last
 }

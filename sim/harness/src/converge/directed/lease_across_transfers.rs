@@ -2,17 +2,7 @@
 //!
 //! The returning leader must not use the lease deadline from its earlier term.
 
-use std::time::Duration;
-
-use futures_util::future::join;
-use mettle_checker::history::{LeaseGrantRequest, LeaseRequest, Request, Response};
-use mettle_scenarios::checks;
-
-use crate::client::Client;
-use crate::converge::{Attempt, MILLISECOND_NS, Script};
-use crate::member::Member;
-use crate::run_context::RunContext;
-use crate::stream::Stream;
+use super::prelude::*;
 
 /// The requested TTL in seconds. The server may grant more.
 const TTL: i64 = 2;
@@ -20,61 +10,53 @@ const TTL: i64 = 2;
 /// Interval between keep-alives.
 const RENEWAL_INTERVAL: Duration = Duration::from_millis(400);
 
-pub(super) struct LeaseAcrossTransfers;
-
-impl Script for LeaseAcrossTransfers {
-    async fn run(
-        attempt: &mut Attempt<'_>,
-        client: &mut Client,
-        _: &mut Stream,
-    ) -> Result<(), String> {
-        let run = attempt.run;
-        let Some((leader, successor)) = attempt.leader_and_follower() else { return Ok(()) };
-        let deadline_ns = run.plan.traffic.deadline_ns;
-        let grant = Request::LeaseGrant(LeaseGrantRequest { id: 0, ttl: TTL });
-        let granted_ns = run.environment.now_ns();
-        let called = client.call(successor, grant, deadline_ns).await;
-        let Some(Response::LeaseGrant(granted)) = called.response() else { return Ok(()) };
-        let id = granted.id;
-        let ttl_ns = granted.ttl as u64 * 1_000 * MILLISECOND_NS;
-        // Run for twice the TTL, so that the lease survives only through renewals.
-        let until_ns = granted_ns + 2 * ttl_ns;
-        let mut renews = client.beside();
-        let renewals = async {
-            let mut renewed_ns = granted_ns;
-            while run.environment.now_ns() < until_ns {
-                let sent_ns = run.environment.now_ns();
-                let renewal = Request::LeaseKeepAlive(LeaseRequest { id });
-                let called = renews.call(successor, renewal, deadline_ns).await;
-                match called.response() {
-                    Some(Response::LeaseKeepAlive(renewed)) if renewed.ttl > 0 => {
-                        run.looked(checks::LEASE_RENEWED);
-                        renewed_ns = sent_ns;
-                    }
-                    // Expiry is a violation only if a renewal succeeded within the last TTL.
-                    Some(Response::LeaseKeepAlive(_))
-                        if run.environment.now_ns() < renewed_ns + ttl_ns =>
-                    {
-                        run.looked(checks::LEASE_RENEWED);
-                        let reason = format!(
-                            "{successor} reported lease {id:x} as expired less than one TTL after its last renewal"
-                        );
-                        return run.broken(checks::LEASE_RENEWED, reason);
-                    }
-                    _ => {}
+pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
+    let run = test.run;
+    let (leader, successor) = test.leader_and_successor()?;
+    let deadline_ns = run.plan.traffic.deadline_ns;
+    let grant = Request::LeaseGrant(LeaseGrantRequest { id: 0, ttl: TTL });
+    let granted_ns = run.environment.now_ns();
+    let called = client.call(successor, grant, deadline_ns).await;
+    let Some(Response::LeaseGrant(granted)) = called.response() else { return Err(NO_RESPONSE) };
+    let id = granted.id;
+    let ttl_ns = granted.ttl as u64 * SECOND_NS;
+    // Run for twice the TTL, so that the lease survives only through renewals.
+    let until_ns = granted_ns + 2 * ttl_ns;
+    let mut renews = client.beside();
+    let renewals = async {
+        let mut renewed_ns = granted_ns;
+        while run.environment.now_ns() < until_ns {
+            let sent_ns = run.environment.now_ns();
+            let renewal = Request::LeaseKeepAlive(LeaseRequest { id });
+            let called = renews.call(successor, renewal, deadline_ns).await;
+            match called.response() {
+                Some(Response::LeaseKeepAlive(renewed)) if renewed.ttl > 0 => {
+                    run.looked(checks::LEASE_RENEWED);
+                    renewed_ns = sent_ns;
                 }
-                run.sleep(RENEWAL_INTERVAL).await;
+                // Expiry is a violation only if a renewal succeeded within the last TTL.
+                Some(Response::LeaseKeepAlive(_))
+                    if run.environment.now_ns() < renewed_ns + ttl_ns =>
+                {
+                    run.looked(checks::LEASE_RENEWED);
+                    let reason = format!(
+                        "{successor} reported lease {id:x} as expired less than one TTL after its last renewal"
+                    );
+                    return run.broken(checks::LEASE_RENEWED, reason);
+                }
+                _ => {}
             }
-        };
-        let transfers = async {
-            hand_over(run, client, leader, successor).await;
-            let left_ns = until_ns.saturating_sub(run.environment.now_ns());
-            run.sleep(Duration::from_nanos(left_ns / 2)).await;
-            hand_over(run, client, successor, leader).await;
-        };
-        join(renewals, transfers).await;
-        Ok(())
-    }
+            run.sleep(RENEWAL_INTERVAL).await;
+        }
+    };
+    let transfers = async {
+        hand_over(run, client, leader, successor).await;
+        let left_ns = until_ns.saturating_sub(run.environment.now_ns());
+        run.sleep_ns(left_ns / 2).await;
+        hand_over(run, client, successor, leader).await;
+    };
+    join(renewals, transfers).await;
+    Ok(())
 }
 
 /// Calls `MoveLeader` and checks the result.

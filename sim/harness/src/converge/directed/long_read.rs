@@ -3,13 +3,7 @@
 //! The member reads the later pages only after the client has consumed the first ones. The test has no check of its
 //! own: the history checker finds a response that mixes revisions.
 
-use futures_util::future::{join, join_all};
-use mettle_checker::history::{Blob, DeleteRangeRequest, RangeRequest, Request};
-
-use crate::client::Client;
-use crate::converge::{Attempt, Script, put};
-use crate::member::Member;
-use crate::stream::Stream;
+use super::prelude::*;
 
 /// The prefix of all keys of this test.
 const PREFIX: &str = "converge.long.";
@@ -26,50 +20,36 @@ const READS: u32 = 8;
 /// Number of writes per writer.
 const WRITES: u32 = 6;
 
-pub(super) struct LongRead;
-
-impl Script for LongRead {
-    async fn run(
-        attempt: &mut Attempt<'_>,
-        client: &mut Client,
-        stream: &mut Stream,
-    ) -> Result<(), String> {
-        let (run, members) = (attempt.run, &attempt.members());
-        if members.is_empty() {
-            return Ok(());
+pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
+    let (run, members) = (test.run, &test.members());
+    let at = test.pick(&test.members())?;
+    let (from_ns, deadline_ns) = (run.environment.now_ns(), run.plan.traffic.deadline_ns);
+    for number in 0..LARGE_VALUES {
+        let value = format!("long.{number}{}", ".".repeat(LARGE_BYTES));
+        let large = put(&format!("{PREFIX}large.{number}"), value);
+        if client.call(at, large, deadline_ns).await.response().is_none() {
+            break;
         }
-        let at = members[stream.below(members.len() as u64) as usize];
-        let (from_ns, deadline_ns) = (run.environment.now_ns(), run.plan.traffic.deadline_ns);
-        for number in 0..LARGE_VALUES {
-            let value = format!("long.{number}{}", ".".repeat(LARGE_BYTES));
-            let large = put(&format!("{PREFIX}large.{number}"), value);
-            if client.call(at, large, deadline_ns).await.response().is_none() {
+    }
+    let (key, range_end) = (Blob::from(PREFIX), Blob::from(format!("{PREFIX}~")));
+    let range =
+        RangeRequest { key: key.clone(), range_end: range_end.clone(), ..RangeRequest::default() };
+    let writes =
+        join_all(members.iter().map(|member| write(client.beside(), *member, deadline_ns)));
+    let reads = async {
+        for _ in 0..READS {
+            let called = client.call(at, Request::Range(range.clone()), deadline_ns).await;
+            if called.response().is_none() {
                 break;
             }
         }
-        let (key, range_end) = (Blob::from(PREFIX), Blob::from(format!("{PREFIX}~")));
-        let range = RangeRequest {
-            key: key.clone(),
-            range_end: range_end.clone(),
-            ..RangeRequest::default()
-        };
-        let writes =
-            join_all(members.iter().map(|member| write(client.beside(), *member, deadline_ns)));
-        let reads = async {
-            for _ in 0..READS {
-                let called = client.call(at, Request::Range(range.clone()), deadline_ns).await;
-                if called.response().is_none() {
-                    break;
-                }
-            }
-        };
-        join(writes, reads).await;
-        let delete = DeleteRangeRequest { key, range_end, prev_kv: false };
-        client.call(at, Request::DeleteRange(delete), deadline_ns).await;
-        // These large requests may exceed the normal latency limit.
-        run.exempt_since(members, from_ns);
-        Ok(())
-    }
+    };
+    join(writes, reads).await;
+    let delete = DeleteRangeRequest { key, range_end, prev_kv: false };
+    client.call(at, Request::DeleteRange(delete), deadline_ns).await;
+    // These large requests may exceed the normal latency limit.
+    run.exempt_all_since(from_ns);
+    Ok(())
 }
 
 /// Repeatedly overwrites a key that sorts after the large values.

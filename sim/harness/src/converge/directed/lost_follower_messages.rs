@@ -4,20 +4,8 @@
 //! follower already has, in appends that end below the commit index, and the observer checks how far the follower
 //! commits.
 
-use std::time::Duration;
-
-use futures_util::future::{join, join_all, join3};
-use mettle_scenarios::checks;
-use mettle_scenarios::directed::DirectedTest;
-
 use super::delayed_write::{self, Ended};
-use crate::client::Client;
-use crate::converge::{Attempt, Script};
-use crate::host::Host;
-use crate::member::Member;
-use crate::net::{LinkFault, Reset};
-use crate::run_context::RunContext;
-use crate::stream::{FaultId, Stream};
+use super::prelude::*;
 
 const LOSES: FaultId = FaultId(DirectedTest::LostFollowerMessages.id());
 
@@ -29,69 +17,56 @@ const WRITES: u32 = 3;
 /// If the append size limit is at most this, each write is padded to fill one append.
 const FILLED_BYTES: u64 = 16 << 10;
 
-/// Long enough for a few messages and an fsync, and much shorter than an election timeout.
-const STEP: Duration = Duration::from_millis(40);
-
 /// Time for the members to reconnect. A write sent earlier could be lost as well.
 const CONNECTED: Duration = Duration::from_millis(400);
 
-pub(super) struct LostFollowerMessages;
-
-impl Script for LostFollowerMessages {
-    async fn run(
-        attempt: &mut Attempt<'_>,
-        client: &mut Client,
-        stream: &mut Stream,
-    ) -> Result<(), String> {
-        let (run, members) = (attempt.run, &attempt.members());
-        let client = &*client;
-        let Some(leader) = attempt.leader_of_all() else { return Ok(()) };
-        let others: Vec<Member> = members.iter().copied().filter(|it| *it != leader).collect();
-        let follower = others[stream.below(others.len() as u64) as usize];
-        let (net, from_ns) = (&run.environment.net, run.environment.now_ns());
-        let (head, tail) = (Host::Member(leader), Host::Member(follower));
-        // A follower opens its forwarding connection on its first proposal.
-        write(run, client, follower, "first", 0).await;
-        run.sleep(STEP).await;
-        for other in &others {
-            let (id, fault) = if *other == follower {
-                (LOSES, LinkFault::Cut)
-            } else {
-                (DELAYS, LinkFault::Clog)
-            };
-            net.inject(id, Host::Member(*other), head, fault);
-        }
-        let bytes = run.plan.limits.append_bytes;
-        let bytes = if bytes <= FILLED_BYTES { bytes as usize } else { 0 };
-        let names: Vec<String> = (0..WRITES).map(|number| format!("held{number}")).collect();
-        let waiting = join_all(names.iter().map(|name| write(run, client, leader, name, bytes)));
-        let breaks = async {
-            run.sleep(STEP).await;
-            net.inject(LOSES, head, tail, LinkFault::Cut);
-            net.heal(DELAYS);
-            // The follower misses this entry, so the leader must probe for the index at which their logs match.
-            let missed = write(run, client, leader, "missed", 0);
-            let heals = async {
-                run.sleep(STEP).await;
-                net.reset(LOSES, head, tail, Reset::Both);
-                net.heal(LOSES);
-                run.sleep(CONNECTED).await;
-                write(run, client, follower, "later", 0).await
-            };
-            join(missed, heals).await.1
-        };
-        let (lost, _, later) =
-            Box::pin(join3(write(run, client, follower, "lost", 0), waiting, breaks)).await;
-        if let Some(waited_ms) = lost.left_waiting_ms(run, checks::FORWARD_RETRIED, &later) {
-            let reason = format!(
-                "a write that {follower} forwarded to {leader} before a connection reset still had no \
-                 response {waited_ms} ms after {follower} completed a later write"
-            );
-            run.broken(checks::FORWARD_RETRIED, reason);
-        }
-        run.exempt_since(members, from_ns);
-        Ok(())
+pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
+    let run = test.run;
+    let client = &*client;
+    let leader = test.leader_of_all()?;
+    let follower = test.pick(&without(&test.members(), leader))?;
+    // Long enough for a few messages and an fsync.
+    let step = 2 * STEP + Duration::from_nanos(run.region_trip_ns());
+    let (net, from_ns) = (&run.environment.net, run.environment.now_ns());
+    let (head, tail) = (Host::Member(leader), Host::Member(follower));
+    // A follower opens its forwarding connection on its first proposal.
+    write(run, client, follower, "first", 0).await;
+    run.sleep(step).await;
+    for other in &without(&test.all(), leader) {
+        let (id, fault) =
+            if *other == follower { (LOSES, LinkFault::Cut) } else { (DELAYS, LinkFault::Clog) };
+        net.inject(id, Host::Member(*other), head, fault);
     }
+    let bytes = run.plan.limits.append_bytes;
+    let bytes = if bytes <= FILLED_BYTES { bytes as usize } else { 0 };
+    let names: Vec<String> = (0..WRITES).map(|number| format!("held{number}")).collect();
+    let waiting = join_all(names.iter().map(|name| write(run, client, leader, name, bytes)));
+    let breaks = async {
+        run.sleep(step).await;
+        net.inject(LOSES, head, tail, LinkFault::Cut);
+        net.heal(DELAYS);
+        // The follower misses this entry, so the leader must probe for the index at which their logs match.
+        let missed = write(run, client, leader, "missed", 0);
+        let heals = async {
+            run.sleep(step).await;
+            net.reset(LOSES, head, tail, Reset::Both);
+            net.heal(LOSES);
+            run.sleep(CONNECTED + Duration::from_nanos(3 * run.region_trip_ns())).await;
+            write(run, client, follower, "later", 0).await
+        };
+        join(missed, heals).await.1
+    };
+    let (lost, _, later) =
+        Box::pin(join3(write(run, client, follower, "lost", 0), waiting, breaks)).await;
+    if let Some(waited_ms) = lost.left_waiting_ms(run, checks::FORWARD_RETRIED, &later) {
+        let reason = format!(
+            "a write that {follower} forwarded to {leader} before a connection reset still had no \
+             response {waited_ms} ms after {follower} completed a later write"
+        );
+        run.broken(checks::FORWARD_RETRIED, reason);
+    }
+    run.exempt_all_since(from_ns);
+    Ok(())
 }
 
 /// Puts a value of at least `bytes` bytes, with the timeout of [`delayed_write::write`].

@@ -8,87 +8,49 @@
 mod absent_voters;
 mod stays_connected;
 
-use std::time::Duration;
-
 use mettle_api::etcdserverpb::Member as Listed;
-use mettle_scenarios::checks;
-use mettle_scenarios::directed::DirectedTest;
+use tonic::Code::{FailedPrecondition, InvalidArgument, NotFound};
 use tonic::{Code, Status};
 
-use crate::client::Client;
-use crate::converge::{Attempt, MILLISECOND_NS, RETRY_NS, Script};
-use crate::host::Host;
-use crate::member::Member;
-use crate::run_context::RunContext;
-use crate::stream::{FaultId, Stream};
+use super::prelude::*;
 
 const UNHEALTHY: &str = "etcdserver: unhealthy cluster";
 
-const FREEZE: FaultId = FaultId(DirectedTest::InvalidMemberChanges.id());
+const RESTART: FaultId = FaultId(DirectedTest::InvalidMemberChanges.id());
 
 /// No member has this id.
 const UNKNOWN_ID: u64 = 0x0bad_1d00;
-
-/// Client timeout. It exceeds the server's own proposal timeout.
-const TIMEOUT_NS: u64 = 30_000 * MILLISECOND_NS;
 
 /// Election timeouts within which the leader accepts or rejects a pending change.
 const DECISION_ELECTIONS: u64 = 6;
 
 /// Status codes of permanent rejections, which a retry would get again.
-const FINAL: [Code; 3] = [Code::NotFound, Code::FailedPrecondition, Code::InvalidArgument];
+const FINAL: [Code; 3] = [NotFound, FailedPrecondition, InvalidArgument];
 
-pub(super) struct InvalidMemberChanges;
-
-impl Script for InvalidMemberChanges {
-    async fn run(
-        attempt: &mut Attempt<'_>,
-        client: &mut Client,
-        stream: &mut Stream,
-    ) -> Result<(), String> {
-        let Some(requester) = Requester::begin(attempt, client, stream).await else {
-            return Ok(());
-        };
-        Box::pin(requester.stays_connected(&attempt.members())).await;
-        requester.invalid_changes().await;
-        requester.absent_learner().await?;
-        requester.end(attempt).await;
-        attempt.recover(client, vec![requester.at]).await
-    }
+pub(crate) async fn invalid_member_changes(test: &mut Test<'_>, client: &mut Client) -> Outcome {
+    let requester = Requester::begin(test, client).await?;
+    Box::pin(requester.stays_connected(test)).await;
+    requester.invalid_changes().await;
+    requester.absent_learner().await?;
+    requester.end().await;
+    test.recover(client, vec![requester.at]).await
 }
 
-pub(super) struct UnsafeMemberChange;
-
-impl Script for UnsafeMemberChange {
-    async fn run(
-        attempt: &mut Attempt<'_>,
-        client: &mut Client,
-        stream: &mut Stream,
-    ) -> Result<(), String> {
-        let Some(requester) = Requester::begin(attempt, client, stream).await else {
-            return Ok(());
-        };
-        let frozen = requester.unsafe_change(&attempt.members(), stream).await;
-        requester.end(attempt).await;
-        attempt.recover(client, frozen).await
-    }
+pub(crate) async fn unsafe_member_change(test: &mut Test<'_>, client: &mut Client) -> Outcome {
+    // With an even number, any quorum is still one after a single change.
+    require(test.voters().len() % 2 == 1, "an odd number of voters")?;
+    let requester = Requester::begin(test, client).await?;
+    let frozen = requester.unsafe_change(test).await;
+    requester.end().await;
+    test.recover(client, frozen?).await
 }
 
-pub(super) struct AbsentVoters;
-
-impl Script for AbsentVoters {
-    async fn run(
-        attempt: &mut Attempt<'_>,
-        client: &mut Client,
-        stream: &mut Stream,
-    ) -> Result<(), String> {
-        let Some(requester) = Requester::begin(attempt, client, stream).await else {
-            return Ok(());
-        };
-        Box::pin(requester.absent_voters()).await?;
-        requester.end(attempt).await;
-        attempt.recover(client, vec![requester.at]).await
-    }
+pub(crate) async fn absent_voters(test: &mut Test<'_>, client: &mut Client) -> Outcome {
+    let requester = Requester::begin(test, client).await?;
+    let has_asked = Box::pin(requester.absent_voters()).await?;
+    requester.end().await;
+    test.recover(client, vec![requester.at]).await?;
+    require(has_asked, "the cluster to accept its new voters")
 }
 
 struct Requester<'a> {
@@ -96,38 +58,35 @@ struct Requester<'a> {
     client: &'a Client,
     /// The member that receives the requests.
     at: Member,
-    /// The member list before the test.
+    /// The member list before the test, voters first.
     before: Vec<Listed>,
     from_ns: u64,
 }
 
 impl<'a> Requester<'a> {
-    /// Waits until a change may be requested, and lists the members. Returns `None` unless all are running voters.
-    async fn begin<'r: 'a>(
-        attempt: &mut Attempt<'r>,
-        client: &'a Client,
-        stream: &mut Stream,
-    ) -> Option<Requester<'a>> {
-        let (run, members) = (attempt.run, attempt.members());
-        if !attempt.has_all_members() {
-            return None;
-        }
+    /// Waits until a change may be requested, and lists the members.
+    async fn begin<'r: 'a>(test: &mut Test<'r>, client: &'a Client) -> Outcome<Requester<'a>> {
+        let run = test.run;
+        test.require_all()?;
         // Wait for the workload's `MemberList` calls to finish, since they expect the plan's original members.
-        let asked_ns =
-            (run.plan.duration_ns + attempt.call_ns()).saturating_sub(run.environment.now_ns());
+        let asked_ns = run.last_call_ends_ns().saturating_sub(run.environment.now_ns());
         // A member rejects changes while its connections are new.
-        let steady_ns = run.plan.cluster.election_ms * MILLISECOND_NS * 5 / 4;
-        run.sleep(Duration::from_nanos(asked_ns.max(steady_ns))).await;
-        let at = members[stream.below(members.len() as u64) as usize];
-        let before = client.member_list(at, true, attempt.call_ns()).await.ok()?.members;
-        let all_vote = before.len() == members.len() && !before.iter().any(|it| it.is_learner);
-        all_vote.then(|| Requester { run, client, at, before, from_ns: run.environment.now_ns() })
+        let steady_ns = run.election_ns() * 5 / 4;
+        run.sleep_ns(asked_ns.max(steady_ns)).await;
+        let at = test.pick(&test.with_role(Role::Data))?;
+        let mut before =
+            client.member_list(at, true, test.call_ns()).await.or(Err(NO_RESPONSE))?.members;
+        before.sort_by_key(|it| it.is_learner);
+        let voters = before.iter().filter(|it| !it.is_learner).count();
+        let is_settled = before.len() == test.all().len() && voters == test.voters().len();
+        require(is_settled, "every listed member to run, and no pending promotion")?;
+        Ok(Requester { run, client, at, before, from_ns: run.environment.now_ns() })
     }
 
     /// Checks that the member list is unchanged, and exempts the test's duration from the availability checks.
-    async fn end(&self, attempt: &Attempt<'_>) {
+    async fn end(&self) {
         self.lists(&self.before).await;
-        self.run.exempt_since(&attempt.members(), self.from_ns);
+        self.run.exempt_all_since(self.from_ns);
     }
 
     /// Returns a peer URL on which no process listens.
@@ -147,10 +106,8 @@ impl<'a> Requester<'a> {
             }
             Err(_) => return,
         };
-        self.run.broken(
-            checks::CHANGE_INVALID,
-            format!("{} was asked to {what}: expected {code:?}, got {outcome}", self.at),
-        );
+        let reason = format!("{} was asked to {what}: expected {code:?}, got {outcome}", self.at);
+        self.run.broken(checks::CHANGE_INVALID, reason);
     }
 
     /// Checks that `MemberList` returns `expected`. A failed call is ignored.
@@ -168,40 +125,31 @@ impl<'a> Requester<'a> {
             plain
         };
         let (listed, expected) = (plain(listed), plain(expected));
-        self.run.looked(checks::MEMBER_RESPONSES);
-        if listed != expected {
-            self.run.broken(
-                checks::MEMBER_RESPONSES,
-                format!(
-                    "{} returned a wrong member list: got (id, peer URLs, is learner) {listed:x?}, \
+        let reason = format!(
+            "{} returned a wrong member list: got (id, peer URLs, is learner) {listed:x?}, \
                      expected {expected:x?}",
-                    self.at
-                ),
-            );
-        }
+            self.at
+        );
+        self.run.verify(checks::MEMBER_RESPONSES, listed == expected, reason);
     }
 
     async fn invalid_changes(&self) {
         let Requester { client, at, ref before, .. } = *self;
         let (first, url) = (&before[0], self.unused_url(0));
         let response = client.member_remove(at, UNKNOWN_ID, TIMEOUT_NS).await;
-        self.refuses("remove an unknown member", Code::NotFound, response);
+        self.refuses("remove an unknown member", NotFound, response);
         let response = client.member_promote(at, UNKNOWN_ID, TIMEOUT_NS).await;
-        self.refuses("promote an unknown member", Code::NotFound, response);
+        self.refuses("promote an unknown member", NotFound, response);
         let response = client.member_update(at, UNKNOWN_ID, &url, TIMEOUT_NS).await;
-        self.refuses("update an unknown member", Code::NotFound, response);
+        self.refuses("update an unknown member", NotFound, response);
         let response = client.move_leader(at, UNKNOWN_ID, TIMEOUT_NS).await;
-        self.refuses(
-            "transfer leadership to an unknown member",
-            Code::FailedPrecondition,
-            response,
-        );
+        self.refuses("transfer leadership to an unknown member", FailedPrecondition, response);
         let response = client.member_promote(at, first.id, TIMEOUT_NS).await;
-        self.refuses("promote a voter", Code::FailedPrecondition, response);
+        self.refuses("promote a voter", FailedPrecondition, response);
         let response = client.member_add(at, &first.peer_urls[0], true, TIMEOUT_NS).await;
-        self.refuses("add a member with a peer URL in use", Code::FailedPrecondition, response);
+        self.refuses("add a member with a peer URL in use", FailedPrecondition, response);
         let response = client.member_add(at, "no url", true, TIMEOUT_NS).await;
-        self.refuses("add a member with an invalid peer URL", Code::InvalidArgument, response);
+        self.refuses("add a member with an invalid peer URL", InvalidArgument, response);
     }
 
     /// Adds a learner that never starts, updates its URL, restarts the member that took the requests, and removes the
@@ -210,20 +158,16 @@ impl<'a> Requester<'a> {
         let Requester { run, client, at, ref before, .. } = *self;
         let added = client.member_add(at, &self.unused_url(0), true, TIMEOUT_NS).await;
         if let Some(id) = added.ok().and_then(|added| Some(added.member?.id)) {
-            let response = client.member_add(at, &self.unused_url(1), true, TIMEOUT_NS).await;
-            self.refuses("add a learner beyond the limit", Code::FailedPrecondition, response);
+            // The limit allows one learner besides the read replicas, so it is reached unless one was removed.
+            if run.model().machines(|it| it.role == Role::Replica && it.listed.is_none()).is_empty()
+            {
+                let response = client.member_add(at, &self.unused_url(1), true, TIMEOUT_NS).await;
+                self.refuses("add a learner beyond the limit", FailedPrecondition, response);
+            }
             let response = client.member_promote(at, id, TIMEOUT_NS).await;
-            self.refuses(
-                "promote a learner that never started",
-                Code::FailedPrecondition,
-                response,
-            );
+            self.refuses("promote a learner that never started", FailedPrecondition, response);
             let response = client.member_update(at, id, &before[0].peer_urls[0], TIMEOUT_NS).await;
-            self.refuses(
-                "update a member to a peer URL in use",
-                Code::FailedPrecondition,
-                response,
-            );
+            self.refuses("update a member to a peer URL in use", FailedPrecondition, response);
             let url = self.unused_url(2);
             if let Ok(updated) = client.member_update(at, id, &url, TIMEOUT_NS).await {
                 let moved =
@@ -233,8 +177,8 @@ impl<'a> Requester<'a> {
                 self.lists(&expected).await;
             }
             // Restart while the change is in the WAL but probably not yet in the state file.
-            if run.cluster.kill(at, FREEZE) {
-                run.cluster.release(at, FREEZE);
+            if run.cluster.kill(at, RESTART) {
+                run.cluster.release(at, RESTART);
             }
         }
         self.remove_added().await
@@ -251,7 +195,7 @@ impl<'a> Requester<'a> {
                 let Some(id) = added.next() else { return Ok(()) };
                 if client.member_remove(at, id, TIMEOUT_NS).await.is_ok() {
                     let response = client.member_remove(at, id, TIMEOUT_NS).await;
-                    self.refuses("remove a member twice", Code::NotFound, response);
+                    self.refuses("remove a member twice", NotFound, response);
                     if added.next().is_none() {
                         return Ok(());
                     }
@@ -265,26 +209,21 @@ impl<'a> Requester<'a> {
 
     /// Freezes the largest possible minority, and requests an unsafe change while the frozen members still appear
     /// connected. Returns the members that were frozen.
-    async fn unsafe_change(&self, members: &[Member], stream: &mut Stream) -> Vec<Member> {
-        let (run, client) = (self.run, self.client);
-        let election_ns = run.plan.cluster.election_ms * MILLISECOND_NS;
-        let latency = run.plan.network.latency;
-        let latency_ns = latency.base_ns + latency.jitter_ns + latency.tail_ns;
-        let leader = run.observer.leader().filter(|_| members.len() >= 3);
-        let Some(leader) = leader.filter(|_| 4 * latency_ns < election_ns) else {
-            return Vec::new();
-        };
-        let mut frozen: Vec<Member> = members.iter().copied().filter(|it| *it != leader).collect();
-        let live = frozen.remove(stream.below(frozen.len() as u64) as usize);
-        frozen.truncate((members.len() - 1) / 2);
-        let Ok(status) = client.status(live, TIMEOUT_NS).await else { return Vec::new() };
+    async fn unsafe_change(&self, test: &mut Test<'_>) -> Outcome<Vec<Member>> {
+        let (run, client, members) = (self.run, self.client, test.voters());
+        let (election_ns, leader) = (run.election_ns(), test.leader()?);
+        require(4 * run.worst_latency_ns() < election_ns, "two round trips per election timeout")?;
+        let live = test.pick(&without(&test.with_role(Role::Data), leader))?;
+        let mut frozen = without(&without(&members, leader), live);
+        frozen.truncate(test.spare_voters());
+        let status = client.status(live, TIMEOUT_NS).await.or(Err(NO_RESPONSE))?;
         let id = status.header.unwrap_or_default().member_id;
-        let at = if stream.below(2) == 0 { leader } else { live };
-        frozen.retain(|member| run.cluster.pause(*member, FREEZE));
+        let at = if test.stream.below(2) == 0 { leader } else { live };
+        frozen.retain(|member| run.cluster.pause(*member, test.fault));
         // Let the frozen members' in-flight messages arrive.
-        run.sleep(Duration::from_nanos(election_ns / 2)).await;
+        run.sleep_ns(election_ns / 2).await;
         if frozen.len() == members.len() / 2 {
-            let (what, response) = if stream.below(3) == 0 {
+            let (what, response) = if test.stream.below(3) == 0 {
                 let added = client.member_add(at, &self.unused_url(0), false, TIMEOUT_NS).await;
                 ("added a voter".to_owned(), added.map(drop))
             } else {
@@ -301,12 +240,10 @@ impl<'a> Requester<'a> {
                 }
                 Err(status) if status.message() == UNHEALTHY => {}
                 // The change may still be pending at the leader, and would be accepted once the members resume.
-                Err(_) => run.sleep(Duration::from_nanos(DECISION_ELECTIONS * election_ns)).await,
+                Err(_) => run.sleep_ns(DECISION_ELECTIONS * election_ns).await,
             }
         }
-        for member in &frozen {
-            run.cluster.resume(*member, FREEZE);
-        }
-        frozen
+        test.resume(&frozen);
+        Ok(frozen)
     }
 }

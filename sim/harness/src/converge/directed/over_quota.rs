@@ -2,86 +2,60 @@
 //!
 //! After the quota is removed and the alarm is disarmed, puts must succeed again.
 
-use std::time::Duration;
-
 use mettle_api::etcdserverpb::AlarmType;
 use mettle_api::etcdserverpb::alarm_request::AlarmAction;
-use mettle_scenarios::checks;
-use mettle_scenarios::directed::DirectedTest;
 use tonic::Code;
 
-use crate::client::Client;
-use crate::converge::{Attempt, MILLISECOND_NS, RETRY_NS, Script};
-use crate::member::Member;
-use crate::run_context::RunContext;
-use crate::stream::{FaultId, Stream};
+use super::prelude::*;
 
 const RESTART: FaultId = FaultId(DirectedTest::OverQuota.id());
 
 /// This many consecutive failures are a violation. A single alarm proposal may be lost.
 const TRIES: u32 = 4;
 
-/// Client timeout. It exceeds the server's own proposal timeout.
-const TIMEOUT_NS: u64 = 30_000 * MILLISECOND_NS;
-
-pub(super) struct OverQuota;
-
-impl Script for OverQuota {
-    async fn run(
-        attempt: &mut Attempt<'_>,
-        client: &mut Client,
-        stream: &mut Stream,
-    ) -> Result<(), String> {
-        let (run, members) = (attempt.run, attempt.members());
-        if !attempt.has_all_members() {
-            return Ok(());
+pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
+    let (run, members) = (test.run, test.members());
+    test.require_all()?;
+    let at = test.pick(&test.members())?;
+    // Wait for the workload's last calls to finish, because the checker would treat a no-space error as a
+    // violation.
+    run.wait_until(run.last_call_ends_ns()).await;
+    // This put ensures that the store is not empty.
+    test.recover(client, vec![at]).await?;
+    let from_ns = run.environment.now_ns();
+    restart(run, at, Some(1));
+    let id = id_once_current(test, client, at).await?;
+    for number in 1..=TRIES {
+        let Some(wrong) = find_violation(client, at, id).await else { break };
+        if number == TRIES {
+            run.broken(checks::QUOTA, format!("{at} {wrong}"));
         }
-        let at = members[stream.below(members.len() as u64) as usize];
-        // Wait for the workload's last calls to finish, because the checker would treat a no-space error as a
-        // violation.
-        let over_ns = run.plan.duration_ns + attempt.call_ns();
-        run.sleep(Duration::from_nanos(over_ns.saturating_sub(run.environment.now_ns()))).await;
-        // This put ensures that the store is not empty.
-        attempt.recover(client, vec![at]).await?;
-        let from_ns = run.environment.now_ns();
-        restart(run, at, Some(1));
-        let id = attempt.id_once_current(client, at).await?;
-        for number in 1..=TRIES {
-            let Some(wrong) = find_violation(client, at, id).await else { break };
-            if number == TRIES {
-                run.broken(checks::QUOTA, format!("{at} {wrong}"));
-            }
-        }
-        restart(run, at, None);
-        attempt.restart_deadline();
-        let disarm = AlarmAction::Deactivate;
-        while client.alarm(at, disarm, AlarmType::Nospace, id, TIMEOUT_NS).await.is_err() {
-            if attempt.late() {
-                return Err(format!("{at} failed to disarm its NOSPACE alarm"));
-            }
-            client.pause(RETRY_NS).await;
-        }
-        // A member rejects puts until it has applied the entry that disarms the alarm.
-        for member in &members {
-            attempt.id_once_current(client, *member).await?;
-        }
-        run.exempt_since(&members, from_ns);
-        attempt.recover(client, vec![at]).await
     }
+    restart(run, at, None);
+    test.restart_deadline();
+    let disarm = AlarmAction::Deactivate;
+    while client.alarm(at, disarm, AlarmType::Nospace, id, TIMEOUT_NS).await.is_err() {
+        let reason = format!("{at} failed to disarm its NOSPACE alarm");
+        test.retry(client, reason).await?;
+    }
+    // A member rejects puts until it has applied the entry that disarms the alarm.
+    for member in &members {
+        id_once_current(test, client, *member).await?;
+    }
+    run.exempt_all_since(from_ns);
+    test.recover(client, vec![at]).await
 }
 
-impl Attempt<'_> {
-    /// Waits until the member has applied all committed entries, and returns its id.
-    async fn id_once_current(&self, client: &Client, at: Member) -> Result<u64, String> {
-        let until_ns = self.run.environment.now_ns() + self.run.plan.converge_ns;
-        while self.run.environment.now_ns() < until_ns {
-            if let Ok(listed) = client.member_list(at, true, self.call_ns()).await {
-                return Ok(listed.header.unwrap_or_default().member_id);
-            }
-            client.pause(RETRY_NS).await;
+/// Waits until the member has applied all committed entries, and returns its id.
+async fn id_once_current(test: &Test<'_>, client: &Client, at: Member) -> Result<u64, String> {
+    let until_ns = test.run.environment.now_ns() + test.run.plan.converge_ns;
+    while test.run.environment.now_ns() < until_ns {
+        if let Ok(listed) = client.member_list(at, true, test.call_ns()).await {
+            return Ok(listed.header.unwrap_or_default().member_id);
         }
-        Err(format!("MemberList kept failing at {at} after a restart with a different quota"))
+        client.pause(RETRY_NS).await;
     }
+    Err(format!("MemberList kept failing at {at} after a restart with a different quota"))
 }
 
 /// Kills a member and restarts it with the given quota.

@@ -3,14 +3,7 @@
 //! Such a wait is below every latency limit that clients check, so this reads the followers' commit indexes from the
 //! observer. The first prompt commit ends the check, so a correct server usually needs only one write.
 
-use std::time::Duration;
-
-use mettle_scenarios::checks;
-
-use crate::client::Client;
-use crate::converge::{MILLISECOND_NS, put};
-use crate::member::Member;
-use crate::run_context::RunContext;
+use super::prelude::*;
 
 /// A violation is reported after this many consecutive commits that no follower learns of in time.
 const WRITES: u32 = 10;
@@ -30,7 +23,7 @@ const POLL: Duration = Duration::from_millis(1);
 /// Writes sequentially at the leader until a follower learns of a commit in time.
 pub(super) async fn check(run: &RunContext, client: &Client, members: &[Member]) {
     let Some(leader) = run.observer.leader() else { return };
-    let latency = &run.plan.network.latency;
+    let latency = &run.plan.network.longest_latency();
     if latency.tail_permille > TAIL_PERMILLE_MAX {
         return;
     }

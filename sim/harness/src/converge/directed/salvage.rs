@@ -2,17 +2,9 @@
 //!
 //! Salvage may lose data, but it must report the loss, and must never return a value that the cluster did not hold.
 
-use mettle_checker::history::{PutResponse, Response};
-use mettle_scenarios::checks;
-use mettle_scenarios::directed::DirectedTest;
-
+use super::prelude::*;
 use crate::backup_file::{self, Held};
-use crate::client::Client;
-use crate::converge::{Attempt, Script, put};
 use crate::disk::{FileClass, Image};
-use crate::member::Member;
-use crate::run_context::RunContext;
-use crate::stream::{FaultId, Stream};
 use crate::system::config;
 
 const FAULT: FaultId = FaultId(DirectedTest::Salvage.id());
@@ -23,59 +15,43 @@ const FIRST_SPARE: u32 = 40;
 /// The number of copies. The first is left intact.
 const COPIES: u32 = 4;
 
-pub(super) struct Salvage;
-
-impl Script for Salvage {
-    async fn run(
-        attempt: &mut Attempt<'_>,
-        client: &mut Client,
-        stream: &mut Stream,
-    ) -> Result<(), String> {
-        let (run, mut members) = (attempt.run, attempt.members());
-        members.retain(|member| !run.atlas.was_damaged(*member));
-        let Some(&member) = members.get(stream.below(members.len() as u64) as usize) else {
-            return Ok(());
-        };
-        let called = client.call(member, put("salvage", "1".to_owned()), attempt.call_ns()).await;
-        let Some(Response::Put(PutResponse { header: Some(header), .. })) = called.response()
-        else {
-            return Ok(());
-        };
-        let acknowledged = header.revision;
-        let image = run.environment.disk.copy(member);
-        for copy in 0..COPIES {
-            let spare = Member::of(FIRST_SPARE + copy);
-            let damage = prepare(run, spare, &image, (copy > 0).then_some(&mut *stream));
-            let result = recover(run, spare).await;
-            run.environment.kill(spare);
-            run.environment.disk.discard(spare);
-            let flaw = match result {
-                Ok(Some(found))
-                    if copy == 0 && found.revision < acknowledged && found.writes_left == 0 =>
-                {
-                    Some(format!(
-                        "silently omits the acknowledged write of revision {acknowledged}"
-                    ))
-                }
-                Ok(Some(found)) => {
-                    let read =
-                        backup_file::expected(client, member, found.revision, attempt.call_ns());
-                    let Some(truth) = read.await else {
-                        continue;
-                    };
-                    found.differs_from(&truth, copy == 0)
-                }
-                Ok(None) => (copy == 0).then(|| "recovered nothing".to_owned()),
-                Err(why) => Some(format!("gives no valid snapshot: {why}")),
-            };
-            run.looked(checks::BACKUP_SALVAGED);
-            if let Some(flaw) = flaw {
-                let reason = format!("salvaging a copy of {member}'s disk with {damage} {flaw}");
-                run.broken(checks::BACKUP_SALVAGED, reason);
+pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
+    let (run, mut members) = (test.run, test.members());
+    members.retain(|member| !run.atlas.was_damaged(*member));
+    require(!members.is_empty(), "a member whose disk was never damaged")?;
+    let member = test.pick(&members)?;
+    let called = client.call(member, put("salvage", "1".to_owned()), test.call_ns()).await;
+    let acknowledged = called.response().and_then(Response::header).ok_or(NO_RESPONSE)?.revision;
+    let image = run.environment.disk.copy(member);
+    for copy in 0..COPIES {
+        let spare = Member::of(FIRST_SPARE + copy);
+        let damage = prepare(run, spare, &image, (copy > 0).then_some(&mut test.stream));
+        let result = recover(run, spare).await;
+        run.environment.kill(spare);
+        run.environment.disk.discard(spare);
+        let flaw = match result {
+            Ok(Some(found))
+                if copy == 0 && found.revision < acknowledged && found.writes_left == 0 =>
+            {
+                Some(format!("silently omits the acknowledged write of revision {acknowledged}"))
             }
+            Ok(Some(found)) => {
+                let read = backup_file::expected(client, member, found.revision, test.call_ns());
+                let Some(truth) = read.await else {
+                    continue;
+                };
+                found.differs_from(&truth, copy == 0)
+            }
+            Ok(None) => (copy == 0).then(|| "recovered nothing".to_owned()),
+            Err(why) => Some(format!("gives no valid snapshot: {why}")),
+        };
+        run.looked(checks::BACKUP_SALVAGED);
+        if let Some(flaw) = flaw {
+            let reason = format!("salvaging a copy of {member}'s disk with {damage} {flaw}");
+            run.broken(checks::BACKUP_SALVAGED, reason);
         }
-        Ok(())
     }
+    Ok(())
 }
 
 /// Puts the image on a spare machine, and damages it if there is a stream to draw from. Describes the damage.

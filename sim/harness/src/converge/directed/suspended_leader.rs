@@ -5,73 +5,39 @@
 //! does this, because its clients move away from an unresponsive member. The test has no check of its own: the history
 //! checker finds a stale response.
 
-use std::time::Duration;
-
-use futures_util::future::join;
-use mettle_checker::history::{
-    LeaseGrantRequest, LeaseRequest, LeaseTimeToLiveRequest, Request, Response,
-};
-use mettle_scenarios::directed::DirectedTest;
-
-use super::deposed_leader::{call_all, reads};
-use crate::client::Client;
-use crate::converge::{Attempt, MILLISECOND_NS, Script, put};
-use crate::host::Host;
-use crate::member::Member;
-use crate::net::LinkFault;
-use crate::run_context::RunContext;
-use crate::stream::{FaultId, Stream};
+use super::deposed_leader::reads;
+use super::prelude::*;
 use crate::traffic::LONGEST_TTL;
-
-const SUSPENDS: FaultId = FaultId(DirectedTest::SuspendedLeader.id());
 
 /// The key that the successor writes.
 const KEY: &str = "converge.woken";
 
-/// Long enough for a few messages, and much shorter than an election timeout.
-const STEP: Duration = Duration::from_millis(20);
-
 /// Maximum wait for a successor, in election timeouts.
 const TIMEOUTS: u64 = 5;
 
-pub(super) struct SuspendedLeader;
-
-impl Script for SuspendedLeader {
-    async fn run(
-        attempt: &mut Attempt<'_>,
-        client: &mut Client,
-        _: &mut Stream,
-    ) -> Result<(), String> {
-        let (run, members) = (attempt.run, &attempt.members());
-        let Some(leader) = attempt.leader_of_all() else { return Ok(()) };
-        let election_ns = run.plan.cluster.election_ms * MILLISECOND_NS;
-        let Some(id) = renewed_lease(&mut client.beside(), leader, election_ns).await else {
-            return Ok(());
-        };
-        let (net, host, from_ns) =
-            (&run.environment.net, Host::Member(leader), run.environment.now_ns());
-        if !run.cluster.suspend(leader, SUSPENDS) {
-            return Ok(());
-        }
-        for peer in members.iter().filter(|member| **member != leader) {
-            net.inject(SUSPENDS, host, Host::Member(*peer), LinkFault::Clog);
-            net.inject(SUSPENDS, Host::Member(*peer), host, LinkFault::Clog);
-        }
-        go_on_without(run, &mut client.beside(), leader, id).await;
-        let of_the_lease = [
-            Request::LeaseKeepAlive(LeaseRequest { id }),
-            Request::LeaseTimeToLive(LeaseTimeToLiveRequest { id, keys: false }),
-        ];
-        let requests = of_the_lease.into_iter().chain(reads(KEY)).map(|request| (leader, request));
-        let wakes = async {
-            run.sleep(STEP).await;
-            run.cluster.resume(leader, SUSPENDS);
-        };
-        join(call_all(client, requests, election_ns), wakes).await;
-        net.heal(SUSPENDS);
-        run.exempt_since(members, from_ns);
-        attempt.recover(client, vec![leader]).await
+pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
+    test.require_spare_voter()?;
+    let run = test.run;
+    let leader = test.leader_of_all()?;
+    let election_ns = run.election_ns();
+    let id = renewed_lease(&mut client.beside(), leader, election_ns).await.ok_or(NO_RESPONSE)?;
+    let (net, from_ns) = (&run.environment.net, run.environment.now_ns());
+    require(run.cluster.suspend(leader, test.fault), "the leader to be running")?;
+    for peer in without(&test.all(), leader) {
+        test.break_link(leader, peer, LinkFault::Clog);
+        test.break_link(peer, leader, LinkFault::Clog);
     }
+    go_on_without(run, &mut client.beside(), leader, id).await;
+    let of_the_lease = [Request::LeaseKeepAlive(LeaseRequest { id }), time_to_live(id, false)];
+    let requests = of_the_lease.into_iter().chain(reads(KEY)).map(|request| (leader, request));
+    let wakes = async {
+        run.sleep(STEP).await;
+        run.cluster.resume(leader, test.fault);
+    };
+    join(call_all(client, requests, election_ns), wakes).await;
+    net.heal(test.fault);
+    run.exempt_all_since(from_ns);
+    test.recover(client, vec![leader]).await
 }
 
 /// Grants a lease, renews it at the leader, and returns its id.
@@ -86,9 +52,10 @@ async fn renewed_lease(client: &mut Client, leader: Member, deadline_ns: u64) ->
 
 /// Waits for a successor, then revokes the lease and writes the key through it.
 async fn go_on_without(run: &RunContext, client: &mut Client, leader: Member, id: i64) {
-    let election_ns = run.plan.cluster.election_ms * MILLISECOND_NS;
+    let election_ns = run.election_ns();
     let until_ns = run.environment.now_ns() + TIMEOUTS * election_ns;
-    let successor = || run.observer.leader().filter(|successor| *successor != leader);
+    let successor =
+        || run.observer.leader().filter(|it| *it != leader && run.role_of(*it) == Role::Data);
     while successor().is_none() && run.environment.now_ns() < until_ns {
         run.sleep(STEP).await;
     }

@@ -2,18 +2,12 @@
 //!
 //! A sender that starts over after each failure would never finish on a link that fails often.
 
-use std::time::Duration;
-
-use mettle_scenarios::checks;
 use mettle_scenarios::fault::Trigger;
 use tokio::sync::oneshot;
 
 use super::{FAULT, NEEDED, TIMEOUT};
-use crate::host::Host;
-use crate::member::Member;
-use crate::net::LinkFault;
+use crate::converge::directed::prelude::*;
 use crate::observe::RunEvent;
-use crate::run_context::RunContext;
 
 /// This many consecutive failed snapshots are a violation. A single one may fail for an unrelated reason.
 const SNAPSHOTS: u64 = 3;

@@ -5,21 +5,23 @@
 //! # Source
 //! etcd `api/membership/cluster.go`: `IsReadyToAddVotingMember`, `IsReadyToRemoveVotingMember`.
 
-use mettle_scenarios::checks;
 use tonic::Status;
 
-use super::{FINAL, Requester, TIMEOUT_NS, UNHEALTHY};
+use super::{FINAL, Requester, UNHEALTHY};
+use crate::converge::directed::prelude::*;
 
 const NOT_STARTED: &str = "etcdserver: re-configuration failed due to not enough started members";
 
 impl Requester<'_> {
     /// Adds the absent voters, requests the unsafe changes if every addition succeeded, and removes those voters again.
-    pub(super) async fn absent_voters(&self) -> Result<(), String> {
+    /// Returns whether it made those requests.
+    pub(super) async fn absent_voters(&self) -> Outcome<bool> {
         let Requester { client, at, ref before, .. } = *self;
-        let started = before.len() as u16;
+        let started = before.partition_point(|it| !it.is_learner) as u16;
         for number in 1..started {
             if client.member_add(at, &self.unused_url(number), false, TIMEOUT_NS).await.is_err() {
-                return self.remove_added().await;
+                self.remove_added().await?;
+                return Ok(false);
             }
         }
         // A cluster of one may always grow.
@@ -29,7 +31,8 @@ impl Requester<'_> {
         }
         let response = client.member_remove(at, before[0].id, TIMEOUT_NS).await;
         self.lacks_started("remove a started voter", response);
-        self.remove_added().await
+        self.remove_added().await?;
+        Ok(true)
     }
 
     /// Checks that the request failed with etcd's "not enough started members" error, or with a transient error.
@@ -45,14 +48,12 @@ impl Requester<'_> {
         };
         self.run.looked(checks::STARTED_QUORUM);
         if outcome != NOT_STARTED {
-            let (at, started) = (self.at, self.before.len());
+            let (at, started) = (self.at, self.before.partition_point(|it| !it.is_learner));
             let voters = format!("{started} of {} voters had started", 2 * started - 1);
-            self.run.broken(
-                checks::STARTED_QUORUM,
-                format!(
-                    "{at} was asked to {what} when {voters}: expected {NOT_STARTED:?}, got {outcome}"
-                ),
+            let reason = format!(
+                "{at} was asked to {what} when {voters}: expected {NOT_STARTED:?}, got {outcome}"
             );
+            self.run.broken(checks::STARTED_QUORUM, reason);
         }
     }
 }

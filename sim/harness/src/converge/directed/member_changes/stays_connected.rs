@@ -3,14 +3,10 @@
 //! The new leader opens more streams, but none breaks. To test this, an invalid membership change is requested. A
 //! member checks its connections before it validates a change, so the error shows whether it considers them too recent.
 
-use std::time::Duration;
-
-use mettle_scenarios::checks;
 use tonic::Code;
 
-use super::{Requester, TIMEOUT_NS, UNHEALTHY};
-use crate::converge::{MILLISECOND_NS, put};
-use crate::member::Member;
+use super::{Requester, UNHEALTHY};
+use crate::converge::directed::prelude::*;
 
 /// The probe for a membership change that is rejected because the connections are too recent.
 const REFUSED: &str = "membership change refused for want of connections";
@@ -19,21 +15,21 @@ const REFUSED: &str = "membership change refused for want of connections";
 const BREAKS: [&str; 2] = ["peer stream restarted", "peer stream silent"];
 
 impl Requester<'_> {
-    /// Sends the request to the leader before and after a transfer. Needs three members, so that every connection
+    /// Sends the request to the leader before and after a transfer. Needs three voters, so that every connection
     /// matters.
-    pub(super) async fn stays_connected(&self, members: &[Member]) {
+    pub(super) async fn stays_connected(&self, test: &Test<'_>) {
         let Requester { run, client, ref before, .. } = *self;
-        let election_ns = run.plan.cluster.election_ms * MILLISECOND_NS;
-        let latency = run.plan.network.latency;
-        let is_fast = 4 * (latency.base_ns + latency.jitter_ns + latency.tail_ns) < election_ns;
-        let Some(leader) = run.observer.leader().filter(|_| is_fast && members.len() == 3) else {
+        let election_ns = run.election_ns();
+        let (members, is_fast) =
+            (&test.with_role(Role::Data), 4 * run.worst_latency_ns() < election_ns);
+        let Some(leader) = test.leader().ok().filter(|_| is_fast && test.voters().len() == 3)
+        else {
             return;
         };
         let Some(&successor) = members.iter().rfind(|member| **member != leader) else { return };
         let times = |probe: &str| run.observer.times_reached(probe);
         let unrest = || {
-            let incarnations: Vec<u64> =
-                members.iter().map(|member| run.cluster.life(*member)).collect();
+            let incarnations = Vec::from_iter(test.all().iter().map(|it| run.cluster.life(*it)));
             (BREAKS.map(times), incarnations, run.cluster.running())
         };
         let (unrest_before, leaders) = (unrest(), run.observer.leader_changes());
@@ -53,7 +49,7 @@ impl Requester<'_> {
         }
         let _ = client.hand_over(leader, successor, TIMEOUT_NS).await;
         // Wait for the new leader's first entry to arrive.
-        run.sleep(Duration::from_nanos(election_ns / 4)).await;
+        run.sleep_ns(election_ns / 4).await;
         let refusals = times(REFUSED);
         let second = client.member_add(leader, url, true, TIMEOUT_NS).await;
         if second.as_ref().is_err_and(|status| status.code() == Code::FailedPrecondition) {
@@ -64,7 +60,7 @@ impl Requester<'_> {
             return;
         }
         // The sender of a broken stream may notice the break later than the receiver.
-        run.sleep(Duration::from_nanos(2 * election_ns)).await;
+        run.sleep_ns(2 * election_ns).await;
         if unrest() == unrest_before {
             run.looked(checks::PEERS_CONNECTED);
             let reason = format!(
