@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use mettle_checker::display::time;
-use mettle_plans::planner::{rule_of, step_of};
+use mettle_plans::planner::{rule_of, step_of, unmet_need};
 use mettle_reports::timeline::Topic;
 use mettle_reports::verdict::{Finding, NOT_CHECKED, Status, Verdict};
 use mettle_scenarios::settings::Floor;
@@ -50,8 +50,11 @@ fn skipped_tests(
         .flatten()
         .filter(|test| !outcome.timeline.faults.iter().any(|it| it.id == test.id()));
     tests.map(|test| {
-        let reason =
-            ledger.reason(test.id()).unwrap_or("the cluster did not get that far".to_owned());
+        let need = unmet_need(plan, *test).map(|need| format!("it needs {}", need.description()));
+        let reason = ledger
+            .reason(test.id())
+            .or(need)
+            .unwrap_or("the cluster did not get that far".to_owned());
         format!("the directed test {} did not run: {reason}", test.name())
     })
 }

@@ -127,6 +127,10 @@ fn put(key: &str, value: String) -> Request {
     Request::Put(PutRequest { key, value, ..PutRequest::default() })
 }
 
+async fn is_healthy(client: &Client, member: Member, deadline_ns: u64) -> bool {
+    client.health(member, deadline_ns).await.is_ok_and(|it| it.status() == ServingStatus::Serving)
+}
+
 pub(crate) struct Attempt<'a> {
     run: &'a RunContext,
     deadline_ns: u64,
@@ -247,12 +251,7 @@ impl Attempt<'_> {
     /// Waits until each of `members` reports `SERVING` to a health check.
     async fn serve(&self, client: &Client, members: &[Member]) -> Result<(), String> {
         for member in members {
-            loop {
-                let response = client.health(*member, self.call_ns()).await;
-                let serving = i32::from(ServingStatus::Serving);
-                if response.is_ok_and(|health| health.status == serving) {
-                    break;
-                }
+            while !is_healthy(client, *member, self.call_ns()).await {
                 let reason = format!("{member} did not report healthy before the deadline");
                 self.retry(client, reason).await?;
             }

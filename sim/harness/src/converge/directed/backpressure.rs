@@ -56,6 +56,8 @@ pub(crate) async fn failed_transfer(test: &mut Test<'_>, client: &mut Client) ->
     let (run, (leader, successor), from_ns) =
         (test.run, test.leader_and_successor()?, client.now_ns());
     let follower = test.members().into_iter().find(|it| ![leader, successor].contains(it));
+    // Saved plans have this id in their trace.
+    test.fault = FaultId(DirectedTest::WalBackpressure.id());
     test.break_link(leader, successor, LinkFault::Clog);
     // The transferee misses this entry, so the leader queues no `TimeoutNow` on the blocked link.
     write(run, client, follower.unwrap_or(leader), "first".to_owned(), 0).await;

@@ -1,7 +1,5 @@
 //! Directed test: one member's disk stalls during a write. Whether leader or follower, it must report unhealthy.
 
-use mettle_api::health::health_check_response::ServingStatus;
-
 use super::prelude::*;
 
 /// Election timeouts until the first health check. A disk counts as stalled after one timeout without progress.
@@ -45,8 +43,7 @@ async fn stays_healthy(run: &RunContext, client: &Client, member: Member) -> boo
     let until_ns = run.environment.now_ns() + LAST_ELECTIONS * election_ns;
     run.sleep_ns(FIRST_ELECTIONS * election_ns).await;
     while run.environment.now_ns() < until_ns {
-        let health = client.health(member, election_ns).await;
-        if !health.is_ok_and(|health| health.status == i32::from(ServingStatus::Serving)) {
+        if !is_healthy(client, member, election_ns).await {
             return false;
         }
         run.sleep_ns(RETRY_NS).await;

@@ -19,7 +19,20 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let follower = members.iter().find(|member| Some(**member) != leader);
     let member = *follower.or(members.first()).ok_or(Abort::Needs("a member that serves keys"))?;
     let (from_ns, incarnation) = (run.environment.now_ns(), run.cluster.life(member));
-    fill(test, client, member).await;
+    let disks = &run.environment.disk;
+    let quota_bytes = disks.used_bytes(member) + FREE_BYTES;
+    test.break_disks(&[member], DiskFault::Full { quota_bytes });
+    run.cluster.disk_fault(member, test.fault, FileClass::Any);
+    let (mut writer, election_ns) = (client.beside(), run.election_ns());
+    for number in 0..WRITES {
+        let write = put("converge.room_again", format!("room_again.{number}"));
+        let called = writer.call(member, write, election_ns).await;
+        if called.response().is_none() || disks.effect(test.fault).errors > 0 {
+            break;
+        }
+    }
+    run.sleep_ns(FULL_NS).await;
+    disks.heal(test.fault);
     let mut served = Ok(());
     if incarnation == run.cluster.life(member) {
         test.restart_deadline();
@@ -34,22 +47,4 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     served.map_err(|reason| {
         format!("after space was freed on the full disk of {member}: {reason}").into()
     })
-}
-
-/// Limits the member's disk, writes until it is full, and then lifts the limit.
-async fn fill(test: &Test<'_>, client: &Client, member: Member) {
-    let (run, disks) = (test.run, &test.run.environment.disk);
-    let quota_bytes = disks.used_bytes(member) + FREE_BYTES;
-    test.break_disks(&[member], DiskFault::Full { quota_bytes });
-    run.cluster.disk_fault(member, test.fault, FileClass::Any);
-    let (mut writer, election_ns) = (client.beside(), run.election_ns());
-    for number in 0..WRITES {
-        let write = put("converge.room_again", format!("room_again.{number}"));
-        let called = writer.call(member, write, election_ns).await;
-        if called.response().is_none() || disks.effect(test.fault).errors > 0 {
-            break;
-        }
-    }
-    run.sleep_ns(FULL_NS).await;
-    disks.heal(test.fault);
 }

@@ -6,10 +6,7 @@
 
 mod refused_connections;
 
-use mettle_scenarios::fault::Trigger;
-
 use super::prelude::*;
-use crate::observe::RunEvent;
 
 /// With a probability of one in this number, connections fail and no member is killed.
 const REFUSED_ONE_IN: u64 = 5;
@@ -44,7 +41,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     join_all(writers).await;
     let passed = Duration::from_nanos(run.environment.now_ns() - from_ns);
     run.sleep(AWAY.saturating_sub(passed)).await;
-    let requested = run.observer.wait_for(RunEvent::Trigger(Trigger::Probe(NEEDED.to_owned())));
+    let requested = refused_connections::reached(run, NEEDED);
     run.cluster.release(behind, FAULT);
     let is_requested = tokio::select! {
         biased;

@@ -122,7 +122,7 @@ impl Isolation {
         );
         run.verify(checks::NO_LEADER_REPORTED, is_over, reason);
         // Poll, because the watch may have ended for another reason before the member noticed the lost quorum.
-        while self.serves(client).await {
+        while is_healthy(client, member, SECOND_NS).await {
             if run.environment.now_ns() >= until_ns {
                 let reason =
                     format!("{member} kept reporting healthy while all its peers were frozen");
@@ -131,8 +131,7 @@ impl Isolation {
             run.sleep(Duration::from_millis(100)).await;
         }
         let streamed = client.followed_health(member, SECOND_NS).await.ok().flatten();
-        let looks_healthy =
-            streamed.is_none_or(|health| health.status == i32::from(ServingStatus::Serving));
+        let looks_healthy = streamed.is_none_or(|health| health.status() == ServingStatus::Serving);
         // A failed call is no violation: a member that has just found corruption rejects all requests.
         if looks_healthy && client.health(member, SECOND_NS).await.is_ok() {
             let reason = format!(
@@ -159,12 +158,9 @@ impl Isolation {
         if !knows().await {
             return;
         }
-        run.looked(checks::NO_LEADER_REPORTED);
-        if client.reads_with_leader(member, SECOND_NS).await && knows().await {
-            let reason =
-                format!("{member} served a read with `hasleader` although it had no leader");
-            run.broken(checks::NO_LEADER_REPORTED, reason);
-        }
+        let has_read = client.reads_with_leader(member, SECOND_NS).await && knows().await;
+        let reason = format!("{member} served a read with `hasleader` although it had no leader");
+        run.verify(checks::NO_LEADER_REPORTED, !has_read, reason);
         let Some(mut renewals) = renewals else { return };
         let stays_open = tokio::select! {
             biased;
@@ -177,10 +173,5 @@ impl Isolation {
             );
             run.broken(checks::NO_LEADER_REPORTED, reason);
         }
-    }
-
-    async fn serves(&self, client: &Client) -> bool {
-        let health = client.health(self.member, SECOND_NS).await;
-        health.is_ok_and(|health| health.status == i32::from(ServingStatus::Serving))
     }
 }

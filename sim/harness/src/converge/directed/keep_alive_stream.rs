@@ -21,40 +21,31 @@ const TAILS: u64 = 4;
 pub(super) async fn each(run: &RunContext, client: &Client, member: Member, id: i64, absent: i64) {
     // The large batch may time out on a slow network, which is inconclusive, so a small one is checked as well.
     for again in [1, BATCH] {
-        check_responses(run, client, member, id, absent, again).await;
-    }
-}
-
-/// Sends keep-alives for `id`, for `absent`, and `again` more times for `id`, and checks the responses.
-async fn check_responses(
-    run: &RunContext,
-    client: &Client,
-    member: Member,
-    id: i64,
-    absent: i64,
-    again: usize,
-) {
-    let ids = [vec![id, absent], vec![id; again]].concat();
-    for number in 1..=TRIES {
-        let responses = match client.renew_each(member, &ids, run.plan.traffic.deadline_ns).await {
-            Ok(responses) if responses.iter().map(|(id, _)| id).eq(&ids) && responses[1].1 == 0 => {
-                return run.looked(checks::KEEP_ALIVE_EACH);
-            }
-            Ok(responses) => format!(
-                "{} responses, starting with (id, TTL) {:x?}",
-                responses.len(),
-                &responses[..responses.len().min(3)]
-            ),
-            Err(status) if status.code() == Code::NotFound => status.message().to_owned(),
-            Err(_) => return,
-        };
-        if number == TRIES {
-            run.looked(checks::KEEP_ALIVE_EACH);
-            let reason = format!(
-                "{member} was sent keep-alives for lease {id:x}, missing lease {absent:x} and {again} more \
+        let ids = [vec![id, absent], vec![id; again]].concat();
+        for number in 1..=TRIES {
+            let responses =
+                match client.renew_each(member, &ids, run.plan.traffic.deadline_ns).await {
+                    Ok(responses)
+                        if responses.iter().map(|(id, _)| id).eq(&ids) && responses[1].1 == 0 =>
+                    {
+                        run.looked(checks::KEEP_ALIVE_EACH);
+                        break;
+                    }
+                    Ok(responses) => format!(
+                        "{} responses, starting with (id, TTL) {:x?}",
+                        responses.len(),
+                        &responses[..responses.len().min(3)]
+                    ),
+                    Err(status) if status.code() == Code::NotFound => status.message().to_owned(),
+                    Err(_) => break,
+                };
+            if number == TRIES {
+                let reason = format!(
+                    "{member} was sent keep-alives for lease {id:x}, missing lease {absent:x} and {again} more \
                  for {id:x}; expected one response each, in order, with TTL 0 for the missing lease; got {responses}"
-            );
-            run.broken(checks::KEEP_ALIVE_EACH, reason);
+                );
+                run.verify(checks::KEEP_ALIVE_EACH, false, reason);
+            }
         }
     }
 }
@@ -73,17 +64,14 @@ pub(super) async fn together(run: &RunContext, client: &Client, member: Member, 
         let (Some(one_ns), Some(many_ns)) = (took_ns(1).await, took_ns(BATCH).await) else {
             return;
         };
-        if many_ns <= TIMES_AS_LONG * one_ns + tails_ns {
-            return run.looked(checks::KEEP_ALIVE_PIPELINED);
-        }
-        if number == TRIES {
+        let is_prompt = many_ns <= TIMES_AS_LONG * one_ns + tails_ns;
+        if is_prompt || number == TRIES {
             let (one_us, many_us) = (one_ns / 1000, many_ns / 1000);
             let reason = format!(
                 "{member} took {many_us} µs for {BATCH} keep-alives on one stream and {one_us} µs for a single \
                  one; expected at most {TIMES_AS_LONG} times as long"
             );
-            run.looked(checks::KEEP_ALIVE_PIPELINED);
-            run.broken(checks::KEEP_ALIVE_PIPELINED, reason);
+            return run.verify(checks::KEEP_ALIVE_PIPELINED, is_prompt, reason);
         }
     }
 }

@@ -23,7 +23,14 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     for time in 0..FREEZES {
         let from_ns = run.environment.now_ns();
         run.cluster.pause(away, test.fault);
-        let last = put_with(test, client, leader, id, time).await;
+        let mut last = None;
+        for number in 0..MISSED {
+            let key = Blob::from(format!("converge.away.{time}.{number}"));
+            let value = Blob::from(format!("away.{id:x}.{time}.{number}"));
+            let put = PutRequest { key: key.clone(), value, lease: id, ..PutRequest::default() };
+            let called = client.call(leader, Request::Put(put), test.call_ns()).await;
+            last = called.error().is_none().then_some(key);
+        }
         let query = time_to_live(id, true);
         let resumes = async {
             run.sleep(REQUEST_DELAY).await;
@@ -44,23 +51,4 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
         }
     }
     Ok(())
-}
-
-/// Puts keys attached to `lease`. Returns the last key if its put was acknowledged.
-async fn put_with(
-    test: &Test<'_>,
-    client: &mut Client,
-    at: Member,
-    lease: i64,
-    time: u32,
-) -> Option<Blob> {
-    let mut last = None;
-    for number in 0..MISSED {
-        let key = Blob::from(format!("converge.away.{time}.{number}"));
-        let value = Blob::from(format!("away.{lease:x}.{time}.{number}"));
-        let put = PutRequest { key: key.clone(), value, lease, ..PutRequest::default() };
-        let called = client.call(at, Request::Put(put), test.call_ns()).await;
-        last = called.error().is_none().then_some(key);
-    }
-    last
 }

@@ -96,18 +96,13 @@ impl<'a> Requester<'a> {
 
     /// Checks that the request was rejected with `code`, or failed with a retryable error.
     fn refuses<T>(&self, what: &str, code: Code, response: Result<T, Status>) {
-        if response.as_ref().err().is_none_or(|status| FINAL.contains(&status.code())) {
-            self.run.looked(checks::CHANGE_INVALID);
+        let status = response.err().unwrap_or_else(|| Status::ok("success"));
+        let (at, got, message) = (self.at, status.code(), status.message());
+        if got == Code::Ok || FINAL.contains(&got) {
+            let reason =
+                format!("{at} was asked to {what}: expected {code:?}, got {got:?}: {message}");
+            self.run.verify(checks::CHANGE_INVALID, got == code, reason);
         }
-        let outcome = match response {
-            Ok(_) => "success".to_owned(),
-            Err(status) if status.code() != code && FINAL.contains(&status.code()) => {
-                format!("{:?}: {}", status.code(), status.message())
-            }
-            Err(_) => return,
-        };
-        let reason = format!("{} was asked to {what}: expected {code:?}, got {outcome}", self.at);
-        self.run.broken(checks::CHANGE_INVALID, reason);
     }
 
     /// Checks that `MemberList` returns `expected`. A failed call is ignored.

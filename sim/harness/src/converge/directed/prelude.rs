@@ -12,7 +12,9 @@ pub(super) use mettle_scenarios::{checks, directed::DirectedTest};
 
 pub(super) use crate::client::{Client, WatchOver, WatchSession};
 pub(super) use crate::converge::steps::{Abort, Outcome, Test, require, without};
-pub(super) use crate::converge::{MILLISECOND_NS, RETRY_NS, SECOND_NS, TIMEOUT_NS, put};
+pub(super) use crate::converge::{
+    MILLISECOND_NS, RETRY_NS, SECOND_NS, TIMEOUT_NS, is_healthy, put,
+};
 pub(super) use crate::model::{Impairment, Role};
 pub(super) use crate::net::{LinkFault, Reset};
 pub(super) use crate::stream::{FaultId, Stream};

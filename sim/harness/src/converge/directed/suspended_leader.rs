@@ -20,7 +20,12 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let run = test.run;
     let leader = test.leader_of_all()?;
     let election_ns = run.election_ns();
-    let id = renewed_lease(&mut client.beside(), leader, election_ns).await.ok_or(NO_RESPONSE)?;
+    let grant = Request::LeaseGrant(LeaseGrantRequest { id: 0, ttl: LONGEST_TTL as i64 });
+    let mut holder = client.beside();
+    let called = holder.call(leader, grant, election_ns).await;
+    let Some(Response::LeaseGrant(granted)) = called.response() else { return Err(NO_RESPONSE) };
+    let id = granted.id;
+    holder.call(leader, Request::LeaseKeepAlive(LeaseRequest { id }), election_ns).await;
     let (net, from_ns) = (&run.environment.net, run.environment.now_ns());
     require(run.cluster.suspend(leader, test.fault), "the leader to be running")?;
     for peer in without(&test.all(), leader) {
@@ -38,16 +43,6 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     net.heal(test.fault);
     run.exempt_all_since(from_ns);
     test.recover(client, vec![leader]).await
-}
-
-/// Grants a lease, renews it at the leader, and returns its id.
-async fn renewed_lease(client: &mut Client, leader: Member, deadline_ns: u64) -> Option<i64> {
-    let grant = Request::LeaseGrant(LeaseGrantRequest { id: 0, ttl: LONGEST_TTL as i64 });
-    let called = client.call(leader, grant, deadline_ns).await;
-    let Response::LeaseGrant(granted) = called.response()? else { return None };
-    let id = granted.id;
-    client.call(leader, Request::LeaseKeepAlive(LeaseRequest { id }), deadline_ns).await;
-    Some(id)
 }
 
 /// Waits for a successor, then revokes the lease and writes the key through it.

@@ -58,6 +58,6 @@ pub(super) async fn refuse(run: &RunContext, leader: Member, behind: Member) {
     }
 }
 
-fn reached(run: &RunContext, probe: &str) -> oneshot::Receiver<()> {
+pub(super) fn reached(run: &RunContext, probe: &str) -> oneshot::Receiver<()> {
     run.observer.wait_for(RunEvent::Trigger(Trigger::Probe(probe.to_owned())))
 }
