@@ -96,6 +96,20 @@ impl Step {
     pub const ACCESS: &str = "access";
     /// The client numbers of those operations.
     pub const ACCESS_CLIENTS: std::ops::Range<u16> = 257..296;
+    /// The `op` of the operations of the cache clients.
+    pub const CACHE: &str = "cache";
+    /// The client numbers of those operations.
+    pub const CACHE_CLIENTS: std::ops::Range<u16> = 296..304;
+
+    /// Returns whether the step belongs to a cache client.
+    pub fn is_cache(&self) -> bool {
+        self.op == Step::CACHE
+    }
+
+    /// Returns whether the step is a request of one of the `clients` in `[traffic]`.
+    pub fn is_of_keys(&self) -> bool {
+        !self.is_access() && !self.is_cache()
+    }
 
     /// Returns whether the step belongs to the permission and lock workloads, and not to a client of keys.
     pub fn is_access(&self) -> bool {

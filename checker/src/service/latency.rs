@@ -65,8 +65,7 @@ pub(super) fn steady<'a, 'b>(
             let due_ns = record.call_ns.saturating_add(run.settings.latency_ns);
             let at = windows.partition_point(|window| window.to_ns < due_ns);
             let window = windows.get(at)?;
-            let fits = window.has(record.member)
-                && window.covers(&run, record.call_ns, due_ns)
+            let fits = window.serves(&run, record.member, record.call_ns, due_ns)
                 && !run.affects_call(record.member, record.call_ns, due_ns);
             fits.then_some((record, window))
         },

@@ -21,7 +21,8 @@ pub(super) fn check(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
             let shows_nothing = is_refusal(record)
                 || record.outcome != Outcome::Ok && run.client_gave_up_early(record);
             inside
-                && window.has(record.member)
+                && (window.serves(run, record.member, by_ns, by_ns)
+                    || record.member == 0 && record.outcome == Outcome::Ok)
                 && writes(record)
                 && !shows_nothing
                 && !run.affects_call(record.member, record.call_ns, by_ns)

@@ -17,8 +17,7 @@ pub(super) fn check(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
         // Skip closures early in any window but the first: the client may just have noticed an earlier fault.
         let after_ns = record.call_ns.saturating_sub(window.from_ns);
         let is_late = window.from_ns > 0 && after_ns < run.settings.silence_ns;
-        if !window.has(record.member)
-            || !window.covers(run, record.call_ns, heard_ns)
+        if !window.serves(run, record.member, record.call_ns, heard_ns)
             || run.affects_stream(record.member, record.call_ns, record.call_ns)
             || is_late
         {

@@ -65,6 +65,19 @@ impl Window {
         from_ns >= self.steady_ns(run) && to_ns <= self.to_ns
     }
 
+    /// Like [`Window::covers`], if `member` must serve then. A proxy or a library may first try each unhealthy member,
+    /// with a request timeout of up to half the recovery timeout.
+    pub(super) fn serves(&self, run: &Run<'_>, member: u64, from_ns: u64, to_ns: u64) -> bool {
+        let tries =
+            if member == 0 { run.members.saturating_sub(self.able.count_ones().into()) } else { 0 };
+        self.has(member)
+            && self.covers(
+                run,
+                from_ns.saturating_sub(tries * (run.settings.recovery_ns / 2)),
+                to_ns,
+            )
+    }
+
     /// Describes a time in the window: `2.1 s after the kill of m2 began, with m1 and m3 healthy`.
     pub(super) fn told(&self, at_ns: u64) -> String {
         let after = display::duration(at_ns.saturating_sub(self.from_ns));

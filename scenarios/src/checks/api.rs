@@ -69,6 +69,20 @@ checks! {
     DISARM_ONE: "alarm.disarm_one", Response, "who disarms one alarm disarms no other";
     /// An alarm is reported with its own type.
     ALARM_TYPE: "alarm.type", Response, "an alarm is told as what it is";
+    /// No leader of a `mettle-client` election writes under its fence once a later one has won.
+    ELECTION_EXCLUSIVE: "client.one_leader", Response, "an election has one leader at a time";
+    /// An informer's changes add up to the keys of its cache.
+    INFORMER: "client.informer", Response, "an informer converges";
+    /// A stream ends on the member when `mettle-client`'s caller drops its response.
+    STREAMS_END: "client.streams_end", Unavailability, "a dropped stream ends";
+    /// The proxy ends the streams on a member that hangs or is cut off, if another serves.
+    PROXY_LEAVES: "proxy.failover", Unavailability, "streams leave a failed member";
+    /// A progress request gets a response after its stream has moved from the proxy's cache to the cluster.
+    PROXY_PROGRESS: "proxy.progress", Unavailability, "a moved stream reports progress";
+    /// After a restore, a new watcher of the proxy starts no later than the next write.
+    PROXY_WATCH_START: "proxy.watch_start", Response, "a new watcher misses no write";
+    /// A watch stream returns to the proxy's cache once that can serve it.
+    PROXY_RETURNS: "proxy.returns", Unavailability, "a moved stream returns";
     /// A client whose user always has every permission is never denied.
     AUTH_ENTITLED: "auth.entitled", Response, "an entitled client is not denied";
     /// A member keeps accepting a simple token that is in use there.

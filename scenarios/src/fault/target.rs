@@ -85,6 +85,11 @@ impl Group {
 }
 
 impl Target {
+    /// Returns [`Group::PROXY`] or [`Group::CACHE`], if that is the target.
+    pub fn client(self) -> Option<Group> {
+        [Group::PROXY, Group::CACHE].into_iter().find(|it| self == Target::Group(*it))
+    }
+
     /// Reads the key `target`, if present.
     pub(crate) fn read(section: &Section<'_>) -> Result<Option<Target>, LoadError> {
         if let Some(link) = section.link("target") {

@@ -14,7 +14,7 @@ use crate::tape::{Step, StepName, StepPurpose, Tape, Watch};
 use crate::time::written;
 
 /// The request types. An operation has exactly one of them as a key.
-const REQUESTS: [&str; 11] = [
+const REQUESTS: [&str; 12] = [
     "range",
     "put",
     "delete_range",
@@ -26,6 +26,7 @@ const REQUESTS: [&str; 11] = [
     "lease_time_to_live",
     "lease_leases",
     Step::ACCESS,
+    Step::CACHE,
 ];
 
 const AIMS: [(&str, StepPurpose); 4] = [
@@ -200,7 +201,13 @@ fn steps(
 /// Returns the operation's explicit name. By default, it is numbered after the last operation in `earlier` that belongs
 /// to lane 0 of the same client.
 fn name(section: &Section<'_>, earlier: &BTreeSet<StepName>) -> Result<StepName, LoadError> {
-    let clients = if section.has(Step::ACCESS) { Step::ACCESS_CLIENTS } else { 1..CLIENTS + 1 };
+    let clients = if section.has(Step::ACCESS) {
+        Step::ACCESS_CLIENTS
+    } else if section.has(Step::CACHE) {
+        Step::CACHE_CLIENTS
+    } else {
+        1..CLIENTS + 1
+    };
     let client = section.number("client", 1..=clients.len() as u64)?;
     let Some(text) = section.string("name")? else {
         let first = StepName {

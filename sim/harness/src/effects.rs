@@ -106,6 +106,11 @@ pub enum Effect {
     },
 }
 
+/// Names the members or the client process that a fault hits.
+pub(crate) fn target_name(planned: &PlannedFault, resolved: &ResolvedTarget) -> String {
+    planned.target.client().map_or_else(|| resolved.to_string(), String::from)
+}
+
 impl FaultLedger {
     pub(crate) fn new(model: Model) -> FaultLedger {
         FaultLedger(Arc::default(), model)
@@ -134,7 +139,7 @@ impl FaultLedger {
         state.spans.push(FaultSpan {
             id,
             name: planned.fault.word().to_owned(),
-            target: resolved.to_string(),
+            target: target_name(planned, resolved),
             start_ns: now_ns,
             end_ns: None,
         });

@@ -16,7 +16,7 @@ use crate::client::{self, Client, ClientEnv, Transport};
 #[cfg(madsim)]
 use crate::cluster::Cluster;
 use crate::custom::Custom;
-use crate::effects::{FaultLedger, Span};
+use crate::effects::{FaultLedger, Span, target_name};
 #[cfg(madsim)]
 use crate::environment::Environment;
 use crate::fault_budget::FaultBudget;
@@ -199,7 +199,10 @@ impl RunContext {
     /// Records that a fault starts, and fires the triggers that wait for it.
     pub fn fault_begins(&self, planned: &PlannedFault, resolved: &ResolvedTarget) -> Span {
         let (id, name) = (planned.id, planned.fault.word());
-        self.note(Kind::Fault, format_args!("{id} {name} begins: {resolved}"));
+        self.note(
+            Kind::Fault,
+            format_args!("{id} {name} begins: {}", target_name(planned, resolved)),
+        );
         #[cfg(madsim)]
         {
             // A crash has already stopped its targets.

@@ -11,6 +11,8 @@
 
 mod client;
 #[cfg(madsim)]
+mod client_process;
+#[cfg(madsim)]
 mod disk;
 #[cfg(madsim)]
 mod image;
@@ -47,6 +49,10 @@ pub async fn run(run: RunContext, planned: PlannedFault) {
     let turn = operator::maintenance::shared_turn(&run, &planned).await;
     if run.environment.streams.has_forked(run.environment.now_ns()) {
         return;
+    }
+    #[cfg(madsim)]
+    if let Some(group) = planned.target.client() {
+        return client_process::run(&run, &planned, group).await;
     }
     let able = if cfg!(madsim) { Ok(()) } else { machine::can_do(&planned) };
     let resolved = match able.map_err(str::to_owned).and_then(|()| resolve(&run, &planned)) {

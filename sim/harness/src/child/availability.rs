@@ -62,6 +62,15 @@ pub(super) fn service_of(
     exemptions.extend(ends);
     exemptions.extend(too_slow(plan));
     exemptions.extend(behind_arbiter(plan, outcome, &history.records));
+    if plan.traffic.cache_clients + plan.traffic.calls.proxy_permille > 0 {
+        exemptions.extend(of_indirect_clients(&exemptions));
+        for (number, _) in (1..)
+            .zip(model.epochs())
+            .filter(|(_, it)| it.opened_ns.is_some() && it.caches_ns.is_none())
+        {
+            model.not_checked(format!("cached reads and watches in epoch {number}, which ended before every cache had noticed it"));
+        }
+    }
     for Exemption { scope, interval, cause } in &exemptions {
         if let Scope::Members(members) | Scope::Links { from: members, .. } = scope {
             let time = interval.start..interval.end.saturating_add(settings.recovery_ns);
@@ -132,6 +141,18 @@ fn check_each_epoch(whole: &Run<'_>, model: &Model) -> Availability {
         };
     }
     sum
+}
+
+/// A proxy or a library must leave a member that is down, hangs or has no leader. It may stay with one that works in
+/// part or at times, so every other cause exempts its clients.
+fn of_indirect_clients(exemptions: &[Exemption]) -> Vec<Exemption> {
+    const TOTAL: [&str; 8] =
+        ["kill", "stop", "exit", "rejoin", "pause", "suspend", "isolate", "partition"];
+    let of_members =
+        exemptions.iter().filter(|it| matches!(it.scope, Scope::Members(_) | Scope::Links { .. }));
+    let partial =
+        of_members.filter(|it| !it.cause.what.split(' ').take(1).any(|word| TOTAL.contains(&word)));
+    partial.map(|it| Exemption { scope: Scope::Clients(vec![0]), ..it.clone() }).collect()
 }
 
 fn of_all(members: u64, time: Range<u64>, what: &str, impact: Impact) -> Exemption {

@@ -14,13 +14,16 @@ use mettle_client::{
     Batch, Bytes, Cache, CacheOptions, Client, Consistency, Error, KeyRange, KeyValue, Listing,
     Options, Outcome, Read, Write,
 };
-use mettle_platform::transport::Channel;
+use mettle_platform::transport::{Channel, Settings};
+use mettle_scenarios::Plan;
 
-use super::{ClientEnv, connection, error_answer, from_wire};
+use super::{ClientEnv, connection, error_answer, from_wire, relay};
 use crate::host::{CLIENT_PORT, Host};
 use crate::member::Member;
+use crate::model::{Model, Role};
 use crate::recorder::{CallResult, Recorder, WatchStream};
 use crate::stream::Stream;
+use crate::traffic::cache::Source;
 
 /// The library chooses its member, so the history names none. The recorder ignores this one.
 const ANY: Member = Member::first();
@@ -36,6 +39,69 @@ pub(crate) fn cache_options(env: &ClientEnv, stream: &mut Stream) -> CacheOption
     }
 }
 
+/// The endpoints of a library client.
+#[derive(Clone, Copy)]
+pub(crate) enum Route {
+    /// Every machine that may ever store keys, beginning with a random one.
+    Direct,
+    /// The same through the relay, which records each request.
+    Relayed,
+    Only(Member),
+}
+
+impl Route {
+    /// Creates a library client whose timeouts follow the election timeout.
+    pub(crate) fn connect(
+        self,
+        env: &ClientEnv,
+        plan: &Plan,
+        model: &Model,
+        stream: &mut Stream,
+    ) -> Client {
+        let mut members = if let Route::Only(member) = self {
+            vec![member]
+        } else {
+            model.machines(|it| it.role != Role::Arbiter)
+        };
+        let (first, timeout) = (stream.below(members.len() as u64), request_timeout(env));
+        members.rotate_left(first as usize);
+        let settings = Settings {
+            connect_timeout: timeout / 2,
+            connection_window_bytes: 512 << 10,
+            ..connection::settings(env.election_ms)
+        };
+        let channels = members.into_iter().map(|member| {
+            let direct = SocketAddr::new(Host::Member(member).ip(), CLIENT_PORT);
+            let to = if let Route::Relayed = self { relay::address(member) } else { direct };
+            Channel::new(env.net.clone(), env.clock.clone(), to, settings.clone())
+        });
+        // A list must meet the latency limit with all its pages.
+        let is_near = plan.network.longest_latency() == plan.network.latency;
+        let page_keys =
+            if is_near && stream.below(2) == 0 { 20 + plan.traffic.keys as u32 / 8 } else { 1000 };
+        let options = Options {
+            request_timeout: timeout,
+            retry_for: timeout.max(Duration::from_nanos(plan.service.latency_ns)),
+            page_keys,
+            ..Options::default()
+        };
+        Client::with_channels(channels.collect(), env.clock.clone(), options)
+    }
+}
+
+fn request_timeout(env: &ClientEnv) -> Duration {
+    2 * Duration::from_millis(env.election_ms)
+}
+
+/// Records the end of a local watch, even if its process is killed. Falling behind is no failure of a stream.
+struct Watching<'a>(&'a CacheClient, WatchStream);
+
+impl Drop for Watching<'_> {
+    fn drop(&mut self) {
+        self.0.recorder.stream_over(self.1, self.0.now_ns(), None);
+    }
+}
+
 /// One sequential process on a library client and its cache.
 pub(crate) struct CacheClient {
     env: ClientEnv,
@@ -46,33 +112,6 @@ pub(crate) struct CacheClient {
 }
 
 impl CacheClient {
-    /// Creates a library client of the first `members` members, beginning with a random one.
-    pub(crate) fn connect(env: &ClientEnv, members: u32, stream: &mut Stream) -> Client {
-        let first = stream.below(members.into());
-        let channel = |member: Member| {
-            let to = SocketAddr::new(Host::Member(member.later(first, members)).ip(), CLIENT_PORT);
-            Channel::new(
-                env.net.clone(),
-                env.clock.clone(),
-                to,
-                connection::settings(env.election_ms),
-            )
-        };
-        let timeout = 2 * Duration::from_millis(env.election_ms);
-        let page_keys = [1, 3, 1000][stream.below(3) as usize];
-        let options = Options {
-            request_timeout: timeout,
-            retry_for: timeout,
-            page_keys,
-            ..Options::default()
-        };
-        Client::with_channels(
-            Member::all(members).map(channel).collect(),
-            env.clock.clone(),
-            options,
-        )
-    }
-
     pub(crate) fn new(
         env: ClientEnv,
         recorder: Recorder,
@@ -92,17 +131,15 @@ impl CacheClient {
         )
     }
 
-    /// Lists `range` from the cache with the given consistency, or else from the cluster.
-    pub(crate) async fn list(
-        &mut self,
-        range: KeyRange,
-        cached: Option<Consistency>,
-    ) -> Option<Listing> {
-        let serializable = cached == Some(Consistency::Serializable);
+    /// Lists `range`, or else the cached range.
+    pub(crate) async fn list(&mut self, range: Option<KeyRange>, from: Source) -> Option<Listing> {
+        let (range, serializable) =
+            (range.unwrap_or_else(|| self.cache.range().clone()), from == Source::Serializable);
         let id = self.called(Request::Range(RangeRequest { serializable, ..read_of(&range) }));
-        let listed = match cached {
-            Some(consistency) => self.cache.list(range, consistency).await,
-            None => self.client.list(range).await,
+        let listed = match from {
+            Source::Serializable => self.cache.list(range, Consistency::Serializable).await,
+            Source::Linearizable => self.cache.list(range, Consistency::Linearizable).await,
+            Source::Cluster => self.client.list(range).await,
         };
         let response = listed
             .clone()
@@ -182,24 +219,16 @@ impl CacheClient {
             created: true,
             ..Default::default()
         };
-        let error = loop {
+        let _watching = Watching(self, on);
+        loop {
             self.recorder.arrived(
                 on,
                 self.now_ns(),
                 from_wire::watch(response, self.recorder.values()),
             );
-            match watcher.next().await {
-                Ok(Batch { events, revision }) => {
-                    response = pb::WatchResponse {
-                        header: header(revision),
-                        events,
-                        ..Default::default()
-                    };
-                }
-                Err(error) => break error,
-            }
-        };
-        self.recorder.stream_over(on, self.now_ns(), Some(described(&error)));
+            let Ok(Batch { events, revision }) = watcher.next().await else { return };
+            response = pb::WatchResponse { header: header(revision), events, ..Default::default() };
+        }
     }
 
     fn now_ns(&self) -> u64 {
@@ -217,11 +246,21 @@ impl CacheClient {
     }
 
     fn called(&self, request: Request) -> u64 {
-        self.recorder.called(self.process, ANY, self.now_ns(), request)
+        let id = self.recorder.called(self.process, ANY, self.now_ns(), request);
+        // The end of the traffic cancels a call, so one without an outcome proves nothing.
+        self.recorder.waits(id, 0, true);
+        id
     }
 
     /// Takes the library at its word: only [`Error::OutcomeUnknown`] may have had an effect.
     fn ended(&mut self, id: u64, result: Result<Response, Error>) {
+        // The library retries for at least the latency limit, except after a write's timeout.
+        let is_timeout = matches!(&result, Err(Error::OutcomeUnknown(it)) if it.code() == tonic::Code::DeadlineExceeded);
+        self.recorder.waits(
+            id,
+            if is_timeout { request_timeout(&self.env).as_nanos() as u64 } else { u64::MAX },
+            false,
+        );
         let ending = match result {
             Ok(response) => CallResult::Answered(response),
             Err(error @ Error::OutcomeUnknown(_)) => {

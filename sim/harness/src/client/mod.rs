@@ -20,9 +20,13 @@ mod lease;
 mod malformed;
 #[cfg(madsim)]
 mod other_protocols;
+#[cfg(madsim)]
+mod processes;
 mod range_stream;
 #[cfg(madsim)]
 mod raw;
+#[cfg(madsim)]
+mod relay;
 #[cfg(test)]
 mod tests;
 mod to_wire;
@@ -33,7 +37,12 @@ mod watch;
 mod watch_progress;
 
 #[cfg(madsim)]
-pub(crate) use cache::{CacheClient, cache_options};
+pub(crate) use self::{
+    cache::{CacheClient, Route, cache_options},
+    processes::ClientProcesses,
+    raw::watch_request,
+    relay::RELAY,
+};
 pub use connection::notices_silence_ns;
 pub(crate) use credentials::Credentials;
 #[cfg(madsim)]

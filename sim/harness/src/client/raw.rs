@@ -9,6 +9,7 @@ use http::header::CONTENT_TYPE;
 use http::{HeaderMap, Request};
 use http_body::Frame;
 use http_body_util::{BodyExt as _, Full, StreamBody};
+use mettle_checker::history::WatchCreateRequest;
 use mettle_platform::timeout;
 use mettle_platform::transport::is_grpc;
 use tonic::body::Body;
@@ -55,7 +56,31 @@ pub(super) fn endless() -> Body {
     Body::new(StreamBody::new(stream::iter([first]).chain(stream::pending())))
 }
 
+/// Builds the request for a watcher that the history does not record.
+pub(crate) fn watch_request(key: &str, end: &str) -> mettle_api::etcdserverpb::WatchRequest {
+    super::to_wire::watch_create(&WatchCreateRequest {
+        key: key.into(),
+        range_end: end.into(),
+        prev_kv: true,
+        ..Default::default()
+    })
+}
+
 impl Client {
+    /// Reads a metric of the proxy if the client uses it, or else of `at`.
+    pub(crate) async fn metric(&self, at: Member, name: &str) -> Option<i64> {
+        let channel = self.proxy.as_ref().unwrap_or(&self.gateways[at.index()]).clone();
+        let request = Request::get("/metrics").body(Body::empty()).ok()?;
+        let page = self
+            .raw_over(Converted(channel, Transport::Grpc, None), request, 2_000_000_000)
+            .await
+            .ok()?;
+        str::from_utf8(&page)
+            .ok()?
+            .lines()
+            .find_map(|line| line.strip_prefix(name)?.trim().parse().ok())
+    }
+
     /// Sends `request` to the gRPC or gateway port, as appropriate. Returns the full response body or the error.
     pub(super) async fn raw(
         &self,

@@ -23,6 +23,8 @@
 
 mod bare_quorum;
 #[cfg(madsim)]
+mod client_streams;
+#[cfg(madsim)]
 mod directed;
 mod down_members;
 mod final_status;
@@ -90,6 +92,8 @@ async fn run_steps(run: &RunContext, mut client: Client) -> Result<Convergence, 
     if members.is_empty() {
         return Err("all members are permanently down".to_owned());
     }
+    #[cfg(madsim)]
+    client_streams::check(run, &client, members[0]).await;
     let revision = attempt.read(&mut client, &members).await?;
     let revision = if run.custom.system.has_hashes() {
         match attempt.hashes(&mut client, &members, revision).await {
@@ -153,6 +157,13 @@ impl Attempt<'_> {
 
         // The tests count on the vote of an arbiter.
         self.recover(client, if rest.is_empty() { self.members() } else { self.all() }).await?;
+        while self.run.model().awaits_caches() && self.run.recorder.cache_behind(i64::MAX).is_some()
+        {
+            if self.late() {
+                return Err("a watch cache does not follow the cluster's new epoch".to_owned());
+            }
+            client.pause(RETRY_NS).await;
+        }
         if self.run.model().is_any_impaired(&[Impairment::ChangingMembership], 0) {
             self.all_vote(client).await?;
         }

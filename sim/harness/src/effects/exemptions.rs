@@ -11,13 +11,16 @@ use mettle_scenarios::fault::{Crash, Maintenance, ProcessFault};
 /// Returns the exemptions of a fault that starts at `start_ns`. They last until the fault is healed.
 pub(super) fn of(planned: &PlannedFault, target: &ResolvedTarget, start_ns: u64) -> Vec<Exemption> {
     let exemption = |(scope, impact)| {
-        let what = format!("{} of {target}", planned.fault.word());
+        let what = format!("{} of {}", planned.fault.word(), super::target_name(planned, target));
         Exemption {
             scope,
             interval: start_ns..u64::MAX,
             cause: Cause { what, impact, fault: Some(planned.id) },
         }
     };
+    if planned.target.client().is_some() {
+        return vec![exemption((Scope::Clients(vec![0]), Impact::Outage))];
+    }
     scopes(&planned.fault, target).into_iter().map(exemption).collect()
 }
 

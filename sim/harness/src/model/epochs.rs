@@ -49,6 +49,20 @@ impl Model {
         self.epoch_changed.notify_waiters();
     }
 
+    /// Returns whether an epoch is open that a watch cache may not have noticed.
+    pub(crate) fn awaits_caches(&self) -> bool {
+        self.open_epoch().is_some()
+            && self.state().epochs.last().is_some_and(|it| it.caches_ns.is_none())
+    }
+
+    /// Waits until that is no longer so, and returns the index of the latest epoch.
+    pub(crate) async fn caches_are_current(&self) -> usize {
+        while self.awaits_caches() {
+            self.epoch_changed.notified().await;
+        }
+        self.state().epochs.len() - 1
+    }
+
     /// Waits until [`Model::open_epoch`] is no longer `current`.
     pub(crate) async fn epoch_changes(&self, current: Option<usize>) {
         while self.open_epoch() == current {

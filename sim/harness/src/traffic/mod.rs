@@ -8,6 +8,7 @@
 //! A generated workload can be recorded, and replayed instead of generated; see `record_replay`.
 
 pub(crate) mod access;
+pub(crate) mod cache;
 mod client_view;
 mod custom;
 mod invalid;

@@ -76,7 +76,7 @@ impl WorkloadRecorder {
         let mut tape: Tape =
             std::mem::take(&mut tape.lock().unwrap_or_else(PoisonError::into_inner));
         // These steps are all recorded at the start.
-        if tape.steps.iter().any(Step::is_access) {
+        if !tape.steps.iter().all(Step::is_of_keys) {
             tape.steps.sort_by_key(|step| step.at_ns);
         }
         Some(tape)
@@ -97,7 +97,7 @@ pub enum Source {
 impl Source {
     /// Returns a source that replays the recorded steps of `lane`.
     pub fn taped(tape: &Tape, lane: LaneNumber) -> Source {
-        let own = |step: &&Step| lane.step(step.name.ordinal) == step.name;
+        let own = |step: &&Step| step.is_of_keys() && lane.step(step.name.ordinal) == step.name;
         let mut steps: Vec<Step> = tape.steps.iter().filter(own).cloned().collect();
         steps.sort_by_key(|step| step.name);
         Source::Taped(steps.into_iter())
@@ -196,6 +196,8 @@ pub fn check(tape: &Tape) -> Result<(), String> {
         }
         if step.is_access() {
             super::access::Operation::of(step).map_err(wrong)?;
+        } else if step.is_cache() {
+            super::cache::Operation::of(step).map_err(wrong)?;
         } else {
             operation(step, &nothing).map_err(wrong)?;
         }

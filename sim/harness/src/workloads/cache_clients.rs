@@ -1,71 +1,190 @@
-//! The workload of the clients that use `mettle-client`: a controller's reads, conditional writes and local watches.
+//! The processes that use `mettle-client` as a controller does: cached reads, conditional writes, a local watch, an
+//! informer and an election.
 
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use mettle_client::{Cache, Consistency, KeyRange};
+use futures_util::FutureExt as _;
+use mettle_client::{Cache, Change, Client, Error, Informer, KeyRange, Write};
+use mettle_reports::timeline::Topic;
+use mettle_scenarios::checks;
+use mettle_scenarios::tape::Step;
 
-use super::Workload;
-use crate::client::{CacheClient, cache_options};
+use super::cache_epochs::Caches;
+use super::{Tasks, Workload};
+use crate::client::{CacheClient, ClientProcesses, RELAY, Route, cache_options};
 use crate::host::ClientNumber;
+use crate::member::Member;
 use crate::run_context::RunContext;
+use crate::traffic::cache::{Operation, Source, draw};
 
-pub(super) const WORKLOAD: Workload = Workload {
-    is_requested: |plan| plan.traffic.cache_clients > 0,
-    start: |run, tasks| {
-        for index in 0..run.plan.traffic.cache_clients as u16 {
-            tasks.foreground(operate(run.clone(), index));
+pub(super) const WORKLOAD: Workload =
+    Workload { is_requested: |plan| plan.traffic.cache_clients > 0, start };
+
+/// The steps that a lane has yet to begin. They outlast the process.
+type Lane = Arc<Mutex<VecDeque<Step>>>;
+
+/// The highest fence of any leader so far, by epoch.
+#[derive(Default)]
+struct Fences(Mutex<BTreeMap<usize, i64>>);
+
+fn start(run: &RunContext, tasks: &mut Tasks<'_>) {
+    let relay = run.client(RELAY);
+    Member::all(run.plan.members).for_each(|it| tasks.background(relay.beside().relay(it)));
+    for (index, client) in (0..run.plan.traffic.cache_clients as u16).zip(Step::CACHE_CLIENTS) {
+        let steps = match &run.plan.tape {
+            Some(tape) => tape
+                .steps
+                .iter()
+                .filter(|it| it.is_cache() && it.name.client == client)
+                .cloned()
+                .collect(),
+            None => draw(&run.plan, run.environment.streams, client),
+        };
+        let mut lanes = BTreeMap::<_, Lane>::new();
+        for step in steps {
+            if let Ok(Operation::Lead { .. }) = Operation::of(&step) {
+                run.model().reserve_keys();
+            }
+            run.taping.called(Some(step.clone()), Member::first());
+            lanes
+                .entry(step.name.lane)
+                .or_default()
+                .lock()
+                .expect("no holder panics")
+                .push_back(step);
         }
-    },
-};
+        let (own, number) = (run.clone(), ClientNumber::with_cache(index));
+        let main = move || process(own.clone(), number, lanes.values().cloned().collect()).boxed();
+        ClientProcesses::of(run.model()).start(&run.environment.net, number, main);
+    }
+}
 
-/// Pause before a watcher that has fallen behind starts again.
-const PAUSE: Duration = Duration::from_millis(50);
-
-/// Runs client `index` until the workload ends. Its watcher continues until the run ends.
-pub(super) async fn operate(run: RunContext, index: u16) {
-    let (number, traffic) = (ClientNumber::with_cache(index), &run.plan.traffic);
+async fn process(run: RunContext, number: ClientNumber, lanes: Vec<Lane>) {
     let env = run.client_env(number);
-    let mut stream = run.environment.streams.open("cache client", index.into(), 0);
-    let library = CacheClient::connect(&env, run.plan.serving_members(), &mut stream);
+    let mut stream = run.environment.streams.open("cache client", number.get().into(), 0);
+    let [library, candidate] = [Route::Direct, Route::Relayed]
+        .map(|it| it.connect(&env, &run.plan, run.model(), &mut stream));
     // A cache of fewer keys needs progress notifications to learn the current revision.
     let range = KeyRange::prefix(["", "k", "k000"][stream.below(3) as usize]);
-    let cache = Cache::new(library.clone(), range.clone(), cache_options(&env, &mut stream));
-    let mut client = CacheClient::new(env, run.recorder.clone(), library, cache.clone());
-    tokio::spawn(watch(run.clone(), client.beside()));
-    tokio::spawn(report_revision(run.clone(), number, cache));
-    for ordinal in 0.. {
-        run.sleep(Duration::from_nanos(stream.below(2 * traffic.pace_ns + 1))).await;
-        if run.environment.now_ns() >= run.plan.duration_ns {
-            return;
-        }
-        let key = KeyRange::key(format!("k{:04}", stream.below(traffic.keys.min(10))));
-        let source = match stream.below(8) {
-            0 => None,
-            1 | 2 => Some(Consistency::Serializable),
-            _ => Some(Consistency::Linearizable),
-        };
-        if stream.below(2) == 0 {
-            Box::pin(client.list(range.clone(), source)).await;
-        } else if let Some(read) = Box::pin(client.list(key.clone(), source)).await {
-            let value = (stream.below(4) > 0).then(|| format!("{number}.{ordinal}"));
-            let expected = read.value.first().map_or(0, |kv| kv.mod_revision);
-            Box::pin(client.write(key.key, value, expected)).await;
+    let cache = Cache::new(library.clone(), range, cache_options(&env, &mut stream));
+    let client = CacheClient::new(env, run.recorder.clone(), library, cache.clone());
+    Caches::register(&run, number, cache.clone());
+    for lane in lanes {
+        let (run, client, candidate) = (run.clone(), client.beside(), candidate.clone());
+        tokio::spawn(async move {
+            // The library must not retry a write during the converge phase.
+            tokio::select! {
+                biased;
+                () = run.sleep_until(u64::MAX) => {}
+                () = Box::pin(operate(&run, client, &candidate, lane)) => {}
+            }
+        });
+    }
+    tokio::spawn(run.each_epoch(move |run| watch(run, client.beside())));
+    inform(&run, number, &cache).await;
+}
+
+async fn operate(run: &RunContext, mut client: CacheClient, candidate: &Client, lane: Lane) {
+    let lane = || lane.lock().expect("no holder panics");
+    loop {
+        let Some(step) = lane().front().cloned() else { return };
+        run.sleep_until(step.at_ns).await;
+        lane().pop_front();
+        let name = step.name.to_string();
+        match Operation::of(&step).expect("the recorded workload was validated") {
+            Operation::List(from) => drop(client.list(None, from).await),
+            Operation::Update { key, from, deletes } => {
+                let key = KeyRange::key(format!("k{key:04}"));
+                let Some(read) = client.list(Some(key.clone()), from).await else { continue };
+                let expected = read.value.first().map_or(0, |kv| kv.mod_revision);
+                client.write(key.key, (!deletes).then_some(name), expected).await;
+            }
+            Operation::Lead { hold_ms, resigns } => {
+                let Some(epoch) = run.model().open_epoch() else { continue };
+                tokio::select! {
+                    biased;
+                    () = run.model().epoch_changes(Some(epoch)) => {}
+                    _ = Box::pin(lead(run, candidate, (epoch, &name), hold_ms, resigns)) => {}
+                }
+            }
         }
     }
 }
 
-async fn watch(run: RunContext, client: CacheClient) {
+async fn lead(
+    run: &RunContext,
+    client: &Client,
+    (epoch, name): (usize, &str),
+    hold_ms: u16,
+    resigns: bool,
+) -> Result<(), Error> {
+    let leader =
+        client.campaign(&format!("!E/{epoch}"), name.to_owned(), Duration::from_secs(2)).await?;
+    let (fence, fences, from_ns) =
+        (leader.fence(), run.model().shared(Fences::default), run.environment.now_ns());
+    let write = async |write| {
+        let highest = *fences
+            .0
+            .lock()
+            .expect("no holder panics")
+            .entry(epoch)
+            .and_modify(|it| *it = fence.max(*it))
+            .or_insert(fence);
+        run.looked(checks::ELECTION_EXCLUSIVE);
+        if leader.write(write).await.is_ok() && highest > fence {
+            run.broken(checks::ELECTION_EXCLUSIVE, format!("an election had two leaders: step {name} wrote under fence {fence} after one with fence {highest} had won"));
+        }
+    };
+    write(Write::put(format!("!E/first{}", fence % 8), name.to_owned(), 0)).await;
+    tokio::select! {
+        biased;
+        () = run.sleep(Duration::from_millis(hold_ms.into())) => {}
+        () = leader.lost() => {}
+    }
+    write(Write::put(format!("!E/last{}", fence % 8), name.to_owned(), 0)).await;
+    run.model().annotate(
+        Topic::Lock,
+        None,
+        from_ns..run.environment.now_ns(),
+        format!("step {name} leads with fence {fence}"),
+    );
+    if resigns { leader.resign().await } else { Ok(()) }
+}
+
+async fn watch(run: RunContext, mut client: CacheClient) {
+    if run.model().caches_are_current().await > 0 {
+        Box::pin(client.list(None, Source::Serializable)).await;
+    }
     loop {
         client.watch().await;
-        run.sleep(PAUSE).await;
+        run.sleep(Duration::from_millis(50)).await;
     }
 }
 
-/// Tells the converge phase how far the cache has got.
-async fn report_revision(run: RunContext, number: ClientNumber, cache: Cache) {
-    let mut changes = cache.changes();
-    loop {
+/// Rebuilds the keys from an informer, slowly enough to fall behind a short history, and compares them with the cache.
+async fn inform(run: &RunContext, number: ClientNumber, cache: &Cache) {
+    let (mut informer, mut known, mut is_right) = (Informer::new(cache), BTreeMap::new(), true);
+    while is_right {
+        while let Some(Ok(change)) = informer.next().now_or_never() {
+            is_right &= match change {
+                Change::Added(new) => known.insert(new.key.clone(), new).is_none(),
+                Change::Updated { old, new } => known.insert(new.key.clone(), new) == Some(old),
+                Change::Deleted(old) => known.remove(&old.key) == Some(old),
+            };
+        }
+        if cache.is_connected()
+            && let Ok((_, is_equal)) = cache.scan(cache.range(), |kvs| kvs.eq(known.values()))
+        {
+            run.looked(checks::INFORMER);
+            is_right &= is_equal;
+        }
         run.recorder.cached(number, cache.header().revision);
-        changes.changed().await.expect("the cache holds the sender");
+        run.sleep(Duration::from_millis(300)).await;
     }
+    run.broken(
+        checks::INFORMER,
+        format!("an informer's changes do not add up to the keys in the cache of {number}"),
+    );
 }

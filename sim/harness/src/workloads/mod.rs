@@ -5,6 +5,8 @@
 pub(crate) mod access;
 #[cfg(madsim)]
 mod cache_clients;
+#[cfg(madsim)]
+mod cache_epochs;
 mod choices;
 mod compaction;
 #[cfg(madsim)]
@@ -50,6 +52,8 @@ const ALL: &[Workload] = &[
     access::WORKLOAD,
     #[cfg(madsim)]
     copy_monitor::WORKLOAD,
+    #[cfg(madsim)]
+    cache_epochs::WORKLOAD,
 ];
 
 /// A kind of client.

@@ -2,16 +2,20 @@
 
 use mettle_checker::CHECKERS;
 use mettle_scenarios::settings::{Floor, FloorRule, Traffic};
-use mettle_scenarios::tape::Tape;
+use mettle_scenarios::tape::{Step, Tape};
 
 /// Raises the numbers of clients, concurrent calls per client and watchers to what the script `tape` needs.
 pub(super) fn cover(traffic: &mut Traffic, tape: &Tape) {
-    for step in tape.steps.iter().filter(|step| !step.is_access()) {
+    for step in tape.steps.iter().filter(|step| step.is_of_keys()) {
         traffic.clients = traffic.clients.max(u64::from(step.name.client));
         // An open loop creates lanes on demand.
         if traffic.rate == 0 {
             traffic.depth = traffic.depth.max(u64::from(step.name.lane) + 1);
         }
+    }
+    for step in tape.steps.iter().filter(|step| step.is_cache()) {
+        let index = step.name.client.saturating_sub(Step::CACHE_CLIENTS.start);
+        traffic.cache_clients = traffic.cache_clients.max(u64::from(index) + 1);
     }
     for watch in &tape.watches {
         traffic.watchers = traffic.watchers.max(u64::from(watch.watcher) + 1);

@@ -79,7 +79,7 @@ const CLIENTS: Number = Number {
 /// Returns the highest number of a client of keys that has a recorded operation.
 fn last_client(plan: &Plan) -> Option<u64> {
     let steps = plan.tape.iter().flat_map(|tape| &tape.steps);
-    steps.filter(|step| !step.is_access()).map(|step| step.name.client.into()).max()
+    steps.filter(|step| step.is_of_keys()).map(|step| step.name.client.into()).max()
 }
 
 const KEYS: Number = Number {

@@ -17,7 +17,12 @@ const BACKGROUND_TRAFFIC: [fn(&mut Plan); 8] = [
     |plan| plan.traffic.compact_every_ns = 0,
     |plan| plan.traffic.watchers = 0,
     |plan| plan.traffic.evidence = false,
-    |plan| plan.traffic.cache_clients = 0,
+    |plan| {
+        plan.traffic.cache_clients = 0;
+        if let Some(tape) = &mut plan.tape {
+            tape.steps.retain(|step| !step.is_cache());
+        }
+    },
     |plan| plan.traffic.calls.proxy_permille = 0,
     |plan| {
         plan.traffic.access = false;

@@ -114,7 +114,7 @@ fn taped(plan: &Plan, duration_ns: u64) -> String {
     for step in &tape.steps {
         let has_lane = traffic.rate > 0 || u64::from(step.name.lane) < traffic.depth;
         let has_client = u64::from(step.name.client) <= traffic.clients;
-        if (step.is_access() || has_client && has_lane) && step.at_ns < plan.duration_ns {
+        if (!step.is_of_keys() || has_client && has_lane) && step.at_ns < plan.duration_ns {
             table(&mut text, "[[operation]]", operation(step, traffic.deadline_ns));
         }
     }

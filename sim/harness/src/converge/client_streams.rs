@@ -1,0 +1,133 @@
+//! Checks the watch streams of the proxy and of `mettle-client` on the idle cluster.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use mettle_api::etcdserverpb::watch_request::RequestUnion;
+use mettle_api::etcdserverpb::{self as pb, kv_client::KvClient, watch_client::WatchClient};
+use mettle_scenarios::checks;
+use tokio_stream::wrappers::ReceiverStream;
+use tokio_stream::{StreamExt as _, iter, once, pending};
+
+use super::{MILLISECOND_NS, RETRY_NS, put};
+use crate::client::{Client, ClientProcesses, Route, watch_request};
+use crate::host::ClientNumber;
+use crate::member::Member;
+use crate::run_context::RunContext;
+
+/// The manual promises a return to the cache after about 2 s.
+const LIMIT_NS: u64 = 6_000 * MILLISECOND_NS;
+const STREAMS: i64 = 16;
+
+pub(super) async fn check(run: &RunContext, client: &Client, member: Member) {
+    let processes = ClientProcesses::of(run.model()).numbers();
+    if processes.contains(&ClientNumber::PROXY) {
+        let mut client = client.beside().through_proxy();
+        Box::pin(move_and_return(run, &client, member)).await;
+        if run.environment.streams.open("stalled reader", 0, 0).below(3) == 0 {
+            Box::pin(stall(run, &mut client, member)).await;
+        }
+    }
+    if !processes.is_empty() {
+        Box::pin(drop_streams(run, client, member)).await;
+    }
+}
+
+/// Moves a stream from the cache to the cluster and requests progress there. Then lets it return.
+async fn move_and_return(run: &RunContext, client: &Client, any: Member) -> Option<()> {
+    let (channel, (requests, queue)) = (client.converted(any), tokio::sync::mpsc::channel(8));
+    let send = |request| requests.try_send(pb::WatchRequest { request_union: Some(request) }).ok();
+    let returns = || client.metric(any, "mettle_proxy_returned_watch_streams_total");
+    let before = returns().await?;
+    let mut responses = WatchClient::new(channel.clone())
+        .watch(ReceiverStream::new(queue))
+        .await
+        .ok()?
+        .into_inner();
+    // A cached key, one that may be outside the cache, and a range that only the cluster rejects.
+    for (key, end) in [("k", ""), ("other", ""), ("b", "a")] {
+        send(watch_request(key, end).request_union?)?;
+        client
+            .first(&mut responses, LIMIT_NS)
+            .await
+            .ok()
+            .filter(|it| it.canceled != end.is_empty())?;
+    }
+    send(RequestUnion::ProgressRequest(pb::WatchProgressRequest {}))?;
+    run.looked(checks::PROXY_PROGRESS);
+    if let Err(status) = client.first(&mut responses, LIMIT_NS).await {
+        let reason = "the proxy did not respond to a progress request on a stream that had moved to the cluster";
+        return (status.code() == tonic::Code::DeadlineExceeded)
+            .then(|| run.broken(checks::PROXY_PROGRESS, reason.to_owned()));
+    }
+    send(RequestUnion::CancelRequest(pb::WatchCancelRequest { watch_id: 1 }))?;
+    let until_ns = client.now_ns() + LIMIT_NS;
+    while returns().await? == before {
+        // Only an open stream with a valid token returns.
+        let next = client.first(&mut responses, 3 * RETRY_NS).await;
+        next.err().is_none_or(|it| it.code() == tonic::Code::DeadlineExceeded).then_some(())?;
+        KvClient::new(channel.clone())
+            .range(pb::RangeRequest { key: "k".into(), ..Default::default() })
+            .await
+            .ok()?;
+        if client.now_ns() > until_ns {
+            run.broken(
+                checks::PROXY_RETURNS,
+                "a watch stream did not return to the proxy's cache, which holds all its keys"
+                    .to_owned(),
+            );
+            break;
+        }
+    }
+    run.looked(checks::PROXY_RETURNS);
+    Some(())
+}
+
+/// Writes enough to fill every buffer of a client that does not read its forwarded streams. The availability checks
+/// show whether that harms the writer.
+async fn stall(run: &RunContext, writer: &mut Client, any: Member) {
+    let reader = run.client(ClientNumber::auxiliary(54)).through_proxy();
+    let requests = [watch_request("b", "a"), watch_request("unread", "")];
+    let open =
+        |_| async { WatchClient::new(reader.converted(any)).watch(iter(requests.clone())).await };
+    let _unread = join_all((0..10).map(open)).await;
+    for (index, bytes) in [1, 65_000, 65_000, 65_000, 1, 1, 1].into_iter().enumerate() {
+        writer.pause(RETRY_NS).await;
+        writer.call(any, put("unread", index.to_string().repeat(bytes)), LIMIT_NS).await;
+    }
+}
+
+/// Drops watch responses whose request streams stay open, as a candidate does, and counts the member's streams.
+async fn drop_streams(run: &RunContext, client: &Client, member: Member) -> Option<()> {
+    let (env, mut stream) = (
+        run.client_env(ClientNumber::auxiliary(55)),
+        run.environment.streams.open("dropped streams", 0, 0),
+    );
+    let endpoint = Route::Only(member)
+        .connect(&env, &run.plan, run.model(), &mut stream)
+        .endpoint()
+        .await
+        .ok()?;
+    let open = |_| async {
+        WatchClient::new(endpoint.clone())
+            .watch(once(watch_request("k", "")).chain(pending()))
+            .await
+            .ok()
+    };
+    let responses: Vec<_> =
+        join_all((0..STREAMS).map(open)).await.into_iter().collect::<Option<_>>()?;
+    run.sleep(Duration::from_nanos(RETRY_NS)).await;
+    let count = || client.metric(member, "etcd_debugging_mvcc_watch_stream_total");
+    let (peak, until_ns) = (count().await?, client.now_ns() + LIMIT_NS);
+    drop(responses);
+    run.looked(checks::STREAMS_END);
+    // Other clients may open a few meanwhile.
+    while count().await? > peak - STREAMS / 2 {
+        if client.now_ns() > until_ns {
+            run.broken(checks::STREAMS_END, format!("watch streams stay open after their client has dropped them: {member} keeps most of {STREAMS}"));
+            break;
+        }
+        client.pause(RETRY_NS).await;
+    }
+    Some(())
+}
