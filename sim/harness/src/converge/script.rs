@@ -104,7 +104,7 @@ impl Attempt<'_> {
             match self.run_test(client, test).await {
                 Ok(()) => {}
                 Err(Abort::Needs(what)) => {
-                    self.run.ledger.explain(test.id(), &format!("it needs {what}"))
+                    self.run.ledger.explain(test.id(), &format!("it needs {what}"));
                 }
                 Err(Abort::Failed(reason)) => return Err(reason),
             }

@@ -27,7 +27,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let damaged = members.iter().copied().find(|member| !run.atlas.is_whole(*member));
     let repaired = members.iter().copied().find(|member| run.atlas.was_damaged(*member));
     let member = damaged.or(repaired).ok_or(Abort::Needs("a disk that a fault has damaged"))?;
-    let absent = Vec::from_iter(run.all_voters().into_iter().filter(|it| !members.contains(it)));
+    let absent: Vec<_> = run.all_voters().into_iter().filter(|it| !members.contains(it)).collect();
     require(run.atlas.damage(&[member], &absent).is_ok(), "room in the fault budget")?;
     run.sleep_ns(SEALED_NS).await;
     let from_ns = run.environment.now_ns();

@@ -29,7 +29,7 @@ impl Requester<'_> {
         let Some(&successor) = members.iter().rfind(|member| **member != leader) else { return };
         let times = |probe: &str| run.observer.times_reached(probe);
         let unrest = || {
-            let incarnations = Vec::from_iter(test.all().iter().map(|it| run.cluster.life(*it)));
+            let incarnations: Vec<_> = test.all().iter().map(|it| run.cluster.life(*it)).collect();
             (BREAKS.map(times), incarnations, run.cluster.running())
         };
         let (unrest_before, leaders) = (unrest(), run.observer.leader_changes());
