@@ -90,7 +90,7 @@ pub(super) async fn authorize<'a>(
     credentials: &'a Credentials,
     call: Call<'_>,
 ) -> Result<Permit<'a>, Refusal> {
-    if node.is_arbiter() && !rules::is_served_by_arbiters(call) {
+    if !node.config().kind().rules().serves_keys && !rules::is_served_by_arbiters(call) {
         return Err(Refusal::Arbiter);
     }
     // In this order, so that the policy is not older than its confirmation.

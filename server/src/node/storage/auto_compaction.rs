@@ -21,7 +21,7 @@ const PERIODIC_INTERVAL_MAX: Duration = Duration::from_hours(1);
 /// None.
 pub(crate) async fn run(node: Handle) -> Result<(), Fatal> {
     let clock = node.platform().clock.clone();
-    let retention = node.config().retention.filter(|_| !node.is_arbiter());
+    let retention = node.config().retention.filter(|_| node.config().kind().rules().serves_keys);
     let Some(retention) = retention else { return std::future::pending().await };
     let mut history = History::new(retention);
     loop {
