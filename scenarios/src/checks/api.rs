@@ -89,6 +89,8 @@ checks! {
     AUTH_TOKEN_KEPT: "auth.token_kept", Response, "a token in use stays valid";
     /// A quorum can add the first users and roles while another member is down.
     AUTH_SET_UP: "auth.set_up", Unavailability, "a quorum can set up authentication";
+    /// A leader's key keeps its lease, even if `Proclaim` omits it.
+    LOCK_KEEPS_LEASE: "lock.keeps_lease", Lease, "the key of a leader keeps its lease";
     /// A waiter that gives up leaves the queue of its lock, even if it has repeated its call.
     LOCK_WAITER_LEAVES: "lock.waiter_leaves", Unavailability, "a waiter that gives up leaves the queue";
 }

@@ -163,7 +163,18 @@ impl Actor {
         let proclaim =
             election::ProclaimRequest { leader: Some(leader.clone()), value: "new".into() };
         call!(self, ElectionClient.proclaim, proclaim)?;
-        self.get(key).await?;
+        if let Some(stored) = self.get(key).await? {
+            self.run.looked(checks::LOCK_KEEPS_LEASE);
+            if stored.lease != lease {
+                self.run.broken(
+                    checks::LOCK_KEEPS_LEASE,
+                    format!(
+                        "a leader's key lost its lease: {key} after {}",
+                        self.describe("Proclaim")
+                    ),
+                );
+            }
+        }
         let resign = if_created(key, rev, RequestOp::DeleteRange(delete(key)));
         self.client.implied(self.member, Request::Txn(resign))(true);
         call!(self, ElectionClient.resign, election::ResignRequest { leader: Some(leader) })
