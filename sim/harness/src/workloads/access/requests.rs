@@ -49,7 +49,7 @@ pub(super) fn if_created(key: &str, revision: i64, op: RequestOp) -> TxnRequest 
 
 fn describe(request: &Request) -> String {
     let text = display::describe(&Record::called(0, 0, 0, 0, request.clone()));
-    text.rsplit_once(" by ").map_or(&*text, |(request, _)| request).to_owned()
+    text.rsplit_once(" by ").map_or(&*text, |(request, _)| request).replace(" on stream 0", "")
 }
 
 impl Actor {
