@@ -115,7 +115,8 @@ pub fn shrink(search: &mut Search<'_>, bucket: &Bucket) -> Result<(), Stop> {
     let is_service = bucket.checker.starts_with("service.");
     let waits_ns = if is_service { search.smallest.plan.traffic.deadline_ns + SECOND } else { 0 };
     search.cut_runs_short(GRACE_NS + waits_ns);
-    if !search.still_fails()? {
+    let is_shorter = search.take(1, |from, _| recent(from, u64::MAX))?.is_some();
+    if !is_shorter && !search.still_fails()? {
         // The check needs a full run, so it would seem to pass for every candidate.
         search.make_runs_whole()?;
         return settle(search, bucket);
