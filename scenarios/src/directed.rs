@@ -204,7 +204,8 @@ mod tests {
 
 A directed test is a short script that runs after the traffic. A scenario has none unless it
 [asks](../scenarios.md#directed-tests). They run in this order, except that `isolated_member` comes first if all
-members are running. One whose needs are not met is skipped.
+members are running. One whose needs are not met is skipped, with the reason. The need for a `bit_rot` or a `disk_full`
+fault only narrows the draw: a named `corrupt_wal_tail` runs after any damage, and a named `freed_disk` always.
 
 | name | what it does | drawn by | in | needs |
 |---|---|---|---|---|

@@ -99,7 +99,7 @@ pub(super) fn windows(run: &Run<'_>, voters: &[(u64, Vec<u64>)]) -> Vec<Window> 
     edges.extend(voters.iter().map(|(at_ns, _)| *at_ns));
     let voters_at = |at_ns| voters.iter().rfind(|it| it.0 <= at_ns).map_or(0, |it| set(&it.1));
     let active =
-        |at_ns| Vec::from_iter(exemptions.iter().filter(|it| it.interval.contains(&at_ns)));
+        |at_ns| exemptions.iter().filter(|it| it.interval.contains(&at_ns)).collect::<Vec<_>>();
     let depends_on_leader = |at_ns: &u64| {
         let holding = active(*at_ns);
         holding.iter().any(|it| it.degrades()) || quorums(voters_at(*at_ns), &holding).len() > 1
@@ -186,7 +186,7 @@ fn quorums(voters: Members, holding: &[&Exemption]) -> Vec<Members> {
     let is_quorum =
         |some: &Members| some & !voters == 0 && some.count_ones() > voters.count_ones() / 2;
     let mut all =
-        Vec::from_iter((1..=voters).filter(is_quorum).filter(|it| is_healthy(*it, holding)));
+        (1..=voters).filter(is_quorum).filter(|it| is_healthy(*it, holding)).collect::<Vec<_>>();
     let largest = all.iter().map(|some| some.count_ones()).max();
     all.retain(|some| Some(some.count_ones()) == largest);
     all
@@ -242,7 +242,7 @@ fn reaches_quorum(voters: Members, leader: u64, holding: &[&Exemption]) -> bool 
     let is_reached = |other: &u64| {
         holding.iter().all(|exemption| exemption.degrades() || !parts(exemption, *other))
     };
-    (set(&Vec::from_iter((1..=16).filter(is_reached))) & voters).count_ones()
+    (set(&(1..=16).filter(is_reached).collect::<Vec<_>>()) & voters).count_ones()
         > voters.count_ones() / 2
 }
 

@@ -110,21 +110,24 @@ fn check_each_epoch(whole: &Run<'_>, model: &Model) -> Availability {
         .into_iter()
         .map(|(at_ns, it)| (at_ns, it.into_iter().map(u64::from).collect()));
     let (voters, mut sum) =
-        (Vec::from_iter(voters), Availability { checks: Vec::new(), exempt_permille: 1000 });
+        (voters.collect::<Vec<_>>(), Availability { checks: Vec::new(), exempt_permille: 1000 });
     for epoch in model.epochs() {
         let time = epoch.began_ns..epoch.ended_ns.unwrap_or(whole.end_ns);
         let before = (time.start > 0)
             .then(|| of_all(whole.members, 0..time.start, "change of epoch", Impact::Outage));
-        let candidacies = whole
-            .candidacies
-            .map(|all| Vec::from_iter(all.iter().copied().filter(|it| time.contains(&it.at_ns))));
+        let candidacies = whole.candidacies.map(|all| {
+            all.iter().copied().filter(|it| time.contains(&it.at_ns)).collect::<Vec<_>>()
+        });
         let own = (time != (0..whole.end_ns)).then(|| epoch.records(whole.records));
         let run = Run {
             records: own.as_deref().unwrap_or(whole.records),
-            exemptions: &Vec::from_iter(whole.exemptions.iter().cloned().chain(before)),
-            leaders: &Vec::from_iter(
-                whole.leaders.iter().copied().filter(|it| time.contains(&it.at_ns)),
-            ),
+            exemptions: &whole.exemptions.iter().cloned().chain(before).collect::<Vec<_>>(),
+            leaders: &whole
+                .leaders
+                .iter()
+                .copied()
+                .filter(|it| time.contains(&it.at_ns))
+                .collect::<Vec<_>>(),
             candidacies: candidacies.as_deref(),
             end_ns: time.end,
             ..*whole

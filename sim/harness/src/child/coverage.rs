@@ -62,7 +62,8 @@ fn skipped_tests(
 /// Adds the run's features and omissions to its verdict, and its epochs and stopped members to its page.
 pub(super) fn describe(run: Finished<'_>, verdict: &mut Verdict) {
     let (Finished { plan, outcome, .. }, model) = (run, run.ledger.model());
-    let epochs = Vec::from_iter((1..).zip(model.epochs()).filter(|(_, it)| it.opened_ns.is_some()));
+    let epochs =
+        (1..).zip(model.epochs()).filter(|(_, it)| it.opened_ns.is_some()).collect::<Vec<_>>();
     for (index, (number, epoch)) in epochs.iter().enumerate() {
         if epochs[0].1.ended_ns.is_some() {
             model.annotate(

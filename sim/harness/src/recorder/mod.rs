@@ -292,9 +292,9 @@ impl Recorder {
     pub fn compactable(&self, plan: &Plan) -> i64 {
         self.compactable_for(
             plan,
-            &Vec::from_iter(
-                Member::all(plan.members).filter(|it| plan.arbiter() != Some((*it).into())),
-            ),
+            &Member::all(plan.members)
+                .filter(|it| plan.arbiter() != Some((*it).into()))
+                .collect::<Vec<_>>(),
         )
     }
 

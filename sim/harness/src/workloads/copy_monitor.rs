@@ -25,12 +25,12 @@ async fn monitor(run: RunContext) {
         let (copies, arbiters): (Vec<_>, Vec<_>) =
             model.voters().into_iter().partition(|it| model.machine(*it).role == Role::Data);
         let running =
-            Vec::from_iter(copies.iter().copied().filter(|it| run.environment.is_alive(*it)));
+            copies.iter().copied().filter(|it| run.environment.is_alive(*it)).collect::<Vec<_>>();
         let ([only], [_]) = (&running[..], &arbiters[..]) else { return None };
         Some((
             *only,
             *run.observer.in_office().get(only)?,
-            Vec::from_iter(copies.iter().map(|it| run.cluster.life(*it))),
+            copies.iter().map(|it| run.cluster.life(*it)).collect::<Vec<_>>(),
         ))
     };
     let (mut known, mut since_ns) = (None, 0);

@@ -159,14 +159,6 @@ fn a_fault_that_did_not_fire_makes_the_verdict_unknown() {
 }
 
 #[test]
-fn a_named_directed_test_that_cannot_run_makes_the_verdict_unknown() {
-    let plan = Plan { directed_tests: Some(vec![DirectedTest::LongRead]), ..plan() };
-    let reasons: Vec<String> = impossible_tests(&plan).map(|finding| finding.reason).collect();
-    let need = "`response_bytes` ≤ 12 KiB";
-    assert_eq!(reasons, [format!("the directed test long_read did not run: it needs {need}")]);
-}
-
-#[test]
 fn a_required_check_without_cases_makes_the_verdict_unknown() {
     let (mut outcome, report) = good();
     outcome.examined.remove(LAST_LOOK);

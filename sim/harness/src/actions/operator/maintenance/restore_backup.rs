@@ -21,7 +21,7 @@ pub(super) async fn run(site: &mut Site, group: &[Member], new_token: bool, alon
     keys.retain(|(key, ..)| key.starts_with(PREFIX.as_bytes()));
     keys.sort_by_key(|(.., [created, ..])| *created);
     // A replica is not a founder, so it is added to the restored cluster afterwards.
-    let group = &Vec::from_iter(group.iter().copied().filter(|it| !replicas.contains(it)));
+    let group = &group.iter().copied().filter(|it| !replicas.contains(it)).collect::<Vec<_>>();
     site.kill(&[group, &replicas[..]].concat());
     epochs::end(&site.run);
     let mut cluster = if alone { Vec::new() } else { site.model().peer_urls() };
