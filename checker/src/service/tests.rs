@@ -182,6 +182,20 @@ fn healthy_run_passes_without_being_vacuous() {
 }
 
 #[test]
+fn an_indirect_client_gets_time_to_leave_each_failed_member() {
+    for (at_ms, broken) in [(17_000, &[][..]), (18_000, &[ANSWERED])] {
+        let mut run = healthy_run();
+        run.fault("pause of m3", &[3], &[], 10_000..40_000);
+        run.lost(0, at_ms, at_ms + 10);
+        assert_eq!(run.broken(), broken);
+        run.fault_of_clients(Strikes::Clients, &[0], 16_000..19_000);
+        assert_eq!(run.broken(), [""; 0]);
+        run.lost(1, at_ms, at_ms + 10);
+        assert_eq!(run.broken(), [ANSWERED]);
+    }
+}
+
+#[test]
 fn missing_response_needs_a_fault() {
     let mut run = healthy_run();
     run.lost(2, 20_500, 22_500);

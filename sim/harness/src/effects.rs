@@ -178,6 +178,15 @@ impl FaultLedger {
         self.state().exemptions.push((None, exemption));
     }
 
+    /// Exempts the clients of the proxy and the library.
+    #[cfg(madsim)]
+    pub(crate) fn exempt_indirect(&self, interval: Range<u64>, what: String) {
+        let of_none = Exemption::of_members(Vec::new(), interval, what, Impact::Outage);
+        self.state()
+            .exemptions
+            .push((None, Exemption { scope: Scope::Clients(vec![0]), ..of_none }));
+    }
+
     /// Opens the interval of a directed test in the timeline.
     pub(crate) fn test_began(&self, test: DirectedTest, start_ns: u64) {
         let mut state = self.state();

@@ -1,36 +1,80 @@
-//! Checks the watch streams of the proxy and of `mettle-client` on the idle cluster.
+//! Checks the streams of the proxy and of `mettle-client` on the idle cluster.
 
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use mettle_api::etcdserverpb::watch_request::RequestUnion;
-use mettle_api::etcdserverpb::{self as pb, kv_client::KvClient, watch_client::WatchClient};
+use mettle_api::etcdserverpb::{
+    self as pb, kv_client::KvClient, lease_client::LeaseClient, watch_client::WatchClient,
+};
 use mettle_scenarios::checks;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{StreamExt as _, iter, once, pending};
 
 use super::{MILLISECOND_NS, RETRY_NS, put};
 use crate::client::{Client, ClientProcesses, Route, watch_request};
-use crate::host::ClientNumber;
+use crate::host::{ClientNumber, Host};
 use crate::member::Member;
+use crate::net::LinkFault;
 use crate::run_context::RunContext;
+use crate::stream::FaultId;
 
 /// The manual promises a return to the cache after about 2 s.
 const LIMIT_NS: u64 = 6_000 * MILLISECOND_NS;
 const STREAMS: i64 = 16;
 
-pub(super) async fn check(run: &RunContext, client: &Client, member: Member) {
+pub(super) async fn check(run: &RunContext, client: &Client, members: &[Member]) {
+    let (member, extra) = (members[0], run.environment.streams.open("proxy check", 0, 0).below(3));
     let processes = ClientProcesses::of(run.model()).numbers();
     if processes.contains(&ClientNumber::PROXY) {
         let mut client = client.beside().through_proxy();
+        if extra == 1 && members.len() > 1 {
+            Box::pin(fail_over(run, &client, members)).await;
+        }
         Box::pin(move_and_return(run, &client, member)).await;
-        if run.environment.streams.open("stalled reader", 0, 0).below(3) == 0 {
+        if extra == 0 {
             Box::pin(stall(run, &mut client, member)).await;
         }
     }
     if !processes.is_empty() {
         Box::pin(drop_streams(run, client, member)).await;
     }
+}
+
+/// Cuts the proxy off from the member that has its keep-alive stream. The stream must end before pings would end it.
+async fn fail_over(run: &RunContext, client: &Client, members: &[Member]) -> Option<()> {
+    let (net, cut, election_ns) = (
+        &run.environment.net,
+        FaultId(u32::MAX - 1),
+        run.plan.cluster.election_ms * MILLISECOND_NS,
+    );
+    let lists =
+        join_all(members.iter().map(|it| client.member_list(*it, true, election_ns / 2))).await;
+    let ids: Vec<u64> =
+        lists.into_iter().map(|it| Some(it.ok()?.header?.member_id)).collect::<Option<_>>()?;
+    let requests = once(pb::LeaseKeepAliveRequest { id: i64::MAX }).chain(pending());
+    let mut responses = LeaseClient::new(client.converted(members[0]))
+        .lease_keep_alive(requests)
+        .await
+        .ok()?
+        .into_inner();
+    let id = client.first(&mut responses, LIMIT_NS).await.ok()?.header?.member_id;
+    let (member, from_ns, elections) = (
+        members[ids.iter().position(|it| *it == id)?],
+        client.now_ns(),
+        run.observer.leader_changes(),
+    );
+    net.inject(cut, Host::Member(member), Host::Client(ClientNumber::PROXY), LinkFault::Cut);
+    // The probe in progress and the next take at most 1.6 request timeouts.
+    let ended = client.first(&mut responses, 4 * election_ns).await;
+    net.heal(cut);
+    run.ledger
+        .exempt_indirect(from_ns..client.now_ns(), format!("cut between the proxy and {member}"));
+    (run.observer.leader_changes() == elections).then(|| run.looked(checks::PROXY_LEAVES))?;
+    if ended.err()?.code() != tonic::Code::Unavailable {
+        run.broken(checks::PROXY_LEAVES, format!("the proxy did not end a stream on a silent member with Unavailable: {member} sent nothing for two request timeouts"));
+    }
+    Some(())
 }
 
 /// Moves a stream from the cache to the cluster and requests progress there. Then lets it return.

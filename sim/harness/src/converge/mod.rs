@@ -93,7 +93,7 @@ async fn run_steps(run: &RunContext, mut client: Client) -> Result<Convergence, 
         return Err("all members are permanently down".to_owned());
     }
     #[cfg(madsim)]
-    client_streams::check(run, &client, members[0]).await;
+    client_streams::check(run, &client, &members).await;
     let revision = attempt.read(&mut client, &members).await?;
     let revision = if run.custom.system.has_hashes() {
         match attempt.hashes(&mut client, &members, revision).await {
