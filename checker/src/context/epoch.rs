@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::history::{History, Origin, Outcome, Record, Request, Response, is_local};
+use crate::history::{
+    History, LeaseGrantRequest, Origin, Outcome, Record, Request, Response, is_local,
+};
 
 /// A period in which the cluster had a single history. A restore, for example, ends one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,7 +34,7 @@ impl Epoch {
         let mut streams = BTreeMap::new();
         let records = all.iter().filter(|it| it.call_ns < ended_ns).filter_map(|record| {
             if record.request.op().is_operation() {
-                return self.operation(record);
+                return self.operation(record).or_else(|| as_possible_grant(record));
             }
             let is_current = self.is_current(record);
             let stream = stream(&record.request);
@@ -100,6 +102,13 @@ pub(super) fn history(whole: &History, epochs: &[Epoch], index: usize) -> Option
         records.iter().any(|it| it.outcome == Outcome::Ok && it.request.op().is_operation());
     is_checkable
         .then(|| History { origin: Origin { start_revision, ..whole.origin.clone() }, records })
+}
+
+/// Converts an earlier grant into one of unknown outcome, because the epoch may have inherited its lease.
+fn as_possible_grant(record: &Record) -> Option<Record> {
+    let Some(Response::LeaseGrant(lease)) = &record.response else { return None };
+    let grant = Request::LeaseGrant(LeaseGrantRequest { id: lease.id, ttl: lease.ttl });
+    Some(Record::called(record.id, alone(record), record.member, record.call_ns, grant))
 }
 
 /// Converts a later epoch's read of an inherited revision into a serializable read that returned that revision.

@@ -67,7 +67,7 @@ fn fast() -> Vec<Test> {
     for session in &commands::SESSIONS {
         tests.push(Test::new(format!("commands::{}", session.name), move || session.run()));
     }
-    for path in files("regressions", "json") {
+    for path in [files("regressions", "json"), files("faults", "json")].concat() {
         let name = format!("plan::{}", name_of(&path));
         tests.push(Test::new(name, move || saved_plans::passes(&path)));
     }

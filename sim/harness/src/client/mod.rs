@@ -269,7 +269,7 @@ impl Client {
         };
         match &answer {
             Ok((Response::Put(_) | Response::Range(_), _)) if !is_local => {
-                self.accepted(&presented)
+                self.accepted(&presented);
             }
             Ok(_) => {}
             Err(status) => self.rejected(&presented, op, status.message()),

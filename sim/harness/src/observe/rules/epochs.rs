@@ -1,6 +1,6 @@
 //! Limits the comparisons between members to one epoch.
 
-use mettle_reports::timeline::Leadership;
+use mettle_scenarios::checks;
 
 use super::Rules;
 use crate::member::Member;
@@ -26,9 +26,10 @@ impl Rules {
         self.checks.begin_epoch();
         self.durable.begin_epoch(&self.model.voters());
         self.in_office.retain(|member, _| running.contains(member));
-        for (&member, &(term, _)) in &self.in_office {
-            self.leader_of.insert(term, member);
-            self.leaders.push(Leadership { at_ns, term, member: member.into() });
+        for (member, (term, _)) in self.in_office.clone() {
+            self.cases.add(checks::ONE_LEADER, true);
+            let broken = self.leader(at_ns, member, term);
+            self.note(at_ns, broken);
         }
         for member in self.model.machines(|_| true) {
             self.promises.release(member);

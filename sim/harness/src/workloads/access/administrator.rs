@@ -207,7 +207,7 @@ impl Actor {
             it.changes
                 .iter_mut()
                 .filter(|it| sent.contains(it))
-                .for_each(|it| it.return_ns = return_ns)
+                .for_each(|it| it.return_ns = return_ns);
         });
         let text = match (step, sent.first()) {
             (Step::DeleteRole(role), _) => format!("role r{role} is deleted"),

@@ -35,7 +35,7 @@ pub(super) async fn keep_valid(run: RunContext, name: &str) {
             }
             // A restored store may predate authentication.
             Err(status) if status.code() == tonic::Code::FailedPrecondition => {
-                *account.login() = Login::default()
+                *account.login() = Login::default();
             }
             Err(_) => actor.move_on(),
         }
