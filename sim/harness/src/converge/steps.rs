@@ -1,7 +1,7 @@
 //! The state of a running directed test, its preconditions, and its choice of members by role.
 
 // Most tests need a simulated cluster.
-#![cfg_attr(not(madsim), allow(dead_code))]
+#![cfg_attr(not(madsim), allow(dead_code, reason = "only simulated runs use it"))]
 
 use std::collections::BTreeSet;
 use std::ops::{Deref, DerefMut};

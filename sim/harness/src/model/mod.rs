@@ -3,7 +3,7 @@
 //! Actions write it, and checks and workloads read it. It describes what has happened, never what the plan intends.
 
 // Real processes report no membership, and no operator changes their machines.
-#![cfg_attr(not(madsim), allow(dead_code))]
+#![cfg_attr(not(madsim), allow(dead_code, reason = "only simulated runs use it"))]
 
 mod epochs;
 mod impairments;
@@ -24,7 +24,9 @@ use crate::member::Member;
 use mettle_checker::access::AccessHistory;
 
 pub(crate) use impairments::Impairment;
-pub(crate) use machines::{Listed, Machine, Role};
+#[cfg(madsim)]
+pub(crate) use machines::Listed;
+pub(crate) use machines::{Machine, Role};
 
 /// The keys of workloads whose checks depend on nobody else deleting them. Random deletes avoid this range.
 pub(crate) const RESERVED_KEYS: Range<&str> = "!".."\"";

@@ -54,7 +54,7 @@ pub(super) enum Event<'a> {
     Starting,
     Fact(Fact),
     Raft(&'a RaftEvent<'a>),
-    #[cfg_attr(not(madsim), allow(dead_code))]
+    #[cfg_attr(not(madsim), allow(dead_code, reason = "only simulated runs use it"))]
     Probe(&'a str),
     /// The run has ended.
     End,

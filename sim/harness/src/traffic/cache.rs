@@ -1,6 +1,6 @@
 //! The operations of the cache clients, as a plan records them, and their generator.
 
-#![cfg_attr(not(madsim), allow(dead_code))]
+#![cfg_attr(not(madsim), allow(dead_code, reason = "only simulated runs use it"))]
 
 use mettle_scenarios::Plan;
 use mettle_scenarios::tape::{Step, StepName, StepPurpose};

@@ -174,7 +174,7 @@ mod tests {
         recorder
     }
 
-    fn plan() -> Plan {
+    fn plan() -> mettle_scenarios::Plan {
         let text = "title = 't'\nwhy = 'w'\n[cluster]\nmembers = 3\n";
         let scenario = mettle_scenarios::parse("x", "test/x", text, NAMES).unwrap();
         planner::plan(&scenario, 1, &[])
@@ -256,7 +256,11 @@ mod tests {
         assert!(plan.traffic.evidence && !plan.traffic.compact_ahead);
         let mut stream = stream();
         let mut drawn = |recorder: &Recorder| -> Vec<i64> {
-            (0..200).filter_map(|_| compact_revision(recorder, &plan, &mut stream)).collect()
+            (0..200)
+                .filter_map(|_| {
+                    compact_revision(recorder, recorder.compactable(&plan), &mut stream)
+                })
+                .collect()
         };
         let known = |revision: &i64| *revision != 10 && *revision < 1_000_000;
         assert!(!drawn(&recorder).iter().any(known), "no event has been delivered yet");

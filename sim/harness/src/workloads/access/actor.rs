@@ -325,7 +325,10 @@ impl Actor {
     }
 
     /// Returns when the member's latest process had read its WAL (ns). Real processes do not report that.
-    #[cfg_attr(not(madsim), allow(unused_variables, clippy::unused_self))]
+    #[cfg_attr(
+        not(madsim),
+        allow(unused_variables, clippy::unused_self, reason = "only simulated runs use it")
+    )]
     pub(super) fn started_ns(&self, member: Member) -> u64 {
         #[cfg(madsim)]
         return std::iter::successors(Some(0), |ns| self.run.observer.read_since(member, ns + 1))
