@@ -1,3 +1,5 @@
+//! Tests of the checks that depend on a context.
+
 use super::*;
 use crate::history::{
     Header, KeyValue, Origin, PutRequest, PutResponse, RangeRequest, RangeResponse, Request,

@@ -151,11 +151,8 @@ impl Ending<'_> {
         row(&mut story, "report", &page_at(folder, &found.checker));
         if runs.undecided > 0 {
             let some = super::super::sweep::count(runs.undecided, "candidate");
-            row(
-                &mut page,
-                "warning",
-                &format!("{some} could not be checked, so a smaller run may fail too"),
-            );
+            let text = format!("{some} could not be checked, so a smaller run may fail too");
+            row(&mut page, "warning", &text);
         }
         if let Some(error) = &runs.failed {
             row(&mut page, "warning", &format!("a candidate ended without a verdict: {error}"));
