@@ -33,7 +33,7 @@ pub(super) async fn run(run: &RunContext, planned: &PlannedFault, group: Group) 
         let cluster = Member::all(run.plan.members)
             .map(Host::Member)
             .chain([crate::client::RELAY].map(Host::Client));
-        for (from, to) in both(&Vec::from_iter(cluster.map(|it| (it, Host::Client(number))))) {
+        for (from, to) in both(&cluster.map(|it| (it, Host::Client(number))).collect::<Vec<_>>()) {
             net.inject(id, from, to, LinkFault::Cut);
         }
     }

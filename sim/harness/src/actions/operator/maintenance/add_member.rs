@@ -19,7 +19,7 @@ pub(super) async fn run(site: &mut Site, member: Member, as_learner: bool, absen
         return false;
     };
     site.model().update(member, |it| {
-        it.listed = Some(Listed { url: it.flags.peer_url.clone(), is_learner })
+        it.listed = Some(Listed { url: it.flags.peer_url.clone(), is_learner });
     });
     site.run.cluster.joins(member);
     if !absent {

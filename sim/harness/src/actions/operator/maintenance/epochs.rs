@@ -135,7 +135,7 @@ pub(super) async fn open(
     run.recorder.open_epoch(revision);
     model.update_epoch(|it| {
         (it.opened_ns, it.store, it.inherited) =
-            (Some(client.now_ns()), Some((id, revision)), inherited)
+            (Some(client.now_ns()), Some((id, revision)), inherited);
     });
     Some(())
 }
