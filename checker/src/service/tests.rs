@@ -259,13 +259,13 @@ fn a_slow_leader_stays_while_cuts_leave_it_a_quorum() {
 }
 
 #[test]
-fn all_are_exempt_without_a_unique_largest_quorum() {
+fn a_quorum_with_the_leader_must_serve_while_one_link_is_cut() {
     let mut run = healthy_run();
     // m1 and m3 are a quorum, and so are m2 and m3.
     run.fault("one way cut of m1 -> m2", &[1], &[2], 20_000..40_000);
     run.lost(1, 30_000, 32_000);
     run.lost(3, 30_000, 32_000);
-    assert_eq!(run.broken(), [""; 0]);
+    assert_eq!(run.broken(), [ANSWERED]);
     run.faults.clear();
     run.fault("isolation of all members", &[1, 2, 3], &[1, 2, 3], 20_000..40_000);
     assert_eq!(run.broken(), [""; 0]);

@@ -18,6 +18,13 @@ pub(super) fn unrun(run: Finished<'_>) -> Vec<String> {
     let required = |key| plan.floor.traffic.get(key).copied().unwrap_or(0);
     let mut steps: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (planned, count) in plan.faults.iter().zip(&outcome.faults) {
+        // `real` is documented to run a scenario without the faults that it cannot inject.
+        if outcome.is_from_outside
+            && let Err(why) = crate::machine::can_do(planned)
+        {
+            ledger.model().not_checked(format!("the fault `{}`: {why}", planned.fault.word()));
+            continue;
+        }
         steps
             .entry((rule_of(planned.id), step_of(planned.id)))
             .or_default()
