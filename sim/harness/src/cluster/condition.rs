@@ -20,13 +20,12 @@ pub enum Condition {
 impl Cluster {
     /// Returns the boot number of the member's current or most recent process.
     pub fn life(&self, number: Member) -> u64 {
-        self.members()[&number].life
+        self.member(number).life
     }
 
     /// Describes the state of a member's process, such as `up, boot 2`.
     pub fn process(&self, number: Member) -> String {
-        let members = self.members();
-        let MemberProcess { condition, frozen_by, life, .. } = &members[&number];
+        let MemberProcess { condition, frozen_by, life, .. } = &*self.member(number);
         let does = match condition {
             Condition::Up if frozen_by.is_empty() => "up",
             Condition::Up => "frozen",
@@ -38,23 +37,21 @@ impl Cluster {
 
     /// Returns the members whose process is running, in ascending order.
     pub fn running(&self) -> Vec<Member> {
-        self.in_condition(Condition::Up)
+        self.select(|member| member.condition == Condition::Up)
     }
 
     /// Returns the members that the supervisor no longer restarts, in ascending order.
     pub fn gone(&self) -> Vec<Member> {
-        self.in_condition(Condition::Gone)
+        self.select(|member| member.condition == Condition::Gone)
     }
 
-    fn in_condition(&self, condition: Condition) -> Vec<Member> {
-        let members = self.members();
-        members.iter().filter(|(_, m)| m.condition == condition).map(|(n, _)| *n).collect()
+    fn select(&self, is_wanted: impl Fn(&MemberProcess) -> bool) -> Vec<Member> {
+        self.0.members.keys().copied().filter(|number| is_wanted(&self.member(*number))).collect()
     }
 
     /// Returns the members that stay down because they rejected their own disk, in ascending order.
     pub fn refused(&self) -> Vec<Member> {
-        let members = self.members();
-        members.iter().filter(|(_, member)| member.refused).map(|(number, _)| *number).collect()
+        self.select(|member| member.refused)
     }
 
     /// Returns the exits that the processes initiated themselves, as opposed to kills and requested stops.

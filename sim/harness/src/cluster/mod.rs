@@ -37,7 +37,7 @@ use crate::host::moved_peer_url;
 use crate::member::Member;
 use crate::model::{Machine, Model};
 use crate::observe::Observer;
-use crate::stream::{FaultId, Streams};
+use crate::stream::FaultId;
 use crate::system::{CommandLine, MemberSpec, System};
 use crate::trace::Kind;
 use supervisor::Event;
@@ -53,9 +53,8 @@ struct Inner {
     environment: Environment,
     observer: Observer,
     handle: Handle,
-    streams: Streams,
     events: mpsc::UnboundedSender<Event>,
-    members: Mutex<BTreeMap<Member, MemberProcess>>,
+    members: BTreeMap<Member, Mutex<MemberProcess>>,
     exits: Mutex<Vec<Stop>>,
 }
 
@@ -82,7 +81,6 @@ struct MemberProcess {
     stopping_boot: Option<u64>,
     /// The configuration for the next boot.
     seat: MemberSpec,
-
     /// The fault that is removing this member from the cluster, which makes an exit expected.
     retired_by: Option<FaultId>,
 }
@@ -95,52 +93,16 @@ struct BootArgs {
     stop: oneshot::Receiver<()>,
 }
 
-impl Cluster {
-    /// Starts the voters of a plan.
-    pub fn start(
-        system: &Arc<dyn System>,
-        plan: &Arc<Plan>,
+impl MemberProcess {
+    fn new(
+        system: Arc<dyn System>,
+        seat: MemberSpec,
         environment: Environment,
-        observer: &Observer,
-    ) -> Cluster {
-        let (events, receiver) = mpsc::unbounded_channel();
-        let cluster = Cluster(Arc::new(Inner {
-            streams: environment.streams,
-            environment,
-            observer: observer.clone(),
-            handle: Handle::current(),
-            events,
-            members: Mutex::default(),
-            exits: Mutex::default(),
-        }));
-        for number in Member::all(plan.members) {
-            let (plan, life) = (plan.clone(), 0);
-            let seat = MemberSpec {
-                member: number,
-                plan,
-                joins: false,
-                has_moved: false,
-                is_downgraded: false,
-                quota_bytes: None,
-                life,
-            };
-            let id = system.id(&seat);
-            let member = cluster.make(system.clone(), seat);
-            observer.introduce(member.node, number, id);
-            cluster.members().insert(number, member);
-        }
-        for number in Member::all(plan.voters()) {
-            cluster.boot(number);
-        }
-        tokio::spawn(supervisor::run(cluster.clone(), receiver));
-        cluster
-    }
-
-    fn make(&self, system: Arc<dyn System>, seat: MemberSpec) -> MemberProcess {
+        events: mpsc::UnboundedSender<Event>,
+    ) -> MemberProcess {
         let next: Arc<Mutex<Option<BootArgs>>> = Arc::default();
-        let (slot, events, number) = (next.clone(), self.0.events.clone(), seat.member);
-        let environment = self.0.environment.clone();
-        let node = self.0.handle.create_node().name(format!("{number}")).init(move || {
+        let (slot, number, handle) = (next.clone(), seat.member, Handle::current());
+        let node = handle.create_node().name(format!("{number}")).init(move || {
             let taken = slot.lock().expect("no holder panics").take();
             let (system, events, environment) =
                 (system.clone(), events.clone(), environment.clone());
@@ -171,17 +133,53 @@ impl Cluster {
             stop: None,
             stopping_boot: None,
             seat,
-
             retired_by: None,
         }
+    }
+}
+
+impl Cluster {
+    /// Starts the voters of a plan.
+    pub fn start(
+        system: &Arc<dyn System>,
+        plan: &Arc<Plan>,
+        environment: Environment,
+        observer: &Observer,
+    ) -> Cluster {
+        let (events, receiver) = mpsc::unbounded_channel();
+        let mut members = BTreeMap::new();
+        for number in Member::all(plan.members) {
+            let seat = MemberSpec {
+                member: number,
+                plan: plan.clone(),
+                joins: false,
+                has_moved: false,
+                is_downgraded: false,
+                quota_bytes: None,
+                life: 0,
+            };
+            let id = system.id(&seat);
+            let member =
+                MemberProcess::new(system.clone(), seat, environment.clone(), events.clone());
+            observer.introduce(member.node, number, id);
+            members.insert(number, Mutex::new(member));
+        }
+        let (observer, handle, exits) = (observer.clone(), Handle::current(), Mutex::default());
+        let cluster =
+            Cluster(Arc::new(Inner { environment, observer, handle, events, members, exits }));
+        for number in Member::all(plan.voters()) {
+            cluster.boot(number);
+        }
+        tokio::spawn(supervisor::run(cluster.clone(), receiver));
+        cluster
     }
 
     fn model(&self) -> &Model {
         self.0.observer.model()
     }
 
-    fn members(&self) -> MutexGuard<'_, BTreeMap<Member, MemberProcess>> {
-        self.0.members.lock().expect("no holder panics")
+    fn member(&self, number: Member) -> MutexGuard<'_, MemberProcess> {
+        self.0.members[&number].lock().expect("no holder panics")
     }
 
     fn note(&self, member: Member, text: std::fmt::Arguments<'_>) {
@@ -191,8 +189,7 @@ impl Cluster {
 
     /// Starts a member's process if it is down and no fault keeps it down.
     pub fn boot(&self, number: Member) {
-        let mut members = self.members();
-        let member = members.get_mut(&number).expect("a member of the plan");
+        let mut member = self.member(number);
         let Machine { flags, is_enabled, .. } = self.model().machine(number);
         if !is_enabled || member.condition != Condition::Down || !member.held_by.is_empty() {
             return;
@@ -216,12 +213,11 @@ impl Cluster {
 
     /// Starts a member after `delay`, unless it was started or taken down by a fault in the meantime.
     pub fn boot_after(&self, number: Member, delay: Duration) {
-        let life = self.members()[&number].life;
+        let life = self.member(number).life;
         let cluster = self.clone();
         tokio::spawn(async move {
             TimeHandle::current().sleep(delay).await;
-            let still = cluster.members()[&number].life == life;
-            if still {
+            if cluster.life(number) == life {
                 cluster.boot(number);
             }
         });
@@ -229,25 +225,25 @@ impl Cluster {
 
     /// Makes the member join an existing cluster, from its next start on.
     pub fn joins(&self, number: Member) {
-        self.reseat(number, |seat| seat.joins = true);
+        self.member(number).seat.joins = true;
         let cluster = self.model().peer_urls();
         self.model().update(number, |it| (it.flags.cluster, it.flags.existing) = (cluster, true));
     }
 
     /// Makes the member listen on a different peer port, from its next start on.
     pub fn moves(&self, number: Member) {
-        self.reseat(number, |seat| seat.has_moved = true);
+        self.member(number).seat.has_moved = true;
         self.model().move_to(number, &moved_peer_url(number));
     }
 
     /// Sets or clears the member's backend quota, from its next start on.
     pub fn set_quota(&self, number: Member, bytes: Option<u64>) {
-        self.reseat(number, |seat| seat.quota_bytes = bytes);
+        self.member(number).seat.quota_bytes = bytes;
     }
 
     /// Selects the previous or the current server version, from the member's next start on.
     pub fn set_program(&self, number: Member, is_earlier: bool) {
-        self.reseat(number, |seat| seat.is_downgraded = is_earlier);
+        self.member(number).seat.is_downgraded = is_earlier;
     }
 
     /// Sets the member's flags, from its next start on.
@@ -255,13 +251,9 @@ impl Cluster {
         self.model().update(number, |it| it.flags = flags);
     }
 
-    fn reseat(&self, number: Member, change: impl FnOnce(&mut MemberSpec)) {
-        change(&mut self.members().get_mut(&number).expect("a member of the plan").seat);
-    }
-
     /// Registers a new member id for a member with the observer.
     pub fn rename(&self, number: Member, id: u64) {
-        let node = self.members()[&number].node;
+        let node = self.member(number).node;
         self.0.observer.introduce(node, number, id);
     }
 }

@@ -56,24 +56,19 @@ impl Cluster {
 
     /// Returns the state of a member's process. If it is down, also cancels any scheduled restart.
     fn down_already(&self, number: Member) -> Condition {
-        let mut members = self.members();
-        let member = members.get_mut(&number).expect("a member of the plan");
+        let mut member = self.member(number);
         // A scheduled restart does nothing once the boot number has changed.
         member.life += u64::from(member.condition == Condition::Down);
         member.condition
     }
 
     fn hold(&self, number: Member, fault: FaultId) {
-        let mut members = self.members();
-        members.get_mut(&number).expect("a member of the plan").held_by.insert(fault);
+        self.member(number).held_by.insert(fault);
     }
 
     /// Ends a fault's hold on a member, and starts the member unless another fault keeps it down.
     pub fn release(&self, number: Member, fault: FaultId) {
-        let held = {
-            let mut members = self.members();
-            members.get_mut(&number).expect("a member of the plan").held_by.remove(&fault)
-        };
+        let held = self.member(number).held_by.remove(&fault);
         if held {
             self.boot(number);
         }
@@ -81,18 +76,18 @@ impl Cluster {
 
     /// Like [`Cluster::release`], and also starts a member that the supervisor has given up on.
     pub(crate) fn restart(&self, number: Member, fault: FaultId) {
-        if let Some(member) = self.members().get_mut(&number) {
-            member.held_by.remove(&fault);
-            if member.condition == Condition::Gone {
-                (member.condition, member.refused) = (Condition::Down, false);
-            }
+        let mut member = self.member(number);
+        member.held_by.remove(&fault);
+        if member.condition == Condition::Gone {
+            (member.condition, member.refused) = (Condition::Down, false);
         }
+        drop(member);
         self.boot(number);
     }
 
     fn end<T>(&self, number: Member, fence: impl FnOnce(&Environment) -> T) -> Option<T> {
         let effect = self.fence(number, fence)?;
-        let node = self.members()[&number].node;
+        let node = self.member(number).node;
         self.0.handle.kill(node);
         Some(effect)
     }
@@ -100,8 +95,7 @@ impl Cluster {
     /// Cuts a running member off from its disk and sockets by calling `fence`. This is safe from within the member's
     /// own poll. The caller must then have the tasks dropped ([`Cluster::drop_tasks`]).
     pub fn fence<T>(&self, number: Member, fence: impl FnOnce(&Environment) -> T) -> Option<T> {
-        let mut members = self.members();
-        let member = members.get_mut(&number).expect("a member of the plan");
+        let mut member = self.member(number);
         if member.condition != Condition::Up {
             return None;
         }
@@ -116,15 +110,14 @@ impl Cluster {
 
     /// Makes the supervisor drop the tasks of a fenced member and restart it after `down`.
     pub fn drop_tasks(&self, number: Member, down: Duration) {
-        let life = self.members()[&number].life;
+        let life = self.member(number).life;
         drop(self.0.events.send(Event::Fenced { member: number, life, down }));
     }
 
     /// Requests a graceful stop. The member then stays down until [`Cluster::release`]. Returns `false` if the process
     /// is not running or is already stopping.
     pub fn stop(&self, number: Member, fault: FaultId) -> bool {
-        let mut members = self.members();
-        let member = members.get_mut(&number).expect("a member of the plan");
+        let mut member = self.member(number);
         let is_requested = member.condition == Condition::Up
             && member.stop.take().is_some_and(|stop| stop.send(()).is_ok());
         if is_requested {
@@ -138,8 +131,7 @@ impl Cluster {
     /// Marks a running member as being removed from the cluster. Its exit is then expected, and it stays down until
     /// [`Cluster::release`]. Returns `false` if it is not running.
     pub fn retire(&self, number: Member, fault: FaultId) -> bool {
-        let mut members = self.members();
-        let member = members.get_mut(&number).expect("a member of the plan");
+        let mut member = self.member(number);
         let runs = member.condition == Condition::Up;
         if runs {
             member.retired_by = Some(fault);
@@ -159,8 +151,7 @@ impl Cluster {
     }
 
     fn freeze(&self, number: Member, fault: FaultId, shown_ns: Option<u64>) -> bool {
-        let mut members = self.members();
-        let member = members.get_mut(&number).expect("a member of the plan");
+        let mut member = self.member(number);
         if member.condition != Condition::Up {
             return false;
         }
@@ -171,20 +162,15 @@ impl Cluster {
         member.frozen_by.insert(fault, shown_ns);
         // A planned fault records its own impairment. That of a directed test ends with the test.
         if fault.0 >= DirectedTest::BareQuorum.id() {
-            self.model().set_impaired(
-                number,
-                Impairment::Stalled,
-                true,
-                self.0.environment.now_ns(),
-            );
+            let now_ns = self.0.environment.now_ns();
+            self.model().set_impaired(number, Impairment::Stalled, true, now_ns);
         }
         true
     }
 
     /// Ends a fault's pause, and resumes the process unless another fault keeps it paused.
     pub fn resume(&self, number: Member, fault: FaultId) {
-        let mut members = self.members();
-        let member = members.get_mut(&number).expect("a member of the plan");
+        let mut member = self.member(number);
         // If another fault killed the process, the new process has seen a later time, so do not rewind the clock.
         let Some(shown_ns) = member.frozen_by.remove(&fault) else { return };
         if let Some(shown_ns) = shown_ns {
@@ -205,45 +191,39 @@ impl Cluster {
 
     /// Records that a disk fault targets these files of a member, so that it can explain a later exit.
     pub fn disk_fault(&self, number: Member, fault: FaultId, files: FileClass) {
-        let mut members = self.members();
-        let member = members.get_mut(&number).expect("a member of the plan");
-        member.disk_faults.insert(fault, (files, DiskEffect::default()));
+        self.member(number).disk_faults.insert(fault, (files, DiskEffect::default()));
     }
 
     /// Forgets a fault whose damage is repaired: it explains no further exit. Does nothing for an unknown fault.
     pub fn forget_disk_fault(&self, number: Member, fault: FaultId) {
-        let mut members = self.members();
-        members.get_mut(&number).expect("a member of the plan").disk_faults.remove(&fault);
+        self.member(number).disk_faults.remove(&fault);
     }
 
     /// Returns the files of a member that `fault` targets, if any.
     pub fn struck_files(&self, number: Member, fault: FaultId) -> Option<FileClass> {
-        self.members()[&number].disk_faults.get(&fault).map(|(files, _)| *files)
+        self.member(number).disk_faults.get(&fault).map(|(files, _)| *files)
     }
 
     /// Calls [`Cluster::raise`] for every member.
     pub fn raise_all(&self) {
-        let numbers: Vec<Member> = self.members().keys().copied().collect();
-        for number in numbers {
+        for &number in self.0.members.keys() {
             self.raise(number);
         }
     }
 
     /// Resumes or starts a member regardless of any fault that holds it, and resets its restart limit.
     pub fn raise(&self, number: Member) {
-        {
-            let mut members = self.members();
-            let member = members.get_mut(&number).expect("a member of the plan");
-            member.held_by.clear();
-            if member.condition == Condition::Gone && !member.refused {
-                member.condition = Condition::Down;
-            }
-            member.restarts.clear();
-            if !std::mem::take(&mut member.frozen_by).is_empty() {
-                self.note(number, format_args!("resumes"));
-                self.0.handle.resume(member.node);
-            }
+        let mut member = self.member(number);
+        member.held_by.clear();
+        if member.condition == Condition::Gone && !member.refused {
+            member.condition = Condition::Down;
         }
+        member.restarts.clear();
+        if !std::mem::take(&mut member.frozen_by).is_empty() {
+            self.note(number, format_args!("resumes"));
+            self.0.handle.resume(member.node);
+        }
+        drop(member);
         self.boot(number);
     }
 

@@ -15,27 +15,14 @@ use crate::system::{Cause, Ended};
 
 const MINUTE_NS: u64 = 60_000_000_000;
 
-/// A notification to the supervisor.
+/// A notification to the supervisor about the process of `member` with the boot number `life`.
 #[derive(Debug)]
 pub(super) enum Event {
-    /// `run` returned; the member is fenced and its tasks are being dropped.
-    Ended {
-        /// The member that exited.
-        member: Member,
-        /// The boot number of the process.
-        life: u64,
-        /// The result of `run`.
-        ended: Result<(), Ended>,
-    },
-    /// A fault triggered by a probe cut the member off from its disk and sockets in the middle of a poll.
-    Fenced {
-        /// The fenced member.
-        member: Member,
-        /// The boot number of the process.
-        life: u64,
-        /// Delay before the restart.
-        down: Duration,
-    },
+    /// `run` returned `ended`; the member is fenced and its tasks are being dropped.
+    Ended { member: Member, life: u64, ended: Result<(), Ended> },
+    /// A fault triggered by a probe cut the member off from its disk and sockets in the middle of a poll. It restarts
+    /// after `down`.
+    Fenced { member: Member, life: u64, down: Duration },
 }
 
 /// Handles events until the channel closes.
@@ -50,16 +37,11 @@ pub(super) async fn run(cluster: Cluster, mut events: mpsc::UnboundedReceiver<Ev
 
 impl Cluster {
     fn fenced(&self, number: Member, life: u64, down: Duration) {
-        let node = {
-            let members = self.members();
-            let member = &members[&number];
-            if member.life != life {
-                return;
-            }
-            member.node
-        };
-        self.0.handle.kill(node);
-        self.boot_after(number, down);
+        if self.life(number) == life {
+            let node = self.member(number).node;
+            self.0.handle.kill(node);
+            self.boot_after(number, down);
+        }
     }
 
     fn ended(&self, number: Member, life: u64, ended: Result<(), Ended>) {
@@ -74,37 +56,35 @@ impl Cluster {
         let always = self.model().epoch().is_none()
             || is(Impairment::Displaced)
             || !by_disk && is(Impairment::ChangingMembership);
-        let last = {
-            let mut members = self.members();
-            let member = members.get_mut(&number).expect("a member of the plan");
-            if member.life != life || member.condition != Condition::Up {
-                return;
-            }
-            let was_requested = ended_well && member.stopping_boot == Some(life);
-            let was_removed = cause == Cause::Lost(FileClass::Wal)
-                && member.retired_by.is_some_and(|fault| member.held_by.contains(&fault));
-            if was_requested || was_removed {
-                member.condition = Condition::Down;
-                drop(members);
-                self.note(number, format_args!("has stopped"));
-                return;
-            }
-            member.restarts.retain(|at| now_ns.saturating_sub(*at) < MINUTE_NS);
-            let last = !always && (for_good || member.restarts.len() >= STARTS_PER_MINUTE_MAX);
-            member.refused |= for_good && last;
-            member.condition = if last { Condition::Gone } else { Condition::Down };
-            if !last {
-                member.restarts.push(now_ns);
-            }
-            last
-        };
+        let mut member = self.member(number);
+        if member.life != life || member.condition != Condition::Up {
+            return;
+        }
+        let was_requested = ended_well && member.stopping_boot == Some(life);
+        let was_removed = cause == Cause::Lost(FileClass::Wal)
+            && member.retired_by.is_some_and(|fault| member.held_by.contains(&fault));
+        if was_requested || was_removed {
+            member.condition = Condition::Down;
+            drop(member);
+            self.note(number, format_args!("has stopped"));
+            return;
+        }
+        member.restarts.retain(|at| now_ns.saturating_sub(*at) < MINUTE_NS);
+        let last = !always && (for_good || member.restarts.len() >= STARTS_PER_MINUTE_MAX);
+        member.refused |= for_good && last;
+        member.condition = if last { Condition::Gone } else { Condition::Down };
+        if !last {
+            member.restarts.push(now_ns);
+        }
+        drop(member);
         self.note(number, format_args!("exited: {reason}"));
         let explained = always || by_disk;
         let exit =
             Stop { member: number.into(), at_ns: now_ns, back_ns: None, reason, last, explained };
         self.0.exits.lock().expect("no holder panics").push(exit);
         if !last {
-            let mut stream = self.0.streams.at(now_ns).open("supervisor", number.into(), life);
+            let mut stream =
+                self.0.environment.streams.at(now_ns).open("supervisor", number.into(), life);
             let delay_ns = 750_000_000 + stream.below(500_000_000);
             self.boot_after(number, Duration::from_nanos(delay_ns));
         }
@@ -115,7 +95,7 @@ impl Cluster {
         if sabotaged!("every end is explained") {
             return true;
         }
-        let faults = self.members()[&number].disk_faults.clone();
+        let faults = self.member(number).disk_faults.clone();
         let disk = &self.0.environment.disk;
         faults.into_iter().any(|(fault, (files, before))| {
             let (now, is_on_disk) = (disk.effect_on(number, fault), disk.is_damaged(number, fault));

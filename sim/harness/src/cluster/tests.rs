@@ -13,6 +13,7 @@ use super::*;
 use crate::disk::{DiskFault, FailedSync, FileClass, Keep, PowerLoss};
 use crate::environment::EnvironmentConfig;
 use crate::planner;
+use crate::stream::Streams;
 use crate::system::Mettle;
 use crate::trace::{Keep as KeepLines, Trace};
 
@@ -37,10 +38,6 @@ impl Fixture {
 
     fn runs(&self) -> bool {
         self.cluster.running() == [M1]
-    }
-
-    fn life(&self) -> u64 {
-        self.cluster.members()[&M1].life
     }
 
     /// Returns whether the member produces any event in the next second.
@@ -69,10 +66,11 @@ impl Fixture {
     }
 }
 
-/// Runs the body of the test `name` in a subprocess.
-fn story<F: Future<Output = ()>>(name: &str, body: impl FnOnce(Fixture) -> F + Send + 'static) {
+/// Runs the body of the calling test in a subprocess.
+fn story<F: Future<Output = ()>>(body: impl FnOnce(Fixture) -> F + Send + 'static) {
     if std::env::var_os(ALONE).is_none() {
-        let test = format!("cluster::tests::{name}");
+        // The test runner names each thread after its test.
+        let test = std::thread::current().name().unwrap().to_owned();
         let myself = std::env::current_exe().unwrap();
         let child = Command::new(myself).args(["--exact", &test]).env(ALONE, "yes").output();
         let child = child.unwrap();
@@ -107,7 +105,7 @@ fn story<F: Future<Output = ()>>(name: &str, body: impl FnOnce(Fixture) -> F + S
 
 #[test]
 fn a_kill_that_ends_does_not_boot_a_machine_without_power() {
-    story("a_kill_that_ends_does_not_boot_a_machine_without_power", |story| async move {
+    story(|story| async move {
         let cluster = &story.cluster;
         assert!(cluster.kill(M1, FIRST));
         assert!(cluster.power_loss(SECOND, M1, PowerLoss::clean(Keep::Nothing)).is_some());
@@ -121,7 +119,7 @@ fn a_kill_that_ends_does_not_boot_a_machine_without_power() {
 
 #[test]
 fn a_pause_lasts_as_long_as_the_longest_of_those_that_overlap() {
-    story("a_pause_lasts_as_long_as_the_longest_of_those_that_overlap", |story| async move {
+    story(|story| async move {
         let cluster = &story.cluster;
         assert!(cluster.pause(M1, FIRST) && cluster.pause(M1, SECOND));
         story.wait(100 * MS).await;
@@ -137,33 +135,30 @@ fn a_pause_lasts_as_long_as_the_longest_of_those_that_overlap() {
 
 #[test]
 fn a_fenced_member_does_nothing_more_and_starts_when_its_time_has_come() {
-    story(
-        "a_fenced_member_does_nothing_more_and_starts_when_its_time_has_come",
-        |story| async move {
-            let cluster = &story.cluster;
-            let fence = |environment: &Environment| environment.kill(M1);
-            assert!(cluster.fence(M1, fence).is_some());
-            assert!(cluster.fence(M1, fence).is_none(), "only a running member can be fenced");
-            assert!(!story.environment.is_alive(M1) && !story.runs());
-            cluster.drop_tasks(M1, 3000 * MS);
-            story.wait(100 * MS).await;
-            assert!(!story.acts().await);
-            story.wait(1800 * MS).await;
-            assert!(!story.runs());
-            story.wait(200 * MS).await;
-            assert!(story.runs() && story.acts().await);
-            assert_eq!(
-                (story.life(), cluster.exits().len()),
-                (2, 0),
-                "fencing does not count as an exit"
-            );
-        },
-    );
+    story(|story| async move {
+        let cluster = &story.cluster;
+        let fence = |environment: &Environment| environment.kill(M1);
+        assert!(cluster.fence(M1, fence).is_some());
+        assert!(cluster.fence(M1, fence).is_none(), "only a running member can be fenced");
+        assert!(!story.environment.is_alive(M1) && !story.runs());
+        cluster.drop_tasks(M1, 3000 * MS);
+        story.wait(100 * MS).await;
+        assert!(!story.acts().await);
+        story.wait(1800 * MS).await;
+        assert!(!story.runs());
+        story.wait(200 * MS).await;
+        assert!(story.runs() && story.acts().await);
+        assert_eq!(
+            (cluster.life(M1), cluster.exits().len()),
+            (2, 0),
+            "fencing does not count as an exit"
+        );
+    });
 }
 
 #[test]
 fn a_restart_scheduled_for_an_earlier_boot_does_nothing() {
-    story("a_restart_scheduled_for_an_earlier_boot_does_nothing", |story| async move {
+    story(|story| async move {
         let cluster = &story.cluster;
         assert!(cluster.fence(M1, |environment| environment.kill(M1)).is_some());
         cluster.drop_tasks(M1, 1000 * MS);
@@ -178,8 +173,7 @@ fn a_restart_scheduled_for_an_earlier_boot_does_nothing() {
 
 #[test]
 fn a_member_that_ends_by_itself_starts_again_and_its_end_needs_a_fault_to_explain_it() {
-    let name = "a_member_that_ends_by_itself_starts_again_and_its_end_needs_a_fault_to_explain_it";
-    story(name, |story| async move {
+    story(|story| async move {
         let Fixture { cluster, environment } = &story;
         // This fault is not registered with the supervisor, so the exit is unexplained.
         story.break_syncs(FIRST);
@@ -203,7 +197,7 @@ fn a_member_that_ends_by_itself_starts_again_and_its_end_needs_a_fault_to_explai
 
 #[test]
 fn a_member_that_exits_too_often_stays_down_until_the_faults_end() {
-    story("a_member_that_exits_too_often_stays_down_until_the_faults_end", |story| async move {
+    story(|story| async move {
         let Fixture { cluster, environment } = &story;
         story.break_syncs(FIRST);
         assert!(cluster.kill(M1, SECOND));
@@ -222,7 +216,7 @@ fn a_member_that_exits_too_often_stays_down_until_the_faults_end() {
 
 #[test]
 fn a_member_that_cannot_trust_its_disk_stays_down_for_good() {
-    story("a_member_that_cannot_trust_its_disk_stays_down_for_good", |story| async move {
+    story(|story| async move {
         let Fixture { cluster, environment } = &story;
         assert!(cluster.kill(M1, SECOND));
         // Corrupt the WAL. There is no peer to repair it from.
