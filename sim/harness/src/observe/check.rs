@@ -1,5 +1,6 @@
 //! The checks that follow the members' events. To add one, implement [`Check`] in a module, and list it in [`ALL`].
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 
 use mettle_scenarios::checks::Cases;
@@ -7,20 +8,21 @@ use mettle_scenarios::plan::Plan;
 use mettle_server::probe::{Fact, RaftEvent};
 
 use super::disk_log::WalSource;
-use super::durable::{Durable, MaybeViolation};
+use super::durable::Durable;
+use super::violation::MaybeViolation;
 use crate::member::Member;
 use crate::model::Model;
 
 const ALL: &[(Scope, Constructor)] = &[
-    (Scope::Member, new::<super::timeouts::Timeouts>),
+    (Scope::Run, new::<super::timeouts::Timeouts>),
     (Scope::Epoch, new::<super::committed_config::CommittedConfigs>),
-    (Scope::Member, new::<super::follower_commit::CommitLimits>),
+    (Scope::Process, new::<super::follower_commit::CommitLimits>),
     (Scope::Epoch, new::<super::leader_disk::LeaderDiskLag>),
-    (Scope::Member, || Box::new(super::disk_precautions::DiskPrecautions::new(true))),
-    (Scope::Member, new::<super::protocol::ProtocolChecks>),
+    (Scope::Process, new::<super::disk_precautions::DiskPrecautions>),
+    (Scope::Process, new::<super::protocol::ProtocolChecks>),
     (Scope::Epoch, new::<super::follower_retention::FollowerRetention>),
-    (Scope::Member, new::<super::config_durability::UnannouncedChanges>),
-    (Scope::Member, new::<super::false_alarms::FaultFreePeriod>),
+    (Scope::Process, new::<super::config_durability::UnannouncedChanges>),
+    (Scope::Run, new::<super::false_alarms::FaultFreePeriod>),
     (Scope::Epoch, new::<super::log_length::LogLength>),
 ];
 
@@ -30,28 +32,29 @@ fn new<C: Check + Default + 'static>() -> Box<dyn Check> {
     Box::<C>::default()
 }
 
+/// The events that one instance of a check receives.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Scope {
-    /// It compares a member only with itself, so it also applies between epochs.
-    Member,
-    /// It assumes one history, and starts again in each epoch.
+    /// All events, also between epochs, so it must not compare the members' histories.
+    Run,
+    /// Those of one epoch, so it may assume one history.
     Epoch,
+    /// Those of one member, from one start to the next.
+    Process,
 }
 
 pub(super) trait Check: Debug + Send {
     /// Examines an event of `at.member`.
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation;
 
-    /// Returns the cases that it has examined, unless `case_counts` derives them from the facts.
-    fn cases(&self) -> Option<&Cases> {
-        None
+    /// Returns whether its first violation ends the check for all members, because such a bug repeats.
+    fn reports_once(&self) -> bool {
+        false
     }
 }
 
 #[derive(Clone, Copy)]
 pub(super) enum Event<'a> {
-    /// The member's process is about to start.
-    Starting,
     Fact(Fact),
     Raft(&'a RaftEvent<'a>),
     #[cfg_attr(not(madsim), allow(dead_code, reason = "only simulated runs use it"))]
@@ -70,6 +73,8 @@ pub(super) struct Context<'a> {
     pub(super) settings: &'a Settings,
     pub(super) durable: &'a mut Durable,
     pub(super) media: &'a dyn WalSource,
+    /// Counts the examined cases, except those that `case_counts` derives from the facts.
+    pub(super) cases: &'a mut Cases,
 }
 
 /// The cluster's configuration. With the default, the checks that need one examine nothing.
@@ -93,14 +98,15 @@ impl Settings {
     }
 }
 
-/// An instance of each check, followed by those of earlier epochs.
-#[derive(Debug)]
-pub(super) struct Checks(Vec<Box<dyn Check>>);
+/// The state of each check in [`ALL`].
+#[derive(Debug, Default)]
+pub(super) struct Checks([Slot; ALL.len()]);
 
-impl Default for Checks {
-    fn default() -> Checks {
-        Checks(ALL.iter().map(|(_, new)| new()).collect())
-    }
+#[derive(Debug, Default)]
+struct Slot {
+    /// One instance per member for [`Scope::Process`], and otherwise a single one under `None`.
+    instances: BTreeMap<Option<Member>, Box<dyn Check>>,
+    has_ended: bool,
 }
 
 impl Checks {
@@ -110,23 +116,31 @@ impl Checks {
         at: &mut Context<'_>,
         in_epoch: bool,
     ) -> Vec<(&'static str, String)> {
-        let checks = self
-            .0
-            .iter_mut()
-            .zip(ALL)
-            .filter(|(_, (scope, _))| in_epoch || *scope == Scope::Member);
-        checks.filter_map(|(check, _)| check.on(event, at)).collect()
+        let mut violations = Vec::new();
+        for (slot, (scope, new)) in self.0.iter_mut().zip(ALL) {
+            if slot.has_ended || *scope == Scope::Epoch && !in_epoch {
+                continue;
+            }
+            let owner = (*scope == Scope::Process).then_some(at.member);
+            let check = slot.instances.entry(owner).or_insert_with(new);
+            if let Some(violation) = check.on(event, at) {
+                slot.has_ended = check.reports_once();
+                violations.push(violation);
+            }
+        }
+        violations
+    }
+
+    pub(super) fn begin_process(&mut self, member: Member) {
+        for slot in &mut self.0 {
+            slot.instances.remove(&Some(member));
+        }
     }
 
     #[cfg(madsim)]
     pub(super) fn begin_epoch(&mut self) {
-        for (index, (_, new)) in ALL.iter().enumerate().filter(|(_, it)| it.0 == Scope::Epoch) {
-            let previous = std::mem::replace(&mut self.0[index], new());
-            self.0.push(previous);
+        for (slot, _) in self.0.iter_mut().zip(ALL).filter(|(_, it)| it.0 == Scope::Epoch) {
+            slot.instances.clear();
         }
-    }
-
-    pub(super) fn cases(&self) -> impl Iterator<Item = &Cases> {
-        self.0.iter().filter_map(|check| check.cases())
     }
 }

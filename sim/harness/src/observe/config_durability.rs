@@ -3,90 +3,49 @@
 //! A removed member exits when it learns of the commit. A leader that lost the commit index in a crash would revert to
 //! the old configuration, and could wait forever for the removed member.
 
-use std::collections::BTreeMap;
-
 use mettle_scenarios::checks;
-use mettle_scenarios::checks::Cases;
+use mettle_server::probe::{Fact, MessageKind, RaftEvent};
 
 use super::check::{Check, Context, Event};
-use super::durable::MaybeViolation;
-use crate::member::Member;
-use mettle_server::probe::{Fact, MessageKind, MessageSummary, RaftEvent};
+use super::violation::{MaybeViolation, report_if};
 
-/// Committed membership changes that have not been announced yet.
+/// The index of the last membership change that a process has committed, until it announces the change.
 #[derive(Debug, Default)]
-pub(super) struct UnannouncedChanges {
-    /// The index of the last change that each member has committed since it started. Removed once it has been checked.
-    changes: BTreeMap<Member, u64>,
-    /// Counts the changes that were checked against a disk.
-    pub(super) cases: Cases,
-}
-
-impl UnannouncedChanges {
-    /// Clears a member's state before it starts.
-    pub(super) fn starts(&mut self, member: Member) {
-        self.changes.remove(&member);
-    }
-
-    /// Records that a member has committed the membership change at `index`.
-    pub(super) fn changes(&mut self, member: Member, index: u64) {
-        self.changes.insert(member, index);
-    }
-
-    /// Checks a commit index that a member sends. `durable` returns the commit index on its disk, if known.
-    pub(super) fn tells(
-        &mut self,
-        member: Member,
-        commit: u64,
-        durable: impl FnOnce() -> Option<u64>,
-    ) -> MaybeViolation {
-        let change = self.changes.get(&member).copied().filter(|change| *change <= commit)?;
-        self.changes.remove(&member);
-        let durable = durable()?;
-        self.cases.add(checks::CONFIG_DURABLE, true);
-        if durable >= change {
-            return None;
-        }
-        let reason = format!(
-            "{member} announced the membership change at index {change} as committed, but the commit \
-             index on its disk is only {durable}"
-        );
-        Some((checks::CONFIG_DURABLE, reason))
-    }
-}
+pub(super) struct UnannouncedChanges(Option<u64>);
 
 impl Check for UnannouncedChanges {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
-        let member = at.member;
-        match event {
-            Event::Starting => self.starts(member),
-            Event::Fact(Fact::ChangesMembers { index, .. }) => self.changes(member, index),
-            Event::Raft(&RaftEvent::Says(MessageSummary {
-                word: MessageKind::Heartbeat { commit, .. },
-                ..
-            })) => return self.tells(member, commit, || at.durable.commit_of(at.media, member)),
-            _ => {}
+        if let Event::Fact(Fact::ChangesMembers { index, .. }) = event {
+            self.0 = Some(index);
         }
-        None
-    }
-
-    fn cases(&self) -> Option<&Cases> {
-        Some(&self.cases)
+        let Event::Raft(RaftEvent::Says(sent)) = event else { return None };
+        let MessageKind::Heartbeat { commit, .. } = sent.word else { return None };
+        let (member, change) = (at.member, self.0.take_if(|change| *change <= commit)?);
+        let durable = at.durable.commit_of(at.media, member)?;
+        at.cases.add(checks::CONFIG_DURABLE, true);
+        report_if(durable < change, checks::CONFIG_DURABLE, || {
+            format!(
+                "{member} announced the membership change at index {change} as committed, but the commit \
+                 index on its disk is only {durable}"
+            )
+        })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::observe::fixture::{Disks, Fixture, sends};
 
     #[test]
     fn a_change_is_durable_before_it_is_announced() {
-        let holds = |commit, durable| {
-            let (mut rule, member) = (UnannouncedChanges::default(), Member::new(1));
-            rule.changes(member, 7);
-            rule.tells(member, commit, || durable).is_none()
+        let holds = |commit, log: &'static [u8]| {
+            let mut run = Fixture { disks: Disks::of([log; 3]), ..Fixture::new() };
+            run.facts(&[Fact::ChangesMembers { index: 7, members: 0 }]);
+            let heartbeat = sends(2, 1, MessageKind::Heartbeat { commit, round: 0 });
+            !run.raft(&heartbeat).contains(&checks::CONFIG_DURABLE)
         };
-        assert!(holds(6, Some(2)) && holds(9, Some(7)) && holds(7, None));
-        assert!(!holds(7, Some(6)) && !holds(9, Some(6)));
+        assert!(holds(6, &[2]) && holds(9, &[7]) && holds(7, &[]));
+        assert!(!holds(7, &[6]) && !holds(9, &[6]));
     }
 }

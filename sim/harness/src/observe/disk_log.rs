@@ -217,66 +217,10 @@ pub(super) fn written(bytes: &[u8]) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// Segments with this number or higher are in recycled files.
-    const RECYCLED: u64 = 7;
-    /// A stale byte in a recycled file.
-    const OLD: u8 = 255;
-
-    /// A toy WAL format. A byte below 100 is an entry index, and 100 + n means that the durable state covers index n.
-    #[derive(Debug, Default)]
-    struct Bytes {
-        at: Option<(u64, usize)>,
-        start: u64,
-        entries: Vec<u64>,
-        is_recycled: bool,
-    }
-
-    impl DurableLog for Bytes {
-        fn read(&mut self, number: u64, bytes: &[u8]) {
-            let from = self.at.filter(|(segment, _)| *segment == number).map_or(0, |(_, at)| at);
-            let bytes = bytes.split(|byte| *byte == OLD).next().unwrap();
-            self.is_recycled = number >= RECYCLED;
-            for byte in bytes[from..].iter().copied().map(u64::from) {
-                match byte.checked_sub(100) {
-                    Some(start) => self.start = start,
-                    None => self.entries.push(byte),
-                }
-            }
-            self.at = Some((number, bytes.len()));
-        }
-
-        fn segment(&self) -> Option<u64> {
-            self.at.map(|(segment, _)| segment)
-        }
-
-        fn recycled_end(&self) -> Option<usize> {
-            self.at.filter(|_| self.is_recycled).map(|(_, at)| at)
-        }
-
-        fn start(&self) -> u64 {
-            self.start
-        }
-
-        fn last(&self) -> u64 {
-            self.entries.last().copied().unwrap_or(self.start)
-        }
-
-        fn vote(&self) -> (u64, u64) {
-            (1, 0)
-        }
-
-        fn digest(&self) -> u32 {
-            0
-        }
-
-        fn entry(&self, index: u64) -> Option<(u64, u32)> {
-            self.entries.contains(&index).then_some((1, 0))
-        }
-    }
+    use crate::observe::fixture::{OLD, RECYCLED, toy_log};
 
     fn log(segments: &[Segment<'_>]) -> Log {
-        let mut log = Log::new(|| Box::new(Bytes::default()));
+        let mut log = Log::new(toy_log);
         assert!(!log.look(segments));
         log
     }

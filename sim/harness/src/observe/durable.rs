@@ -5,12 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use mettle_scenarios::checks;
-use mettle_scenarios::checks::Cases;
+use mettle_scenarios::checks::{self, Cases};
 
 use super::disk_log::{EntryId, Log, WalSource};
 use super::promises::{LogEnd, LogState, RecoverableLog};
 use super::raft::LastEntry;
+use super::violation::{MaybeViolation, report_if};
 #[cfg(madsim)]
 use super::wal_seal::Tail;
 use crate::member::Member;
@@ -24,9 +24,6 @@ pub enum Damage {
     /// Any write from now on may be lost or corrupted.
     FromNowOn,
 }
-
-/// A violation, if there is one: the check and the message.
-pub(super) type MaybeViolation = Option<(&'static str, String)>;
 
 /// Tracks the durable WAL of every member. The default value tracks none and reports nothing.
 #[derive(Debug, Default)]
@@ -198,10 +195,8 @@ impl Durable {
 
     /// Checks that no WAL record marks data as durable that a power loss could still have torn.
     fn premature(&mut self) -> MaybeViolation {
-        self.cases.add(
-            checks::SYNC_BEFORE_DURABLE,
-            self.logs.values().filter(|log| log.scan.last() > 0).count() as u64,
-        );
+        let written = self.logs.values().filter(|log| log.scan.last() > 0).count();
+        self.cases.add(checks::SYNC_BEFORE_DURABLE, written as u64);
         self.logs.iter().find_map(|(member, log)| {
             let record = log.scan.premature()?;
             let reason =
@@ -250,6 +245,18 @@ impl Durable {
         self.followed(media, member)?.last_entry().filter(|_| !is_damaged)
     }
 
+    /// Returns the term that is durable on a member's disk, or `None` if it is unknown or the disk is damaged.
+    #[cfg(madsim)]
+    pub(super) fn term_of(&mut self, media: &dyn WalSource, member: Member) -> Option<u64> {
+        let log = self.log_of(media, member)?;
+        if log.last == 0 {
+            return (!self.is_damaged(member)).then_some(log.term);
+        }
+        // Recovery also reads a term from the state file. That term is at most the last WAL entry's term, so the result
+        // is unknown if the WAL has no entry.
+        self.last_entry(media, member).map(|last| last.term.max(log.term))
+    }
+
     /// Returns the commit index that is durable in a member's WAL, unless it has none or a fault has damaged the disk.
     pub(super) fn commit_of(&mut self, media: &dyn WalSource, member: Member) -> Option<u64> {
         let is_damaged = self.is_damaged(member);
@@ -292,14 +299,11 @@ impl Durable {
         from: u64,
     ) -> Result<u64, u64> {
         let [follower, leader] = members;
-        for member in members {
-            // The leader's WAL was read when it voted for itself and has only grown since, so reread it only if it is
-            // too short.
-            if let Some(log) = self.logs.get_mut(&member)
-                && (member == follower || log.scan.last() < end.index)
-            {
-                self.needs_recheck |= log.follow(media, member);
-            }
+        self.followed(media, follower);
+        // The leader's WAL was read when it voted for itself and has only grown since, so reread it only if it is too
+        // short.
+        if self.logs.get(&leader).is_some_and(|log| log.scan.last() < end.index) {
+            self.followed(media, leader);
         }
         let (Some(own), Some(leaders)) = (self.logs.get(&follower), self.logs.get(&leader)) else {
             return Ok(from);
@@ -347,13 +351,10 @@ impl Durable {
         if !self.holds(member, index, entry) {
             self.followed(media, member);
         }
-        if self.holds(member, index, entry) {
-            return None;
-        }
-        self.broken = true;
-        let reason =
-            format!("{member} applied entry {index} before it was durable on its own disk");
-        Some((checks::APPLIED_DURABLE, reason))
+        self.broken = !self.holds(member, index, entry);
+        report_if(self.broken, checks::APPLIED_DURABLE, || {
+            format!("{member} applied entry {index} before it was durable on its own disk")
+        })
     }
 
     /// Checks all committed entries again if a WAL was reread from the start.

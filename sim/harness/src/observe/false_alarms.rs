@@ -3,10 +3,9 @@
 //! Members recover from such problems, for example by reopening the stream, so clients rarely notice a false alarm.
 
 use mettle_scenarios::checks;
-use mettle_scenarios::checks::Cases;
 
 use super::check::{Check, Context, Event};
-use super::durable::MaybeViolation;
+use super::violation::{MaybeViolation, report_if};
 use crate::model::Impairment;
 
 /// Probes that a member can reach only because of a fault.
@@ -22,8 +21,6 @@ const ALARMS: [&str; 5] = [
 #[derive(Debug, Default)]
 pub(super) struct FaultFreePeriod {
     is_over: bool,
-    /// Counts the probes reached before the first fault, each of which exercises this check.
-    pub(super) cases: Cases,
 }
 
 impl Check for FaultFreePeriod {
@@ -33,19 +30,13 @@ impl Check for FaultFreePeriod {
         self.is_over = self.is_over
             || 4 * at.settings.latency_ns >= at.settings.election_ns
             || at.model.is_any_impaired(&[Impairment::Targeted], 0);
-        self.cases.add(checks::NO_FALSE_ALARM, !self.is_over);
-        (!self.is_over && ALARMS.contains(&probe)).then(|| {
+        // Each probe before the first fault exercises this check.
+        at.cases.add(checks::NO_FALSE_ALARM, !self.is_over);
+        report_if(!self.is_over && ALARMS.contains(&probe), checks::NO_FALSE_ALARM, || {
             self.is_over = true;
             let member = at.member;
-            (
-                checks::NO_FALSE_ALARM,
-                format!("{member} reached the probe \"{probe}\" before any fault was injected"),
-            )
+            format!("{member} reached the probe \"{probe}\" before any fault was injected")
         })
-    }
-
-    fn cases(&self) -> Option<&Cases> {
-        Some(&self.cases)
     }
 }
 

@@ -3,45 +3,28 @@
 //! The limit is the lesser of the sender's commit index and the last index that the message proves to match. Later
 //! entries nearly always match the leader's too, so comparing committed entries rarely reveals this bug.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use mettle_scenarios::checks;
 use mettle_server::probe::Fact;
 
 use super::check::{Check, Context, Event};
-use super::durable::MaybeViolation;
-use crate::member::Member;
+use super::violation::MaybeViolation;
 
-/// Each member's commit limit. Leaders have none, nor does a member before its first message.
+/// A member's commit limit. A leader has none, nor does a member before its first message.
 #[derive(Debug, Default)]
 pub(super) struct CommitLimits {
-    bounds: BTreeMap<Member, u64>,
-    leaders: BTreeSet<Member>,
+    bound: Option<u64>,
+    leads: bool,
 }
 
-impl CommitLimits {
-    /// Clears a member's state before it starts.
-    pub(super) fn starts(&mut self, member: Member) {
-        self.bounds.remove(&member);
-        self.leaders.remove(&member);
-    }
-
-    /// Checks a fact that a member reports.
-    pub(super) fn hear(&mut self, member: Member, fact: Fact) -> MaybeViolation {
-        match fact {
-            Fact::Vouched { index } => {
-                self.bounds.insert(member, index);
-            }
-            Fact::BecameLeader { .. } => {
-                self.leaders.insert(member);
-            }
-            Fact::SteppedDown { .. } => {
-                self.leaders.remove(&member);
-            }
-            Fact::Committed { index, .. } if !self.leaders.contains(&member) => {
-                let bound = self.bounds.get(&member).copied().filter(|bound| index > *bound)?;
+impl Check for CommitLimits {
+    fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
+        match event {
+            Event::Fact(Fact::Vouched { index }) => self.bound = Some(index),
+            Event::Fact(Fact::BecameLeader { .. }) => self.leads = true,
+            Event::Fact(Fact::SteppedDown { .. }) => self.leads = false,
+            Event::Fact(Fact::Committed { index, .. }) if !self.leads => {
                 // Report once per message, however many entries it commits.
-                self.bounds.remove(&member);
+                let (member, bound) = (at.member, self.bound.take_if(|bound| index > *bound)?);
                 let reason = format!(
                     "follower {member} committed entry {index}, but the leader's last message allowed \
                      commits only up to {bound}"
@@ -54,30 +37,17 @@ impl CommitLimits {
     }
 }
 
-impl Check for CommitLimits {
-    fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
-        match event {
-            Event::Starting => self.starts(at.member),
-            Event::Fact(fact) => return self.hear(at.member, fact),
-            _ => {}
-        }
-        None
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    const M1: Member = Member::new(1);
+    use crate::observe::fixture::{Fixture, M1};
 
     fn committed(index: u64) -> Fact {
         Fact::Committed { index, term: 1, crc: 0 }
     }
 
     fn findings(facts: &[Fact]) -> usize {
-        let mut vouched = CommitLimits::default();
-        facts.iter().filter_map(|fact| vouched.hear(M1, *fact)).count()
+        Fixture::new().facts(facts).len()
     }
 
     #[test]
@@ -97,9 +67,9 @@ mod tests {
 
     #[test]
     fn a_restart_clears_the_limit() {
-        let mut vouched = CommitLimits::default();
-        assert_eq!(vouched.hear(M1, Fact::Vouched { index: 5 }), None);
-        vouched.starts(M1);
-        assert_eq!(vouched.hear(M1, committed(6)), None);
+        let mut run = Fixture::new();
+        assert!(run.facts(&[Fact::Vouched { index: 5 }]).is_empty());
+        run.rules.starts(M1, &run.disks);
+        assert!(run.facts(&[committed(6)]).is_empty());
     }
 }

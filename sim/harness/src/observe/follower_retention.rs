@@ -6,11 +6,10 @@
 use std::collections::BTreeMap;
 
 use mettle_scenarios::checks;
-use mettle_scenarios::checks::Cases;
 use mettle_server::probe::{MessageKind, MessageSummary, RaftEvent, RaftState};
 
 use super::check::{Check, Context, Event};
-use super::durable::MaybeViolation;
+use super::violation::MaybeViolation;
 use crate::member::Member;
 use crate::model::Impairment;
 
@@ -26,8 +25,6 @@ const ENTRIES: u64 = 64;
 #[derive(Debug, Default)]
 pub(super) struct FollowerRetention {
     leaders: BTreeMap<Member, Leader>,
-    /// Counts the truncations that exercised this check: those made while a responsive follower was lagging.
-    pub(super) cases: Cases,
 }
 
 #[derive(Debug, Default)]
@@ -40,20 +37,19 @@ struct Leader {
     followers: BTreeMap<u64, (u64, Option<u64>)>,
 }
 
-impl FollowerRetention {
-    /// Checks one Raft event of a member.
-    pub(super) fn hear(
-        &mut self,
-        now_ns: u64,
-        member: Member,
-        talk: &RaftEvent<'_>,
-    ) -> MaybeViolation {
-        let (own, incoming) = match talk {
-            RaftEvent::Tick(own) => (own, None),
-            RaftEvent::Hears(own, incoming) => (own, Some(*incoming)),
+impl Check for FollowerRetention {
+    fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
+        let Context { now_ns, member, model, .. } = *at;
+        let (own, incoming) = match event {
+            Event::Raft(RaftEvent::Tick(own)) => (own, None),
+            Event::Raft(RaftEvent::Hears(own, incoming)) => (own, Some(*incoming)),
             _ => return None,
         };
-        if own.leader != own.id {
+        if own.leader != own.id || at.settings.election_ns == 0 {
+            return None;
+        }
+        if model.is_impaired(member, Impairment::LATE_TIMERS, now_ns.saturating_sub(SETTLE_NS)) {
+            self.leaders.remove(&member);
             return None;
         }
         let leader = self.leaders.entry(member).or_default();
@@ -61,14 +57,13 @@ impl FollowerRetention {
             *leader = Leader { term: own.term, first: own.first, ..Leader::default() };
         }
         let is_cut = own.first > leader.first;
-        self.cases.add(
-            checks::FOLLOWER_ENTRIES_KEPT,
-            is_cut && leader.served(now_ns, own).any(|last| last < own.last),
-        );
+        // A truncation exercises this check only while a responsive follower lags.
+        let is_case = is_cut && leader.served(now_ns, own).any(|last| last < own.last);
+        at.cases.add(checks::FOLLOWER_ENTRIES_KEPT, is_case);
         let left_behind = leader.served(now_ns, own).find(|last| last + 1 < own.first);
         leader.first = own.first;
         if let Some(incoming) = incoming.filter(|incoming| incoming.term == own.term) {
-            leader.hears(now_ns, incoming);
+            leader.receive(now_ns, incoming);
         }
         let (accepted, first) = (left_behind?, own.first);
         let reason = format!(
@@ -80,7 +75,7 @@ impl FollowerRetention {
 }
 
 impl Leader {
-    fn hears(&mut self, now_ns: u64, MessageSummary { peer, word, .. }: MessageSummary) {
+    fn receive(&mut self, now_ns: u64, MessageSummary { peer, word, .. }: MessageSummary) {
         let (accepted, last_seen_ns) = self.followers.entry(peer).or_default();
         match word {
             // A response to an old append can carry an index below the match index.
@@ -103,77 +98,33 @@ impl Leader {
     }
 }
 
-impl Check for FollowerRetention {
-    fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
-        let Event::Raft(event @ (RaftEvent::Tick(own) | RaftEvent::Hears(own, _))) = event else {
-            return None;
-        };
-        if own.leader != own.id || at.settings.election_ns == 0 {
-            return None;
-        }
-        if at.model.is_impaired(
-            at.member,
-            Impairment::LATE_TIMERS,
-            at.now_ns.saturating_sub(SETTLE_NS),
-        ) {
-            self.leaders.remove(&at.member);
-            return None;
-        }
-        self.hear(at.now_ns, at.member, event)
-    }
-
-    fn cases(&self) -> Option<&Cases> {
-        Some(&self.cases)
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use super::MessageKind::{Accepted, Rejected};
     use super::*;
+    use crate::observe::fixture::{FOLLOWS, Fixture, message};
 
-    const LEADS: RaftState<'static> = RaftState {
-        id: 1,
-        term: 5,
-        leader: 1,
-        first: 1,
-        last: 30,
-        last_term: 5,
-        durable: 30,
-        commit: 30,
-        applied: 30,
-        idle_ticks: 0,
-        voters: &[1, 2, 3],
-        election_ticks: 10,
-        heartbeat_ticks: 1,
-    };
+    const LEADS: RaftState<'static> = RaftState { leader: 1, last: 30, ..FOLLOWS };
 
     #[test]
     fn truncation_past_a_responsive_follower_is_reported() {
         let is_found = |words: &[MessageKind], at_ns, own| {
-            let mut rule = FollowerRetention::default();
+            let mut run = Fixture::new();
+            run.rules.settings.election_ns = 1;
             for &word in words {
-                rule.hear(
-                    0,
-                    Member::new(1),
-                    &RaftEvent::Hears(LEADS, MessageSummary { peer: 2, term: 5, word }),
-                );
+                run.raft(&[RaftEvent::Hears(LEADS, message(2, 5, word))]);
             }
-            rule.hear(at_ns, Member::new(1), &RaftEvent::Tick(own)).is_some()
+            run.now_ns = at_ns;
+            run.raft(&[RaftEvent::Tick(own)]).contains(&checks::FOLLOWER_ENTRIES_KEPT)
         };
-        let (lags, cut) = ([MessageKind::Accepted(10)], RaftState { first: 20, ..LEADS });
+        let (lags, cut) = ([Accepted(10)], RaftState { first: 20, ..LEADS });
         assert!(is_found(&lags, 0, cut));
-        assert!(
-            !is_found(&[MessageKind::Accepted(19)], 0, cut),
-            "the follower has the truncated entries"
-        );
+        assert!(!is_found(&[Accepted(19)], 0, cut), "the follower has the truncated entries");
         assert!(!is_found(&lags, RESPONSIVE_NS + 1, cut), "the follower is silent");
         assert!(!is_found(&lags, 0, RaftState { last: 100, ..cut }), "the log may be too large");
-        assert!(
-            !is_found(&[lags[0], MessageKind::Rejected(0)], 0, cut),
-            "the follower has lost its log"
-        );
-        assert!(is_found(&[MessageKind::Rejected(0), lags[0]], 0, cut));
-        let late = [MessageKind::Accepted(19), MessageKind::Rejected(19), lags[0]];
+        assert!(!is_found(&[lags[0], Rejected(0)], 0, cut), "the follower has lost its log");
+        assert!(is_found(&[Rejected(0), lags[0]], 0, cut));
+        let late = [Accepted(19), Rejected(19), lags[0]];
         assert!(!is_found(&late, 0, cut), "a stale response does not lower the match index");
     }
 }

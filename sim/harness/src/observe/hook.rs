@@ -58,21 +58,40 @@ struct State {
     standings: StatusTracker,
     leftovers: Leftovers,
     messages: Messages,
-    replacements: Replacements,
     probes: BTreeMap<&'static str, u64>,
     members: BTreeMap<NodeId, Member>,
     traps: Vec<Trap>,
     waits: Waits,
-    states: States,
+    histories: BTreeMap<Member, History>,
     internal: internal::Internal,
-    /// The times at which each member finished WAL recovery (ns).
-    read: BTreeMap<Member, Vec<u64>>,
-    /// The times at which each member recovered a non-empty WAL or started a new one (ns).
-    began: BTreeMap<Member, Vec<u64>>,
-    /// When each member last logged why it waits (ns).
-    waiting: BTreeMap<Member, u64>,
     /// All reported facts. Collected only if a test has custom invariants.
     facts: Option<Vec<ReportedFact>>,
+}
+
+/// What one member has reported about its starts and its states.
+#[derive(Default)]
+struct History {
+    states: States,
+    replacements: Replacements,
+    /// The times at which it finished WAL recovery (ns).
+    read: Vec<u64>,
+    /// The times at which it recovered a non-empty WAL or started a new one (ns).
+    began: Vec<u64>,
+    /// When it last logged why it waits (ns).
+    waiting: Option<u64>,
+}
+
+impl State {
+    fn of(&mut self, member: Member) -> &mut History {
+        self.histories.entry(member).or_default()
+    }
+}
+
+/// Wakes the tasks that wait for an event of the member `by`, after releasing the lock.
+fn wake(mut state: MutexGuard<'_, State>, by: Option<Member>, happens: impl Fn(&RunEvent) -> bool) {
+    let due = state.waits.due(by, happens);
+    drop(state);
+    wait::tell(due);
 }
 
 /// A fault that is triggered when a member reaches a probe.
@@ -136,7 +155,7 @@ impl Observer {
     }
 
     /// Adds a line to the human-readable trace, without affecting the event hash.
-    fn tell(&self, member: Member, topic: Topic, words: std::fmt::Arguments<'_>) {
+    fn trace(&self, member: Member, topic: Topic, words: std::fmt::Arguments<'_>) {
         let environment = &self.0.environment;
         environment.trace.tell(environment.now_ns(), Some(member), topic, words);
     }
@@ -166,25 +185,22 @@ fn enters(waited: &RunEvent, entered: StateSet) -> bool {
 impl Hook for Observer {
     fn probe(&self, name: &'static str) {
         let Some(member) = self.current_member() else { return };
-        self.tell(member, Topic::Probe, format_args!("{name}"));
+        self.trace(member, Topic::Probe, format_args!("{name}"));
         let now_ns = self.0.environment.now_ns();
-        let due = {
-            let mut state = self.state();
-            let hits = state.probes.entry(name).or_default();
-            *hits += 1;
-            let is_rare = *hits <= RARE_HITS || hits.is_power_of_two();
-            state.rules.check(now_ns, member, Event::Probe(name), &self.0.environment.disk);
-            state.replacements.reached(member, name);
-            if NEW_STATE.contains(&name) || name == "snapshot in place" {
-                state.internal.altered.remove(&member);
-            }
-            state.waits.due(Some(member), |waited| match waited {
-                RunEvent::Trigger(Trigger::Probe(probe)) => probe == name,
-                RunEvent::Rare => is_rare,
-                _ => false,
-            })
-        };
-        wait::tell(due);
+        let mut state = self.state();
+        let hits = state.probes.entry(name).or_default();
+        *hits += 1;
+        let is_rare = *hits <= RARE_HITS || hits.is_power_of_two();
+        state.rules.check(now_ns, member, Event::Probe(name), &self.0.environment.disk);
+        state.of(member).replacements.reached(name);
+        if NEW_STATE.contains(&name) || name == "snapshot in place" {
+            state.internal.altered.remove(&member);
+        }
+        wake(state, Some(member), |waited| match waited {
+            RunEvent::Trigger(Trigger::Probe(probe)) => probe == name,
+            RunEvent::Rare => is_rare,
+            _ => false,
+        });
         if let Some(trap) = self.triggered_trap(member, name) {
             (trap.strike)(member);
         }
@@ -206,34 +222,29 @@ impl Hook for Observer {
         let now_ns = self.0.environment.now_ns();
         if let Fact::Voted { term, candidate } = fact {
             let candidate = self.state().standings.called(candidate);
-            self.tell(member, Topic::Raft, format_args!("votes for {candidate} in term {term}"));
+            self.trace(member, Topic::Raft, format_args!("votes for {candidate} in term {term}"));
         }
-        let due = {
-            let mut state = self.state();
-            if let Some(facts) = &mut state.facts {
-                facts.push(ReportedFact { at_ns: now_ns, member, fact });
+        let mut state = self.state();
+        if let Some(facts) = &mut state.facts {
+            facts.push(ReportedFact { at_ns: now_ns, member, fact });
+        }
+        if matches!(fact, Fact::Digested { .. }) && state.internal.altered.contains(&member) {
+            return;
+        }
+        match fact {
+            Fact::Other { what: "waits", .. } => state.of(member).waiting = Some(now_ns),
+            Fact::Recovered { start, last, .. } => {
+                state.of(member).read.push(now_ns);
+                state.of(member).began.extend((start.max(last) > 0).then_some(now_ns));
             }
-            if matches!(fact, Fact::Digested { .. }) && state.internal.altered.contains(&member) {
-                return;
+            Fact::BeginsNewLog => {
+                state.of(member).began.push(now_ns);
+                state.of(member).replacements.begins_new_log();
             }
-            if let Fact::Other { what: "waits", .. } = fact {
-                state.waiting.insert(member, now_ns);
-            }
-            if let Fact::Recovered { .. } = fact {
-                state.read.entry(member).or_default().push(now_ns);
-            }
-            if matches!(fact, Fact::Recovered { start, last, .. } if start.max(last) > 0)
-                || fact == Fact::BeginsNewLog
-            {
-                state.began.entry(member).or_default().push(now_ns);
-            }
-            if fact == Fact::BeginsNewLog {
-                state.replacements.begins_new_log(member);
-            }
-            state.rules.hear(now_ns, member, fact, &self.0.environment.disk);
-            state.waits.due(Some(member), |waited| wait::is_fact(waited, &fact))
-        };
-        wait::tell(due);
+            _ => {}
+        }
+        state.rules.hear(now_ns, member, fact, &self.0.environment.disk);
+        wake(state, Some(member), |waited| wait::is_fact(waited, &fact));
     }
 
     fn state_parts(&self, parts: &[(&'static str, u32)]) {
@@ -310,21 +321,18 @@ impl Hook for Observer {
         if self.0.environment.trace.is_listed() {
             let words = state.standings.message(member, said);
             drop(state);
-            self.tell(member, Topic::Raft, format_args!("{words}"));
+            self.trace(member, Topic::Raft, format_args!("{words}"));
         }
     }
 
     fn stands(&self, standing: MemberStatus) {
         let Some(member) = self.current_member() else { return };
         let mut state = self.state();
-        let was_starting = state.states.of(member).has(MemberState::Starting);
-        let entered = state.states.report(member, &standing);
-        let happens =
-            |it: &RunEvent| enters(it, entered) || was_starting && *it == RunEvent::Running(member);
-        let due =
-            (was_starting || !entered.is_empty()).then(|| state.waits.due(Some(member), happens));
-        drop(state);
-        wait::tell(due.unwrap_or_default());
+        let was_starting = state.of(member).states.current.has(MemberState::Starting);
+        let entered = state.of(member).states.report(&standing);
+        wake(state, Some(member), |it| {
+            enters(it, entered) || was_starting && *it == RunEvent::Running(member)
+        });
         if self.0.reports_status.load(Ordering::Relaxed) {
             self.state().leftovers.stands(member, &standing);
         }
@@ -334,7 +342,7 @@ impl Hook for Observer {
         let now_ns = self.0.environment.now_ns();
         let news = self.state().standings.stands(now_ns, member, standing);
         for words in news {
-            self.tell(member, Topic::Raft, format_args!("{words}"));
+            self.trace(member, Topic::Raft, format_args!("{words}"));
         }
     }
 }

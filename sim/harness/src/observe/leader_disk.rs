@@ -5,13 +5,12 @@
 use std::collections::BTreeMap;
 
 use mettle_scenarios::checks;
+use mettle_server::probe::Fact;
 
 use super::check::{Check, Context, Event};
-use super::durable::MaybeViolation;
+use super::violation::{MaybeViolation, report_if};
 use crate::member::Member;
 use crate::model::Impairment;
-use mettle_scenarios::checks::Cases;
-use mettle_server::probe::Fact;
 
 /// Election timeouts for which a leader's disk may lack a committed entry. The leader should step down one timeout
 /// after its followers get ahead. The rest allows for slow ticks and for a disk that had just made progress.
@@ -22,7 +21,6 @@ const TIMEOUTS: u64 = 4;
 pub(super) struct LeaderDiskLag {
     /// How long the leader's disk may lack a committed entry (ns).
     limit_ns: u64,
-    cases: Cases,
     leader: Option<(Member, u64)>,
     /// The commit time of each entry that the leader's disk lacks, by index.
     lacks: BTreeMap<u64, u64>,
@@ -30,24 +28,23 @@ pub(super) struct LeaderDiskLag {
 
 impl LeaderDiskLag {
     /// Records a new leader.
-    pub(super) fn leads(&mut self, now_ns: u64, member: Member) {
+    fn leads(&mut self, now_ns: u64, member: Member) {
         self.leader = Some((member, now_ns));
         self.lacks.clear();
     }
 
     /// Records the commit of `index`, and checks the lag of the leader's disk, which holds the log up to `last`.
-    pub(super) fn committed(&mut self, now_ns: u64, index: u64, last: u64) -> MaybeViolation {
+    fn committed(&mut self, now_ns: u64, index: u64, last: u64) -> MaybeViolation {
         let (limit_ns, (leader, since_ns)) = (self.limit_ns, self.leader?);
         self.lacks.entry(index).or_insert(now_ns);
         self.lacks = self.lacks.split_off(&(last + 1));
         let (lacked, committed_ns) = self.lacks.first_key_value()?;
         let lacks_ns = now_ns - since_ns.max(*committed_ns);
-        (lacks_ns > limit_ns).then(|| {
-            let reason = format!(
+        report_if(lacks_ns > limit_ns, checks::LEADER_WRITES, || {
+            format!(
                 "{leader} is still leader although entry {lacked}, committed {} ms ago, is not on its disk",
                 lacks_ns / 1_000_000
-            );
-            (checks::LEADER_WRITES, reason)
+            )
         })
     }
 }
@@ -65,7 +62,7 @@ impl Check for LeaderDiskLag {
                 let since_ns = self.leader.map(|(_, since_ns)| since_ns);
                 if since_ns.is_some_and(|ns| !at.model.is_impaired(leader, SLOW, ns)) {
                     let log = at.durable.log_of(at.media, leader)?;
-                    self.cases.add(checks::LEADER_WRITES, true);
+                    at.cases.add(checks::LEADER_WRITES, true);
                     return self.committed(at.now_ns, index, log.last.max(log.start));
                 }
                 self.leads(at.now_ns, leader);
@@ -74,15 +71,12 @@ impl Check for LeaderDiskLag {
         }
         None
     }
-
-    fn cases(&self) -> Option<&Cases> {
-        Some(&self.cases)
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::observe::fixture::rule;
 
     #[test]
     fn a_leader_that_writes_nothing_for_long_is_found() {
@@ -92,7 +86,6 @@ mod tests {
             assert_eq!(office.committed(1010, 7, 6), None);
             office
         };
-        let rule = |broken: MaybeViolation| broken.map(|(rule, _)| rule);
         assert_eq!(rule(office().committed(1110, 8, 6)), None);
         assert_eq!(rule(office().committed(1111, 8, 6)), Some(checks::LEADER_WRITES));
         assert_eq!(rule(office().committed(1111, 8, 7)), None, "the leader wrote entry 7");

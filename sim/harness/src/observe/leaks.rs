@@ -9,20 +9,10 @@ use mettle_server::probe::MemberStatus;
 
 use crate::member::Member;
 
-/// Each member's resource usage since sampling began.
+/// Each member's minimum usage over all samples with its current number of watchers, and its peak number of watchers.
+/// A single sample may include a heartbeat in flight.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Leftovers(BTreeMap<Member, Usage>);
-
-/// The minimum usage over all samples. A single sample may include a heartbeat in flight.
-#[derive(Clone, Copy, Debug)]
-struct Usage {
-    outbox_bytes: usize,
-    taken_bytes: usize,
-    backlog_bytes: usize,
-    is_beside_taken: bool,
-    /// The current and the peak number of watchers.
-    watchers: (usize, usize),
-}
+pub(crate) struct Leftovers(BTreeMap<Member, (MemberStatus, usize)>);
 
 /// What the harness knows about a member's clients and peers, to interpret its reported usage.
 #[derive(Clone, Copy, Debug, Default)]
@@ -38,36 +28,23 @@ pub(crate) struct LeakContext {
 impl Leftovers {
     /// Records a sample of a member's status.
     pub(crate) fn stands(&mut self, member: Member, now: &MemberStatus) {
-        let MemberStatus {
-            outbox_bytes,
-            taken_bytes,
-            backlog_bytes,
-            is_beside_taken,
-            watchers,
-            ..
-        } = *now;
-        let watchers = (watchers, watchers);
-        let now = Usage { outbox_bytes, taken_bytes, backlog_bytes, is_beside_taken, watchers };
-        let held = self.0.entry(member).or_insert(now);
-        *held = Usage {
-            outbox_bytes: held.outbox_bytes.min(outbox_bytes),
-            taken_bytes: held.taken_bytes.min(taken_bytes),
-            backlog_bytes: held.backlog_bytes.min(backlog_bytes),
-            is_beside_taken: held.is_beside_taken && is_beside_taken,
-            watchers: (watchers.0, held.watchers.1.max(watchers.1)),
-        };
+        let (held, most) = self.0.entry(member).or_insert_with(|| (now.clone(), 0));
+        held.outbox_bytes = held.outbox_bytes.min(now.outbox_bytes);
+        held.taken_bytes = held.taken_bytes.min(now.taken_bytes);
+        held.backlog_bytes = held.backlog_bytes.min(now.backlog_bytes);
+        held.is_beside_taken &= now.is_beside_taken;
+        held.watchers = now.watchers;
+        *most = now.watchers.max(*most);
     }
 
     /// Describes a resource that the member has leaked, if any.
     pub(crate) fn of(&self, member: Member, left: LeakContext) -> Option<String> {
-        let held = self.0.get(&member)?;
+        let (held, most) = self.0.get(&member)?;
+        let queued = if left.lacks_peers { 0 } else { held.outbox_bytes };
         let bytes = [
             (held.taken_bytes, "bytes of proposals against its admission limit"),
             (held.backlog_bytes, "bytes of entries as waiting to be written or applied"),
-            (
-                if left.lacks_peers { 0 } else { held.outbox_bytes },
-                "bytes of messages as queued for peers",
-            ),
+            (queued, "bytes of messages as queued for peers"),
         ];
         if let Some((count, what)) = bytes.into_iter().find(|(count, _)| *count > 0) {
             return Some(format!("{member} is idle but still counts {count} {what}"));
@@ -77,9 +54,8 @@ impl Leftovers {
                 "{member} is receiving no snapshot but still holds the temporary state file for one"
             ));
         }
-        let (now, most) = held.watchers;
-        (now + left.watchers > most + left.newcomers).then(|| {
-            let gone = left.watchers;
+        let (now, gone) = (held.watchers, left.watchers);
+        (now + gone > most + left.newcomers).then(|| {
             format!("{member} did not free closed watchers: it still has {now} of {most} after {gone} were closed")
         })
     }
@@ -88,8 +64,7 @@ impl Leftovers {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    const M1: Member = Member::new(1);
+    use crate::observe::fixture::M1;
 
     fn leak(samples: &[MemberStatus], left: LeakContext) -> Option<String> {
         let mut leftovers = Leftovers::default();

@@ -4,11 +4,11 @@
 
 use std::collections::BTreeMap;
 
-use mettle_scenarios::checks::{self, Cases};
+use mettle_scenarios::checks;
 use mettle_server::probe::Fact;
 
 use super::check::{Check, Context, Event};
-use super::durable::MaybeViolation;
+use super::violation::{MaybeViolation, report_if};
 use crate::member::Member;
 use crate::model::Impairment;
 
@@ -17,7 +17,6 @@ use crate::model::Impairment;
 pub(super) struct LogLength {
     /// The last entry that each member applied while a disk fault could delay its flush.
     excused: BTreeMap<Member, u64>,
-    cases: Cases,
 }
 
 impl Check for LogLength {
@@ -35,18 +34,32 @@ impl Check for LogLength {
         // More entries arrive while the state is flushed. No follower lags at the end of a run.
         let most = 4 * at.settings.log_entries + 500;
         let from = log.start.max(self.excused.get(&member).copied().unwrap_or(0));
-        self.cases.add(checks::LOGS_CUT, true);
-        (log.last > from + most).then(|| {
+        at.cases.add(checks::LOGS_CUT, true);
+        report_if(log.last > from + most, checks::LOGS_CUT, || {
             let (start, last, entries) = (log.start, log.last, log.last - log.start);
-            let reason = format!(
+            format!(
                 "the log of {member} was not truncated: it holds {entries} entries (after index {start} up to {last}), \
                  expected at most {most}"
-            );
-            (checks::LOGS_CUT, reason)
+            )
         })
     }
+}
 
-    fn cases(&self) -> Option<&Cases> {
-        Some(&self.cases)
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::observe::fixture::{Disks, ENTRY_1000, Fixture, M1, M2};
+
+    #[test]
+    fn an_untruncated_log_is_excused_only_by_a_fault_of_its_own_disk() {
+        let found = |log_entries, impaired| {
+            let mut run = Fixture { disks: Disks::of([&[ENTRY_1000]; 3]), ..Fixture::new() };
+            run.rules.settings.log_entries = log_entries;
+            run.rules.model.impair(impaired, Impairment::FaultyDisk, 0);
+            run.check([Event::Fact(Fact::Applied { index: 1000, revision: 1 }), Event::End])
+        };
+        assert!(found(125, M2).is_empty(), "the limit is 1,000 entries");
+        assert_eq!(found(124, M2), [checks::LOGS_CUT]);
+        assert!(found(124, M1).is_empty(), "the fault may have delayed the flush");
     }
 }

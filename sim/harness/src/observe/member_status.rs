@@ -148,9 +148,7 @@ fn range(before: u64, last: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    const M1: Member = Member::new(1);
-    const M2: Member = Member::new(2);
+    use crate::observe::fixture::{M1, M2};
 
     fn named() -> StatusTracker {
         let mut standings = StatusTracker::default();
@@ -199,11 +197,8 @@ mod tests {
     fn steps_that_are_close_together_are_one() {
         let mut standings = named();
         for (at_ns, commit) in [(0, 1), (STEP_NS - 1, 2), (STEP_NS, 3), (STEP_NS + 5, 4)] {
-            standings.stands(
-                at_ns,
-                M1,
-                MemberStatus { commit, durable: 9, ..MemberStatus::default() },
-            );
+            let status = MemberStatus { commit, durable: 9, ..MemberStatus::default() };
+            standings.stands(at_ns, M1, status);
         }
         let progress = standings.take_progress();
         let steps: Vec<(u64, u64)> =

@@ -14,6 +14,8 @@ mod disk_log;
 mod disk_precautions;
 mod durable;
 mod false_alarms;
+#[cfg(test)]
+mod fixture;
 mod follower_commit;
 mod follower_retention;
 #[cfg(madsim)]
@@ -36,6 +38,7 @@ mod simulated_disks;
 #[cfg(any(madsim, test))]
 mod states;
 mod timeouts;
+mod violation;
 mod wait;
 #[cfg(any(madsim, test))]
 mod wal_seal;

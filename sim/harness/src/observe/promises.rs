@@ -5,13 +5,9 @@
 //! violation only once the member takes part in Raft again: a member that detects the loss and refuses to run is
 //! correct. If a fault has damaged its WAL, a member may start a new one, which releases it from its earlier promises.
 
-use std::collections::BTreeMap;
-
 use mettle_scenarios::checks;
-use mettle_scenarios::checks::Cases;
 
-use super::durable::MaybeViolation;
-use crate::member::Member;
+use super::violation::{MaybeViolation, report_if};
 
 /// The hard state and index range of a WAL, either decoded from disk or as reported by a member after recovery.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -36,13 +32,6 @@ pub(super) struct RecoverableLog {
     pub(super) is_damaged: bool,
 }
 
-/// A granted vote.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Vote {
-    pub(super) term: u64,
-    pub(super) candidate: u64,
-}
-
 /// The index up to which a log matches that of the leader of `term`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LogEnd {
@@ -50,16 +39,9 @@ pub(super) struct LogEnd {
     pub(super) index: u64,
 }
 
-/// Each member's votes, acknowledgements and applied index.
+/// One member's votes, acknowledgements and applied index. The caller puts the member's name before each message.
 #[derive(Debug, Default)]
 pub(super) struct Promises {
-    members: BTreeMap<Member, Promise>,
-    /// Counts how often `PROMISES_KEPT` was checked: for each new WAL, and each rejoin of a member with promises.
-    pub(super) cases: Cases,
-}
-
-#[derive(Debug, Default)]
-struct Promise {
     term: u64,
     vote: u64,
     /// The last entry acknowledged in `acknowledged_term`.
@@ -70,114 +52,80 @@ struct Promise {
     /// A description of the promise that the last recovery lost, if any.
     forgot: Option<String>,
     /// Whether the member had made promises before its last start, and has not taken part in Raft since.
-    is_back: bool,
+    pub(super) is_back: bool,
     /// The index that the member must apply next, if known.
     next: Option<u64>,
     /// Whether the member is exempt because a fault makes its disk lose or corrupt writes.
-    is_exempt: bool,
+    pub(super) is_exempt: bool,
 }
 
 impl Promises {
-    fn of(&mut self, member: Member) -> &mut Promise {
-        self.members.entry(member).or_default()
-    }
-
     /// Checks a granted vote against `durable`, the state on the member's disk.
-    pub(super) fn voted(
-        &mut self,
-        member: Member,
-        vote: Vote,
-        durable: LogState,
-    ) -> MaybeViolation {
-        let Vote { term, candidate } = vote;
+    pub(super) fn voted(&mut self, term: u64, candidate: u64, durable: LogState) -> MaybeViolation {
         let LogState { term: durable_term, vote: durable_vote, .. } = durable;
-        let promise = self.of(member);
-        if term >= promise.term {
-            (promise.term, promise.vote) = (term, candidate);
+        if term >= self.term {
+            (self.term, self.vote) = (term, candidate);
         }
         let kept = durable_term > term || durable_term == term && durable_vote == candidate;
-        if kept || promise.is_exempt {
-            return None;
-        }
-        let reason = format!(
-            "{member} voted for {candidate:016x} in term {term} before the vote was durable; its disk has \
-             term {durable_term}, vote {durable_vote:016x}"
-        );
-        Some((checks::VOTE_DURABLE, reason))
+        report_if(!kept && !self.is_exempt, checks::VOTE_DURABLE, || {
+            format!(
+                "voted for {candidate:016x} in term {term} before the vote was durable; its disk has \
+                 term {durable_term}, vote {durable_vote:016x}"
+            )
+        })
     }
 
     /// Checks an acknowledgement against `durable`, the state on the member's disk.
-    pub(super) fn acknowledged(
-        &mut self,
-        member: Member,
-        end: LogEnd,
-        durable: LogState,
-    ) -> MaybeViolation {
+    pub(super) fn acknowledged(&mut self, end: LogEnd, durable: LogState) -> MaybeViolation {
         let LogEnd { term, index } = end;
-        let promise = self.of(member);
-        if term > promise.acknowledged_term {
-            (promise.acknowledged_term, promise.acknowledged) = (term, index);
+        if term > self.acknowledged_term {
+            (self.acknowledged_term, self.acknowledged) = (term, index);
         }
-        if term == promise.acknowledged_term {
-            promise.acknowledged = promise.acknowledged.max(index);
+        if term == self.acknowledged_term {
+            self.acknowledged = self.acknowledged.max(index);
         }
         // Within a term, an acknowledged entry must never be truncated, even by a delayed append.
-        let required = if term == promise.acknowledged_term { promise.acknowledged } else { index };
+        let required = if term == self.acknowledged_term { self.acknowledged } else { index };
         // The leader of a later term may have truncated the log since.
         let kept = durable.term > term || durable.last.max(durable.start) >= required;
-        if kept || promise.is_exempt {
-            return None;
-        }
-        let reason = format!(
-            "{member} acknowledged entries up to {required} to the leader of term {term}, but its log is \
-             durable only up to {}",
-            durable.last.max(durable.start)
-        );
-        Some((checks::ACKNOWLEDGED_DURABLE, reason))
+        report_if(!kept && !self.is_exempt, checks::ACKNOWLEDGED_DURABLE, || {
+            format!(
+                "acknowledged entries up to {required} to the leader of term {term}, but its log is \
+                 durable only up to {}",
+                durable.last.max(durable.start)
+            )
+        })
     }
 
     /// Releases a member from the votes and acknowledgements of an epoch that has ended.
-    pub(super) fn release(&mut self, member: Member) {
-        let promise = self.of(member);
-        let Promise { survived, next, is_exempt, .. } = *promise;
-        *promise = Promise { survived, next, is_exempt, ..Promise::default() };
-    }
-
-    /// Exempts a member whose disk a fault has made unreliable.
-    pub(super) fn exempt(&mut self, member: Member) {
-        self.of(member).is_exempt = true;
-    }
-
-    /// Ends the exemption of a member whose disk has been repaired.
-    pub(super) fn repaired(&mut self, member: Member) {
-        self.of(member).is_exempt = false;
+    pub(super) fn release(&mut self) {
+        let Promises { survived, next, is_exempt, .. } = *self;
+        *self = Promises { survived, next, is_exempt, ..Promises::default() };
     }
 
     /// Records what a member that is about to start can recover from its WAL.
-    pub(super) fn starts(&mut self, member: Member, survived: RecoverableLog) {
-        let promise = self.of(member);
-        promise.survived = Some(survived);
-        promise.next = None;
+    pub(super) fn starts(&mut self, survived: RecoverableLog) {
+        self.survived = Some(survived);
+        self.next = None;
     }
 
     /// Checks what a member recovered against the contents of its WAL, and notes any promise that it lost.
-    pub(super) fn recovered(&mut self, member: Member, read: LogState) -> MaybeViolation {
-        let promise = self.of(member);
-        let survived = promise.survived.take();
+    pub(super) fn recovered(&mut self, read: LogState) -> MaybeViolation {
+        let survived = self.survived.take();
         // No exemption applies here: whatever caused the corruption, the member could have detected it.
         if survived.is_some_and(|survived| survived.is_damaged) {
             let reason = format!(
-                "{member} started from a corrupt WAL: it recovered entries up to {}, but a later record shows \
+                "started from a corrupt WAL: it recovered entries up to {}, but a later record shows \
                  that more had been durable",
                 read.last
             );
             return Some((checks::RECOVERY_WHOLE, reason));
         }
-        if promise.is_exempt {
+        if self.is_exempt {
             return None;
         }
-        promise.forgot = promise.forgotten(read);
-        promise.is_back = promise.term > 0 || promise.acknowledged > 0;
+        self.forgot = self.forgotten(read);
+        self.is_back = self.term > 0 || self.acknowledged > 0;
         let survived = survived?.log;
         if survived == read {
             return None;
@@ -189,7 +137,7 @@ impl Promises {
             )
         };
         let reason = format!(
-            "{member} recovered a log that differs from its WAL: it recovered {}, but the WAL holds {}",
+            "recovered a log that differs from its WAL: it recovered {}, but the WAL holds {}",
             describe(read),
             describe(survived)
         );
@@ -197,46 +145,34 @@ impl Promises {
     }
 
     /// Checks that a member starts a new WAL only if a fault damaged the old one, and clears its promises.
-    pub(super) fn begins_new_log(&mut self, member: Member, is_damaged: bool) -> MaybeViolation {
-        self.cases.add(checks::PROMISES_KEPT, true);
-        let promise = self.of(member);
-        *promise = Promise { is_exempt: promise.is_exempt, ..Promise::default() };
-        (!is_damaged).then(|| {
-            (
-                checks::PROMISES_KEPT,
-                format!("{member} discarded its WAL and started a new one, although no fault had damaged it"),
-            )
+    pub(super) fn begins_new_log(&mut self, is_damaged: bool) -> MaybeViolation {
+        *self = Promises { is_exempt: self.is_exempt, ..Promises::default() };
+        report_if(!is_damaged, checks::PROMISES_KEPT, || {
+            "discarded its WAL and started a new one, although no fault had damaged it".to_owned()
         })
     }
 
     /// Checks that a member that votes, leads or acknowledges lost no promise in its last recovery.
-    pub(super) fn takes_part(&mut self, member: Member) -> MaybeViolation {
-        let is_back = std::mem::take(&mut self.of(member).is_back);
-        self.cases.add(checks::PROMISES_KEPT, is_back);
-        let forgot = self.of(member).forgot.take()?;
-        Some((
-            checks::PROMISES_KEPT,
-            format!("{member} rejoined after losing durable state in a restart: {forgot}"),
-        ))
+    pub(super) fn takes_part(&mut self) -> MaybeViolation {
+        self.is_back = false;
+        let forgot = self.forgot.take()?;
+        let reason = format!("rejoined after losing durable state in a restart: {forgot}");
+        Some((checks::PROMISES_KEPT, reason))
     }
 
     /// Records a member's applied index after it opened its store or installed a snapshot.
-    pub(super) fn stands(&mut self, member: Member, index: u64) {
-        self.of(member).next = Some(index + 1);
+    pub(super) fn stands(&mut self, index: u64) {
+        self.next = Some(index + 1);
     }
 
     /// Checks that a member applies entries in order, without gaps or repeats.
-    pub(super) fn applied(&mut self, member: Member, index: u64) -> MaybeViolation {
-        let next = self.of(member).next.replace(index + 1)?;
-        (index != next).then(|| {
-            let reason =
-                format!("{member} applied entry {index} out of order, expected entry {next}");
-            (checks::APPLIED_IN_ORDER, reason)
+    pub(super) fn applied(&mut self, index: u64) -> MaybeViolation {
+        let next = self.next.replace(index + 1)?;
+        report_if(index != next, checks::APPLIED_IN_ORDER, || {
+            format!("applied entry {index} out of order, expected entry {next}")
         })
     }
-}
 
-impl Promise {
     /// Describes a promise that the recovered state `read` no longer covers, if any.
     fn forgotten(&self, read: LogState) -> Option<String> {
         let LogState { term, vote, .. } = read;
@@ -264,8 +200,9 @@ impl Promise {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::observe::fixture::rule;
 
-    const M2: Member = Member::new(2);
+    const END: LogEnd = LogEnd { term: 3, index: 9 };
 
     fn log(term: u64, vote: u64, last: u64) -> LogState {
         LogState { term, vote, start: 0, last, digest: 7 }
@@ -275,52 +212,36 @@ mod tests {
         RecoverableLog { log, is_damaged: false }
     }
 
-    const VOTE: Vote = Vote { term: 3, candidate: 1 };
-
-    fn end(index: u64) -> LogEnd {
-        LogEnd { term: 3, index }
-    }
-
-    fn rule(broken: &MaybeViolation) -> Option<&'static str> {
-        broken.as_ref().map(|(rule, _)| *rule)
-    }
-
     #[test]
     fn a_vote_is_on_the_disk_when_it_is_given() {
         let mut promises = Promises::default();
-        assert_eq!(promises.voted(M2, VOTE, log(3, 1, 0)), None);
-        assert_eq!(promises.voted(M2, VOTE, log(4, 0, 0)), None, "a later term is durable");
-        assert_eq!(rule(&promises.voted(M2, VOTE, log(3, 0, 0))), Some(checks::VOTE_DURABLE));
-        assert_eq!(rule(&promises.voted(M2, VOTE, log(2, 1, 0))), Some(checks::VOTE_DURABLE));
+        assert_eq!(promises.voted(3, 1, log(3, 1, 0)), None);
+        assert_eq!(promises.voted(3, 1, log(4, 0, 0)), None, "a later term is durable");
+        assert_eq!(rule(promises.voted(3, 1, log(3, 0, 0))), Some(checks::VOTE_DURABLE));
+        assert_eq!(rule(promises.voted(3, 1, log(2, 1, 0))), Some(checks::VOTE_DURABLE));
     }
 
     #[test]
     fn an_entry_is_on_the_disk_when_it_is_acknowledged() {
         let mut promises = Promises::default();
-        assert_eq!(promises.acknowledged(M2, end(9), log(3, 1, 9)), None);
-        assert_eq!(
-            promises.acknowledged(M2, end(9), log(4, 1, 5)),
-            None,
-            "truncated in a later term"
-        );
-        let broken = promises.acknowledged(M2, end(9), log(3, 1, 8));
-        assert_eq!(rule(&broken), Some(checks::ACKNOWLEDGED_DURABLE));
-        assert_eq!(
-            rule(&promises.acknowledged(M2, end(7), log(3, 1, 7))),
-            Some(checks::ACKNOWLEDGED_DURABLE)
-        );
+        let mut acknowledged =
+            |index, log| rule(promises.acknowledged(LogEnd { index, ..END }, log));
+        assert_eq!(acknowledged(9, log(3, 1, 9)), None);
+        assert_eq!(acknowledged(9, log(4, 1, 5)), None, "truncated in a later term");
+        assert_eq!(acknowledged(9, log(3, 1, 8)), Some(checks::ACKNOWLEDGED_DURABLE));
+        assert_eq!(acknowledged(7, log(3, 1, 7)), Some(checks::ACKNOWLEDGED_DURABLE));
         let snapshot = LogState { start: 20, ..log(3, 1, 0) };
-        assert_eq!(promises.acknowledged(M2, end(15), snapshot), None, "covered by the snapshot");
+        assert_eq!(acknowledged(15, snapshot), None, "covered by the snapshot");
     }
 
     #[test]
     fn promises_survive_a_restart() {
         let after = |read: LogState| {
             let mut promises = Promises::default();
-            assert_eq!(promises.voted(M2, VOTE, log(3, 1, 9)), None);
-            assert_eq!(promises.acknowledged(M2, end(9), log(3, 1, 9)), None);
-            assert_eq!(promises.recovered(M2, read), None);
-            rule(&promises.takes_part(M2))
+            assert_eq!(promises.voted(3, 1, log(3, 1, 9)), None);
+            assert_eq!(promises.acknowledged(END, log(3, 1, 9)), None);
+            assert_eq!(promises.recovered(read), None);
+            rule(promises.takes_part())
         };
         assert_eq!(after(log(3, 1, 9)), None);
         assert_eq!(after(log(4, 0, 5)), None, "a later leader may have truncated the log");
@@ -332,68 +253,53 @@ mod tests {
     #[test]
     fn recovery_reads_what_its_log_holds() {
         let mut promises = Promises::default();
-        promises.starts(M2, intact(log(3, 1, 9)));
-        assert_eq!(promises.recovered(M2, log(3, 1, 9)), None);
+        promises.starts(intact(log(3, 1, 9)));
+        assert_eq!(promises.recovered(log(3, 1, 9)), None);
         for other in [log(3, 1, 8), log(3, 0, 9), LogState { digest: 8, ..log(3, 1, 9) }] {
-            promises.starts(M2, intact(log(3, 1, 9)));
-            assert_eq!(
-                rule(&promises.recovered(M2, other)),
-                Some(checks::RECOVERY_WHOLE),
-                "{other:?}"
-            );
+            promises.starts(intact(log(3, 1, 9)));
+            assert_eq!(rule(promises.recovered(other)), Some(checks::RECOVERY_WHOLE), "{other:?}");
         }
     }
 
     #[test]
     fn detectable_corruption_is_never_exempt() {
-        let mut promises = Promises::default();
-        promises.exempt(M2);
-        promises.starts(M2, RecoverableLog { log: log(3, 1, 5), is_damaged: true });
-        assert_eq!(rule(&promises.recovered(M2, log(3, 1, 5))), Some(checks::RECOVERY_WHOLE));
-        promises.starts(M2, intact(log(3, 1, 5)));
-        assert_eq!(promises.recovered(M2, log(3, 1, 5)), None, "a torn tail looks like this too");
+        let mut promises = Promises { is_exempt: true, ..Promises::default() };
+        promises.starts(RecoverableLog { log: log(3, 1, 5), is_damaged: true });
+        assert_eq!(rule(promises.recovered(log(3, 1, 5))), Some(checks::RECOVERY_WHOLE));
+        promises.starts(intact(log(3, 1, 5)));
+        assert_eq!(promises.recovered(log(3, 1, 5)), None, "a torn tail looks like this too");
     }
 
     #[test]
     fn an_unreliable_disk_is_exempt() {
-        let mut promises = Promises::default();
-        promises.exempt(M2);
-        assert_eq!(promises.voted(M2, VOTE, log(2, 1, 0)), None);
-        assert_eq!(promises.acknowledged(M2, end(9), log(3, 1, 8)), None);
-        assert_eq!(promises.recovered(M2, log(2, 1, 0)), None);
-        assert_eq!(promises.takes_part(M2), None);
-    }
-
-    #[test]
-    fn a_repaired_disk_must_hold_promises_again() {
-        let mut promises = Promises::default();
-        promises.exempt(M2);
-        assert_eq!(promises.begins_new_log(M2, true), None);
-        promises.repaired(M2);
-        assert_eq!(rule(&promises.voted(M2, VOTE, log(2, 1, 0))), Some(checks::VOTE_DURABLE));
+        let mut promises = Promises { is_exempt: true, ..Promises::default() };
+        assert_eq!(promises.voted(3, 1, log(2, 1, 0)), None);
+        assert_eq!(promises.acknowledged(END, log(3, 1, 8)), None);
+        assert_eq!(promises.recovered(log(2, 1, 0)), None);
+        assert_eq!(promises.takes_part(), None);
     }
 
     #[test]
     fn a_new_wal_clears_the_promises_of_a_damaged_one() {
         let mut promises = Promises::default();
-        assert_eq!(promises.voted(M2, VOTE, log(3, 1, 9)), None);
-        promises.starts(M2, RecoverableLog { log: log(3, 1, 5), is_damaged: true });
-        assert_eq!(promises.begins_new_log(M2, true), None);
-        assert_eq!(promises.recovered(M2, log(1, 2, 9)), None);
-        assert_eq!(promises.takes_part(M2), None);
-        assert_eq!(rule(&promises.begins_new_log(M2, false)), Some(checks::PROMISES_KEPT));
+        assert_eq!(promises.voted(3, 1, log(3, 1, 9)), None);
+        promises.starts(RecoverableLog { log: log(3, 1, 5), is_damaged: true });
+        assert_eq!(promises.begins_new_log(true), None);
+        assert_eq!(promises.recovered(log(1, 2, 9)), None);
+        assert_eq!(promises.takes_part(), None);
+        assert_eq!(rule(promises.begins_new_log(false)), Some(checks::PROMISES_KEPT));
     }
 
     #[test]
     fn entries_are_applied_one_by_one() {
         let mut promises = Promises::default();
-        assert_eq!(promises.applied(M2, 40), None, "the previous applied index is unknown");
-        assert_eq!(promises.applied(M2, 41), None);
-        assert_eq!(rule(&promises.applied(M2, 43)), Some(checks::APPLIED_IN_ORDER), "a gap");
-        assert_eq!(rule(&promises.applied(M2, 43)), Some(checks::APPLIED_IN_ORDER), "a repeat");
-        promises.stands(M2, 20);
-        assert_eq!(promises.applied(M2, 21), None, "after a restart");
-        promises.starts(M2, intact(LogState::default()));
-        assert_eq!(promises.applied(M2, 5), None);
+        assert_eq!(promises.applied(40), None, "the previous applied index is unknown");
+        assert_eq!(promises.applied(41), None);
+        assert_eq!(rule(promises.applied(43)), Some(checks::APPLIED_IN_ORDER), "a gap");
+        assert_eq!(rule(promises.applied(43)), Some(checks::APPLIED_IN_ORDER), "a repeat");
+        promises.stands(20);
+        assert_eq!(promises.applied(21), None, "after a restart");
+        promises.starts(intact(LogState::default()));
+        assert_eq!(promises.applied(5), None);
     }
 }

@@ -9,30 +9,22 @@ mod serving;
 mod tests;
 mod voting;
 
-use std::collections::BTreeMap;
-
-use mettle_scenarios::checks;
-use mettle_scenarios::checks::Cases;
-use mettle_server::probe::{MessageKind, MessageSummary, RaftEvent, RaftState};
+use mettle_scenarios::checks::{self, Cases};
+use mettle_server::probe::MessageKind::{
+    self, Accepted, Append, Committed, Heartbeat, HeartbeatAnswer, PreVote, PreVoteGranted,
+    Refused, Rejected, Vote,
+};
+use mettle_server::probe::{MessageSummary, RaftEvent, RaftState};
 
 use self::leading::LeaderChecks;
 use self::serving::ServingChecks;
 use self::voting::VoteChecks;
 use super::check::{Check, Context, Event};
-use super::durable::MaybeViolation;
-use crate::member::Member;
+use super::violation::{MaybeViolation, report_if};
 
-/// The protocol checks' state for each member's current incarnation.
+/// The protocol checks' state for one process.
 #[derive(Debug, Default)]
 pub(super) struct ProtocolChecks {
-    members: BTreeMap<Member, MemberChecks>,
-    /// Whether a violation was reported. Only the first is, since such a bug repeats with every message.
-    has_found: bool,
-    pub(super) cases: Cases,
-}
-
-#[derive(Debug, Default)]
-struct MemberChecks {
     step: Option<Step>,
     /// The messages that the member has sent during the current step.
     outgoing: Vec<MessageSummary>,
@@ -50,35 +42,31 @@ struct Step {
     is_from_voter: bool,
 }
 
-impl ProtocolChecks {
-    /// Clears a member's state before it starts.
-    pub(super) fn starts(&mut self, member: Member) {
-        self.members.remove(&member);
+impl Check for ProtocolChecks {
+    fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
+        let Event::Raft(event) = event else { return None };
+        let (rule, reason) = self.check(event, at.cases)?;
+        Some((rule, format!("{} {reason}", at.member)))
     }
 
-    /// Checks one Raft event of a member.
-    pub(super) fn hear(&mut self, member: Member, talk: &RaftEvent<'_>) -> MaybeViolation {
-        if self.has_found {
-            return None;
-        }
-        let (rule, reason) = self.members.entry(member).or_default().hear(talk, &mut self.cases)?;
-        self.has_found = true;
-        Some((rule, format!("{member} {reason}")))
+    fn reports_once(&self) -> bool {
+        true
     }
 }
 
-impl MemberChecks {
-    fn hear(&mut self, talk: &RaftEvent<'_>, cases: &mut Cases) -> MaybeViolation {
-        match *talk {
+impl ProtocolChecks {
+    fn check(&mut self, event: &RaftEvent<'_>, cases: &mut Cases) -> MaybeViolation {
+        match *event {
             RaftEvent::Tick(own) => {
                 self.voting.tick(&own);
                 self.leading.tick(&own, cases).or(self.serving.tick(&own, cases))
             }
             RaftEvent::Hears(own, incoming) => {
-                self.voting.hears(&own, incoming);
-                self.leading.hears(&own, incoming);
+                self.voting.receive(&own, incoming);
+                self.leading.receive(&own, incoming);
                 let is_from_voter = own.voters.contains(&incoming.peer);
-                self.step = Some(Step { incoming, own: without_voters(&own), is_from_voter });
+                let own = RaftState { voters: &[], ..own };
+                self.step = Some(Step { incoming, own, is_from_voter });
                 self.outgoing.clear();
                 None
             }
@@ -86,7 +74,7 @@ impl MemberChecks {
                 if self.step.is_some() {
                     self.outgoing.push(note);
                 }
-                self.voting.says(self.step.as_ref(), note, cases).or(self.leading.says(note, cases))
+                self.voting.send(self.step.as_ref(), note, cases).or(self.leading.send(note, cases))
             }
             RaftEvent::Acted(term) => {
                 let (step, outgoing) = (self.step.take()?, &self.outgoing[..]);
@@ -102,44 +90,17 @@ impl MemberChecks {
             RaftEvent::Confirms(own, (by, name), index) => {
                 self.leading.confirms(&own, by, name, index, cases)
             }
-            RaftEvent::BeginsReads => {
-                self.serving.begins_reads();
-                None
+            RaftEvent::BeginsReads | RaftEvent::Seeks(_) | RaftEvent::Finds(_) => {
+                self.serving.read(event, cases)
             }
-            RaftEvent::Seeks(name) => {
-                self.serving.seeks(name);
-                None
-            }
-            RaftEvent::Finds(name) => self.serving.finds(name, cases),
             RaftEvent::Chooses(own, transferee) => self.leading.chooses(&own, transferee, cases),
         }
     }
 }
 
-fn without_voters(own: &RaftState<'_>) -> RaftState<'static> {
-    RaftState {
-        id: own.id,
-        term: own.term,
-        leader: own.leader,
-        first: own.first,
-        last: own.last,
-        last_term: own.last_term,
-        durable: own.durable,
-        commit: own.commit,
-        applied: own.applied,
-        idle_ticks: own.idle_ticks,
-        voters: &[],
-        election_ticks: own.election_ticks,
-        heartbeat_ticks: own.heartbeat_ticks,
-    }
-}
-
 /// Returns whether this is one of the messages that a leader sends continually, and that no other member sends.
 fn is_of_a_leader(word: MessageKind) -> bool {
-    matches!(
-        word,
-        MessageKind::Append { .. } | MessageKind::Committed(_) | MessageKind::Heartbeat { .. }
-    )
+    matches!(word, Append { .. } | Committed(_) | Heartbeat { .. })
 }
 
 /// Checks that a step rejects a message of a lower term and adopts a higher term. `after` is the term after the step.
@@ -154,18 +115,10 @@ fn check_terms(
     let is_old = term < before && word != MessageKind::Snapshot;
     let is_news = |note: &MessageSummary| {
         (note.peer, note.term) == (peer, before)
-            && matches!(
-                note.word,
-                MessageKind::Refused | MessageKind::Rejected(_) | MessageKind::HeartbeatAnswer(0)
-            )
+            && matches!(note.word, Refused | Rejected(_) | HeartbeatAnswer(0))
     };
-    let asks = is_of_a_leader(word) || matches!(word, MessageKind::PreVote(_));
-    let may_stay = matches!(
-        word,
-        MessageKind::PreVote(_)
-            | MessageKind::PreVoteGranted
-            | MessageKind::Vote { transfer: false, .. }
-    );
+    let asks = is_of_a_leader(word) || matches!(word, PreVote(_));
+    let may_stay = matches!(word, PreVote(_) | PreVoteGranted | Vote { transfer: false, .. });
     cases.add(checks::TERMS_KEPT, is_old || term > before && !may_stay);
     let wrong = if is_old && (after != before || !outgoing.iter().all(is_news)) {
         "acted on the stale message"
@@ -176,55 +129,28 @@ fn check_terms(
     } else {
         return None;
     };
-    Some((
-        checks::TERMS_KEPT,
-        format!("received {word:?} of term {term} while in term {before}, and {wrong}"),
-    ))
+    let reason = format!("received {word:?} of term {term} while in term {before}, and {wrong}");
+    Some((checks::TERMS_KEPT, reason))
 }
 
 /// Checks that a follower sends a valid response to an append or a heartbeat.
 fn check_response(step: &Step, outgoing: &[MessageSummary], cases: &mut Cases) -> MaybeViolation {
     let Step { incoming, own, .. } = step;
     let fits = |note: &MessageSummary| match (incoming.word, note.word) {
-        (MessageKind::Heartbeat { round, .. }, MessageKind::HeartbeatAnswer(answered)) => {
-            round == answered
-        }
-        (MessageKind::Append { last, .. }, MessageKind::Accepted(index)) => {
-            index == last || index == own.commit
-        }
-        (MessageKind::Append { prev, .. }, MessageKind::Rejected(hint)) => {
-            hint <= prev.min(own.last)
-        }
+        (Heartbeat { round, .. }, HeartbeatAnswer(answered)) => round == answered,
+        (Append { last, .. }, Accepted(index)) => index == last || index == own.commit,
+        (Append { prev, .. }, Rejected(hint)) => hint <= prev.min(own.last),
         _ => false,
     };
     let is_due =
-        matches!(incoming.word, MessageKind::Append { .. } | MessageKind::Heartbeat { .. })
-            && incoming.term >= own.term;
+        matches!(incoming.word, Append { .. } | Heartbeat { .. }) && incoming.term >= own.term;
     cases.add(checks::LEADER_ANSWERED, is_due);
-    (is_due && !outgoing.iter().any(fits)).then(|| {
+    report_if(is_due && !outgoing.iter().any(fits), checks::LEADER_ANSWERED, || {
         let (word, term, last) = (incoming.word, incoming.term, own.last);
         let sent: Vec<MessageKind> = outgoing.iter().map(|note| note.word).collect();
-        (
-            checks::LEADER_ANSWERED,
-            format!(
-                "sent no valid response to its leader: it received {word:?} in term {term} with \
-                 last index {last}, and sent {sent:?}"
-            ),
+        format!(
+            "sent no valid response to its leader: it received {word:?} in term {term} with \
+             last index {last}, and sent {sent:?}"
         )
     })
-}
-
-impl Check for ProtocolChecks {
-    fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
-        match event {
-            Event::Starting => self.starts(at.member),
-            Event::Raft(event) => return self.hear(at.member, event),
-            _ => {}
-        }
-        None
-    }
-
-    fn cases(&self) -> Option<&Cases> {
-        Some(&self.cases)
-    }
 }

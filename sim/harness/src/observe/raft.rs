@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 use mettle_scenarios::checks;
 
 use super::disk_log::WalSource;
-use super::durable::{Durable, MaybeViolation};
-use super::promises::{LogEnd, Vote};
+use super::durable::Durable;
+use super::promises::LogEnd;
+use super::violation::{MaybeViolation, report_if};
 use crate::member::Member;
 
 /// The last entry of a log. The ordering is Raft's "more up to date".
@@ -33,15 +34,8 @@ pub(super) struct Raft {
 
 impl Raft {
     /// Records a vote, with the last entry of the voter's log.
-    pub(super) fn voted(
-        &mut self,
-        member: Member,
-        vote: Vote,
-        durable: &mut Durable,
-        media: &dyn WalSource,
-    ) {
-        let last = durable.last_entry(media, member);
-        self.votes.entry((vote.term, vote.candidate)).or_default().push((member, last));
+    pub(super) fn voted(&mut self, term: u64, candidate: u64, voter: Voter) {
+        self.votes.entry((term, candidate)).or_default().push(voter);
     }
 
     /// Checks that a new leader's log is as up to date as those of its voters, and has all committed entries.
@@ -53,9 +47,7 @@ impl Raft {
     ) -> Vec<MaybeViolation> {
         self.votes = self.votes.split_off(&(term, 0));
         let mut ballots = self.votes.range((term, 0)..=(term, u64::MAX)).map(|(_, voters)| voters);
-        let own = |voters: &[Voter]| {
-            voters.iter().find(|(voter, _)| *voter == member).map(|(_, last)| *last)
-        };
+        let own = |voters: &[Voter]| Some(voters.iter().find(|(voter, _)| *voter == member)?.1);
         // The leader's own vote identifies its ballot. Without that vote, its log may not be on disk yet.
         let Some((voters, own)) = ballots.find_map(|voters| Some((voters, own(voters)?))) else {
             return Vec::new();
@@ -116,13 +108,12 @@ impl Raft {
         durable: &Durable,
     ) -> MaybeViolation {
         let (sealed, quorum) = durable.sealed_in(led);
-        (sealed < quorum).then(|| {
-            let reason = format!(
+        report_if(sealed < quorum, checks::OWN_TERM_COMMITS, || {
+            format!(
                 "the leader of term {led} committed entry {} of earlier term {}, although only {sealed} logs \
                  have an entry of term {led}; a quorum is {quorum}",
                 entry.index, entry.term
-            );
-            (checks::OWN_TERM_COMMITS, reason)
+            )
         })
     }
 }

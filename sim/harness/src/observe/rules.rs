@@ -16,9 +16,10 @@ use mettle_server::probe::{Fact, RaftEvent};
 use super::case_counts::checks_of;
 use super::check::{Checks, Context, Event, Settings};
 use super::disk_log::{EntryId, WalSource};
-use super::durable::{Damage, Durable, MaybeViolation};
+use super::durable::{Damage, Durable};
 use super::promises::Promises;
 use super::raft::Raft;
+use super::violation::MaybeViolation;
 #[cfg(madsim)]
 use super::wal_seal::{self, IdleWals};
 use crate::member::Member;
@@ -42,7 +43,7 @@ const OF_ONE_MEMBER: [&str; 4] = [
 pub struct Rules {
     leader_of: BTreeMap<u64, Member>,
     vote_of: BTreeMap<(Member, u64), u64>,
-    committed: BTreeMap<u64, (u64, u32, Member)>,
+    committed: BTreeMap<u64, (EntryId, Member)>,
     applied: BTreeMap<u64, (i64, Member)>,
     applied_by: BTreeMap<Member, (u64, i64)>,
     /// The member that stores no keys, and so has no revision to compare.
@@ -53,12 +54,11 @@ pub struct Rules {
     digested: BTreeMap<u64, (u32, Member, StateParts)>,
     /// The checksum of each part of a member's state, held until the member reports the digest of the whole state.
     next_parts: StateParts,
-    durable: Durable,
-    promises: Promises,
-
+    pub(super) durable: Durable,
+    promises: BTreeMap<Member, Promises>,
     raft: Raft,
     checks: Checks,
-    settings: Settings,
+    pub(super) settings: Settings,
     pub(super) model: Model,
     /// Whether members may have different histories, so that each can be compared only with itself.
     is_between_epochs: bool,
@@ -82,11 +82,8 @@ impl Rules {
     pub fn new(members: u32, reader: Option<LogReader>) -> Rules {
         let durable = reader.map(|reader| Durable::new(members, reader)).unwrap_or_default();
         let takes_precautions = reader.is_some_and(|reader| reader().is_wary());
-        Rules {
-            durable,
-            settings: Settings { takes_precautions, ..Settings::default() },
-            ..Rules::default()
-        }
+        let settings = Settings { takes_precautions, ..Settings::default() };
+        Rules { durable, settings, ..Rules::default() }
     }
 
     /// Creates the checks for a run, including those that depend on the plan's settings.
@@ -110,14 +107,15 @@ impl Rules {
             && self.inherited_index > 0
             && self.committed.is_empty()
         {
-            self.inherited_index = self
-                .inherited_index
-                .max(self.durable.log_of(media, member).map_or(0, |log| log.last));
+            let last = self.durable.log_of(media, member).map_or(0, |log| log.last);
+            self.inherited_index = self.inherited_index.max(last);
         }
         let broken = match fact {
             Fact::BecameLeader { term } => self.leader(now_ns, member, term),
             Fact::Voted { term, candidate } => self.vote(member, term, candidate),
-            Fact::Committed { index, term, crc } => self.commit(member, index, term, crc),
+            Fact::Committed { index, term, crc } => {
+                self.commit(member, index, EntryId { term, crc })
+            }
             Fact::Applied { index, revision } => self.apply(member, index, revision),
             Fact::Hashed { revision, compact_revision, hash } => {
                 self.hash(member, revision, compact_revision, hash)
@@ -164,8 +162,8 @@ impl Rules {
         media: &dyn WalSource,
     ) {
         let leader = self.leader_now();
-        let Rules { model, settings, durable, .. } = self;
-        let mut at = Context { now_ns, member, leader, model, settings, durable, media };
+        let Rules { model, settings, durable, cases, .. } = self;
+        let mut at = Context { now_ns, member, leader, model, settings, durable, media, cases };
         for (rule, reason) in self.checks.on(event, &mut at, !self.is_between_epochs) {
             self.violations.push(Violation { rule, reason, at_ns: now_ns });
         }
@@ -175,31 +173,24 @@ impl Rules {
         !self.is_between_epochs || OF_ONE_MEMBER.contains(&rule)
     }
 
-    /// Returns whether a member's WAL durably holds an entry or starts after a snapshot.
-    #[cfg(madsim)]
-    pub(super) fn holds_a_log(&mut self, member: Member, media: &dyn WalSource) -> bool {
-        self.durable.log_of(media, member).is_some_and(|log| log.last > 0)
-    }
-
     /// Resets a member's per-incarnation state before it starts, and notes the WAL contents that it must recover.
     pub fn starts(&mut self, member: Member, media: &dyn WalSource) {
         self.in_office.remove(&member);
         self.committed_by.remove(&member);
-        self.check(0, member, Event::Starting, media);
+        self.checks.begin_process(member);
+        let promises = self.promises.entry(member).or_default();
         if self.is_between_epochs {
-            self.promises.release(member);
+            promises.release();
         }
         if let Some(survived) = self.durable.readable(media, member) {
-            self.promises.starts(member, survived);
+            promises.starts(survived);
         }
     }
 
     /// Records that a fault is about to damage a member's disk.
     pub fn disk_damaged(&mut self, member: Member, damage: Damage, media: &dyn WalSource) {
         // Only ongoing damage exempts a member from the checks. The member must detect one-time damage itself.
-        if damage == Damage::FromNowOn {
-            self.promises.exempt(member);
-        }
+        self.promises.entry(member).or_default().is_exempt |= damage == Damage::FromNowOn;
         self.durable.damage(media, member, damage);
     }
 
@@ -216,14 +207,8 @@ impl Rules {
     /// Records that a member's disk is fully repaired. All checks apply to it again, and only new damage justifies a
     /// new WAL.
     pub fn disk_repaired(&mut self, member: Member) {
-        self.promises.repaired(member);
+        self.promises.entry(member).or_default().is_exempt = false;
         self.durable.repaired(member);
-    }
-
-    /// Records whether a member counts toward quorums: false just before its removal, true once it is a voter.
-    #[cfg(madsim)]
-    pub(super) fn has_vote(&mut self, member: Member, has_vote: bool) {
-        self.durable.has_vote(member, has_vote);
     }
 
     /// Checks that a member's WAL is sealed if it has not grown since the last call. Calls must be over a second apart.
@@ -286,12 +271,8 @@ impl Rules {
 
     /// Returns how many times each check was evaluated in a situation where it could have failed.
     pub fn examined(&self) -> BTreeMap<&'static str, u64> {
-        let own = [&self.cases, &self.durable.cases, &self.promises.cases];
-        let mut sum = Cases::default();
-        for (check, cases) in own.into_iter().chain(self.checks.cases()).flat_map(Cases::counts) {
-            sum.add(check, cases);
-        }
-        sum.counts().collect()
+        // `Durable` counts only a check of its own.
+        self.cases.counts().chain(self.durable.cases.counts()).collect()
     }
 
     /// Takes the record of which candidate started each term.

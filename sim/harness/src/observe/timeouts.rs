@@ -3,36 +3,30 @@
 //! Other mechanisms hide equal timeouts from clients, so the drawn values themselves are checked.
 
 use mettle_scenarios::checks;
+use mettle_server::probe::Fact;
 
 use super::check::{Check, Context, Event};
-use super::durable::MaybeViolation;
-use crate::member::Member;
-use mettle_server::probe::Fact;
+use super::violation::{MaybeViolation, report_if};
 
 /// A correct server fails the check in at most one of this many runs. Only the first draws of a run count, so the rate
 /// does not grow with the length of the run.
 const ODDS: u64 = 10_000_000_000;
 
-/// The state of the check over the timeouts drawn so far.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) enum Timeouts {
-    /// No timeout has been drawn.
-    #[default]
-    NoDraws,
-    /// All timeouts so far equalled `ticks`. With proper randomization, that has a probability of 1 in `odds`.
-    Equal { ticks: u32, draws: u32, odds: u64 },
-    /// The check is decided: two draws differed, or a violation was reported.
-    Decided,
+/// The timeouts drawn so far. Each must be uniform in `timeout_ticks..2 * timeout_ticks`.
+#[derive(Debug, Default)]
+pub(super) struct Timeouts {
+    first: Option<u32>,
+    draws: u32,
+    /// With proper randomization, all draws equal the first with a probability of 1 in this many.
+    odds: u64,
+    /// Whether two draws differed, or equal draws were reported.
+    is_decided: bool,
 }
 
-impl Timeouts {
-    /// Checks a drawn timeout `ticks`, which must be uniform in `timeout_ticks..2 * timeout_ticks`.
-    pub(super) fn drawn(
-        &mut self,
-        member: Member,
-        ticks: u32,
-        timeout_ticks: u32,
-    ) -> MaybeViolation {
+impl Check for Timeouts {
+    fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
+        let Event::Fact(Fact::Waits { ticks, timeout_ticks }) = event else { return None };
+        let member = at.member;
         if ticks < timeout_ticks || ticks - timeout_ticks >= timeout_ticks {
             let reason = format!(
                 "{member} drew an election timeout of {ticks} ticks, expected at least {timeout_ticks} and less \
@@ -40,45 +34,30 @@ impl Timeouts {
             );
             return Some((checks::TIMEOUTS_IN_RANGE, reason));
         }
-        let (draws, odds) = match *self {
-            Timeouts::NoDraws => (1, 1),
-            Timeouts::Equal { ticks: first, draws, odds } if first == ticks => {
-                (draws + 1, odds.saturating_mul(u64::from(timeout_ticks)))
-            }
-            Timeouts::Equal { .. } | Timeouts::Decided => {
-                *self = Timeouts::Decided;
-                return None;
-            }
-        };
-        if odds < ODDS {
-            *self = Timeouts::Equal { ticks, draws, odds };
+        self.is_decided |= *self.first.get_or_insert(ticks) != ticks;
+        if self.is_decided {
             return None;
         }
-        *self = Timeouts::Decided;
-        Some((
-            checks::TIMEOUTS_DIFFER,
+        self.draws += 1;
+        let draws = self.draws;
+        self.odds = if draws == 1 { 1 } else { self.odds.saturating_mul(timeout_ticks.into()) };
+        self.is_decided = self.odds >= ODDS;
+        report_if(self.is_decided, checks::TIMEOUTS_DIFFER, || {
             format!(
                 "election timeouts are not randomized: the first {draws} were all {ticks} ticks"
-            ),
-        ))
-    }
-}
-
-impl Check for Timeouts {
-    fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
-        let Event::Fact(Fact::Waits { ticks, timeout_ticks }) = event else { return None };
-        self.drawn(at.member, ticks, timeout_ticks)
+            )
+        })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::observe::fixture::Fixture;
 
     fn broken(draws: &[u32], timeout_ticks: u32) -> Vec<&'static str> {
-        let mut timeouts = Timeouts::default();
-        let draw = |ticks: &u32| timeouts.drawn(Member::new(1), *ticks, timeout_ticks);
-        draws.iter().filter_map(draw).map(|(rule, _)| rule).collect()
+        let draw = |&ticks| Event::Fact(Fact::Waits { ticks, timeout_ticks });
+        Fixture::new().check(draws.iter().map(draw))
     }
 
     #[test]

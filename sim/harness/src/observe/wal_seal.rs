@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use mettle_scenarios::checks;
 
-use super::durable::MaybeViolation;
+use super::violation::{MaybeViolation, report_if};
 use crate::member::Member;
 
 /// The end of a WAL on disk.
@@ -32,12 +32,11 @@ impl IdleWals {
 
 /// Checks that an idle WAL is sealed.
 pub(super) fn check_sealed(member: Member, tail: Tail) -> MaybeViolation {
-    (!tail.is_sealed).then(|| {
-        let reason = format!(
+    report_if(!tail.is_sealed, checks::IDLE_SEALED, || {
+        format!(
             "the WAL of {member} has been idle for a second but is not sealed, so corruption of its last \
              record would be mistaken for a torn write"
-        );
-        (checks::IDLE_SEALED, reason)
+        )
     })
 }
 

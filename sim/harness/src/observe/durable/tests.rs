@@ -6,13 +6,12 @@ use std::sync::LazyLock;
 
 use bytes::Bytes;
 use mettle_platform::real::platform;
-use mettle_scenarios::checks;
 use mettle_server::consensus::types::{AppendBatch, AppendToken, Entry, Payload};
 use mettle_server::identity::Identity;
 use mettle_server::wal::{Options, Scan, Wal};
 
 use super::*;
-use crate::observe::disk_log::Segment;
+use crate::observe::fixture::{Disks, M2, rule};
 
 /// Returns a WAL's bytes after each of five synced single-entry batches. Entry 3 is written twice, in different terms.
 fn log(member: u64) -> Vec<Vec<u8>> {
@@ -50,32 +49,13 @@ fn entry(index: u64, term: u64) -> EntryId {
 /// The WALs of three members, written once and shared by all tests.
 static LOGS: LazyLock<Vec<Vec<Vec<u8>>>> = LazyLock::new(|| (1..=3).map(log).collect());
 
-/// The durable part of each member's WAL: its file id and the number of batches.
-struct Disks {
-    durable: Vec<(u32, usize)>,
-}
-
-impl Disks {
-    fn new() -> Disks {
-        Disks { durable: vec![(1, 0); 3] }
-    }
-}
-
-impl WalSource for Disks {
-    fn log_version(&self, member: Member) -> u64 {
-        let (file, batches) = self.durable[member.index()];
-        u64::from(file) << 32 | batches as u64
-    }
-
-    fn log(&self, member: Member, see: &mut dyn FnMut(&[Segment<'_>])) {
-        let (file, batches) = self.durable[member.index()];
-        let state = batches.checked_sub(1).map(|last| &LOGS[member.index()][last]);
-        see(&[(1, file, state.map_or(&[][..], |bytes| bytes))]);
-    }
-
-    fn readable_log(&self, member: Member, see: &mut dyn FnMut(&[Segment<'_>])) {
-        self.log(member, see);
-    }
+/// Returns disks with the durable part of each member's WAL, given as its file id and its number of batches.
+fn holding(durable: [(u32, usize); 3]) -> Disks {
+    let logs = std::array::from_fn(|member| match durable[member] {
+        (file, 0) => (file, &[][..]),
+        (file, batches) => (file, &LOGS[member][batches - 1][..]),
+    });
+    Disks { logs, ..Disks::default() }
 }
 
 /// Returns an oracle for three members.
@@ -83,16 +63,11 @@ fn three() -> Durable {
     Durable::new(3, || Box::new(Scan::default()))
 }
 
-fn rule(broken: &MaybeViolation) -> Option<&'static str> {
-    broken.as_ref().map(|(rule, _)| *rule)
-}
-
 #[test]
 fn a_commit_needs_the_disks_of_a_quorum() {
-    let (mut durable, mut disks) = (three(), Disks::new());
-    disks.durable = vec![(1, 2), (1, 1), (1, 0)];
+    let (mut durable, disks) = (three(), holding([(1, 2), (1, 1), (1, 0)]));
     assert_eq!(durable.committed(&disks, 1, entry(1, 1)), None);
-    assert_eq!(durable.applied(&disks, Member::new(2), 1), None);
+    assert_eq!(durable.applied(&disks, M2, 1), None);
     let broken = durable.committed(&disks, 2, entry(2, 1)).unwrap();
     assert_eq!(broken.0, checks::COMMITTED_DURABLE);
     assert_eq!(
@@ -103,106 +78,97 @@ fn a_commit_needs_the_disks_of_a_quorum() {
 
 #[test]
 fn a_quorum_is_one_of_the_members_that_vote() {
-    let (mut durable, mut disks) = (three(), Disks::new());
-    disks.durable = vec![(1, 2), (1, 0), (1, 0)];
-    durable.has_vote(Member::new(2), false);
-    assert_eq!(rule(&durable.committed(&disks, 1, entry(1, 1))), Some(checks::COMMITTED_DURABLE));
+    let (mut durable, disks) = (three(), holding([(1, 2), (1, 0), (1, 0)]));
+    durable.has_vote(M2, false);
+    assert_eq!(rule(durable.committed(&disks, 1, entry(1, 1))), Some(checks::COMMITTED_DURABLE));
     let mut durable = three();
-    durable.has_vote(Member::new(2), false);
+    durable.has_vote(M2, false);
     durable.has_vote(Member::new(3), false);
     assert_eq!(durable.committed(&disks, 1, entry(1, 1)), None, "m1 is the only voter");
     durable.has_vote(Member::new(3), true);
     assert_eq!(durable.at_the_end(&disks), None, "the quorum was 1 at the commit");
-    assert_eq!(rule(&durable.committed(&disks, 2, entry(2, 1))), Some(checks::COMMITTED_DURABLE));
+    assert_eq!(rule(durable.committed(&disks, 2, entry(2, 1))), Some(checks::COMMITTED_DURABLE));
 }
 
 #[test]
 fn another_entry_in_its_place_does_not_count() {
-    let (mut durable, mut disks) = (three(), Disks::new());
-    disks.durable = vec![(1, 4), (1, 3), (1, 3)];
-    assert_eq!(rule(&durable.committed(&disks, 3, entry(3, 2))), Some(checks::COMMITTED_DURABLE));
-    let mut durable = three();
-    disks.durable = vec![(1, 4), (1, 5), (1, 3)];
+    let (mut durable, disks) = (three(), holding([(1, 4), (1, 3), (1, 3)]));
+    assert_eq!(rule(durable.committed(&disks, 3, entry(3, 2))), Some(checks::COMMITTED_DURABLE));
+    let (mut durable, disks) = (three(), holding([(1, 4), (1, 5), (1, 3)]));
     assert_eq!(durable.committed(&disks, 3, entry(3, 2)), None);
 }
 
 #[test]
 fn a_member_applies_what_its_own_disk_holds() {
-    let (mut durable, mut disks) = (three(), Disks::new());
-    disks.durable = vec![(1, 2), (1, 2), (1, 1)];
+    let (mut durable, disks) = (three(), holding([(1, 2), (1, 2), (1, 1)]));
     assert_eq!(durable.committed(&disks, 2, entry(2, 1)), None);
-    assert_eq!(rule(&durable.applied(&disks, Member::new(3), 2)), Some(checks::APPLIED_DURABLE));
+    assert_eq!(rule(durable.applied(&disks, Member::new(3), 2)), Some(checks::APPLIED_DURABLE));
 }
 
 #[test]
 fn committed_entries_must_stay_durable() {
-    let (mut durable, mut disks) = (three(), Disks::new());
-    disks.durable = vec![(1, 2), (1, 2), (1, 0)];
+    let (mut durable, disks) = (three(), holding([(1, 2), (1, 2), (1, 0)]));
     assert_eq!(durable.committed(&disks, 2, entry(2, 1)), None);
     // Replacing a WAL with an identical copy at startup loses nothing.
-    disks.durable = vec![(8, 2), (1, 2), (1, 0)];
+    let disks = holding([(8, 2), (1, 2), (1, 0)]);
     assert_eq!(durable.at_the_end(&disks), None);
-    disks.durable = vec![(9, 1), (1, 2), (1, 0)];
-    assert_eq!(rule(&durable.at_the_end(&disks)), Some(checks::COMMITTED_DURABLE));
+    let disks = holding([(9, 1), (1, 2), (1, 0)]);
+    assert_eq!(rule(durable.at_the_end(&disks)), Some(checks::COMMITTED_DURABLE));
 }
 
 #[test]
 fn a_disk_that_a_fault_replaced_counts_for_what_it_held() {
-    let (mut durable, mut disks) = (three(), Disks::new());
-    disks.durable = vec![(1, 2), (1, 2), (1, 0)];
+    let (mut durable, disks) = (three(), holding([(1, 2), (1, 2), (1, 0)]));
     assert_eq!(durable.committed(&disks, 2, entry(2, 1)), None);
-    durable.damage(&disks, Member::new(2), Damage::Once);
-    disks.durable = vec![(1, 4), (2, 0), (1, 0)];
+    durable.damage(&disks, M2, Damage::Once);
+    let disks = holding([(1, 4), (2, 0), (1, 0)]);
     assert_eq!(durable.recheck(), None, "the fault lost the entry, not the server");
     let broken = durable.committed(&disks, 3, entry(3, 2));
-    assert_eq!(rule(&broken), Some(checks::COMMITTED_DURABLE), "m2 never held entry 3");
+    assert_eq!(rule(broken), Some(checks::COMMITTED_DURABLE), "m2 never held entry 3");
 }
 
 #[test]
 fn only_an_unreliable_disk_counts_as_holding_everything() {
-    let (mut durable, mut disks) = (three(), Disks::new());
-    durable.damage(&disks, Member::new(2), Damage::FromNowOn);
-    disks.durable = vec![(1, 1), (1, 0), (1, 0)];
+    let (mut durable, disks) = (three(), holding([(1, 0); 3]));
+    durable.damage(&disks, M2, Damage::FromNowOn);
+    let disks = holding([(1, 1), (1, 0), (1, 0)]);
     assert_eq!(durable.committed(&disks, 1, entry(1, 1)), None);
-    assert_eq!(durable.applied(&disks, Member::new(2), 1), None);
+    assert_eq!(durable.applied(&disks, M2, 1), None);
     let broken = durable.committed(&disks, 2, entry(2, 1));
-    assert_eq!(rule(&broken), Some(checks::COMMITTED_DURABLE), "no intact disk holds entry 2");
+    assert_eq!(rule(broken), Some(checks::COMMITTED_DURABLE), "no intact disk holds entry 2");
 }
 
 #[test]
 fn a_lost_log_counts_until_its_member_takes_part_with_another() {
-    let (m2, mut disks) = (Member::new(2), Disks::new());
-    let begun_anew = |disks: &mut Disks, batches| {
-        let mut durable = three();
-        disks.durable = vec![(1, 2), (1, 2), (1, 0)];
-        assert_eq!(durable.committed(disks, 2, entry(2, 1)), None);
-        durable.damage(disks, m2, Damage::Once);
-        disks.durable[1] = (2, 0);
-        assert_eq!(durable.takes_part(disks, m2), None, "m2 has not started a new WAL");
-        durable.begins_new_log(m2);
-        disks.durable[1] = (2, batches);
+    let with_new_log = |batches| holding([(1, 2), (2, batches), (1, 0)]);
+    let begun_anew = || {
+        let (mut durable, disks) = (three(), holding([(1, 2), (1, 2), (1, 0)]));
+        assert_eq!(durable.committed(&disks, 2, entry(2, 1)), None);
+        durable.damage(&disks, M2, Damage::Once);
+        assert_eq!(durable.takes_part(&with_new_log(0), M2), None, "m2 has not started a new WAL");
+        durable.begins_new_log(M2);
         durable
     };
-    assert_eq!(begun_anew(&mut disks, 1).at_the_end(&disks), None, "m2 has not rejoined");
-    let broken = begun_anew(&mut disks, 1).takes_part(&disks, m2);
-    assert_eq!(rule(&broken), Some(checks::COMMITTED_DURABLE), "the new log lacks entry 2");
-    assert_eq!(begun_anew(&mut disks, 2).takes_part(&disks, m2), None);
+    assert_eq!(begun_anew().at_the_end(&with_new_log(1)), None, "m2 has not rejoined");
+    let broken = begun_anew().takes_part(&with_new_log(1), M2);
+    assert_eq!(rule(broken), Some(checks::COMMITTED_DURABLE), "the new log lacks entry 2");
+    assert_eq!(begun_anew().takes_part(&with_new_log(2), M2), None);
 }
 
 #[test]
 fn a_repaired_disk_counts_for_what_it_holds_again() {
-    let (mut durable, mut disks, m2) = (three(), Disks::new(), Member::new(2));
-    durable.damage(&disks, m2, Damage::FromNowOn);
-    disks.durable = vec![(1, 1), (1, 0), (1, 0)];
+    let (mut durable, disks) = (three(), holding([(1, 0); 3]));
+    durable.damage(&disks, M2, Damage::FromNowOn);
+    let disks = holding([(1, 1), (1, 0), (1, 0)]);
     assert_eq!(durable.committed(&disks, 1, entry(1, 1)), None);
     assert_eq!(durable.last_committed(), 1);
-    assert!(!durable.has_caught_up(&disks, m2, 1), "the WAL of m2 is empty");
-    durable.begins_new_log(m2);
-    disks.durable = vec![(1, 2), (2, 1), (1, 0)];
-    assert!(!durable.has_caught_up(&disks, m2, 1), "m2 has not rejoined");
-    assert_eq!(durable.takes_part(&disks, m2), None);
-    assert!(durable.has_caught_up(&disks, m2, 1));
-    durable.repaired(m2);
-    assert!(!durable.is_damaged(m2));
-    assert_eq!(rule(&durable.committed(&disks, 2, entry(2, 1))), Some(checks::COMMITTED_DURABLE));
+    assert!(!durable.has_caught_up(&disks, M2, 1), "the WAL of m2 is empty");
+    durable.begins_new_log(M2);
+    let disks = holding([(1, 2), (2, 1), (1, 0)]);
+    assert!(!durable.has_caught_up(&disks, M2, 1), "m2 has not rejoined");
+    assert_eq!(durable.takes_part(&disks, M2), None);
+    assert!(durable.has_caught_up(&disks, M2, 1));
+    durable.repaired(M2);
+    assert!(!durable.is_damaged(M2));
+    assert_eq!(rule(durable.committed(&disks, 2, entry(2, 1))), Some(checks::COMMITTED_DURABLE));
 }

@@ -42,11 +42,8 @@ impl Observer {
     }
 
     pub(crate) fn begin_epoch(&self, running: &[Member]) {
-        self.state().rules.begin_epoch(
-            self.0.environment.now_ns(),
-            running,
-            &self.0.environment.disk,
-        );
+        let environment = &self.0.environment;
+        self.state().rules.begin_epoch(environment.now_ns(), running, &environment.disk);
     }
 
     /// Returns the index of the entry that created `revision` in this epoch.
@@ -56,7 +53,8 @@ impl Observer {
 
     /// Returns the last index that a member would recover from its WAL.
     pub(crate) fn log_end(&self, member: Member) -> u64 {
-        self.state().rules.log_end(member, &self.0.environment.disk)
+        let readable = self.state().rules.durable.readable(&self.0.environment.disk, member);
+        readable.map_or(0, |it| it.log.last)
     }
 
     /// Returns the revision after the last entry that a member applied in this epoch.

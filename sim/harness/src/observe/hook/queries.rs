@@ -8,10 +8,10 @@ use mettle_reports::timeline::Message;
 use mettle_scenarios::fault::{MemberState, Trigger};
 use tokio::sync::oneshot;
 
-use super::{Observer, Trap};
+use super::{Observer, Trap, enters, wake};
 use crate::invariant::ReportedFact;
 use crate::member::Member;
-use crate::observe::{Damage, Leftovers, Replaced, Rules, RunEvent, StatusTracker, wait};
+use crate::observe::{Damage, Leftovers, Replaced, Rules, RunEvent, StatusTracker};
 use crate::sabotage::sabotaged;
 
 impl Observer {
@@ -78,37 +78,38 @@ impl Observer {
 
     /// Returns the states that at least one of these members is in.
     pub(crate) fn states_of(&self, members: &[Member]) -> Vec<MemberState> {
-        let known = self.state();
-        let holds = |state: &MemberState| members.iter().any(|it| known.states.of(*it).has(*state));
+        let mut known = self.state();
+        let holds =
+            |state: &MemberState| members.iter().any(|it| known.of(*it).states.current.has(*state));
         MemberState::ALL.into_iter().map(|(state, ..)| state).filter(holds).collect()
     }
 
     /// Wakes the tasks that wait for this event.
     pub fn happened(&self, happening: &RunEvent) {
-        let due = self.state().waits.due(None, |waited| waited == happening);
-        wait::tell(due);
+        wake(self.state(), None, |waited| waited == happening);
     }
 
     /// Returns whether a member's WAL durably holds an entry or starts after a snapshot.
     pub fn holds_a_log(&self, member: Member) -> bool {
-        self.state().rules.holds_a_log(member, &self.0.environment.disk)
+        let log = self.state().rules.durable.log_of(&self.0.environment.disk, member);
+        log.is_some_and(|log| log.last > 0)
     }
 
     /// Returns the term that is durable on a member's disk, or `None` if it is unknown or the disk is damaged.
     pub fn durable_term(&self, member: Member) -> Option<u64> {
-        self.state().rules.durable_term(member, &self.0.environment.disk)
+        self.state().rules.durable.term_of(&self.0.environment.disk, member)
     }
 
     /// Records that a fault is about to damage a member's disk.
     pub fn disk_damaged(&self, member: Member, damage: Damage) {
         let mut state = self.state();
         state.rules.disk_damaged(member, damage, &self.0.environment.disk);
-        state.replacements.log_damaged(member);
+        state.of(member).replacements.log_damaged();
     }
 
     /// Returns whether a member has replaced its WAL or its state in a process that started at or after `since_ns`.
     pub(crate) fn replaced_since(&self, member: Member, since_ns: u64) -> Replaced {
-        self.state().replacements.since(member, since_ns)
+        self.state().of(member).replacements.since(since_ns)
     }
 
     /// Returns the highest index committed so far, or 0.
@@ -127,9 +128,8 @@ impl Observer {
     }
 
     /// Records whether a member counts toward quorums: false just before its removal, true once it is a voter.
-    #[cfg(madsim)]
     pub fn has_vote(&self, member: Member, has_vote: bool) {
-        self.state().rules.has_vote(member, has_vote);
+        self.state().rules.durable.has_vote(member, has_vote);
     }
 
     /// Returns the leader of the highest term so far. It may have stepped down or crashed since.
@@ -157,26 +157,24 @@ impl Observer {
         let mut state = self.state();
         state.rules.starts(member, &self.0.environment.disk);
         state.standings.starts(member, boot as u32);
-        state.replacements.starts(member, self.0.environment.now_ns());
-        let entered = state.states.starts(member);
-        let due = state.waits.due(Some(member), |waited| super::enters(waited, entered));
-        drop(state);
-        wait::tell(due);
+        state.of(member).replacements.starts(self.0.environment.now_ns());
+        let entered = state.of(member).states.starts();
+        wake(state, Some(member), |waited| enters(waited, entered));
     }
 
     /// Returns the first time at or after `since_ns` at which a member finished WAL recovery.
     pub fn read_since(&self, member: Member, since_ns: u64) -> Option<u64> {
-        self.state().read.get(&member)?.iter().copied().find(|read_ns| *read_ns >= since_ns)
+        self.state().of(member).read.iter().copied().find(|read_ns| *read_ns >= since_ns)
     }
 
     /// Returns the first time at or after `since_ns` at which a member recovered a non-empty WAL or started a new one.
     pub fn began_since(&self, member: Member, since_ns: u64) -> Option<u64> {
-        self.state().began.get(&member)?.iter().copied().find(|began_ns| *began_ns >= since_ns)
+        self.state().of(member).began.iter().copied().find(|began_ns| *began_ns >= since_ns)
     }
 
     /// Returns whether a member has logged why it waits, at or after `since_ns`.
     pub(crate) fn has_explained_wait(&self, member: Member, since_ns: u64) -> bool {
-        self.state().waiting.get(&member).is_some_and(|ns| *ns >= since_ns)
+        self.state().of(member).waiting.is_some_and(|ns| ns >= since_ns)
     }
 
     /// Starts collecting all reported facts, for custom invariants.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use mettle_scenarios::checks;
 use mettle_server::probe::{MessageKind, MessageSummary, RaftState};
 
-use super::{Cases, MaybeViolation, Step};
+use super::{Cases, MaybeViolation, Step, report_if};
 
 /// What a member has sent and received as leader in one term.
 #[derive(Debug, Default)]
@@ -74,18 +74,15 @@ impl LeaderChecks {
         let is_due = own.leader == own.id && own.voters.iter().any(|id| *id != own.id);
         self.silent_ticks = if is_due { self.silent_ticks + 1 } else { 0 };
         cases.add(checks::HEARTBEATS, is_due);
-        (self.silent_ticks > own.heartbeat_ticks).then(|| {
-            (
-                checks::HEARTBEATS,
-                format!(
-                    "is leader of term {} but sent no heartbeat within its interval of {} ticks",
-                    own.term, own.heartbeat_ticks
-                ),
+        report_if(self.silent_ticks > own.heartbeat_ticks, checks::HEARTBEATS, || {
+            format!(
+                "is leader of term {} but sent no heartbeat within its interval of {} ticks",
+                own.term, own.heartbeat_ticks
             )
         })
     }
 
-    pub(super) fn hears(&mut self, own: &RaftState<'_>, incoming: MessageSummary) {
+    pub(super) fn receive(&mut self, own: &RaftState<'_>, incoming: MessageSummary) {
         self.enter(own.term);
         if incoming.term != own.term || own.leader != own.id {
             return;
@@ -102,11 +99,8 @@ impl LeaderChecks {
         }
     }
 
-    pub(super) fn says(
-        &mut self,
-        MessageSummary { peer, term, word }: MessageSummary,
-        cases: &mut Cases,
-    ) -> MaybeViolation {
+    pub(super) fn send(&mut self, sent: MessageSummary, cases: &mut Cases) -> MaybeViolation {
+        let MessageSummary { peer, term, word } = sent;
         let needed = match word {
             MessageKind::Append { last, .. } | MessageKind::Committed(last) => {
                 self.enter(term);
@@ -124,12 +118,11 @@ impl LeaderChecks {
         };
         let accepted = self.follower(peer).accepted;
         cases.add(checks::MATCH_INDEX, needed > 0);
-        (accepted < needed).then(|| {
-            let reason = format!(
+        report_if(accepted < needed, checks::MATCH_INDEX, || {
+            format!(
                 "sent {word:?} to {peer:016x} in term {term}, which requires match index {needed}, but the \
                  follower has acknowledged only {accepted}"
-            );
-            (checks::MATCH_INDEX, reason)
+            )
         })
     }
 
@@ -204,13 +197,12 @@ impl LeaderChecks {
         let witnesses = own.voters.iter().filter(|id| is_witness(**id)).count();
         let (voters, commit) = (own.voters.len(), request.commit);
         cases.add(checks::READS_CONFIRMED, true);
-        (2 * witnesses <= voters || index < commit).then(|| {
-            let reason = format!(
+        report_if(2 * witnesses <= voters || index < commit, checks::READS_CONFIRMED, || {
+            format!(
                 "returned read index {index} in term {}; expected at least {commit} (the commit index at the \
                  request) and a quorum of confirmations since the request, got {witnesses} of {voters}",
                 own.term
-            );
-            (checks::READS_CONFIRMED, reason)
+            )
         })
     }
 
@@ -223,12 +215,11 @@ impl LeaderChecks {
         self.enter(own.term);
         let is_fit = own.voters.contains(&transferee) && self.is_responsive(own, transferee);
         cases.add(checks::TRANSFEREE_ALIVE, true);
-        (!is_fit).then(|| {
-            let reason = format!(
+        report_if(!is_fit, checks::TRANSFEREE_ALIVE, || {
+            format!(
                 "chose {transferee:016x} as its successor, which is not a voter or has not responded within an \
                  election timeout"
-            );
-            (checks::TRANSFEREE_ALIVE, reason)
+            )
         })
     }
 

@@ -1,9 +1,9 @@
 //! Checks how any member, leader or not, batches linearizable reads and detects a stalled state machine.
 
 use mettle_scenarios::checks;
-use mettle_server::probe::RaftState;
+use mettle_server::probe::{RaftEvent, RaftState};
 
-use super::{Cases, MaybeViolation};
+use super::{Cases, MaybeViolation, report_if};
 
 /// One member's `ReadIndex` requests and apply progress.
 #[derive(Debug, Default)]
@@ -17,23 +17,20 @@ pub(super) struct ServingChecks {
 }
 
 impl ServingChecks {
-    pub(super) fn begins_reads(&mut self) {
-        self.requests.clear();
-    }
-
-    pub(super) fn seeks(&mut self, name: &[u8]) {
-        self.requests.push(name.to_vec());
-    }
-
-    pub(super) fn finds(&self, name: &[u8], cases: &mut Cases) -> MaybeViolation {
-        let is_fresh = self.requests.iter().any(|asked| asked == name);
-        cases.add(checks::READS_FRESH, true);
-        (!is_fresh).then(|| {
-            (
-                checks::READS_FRESH,
-                "served reads with a read index that was requested before they arrived".to_owned(),
-            )
-        })
+    pub(super) fn read(&mut self, event: &RaftEvent<'_>, cases: &mut Cases) -> MaybeViolation {
+        match *event {
+            RaftEvent::BeginsReads => self.requests.clear(),
+            RaftEvent::Seeks(name) => self.requests.push(name.to_vec()),
+            RaftEvent::Finds(name) => {
+                let is_fresh = self.requests.iter().any(|asked| asked == name);
+                cases.add(checks::READS_FRESH, true);
+                return report_if(!is_fresh, checks::READS_FRESH, || {
+                    "served reads with a read index that was requested before they arrived".into()
+                });
+            }
+            _ => {}
+        }
+        None
     }
 
     pub(super) fn tick(&mut self, own: &RaftState<'_>, cases: &mut Cases) -> MaybeViolation {
@@ -41,13 +38,10 @@ impl ServingChecks {
         self.still_ticks = if own.applied == self.applied { still + 1 } else { 0 };
         self.applied = own.applied;
         cases.add(checks::PROGRESS_SEEN, idle > 0);
-        (idle > still).then(|| {
-            (
-                checks::PROGRESS_SEEN,
-                format!(
-                    "counted its state machine as stalled for {idle} ticks, but it \
-                     applied an entry {still} ticks ago"
-                ),
+        report_if(idle > still, checks::PROGRESS_SEEN, || {
+            format!(
+                "counted its state machine as stalled for {idle} ticks, but it \
+                 applied an entry {still} ticks ago"
             )
         })
     }

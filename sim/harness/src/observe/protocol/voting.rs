@@ -3,7 +3,7 @@
 use mettle_scenarios::checks;
 use mettle_server::probe::{MessageKind, MessageSummary, RaftState};
 
-use super::{Cases, MaybeViolation, Step, is_of_a_leader};
+use super::{Cases, MaybeViolation, Step, is_of_a_leader, report_if};
 
 /// One member's election state.
 #[derive(Debug, Default)]
@@ -26,7 +26,7 @@ impl VoteChecks {
         self.trust_ticks = if leads { 0 } else { self.trust_ticks.saturating_sub(1) };
     }
 
-    pub(super) fn hears(&mut self, own: &RaftState<'_>, incoming: MessageSummary) {
+    pub(super) fn receive(&mut self, own: &RaftState<'_>, incoming: MessageSummary) {
         self.first_term.get_or_insert(own.term);
         if is_of_a_leader(incoming.word) && incoming.term >= own.term {
             self.trust_ticks = own.election_ticks;
@@ -36,7 +36,7 @@ impl VoteChecks {
         }
     }
 
-    pub(super) fn says(
+    pub(super) fn send(
         &mut self,
         step: Option<&Step>,
         note: MessageSummary,
@@ -47,12 +47,11 @@ impl VoteChecks {
             MessageKind::PreVote(_) if self.has_trusted => {
                 let early = self.trust_ticks;
                 cases.add(checks::LEADER_KEPT, true);
-                (early > 0).then(|| {
-                    let reason = format!(
+                report_if(early > 0, checks::LEADER_KEPT, || {
+                    format!(
                         "started a pre-vote for term {term} while {early} ticks of its \
                          election timeout remained"
-                    );
-                    (checks::LEADER_KEPT, reason)
+                    )
                 })
             }
             MessageKind::Vote { transfer, .. } => {
@@ -62,13 +61,10 @@ impl VoteChecks {
                 let is_transferee = self.transferee_in == Some(term);
                 let received = if is_transferee { "received" } else { "received no" };
                 cases.add(checks::TRANSFER_VOTE, true);
-                (transfer != is_transferee).then(|| {
-                    (
-                        checks::TRANSFER_VOTE,
-                        format!(
-                            "sent {word:?} in term {term} with the wrong transfer flag: \
-                             it had {received} TimeoutNow"
-                        ),
+                report_if(transfer != is_transferee, checks::TRANSFER_VOTE, || {
+                    format!(
+                        "sent {word:?} in term {term} with the wrong transfer flag: \
+                         it had {received} TimeoutNow"
                     )
                 })
             }
@@ -78,11 +74,8 @@ impl VoteChecks {
     }
 
     /// Checks and records a granted vote or pre-vote.
-    fn agrees(
-        &mut self,
-        step: Option<&Step>,
-        MessageSummary { peer, term, word }: MessageSummary,
-    ) -> MaybeViolation {
+    fn agrees(&mut self, step: Option<&Step>, sent: MessageSummary) -> MaybeViolation {
+        let MessageSummary { peer, term, word } = sent;
         let wrong = self.taken(step, peer, term);
         if word == MessageKind::VoteGranted
             && self.voted.is_none_or(|(voted_in, _)| voted_in != term)
@@ -90,12 +83,10 @@ impl VoteChecks {
             self.voted = Some((term, peer));
         }
         let wrong = wrong?;
-        Some((
-            checks::TERM_TAKEN,
-            format!(
-                "sent {word:?} to {peer:016x} for term {term}, although it {wrong} in that term"
-            ),
-        ))
+        let reason = format!(
+            "sent {word:?} to {peer:016x} for term {term}, although it {wrong} in that term"
+        );
+        Some((checks::TERM_TAKEN, reason))
     }
 
     /// Returns the reason why the member must not support `peer` in `term`, if there is one.
@@ -142,12 +133,10 @@ impl VoteChecks {
         } else {
             return None;
         };
-        Some((
-            rule,
-            format!(
-                "{wrong}: it received {word:?} for term {term} from {peer:016x} while in term {}",
-                own.term
-            ),
-        ))
+        let reason = format!(
+            "{wrong}: it received {word:?} for term {term} from {peer:016x} while in term {}",
+            own.term
+        );
+        Some((rule, reason))
     }
 }

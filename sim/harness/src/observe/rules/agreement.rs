@@ -7,7 +7,8 @@ use mettle_server::probe::{MessageKind, MessageSummary, RaftEvent};
 
 use super::Rules;
 use crate::member::Member;
-use crate::observe::durable::MaybeViolation;
+use crate::observe::disk_log::EntryId;
+use crate::observe::violation::{MaybeViolation, report_if};
 
 impl Rules {
     pub(super) fn hash(
@@ -19,13 +20,12 @@ impl Rules {
     ) -> MaybeViolation {
         let (first_hash, first) =
             *self.hashed.entry((revision, compacted)).or_insert((hash, member));
-        (first_hash != hash).then(|| {
+        report_if(first_hash != hash, checks::HASHES_EQUAL, || {
             let second = second_reporter(first, member);
-            let reason = format!(
+            format!(
                 "key-value hashes differ at revision {revision} (compact revision {compacted}): {first} had \
                  {first_hash:08x}, but {second} had {hash:08x}"
-            );
-            (checks::HASHES_EQUAL, reason)
+            )
         })
     }
 
@@ -38,27 +38,26 @@ impl Rules {
         let parts = std::mem::take(&mut self.next_parts);
         let (first_digest, first, first_parts) =
             self.digested.entry(index).or_insert_with(|| (digest, member, parts.clone()));
-        (*first_digest != digest).then(|| {
+        report_if(*first_digest != digest, checks::STATES_EQUAL, || {
             let states = if *first == member {
-                format!("{member} has a different state after entry {index} than it had earlier at that entry")
+                format!(
+                    "{member} has a different state after entry {index} than it had earlier at that entry"
+                )
             } else {
                 format!("{first} and {member} have different states after entry {index}")
             };
             let differing = parts.iter().filter(|part| !first_parts.contains(part));
             let names: Vec<&str> = differing.map(|(name, _)| *name).collect();
             let which = if names.is_empty() { "" } else { "; they differ in: " };
-            (checks::STATES_EQUAL, format!("{states}{which}{}", names.join(", ")))
+            format!("{states}{which}{}", names.join(", "))
         })
     }
 
     pub(super) fn leader(&mut self, at_ns: u64, member: Member, term: u64) -> MaybeViolation {
         self.leaders.push(Leadership { at_ns, term, member: member.into() });
         let first = *self.leader_of.entry(term).or_insert(member);
-        (first != member).then(|| {
-            (
-                checks::ONE_LEADER,
-                format!("{first} and {member} were both elected leader in term {term}"),
-            )
+        report_if(first != member, checks::ONE_LEADER, || {
+            format!("{first} and {member} were both elected leader in term {term}")
         })
     }
 
@@ -75,30 +74,21 @@ impl Rules {
 
     pub(super) fn vote(&mut self, member: Member, term: u64, candidate: u64) -> MaybeViolation {
         let first = *self.vote_of.entry((member, term)).or_insert(candidate);
-        (first != candidate).then(|| {
-            let reason =
-                format!("{member} voted for both {first:016x} and {candidate:016x} in term {term}");
-            (checks::ONE_VOTE, reason)
+        report_if(first != candidate, checks::ONE_VOTE, || {
+            format!("{member} voted for both {first:016x} and {candidate:016x} in term {term}")
         })
     }
 
-    pub(super) fn commit(
-        &mut self,
-        member: Member,
-        index: u64,
-        term: u64,
-        crc: u32,
-    ) -> MaybeViolation {
+    pub(super) fn commit(&mut self, member: Member, index: u64, entry: EntryId) -> MaybeViolation {
         self.committed_by.insert(member, index);
-        let (first_term, first_crc, first) =
-            *self.committed.entry(index).or_insert((term, crc, member));
-        ((first_term, first_crc) != (term, crc)).then(|| {
+        let (earlier, first) = *self.committed.entry(index).or_insert((entry, member));
+        report_if(earlier != entry, checks::COMMITTED_EQUAL, || {
             let second = second_reporter(first, member);
-            let reason = format!(
-                "different entries were committed at index {index}: {first} committed one of term {first_term} \
-                 (CRC {first_crc:08x}), but {second} committed one of term {term} (CRC {crc:08x})"
-            );
-            (checks::COMMITTED_EQUAL, reason)
+            format!(
+                "different entries were committed at index {index}: {first} committed one of term {} \
+                 (CRC {:08x}), but {second} committed one of term {} (CRC {:08x})",
+                earlier.term, earlier.crc, entry.term, entry.crc
+            )
         })
     }
 
@@ -115,16 +105,16 @@ impl Rules {
             return None;
         }
         let (first_revision, first) = *self.applied.entry(index).or_insert((revision, member));
-        (first_revision != revision).then(|| {
+        report_if(first_revision != revision, checks::APPLIED_EQUAL, || {
             let second = second_reporter(first, member);
-            let reason = format!(
+            format!(
                 "revisions differ after entry {index}: {first} was at revision {first_revision}, but {second} \
                  was at revision {revision}"
-            );
-            (checks::APPLIED_EQUAL, reason)
+            )
         })
     }
 }
+
 /// Names the member that made the second of two conflicting reports. Both can come from one member across a restart.
 fn second_reporter(first: Member, second: Member) -> String {
     if first == second { "the same member later".to_owned() } else { second.to_string() }

@@ -32,7 +32,7 @@ impl Rules {
             self.note(at_ns, broken);
         }
         for member in self.model.machines(|_| true) {
-            self.promises.release(member);
+            self.promises.entry(member).or_default().release();
         }
         let ends =
             self.model.voters().into_iter().filter_map(|it| self.durable.readable(media, it));
@@ -43,10 +43,5 @@ impl Rules {
     pub(in crate::observe) fn index_of(&self, revision: i64) -> Option<u64> {
         let since = self.applied.iter().rev().take_while(|(_, (at, _))| *at >= revision);
         since.last().map(|(index, _)| *index).filter(|_| !self.is_between_epochs)
-    }
-
-    /// Returns the last index that a member would recover from its WAL.
-    pub(in crate::observe) fn log_end(&self, member: Member, media: &dyn WalSource) -> u64 {
-        self.durable.readable(media, member).map_or(0, |it| it.log.last)
     }
 }

@@ -6,7 +6,7 @@ use mettle_server::probe::Fact;
 use super::Rules;
 use crate::member::Member;
 use crate::observe::disk_log::WalSource;
-use crate::observe::promises::{LogEnd, LogState, Vote};
+use crate::observe::promises::{LogEnd, LogState};
 use crate::observe::raft::{LastEntry, Raft};
 
 impl Rules {
@@ -20,8 +20,7 @@ impl Rules {
     ) {
         let broken = match fact {
             Fact::Voted { term, candidate } => {
-                let vote = Vote { term, candidate };
-                self.raft.voted(member, vote, &mut self.durable, media);
+                self.raft.voted(term, candidate, (member, self.durable.last_entry(media, member)));
                 return;
             }
             Fact::BecameLeader { term } => self.raft.elected(member, term, &self.durable),
@@ -46,22 +45,6 @@ impl Rules {
         }
     }
 
-    /// Returns the term that is durable on a member's disk, or `None` if it is unknown or the disk is damaged.
-    #[cfg(madsim)]
-    pub(in crate::observe) fn durable_term(
-        &mut self,
-        member: Member,
-        media: &dyn WalSource,
-    ) -> Option<u64> {
-        let log = self.durable.log_of(media, member)?;
-        if log.last == 0 {
-            return (!self.durable.is_damaged(member)).then_some(log.term);
-        }
-        // Recovery also reads a term from the state file. That term is at most the last WAL entry's term, so the result
-        // is unknown if the WAL has no entry.
-        self.durable.last_entry(media, member).map(|last| last.term.max(log.term))
-    }
-
     /// Checks a member's votes, acknowledgements and recovered state against its disk.
     pub(super) fn promise(
         &mut self,
@@ -70,45 +53,45 @@ impl Rules {
         fact: Fact,
         media: &dyn WalSource,
     ) {
+        let named = |(rule, reason)| (rule, format!("{member} {reason}"));
         if let Fact::Voted { .. } | Fact::Acknowledged { .. } | Fact::BecameLeader { .. } = fact {
-            let broken = self.promises.takes_part(member);
-            self.note(now_ns, broken);
+            let promises = self.promises.entry(member).or_default();
+            self.cases.add(checks::PROMISES_KEPT, promises.is_back);
+            let broken = promises.takes_part();
+            self.note(now_ns, broken.map(named));
             let broken = self.durable.takes_part(media, member);
             self.note(now_ns, broken);
         }
+        let promises = self.promises.entry(member).or_default();
+        let mut log = || self.durable.log_of(media, member);
         let broken = match fact {
             Fact::Voted { term, candidate } => {
-                let vote = Vote { term, candidate };
-                let durable = self.durable.log_of(media, member);
-                durable.and_then(|durable| self.promises.voted(member, vote, durable))
+                log().and_then(|log| promises.voted(term, candidate, log))
             }
             Fact::Acknowledged { term, index } => {
-                let end = LogEnd { term, index };
-                let durable = self.durable.log_of(media, member);
-                durable.and_then(|durable| self.promises.acknowledged(member, end, durable))
+                log().and_then(|log| promises.acknowledged(LogEnd { term, index }, log))
             }
             Fact::Recovered { term, vote, start, last, digest } => {
-                let read = LogState { term, vote, start, last, digest };
-                self.promises.recovered(member, read)
+                promises.recovered(LogState { term, vote, start, last, digest })
             }
             Fact::BeginsNewLog => {
+                self.cases.add(checks::PROMISES_KEPT, true);
                 // The member rejoins as a new incarnation, and no candidate counts votes from both the old and the new
                 // one.
                 self.vote_of.retain(|(voter, _), _| *voter != member);
                 self.durable.begins_new_log(member);
                 // A read replica joins with an empty disk.
-                let is_new =
-                    self.durable.replicas.contains(&member) && self.applied_by(member).is_none();
-                self.promises.begins_new_log(member, is_new || self.durable.is_damaged(member))
+                let is_new = self.durable.replicas.contains(&member)
+                    && !self.applied_by.contains_key(&member);
+                promises.begins_new_log(is_new || self.durable.is_damaged(member))
             }
-
             Fact::StandsAt { index } => {
-                self.promises.stands(member, index);
+                promises.stands(index);
                 None
             }
-            Fact::Applied { index, .. } => self.promises.applied(member, index),
+            Fact::Applied { index, .. } => promises.applied(index),
             _ => None,
         };
-        self.note(now_ns, broken);
+        self.note(now_ns, broken.map(named));
     }
 }

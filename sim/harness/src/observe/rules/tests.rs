@@ -1,27 +1,12 @@
 //! Tests that each check accepts a legal sequence of facts and rejects a minimal illegal one.
 
-use mettle_scenarios::checks;
-
 use super::*;
-use crate::observe::Segment;
-
-/// A stub without disks. The checks under test have no WAL reader, so they never read one.
-struct Nowhere;
-
-impl WalSource for Nowhere {
-    fn log_version(&self, _member: Member) -> u64 {
-        1
-    }
-
-    fn log(&self, _member: Member, _see: &mut dyn FnMut(&[Segment<'_>])) {}
-
-    fn readable_log(&self, _member: Member, _see: &mut dyn FnMut(&[Segment<'_>])) {}
-}
+use crate::observe::fixture::{Disks, Fixture, M1, M2};
 
 fn broken(facts: &[(u32, Fact)]) -> Vec<&'static str> {
     let mut rules = Rules::default();
     for (at, (member, fact)) in facts.iter().enumerate() {
-        rules.hear(at as u64, Member::of(*member), *fact, &Nowhere);
+        rules.hear(at as u64, Member::of(*member), *fact, &Disks::default());
     }
     rules.take().1.into_iter().map(|v| v.rule).collect()
 }
@@ -104,9 +89,9 @@ fn a_state_differs_after_a_restart() {
 fn states_that_differ_name_the_part() {
     let mut rules = Rules::default();
     rules.state_parts(&[("keys", 1), ("leases", 2)]);
-    assert_eq!(rules.digest(Member::new(1), 7, 1), None);
+    assert_eq!(rules.digest(M1, 7, 1), None);
     rules.state_parts(&[("keys", 1), ("leases", 3)]);
-    let (_, reason) = rules.digest(Member::new(2), 7, 2).unwrap();
+    let (_, reason) = rules.digest(M2, 7, 2).unwrap();
     assert_eq!(reason, "m1 and m2 have different states after entry 7; they differ in: leases");
 }
 
@@ -125,6 +110,18 @@ fn hashes_differ() {
 fn a_check_without_a_case_has_no_count() {
     let mut rules = Rules::default();
     assert_eq!(rules.examined(), BTreeMap::new());
-    rules.hear(0, Member::new(1), Fact::BeginsNewLog, &Nowhere);
+    rules.hear(0, M1, Fact::BeginsNewLog, &Disks::default());
     assert_eq!(rules.examined(), BTreeMap::from([(checks::PROMISES_KEPT, 1)]));
+}
+
+#[test]
+fn a_repaired_disk_must_hold_promises_again() {
+    let Fixture { mut rules, disks, .. } = Fixture::new();
+    rules.disk_damaged(M2, Damage::FromNowOn, &disks);
+    rules.hear(0, M2, Fact::BeginsNewLog, &disks);
+    rules.hear(0, M2, Fact::Voted { term: 3, candidate: 1 }, &disks);
+    assert_eq!(rules.take().1, []);
+    rules.disk_repaired(M2);
+    rules.hear(0, M2, Fact::Voted { term: 3, candidate: 1 }, &disks);
+    assert_eq!(rules.take().1[0].rule, checks::VOTE_DURABLE);
 }
