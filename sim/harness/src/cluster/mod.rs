@@ -200,7 +200,8 @@ impl Cluster {
         for (fault, (_, before)) in &mut member.disk_faults {
             *before = self.0.environment.disk.effect_on(number, *fault);
         }
-        self.0.observer.starts(number, member.life);
+        self.0.observer.starts(number);
+        self.0.observer.set_boot(number, member.life);
         let platform = self.0.environment.boot(number);
         let (stop, stop_requested) = oneshot::channel();
         member.stop = Some(stop);

@@ -15,8 +15,8 @@ const STEP_NS: u64 = 50_000_000;
 pub struct StatusTracker {
     names: BTreeMap<u64, Member>,
     latest: BTreeMap<Member, MemberStatus>,
-    /// How often each member has started.
-    boots: BTreeMap<Member, u32>,
+    /// Each member's boot number.
+    pub(super) boots: BTreeMap<Member, u32>,
     roles: Vec<RoleChange>,
     progress: Vec<Progress>,
     /// The index of each member's last record in `progress`.
@@ -49,9 +49,9 @@ impl StatusTracker {
     }
 
     /// Records that a member is starting, and clears its status.
-    pub fn starts(&mut self, member: Member, boot: u32) {
+    pub fn starts(&mut self, member: Member) {
         self.latest.remove(&member);
-        self.boots.insert(member, boot);
+        *self.boots.entry(member).or_default() += 1;
     }
 
     /// Takes the role changes recorded so far.
@@ -174,7 +174,7 @@ mod tests {
             roles.iter().map(|role| (role.at_ns, role.leader)).collect::<Vec<_>>(),
             [(5, 1), (9, 2)]
         );
-        standings.starts(M2, 1);
+        standings.starts(M2);
         assert_eq!(standings.of(M2), None);
     }
 
@@ -182,11 +182,11 @@ mod tests {
     fn a_role_change_names_its_incarnation() {
         let mut standings = named();
         let follows = MemberStatus { role: "follower", term: 7, ..MemberStatus::default() };
-        standings.starts(M2, 1);
+        standings.starts(M2);
         standings.stands(1, M2, follows.clone());
         // The second incarnation exits before it reports a status.
-        standings.starts(M2, 2);
-        standings.starts(M2, 3);
+        standings.starts(M2);
+        standings.starts(M2);
         standings.stands(2, M2, follows.clone());
         standings.stands(3, M1, follows);
         let boots: Vec<_> = standings.take_roles().iter().map(|role| role.life).collect();

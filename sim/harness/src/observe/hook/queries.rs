@@ -153,13 +153,18 @@ impl Observer {
     }
 
     /// Records that a member is about to start, and notes the WAL contents that it must recover.
-    pub fn starts(&self, member: Member, boot: u64) {
+    pub fn starts(&self, member: Member) {
         let mut state = self.state();
         state.rules.starts(member, &self.0.environment.disk);
-        state.standings.starts(member, boot as u32);
+        state.standings.starts(member);
         state.of(member).replacements.starts(self.0.environment.now_ns());
         let entered = state.of(member).states.starts();
         wake(state, Some(member), |waited| enters(waited, entered));
+    }
+
+    /// Sets the boot number of a member that has just started. A cancelled restart skips a number.
+    pub(crate) fn set_boot(&self, member: Member, boot: u64) {
+        self.state().standings.boots.insert(member, boot as u32);
     }
 
     /// Returns the first time at or after `since_ns` at which a member finished WAL recovery.
