@@ -19,16 +19,12 @@ type Callback = Box<dyn Fn(RecordUpdate<'_>) + Send>;
 
 /// The callback for history records, if one is set.
 #[derive(Default)]
-pub(super) struct Listener(Option<Callback>);
+pub(super) struct Listener(pub(super) Option<Callback>);
 
 impl Listener {
-    pub(super) fn new(hear: impl Fn(RecordUpdate<'_>) + Send + 'static) -> Listener {
-        Listener(Some(Box::new(hear)))
-    }
-
-    pub(super) fn hear(&self, heard: RecordUpdate<'_>) {
-        if let Some(hear) = &self.0 {
-            hear(heard);
+    pub(super) fn notify(&self, update: RecordUpdate<'_>) {
+        if let Some(callback) = &self.0 {
+            callback(update);
         }
     }
 }

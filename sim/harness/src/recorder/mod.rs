@@ -1,23 +1,20 @@
 //! Records the history of client operations, and answers queries about it during a run.
 //!
-//! - `store` stores the records, with ids in call order and timestamps from one reference clock.
+//! Records have ids in call order, and timestamps from one reference clock.
+//!
 //! - `revisions` tracks what the workload depends on: the highest revision, the compact revision, and the revision
 //!   delivered to each member's evidence watcher (the watcher that collects its events for the checker).
 //! - `values` deduplicates long values.
-//! - `counts` counts workload activity, for the scenario's minimum activity check.
 //! - `effects` queries the history to determine whether a fault affected clients.
 
-mod counts;
 mod effects;
 mod listener;
 mod revisions;
-mod store;
 #[cfg(test)]
 mod tests;
 mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use mettle_checker::access::AccessHistory;
@@ -26,20 +23,17 @@ use mettle_checker::history::{
 };
 use mettle_checker::service::Call;
 use mettle_reports::verdict::Operations;
-use mettle_scenarios::Plan;
 
-pub use counts::Count;
 pub use listener::RecordUpdate;
+pub use mettle_scenarios::settings::Count;
 pub use values::Values;
 
 use crate::accounts::Accounts;
 use crate::host::ClientNumber;
 use crate::member::Member;
 use crate::sabotage::sabotaged;
-use counts::Counts;
 use listener::Listener;
 use revisions::RevisionTracker;
-use store::RecordStore;
 
 /// Records clients' requests and responses. Clones share the same history.
 #[derive(Clone, Debug, Default)]
@@ -51,9 +45,15 @@ pub struct Recorder {
 
 #[derive(Debug, Default)]
 struct State {
-    tape: RecordStore,
-    steering: RevisionTracker,
-    counts: Counts,
+    /// A record's id is its index.
+    records: Vec<Record>,
+    calls: BTreeMap<u64, Call>,
+    last_process: u64,
+    last_stream: u64,
+    revisions: RevisionTracker,
+    /// Workload activity, which is compared with a scenario's minimum (`[floor]`).
+    counts: BTreeMap<Count, u64>,
+    in_flight: u64,
     breaches: Vec<Breach>,
     access: AccessHistory,
     cases: BTreeMap<&'static str, u64>,
@@ -74,16 +74,14 @@ impl State {
 
     /// Appends the record that `make` builds for the next id, notifies the listener and returns the id.
     fn push(&mut self, make: impl FnOnce(u64) -> Record) -> u64 {
-        let id = self.tape.push(|id| {
-            let record = make(id);
-            if self.indirect.contains(&record.process) {
-                Record { member: 0, ..record }
-            } else {
-                record
-            }
-        });
-        let record = &self.tape.records()[id as usize];
-        self.listener.hear(RecordUpdate { now_ns: record.call_ns, record, is_over: false });
+        let id = self.records.len() as u64;
+        let mut record = make(id);
+        if self.indirect.contains(&record.process) {
+            record.member = 0;
+        }
+        self.records.push(record);
+        let record = &self.records[id as usize];
+        self.listener.notify(RecordUpdate { now_ns: record.call_ns, record, is_over: false });
         id
     }
 }
@@ -141,14 +139,15 @@ impl Recorder {
 
     /// Allocates an id for a new sequential logical process.
     pub fn process(&self) -> u64 {
-        self.state().tape.process()
+        let mut state = self.state();
+        state.last_process += 1;
+        state.last_process
     }
 
     /// Like [`Recorder::process`], for a process that does not know which member serves it. Its records have member 0.
     pub fn indirect_process(&self) -> u64 {
-        let mut state = self.state();
-        let process = state.tape.process();
-        state.indirect.insert(process);
+        let process = self.process();
+        self.state().indirect.insert(process);
         process
     }
 
@@ -165,7 +164,7 @@ impl Recorder {
     /// Returns the id of the next record.
     #[cfg(madsim)]
     pub(crate) fn next_id(&self) -> u64 {
-        self.state().tape.records().len() as u64
+        self.state().records.len() as u64
     }
 
     /// Forgets the revisions of the previous epoch. The new one is at `revision`.
@@ -174,31 +173,37 @@ impl Recorder {
         let start = (self.next_id(), self.stream());
         let mut state = self.state();
         state.epoch_start = Some(start);
-        state.steering.restart(revision);
+        state.revisions.restart(revision);
         state.access = AccessHistory::default();
     }
 
     /// Allocates an id for a new watch stream.
     pub fn stream(&self) -> u64 {
-        self.state().tape.stream()
+        let mut state = self.state();
+        state.last_stream += 1;
+        state.last_stream
     }
 
     /// Records an operation before it is sent and returns its id. Its outcome is unknown until [`Recorder::ended`].
     pub fn called(&self, process: u64, member: Member, now_ns: u64, request: Request) -> u64 {
-        let mut state = self.state();
-        state.steering.asked(&request);
-        state.counts.called();
+        let state = &mut *self.state();
+        state.revisions.on_request(&request);
+        state.in_flight += 1;
+        let most = state.counts.entry(Count::MostInFlight).or_default();
+        *most = state.in_flight.max(*most);
         state.push(|id| Record::called(id, process, member.into(), now_ns, request))
     }
 
     /// Records the deadline of operation `id`, and whether the client may abandon it earlier.
     pub fn waits(&self, id: u64, deadline_ns: u64, may_leave: bool) {
-        self.state().tape.waits(id, deadline_ns, may_leave);
+        let mut state = self.state();
+        let call = state.calls.entry(id).or_default();
+        (call.deadline_ns, call.cancelled) = (deadline_ns, may_leave);
     }
 
     /// Returns the deadline and end time of each call, keyed by record id.
     pub fn calls(&self) -> BTreeMap<u64, Call> {
-        self.state().tape.calls()
+        self.state().calls.clone()
     }
 
     /// Completes the record of operation `id` and returns its outcome.
@@ -206,15 +211,15 @@ impl Recorder {
         let blur_ns = if sabotaged!("times are blurred by a millisecond") { 1_000_000 } else { 0 };
         let now_ns = now_ns + blur_ns;
         let mut state = self.state();
-        state.counts.ended();
-        state.tape.over(id, now_ns);
-        let process = state.tape.records()[id as usize].process;
+        state.in_flight = state.in_flight.saturating_sub(1);
+        state.calls.entry(id).or_default().ended_ns = now_ns;
+        let called = state.records[id as usize].clone();
         if let CallResult::Answered(response) = ending
-            && state.is_current(process, |(first, _)| id >= first)
+            && state.is_current(called.process, |(first, _)| id >= first)
         {
-            state.steering.answered(response);
+            state.revisions.on_response(response);
         }
-        let outcome = state.tape.replace(id, |called| match ending {
+        state.records[id as usize] = match ending {
             CallResult::Answered(response) => called.ok(now_ns, response.clone()),
             CallResult::NeverSent(error) => called.failed(now_ns, error.clone()),
             CallResult::Refused(error) => match outcome_of(&error.code, &error.message) {
@@ -223,34 +228,32 @@ impl Recorder {
                 }
                 Outcome::Fail | Outcome::Ok | Outcome::Unknown => called.unknown(error.clone()),
             },
-        });
-        let record = &state.tape.records()[id as usize];
-        state.listener.hear(RecordUpdate { now_ns, record, is_over: true });
-        outcome
+        };
+        let record = &state.records[id as usize];
+        state.listener.notify(RecordUpdate { now_ns, record, is_over: true });
+        record.outcome
     }
 
     /// Sets a callback that is invoked whenever a record is started or completed.
-    pub fn listen(&self, hear: impl Fn(RecordUpdate<'_>) + Send + 'static) {
-        self.state().listener = Listener::new(hear);
+    pub fn listen(&self, callback: impl Fn(RecordUpdate<'_>) + Send + 'static) {
+        self.state().listener = Listener(Some(Box::new(callback)));
     }
 
     /// Records the connection on which the response to operation `id` arrived.
     pub fn connected(&self, id: u64, connection: u64) {
-        self.state().tape.connected(id, connection);
+        self.state().records[id as usize].connection = connection;
     }
 
     /// Records a request sent on a watch stream.
     pub fn sent(&self, on: WatchStream, now_ns: u64, request: Request) {
-        let WatchStream { process, member, stream: _ } = on;
-        let record = |id| Record::sent(id, process, member.into(), now_ns, request);
-        self.state().push(record);
+        self.state().push(|id| Record::sent(id, on.process, on.member.into(), now_ns, request));
     }
 
     /// Records a response received on a watch stream.
     pub fn arrived(&self, on: WatchStream, now_ns: u64, response: WatchResponse) {
         let mut state = self.state();
         if state.is_current(on.process, |(_, first)| on.stream >= first) {
-            state.steering.watched(&response);
+            state.revisions.on_watch_response(&response);
         }
         state.push(|id| Record::watch_response(on.record(id, now_ns), response));
     }
@@ -265,92 +268,30 @@ impl Recorder {
         if sabotaged!("the quiet time is not recorded") {
             return;
         }
-        self.state().tape.push(|id| Record::quiesced(id, from_ns, now_ns));
+        let records = &mut self.state().records;
+        records.push(Record::quiesced(records.len() as u64, from_ns, now_ns));
     }
 
     /// Returns the number of watch create requests that may have reached `member` since `from_ns`.
     #[cfg(madsim)]
     pub fn watchers_since(&self, member: Member, from_ns: u64) -> usize {
         let state = self.state();
-        let latest = state.tape.records().iter().rev().take_while(|it| it.call_ns >= from_ns);
+        let latest = state.records.iter().rev().take_while(|it| it.call_ns >= from_ns);
         let asked = |it: &&Record| matches!(it.request, Request::WatchCreate(_));
         latest.filter(asked).filter(|it| [0, member.into()].contains(&it.member)).count()
     }
 
-    /// Records that the watcher collecting checker evidence at `member` has received all events up to `revision`.
-    pub fn delivered(&self, member: Member, revision: i64) {
-        self.state().steering.delivered(member, revision);
-    }
-
-    /// Returns the revision up to which the watcher collecting checker evidence at `member` has received all events.
-    pub fn delivered_by(&self, member: Member) -> i64 {
-        self.state().steering.delivered_by(member)
-    }
-
-    /// Returns the highest revision that clients may compact. Unless the plan allows more, that is the revision which
-    /// all watchers collecting checker evidence have reached.
-    pub fn compactable(&self, plan: &Plan) -> i64 {
-        self.compactable_for(
-            plan,
-            &Member::all(plan.members)
-                .filter(|it| plan.arbiter() != Some((*it).into()))
-                .collect::<Vec<_>>(),
-        )
-    }
-
-    /// Like [`Recorder::compactable`], for the watchers at these members.
-    pub(crate) fn compactable_for(&self, plan: &Plan, members: &[Member]) -> i64 {
-        if !plan.traffic.evidence || plan.traffic.compact_ahead {
-            return self.revision();
-        }
-        members.iter().map(|member| self.delivered_by(*member)).min().unwrap_or(0)
-    }
-
-    /// Returns the highest revision in `(after, to]` that is known to contain a delete.
-    pub fn deleted_between(&self, after: i64, to: i64) -> Option<i64> {
-        self.state().steering.deleted_between(after, to)
-    }
-
-    /// Returns the highest revision that any client has seen.
-    pub fn revision(&self) -> i64 {
-        self.state().steering.revision()
-    }
-
-    /// Returns the number of requests so far that may have created a revision.
-    pub fn writes(&self) -> i64 {
-        self.state().steering.writes()
-    }
-
-    /// Returns the highest revision that may have been compacted.
-    pub fn compacted(&self) -> i64 {
-        self.state().steering.compacted()
-    }
-
-    /// Records that auto-compaction may have removed the revisions before `revision`.
-    pub fn forgets_before(&self, revision: i64) {
-        self.state().steering.forgets_before(revision);
-    }
-
-    /// Returns whether `member` successfully served an operation that began at or after `from_ns`.
-    pub fn served_since(&self, member: Member, from_ns: u64) -> bool {
-        effects::served_since(self.state().tape.records(), member, from_ns)
-    }
-
-    /// Returns whether an operation sent to `member` between `from_ns` and `to_ns` has an unknown outcome.
-    pub fn unanswered_between(&self, member: Member, from_ns: u64, to_ns: u64) -> bool {
-        let state = self.state();
-        let left = |id| state.tape.left(id);
-        effects::unanswered(state.tape.records(), left, member, from_ns..=to_ns)
-    }
-
-    /// Returns whether an operation sent to `member` during `time` took at least `least_ns`.
-    pub fn slow_between(&self, member: Member, time: RangeInclusive<u64>, least_ns: u64) -> bool {
-        effects::slow(self.state().tape.records(), member, time, least_ns)
-    }
-
     /// Returns the number of operations so far, by outcome.
     pub fn operations(&self) -> Operations {
-        self.state().tape.operations()
+        let mut count = Operations::default();
+        for record in self.state().records.iter().filter(|it| it.request.op().is_operation()) {
+            match record.outcome {
+                Outcome::Ok => count.ok += 1,
+                Outcome::Fail => count.fail += 1,
+                Outcome::Unknown => count.unknown += 1,
+            }
+        }
+        count
     }
 
     pub(crate) fn accounts(&self) -> &Accounts {
@@ -364,7 +305,7 @@ impl Recorder {
 
     /// Increments a workload counter.
     pub fn count(&self, what: Count) {
-        self.state().counts.add(what);
+        *self.state().counts.entry(what).or_default() += 1;
     }
 
     /// Counts one evaluation of `rule`, for coverage reporting.
@@ -389,12 +330,12 @@ impl Recorder {
 
     /// Returns the workload counters, keyed by the names used in a scenario's `[floor]` table.
     pub fn traffic(&self) -> BTreeMap<String, u64> {
-        self.state().counts.by_name()
+        self.state().counts.iter().map(|(what, count)| (what.word().to_owned(), *count)).collect()
     }
 
     /// Takes the recorded history.
     pub fn take(&self) -> Vec<Record> {
-        self.state().tape.take()
+        std::mem::take(&mut self.state().records)
     }
 }
 

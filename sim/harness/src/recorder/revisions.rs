@@ -2,8 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::member::Member;
 use mettle_checker::history::{EventType, Request, Response, WatchResponse};
+use mettle_scenarios::Plan;
+
+use super::Recorder;
+use crate::member::Member;
 
 /// What clients collectively know about the store's revisions.
 #[derive(Debug, Default)]
@@ -23,16 +26,11 @@ pub(super) struct RevisionTracker {
 impl RevisionTracker {
     #[cfg(madsim)]
     pub(super) fn restart(&mut self, revision: i64) {
-        *self = RevisionTracker {
-            revision,
-            compacted: revision,
-            writes: self.writes,
-            ..RevisionTracker::default()
-        };
+        *self = Self { revision, compacted: revision, writes: self.writes, ..Self::default() };
     }
 
     /// Updates the state for a request that is about to be sent.
-    pub(super) fn asked(&mut self, request: &Request) {
+    pub(super) fn on_request(&mut self, request: &Request) {
         // A grant counts because revoking or expiring the lease later deletes its keys in one revision.
         let writes = matches!(
             request,
@@ -48,47 +46,71 @@ impl RevisionTracker {
     }
 
     /// Updates the highest revision from a response.
-    pub(super) fn answered(&mut self, response: &Response) {
+    pub(super) fn on_response(&mut self, response: &Response) {
         let revision = response.header().map_or(0, |header| header.revision);
         self.revision = self.revision.max(revision);
     }
 
     /// Updates the highest revision and the known deletes from a watch response.
-    pub(super) fn watched(&mut self, response: &WatchResponse) {
+    pub(super) fn on_watch_response(&mut self, response: &WatchResponse) {
         self.revision = self.revision.max(response.header.revision);
         let deletions = response.events.iter().filter(|event| event.kind == EventType::Delete);
         self.deletions.extend(deletions.map(|event| event.kv.mod_revision));
     }
+}
 
-    pub(super) fn delivered(&mut self, member: Member, revision: i64) {
-        let delivered = self.delivered.entry(member).or_default();
-        *delivered = (*delivered).max(revision);
+impl Recorder {
+    /// Records that the watcher collecting checker evidence at `member` has received all events up to `revision`.
+    pub fn delivered(&self, member: Member, revision: i64) {
+        let mut state = self.state();
+        let delivered = state.revisions.delivered.entry(member).or_default();
+        *delivered = revision.max(*delivered);
     }
 
-    pub(super) fn delivered_by(&self, member: Member) -> i64 {
-        self.delivered.get(&member).copied().unwrap_or(0)
+    /// Returns the revision up to which the watcher collecting checker evidence at `member` has received all events.
+    pub fn delivered_by(&self, member: Member) -> i64 {
+        self.state().revisions.delivered.get(&member).copied().unwrap_or(0)
+    }
+
+    /// Returns the highest revision that clients may compact. Unless the plan allows more, that is the revision which
+    /// all watchers collecting checker evidence have reached.
+    pub fn compactable(&self, plan: &Plan) -> i64 {
+        let members = Member::all(plan.members).filter(|it| plan.arbiter() != Some((*it).into()));
+        self.compactable_for(plan, &members.collect::<Vec<_>>())
+    }
+
+    /// Like [`Recorder::compactable`], for the watchers at these members.
+    pub(crate) fn compactable_for(&self, plan: &Plan, members: &[Member]) -> i64 {
+        if !plan.traffic.evidence || plan.traffic.compact_ahead {
+            return self.revision();
+        }
+        members.iter().map(|member| self.delivered_by(*member)).min().unwrap_or(0)
     }
 
     /// Returns the highest revision in `(after, to]` that is known to contain a delete.
-    pub(super) fn deleted_between(&self, after: i64, to: i64) -> Option<i64> {
-        self.deletions.range(after + 1..=to).next_back().copied()
+    pub fn deleted_between(&self, after: i64, to: i64) -> Option<i64> {
+        self.state().revisions.deletions.range(after + 1..=to).next_back().copied()
     }
 
-    pub(super) fn revision(&self) -> i64 {
-        self.revision
+    /// Returns the highest revision that any client has seen.
+    pub fn revision(&self) -> i64 {
+        self.state().revisions.revision
     }
 
-    pub(super) fn writes(&self) -> i64 {
-        self.writes
+    /// Returns the number of requests so far that may have created a revision.
+    pub fn writes(&self) -> i64 {
+        self.state().revisions.writes
+    }
+
+    /// Returns the highest revision that may have been compacted.
+    pub fn compacted(&self) -> i64 {
+        self.state().revisions.compacted
     }
 
     /// Records that auto-compaction may have removed the revisions before `revision`.
-    pub(super) fn forgets_before(&mut self, revision: i64) {
-        self.compacted = self.compacted.max(revision);
-    }
-
-    pub(super) fn compacted(&self) -> i64 {
-        self.compacted
+    pub fn forgets_before(&self, revision: i64) {
+        let compacted = &mut self.state().revisions.compacted;
+        *compacted = revision.max(*compacted);
     }
 }
 
@@ -100,9 +122,9 @@ mod tests {
 
     #[test]
     fn the_end_of_a_lease_may_make_a_revision() {
-        let mut steering = RevisionTracker::default();
-        steering.asked(&Request::LeaseGrant(LeaseGrantRequest { id: 1, ttl: 5 }));
-        steering.asked(&Request::LeaseRevoke(LeaseRequest { id: 1 }));
-        assert_eq!(steering.writes(), 1);
+        let mut revisions = RevisionTracker::default();
+        revisions.on_request(&Request::LeaseGrant(LeaseGrantRequest { id: 1, ttl: 5 }));
+        revisions.on_request(&Request::LeaseRevoke(LeaseRequest { id: 1 }));
+        assert_eq!(revisions.writes, 1);
     }
 }
