@@ -108,14 +108,19 @@ pub(crate) enum LeaseCall {
     Keys,
 }
 
+impl Action {
+    fn needs_user(self) -> bool {
+        matches!(
+            self,
+            Self::SharedRole(_) | Self::ChangePassword | Self::ReplaceUser | Self::Login(_)
+        )
+    }
+}
+
 impl Operation {
     pub(crate) fn of(step: &Step) -> Result<Operation, String> {
         let it = Operation::deserialize(&step.request).map_err(|error| error.to_string())?;
         let is_valid = match it.action {
-            Action::SharedRole(_)
-            | Action::ChangePassword
-            | Action::ReplaceUser
-            | Action::Login(_) => it.user.is_some(),
             Action::Range { from, to, .. } | Action::Watch { from, to, .. } => {
                 from <= to && to < LOCK_SLOT
             }
@@ -127,7 +132,7 @@ impl Operation {
                 slot < LOCK_SLOT
             }
             Action::Permit { slot, .. } => slot <= LOCK_SLOT,
-            _ => true,
+            action => it.user.is_some() || !action.needs_user(),
         };
         let is_valid =
             is_valid && it.user < Some(USERS) && Step::ACCESS_CLIENTS.contains(&step.name.client);
@@ -155,12 +160,8 @@ const LANES: [Lane; 11] = [
 
 /// Draws all steps of a run. They depend on nothing that happens in it, so a recording replays exactly.
 pub(crate) fn draw(plan: &Plan, streams: Streams) -> Vec<Step> {
-    let step = |client, ordinal, at_ns, stream: &mut Stream, action| {
-        let needs_user = matches!(
-            action,
-            Action::SharedRole(_) | Action::ChangePassword | Action::ReplaceUser | Action::Login(_)
-        );
-        let user = (needs_user || stream.below(8) > 0).then(|| below(stream, USERS));
+    let step = |client, ordinal, at_ns, stream: &mut Stream, action: Action| {
+        let user = (action.needs_user() || stream.below(8) > 0).then(|| below(stream, USERS));
         Step {
             name: StepName { client, lane: 0, ordinal },
             member: 1 + stream.below(plan.members.into()) as u32,

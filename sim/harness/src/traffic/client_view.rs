@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use mettle_checker::history::{
-    Blob, Compare, CompareResult, KeyValue, Operand, PlainResponse, Response, TxnResponse,
+    Blob, Compare, KeyValue, Operand, PlainResponse, Response, TxnResponse,
 };
 use mettle_scenarios::tape::{Reference, StepName};
 
+use super::build;
 use crate::stream::Stream;
 
 /// The store as one client has seen it.
@@ -28,36 +29,25 @@ const LEASES_MAX: usize = 4;
 impl ClientView {
     /// Updates the view with the response to operation `step`.
     pub fn hear(&mut self, step: StepName, response: &Response) {
-        let header = match response {
-            Response::Range(answer) => {
-                self.keys(&answer.kvs);
-                answer.header
-            }
-            Response::Put(answer) => {
-                self.keys(answer.prev_kv.as_slice());
-                answer.header
-            }
+        match response {
+            Response::Range(answer) => self.keys(&answer.kvs),
+            Response::Put(answer) => self.keys(answer.prev_kv.as_slice()),
             Response::DeleteRange(answer) => {
                 for kv in &answer.prev_kvs {
                     self.keys.remove(&kv.key);
                 }
-                answer.header
             }
-            Response::Txn(answer) => {
-                self.txn(answer);
-                answer.header
-            }
+            Response::Txn(answer) => self.txn(answer),
             Response::LeaseGrant(answer) => {
                 if self.leases.len() == LEASES_MAX {
                     self.leases.remove(0);
                 }
                 self.leases.push(answer.id);
-                answer.header
             }
-            Response::Watch(_) | Response::Error(_) => None,
-            other => other.header(),
-        };
-        if let Some(header) = header {
+            Response::Watch(_) | Response::Error(_) => return,
+            _ => {}
+        }
+        if let Some(header) = response.header() {
             self.revision = self.revision.max(header.revision);
             self.returned.insert(step, header.revision);
             self.first.entry(header.revision).or_insert(step);
@@ -140,12 +130,7 @@ impl ClientView {
             Some(kv) => Operand::ModRevision(kv.mod_revision),
             None => Operand::CreateRevision(0),
         };
-        Compare {
-            key: key.clone(),
-            range_end: Blob::default(),
-            result: CompareResult::Equal,
-            operand,
-        }
+        build::equals(key.clone(), operand)
     }
 
     /// Returns the latest version of `key` that this client has seen.

@@ -1,6 +1,8 @@
 //! Maps key numbers to key names, preserving their order.
 
 use mettle_checker::history::Blob;
+use mettle_checker::model::Span;
+use mettle_client::KeyRange;
 use mettle_scenarios::settings::{KeyShape, Traffic};
 
 use crate::stream::Stream;
@@ -11,19 +13,10 @@ const PREFIX: &[u8] = b"k";
 /// The key space of a run's workload.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct KeyNames {
-    count: u32,
-    shape: KeyShape,
+    pub(super) count: u32,
+    pub(super) shape: KeyShape,
     hot_keys: u64,
     hot_permille: u64,
-}
-
-/// A key range, in etcd's `key` and `range_end` form.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Span {
-    /// The first key.
-    pub(super) key: Blob,
-    /// The exclusive end: empty for a single key, `\0` for no upper limit.
-    pub(super) range_end: Blob,
 }
 
 impl KeyNames {
@@ -34,16 +27,6 @@ impl KeyNames {
             hot_keys: traffic.key_space.hot_keys,
             hot_permille: traffic.key_space.hot_permille,
         }
-    }
-
-    /// Returns the number of keys.
-    pub(super) fn count(&self) -> u32 {
-        self.count
-    }
-
-    /// Returns whether key names are just a prefix and a number.
-    pub(super) fn is_plain(&self) -> bool {
-        self.shape == KeyShape::Plain
     }
 
     /// Draws a key number, favouring hot keys as configured.
@@ -99,22 +82,15 @@ impl KeyNames {
         beginning_with(&name[..common])
     }
 
-    /// Returns the range of all keys.
-    pub(super) fn everything() -> Span {
-        Span { key: Blob::from(&[0u8]), range_end: Blob::from(&[0u8]) }
+    /// Returns the range from key `first` up to, but excluding, key `end`.
+    pub(super) fn between(&self, first: u32, end: u32) -> Span {
+        Span { key: self.name(first), range_end: self.name(end) }
     }
 }
 
-/// Returns the range of keys that start with `prefix`. As in etcd's client, the end is the prefix with its last
-/// non-0xff byte incremented, or unlimited if there is no such byte.
+/// Returns the range of keys that start with `prefix`.
 fn beginning_with(prefix: &[u8]) -> Span {
-    let kept = prefix.len() - prefix.iter().rev().take_while(|byte| **byte == 0xff).count();
-    let mut end = prefix[..kept].to_vec();
-    match end.last_mut() {
-        Some(last) => *last += 1,
-        None => end = vec![0],
-    }
-    Span { key: Blob::from(prefix), range_end: Blob::from(&end[..]) }
+    Span { key: prefix.into(), range_end: KeyRange::prefix(prefix.to_vec()).range_end[..].into() }
 }
 
 #[cfg(test)]

@@ -2,12 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use mettle_checker::history::{
-    Blob, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
-};
-use mettle_scenarios::settings::wide;
+use mettle_checker::history::{PutRequest, RangeRequest, RequestOp, TxnRequest};
 
-use super::{Draw, KeyNames, Span};
+use super::{Draw, Span, build, spread};
 
 /// etcd's default limit on operations per transaction, including those of nested transactions.
 pub(super) const MAX_TXN_OPS: u64 = 128;
@@ -31,7 +28,7 @@ impl Draw<'_> {
         then: &mut Written,
         otherwise: &mut Written,
     ) -> TxnRequest {
-        let count = wide(1, most, |low, high| self.stream.between(low, high));
+        let count = spread(&mut self.stream, 1, most);
         let compares = if self.percent(10) { count } else { self.stream.below(3).min(count) };
         let compare = (0..compares).map(|_| self.compare()).collect();
         let left = most - count;
@@ -50,47 +47,32 @@ impl Draw<'_> {
         let inside = (left > 0 && self.percent(40)).then(|| self.stream.below(count.max(1)));
         // A delete of all keys never conflicts with a put, because etcd's overlap check treats the end `\0` as empty.
         let swept = self.percent(5).then_some(if count.is_multiple_of(2) { 0 } else { count - 1 });
-        let mut branch = Vec::new();
-        for at in 0..count {
-            branch.push(match () {
-                () if inside == Some(at) => {
-                    let mut other = written.clone();
-                    let txn = self.large_txn_of(left, written, &mut other);
-                    written.puts.append(&mut other.puts);
-                    written.deletes.append(&mut other.deletes);
-                    RequestOp::Txn(txn)
-                }
-                () if swept == Some(at) => {
-                    let Span { key, range_end } = KeyNames::everything();
-                    let prev_kv = self.percent(20);
-                    RequestOp::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv })
-                }
-                () => self.large_operation(written),
-            });
-        }
-        branch
+        let operation = |at| {
+            if inside == Some(at) {
+                let mut other = written.clone();
+                let txn = self.large_txn_of(left, written, &mut other);
+                written.puts.append(&mut other.puts);
+                written.deletes.append(&mut other.deletes);
+                RequestOp::Txn(txn)
+            } else if swept == Some(at) {
+                RequestOp::DeleteRange(build::delete(Span::everything(), self.percent(20)))
+            } else {
+                self.large_operation(written)
+            }
+        };
+        (0..count).map(operation).collect()
     }
 
     fn large_operation(&mut self, written: &mut Written) -> RequestOp {
         let number = self.key_number();
-        let prev_kv = self.percent(20);
+        let (key, prev_kv) = (self.keys.name(number), self.percent(20));
         match self.stream.below(10) {
             0..=4 if !written.deletes.contains(&number) && written.puts.insert(number) => {
-                RequestOp::Put(PutRequest {
-                    key: self.keys.name(number),
-                    value: self.values.next(),
-                    prev_kv,
-                    ..PutRequest::default()
-                })
+                RequestOp::Put(PutRequest { prev_kv, ..build::put(key, self.values.next()) })
             }
             5 if !written.puts.contains(&number) => {
                 written.deletes.insert(number);
-                let key = self.keys.name(number);
-                RequestOp::DeleteRange(DeleteRangeRequest {
-                    key,
-                    range_end: Blob::default(),
-                    prev_kv,
-                })
+                RequestOp::DeleteRange(build::delete(Span::one(&key), prev_kv))
             }
             6 => {
                 let end = number + 1 + self.stream.below(8) as u32;
@@ -99,15 +81,11 @@ impl Draw<'_> {
                 }
                 // etcd allows two deletes in one branch to overlap.
                 written.deletes.extend(number..end);
-                RequestOp::DeleteRange(DeleteRangeRequest {
-                    key: self.keys.name(number),
-                    range_end: self.keys.name(end),
-                    prev_kv,
-                })
+                RequestOp::DeleteRange(build::delete(self.keys.between(number, end), prev_kv))
             }
             7 => RequestOp::Range(self.past()),
             _ => {
-                let mut range = if self.percent(60) { self.get() } else { self.range() };
+                let mut range = self.read(60);
                 range.serializable = self.percent(30);
                 RequestOp::Range(range)
             }
@@ -116,9 +94,8 @@ impl Draw<'_> {
 
     /// Generates a read at a past revision, or occasionally at a compacted or future one.
     fn past(&mut self) -> RangeRequest {
-        let mut range = if self.percent(60) { self.get() } else { self.range() };
-        let place = self.stream.below(100);
-        range.revision = match place {
+        let mut range = self.read(60);
+        range.revision = match self.stream.below(100) {
             // Subtract 1, because the compact revision itself is still readable.
             0 | 1 => (self.seen.compacted() - 1).max(1),
             2 => self.seen.revision() + 1,

@@ -2,10 +2,10 @@
 
 use mettle_checker::history::{
     LeaseGrantRequest, LeaseLeasesRequest, LeaseRequest, LeaseTimeToLiveRequest, PutRequest,
-    RangeRequest, Request, Response,
+    Request, Response,
 };
 
-use super::Draw;
+use super::{Draw, build};
 
 /// A lease id that is never granted, so puts that use it are rejected.
 pub(super) const NO_SUCH_LEASE: i64 = 0x7e57;
@@ -37,15 +37,10 @@ impl Draw<'_> {
     pub(super) fn hold(&mut self, holder: &Holder) -> Request {
         match (holder.lease, self.stream.below(25)) {
             (None, _) | (_, 0) => Request::LeaseGrant(self.new_lease()),
-            (Some(id), 1..=3) => self.put_with(id),
+            (Some(id), 1..=3) => Request::Put(PutRequest { lease: id, ..self.plain_put() }),
             (Some(id), 4) => Request::LeaseTimeToLive(LeaseTimeToLiveRequest { id, keys: true }),
             (Some(id), _) => Request::LeaseKeepAlive(LeaseRequest { id }),
         }
-    }
-
-    fn put_with(&mut self, lease: i64) -> Request {
-        let (key, value) = (self.key(), self.values.next());
-        Request::Put(PutRequest { key, value, lease, ..PutRequest::default() })
     }
 
     pub(super) fn lease(&mut self) -> Request {
@@ -57,7 +52,7 @@ impl Draw<'_> {
         };
         match draw {
             5..=7 => self.leased_key(),
-            8..=11 => self.put_with(id),
+            8..=11 => Request::Put(PutRequest { lease: id, ..self.plain_put() }),
             12..=15 => Request::LeaseKeepAlive(LeaseRequest { id }),
             16 => Request::LeaseRevoke(LeaseRequest { id }),
             17 | 18 => {
@@ -70,15 +65,11 @@ impl Draw<'_> {
     /// Generates a read of a leased key, or a put that keeps its lease.
     fn leased_key(&mut self) -> Request {
         let place = self.stream.below(LEASED_KEYS);
-        let key = match self.seen.leased(place as usize) {
-            Some(key) => key.clone(),
-            None => self.key(),
-        };
+        let key = self.seen.leased(place as usize).cloned().unwrap_or_else(|| self.key());
         if self.percent(50) {
-            return Request::Range(RangeRequest { key, ..RangeRequest::default() });
+            return Request::Range(build::get(key));
         }
-        let value = self.values.next();
-        Request::Put(PutRequest { key, value, ignore_lease: true, ..PutRequest::default() })
+        Request::Put(PutRequest { ignore_lease: true, ..build::put(key, self.values.next()) })
     }
 
     /// Picks one of this client's leases, or rarely a nonexistent one. Returns 0 if the client has no leases.

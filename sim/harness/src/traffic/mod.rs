@@ -8,6 +8,7 @@
 //! A generated workload can be recorded, and replayed instead of generated; see `record_replay`.
 
 pub(crate) mod access;
+pub(crate) mod build;
 pub(crate) mod cache;
 mod client_view;
 mod custom;
@@ -33,11 +34,12 @@ pub use record_replay::{Source, Watches, WorkloadRecorder, check};
 pub use watch::{ExtraWatcher, Start, Stop, WatchPlan, Watcher};
 
 use mettle_checker::history::{Blob, RangeRequest, Request, Response};
-use mettle_scenarios::settings::{Calls, OpWeights, Traffic, Values, wide};
+use mettle_checker::model::Span;
+use mettle_scenarios::settings::{Calls, KeyShape, OpWeights, Traffic, wide};
 use mettle_scenarios::tape::StepPurpose;
 
 use crate::stream::{Stream, Streams};
-use keys::{KeyNames, Span};
+use keys::KeyNames;
 use lease::Holder;
 use values::ValueDraw;
 
@@ -53,13 +55,8 @@ pub struct Generator {
     streams: Streams,
     lane: LaneNumber,
     ordinal: u64,
-    keys: KeyNames,
-    values: Values,
+    traffic: Traffic,
     weights: OpWeights,
-    pace_ns: u64,
-    calls: Calls,
-    deadline_ns: u64,
-    longest_ttl_s: u64,
     next_page: Option<RangeRequest>,
     /// Set if this lane only holds a lease.
     holder: Option<Holder>,
@@ -74,20 +71,9 @@ impl Generator {
         let weights = &traffic.weights;
         let may_hold = lane.client.get() > 1 && !is_reader && weights.lease > 0;
         let is_holder = may_hold && reads.below(1000) < traffic.calls.holders_permille;
-        Generator {
-            streams,
-            lane,
-            ordinal: 0,
-            keys: KeyNames::new(traffic),
-            values: traffic.values.clone(),
-            weights: if is_reader { weights.of_reader() } else { weights.clone() },
-            pace_ns: traffic.pace_ns,
-            calls: traffic.calls.clone(),
-            deadline_ns: traffic.deadline_ns,
-            longest_ttl_s: traffic.longest_ttl_s,
-            next_page: None,
-            holder: is_holder.then(Holder::default),
-        }
+        let weights = if is_reader { weights.of_reader() } else { weights.clone() };
+        let (traffic, holder) = (traffic.clone(), is_holder.then(Holder::default));
+        Generator { streams, lane, ordinal: 0, traffic, weights, next_page: None, holder }
     }
 
     /// Returns the next page request if a paginated list is in progress, and a random operation otherwise.
@@ -98,13 +84,13 @@ impl Generator {
         let stream = self.streams.open("traffic", self.lane.entity(), self.ordinal);
         let mut draw = Draw {
             stream,
-            keys: self.keys,
+            keys: KeyNames::new(&self.traffic),
             seen,
-            longest_ttl_s: self.longest_ttl_s,
-            values: ValueDraw::new(self.streams, self.lane, self.ordinal, &self.values),
+            longest_ttl_s: self.traffic.longest_ttl_s,
+            values: ValueDraw::new(self.streams, self.lane, self.ordinal, &self.traffic.values),
         };
         // A uniform distribution around the mean keeps every pause finite.
-        let pause_ns = draw.stream.below(self.pace_ns.saturating_mul(2).saturating_add(1));
+        let pause_ns = draw.stream.below(self.traffic.pace_ns.saturating_mul(2).saturating_add(1));
         let page = self.next_page.take();
         let (aim, request) = match (page, &self.holder) {
             (Some(page), _) => (StepPurpose::LaterPage, Request::Range(page)),
@@ -126,25 +112,28 @@ impl Generator {
 
     /// Draws the next call's deadline and whether to abandon it, from a separate random stream.
     fn patience(&self) -> CallTimeout {
-        let mut patience = CallTimeout::of(self.deadline_ns);
-        let Calls { hurried_permille, abandoned_permille, .. } = self.calls;
+        let mut patience = CallTimeout::of(self.traffic.deadline_ns);
+        let Calls { hurried_permille, abandoned_permille, .. } = self.traffic.calls;
         if hurried_permille + abandoned_permille == 0 {
             return patience;
         }
         let mut stream = self.streams.open("traffic-patience", self.lane.entity(), self.ordinal);
         if stream.below(1000) < hurried_permille {
             patience.hurried = true;
+            let usual_ns = patience.deadline_ns;
             patience.deadline_ns =
-                wide(SHORTEST_DEADLINE_NS.min(self.deadline_ns), self.deadline_ns, |low, high| {
-                    stream.between(low, high)
-                });
+                spread(&mut stream, SHORTEST_DEADLINE_NS.min(usual_ns), usual_ns);
         }
         if stream.below(1000) < abandoned_permille {
-            let after = wide(1, LONGEST_WAIT_NS, |low, high| stream.between(low, high));
-            patience.abandoned_ns = Some(after);
+            patience.abandoned_ns = Some(spread(&mut stream, 1, LONGEST_WAIT_NS));
         }
         patience
     }
+}
+
+/// Draws from `low..=high`, so that each power of two is equally likely.
+fn spread(stream: &mut Stream, low: u64, high: u64) -> u64 {
+    wide(low, high, |low, high| stream.between(low, high))
 }
 
 /// The context for generating one operation.
@@ -158,11 +147,9 @@ struct Draw<'a> {
 
 impl Draw<'_> {
     fn request(&mut self, weights: &OpWeights) -> (StepPurpose, Request) {
-        let choices = weights.in_order();
-        let total: u64 = choices.iter().map(|weight| u64::from(*weight)).sum();
-        let mut at = self.stream.below(total);
-        let chosen = choices.iter().position(|weight| {
-            let weight = u64::from(*weight);
+        let choices = weights.in_order().map(u64::from);
+        let mut at = self.stream.below(choices.iter().sum());
+        let chosen = choices.into_iter().position(|weight| {
             let here = at < weight;
             at = at.saturating_sub(weight);
             here
@@ -173,7 +160,7 @@ impl Draw<'_> {
             Some(1) => Request::Range(self.get()),
             Some(2) => Request::Range(self.range()),
             Some(3) => Request::Range(self.history()),
-            Some(4) => Request::Range(self.serializable()),
+            Some(4) => Request::Range(RangeRequest { serializable: true, ..self.read(50) }),
             Some(5) => Request::DeleteRange(self.delete()),
             Some(6) => Request::DeleteRange(self.delete_range()),
             Some(7) => Request::Txn(self.txn()),
@@ -183,7 +170,7 @@ impl Draw<'_> {
                 let number = self.key_number();
                 Request::DeleteRange(self.delete_of(self.keys.beneath(number)))
             }
-            Some(11) => Request::DeleteRange(self.delete_of(KeyNames::everything())),
+            Some(11) => Request::DeleteRange(self.delete_of(Span::everything())),
             Some(12) => return (StepPurpose::FirstPage, Request::Range(self.first_page())),
             Some(13) => self.odd(),
             Some(14) => return (StepPurpose::Refusal, self.malformed()),
@@ -211,19 +198,16 @@ impl Draw<'_> {
     fn span(&mut self) -> Span {
         let first = self.key_number();
         let key = self.keys.name(first);
-        let plain = self.keys.is_plain();
+        let plain = self.keys.shape == KeyShape::Plain;
         match self.stream.below(10) {
             0 | 1 => KeyNames::prefix(),
             2 => Span { key, range_end: Blob::from(&[0u8]) },
-            3 => KeyNames::everything(),
+            3 => Span::everything(),
             4 if !plain => self.keys.beneath(first),
             5 if !plain => Span { key: Blob::from(&[0u8]), range_end: key },
-            6 if !plain => {
-                let range_end = Blob::from(&[&key[..], &[0]].concat()[..]);
-                Span { key, range_end }
-            }
+            6 if !plain => Span { range_end: [&key[..], &[0]].concat().into(), key },
             _ => {
-                let width = 1 + self.stream.below(u64::from(self.keys.count()).min(8)) as u32;
+                let width = 1 + self.stream.below(u64::from(self.keys.count).min(8)) as u32;
                 Span { key, range_end: self.keys.name(first + width) }
             }
         }
@@ -232,13 +216,9 @@ impl Draw<'_> {
 
 // Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
-pub use self::CallTimeout as Patience;
-#[doc(hidden)]
-pub use self::ClientView as Seen;
-#[doc(hidden)]
-pub use self::ExtraWatcher as Beside;
-#[doc(hidden)]
-pub use self::WorkloadRecorder as Taping;
+pub use self::{
+    CallTimeout as Patience, ClientView as Seen, ExtraWatcher as Beside, WorkloadRecorder as Taping,
+};
 
 #[cfg(test)]
 mod tests;

@@ -1,9 +1,8 @@
 //! Generates paginated lists. All later pages are read at the revision returned with the first page.
 
 use mettle_checker::history::{Blob, RangeRequest, Request, Response};
-use mettle_scenarios::settings::wide;
 
-use super::{Draw, KeyNames, Span};
+use super::{Draw, KeyNames, Span, build, spread};
 
 /// Maximum number of keys per page.
 const MAX_PAGE_KEYS: u64 = 500;
@@ -11,12 +10,10 @@ const MAX_PAGE_KEYS: u64 = 500;
 impl Draw<'_> {
     /// Generates the first page request for a list of all keys, or of all keys with the workload's prefix.
     pub(super) fn first_page(&mut self) -> RangeRequest {
-        let whole = self.percent(50);
-        let Span { key, range_end } =
-            if whole { KeyNames::everything() } else { KeyNames::prefix() };
-        let most = MAX_PAGE_KEYS.min(u64::from(self.keys.count()));
-        let limit = wide(1, most, |low, high| self.stream.between(low, high)) as i64;
-        RangeRequest { key, range_end, limit, ..RangeRequest::default() }
+        let span = if self.percent(50) { Span::everything() } else { KeyNames::prefix() };
+        let most = MAX_PAGE_KEYS.min(u64::from(self.keys.count));
+        let limit = spread(&mut self.stream, 1, most) as i64;
+        RangeRequest { limit, ..build::range(span) }
     }
 }
 
@@ -48,12 +45,7 @@ mod tests {
 
     #[test]
     fn pages_follow_each_other_at_the_revision_of_the_first() {
-        let first = RangeRequest {
-            key: Blob::from("k"),
-            range_end: Blob::from("l"),
-            limit: 2,
-            ..RangeRequest::default()
-        };
+        let first = RangeRequest { limit: 2, ..build::range(KeyNames::prefix()) };
         let second = next_page(&Request::Range(first.clone()), &answer(7, true, &["k1", "k2"]));
         let second = second.unwrap();
         assert_eq!((&second.key[..], second.revision, second.limit), (&b"k2\0"[..], 7, 2));

@@ -2,17 +2,22 @@
 
 use mettle_checker::history::{RangeRequest, SortOrder, SortTarget};
 
-use super::{Draw, Span};
+use super::{Draw, build};
 
 impl Draw<'_> {
     pub(super) fn get(&mut self) -> RangeRequest {
-        let get = RangeRequest { key: self.key(), ..RangeRequest::default() };
+        let get = build::get(self.key());
         if self.percent(10) { self.with_options(get) } else { get }
     }
 
     pub(super) fn range(&mut self) -> RangeRequest {
-        let Span { key, range_end } = self.span();
-        self.with_options(RangeRequest { key, range_end, ..RangeRequest::default() })
+        let range = build::range(self.span());
+        self.with_options(range)
+    }
+
+    /// Generates a read of one key with a probability of `get_percent`, or else of a range.
+    pub(super) fn read(&mut self, get_percent: u64) -> RangeRequest {
+        if self.percent(get_percent) { self.get() } else { self.range() }
     }
 
     /// Randomly adds `count_only`, `keys_only`, a limit, a sort order and revision filters.
@@ -53,7 +58,7 @@ impl Draw<'_> {
 
     /// Generates a historical read. Some target a compacted or future revision, to exercise those errors.
     pub(super) fn history(&mut self) -> RangeRequest {
-        let mut range = if self.percent(50) { self.get() } else { self.range() };
+        let mut range = self.read(50);
         range.revision = match self.stream.below(20) {
             0 => 1,
             1 if self.percent(50) => self.seen.revision() + 1,
@@ -61,12 +66,6 @@ impl Draw<'_> {
             2 => self.seen.compacted().max(1),
             _ => self.seen.a_revision(&mut self.stream),
         };
-        range
-    }
-
-    pub(super) fn serializable(&mut self) -> RangeRequest {
-        let mut range = if self.percent(50) { self.get() } else { self.range() };
-        range.serializable = true;
         range
     }
 }

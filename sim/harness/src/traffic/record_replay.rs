@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use mettle_scenarios::tape::{SkippedStart, Step, StepName, Tape, Watch};
+use mettle_scenarios::tape::{SkippedStart, Step, Tape, Watch};
 use serde::Deserialize as _;
 
 use super::reference::{read, written};
@@ -26,20 +26,10 @@ impl WorkloadRecorder {
     /// [`WorkloadRecorder::called`] sets the member later.
     pub fn step(&self, operation: &Operation, seen: &ClientView, at_ns: u64) -> Option<Step> {
         self.0.as_ref()?;
-        let Operation { name, request, patience, aim, .. } = operation;
-        let CallTimeout { deadline_ns, hurried, abandoned_ns } = *patience;
-        let (op, request) = written(request, seen);
-        Some(Step {
-            name: *name,
-            member: 0,
-            at_ns,
-            deadline_ns,
-            hurried,
-            abandoned_ns,
-            aim: *aim,
-            op,
-            request,
-        })
+        let Operation { name, patience, aim, .. } = *operation;
+        let CallTimeout { deadline_ns, hurried, abandoned_ns } = patience;
+        let (op, request) = written(&operation.request, seen);
+        Some(Step { name, member: 0, at_ns, deadline_ns, hurried, abandoned_ns, aim, op, request })
     }
 
     /// Records that `step` was sent to `member`.
@@ -187,12 +177,9 @@ pub fn check(tape: &Tape) -> Result<(), String> {
     let nothing = ClientView::default();
     let mut names = std::collections::BTreeSet::new();
     for step in &tape.steps {
-        let StepName { client, .. } = step.name;
         let wrong = |why: String| format!("step {}: {why}", step.name);
-        if client == 0 || !names.insert(step.name) {
-            return Err(wrong(
-                "the step name is a duplicate, or its client number is 0".to_owned(),
-            ));
+        if step.name.client == 0 || !names.insert(step.name) {
+            return Err(wrong("the step name is a duplicate, or its client number is 0".into()));
         }
         if step.is_access() {
             super::access::Operation::of(step).map_err(wrong)?;

@@ -24,18 +24,7 @@ enum Part<'a> {
 
 /// Returns the operation name and recorded JSON form of `request`, relative to what the client has seen.
 pub(super) fn written(request: &Request, seen: &ClientView) -> (String, Value) {
-    let mut content = match request {
-        Request::Range(range) => json(range),
-        Request::Put(put) => json(put),
-        Request::DeleteRange(delete) => json(delete),
-        Request::Txn(txn) => json(txn),
-        Request::Compact(compact) => json(compact),
-        Request::LeaseGrant(grant) => json(grant),
-        Request::LeaseRevoke(lease) | Request::LeaseKeepAlive(lease) => json(lease),
-        Request::LeaseTimeToLive(lease) => json(lease),
-        Request::LeaseLeases(all) => json(all),
-        other => unreachable!("{} is not a workload operation", other.op().name()),
-    };
+    let mut content = json(request);
     visit(&mut content, seen, &mut |part, value| {
         if let Some(reference) = named(&part, value, seen) {
             *value = json(&reference);
@@ -162,12 +151,12 @@ fn meaning(part: &Part<'_>, reference: Reference, seen: &ClientView) -> Option<V
 #[cfg(test)]
 mod tests {
     use mettle_checker::history::{
-        Compare, CompareResult, Header, Operand, RangeRequest, RangeResponse, Response, TxnRequest,
+        Header, Operand, RangeRequest, RangeResponse, Response, TxnRequest,
     };
     use mettle_scenarios::settings::{Calls, OpWeights, Traffic, Values};
     use mettle_scenarios::tape::StepName;
 
-    use super::super::{Generator, LaneNumber};
+    use super::super::{Generator, LaneNumber, build};
     use super::*;
     use crate::host::ClientNumber;
     use crate::stream::Streams;
@@ -201,16 +190,13 @@ mod tests {
             let operation = generator.next_operation(&seen);
             let (op, content) = written(&operation.request, &seen);
             let text = content.to_string();
+            let bytes = text.len();
             assert!(
-                text.len() < 60_000,
-                "long values must be recorded compactly, but got {} bytes",
-                text.len()
+                bytes < 60_000,
+                "long values must be recorded compactly, but got {bytes} bytes"
             );
-            references += ["after", "newest", "compacted", "last_seen", "long"]
-                .map(|word| text.matches(&format!("{{\"{word}\":")).count())
-                .iter()
-                .filter(|count| **count > 0)
-                .count();
+            let words = ["after", "newest", "compacted", "last_seen", "long"];
+            references += words.iter().filter(|it| text.contains(&format!("{{\"{it}\":"))).count();
             assert_eq!(read(&op, &content, &seen), Ok(operation.request));
             let revision = ordinal as i64 * 3;
             seen.hear(step(ordinal), &answer(&format!("k{:04}", ordinal % 20), revision));
@@ -226,9 +212,7 @@ mod tests {
             seen.hear(step(ordinal), &answer("k", 10 * ordinal as i64));
         }
         let past = RangeRequest { revision: 52, ..RangeRequest::default() };
-        let operand = Operand::ModRevision(90);
-        let (key, range_end) = (Blob::from("k"), Blob::default());
-        let compare = Compare { key, range_end, result: CompareResult::Equal, operand };
+        let compare = build::equals("k".into(), Operand::ModRevision(90));
         let unchanged = TxnRequest { compare: vec![compare], ..TxnRequest::default() };
         let past = written(&Request::Range(past), &seen);
         let unchanged = written(&Request::Txn(unchanged), &seen);

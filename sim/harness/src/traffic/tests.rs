@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use mettle_checker::history::{
-    LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveResponse, LeaseRequest, Request,
+    LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveResponse, LeaseRequest, PlainOp, Request,
     RequestOp, TxnRequest,
 };
 
@@ -32,10 +32,14 @@ fn lane(client: u16, lane: u16) -> LaneNumber {
     LaneNumber { client: ClientNumber::traffic(client), lane }
 }
 
+/// Returns the operations of a lane that receives no responses.
+fn generate(seed: u64, lane: LaneNumber, traffic: &Traffic, count: usize) -> Vec<Operation> {
+    let mut generator = Generator::new(Streams::new(seed), lane, traffic);
+    (0..count).map(|_| generator.next_operation(&ClientView::default())).collect()
+}
+
 fn requests(seed: u64, lane: LaneNumber) -> Vec<Request> {
-    let mut generator = Generator::new(Streams::new(seed), lane, &traffic());
-    let seen = ClientView::default();
-    (0..2000).map(|_| generator.next_operation(&seen).request).collect()
+    generate(seed, lane, &traffic(), 2000).into_iter().map(|it| it.request).collect()
 }
 
 #[test]
@@ -50,48 +54,31 @@ fn requests_are_deterministic_per_seed_and_lane() {
 #[test]
 fn leases_have_ids_of_both_signs() {
     let traffic = Traffic { weights: OpWeights { lease: 1, ..OpWeights::default() }, ..traffic() };
-    let mut generator = Generator::new(Streams::new(7), lane(1, 0), &traffic);
-    let seen = ClientView::default();
-    let signs = (0..200).filter_map(|_| match generator.next_operation(&seen).request {
+    let operations = generate(7, lane(1, 0), &traffic, 200);
+    let signs = operations.iter().filter_map(|operation| match &operation.request {
         Request::LeaseGrant(grant) => Some(grant.id.signum()),
         _ => None,
     });
     assert_eq!(signs.collect::<BTreeSet<_>>(), BTreeSet::from([-1, 1]));
 }
 
-fn values_of(operations: &[RequestOp], values: &mut Vec<Blob>) {
-    for operation in operations {
-        match operation {
-            RequestOp::Put(put) if put.ignore_value => {}
-            RequestOp::Put(put) => values.push(put.value.clone()),
-            RequestOp::Txn(txn) => {
-                values_of(&txn.success, values);
-                values_of(&txn.failure, values);
-            }
-            RequestOp::Range(_) | RequestOp::DeleteRange(_) => {}
-        }
-    }
-}
-
 #[test]
 fn values_are_unique() {
     let mut values = Vec::new();
     let lanes = [lane(1, 0), lane(1, 1), lane(1, 11), lane(11, 0), lane(111, 1)];
-    for request in lanes.into_iter().flat_map(|lane| requests(7, lane)) {
-        match request {
-            Request::Put(put) if !put.ignore_value => values.push(put.value),
-            Request::Txn(mut txn) => {
-                // Malformed transactions repeat a put on purpose.
-                let mut once = BTreeSet::new();
-                txn.success.retain(|operation| match operation {
-                    RequestOp::Put(put) => once.insert(put.value.clone()),
-                    _ => true,
-                });
-                values_of(&txn.success, &mut values);
-                values_of(&txn.failure, &mut values);
-            }
-            _ => {}
+    for mut request in lanes.into_iter().flat_map(|lane| requests(7, lane)) {
+        if let Request::Txn(txn) = &mut request {
+            // Malformed transactions repeat a put on purpose.
+            let mut once = BTreeSet::new();
+            txn.success.retain(|operation| match operation {
+                RequestOp::Put(put) => once.insert(put.value.clone()),
+                _ => true,
+            });
         }
+        values.extend(request.ops().filter_map(|operation| match operation {
+            PlainOp::Put(put) if !put.ignore_value => Some(put.value.clone()),
+            _ => None,
+        }));
     }
     let all = values.len();
     let unique: BTreeSet<Blob> = values.into_iter().collect();
@@ -156,12 +143,8 @@ struct Changed {
 
 impl Changed {
     fn deletes(&self, key: &Blob) -> bool {
-        self.deletes.iter().any(|span| match &span.range_end[..] {
-            [] => *key == span.key,
-            // etcd's overlap check treats this range as empty, so it never conflicts with a put.
-            [0] => false,
-            _ => *key >= span.key && *key < span.range_end,
-        })
+        // etcd's overlap check treats a range without an end as empty, so it never conflicts with a put.
+        self.deletes.iter().any(|span| span.range_end[..] != [0] && span.contains(key))
     }
 
     fn put(&mut self, key: &Blob) {
@@ -174,8 +157,7 @@ impl Changed {
         let mut changed = Changed::default();
         for operation in operations {
             if let RequestOp::DeleteRange(delete) = operation {
-                let (key, range_end) = (delete.key.clone(), delete.range_end.clone());
-                changed.deletes.push(Span { key, range_end });
+                changed.deletes.push(Span::new(&delete.key, &delete.range_end));
             }
         }
         for operation in operations {
@@ -203,18 +185,11 @@ fn size(txn: &TxnRequest) -> usize {
     own + inside.max().unwrap_or(0)
 }
 
-fn of_weights(weights: OpWeights, keys: u64) -> Vec<Operation> {
-    let traffic = Traffic { weights, keys, ..traffic() };
-    let mut generator = Generator::new(Streams::new(3), lane(1, 0), &traffic);
-    let seen = ClientView::default();
-    (0..600).map(|_| generator.next_operation(&seen)).collect()
-}
-
 #[test]
 fn large_transactions_are_valid_and_reach_the_limit() {
     let weights = OpWeights { large_txn: 1, ..OpWeights::default() };
     let (mut largest, mut nested) = (0, 0);
-    for operation in of_weights(weights, 300) {
+    for operation in generate(3, lane(1, 0), &Traffic { weights, keys: 300, ..traffic() }, 600) {
         let Request::Txn(txn) = operation.request else { panic!("{operation:?}") };
         Changed::of(&txn.success);
         Changed::of(&txn.failure);
@@ -229,7 +204,7 @@ fn large_transactions_are_valid_and_reach_the_limit() {
 #[test]
 fn malformed_requests_are_marked_as_expecting_rejection() {
     let weights = OpWeights { malformed: 1, odd: 1, ..OpWeights::default() };
-    let operations = of_weights(weights, 300);
+    let operations = generate(3, lane(1, 0), &Traffic { weights, keys: 300, ..traffic() }, 600);
     let refusals =
         operations.iter().filter(|operation| operation.aim == StepPurpose::Refusal).count();
     assert!((200..400).contains(&refusals), "{refusals}");
@@ -239,11 +214,9 @@ fn malformed_requests_are_marked_as_expecting_rejection() {
 fn some_clients_only_read() {
     let calls = Calls { readers_permille: 500, ..Calls::default() };
     let traffic = Traffic { calls, ..traffic() };
-    let seen = ClientView::default();
     let is_reader = |number: &u16| {
-        let mut generator = Generator::new(Streams::new(3), lane(*number, 0), &traffic);
-        let mut requests = (0..50).map(|_| generator.next_operation(&seen).request);
-        requests.all(|request| matches!(request, Request::Range(_)))
+        let operations = generate(3, lane(*number, 0), &traffic, 50);
+        operations.iter().all(|it| matches!(it.request, Request::Range(_)))
     };
     let readers: Vec<u16> = (1..=40).filter(is_reader).collect();
     assert!((10..30).contains(&readers.len()) && !readers.contains(&1), "{readers:?}");
@@ -273,10 +246,8 @@ fn a_holder_renews_its_lease_and_replaces_one_that_has_ended() {
 fn some_calls_have_short_deadlines_and_some_are_abandoned() {
     let calls = Calls { hurried_permille: 300, abandoned_permille: 200, ..Calls::default() };
     let traffic = Traffic { calls, deadline_ns: 1_000_000_000, ..traffic() };
-    let mut generator = Generator::new(Streams::new(3), lane(1, 0), &traffic);
-    let seen = ClientView::default();
-    let patience: Vec<CallTimeout> =
-        (0..1000).map(|_| generator.next_operation(&seen).patience).collect();
+    let operations = generate(3, lane(1, 0), &traffic, 1000);
+    let patience: Vec<CallTimeout> = operations.iter().map(|it| it.patience).collect();
     let hurried: Vec<_> = patience.iter().filter(|patience| patience.hurried).collect();
     assert!((250..350).contains(&hurried.len()), "{}", hurried.len());
     let deadlines = hurried.iter().map(|patience| patience.deadline_ns);

@@ -3,11 +3,10 @@
 use std::collections::BTreeSet;
 
 use mettle_checker::history::{
-    Blob, Compare, CompareResult, DeleteRangeRequest, Operand, PutRequest, RangeRequest, RequestOp,
-    TxnRequest,
+    Blob, Compare, CompareResult, Operand, RangeRequest, RequestOp, TxnRequest,
 };
 
-use super::Draw;
+use super::{Draw, Span, build};
 use crate::sabotage::sabotaged;
 
 impl Draw<'_> {
@@ -31,11 +30,10 @@ impl Draw<'_> {
         let own = 50 * self.stream.below(3);
         let operations = 2 + self.stream.below(2);
         let read = |draw: &mut Self| {
-            let range = if draw.percent(70) { draw.get() } else { draw.range() };
+            let range = draw.read(70);
             RequestOp::Range(RangeRequest { serializable: draw.percent(own), ..range })
         };
-        let success = (0..operations).map(|_| read(self)).collect();
-        TxnRequest { success, ..TxnRequest::default() }
+        build::txn((0..operations).map(|_| read(self)).collect())
     }
 
     /// Generates a transaction at nesting level `depth`. `then` and `otherwise` hold the keys already written on each
@@ -58,10 +56,7 @@ impl Draw<'_> {
     pub(super) fn compare(&mut self) -> Compare {
         let key = self.key();
         let seen = self.seen.key(&key).cloned();
-        let near = |number: i64, draw: &mut Self| match draw.stream.below(4) {
-            0 => number + 1,
-            _ => number,
-        };
+        let near = |number: i64, draw: &mut Self| number + i64::from(draw.stream.below(4) == 0);
         let operand = match self.stream.below(5) {
             0 => Operand::Version(near(seen.map_or(0, |kv| kv.version), self)),
             1 => Operand::CreateRevision(near(seen.map_or(0, |kv| kv.create_revision), self)),
@@ -80,7 +75,7 @@ impl Draw<'_> {
             _ => CompareResult::Equal,
         };
         let range_end = if self.percent(8) {
-            let count = self.keys.count();
+            let count = self.keys.count;
             self.keys.name(count / 2 + self.stream.below(count.into()) as u32)
         } else {
             Blob::default()
@@ -91,13 +86,10 @@ impl Draw<'_> {
     fn operation(&mut self, depth: u32, written: &mut BTreeSet<u32>) -> Option<RequestOp> {
         match self.stream.below(10) {
             0..=3 => self.unwritten(written).map(|key| self.put_in(key)),
-            4 | 5 => self.unwritten(written).map(|key| {
-                RequestOp::DeleteRange(DeleteRangeRequest {
-                    key: self.keys.name(key),
-                    range_end: Blob::default(),
-                    prev_kv: self.percent(40),
-                })
-            }),
+            4 | 5 => {
+                let key = self.unwritten(written)?;
+                Some(RequestOp::DeleteRange(self.delete_of(Span::one(&key))))
+            }
             6 => self.delete_between(written),
             7 if depth < 2 && !sabotaged!("no transaction in a transaction") => {
                 let mut otherwise = written.clone();
@@ -106,20 +98,13 @@ impl Draw<'_> {
                 Some(RequestOp::Txn(inner))
             }
             8 => Some(RequestOp::Range(self.range())),
-            _ => {
-                let key = self.key();
-                Some(RequestOp::Range(RangeRequest { key, ..RangeRequest::default() }))
-            }
+            _ => Some(RequestOp::Range(build::get(self.key()))),
         }
     }
 
-    fn put_in(&mut self, key: u32) -> RequestOp {
-        let mut put = PutRequest {
-            key: self.keys.name(key),
-            value: self.values.next(),
-            prev_kv: self.percent(30),
-            ..PutRequest::default()
-        };
+    fn put_in(&mut self, key: Blob) -> RequestOp {
+        let mut put = build::put(key, self.values.next());
+        put.prev_kv = self.percent(30);
         match self.stream.below(100) {
             0..=2 => put.lease = self.a_lease(),
             3 => put.ignore_lease = true,
@@ -138,15 +123,11 @@ impl Draw<'_> {
             return None;
         }
         written.extend(first..end);
-        Some(RequestOp::DeleteRange(DeleteRangeRequest {
-            key: self.keys.name(first),
-            range_end: self.keys.name(end),
-            prev_kv,
-        }))
+        Some(RequestOp::DeleteRange(build::delete(self.keys.between(first, end), prev_kv)))
     }
 
-    fn unwritten(&mut self, written: &mut BTreeSet<u32>) -> Option<u32> {
+    fn unwritten(&mut self, written: &mut BTreeSet<u32>) -> Option<Blob> {
         let key = self.key_number();
-        written.insert(key).then_some(key)
+        written.insert(key).then(|| self.keys.name(key))
     }
 }

@@ -1,10 +1,10 @@
 //! Generates uniquely named values with the lengths and contents that the plan specifies.
 
 use mettle_checker::history::Blob;
-use mettle_scenarios::settings::{LONGEST_VALUE, Values, wide};
+use mettle_scenarios::settings::{LONGEST_VALUE, Values};
 use rand::RngCore as _;
 
-use super::LaneNumber;
+use super::{LaneNumber, spread};
 use crate::stream::{Stream, Streams};
 
 /// Budget for the values of one request, in bytes; further values are empty. Leaves space for keys below the server's
@@ -53,7 +53,7 @@ impl ValueDraw<'_> {
         }
         let (low, high) =
             if self.permille(large_permille) { (most, LONGEST_VALUE) } else { (least, most) };
-        let length = wide(low, high, |low, high| self.stream.between(low, high));
+        let length = spread(&mut self.stream, low, high);
         let length = length.min(REQUEST_BYTES.saturating_sub(self.bytes));
         let binary = self.permille(binary_permille);
         self.bytes += length;

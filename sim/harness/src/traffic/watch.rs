@@ -1,10 +1,10 @@
 //! Generates watch streams: key ranges, start revisions, durations, and resumption after a break.
 
 use mettle_checker::history::{Blob, WatchCreateRequest, WatchFilter};
-use mettle_scenarios::settings::{Traffic, WatchSettings, wide};
+use mettle_scenarios::settings::Traffic;
 use serde::{Deserialize, Serialize};
 
-use super::{KeyNames, Span};
+use super::{KeyNames, Span, spread};
 use crate::member::Member;
 use crate::stream::{Stream, Streams};
 
@@ -15,10 +15,8 @@ pub struct Watcher {
     pub(super) number: u64,
     pub(super) ordinal: u64,
     keys: KeyNames,
-    members: u64,
-    progress_every_ns: u64,
-    watch_for_ns: u64,
-    settings: WatchSettings,
+    members: u32,
+    traffic: Traffic,
 }
 
 /// The plan for one watch stream, from creation to close.
@@ -127,16 +125,8 @@ impl Start {
 impl Watcher {
     /// Creates the generator for watch client number `watcher`.
     pub fn new(streams: Streams, watcher: u64, traffic: &Traffic, members: u32) -> Watcher {
-        Watcher {
-            streams,
-            number: watcher,
-            ordinal: 0,
-            keys: KeyNames::new(traffic),
-            members: u64::from(members),
-            progress_every_ns: traffic.progress_every_ns,
-            watch_for_ns: traffic.watch_for_ns,
-            settings: traffic.watch.clone(),
-        }
+        let keys = KeyNames::new(traffic);
+        Watcher { streams, number: watcher, ordinal: 0, keys, members, traffic: traffic.clone() }
     }
 
     /// Returns the plan for the next watch stream.
@@ -145,21 +135,21 @@ impl Watcher {
         let mut stream = self.streams.open("traffic-watch", self.number, self.ordinal);
         let mut request = self.request(&mut stream);
         let mut start = Start::draw(&mut stream);
-        let member = Member::of(1 + stream.below(self.members) as u32);
-        let listen_ns = 200_000_000 + stream.below(self.watch_for_ns);
+        let member = Member::of(1 + stream.below(self.members.into()) as u32);
+        let listen_ns = 200_000_000 + stream.below(self.traffic.watch_for_ns);
         let cancel = stream.below(2) == 0;
         let progress_ns = self.progress_times(&mut stream, listen_ns);
         // The remaining options use a separate random stream, so that they do not shift the draws above.
         let mut stream = self.streams.open("traffic-watch-beside", self.number, self.ordinal);
         self.choose(&mut stream, &mut request, 0);
         start = self.perhaps_stale(&mut stream, start);
-        let others = stream.below(self.settings.on_a_stream);
+        let others = stream.below(self.traffic.watch.on_a_stream);
         let beside = (1..=others).map(|place| self.beside(&mut stream, place, listen_ns)).collect();
-        let slow = stream.below(1000) < self.settings.slow_permille;
+        let slow = stream.below(1000) < self.traffic.watch.slow_permille;
         let after_ns = stream.below(listen_ns);
-        let for_ns = wide(SHORTEST_STOP_NS, LONGEST_STOP_NS, |low, high| stream.between(low, high));
+        let for_ns = spread(&mut stream, SHORTEST_STOP_NS, LONGEST_STOP_NS);
         let stops_reading = slow.then_some(Stop { after_ns, for_ns });
-        let needs_leader = stream.below(1000) < self.settings.leader_permille;
+        let needs_leader = stream.below(1000) < self.traffic.watch.leader_permille;
         WatchPlan {
             request,
             start,
@@ -193,17 +183,17 @@ impl Watcher {
     /// Randomly sets a client-chosen watch id and enables fragmentation. Rarely the id collides with that of another
     /// watcher on the stream, or with one that the server would assign next.
     fn choose(&self, stream: &mut Stream, request: &mut WatchCreateRequest, place: u64) {
-        if stream.below(1000) < self.settings.chosen_id_permille {
+        if stream.below(1000) < self.traffic.watch.chosen_id_permille {
             let own = CHOSEN_IDS * (place + 1) + stream.below(CHOSEN_IDS);
             let small = 1 + stream.below(SMALL_IDS);
             request.watch_id = if stream.below(8) == 0 { small } else { own } as i64;
         }
-        request.fragment = stream.below(1000) < self.settings.fragment_permille;
+        request.fragment = stream.below(1000) < self.traffic.watch.fragment_permille;
     }
 
     /// Occasionally replaces `start` with a compacted revision.
     fn perhaps_stale(&self, stream: &mut Stream, start: Start) -> Start {
-        let stale = stream.below(1000) < self.settings.stale_permille;
+        let stale = stream.below(1000) < self.traffic.watch.stale_permille;
         let permille = stream.below(1000) as u32;
         if stale { Start::Stale(permille) } else { start }
     }
@@ -226,10 +216,7 @@ impl Watcher {
         let key = self.keys.name(first);
         match stream.below(16) {
             0..=3 => Span { key, range_end: Blob::default() },
-            4..=7 => {
-                let end = first + 1 + stream.below(8) as u32;
-                Span { key, range_end: self.keys.name(end) }
-            }
+            4..=7 => self.keys.between(first, first + 1 + stream.below(8) as u32),
             8 => Span { key, range_end: Blob::from(&[0u8]) },
             // An empty range, which the server rejects.
             9 if stream.below(4) == 0 => Span { range_end: key.clone(), key },
@@ -239,12 +226,12 @@ impl Watcher {
 
     fn progress_times(&self, stream: &mut Stream, listen_ns: u64) -> Vec<u64> {
         let mut times = Vec::new();
-        if self.progress_every_ns == 0 {
+        if self.traffic.progress_every_ns == 0 {
             return times;
         }
         let mut at = 0u64;
         loop {
-            at += 1_000_000 + stream.below(2 * self.progress_every_ns);
+            at += 1_000_000 + stream.below(2 * self.traffic.progress_every_ns);
             if at >= listen_ns {
                 return times;
             }
