@@ -1,7 +1,5 @@
 //! Maintenance, Cluster and Health RPCs. They are not recorded in the history.
 
-use std::time::Duration;
-
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::alarm_request::AlarmAction;
 use mettle_api::etcdserverpb::cluster_client::ClusterClient;
@@ -13,11 +11,19 @@ use mettle_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use mettle_api::health::{HealthCheckRequest, HealthCheckResponse, health_client::HealthClient};
 use tonic::{Status, Streaming};
 
-use super::{Client, timed};
+use super::{Client, Converted, timed};
 use crate::host::peer_url;
 use crate::member::Member;
 
 impl Client {
+    fn maintenance(&self, member: Member) -> MaintenanceClient<Converted> {
+        MaintenanceClient::new(self.channel(member))
+    }
+
+    fn cluster(&self, member: Member) -> ClusterClient<Converted> {
+        ClusterClient::new(self.channel(member))
+    }
+
     /// Calls `HashKV` on `member` for `revision`.
     pub async fn hash_kv(
         &self,
@@ -25,17 +31,15 @@ impl Client {
         revision: i64,
         deadline_ns: u64,
     ) -> Result<pb::HashKvResponse, Status> {
-        let mut maintenance = MaintenanceClient::new(self.channel(member));
-        let asked = timed(pb::HashKvRequest { revision }, Duration::from_nanos(deadline_ns));
-        Ok(maintenance.hash_kv(asked).await?.into_inner())
+        let request = timed(pb::HashKvRequest { revision }, deadline_ns);
+        Ok(self.maintenance(member).hash_kv(request).await?.into_inner())
     }
 
     /// Returns the hash of the member's entire state.
     #[cfg(madsim)]
     pub async fn hash(&self, member: Member, deadline_ns: u64) -> Result<pb::HashResponse, Status> {
-        let mut maintenance = MaintenanceClient::new(self.channel(member));
-        let asked = timed(pb::HashRequest {}, Duration::from_nanos(deadline_ns));
-        Ok(maintenance.hash(asked).await?.into_inner())
+        let request = timed(pb::HashRequest {}, deadline_ns);
+        Ok(self.maintenance(member).hash(request).await?.into_inner())
     }
 
     /// Validates, enables or cancels a downgrade.
@@ -47,11 +51,9 @@ impl Client {
         version: &str,
         deadline_ns: u64,
     ) -> Result<pb::DowngradeResponse, Status> {
-        let mut maintenance = MaintenanceClient::new(self.channel(member));
         let (action, version) = (action.into(), version.to_owned());
-        let asked =
-            timed(pb::DowngradeRequest { action, version }, Duration::from_nanos(deadline_ns));
-        Ok(maintenance.downgrade(asked).await?.into_inner())
+        let request = timed(pb::DowngradeRequest { action, version }, deadline_ns);
+        Ok(self.maintenance(member).downgrade(request).await?.into_inner())
     }
 
     /// Returns the member's status.
@@ -60,9 +62,8 @@ impl Client {
         member: Member,
         deadline_ns: u64,
     ) -> Result<pb::StatusResponse, Status> {
-        let mut maintenance = MaintenanceClient::new(self.channel(member));
-        let asked = timed(pb::StatusRequest {}, Duration::from_nanos(deadline_ns));
-        Ok(maintenance.status(asked).await?.into_inner())
+        let request = timed(pb::StatusRequest {}, deadline_ns);
+        Ok(self.maintenance(member).status(request).await?.into_inner())
     }
 
     /// Lists the cluster's members, with a linearizable read or from the member's local state.
@@ -72,10 +73,8 @@ impl Client {
         linearizable: bool,
         deadline_ns: u64,
     ) -> Result<pb::MemberListResponse, Status> {
-        let mut cluster = ClusterClient::new(self.channel(member));
-        let asked =
-            timed(pb::MemberListRequest { linearizable }, Duration::from_nanos(deadline_ns));
-        Ok(cluster.member_list(asked).await?.into_inner())
+        let request = timed(pb::MemberListRequest { linearizable }, deadline_ns);
+        Ok(self.cluster(member).member_list(request).await?.into_inner())
     }
 
     /// Looks up the id of `member` in the member list served by `at`.
@@ -108,9 +107,8 @@ impl Client {
     /// Removes the member with this id.
     #[cfg(madsim)]
     pub async fn member_remove(&self, at: Member, id: u64, deadline_ns: u64) -> Result<(), Status> {
-        let mut cluster = ClusterClient::new(self.channel(at));
-        let asked = timed(pb::MemberRemoveRequest { id }, Duration::from_nanos(deadline_ns));
-        cluster.member_remove(asked).await.map(drop)
+        let request = timed(pb::MemberRemoveRequest { id }, deadline_ns);
+        self.cluster(at).member_remove(request).await.map(drop)
     }
 
     /// Adds a voter or learner with the peer URL `url`.
@@ -122,10 +120,8 @@ impl Client {
         is_learner: bool,
         deadline_ns: u64,
     ) -> Result<pb::MemberAddResponse, Status> {
-        let mut cluster = ClusterClient::new(self.channel(at));
         let added = pb::MemberAddRequest { peer_urls: vec![url.to_owned()], is_learner };
-        let asked = timed(added, Duration::from_nanos(deadline_ns));
-        Ok(cluster.member_add(asked).await?.into_inner())
+        Ok(self.cluster(at).member_add(timed(added, deadline_ns)).await?.into_inner())
     }
 
     /// Updates the peer URL of member `id` and returns the member list from the response.
@@ -137,10 +133,8 @@ impl Client {
         url: &str,
         deadline_ns: u64,
     ) -> Result<Vec<pb::Member>, Status> {
-        let mut cluster = ClusterClient::new(self.channel(at));
         let updated = pb::MemberUpdateRequest { id, peer_urls: vec![url.to_owned()] };
-        let asked = timed(updated, Duration::from_nanos(deadline_ns));
-        Ok(cluster.member_update(asked).await?.into_inner().members)
+        Ok(self.cluster(at).member_update(timed(updated, deadline_ns)).await?.into_inner().members)
     }
 
     /// Promotes learner `id` to voter and returns the member list from the response.
@@ -151,9 +145,8 @@ impl Client {
         id: u64,
         deadline_ns: u64,
     ) -> Result<Vec<pb::Member>, Status> {
-        let mut cluster = ClusterClient::new(self.channel(at));
-        let asked = timed(pb::MemberPromoteRequest { id }, Duration::from_nanos(deadline_ns));
-        Ok(cluster.member_promote(asked).await?.into_inner().members)
+        let request = timed(pb::MemberPromoteRequest { id }, deadline_ns);
+        Ok(self.cluster(at).member_promote(request).await?.into_inner().members)
     }
 
     /// Asks `leader` to transfer leadership to member `target_id`.
@@ -163,16 +156,14 @@ impl Client {
         target_id: u64,
         deadline_ns: u64,
     ) -> Result<(), Status> {
-        let mut maintenance = MaintenanceClient::new(self.channel(leader));
-        let asked = timed(pb::MoveLeaderRequest { target_id }, Duration::from_nanos(deadline_ns));
-        maintenance.move_leader(asked).await.map(drop)
+        let request = timed(pb::MoveLeaderRequest { target_id }, deadline_ns);
+        self.maintenance(leader).move_leader(request).await.map(drop)
     }
 
     /// Defragments the member's backend.
     pub async fn defragment(&self, member: Member, deadline_ns: u64) -> Result<(), Status> {
-        let mut maintenance = MaintenanceClient::new(self.channel(member));
-        let asked = timed(pb::DefragmentRequest {}, Duration::from_nanos(deadline_ns));
-        maintenance.defragment(asked).await.map(drop)
+        let request = timed(pb::DefragmentRequest {}, deadline_ns);
+        self.maintenance(member).defragment(request).await.map(drop)
     }
 
     /// Streams a snapshot of the member's store.
@@ -181,9 +172,8 @@ impl Client {
         member: Member,
         deadline_ns: u64,
     ) -> Result<Streaming<pb::SnapshotResponse>, Status> {
-        let mut maintenance = MaintenanceClient::new(self.channel(member));
-        let asked = timed(pb::SnapshotRequest {}, Duration::from_nanos(deadline_ns));
-        Ok(maintenance.snapshot(asked).await?.into_inner())
+        let request = timed(pb::SnapshotRequest {}, deadline_ns);
+        Ok(self.maintenance(member).snapshot(request).await?.into_inner())
     }
 
     /// Activates, deactivates or lists alarms of type `kind` for member `member_id`.
@@ -196,9 +186,7 @@ impl Client {
         deadline_ns: u64,
     ) -> Result<pb::AlarmResponse, Status> {
         let request = pb::AlarmRequest { action: action.into(), member_id, alarm: kind.into() };
-        let mut maintenance = MaintenanceClient::new(self.channel(at));
-        let asked = timed(request, Duration::from_nanos(deadline_ns));
-        Ok(maintenance.alarm(asked).await?.into_inner())
+        Ok(self.maintenance(at).alarm(timed(request, deadline_ns)).await?.into_inner())
     }
 
     /// Sends a transaction with a put in a branch that never runs: it is subject to the quota but changes nothing.
@@ -207,8 +195,7 @@ impl Client {
         let put = pb::PutRequest { key: "in vain".into(), ..pb::PutRequest::default() };
         let put = pb::RequestOp { request: Some(pb::request_op::Request::RequestPut(put)) };
         let txn = pb::TxnRequest { failure: vec![put], ..pb::TxnRequest::default() };
-        let mut kv = KvClient::new(self.channel(at));
-        kv.txn(timed(txn, Duration::from_nanos(deadline_ns))).await.map(drop)
+        KvClient::new(self.channel(at)).txn(timed(txn, deadline_ns)).await.map(drop)
     }
 
     /// Calls the gRPC health check on `member`.
@@ -218,8 +205,7 @@ impl Client {
         deadline_ns: u64,
     ) -> Result<HealthCheckResponse, Status> {
         let mut health = HealthClient::new(self.channel(member));
-        let whole = HealthCheckRequest { service: String::new() };
-        Ok(health.check(timed(whole, Duration::from_nanos(deadline_ns))).await?.into_inner())
+        Ok(health.check(timed(HealthCheckRequest::default(), deadline_ns)).await?.into_inner())
     }
 
     /// Returns the health of each service of `member`.
@@ -231,7 +217,7 @@ impl Client {
     ) -> Result<Vec<HealthCheckResponse>, Status> {
         let mut health = HealthClient::new(self.channel(member));
         let all = mettle_api::health::HealthListRequest::default();
-        let listed = health.list(timed(all, Duration::from_nanos(deadline_ns))).await?;
+        let listed = health.list(timed(all, deadline_ns)).await?;
         Ok(listed.into_inner().statuses.into_values().collect())
     }
 
@@ -243,8 +229,7 @@ impl Client {
         deadline_ns: u64,
     ) -> Result<Option<HealthCheckResponse>, Status> {
         let mut health = HealthClient::new(self.channel(member));
-        let whole = HealthCheckRequest { service: String::new() };
-        let told = health.watch(timed(whole, Duration::from_nanos(deadline_ns))).await?;
-        told.into_inner().message().await
+        let stream = health.watch(timed(HealthCheckRequest::default(), deadline_ns)).await?;
+        stream.into_inner().message().await
     }
 }

@@ -6,16 +6,17 @@ use std::time::Duration;
 
 use mettle_api::etcdserverpb as pb;
 use mettle_checker::history::{
-    Blob, Compare, CompareResult, DeleteRangeRequest, DeleteRangeResponse, Operand, PutRequest,
-    PutResponse, RangeRequest, Request, RequestOp, Response, ResponseOp, RpcError, TxnRequest,
-    TxnResponse, WatchCreateRequest,
+    Blob, DeleteRangeResponse, Operand, PutResponse, RangeRequest, RangeResponse, Request,
+    RequestOp, Response, ResponseOp, TxnRequest, TxnResponse, WatchCreateRequest,
 };
+use mettle_checker::model::Span;
 use mettle_client::{
     Batch, Bytes, Cache, CacheOptions, Client, Consistency, Error, KeyRange, KeyValue, Listing,
     Options, Outcome, Read, Write,
 };
 use mettle_platform::transport::{Channel, Settings};
 use mettle_scenarios::Plan;
+use tonic::{Code, Status};
 
 use super::{ClientEnv, connection, error_answer, from_wire, relay};
 use crate::host::{CLIENT_PORT, Host};
@@ -23,7 +24,7 @@ use crate::member::Member;
 use crate::model::{Model, Role};
 use crate::recorder::{CallResult, Recorder, WatchStream};
 use crate::stream::Stream;
-use crate::traffic::cache::Source;
+use crate::traffic::{build, cache::Source};
 
 /// The library chooses its member, so the history names none. The recorder ignores this one.
 const ANY: Member = Member::first();
@@ -103,6 +104,7 @@ impl Drop for Watching<'_> {
 }
 
 /// One sequential process on a library client and its cache.
+#[derive(Clone)]
 pub(crate) struct CacheClient {
     env: ClientEnv,
     recorder: Recorder,
@@ -112,23 +114,13 @@ pub(crate) struct CacheClient {
 }
 
 impl CacheClient {
-    pub(crate) fn new(
-        env: ClientEnv,
-        recorder: Recorder,
-        client: Client,
-        cache: Cache,
-    ) -> CacheClient {
+    pub(crate) fn new(env: ClientEnv, recorder: Recorder, client: Client, cache: Cache) -> Self {
         CacheClient { process: recorder.indirect_process(), env, recorder, client, cache }
     }
 
     /// Returns another process with the same client and cache.
     pub(crate) fn beside(&self) -> CacheClient {
-        CacheClient::new(
-            self.env.clone(),
-            self.recorder.clone(),
-            self.client.clone(),
-            self.cache.clone(),
-        )
+        CacheClient { process: self.recorder.indirect_process(), ..self.clone() }
     }
 
     /// Lists `range`, or else the cached range.
@@ -152,40 +144,17 @@ impl CacheClient {
     pub(crate) async fn write(&mut self, key: Bytes, value: Option<String>, expected: i64) {
         let name = Blob::from(&key[..]);
         let (write, change, mut changed) = if let Some(value) = value {
-            let put = PutRequest {
-                key: name.clone(),
-                value: Blob::from(value.clone()),
-                ..PutRequest::default()
-            };
-            (
-                Write::put(key.clone(), value, expected),
-                RequestOp::Put(put),
-                ResponseOp::Put(PutResponse::default()),
-            )
+            let put = RequestOp::Put(build::put(name.clone(), value.as_str().into()));
+            (Write::put(key, value, expected), put, ResponseOp::Put(PutResponse::default()))
         } else {
-            let delete = DeleteRangeRequest { key: name.clone(), ..DeleteRangeRequest::default() };
-            let deleted = DeleteRangeResponse {
-                deleted: (expected > 0).into(),
-                ..DeleteRangeResponse::default()
-            };
-            (
-                Write::delete(key.clone(), expected),
-                RequestOp::DeleteRange(delete),
-                ResponseOp::DeleteRange(deleted),
-            )
+            let delete = RequestOp::DeleteRange(build::delete(Span::one(&name), false));
+            let deleted =
+                DeleteRangeResponse { deleted: (expected > 0).into(), ..Default::default() };
+            (Write::delete(key, expected), delete, ResponseOp::DeleteRange(deleted))
         };
-        let compare = Compare {
-            key: name,
-            range_end: Blob::default(),
-            result: CompareResult::Equal,
-            operand: Operand::ModRevision(expected),
-        };
-        let failure = vec![RequestOp::Range(read_of(&KeyRange::key(key)))];
-        let id = self.called(Request::Txn(TxnRequest {
-            compare: vec![compare],
-            success: vec![change],
-            failure,
-        }));
+        let compare = vec![build::equals(name.clone(), Operand::ModRevision(expected))];
+        let failure = vec![RequestOp::Range(build::get(name))];
+        let id = self.called(Request::Txn(TxnRequest { compare, success: vec![change], failure }));
         let response = self.client.write(write).await.map(|outcome| {
             let (succeeded, revision) = match outcome {
                 Outcome::Applied(revision) => (true, revision),
@@ -214,20 +183,16 @@ impl CacheClient {
             ..Default::default()
         };
         self.recorder.sent(on, self.now_ns(), Request::WatchCreate(create));
-        let mut response = pb::WatchResponse {
-            header: header(watcher.next_revision() - 1),
-            created: true,
-            ..Default::default()
+        let record = |created, revision, events| {
+            let header = header(revision);
+            let response = pb::WatchResponse { header, created, events, ..Default::default() };
+            let response = from_wire::watch(response, self.recorder.values());
+            self.recorder.arrived(on, self.now_ns(), response);
         };
         let _watching = Watching(self, on);
-        loop {
-            self.recorder.arrived(
-                on,
-                self.now_ns(),
-                from_wire::watch(response, self.recorder.values()),
-            );
-            let Ok(Batch { events, revision }) = watcher.next().await else { return };
-            response = pb::WatchResponse { header: header(revision), events, ..Default::default() };
+        record(true, watcher.next_revision() - 1, Vec::new());
+        while let Ok(Batch { events, revision }) = watcher.next().await {
+            record(false, revision, events);
         }
     }
 
@@ -235,13 +200,9 @@ impl CacheClient {
         (self.env.now_ns)()
     }
 
-    fn range(&self, kvs: Vec<KeyValue>, revision: i64) -> mettle_checker::history::RangeResponse {
-        let response = pb::RangeResponse {
-            header: header(revision),
-            count: kvs.len() as i64,
-            kvs,
-            more: false,
-        };
+    fn range(&self, kvs: Vec<KeyValue>, revision: i64) -> RangeResponse {
+        let count = kvs.len() as i64;
+        let response = pb::RangeResponse { header: header(revision), count, kvs, more: false };
         from_wire::range(response, self.recorder.values())
     }
 
@@ -255,37 +216,31 @@ impl CacheClient {
     /// Takes the library at its word: only [`Error::OutcomeUnknown`] may have had an effect.
     fn ended(&mut self, id: u64, result: Result<Response, Error>) {
         // The library retries for at least the latency limit, except after a write's timeout.
-        let is_timeout = matches!(&result, Err(Error::OutcomeUnknown(it)) if it.code() == tonic::Code::DeadlineExceeded);
-        self.recorder.waits(
-            id,
-            if is_timeout { request_timeout(&self.env).as_nanos() as u64 } else { u64::MAX },
-            false,
-        );
+        let deadline_ns = match &result {
+            Err(Error::OutcomeUnknown(it)) if it.code() == Code::DeadlineExceeded => {
+                request_timeout(&self.env).as_nanos() as u64
+            }
+            _ => u64::MAX,
+        };
+        self.recorder.waits(id, deadline_ns, false);
+        let described = |it| error_answer(&Status::unavailable(format!("mettle-client: {it}")));
         let ending = match result {
             Ok(response) => CallResult::Answered(response),
             Err(error @ Error::OutcomeUnknown(_)) => {
                 self.process = self.recorder.indirect_process();
-                CallResult::Refused(described(&error))
+                CallResult::Refused(described(error))
             }
-            Err(error) => CallResult::NeverSent(described(&error)),
+            Err(error) => CallResult::NeverSent(described(error)),
         };
         self.recorder.ended(id, self.now_ns(), &ending);
     }
 }
 
 fn read_of(KeyRange { key, range_end }: &KeyRange) -> RangeRequest {
-    RangeRequest {
-        key: Blob::from(&key[..]),
-        range_end: Blob::from(&range_end[..]),
-        ..RangeRequest::default()
-    }
+    build::range(Span { key: key[..].into(), range_end: range_end[..].into() })
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "the type of a response's field")]
 fn header(revision: i64) -> Option<pb::ResponseHeader> {
     Some(pb::ResponseHeader { revision, ..Default::default() })
-}
-
-fn described(error: &Error) -> RpcError {
-    error_answer(&tonic::Status::unavailable(format!("mettle-client: {error}")))
 }

@@ -64,12 +64,8 @@ impl Client {
     pub(super) fn present(&self, member: Member) -> Presented {
         let account = self.account(self.takes_certificate()).filter(|_| !self.is_indirect());
         let used_ns = account.and_then(|it| it.login().used_ns.get(&member).copied());
-        Presented {
-            member,
-            call_ns: self.now_ns(),
-            token: self.token(self.takes_certificate()),
-            used_ns,
-        }
+        let token = self.token(self.takes_certificate());
+        Presented { member, call_ns: self.now_ns(), token, used_ns }
     }
 
     /// Notes a success for which the member needed a quorum, and so had the current policy.

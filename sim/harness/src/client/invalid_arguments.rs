@@ -5,18 +5,16 @@
 //! etcd `rpctypes/error.go` and grpc-go's health service. One error is specific to Mettle: etcd accepts an unknown
 //! comparison. Both servers ignore an alarm without a type.
 
-use std::time::Duration;
-
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::alarm_request::AlarmAction;
 use mettle_api::etcdserverpb::auth_client::AuthClient;
-use mettle_api::etcdserverpb::cluster_client::ClusterClient;
 use mettle_api::etcdserverpb::downgrade_request::DowngradeAction;
 use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use mettle_api::etcdserverpb::range_request::SortOrder;
 use mettle_api::health::{HealthCheckRequest, health_client::HealthClient};
-use tonic::{Code, Status};
+use tonic::Code::{self, FailedPrecondition, InvalidArgument, NotFound, Unimplemented, Unknown};
+use tonic::Status;
 
 use super::{Client, timed};
 use crate::member::Member;
@@ -52,33 +50,25 @@ impl InvalidRequest {
 
 /// Each invalid request with its expected status code and message.
 pub const WRONG: [(InvalidRequest, Code, &str); 11] = [
-    (InvalidRequest::SortOrder, Code::InvalidArgument, "etcdserver: invalid sort option"),
-    (InvalidRequest::Comparison, Code::InvalidArgument, "etcdserver: invalid compare"),
+    (InvalidRequest::SortOrder, InvalidArgument, "etcdserver: invalid sort option"),
+    (InvalidRequest::Comparison, InvalidArgument, "etcdserver: invalid compare"),
     (
         InvalidRequest::SortedStream,
-        Code::Unimplemented,
+        Unimplemented,
         "RangeStream does not support custom sort orders",
     ),
     (
         InvalidRequest::FilteredStream,
-        Code::Unimplemented,
+        Unimplemented,
         "RangeStream does not support revision filters",
     ),
-    (InvalidRequest::PeerUrl, Code::InvalidArgument, "etcdserver: given member URLs are invalid"),
-    (
-        InvalidRequest::Version,
-        Code::InvalidArgument,
-        "etcdserver: wrong downgrade target version format",
-    ),
-    (
-        InvalidRequest::NothingToCancel,
-        Code::FailedPrecondition,
-        "etcdserver: no inflight downgrade job",
-    ),
-    (InvalidRequest::DowngradeAction, Code::Unknown, "etcdserver: unknown method"),
+    (InvalidRequest::PeerUrl, InvalidArgument, "etcdserver: given member URLs are invalid"),
+    (InvalidRequest::Version, InvalidArgument, "etcdserver: wrong downgrade target version format"),
+    (InvalidRequest::NothingToCancel, FailedPrecondition, "etcdserver: no inflight downgrade job"),
+    (InvalidRequest::DowngradeAction, Unknown, "etcdserver: unknown method"),
     (InvalidRequest::AlarmWithoutKind, Code::Ok, ""),
-    (InvalidRequest::Login, Code::FailedPrecondition, "etcdserver: authentication is not enabled"),
-    (InvalidRequest::Service, Code::NotFound, "unknown service"),
+    (InvalidRequest::Login, FailedPrecondition, "etcdserver: authentication is not enabled"),
+    (InvalidRequest::Service, NotFound, "unknown service"),
 ];
 
 impl Client {
@@ -89,56 +79,48 @@ impl Client {
         wrong: InvalidRequest,
         deadline_ns: u64,
     ) -> Result<(), Status> {
-        let (channel, within) = (self.channel(at), Duration::from_nanos(deadline_ns));
+        let channel = self.channel(at);
         let mut kv = KvClient::new(channel.clone());
-        let mut maintenance = MaintenanceClient::new(channel.clone());
         let range = pb::RangeRequest { key: "k".into(), ..Default::default() };
-        let downgrade =
-            |action| timed(pb::DowngradeRequest { action, version: "3".to_owned() }, within);
+        let mut stream = async |range| {
+            kv.range_stream(timed(range, deadline_ns)).await?.into_inner().message().await.map(drop)
+        };
+        let downgrade = async |action| {
+            let request = timed(pb::DowngradeRequest { action, version: "3".into() }, deadline_ns);
+            MaintenanceClient::new(self.channel(at)).downgrade(request).await.map(drop)
+        };
         match wrong {
             InvalidRequest::SortOrder => {
                 let range = pb::RangeRequest { sort_order: UNDEFINED, ..range };
-                kv.range(timed(range, within)).await.map(drop)
+                kv.range(timed(range, deadline_ns)).await.map(drop)
             }
             InvalidRequest::Comparison => {
                 let compare =
                     pb::Compare { key: range.key, result: UNDEFINED, ..Default::default() };
                 let txn = pb::TxnRequest { compare: vec![compare], ..Default::default() };
-                kv.txn(timed(txn, within)).await.map(drop)
+                kv.txn(timed(txn, deadline_ns)).await.map(drop)
             }
             InvalidRequest::SortedStream => {
-                let range = pb::RangeRequest { sort_order: SortOrder::Descend.into(), ..range };
-                kv.range_stream(timed(range, within)).await?.into_inner().message().await.map(drop)
+                stream(pb::RangeRequest { sort_order: SortOrder::Descend.into(), ..range }).await
             }
             InvalidRequest::FilteredStream => {
-                let range = pb::RangeRequest { min_mod_revision: 1, ..range };
-                kv.range_stream(timed(range, within)).await?.into_inner().message().await.map(drop)
+                stream(pb::RangeRequest { min_mod_revision: 1, ..range }).await
             }
-            InvalidRequest::PeerUrl => {
-                let add =
-                    pb::MemberAddRequest { peer_urls: vec!["x".to_owned()], is_learner: true };
-                ClusterClient::new(channel).member_add(timed(add, within)).await.map(drop)
-            }
-            InvalidRequest::Version => {
-                maintenance.downgrade(downgrade(DowngradeAction::Enable.into())).await.map(drop)
-            }
-            InvalidRequest::NothingToCancel => {
-                maintenance.downgrade(downgrade(DowngradeAction::Cancel.into())).await.map(drop)
-            }
-            InvalidRequest::DowngradeAction => {
-                maintenance.downgrade(downgrade(UNDEFINED)).await.map(drop)
-            }
+            InvalidRequest::PeerUrl => self.member_add(at, "x", true, deadline_ns).await.map(drop),
+            InvalidRequest::Version => downgrade(DowngradeAction::Enable.into()).await,
+            InvalidRequest::NothingToCancel => downgrade(DowngradeAction::Cancel.into()).await,
+            InvalidRequest::DowngradeAction => downgrade(UNDEFINED).await,
             InvalidRequest::AlarmWithoutKind => {
                 let raise = AlarmAction::Activate;
                 self.alarm(at, raise, pb::AlarmType::None, 0, deadline_ns).await.map(drop)
             }
             InvalidRequest::Login => {
                 let login = pb::AuthenticateRequest::default();
-                AuthClient::new(channel).authenticate(timed(login, within)).await.map(drop)
+                AuthClient::new(channel).authenticate(timed(login, deadline_ns)).await.map(drop)
             }
             InvalidRequest::Service => {
                 let check = HealthCheckRequest { service: "nobody.Knows".to_owned() };
-                HealthClient::new(channel).check(timed(check, within)).await.map(drop)
+                HealthClient::new(channel).check(timed(check, deadline_ns)).await.map(drop)
             }
         }
     }

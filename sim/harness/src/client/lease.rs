@@ -1,7 +1,5 @@
 //! Lease RPCs. Each keep-alive uses its own stream, with one request and one response.
 
-use std::time::Duration;
-
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::lease_client::LeaseClient;
 use mettle_checker::history::{
@@ -9,64 +7,69 @@ use mettle_checker::history::{
     LeaseStatus, LeaseTimeToLiveResponse, Request, Response,
 };
 use mettle_platform::hook::ALTERED_ID;
-use mettle_platform::transport::Dial;
 use tonic::Status;
 
 use super::from_wire::header;
-use super::{Converted, opened, timed};
+use super::{Converted, timed};
 
-/// Sends a lease request, and returns the response and the connection that it arrived on.
+/// Sends a lease request.
 pub(super) async fn send(
     channel: Converted,
     request: &Request,
-    deadline: Duration,
-) -> Result<(Response, Dial), Status> {
+    deadline_ns: u64,
+) -> Result<tonic::Response<Response>, Status> {
     let mut leases = LeaseClient::new(channel);
     Ok(match request {
         Request::LeaseGrant(grant) => {
-            let asked = pb::LeaseGrantRequest { id: grant.id, ttl: grant.ttl };
-            let (answer, dial) = opened(leases.lease_grant(timed(asked, deadline)).await?);
-            let pb::LeaseGrantResponse { header: said, id, ttl, .. } = answer;
-            (Response::LeaseGrant(LeaseGrantResponse { header: said.map(header), id, ttl }), dial)
+            let request = pb::LeaseGrantRequest { id: grant.id, ttl: grant.ttl };
+            leases.lease_grant(timed(request, deadline_ns)).await?.map(granted)
         }
         Request::LeaseRevoke(lease) => {
-            let asked = pb::LeaseRevokeRequest { id: lease.id };
-            let (answer, dial) = opened(leases.lease_revoke(timed(asked, deadline)).await?);
-            let header = answer.header.map(header);
-            (Response::LeaseRevoke(LeaseRevokeResponse { header }), dial)
+            let request = pb::LeaseRevokeRequest { id: lease.id };
+            leases.lease_revoke(timed(request, deadline_ns)).await?.map(revoked)
         }
         Request::LeaseKeepAlive(lease) => {
-            let asked = tokio_stream::once(pb::LeaseKeepAliveRequest { id: lease.id });
-            let (mut answers, dial) =
-                opened(leases.lease_keep_alive(timed(asked, deadline)).await?);
+            let request = tokio_stream::once(pb::LeaseKeepAliveRequest { id: lease.id });
+            let mut stream = leases.lease_keep_alive(timed(request, deadline_ns)).await?;
             let ended = || Status::internal("the keep-alive stream ended without a response");
-            let answer = answers.message().await?.ok_or_else(ended)?;
-            let pb::LeaseKeepAliveResponse { header: said, id, ttl } = answer;
-            let answer = LeaseKeepAliveResponse { header: said.map(header), id, ttl };
-            (Response::LeaseKeepAlive(answer), dial)
+            let first = stream.get_mut().message().await?.ok_or_else(ended)?;
+            stream.map(|_| renewed(first))
         }
         Request::LeaseTimeToLive(lease) => {
-            let asked = pb::LeaseTimeToLiveRequest { id: lease.id, keys: lease.keys };
-            let (answer, dial) = opened(leases.lease_time_to_live(timed(asked, deadline)).await?);
-            let pb::LeaseTimeToLiveResponse { header: said, id, ttl, granted_ttl, keys } = answer;
-            let keys = keys.iter().map(|key| Blob::from(&key[..])).collect();
-            let header = said.map(header);
-            let answer = LeaseTimeToLiveResponse { header, id, ttl, granted_ttl, keys };
-            (Response::LeaseTimeToLive(answer), dial)
+            let request = pb::LeaseTimeToLiveRequest { id: lease.id, keys: lease.keys };
+            leases.lease_time_to_live(timed(request, deadline_ns)).await?.map(time_to_live)
         }
         Request::LeaseLeases(_) => {
-            let asked = pb::LeaseLeasesRequest {};
-            let (answer, dial) = opened(leases.lease_leases(timed(asked, deadline)).await?);
-            // The fault `alter_state` adds this lease, and checks for itself that it disappears.
-            let ids = answer
-                .leases
-                .iter()
-                .map(|lease| lease.id)
-                .filter(|id| *id != i64::from(ALTERED_ID));
-            let leases = ids.map(|id| LeaseStatus { id }).collect();
-            let header = answer.header.map(header);
-            (Response::LeaseLeases(LeaseLeasesResponse { header, leases }), dial)
+            leases.lease_leases(timed(pb::LeaseLeasesRequest {}, deadline_ns)).await?.map(listed)
         }
-        other => unreachable!("{} is not a lease request", other.op().name()),
+        other => unreachable!("{} is neither a key nor a lease request", other.op().name()),
     })
+}
+
+pub(super) fn granted(response: pb::LeaseGrantResponse) -> Response {
+    let header = response.header.map(header);
+    Response::LeaseGrant(LeaseGrantResponse { header, id: response.id, ttl: response.ttl })
+}
+
+pub(super) fn revoked(response: pb::LeaseRevokeResponse) -> Response {
+    Response::LeaseRevoke(LeaseRevokeResponse { header: response.header.map(header) })
+}
+
+pub(super) fn renewed(response: pb::LeaseKeepAliveResponse) -> Response {
+    let header = response.header.map(header);
+    Response::LeaseKeepAlive(LeaseKeepAliveResponse { header, id: response.id, ttl: response.ttl })
+}
+
+fn time_to_live(response: pb::LeaseTimeToLiveResponse) -> Response {
+    let pb::LeaseTimeToLiveResponse { id, ttl, granted_ttl, .. } = response;
+    let keys = response.keys.iter().map(|key| Blob::from(&key[..])).collect();
+    let header = response.header.map(header);
+    Response::LeaseTimeToLive(LeaseTimeToLiveResponse { header, id, ttl, granted_ttl, keys })
+}
+
+fn listed(response: pb::LeaseLeasesResponse) -> Response {
+    // The fault `alter_state` adds this lease, and checks for itself that it disappears.
+    let leases = response.leases.iter().filter(|lease| lease.id != i64::from(ALTERED_ID));
+    let leases = leases.map(|lease| LeaseStatus { id: lease.id }).collect();
+    Response::LeaseLeases(LeaseLeasesResponse { header: response.header.map(header), leases })
 }

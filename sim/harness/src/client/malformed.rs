@@ -8,9 +8,9 @@ use std::sync::LazyLock;
 
 use tonic::{Code, Status};
 
-use super::Client;
-use super::invalid_arguments::Refusal;
-use super::raw::{JSON_KEY, JSON_RANGE, RANGE, endless, grpc, gzip, json, message};
+use super::raw::{JSON_KEY, RANGE, endless, grpc, json_range, message};
+use super::transport::gzip;
+use super::{Client, REFLECTION, Refusal};
 use crate::member::Member;
 
 const MIB: usize = 1 << 20;
@@ -66,26 +66,22 @@ impl MalformedRequest {
     pub fn refusal(self) -> Refusal {
         use Code::{DeadlineExceeded, Internal, InvalidArgument, ResourceExhausted, Unimplemented};
         match self {
-            MalformedRequest::Service => (Unimplemented, "unknown service nobody.Knows"),
-            MalformedRequest::Encoding => {
+            Self::Service => (Unimplemented, "unknown service nobody.Knows"),
+            Self::Encoding => {
                 (Unimplemented, "grpc: Decompressor is not installed for grpc-encoding \"snappy\"")
             }
-            MalformedRequest::CutMessage => (Internal, "grpc: the stream ends inside a message"),
-            MalformedRequest::NoGzip => {
-                (Internal, "grpc: failed to decompress the received message: …")
-            }
-            MalformedRequest::Inflated => {
+            Self::CutMessage => (Internal, "grpc: the stream ends inside a message"),
+            Self::NoGzip => (Internal, "grpc: failed to decompress the received message: …"),
+            Self::Inflated => {
                 (ResourceExhausted, "grpc: received message after decompression larger than max (…")
             }
-            MalformedRequest::LongMessage => {
-                (ResourceExhausted, "grpc: received message larger than max (…")
-            }
-            MalformedRequest::LongJson => (ResourceExhausted, "the request is larger than …"),
-            MalformedRequest::NoJson => (InvalidArgument, "expected value …"),
-            MalformedRequest::Misaddressed => (InvalidArgument, "this address serves only gRPC…"),
-            MalformedRequest::EmptyReflection => (InvalidArgument, "the request is empty…"),
-            MalformedRequest::Unbuilt(_) => (Unimplemented, "unknown method …"),
-            MalformedRequest::Endless => (DeadlineExceeded, "the request came too slowly…"),
+            Self::LongMessage => (ResourceExhausted, "grpc: received message larger than max (…"),
+            Self::LongJson => (ResourceExhausted, "the request is larger than …"),
+            Self::NoJson => (InvalidArgument, "expected value …"),
+            Self::Misaddressed => (InvalidArgument, "this address serves only gRPC…"),
+            Self::EmptyReflection => (InvalidArgument, "the request is empty…"),
+            Self::Unbuilt(_) => (Unimplemented, "unknown method …"),
+            Self::Endless => (DeadlineExceeded, "the request came too slowly…"),
         }
     }
 }
@@ -105,26 +101,21 @@ impl Client {
     ) -> Result<(), Status> {
         static ZEROS: LazyLock<Vec<u8>> = LazyLock::new(|| gzip(&vec![0; MIB / 4]).repeat(16));
         let empty = || message(false, 0, &[]);
+        let compressed = |length, bytes| grpc(RANGE, Some("gzip"), message(true, length, bytes));
         let request = match unfit {
             MalformedRequest::Service => grpc("/nobody.Knows/This", None, empty()),
             MalformedRequest::Encoding => grpc(RANGE, Some("snappy"), empty()),
-            MalformedRequest::CutMessage => grpc(RANGE, Some("gzip"), message(true, 9, b"cut")),
-            MalformedRequest::NoGzip => {
-                grpc(RANGE, Some("gzip"), message(true, 12, b"is not gzip!"))
-            }
-            MalformedRequest::Inflated => {
-                grpc(RANGE, Some("gzip"), message(true, ZEROS.len(), &ZEROS))
-            }
+            MalformedRequest::CutMessage => compressed(9, b"cut"),
+            MalformedRequest::NoGzip => compressed(12, b"is not gzip!"),
+            MalformedRequest::Inflated => compressed(ZEROS.len(), &ZEROS),
             MalformedRequest::LongMessage => grpc(RANGE, None, message(false, 1000 * MIB, &[])),
-            MalformedRequest::LongJson => json(JSON_RANGE, " ".repeat(4 * MIB + 1)),
-            MalformedRequest::NoJson => json(JSON_RANGE, "{\"key\":}".to_owned()),
+            MalformedRequest::LongJson => json_range(&" ".repeat(4 * MIB + 1)),
+            MalformedRequest::NoJson => json_range("{\"key\":}"),
             MalformedRequest::Misaddressed => {
-                let request = json(JSON_RANGE, JSON_KEY.to_owned());
+                let request = json_range(JSON_KEY);
                 return self.raw_over(self.channel(at), request, deadline_ns).await.map(drop);
             }
-            MalformedRequest::EmptyReflection => {
-                grpc(super::other_protocols::REFLECTION[0], None, empty())
-            }
+            MalformedRequest::EmptyReflection => grpc(REFLECTION[0], None, empty()),
             MalformedRequest::Unbuilt(method) => {
                 grpc(&format!("/etcdserverpb.Auth/{method}"), None, empty())
             }

@@ -43,14 +43,14 @@ pub(crate) use self::{
     raw::watch_request,
     relay::RELAY,
 };
+#[cfg(madsim)]
+pub use self::{
+    invalid_arguments::{Refusal, WRONG},
+    malformed::{MalformedRequest, UNBUILT, UNFIT},
+    other_protocols::{Form, REFLECTION},
+};
 pub use connection::notices_silence_ns;
 pub(crate) use credentials::Credentials;
-#[cfg(madsim)]
-pub use invalid_arguments::{Refusal, WRONG};
-#[cfg(madsim)]
-pub use malformed::{MalformedRequest, UNBUILT, UNFIT};
-#[cfg(madsim)]
-pub use other_protocols::{Form, REFLECTION};
 use transport::Converted;
 pub(crate) use transport::Transport;
 pub use watch::{Act, TimedAct, WatchSession};
@@ -90,6 +90,14 @@ pub struct ClientEnv {
     pub is_http_apart: bool,
 }
 
+impl ClientEnv {
+    fn channel(&self, host: Host, port: u16) -> Channel {
+        let ClientEnv { net, clock, election_ms, .. } = self.clone();
+        let to = SocketAddr::new(host.ip(), port);
+        Channel::new(net, clock, to, connection::settings(election_ms))
+    }
+}
+
 /// One sequential logical process on a client host, with that host's channel to each member.
 pub struct Client {
     place: ClientEnv,
@@ -113,29 +121,20 @@ pub struct Client {
 impl Client {
     /// Creates client `number`, on host `Host::Client(number)`, for a cluster of size `members`.
     pub fn new(place: ClientEnv, number: ClientNumber, members: u32, recorder: Recorder) -> Client {
-        let settings = connection::settings(place.election_ms);
         let to_each = |port| -> Vec<Channel> {
-            let addrs =
-                Member::all(members).map(|member| SocketAddr::new(Host::Member(member).ip(), port));
-            addrs
-                .map(|to| {
-                    Channel::new(place.net.clone(), place.clock.clone(), to, settings.clone())
-                })
-                .collect()
+            Member::all(members).map(|member| place.channel(Host::Member(member), port)).collect()
         };
         let channels = to_each(CLIENT_PORT);
         let gateways = if place.is_http_apart { to_each(HTTP_PORT) } else { channels.clone() };
-        let process = recorder.process();
-        let (transport, model) = (Transport::Grpc, None);
         Client {
             place,
             number,
+            process: recorder.process(),
             recorder,
-            process,
             channels,
             gateways,
-            transport,
-            model,
+            transport: Transport::Grpc,
+            model: None,
             proxy: None,
             credentials: Credentials::Root,
             cancel_reason: String::new(),
@@ -149,9 +148,7 @@ impl Client {
 
     /// Sends the calls and watches of the history to the proxy, whichever member they name.
     pub(crate) fn through_proxy(self) -> Client {
-        let ClientEnv { net, clock, election_ms, .. } = self.place.clone();
-        let to = SocketAddr::new(Host::Client(ClientNumber::PROXY).ip(), CLIENT_PORT);
-        let proxy = Some(Channel::new(net, clock, to, connection::settings(election_ms)));
+        let proxy = Some(self.place.channel(Host::Client(ClientNumber::PROXY), CLIENT_PORT));
         Client { proxy, process: self.recorder.indirect_process(), ..self }
     }
 
@@ -161,11 +158,7 @@ impl Client {
     }
 
     fn new_process(&self) -> u64 {
-        if self.proxy.is_some() {
-            self.recorder.indirect_process()
-        } else {
-            self.recorder.process()
-        }
+        if self.is_indirect() { self.recorder.indirect_process() } else { self.recorder.process() }
     }
 
     /// Returns `member`, or a data member instead of an arbiter or an unused machine.
@@ -226,11 +219,8 @@ impl Client {
     pub(crate) fn converted(&self, member: Member) -> Converted {
         let channels =
             if self.transport == Transport::Json { &self.gateways } else { &self.channels };
-        Converted(
-            self.proxy.as_ref().unwrap_or(&channels[member.index()]).clone(),
-            self.transport,
-            self.token(self.takes_certificate()),
-        )
+        let channel = self.proxy.as_ref().unwrap_or(&channels[member.index()]).clone();
+        Converted(channel, self.transport, self.token(self.takes_certificate()))
     }
 
     /// Sends `request` to `member` once, records it in the history and returns the outcome.
@@ -254,36 +244,30 @@ impl Client {
             || is_local && presented.is_new() && !self.is_indirect();
         self.recorder.waits(id, patience.deadline_ns, may_fail);
         self.note(format_args!("{} calls {id} {op} at {member}", self.number));
-        let deadline = Duration::from_nanos(patience.deadline_ns);
         // Use RangeStream for every second eligible range request.
-        let sending = self.send(member, &request, deadline, id.is_multiple_of(2));
+        let sending = self.send(member, &request, patience.deadline_ns, id.is_multiple_of(2));
         let answer = match patience.abandoned_ns {
             None => sending.await,
-            Some(after_ns) => {
-                let wait = Duration::from_nanos(after_ns);
-                timeout(&*self.place.clock, wait, sending).await.unwrap_or_else(|_| {
-                    self.recorder.count(Count::Abandoned);
-                    Err(Status::cancelled("the client dropped the call"))
-                })
-            }
+            Some(after_ns) => self.within(after_ns, sending).await.unwrap_or_else(|| {
+                self.recorder.count(Count::Abandoned);
+                Err(Status::cancelled("the client dropped the call"))
+            }),
         };
-        match &answer {
-            Ok((Response::Put(_) | Response::Range(_), _)) if !is_local => {
-                self.accepted(&presented);
-            }
-            Ok(_) => {}
-            Err(status) => self.rejected(&presented, op, status.message()),
-        }
-        let ending = match answer {
+        let ending = match answer.map(opened) {
             Ok((response, dial)) => {
+                if matches!(response, Response::Put(_) | Response::Range(_)) && !is_local {
+                    self.accepted(&presented);
+                }
                 // The proxy may switch members, so its reads on one connection need not be monotonic.
                 if self.proxy.is_none() {
                     self.recorder.connected(id, self.connection(member, dial));
                 }
                 CallResult::Answered(response)
             }
-            Err(status) if never_sent(&status) => CallResult::NeverSent(error_answer(&status)),
-            Err(status) => CallResult::Refused(error_answer(&status)),
+            Err(status) => {
+                self.rejected(&presented, op, status.message());
+                failure(&status)
+            }
         };
         let outcome = self.recorder.ended(id, self.now_ns(), &ending);
         let said = match &ending {
@@ -321,9 +305,13 @@ impl Client {
         stream: &mut Streaming<T>,
         limit_ns: u64,
     ) -> Result<T, Status> {
-        let next =
-            timeout(&*self.place.clock, Duration::from_nanos(limit_ns), stream.message()).await;
+        let next = self.within(limit_ns, stream.message()).await;
         next.unwrap_or(Ok(None))?.ok_or_else(|| Status::deadline_exceeded("no message arrived"))
+    }
+
+    /// Returns the result of `work`, unless it takes longer than `limit_ns` on the client's clock.
+    async fn within<T>(&self, limit_ns: u64, work: impl Future<Output = T>) -> Option<T> {
+        timeout(&*self.place.clock, Duration::from_nanos(limit_ns), Box::pin(work)).await.ok()
     }
 
     fn note(&self, words: std::fmt::Arguments<'_>) {
@@ -334,61 +322,43 @@ impl Client {
         &self,
         member: Member,
         request: &Request,
-        deadline: Duration,
+        deadline_ns: u64,
         in_pieces: bool,
-    ) -> Result<(Response, Dial), Status> {
+    ) -> Result<tonic::Response<Response>, Status> {
         let values = self.recorder.values();
         let mut kv = KvClient::new(self.converted(member)).max_decoding_message_size(usize::MAX);
         Ok(match request {
             Request::Range(range) if in_pieces && range_stream::may_be(range) => {
-                let asked = to_wire::range(range);
-                let reading = Box::pin(range_stream::read(&mut kv, &asked, deadline));
-                let late = |_| Err(Status::deadline_exceeded("the RangeStream call timed out"));
-                let read = timeout(&*self.place.clock, deadline, reading).await;
-                let (answer, dial) = read.unwrap_or_else(late)?;
-                (Response::Range(from_wire::range(answer, values)), dial)
+                let reading = range_stream::read(&mut kv, to_wire::range(range), deadline_ns);
+                let late = || Status::deadline_exceeded("the RangeStream call timed out");
+                let response = self.within(deadline_ns, reading).await.ok_or_else(late)??;
+                response.map(|it| Response::Range(from_wire::range(it, values)))
             }
             Request::Range(range) => {
-                let (answer, dial) =
-                    opened(kv.range(timed(to_wire::range(range), deadline)).await?);
-                (Response::Range(from_wire::range(answer, values)), dial)
+                let response = kv.range(timed(to_wire::range(range), deadline_ns)).await?;
+                response.map(|it| Response::Range(from_wire::range(it, values)))
             }
             Request::Put(put) => {
-                let (answer, dial) = opened(kv.put(timed(to_wire::put(put), deadline)).await?);
-                (Response::Put(from_wire::put(answer, values)), dial)
+                let response = kv.put(timed(to_wire::put(put), deadline_ns)).await?;
+                response.map(|it| Response::Put(from_wire::put(it, values)))
             }
-            Request::DeleteRange(delete) => {
-                let asked = timed(to_wire::delete_range(delete), deadline);
-                let (answer, dial) = opened(kv.delete_range(asked).await?);
-                (Response::DeleteRange(from_wire::delete_range(answer, values)), dial)
-            }
-            Request::Txn(txn) => {
-                let (answer, dial) = opened(kv.txn(timed(to_wire::txn(txn), deadline)).await?);
-                let answer = from_wire::txn(answer, values).ok_or_else(|| {
-                    Status::internal(
-                        "the transaction response contains an empty operation response",
-                    )
-                })?;
-                (Response::Txn(answer), dial)
+            Request::DeleteRange(keys) => {
+                let response =
+                    kv.delete_range(timed(to_wire::delete_range(keys), deadline_ns)).await?;
+                response.map(|it| Response::DeleteRange(from_wire::delete_range(it, values)))
             }
             Request::Compact(compact) => {
-                let asked = timed(to_wire::compact(compact), deadline);
-                let (answer, dial) = opened(kv.compact(asked).await?);
-                (Response::Compact(from_wire::compact(answer)), dial)
+                let response = kv.compact(timed(to_wire::compact(compact), deadline_ns)).await?;
+                response.map(|it| Response::Compact(from_wire::compact(it)))
             }
-            Request::WatchCreate(_)
-            | Request::WatchCancel(_)
-            | Request::WatchProgress(_)
-            | Request::WatchResponse(_)
-            | Request::WatchEnd(_)
-            | Request::Quiesced(_) => unreachable!("watch requests must be sent on a watch stream"),
-            Request::LeaseGrant(_)
-            | Request::LeaseRevoke(_)
-            | Request::LeaseKeepAlive(_)
-            | Request::LeaseTimeToLive(_)
-            | Request::LeaseLeases(_) => {
-                lease::send(self.converted(member), request, deadline).await?
+            Request::Txn(txn) => {
+                let mut response = kv.txn(timed(to_wire::txn(txn), deadline_ns)).await?;
+                let txn = from_wire::txn(std::mem::take(response.get_mut()), values);
+                let empty = "the transaction response contains an empty operation response";
+                let txn = txn.ok_or_else(|| Status::internal(empty))?;
+                response.map(|_| Response::Txn(txn))
             }
+            _ => lease::send(self.converted(member), request, deadline_ns).await?,
         })
     }
 }
@@ -428,10 +398,15 @@ fn opened<T>(answer: tonic::Response<T>) -> (T, Dial) {
     (answer.into_inner(), dial.expect("the channel tags every response with its connection"))
 }
 
-fn timed<T>(message: T, deadline: Duration) -> tonic::Request<T> {
+fn timed<T>(message: T, deadline_ns: u64) -> tonic::Request<T> {
     let mut request = tonic::Request::new(message);
-    request.set_timeout(deadline);
+    request.set_timeout(Duration::from_nanos(deadline_ns));
     request
+}
+
+fn failure(status: &Status) -> CallResult {
+    let error = error_answer(status);
+    if never_sent(status) { CallResult::NeverSent(error) } else { CallResult::Refused(error) }
 }
 
 fn error_answer(status: &Status) -> RpcError {
@@ -439,15 +414,11 @@ fn error_answer(status: &Status) -> RpcError {
 }
 
 // Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::ClientEnv as Place;
 #[cfg(madsim)]
 #[doc(hidden)]
 pub use self::MalformedRequest as Unfit;
 #[doc(hidden)]
-pub use self::WatchSession as Listen;
-#[doc(hidden)]
-pub use self::WatcherProgress as Heard;
+pub use self::{ClientEnv as Place, WatchSession as Listen, WatcherProgress as Heard};
 #[doc(hidden)]
 pub use crate::{
     host::CLIENT_PORT,

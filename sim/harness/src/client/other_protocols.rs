@@ -1,9 +1,5 @@
 //! Valid requests that the regular workload does not send: JSON, gzip, and the Auth and Reflection services.
 
-use std::io::Read as _;
-use std::time::Duration;
-
-use flate2::read::GzDecoder;
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::auth_client::AuthClient;
 use mettle_platform::transport::PREFIX_BYTES;
@@ -13,7 +9,8 @@ use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;
 use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
 use tonic_reflection::pb::v1::{ServerReflectionRequest, ServerReflectionResponse};
 
-use super::raw::{JSON_KEY, JSON_RANGE, RANGE, grpc, gzip, json, message};
+use super::raw::{JSON_KEY, RANGE, grpc, json_range, message};
+use super::transport::{gunzip, gzip};
 use super::{Client, timed};
 use crate::member::Member;
 
@@ -43,10 +40,7 @@ impl Client {
         deadline_ns: u64,
     ) -> Result<Option<i64>, Status> {
         Ok(match form {
-            Form::Json => {
-                let asked = json(JSON_RANGE, JSON_KEY.to_owned());
-                revision_in_json(&self.raw(at, asked, deadline_ns).await?)
-            }
+            Form::Json => revision_in_json(&self.raw(at, json_range(JSON_KEY), deadline_ns).await?),
             Form::Gzip => {
                 let range = pb::RangeRequest { key: "form".into(), ..Default::default() };
                 let packed = gzip(&range.encode_to_vec());
@@ -54,7 +48,7 @@ impl Client {
                 revision_in_gzip(&self.raw(at, asked, deadline_ns).await?)
             }
             Form::AuthStatus => {
-                let asked = timed(pb::AuthStatusRequest {}, Duration::from_nanos(deadline_ns));
+                let asked = timed(pb::AuthStatusRequest {}, deadline_ns);
                 let told = AuthClient::new(self.channel(at)).auth_status(asked).await?.into_inner();
                 let is_expected = !told.enabled || self.recorder.accounts().may_be_enabled();
                 told.header.filter(|_| is_expected).map(|header| header.revision)
@@ -91,7 +85,6 @@ fn revision_in_json(answer: &[u8]) -> Option<i64> {
 }
 
 fn revision_in_gzip(answer: &[u8]) -> Option<i64> {
-    let mut plain = Vec::new();
-    GzDecoder::new(answer.get(PREFIX_BYTES..)?).read_to_end(&mut plain).ok()?;
+    let plain = gunzip(answer.get(PREFIX_BYTES..)?).ok()?;
     Some(pb::RangeResponse::decode(&plain[..]).ok()?.header?.revision)
 }

@@ -1,14 +1,11 @@
 //! Reads a range with `RangeStream` and assembles the chunks into one `Range` response.
 
-use std::time::Duration;
-
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_checker::history::{RangeRequest, SortOrder};
-use mettle_platform::transport::Dial;
-use tonic::{Code, Status};
+use tonic::{Code, Response, Status};
 
-use super::{Converted, opened, timed};
+use super::{Converted, timed};
 
 /// Returns whether `RangeStream` supports the request: a key range with no sort order and no revision filters.
 pub(super) fn may_be(request: &RangeRequest) -> bool {
@@ -26,29 +23,23 @@ pub(super) fn may_be(request: &RangeRequest) -> bool {
 /// compacted mid-stream.
 pub(super) async fn read(
     kv: &mut KvClient<Converted>,
-    asked: &pb::RangeRequest,
-    deadline: Duration,
-) -> Result<(pb::RangeResponse, Dial), Status> {
-    match gather(kv, asked, deadline).await {
-        Err(status) if matches!(status.code(), Code::Unimplemented | Code::OutOfRange) => {
-            Ok(opened(kv.range(timed(asked.clone(), deadline)).await?))
+    request: pb::RangeRequest,
+    deadline_ns: u64,
+) -> Result<Response<pb::RangeResponse>, Status> {
+    let gathering = async {
+        let mut pieces = kv.range_stream(timed(request.clone(), deadline_ns)).await?;
+        let mut whole = pb::RangeResponse::default();
+        while let Some(piece) = pieces.get_mut().message().await? {
+            let piece = piece.range_response.unwrap_or_default();
+            whole.kvs.extend(piece.kvs);
+            (whole.header, whole.more, whole.count) = (piece.header, piece.more, piece.count);
         }
-        answered => answered,
+        Ok::<_, Status>(pieces.map(|_| whole))
+    };
+    match gathering.await {
+        Err(status) if matches!(status.code(), Code::Unimplemented | Code::OutOfRange) => {
+            kv.range(timed(request, deadline_ns)).await
+        }
+        result => result,
     }
-}
-
-async fn gather(
-    kv: &mut KvClient<Converted>,
-    asked: &pb::RangeRequest,
-    deadline: Duration,
-) -> Result<(pb::RangeResponse, Dial), Status> {
-    let (mut pieces, dial) = opened(kv.range_stream(timed(asked.clone(), deadline)).await?);
-    let mut whole = pb::RangeResponse::default();
-    while let Some(piece) = pieces.message().await? {
-        let pb::RangeResponse { header, kvs, more, count } =
-            piece.range_response.unwrap_or_default();
-        whole.kvs.extend(kvs);
-        (whole.header, whole.more, whole.count) = (header, more, count);
-    }
-    Ok((whole, dial))
 }

@@ -1,7 +1,6 @@
 //! Builds raw HTTP/2 requests that a generated gRPC client could not send.
 
 use std::convert::Infallible;
-use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes};
 use futures_util::stream::{self, StreamExt as _};
@@ -10,22 +9,18 @@ use http::{HeaderMap, Request};
 use http_body::Frame;
 use http_body_util::{BodyExt as _, Full, StreamBody};
 use mettle_checker::history::WatchCreateRequest;
-use mettle_platform::timeout;
 use mettle_platform::transport::is_grpc;
 use tonic::body::Body;
 use tonic::codegen::Service as _;
 use tonic::{Code, Status};
 
-pub(super) use super::transport::gzip;
 use super::{Client, Converted, Transport};
 use crate::member::Member;
 
 /// Path of the gRPC `Range` method.
 pub(super) const RANGE: &str = "/etcdserverpb.KV/Range";
-/// Path of the JSON gateway's range endpoint.
-pub(super) const JSON_RANGE: &str = "/v3/kv/range";
 
-/// A valid request body for [`JSON_RANGE`].
+/// A valid request body for [`json_range`].
 pub(super) const JSON_KEY: &str = r#"{"key":"Zm9ybQ=="}"#;
 
 /// Builds a gRPC request, with a `grpc-encoding` header if `encoding` is given.
@@ -37,9 +32,9 @@ pub(super) fn grpc(path: &str, encoding: Option<&str>, body: Body) -> Request<Bo
     request.body(body).expect("path and headers are well formed")
 }
 
-/// Builds a JSON gateway request.
-pub(super) fn json(path: &str, text: String) -> Request<Body> {
-    Request::post(path).body(Body::new(text)).expect("the path is well formed")
+/// Builds a range request for the JSON gateway.
+pub(super) fn json_range(text: &str) -> Request<Body> {
+    Request::post("/v3/kv/range").body(Body::new(text.to_owned())).expect("the path is well formed")
 }
 
 /// Builds a body with one gRPC message whose length prefix claims `told_bytes`.
@@ -71,14 +66,10 @@ impl Client {
     pub(crate) async fn metric(&self, at: Member, name: &str) -> Option<i64> {
         let channel = self.proxy.as_ref().unwrap_or(&self.gateways[at.index()]).clone();
         let request = Request::get("/metrics").body(Body::empty()).ok()?;
-        let page = self
-            .raw_over(Converted(channel, Transport::Grpc, None), request, 2_000_000_000)
-            .await
-            .ok()?;
-        str::from_utf8(&page)
-            .ok()?
-            .lines()
-            .find_map(|line| line.strip_prefix(name)?.trim().parse().ok())
+        let channel = Converted(channel, Transport::Grpc, None);
+        let page = self.raw_over(channel, request, 2_000_000_000).await.ok()?;
+        let mut lines = str::from_utf8(&page).ok()?.lines();
+        lines.find_map(|line| line.strip_prefix(name)?.trim().parse().ok())
     }
 
     /// Sends `request` to the gRPC or gateway port, as appropriate. Returns the full response body or the error.
@@ -103,16 +94,16 @@ impl Client {
         request: Request<Body>,
         deadline_ns: u64,
     ) -> Result<Bytes, Status> {
-        let asking = Box::pin(async {
+        let calling = async {
             let (head, body) = channel.call(request).await?.into_parts();
             check_status(&head.headers)?;
             let body = body.collect().await?;
             body.trailers().map_or(Ok(()), check_status)?;
             let body = body.to_bytes();
             if head.status.is_success() { Ok(body) } else { Err(gateway_error(&body)) }
-        });
-        let told = timeout(&*self.place.clock, Duration::from_nanos(deadline_ns), asking).await;
-        told.unwrap_or_else(|_| Err(Status::deadline_exceeded("timed out waiting for a response")))
+        };
+        let late = || Status::deadline_exceeded("timed out waiting for a response");
+        self.within(deadline_ns, calling).await.ok_or_else(late)?
     }
 }
 

@@ -9,18 +9,16 @@ use std::task::{Context, Poll};
 use http_body_util::{BodyExt as _, Full};
 use mettle_api::etcdserverpb as pb;
 use mettle_checker::history::{
-    Compare, CompareResult, LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveResponse,
-    LeaseRequest, LeaseRevokeResponse, Operand, PutRequest, RangeRequest, Request, RequestOp,
-    Response, SortOrder, SortTarget, TxnRequest,
+    Compare, CompareResult, LeaseGrantRequest, LeaseRequest, Operand, PutRequest, RangeRequest,
+    Request, RequestOp, Response, SortOrder, SortTarget, TxnRequest,
 };
 use mettle_platform::BoxFuture;
-use mettle_platform::transport::{PREFIX_BYTES, Settings, never_sent, serve};
+use mettle_platform::transport::{PREFIX_BYTES, Settings, serve};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::Service;
 
-use super::from_wire::{self, header};
-use super::{Client, error_answer, to_wire};
+use super::{Client, failure, from_wire, lease, to_wire};
 use crate::host::{CLIENT_PORT, ClientNumber, Host};
 use crate::member::Member;
 use crate::recorder::{CallResult, Values};
@@ -79,14 +77,11 @@ async fn forward(
     let call = http::Request::from_parts(head, Body::new(Full::new(body)));
     let result = client.raw_over(channel, call, DEADLINE_NS).await;
     let ending = match &result {
-        Ok(body) if body.is_empty() => {
-            CallResult::Refused(error_answer(&Status::internal("no response")))
-        }
+        Ok(body) if body.is_empty() => failure(&Status::internal("no response")),
         Ok(body) => {
             CallResult::Answered(response(&request, &body[PREFIX_BYTES..], recorder.values()))
         }
-        Err(status) if never_sent(status) => CallResult::NeverSent(error_answer(status)),
-        Err(status) => CallResult::Refused(error_answer(status)),
+        Err(status) => failure(status),
     };
     recorder.ended(id, client.now_ns(), &ending);
     let trailers = Status::ok("").into_http::<Body>().into_parts().0.headers;
@@ -114,18 +109,13 @@ fn request(path: &str, message: &[u8]) -> Request {
 }
 
 fn response(request: &Request, message: &[u8], values: &Values) -> Response {
-    if let Request::Txn(_) = request {
-        return Response::Txn(
-            from_wire::txn(decode(message), values).expect("each operation has a response"),
-        );
-    }
-    // The lease responses share their field numbers.
-    let pb::LeaseKeepAliveResponse { header: head, id, ttl } = decode(message);
-    let header = head.map(header);
     match request {
-        Request::LeaseGrant(_) => Response::LeaseGrant(LeaseGrantResponse { header, id, ttl }),
-        Request::LeaseRevoke(_) => Response::LeaseRevoke(LeaseRevokeResponse { header }),
-        _ => Response::LeaseKeepAlive(LeaseKeepAliveResponse { header, id, ttl }),
+        Request::Txn(_) => Response::Txn(
+            from_wire::txn(decode(message), values).expect("each operation has a response"),
+        ),
+        Request::LeaseGrant(_) => lease::granted(decode(message)),
+        Request::LeaseRevoke(_) => lease::revoked(decode(message)),
+        _ => lease::renewed(decode(message)),
     }
 }
 

@@ -42,16 +42,13 @@ fn a_response_is_recorded_with_every_field() {
 #[test]
 fn a_txn_response_with_an_empty_operation_is_rejected() {
     let put = pb::response_op::Response::ResponsePut(pb::PutResponse::default());
-    let answer = |response| pb::TxnResponse {
-        header: Some(header(2)),
-        succeeded: true,
-        responses: vec![pb::ResponseOp { response }],
+    let convert = |response| {
+        let responses = vec![pb::ResponseOp { response }];
+        let txn = pb::TxnResponse { header: Some(header(2)), succeeded: true, responses };
+        from_wire::txn(txn, &Values::default())
     };
-    assert!(
-        from_wire::txn(answer(Some(put)), &Values::default())
-            .is_some_and(|txn| txn.responses.len() == 1)
-    );
-    assert_eq!(from_wire::txn(answer(None), &Values::default()), None);
+    assert!(convert(Some(put)).is_some_and(|txn| txn.responses.len() == 1));
+    assert_eq!(convert(None), None);
 }
 
 #[test]
@@ -136,61 +133,48 @@ fn response(created: bool, revision: i64, events: &[i64]) -> WatchResponse {
 fn events_and_progress_notifications_advance_a_watcher() {
     let mut heard = WatcherProgress::default();
     heard.on_response(&response(true, 9, &[]));
-    assert_eq!(
-        (heard.created, heard.revision),
-        (true, 0),
-        "a create response delivers no revision"
-    );
+    assert!(heard.created);
+    assert_eq!(heard.revision, 0, "a create response delivers no revision");
     heard.on_response(&response(false, 9, &[7, 8]));
-    assert_eq!(
-        (heard.events, heard.revision),
-        (2, 8),
-        "the revision must come from the last event, not the header"
-    );
+    assert_eq!(heard.events, 2);
+    assert_eq!(heard.revision, 8, "the revision must come from the last event, not the header");
     heard.on_response(&response(false, 12, &[]));
-    assert_eq!(
-        (heard.events, heard.revision),
-        (2, 12),
-        "a progress notification must advance the revision"
-    );
+    assert_eq!(heard.events, 2);
+    assert_eq!(heard.revision, 12, "a progress notification must advance the revision");
 }
 
 #[test]
 fn a_cancel_response_does_not_advance_the_revision() {
     let mut heard = WatcherProgress { revision: 5, ..WatcherProgress::default() };
-    let mut canceled = response(false, 20, &[]);
-    (canceled.canceled, canceled.compact_revision) = (true, 11);
-    heard.on_response(&canceled);
+    heard.on_response(&WatchResponse { compact_revision: 11, ..canceled(0, 20) });
     assert_eq!((heard.over, heard.revision), (WatchOver::Canceled(11), 5));
 }
 
-fn of(watch_id: i64, mut answer: WatchResponse) -> WatchResponse {
-    answer.watch_id = watch_id;
-    answer
+fn created(watch_id: i64) -> WatchResponse {
+    WatchResponse { watch_id, ..response(true, 3, &[]) }
+}
+
+fn canceled(watch_id: i64, revision: i64) -> WatchResponse {
+    WatchResponse { watch_id, canceled: true, ..response(false, revision, &[]) }
 }
 
 #[test]
 fn responses_are_routed_by_watch_id() {
     let mut watching = StreamWatchers::default();
     (0..3).for_each(|_| watching.asked());
-    watching.on_response(&of(7, response(true, 3, &[])));
-    watching.on_response(&of(0, response(true, 3, &[])));
-    watching.on_response(&of(0, response(false, 5, &[4, 5])));
+    watching.on_response(&created(7));
+    watching.on_response(&created(0));
+    watching.on_response(&WatchResponse { watch_id: 0, ..response(false, 5, &[4, 5]) });
     let revisions = |watching: &StreamWatchers| {
         watching.heard.iter().map(|heard| heard.revision).collect::<Vec<_>>()
     };
     assert_eq!(revisions(&watching), [0, 5, 0], "watch id 0 belongs to the second watcher");
-    watching.on_response(&of(-1, response(false, 9, &[])));
+    watching.on_response(&WatchResponse { watch_id: -1, ..response(false, 9, &[]) });
     assert_eq!(revisions(&watching), [9, 9, 0], "the third watcher is not created yet");
-    assert_eq!(
-        (watching.cancels(0), watching.cancels(0)),
-        (Some(7), None),
-        "a watcher is cancelled only once"
-    );
+    assert_eq!(watching.cancels(0), Some(7));
+    assert_eq!(watching.cancels(0), None, "a watcher is cancelled only once");
     assert_eq!(watching.cancels(2), None, "a watcher without an id cannot be cancelled");
-    let mut over = of(7, response(false, 9, &[]));
-    over.canceled = true;
-    watching.on_response(&over);
+    watching.on_response(&canceled(7, 9));
     let overs: Vec<WatchOver> = watching.heard.iter().map(|heard| heard.over).collect();
     assert_eq!(overs, [WatchOver::Left, WatchOver::Broken, WatchOver::Broken]);
 }
@@ -201,14 +185,14 @@ fn a_cancel_is_answered_before_later_requests() {
         let mut watching = StreamWatchers::default();
         for id in [0, 1] {
             watching.asked();
-            watching.on_response(&of(id, response(true, 3, &[])));
+            watching.on_response(&created(id));
         }
         watching.asked();
         for place in [0, 1] {
             assert!(watching.cancels(place).is_some());
             watching.cancel_sent(place);
         }
-        watching.on_response(&of(2, response(true, 3, &[])));
+        watching.on_response(&created(2));
         assert_eq!(
             watching.passed_over(),
             None,
@@ -216,24 +200,21 @@ fn a_cancel_is_answered_before_later_requests() {
         );
         watching
     };
-    let end = |id| WatchResponse { canceled: true, ..of(id, response(false, 3, &[])) };
     let mut watching = both_canceled();
-    watching.on_response(&end(1));
+    watching.on_response(&canceled(1, 3));
     assert_eq!((watching.passed_over(), watching.passed_over()), (Some(0), None));
     let mut watching = both_canceled();
-    watching.on_response(&end(0));
+    watching.on_response(&canceled(0, 3));
     watching.asked();
     assert_eq!(watching.passed_over(), None);
-    watching.on_response(&of(3, response(true, 3, &[])));
+    watching.on_response(&created(3));
     assert_eq!(watching.passed_over(), Some(1));
 }
 
 #[test]
 fn a_fragment_leaves_its_last_revision_incomplete() {
     let mut heard = WatcherProgress::default();
-    let mut part = response(false, 9, &[7, 8]);
-    part.fragment = true;
-    heard.on_response(&part);
+    heard.on_response(&WatchResponse { fragment: true, ..response(false, 9, &[7, 8]) });
     assert_eq!(heard.revision, 7);
     heard.on_response(&response(false, 9, &[8]));
     assert_eq!(heard.revision, 8);

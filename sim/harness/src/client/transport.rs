@@ -96,9 +96,7 @@ async fn with_gzip(
         if message[0] == 0 {
             return Ok(message);
         }
-        let mut plain = Vec::new();
-        GzDecoder::new(&message[PREFIX_BYTES..]).read_to_end(&mut plain).map_err(unreadable)?;
-        Ok(prefixed(false, &plain))
+        Ok(prefixed(false, &gunzip(&message[PREFIX_BYTES..]).map_err(unreadable)?))
     };
     Ok(response.map(|body| recode(body, next_message, decompress)))
 }
@@ -160,6 +158,11 @@ fn unreadable(cause: impl std::fmt::Display) -> Status {
 pub(super) fn gzip(plain: &[u8]) -> Vec<u8> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
     encoder.write_all(plain).and_then(|()| encoder.finish()).expect("writing to a Vec cannot fail")
+}
+
+pub(super) fn gunzip(compressed: &[u8]) -> std::io::Result<Vec<u8>> {
+    let mut plain = Vec::new();
+    GzDecoder::new(compressed).read_to_end(&mut plain).map(|_| plain)
 }
 
 fn prefixed(is_compressed: bool, message: &[u8]) -> Bytes {

@@ -1,11 +1,8 @@
 //! Keep-alive and require-leader calls that the regular workload does not make. They are not recorded in the history.
 
-use std::time::Duration;
-
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_api::etcdserverpb::lease_client::LeaseClient;
-use mettle_platform::timeout;
 use tonic::metadata::MetadataValue;
 use tonic::{Status, Streaming};
 
@@ -30,11 +27,9 @@ impl Client {
             }
             Ok(told)
         };
-        let told =
-            timeout(&*self.place.clock, Duration::from_nanos(deadline_ns), Box::pin(renewing));
-        told.await.unwrap_or_else(|_| {
-            Err(Status::deadline_exceeded("timed out waiting for the keep-alive stream to end"))
-        })
+        let late =
+            || Status::deadline_exceeded("timed out waiting for the keep-alive stream to end");
+        self.within(deadline_ns, renewing).await.ok_or_else(late)?
     }
 
     /// Opens a keep-alive stream with `hasleader` set, and sends no requests on it.
@@ -45,16 +40,15 @@ impl Client {
     ) -> Option<Streaming<pb::LeaseKeepAliveResponse>> {
         let asked = tonic::Request::new(tokio_stream::pending::<pb::LeaseKeepAliveRequest>());
         let mut leases = LeaseClient::new(self.channel(member));
-        let opening = Box::pin(leases.lease_keep_alive(with_leader(asked)));
-        let opened = timeout(&*self.place.clock, Duration::from_nanos(deadline_ns), opening).await;
-        Some(opened.ok()?.ok()?.into_inner())
+        let opened = self.within(deadline_ns, leases.lease_keep_alive(with_leader(asked))).await?;
+        Some(opened.ok()?.into_inner())
     }
 
     /// Returns whether `member` serves a serializable read with `hasleader` set.
     pub async fn reads_with_leader(&self, member: Member, deadline_ns: u64) -> bool {
         let get =
             pb::RangeRequest { key: "converge".into(), serializable: true, ..Default::default() };
-        let asked = with_leader(timed(get, Duration::from_nanos(deadline_ns)));
+        let asked = with_leader(timed(get, deadline_ns));
         KvClient::new(self.channel(member)).range(asked).await.is_ok()
     }
 }
