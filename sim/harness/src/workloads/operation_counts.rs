@@ -1,6 +1,6 @@
 //! Counts the results of workload operations for the run's minimum-activity check.
 
-use mettle_checker::history::{Request, RequestOp};
+use mettle_checker::history::PlainOp;
 use mettle_scenarios::checks;
 use mettle_scenarios::tape::StepPurpose;
 
@@ -19,19 +19,19 @@ pub(super) fn count(recorder: &Recorder, at_ns: u64, operation: &Operation, call
     match (&called.ending, aim) {
         (CallResult::Answered(_), StepPurpose::Refusal) => {
             recorder.looked(checks::MALFORMED_REJECTED);
-            let op = request.op().name();
-            let reason =
-                format!("a malformed {op} that etcd rejects was accepted: {}", shown(request));
+            let (op, text) = (request.op().name(), format!("{request:?}"));
+            let reason = format!("a malformed {op} that etcd rejects was accepted: {text:.300}");
             recorder.broken(Breach { rule: checks::MALFORMED_REJECTED, reason, at_ns });
         }
         (CallResult::Answered(_), aim) => {
             if *aim == StepPurpose::LaterPage {
                 recorder.count(Count::PagesRead);
             }
-            if operations(request) > LARGE_TXN {
+            if request.ops().count() > LARGE_TXN {
                 recorder.count(Count::LargeTxns);
             }
-            if longest_value(request) > LARGE_VALUE {
+            let is_large = |op| matches!(op, PlainOp::Put(put) if put.value.len() > LARGE_VALUE);
+            if request.ops().any(is_large) {
                 recorder.count(Count::LargeValues);
             }
         }
@@ -46,47 +46,10 @@ pub(super) fn count(recorder: &Recorder, at_ns: u64, operation: &Operation, call
     }
 }
 
-/// Formats a request for a finding, truncated.
-fn shown(request: &Request) -> String {
-    const CHARACTERS: usize = 300;
-    format!("{request:?}").chars().take(CHARACTERS).collect()
-}
-
-/// Counts the operations in a request, including both branches of a transaction and nested transactions.
-fn operations(request: &Request) -> usize {
-    fn of(operations: &[RequestOp]) -> usize {
-        let each = operations.iter().map(|operation| match operation {
-            RequestOp::Txn(txn) => of(&txn.success) + of(&txn.failure),
-            RequestOp::Range(_) | RequestOp::Put(_) | RequestOp::DeleteRange(_) => 1,
-        });
-        each.sum()
-    }
-    match request {
-        Request::Txn(txn) => of(&txn.success) + of(&txn.failure),
-        _ => 1,
-    }
-}
-
-fn longest_value(request: &Request) -> usize {
-    fn of(operations: &[RequestOp]) -> usize {
-        let each = operations.iter().map(|operation| match operation {
-            RequestOp::Put(put) => put.value.len(),
-            RequestOp::Txn(txn) => of(&txn.success).max(of(&txn.failure)),
-            RequestOp::Range(_) | RequestOp::DeleteRange(_) => 0,
-        });
-        each.max().unwrap_or(0)
-    }
-    match request {
-        Request::Put(put) => put.value.len(),
-        Request::Txn(txn) => of(&txn.success).max(of(&txn.failure)),
-        _ => 0,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use mettle_checker::history::{
-        Blob, Outcome, PutRequest, PutResponse, Response, RpcError, TxnRequest,
+        Blob, Outcome, PutRequest, PutResponse, Request, RequestOp, Response, RpcError, TxnRequest,
     };
     use mettle_scenarios::tape::StepName;
 
@@ -95,14 +58,8 @@ mod tests {
 
     fn operation(request: Request, aim: StepPurpose) -> Operation {
         let name = StepName { client: 1, lane: 0, ordinal: 1 };
-        Operation {
-            name,
-            member: None,
-            when: When::At(0),
-            request,
-            patience: CallTimeout::of(1),
-            aim,
-        }
+        let patience = CallTimeout::of(1);
+        Operation { name, member: None, when: When::At(0), request, patience, aim }
     }
 
     fn answered() -> Called {
@@ -148,12 +105,8 @@ mod tests {
         count(&recorder, 1, &large, &refused("Unavailable"));
         assert!(recorder.traffic().is_empty());
         count(&recorder, 1, &large, &answered());
-        count(
-            &recorder,
-            1,
-            &operation(Request::Put(put(LARGE_VALUE)), StepPurpose::Answer),
-            &answered(),
-        );
+        let at_limit = operation(Request::Put(put(LARGE_VALUE)), StepPurpose::Answer);
+        count(&recorder, 1, &at_limit, &answered());
         let expected = [("large_txns".to_owned(), 1), ("large_values".to_owned(), 1)];
         assert_eq!(recorder.traffic(), expected.into());
     }

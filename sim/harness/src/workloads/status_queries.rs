@@ -69,30 +69,21 @@ async fn send_valid(run: &RunContext, client: &Client) {
         // Errors are expected from a member that is down, partitioned or without a leader.
         let Ok(response) = response else { continue };
         run.recorder.count(Count::QuestionsAnswered);
-        #[cfg(madsim)]
-        is_term_durable(run, member, &response);
+        check_term_is_durable(run, member, &response);
         rules.follow(run.model());
         let most = 1 + run.recorder.writes();
         for rule in rules.checks_for(&response) {
             run.looked(rule);
         }
-        if let Some((rule, reason)) = rules.hear(member, &response, most) {
+        if let Err((rule, reason)) = rules.check(member, &response, most) {
             run.broken(rule, reason);
         }
     }
 }
 
 /// Checks that the term in a response header is durable on the member that sent it.
-#[cfg(madsim)]
-fn is_term_durable(run: &RunContext, member: Member, response: &QueryResponse) {
-    let header = match response {
-        QueryResponse::Members(response) => response.header,
-        QueryResponse::Status(response) => response.header,
-        QueryResponse::Hash { response, .. } => response.header,
-        QueryResponse::State(response) => response.header,
-        QueryResponse::Health(_) | QueryResponse::DowngradeAllowed => None,
-    };
-    let reported = header.map_or(0, |header| header.raft_term);
+fn check_term_is_durable(run: &RunContext, member: Member, response: &QueryResponse) {
+    let reported = response.header().map_or(0, |header| header.raft_term);
     let Some(durable) = run.observer.durable_term(member).filter(|_| reported > 0) else { return };
     run.looked(checks::TERM_DURABLE);
     if durable < reported {
@@ -116,6 +107,18 @@ enum QueryResponse {
     State(pb::HashResponse),
     /// The member validated a downgrade to [`NO_VERSION`].
     DowngradeAllowed,
+}
+
+impl QueryResponse {
+    fn header(&self) -> Option<pb::ResponseHeader> {
+        match self {
+            QueryResponse::Members(response) => response.header,
+            QueryResponse::Status(response) => response.header,
+            QueryResponse::Hash { response, .. } => response.header,
+            QueryResponse::State(response) => response.header,
+            QueryResponse::Health(_) | QueryResponse::DowngradeAllowed => None,
+        }
+    }
 }
 
 /// The result of a health check that was made between two `Status` calls.

@@ -20,14 +20,17 @@ use crate::host::{client_url, moved_peer_url, peer_url};
 use crate::member::Member;
 use crate::model::{Impairment, Model};
 
-/// The violated check and a description, if there is a violation.
-type Broken = Option<(&'static str, String)>;
+/// The violated check and a description.
+type Violation = (&'static str, String);
+
+/// The result of one check. The error describes the violation.
+type Checked = Result<(), String>;
 
 /// A store's revision and compact revision.
 type Version = (i64, i64);
 
 /// The state accumulated from earlier responses.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Rules {
     /// The member for each valid peer URL. A member whose peer URL may be updated has two entries.
     peers: BTreeMap<String, Member>,
@@ -48,38 +51,22 @@ pub(super) struct Rules {
 
 impl Rules {
     pub(super) fn new(plan: &Plan) -> Rules {
-        let peers: BTreeMap<String, Member> =
-            Member::all(plan.members).map(|member| (peer_url(member), member)).collect();
-
-        let election_ns = plan.cluster.election_ms * 1_000_000;
-        let (ids, hashes, leaders) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-
         Rules {
-            peers,
+            peers: Member::all(plan.members).map(|member| (peer_url(member), member)).collect(),
             members: plan.members,
             voters: plan.voters(),
-            ids,
-            cluster: None,
-            hashes,
-            leaders,
-            version: None,
-            election_ns,
-            changed: Vec::new(),
+            election_ns: plan.cluster.election_ms * 1_000_000,
+            ..Rules::default()
         }
     }
 
     /// Allows for what the operator has done so far.
     pub(super) fn follow(&mut self, model: &Model) {
-        self.peers.extend(
-            model.periods(Impairment::Moving).into_iter().map(|(it, _)| (moved_peer_url(it), it)),
-        );
+        let moved = model.periods(Impairment::Moving);
+        self.peers.extend(moved.into_iter().map(|(it, _)| (moved_peer_url(it), it)));
+        let changes = [Impairment::ChangingMembership, Impairment::Displaced];
         let is_changed = |it: &Member| {
-            model.machine(*it).listed.is_none()
-                || model.is_impaired(
-                    *it,
-                    &[Impairment::ChangingMembership, Impairment::Displaced],
-                    0,
-                )
+            model.machine(*it).listed.is_none() || model.is_impaired(*it, &changes, 0)
         };
         self.changed = Member::all(self.members).filter(is_changed).collect();
     }
@@ -100,61 +87,62 @@ impl Rules {
     }
 
     /// Checks and records a response from `member`. `most` is the highest revision that clients can have written.
-    pub(super) fn hear(&mut self, member: Member, response: &QueryResponse, most: i64) -> Broken {
-        let header = match response {
-            QueryResponse::Members(response) => response.header.as_ref(),
-            QueryResponse::Status(response) => response.header.as_ref(),
-            QueryResponse::Hash { response, .. } => response.header.as_ref(),
-            QueryResponse::State(response) => response.header.as_ref(),
-            QueryResponse::Health(health) => return self.health(member, health),
+    pub(super) fn check(
+        &mut self,
+        member: Member,
+        response: &QueryResponse,
+        most: i64,
+    ) -> Result<(), Violation> {
+        let header = response.header().unwrap_or_default();
+        if !matches!(response, QueryResponse::Health(_) | QueryResponse::DowngradeAllowed) {
+            self.cluster_id(member, header.cluster_id)?;
+            self.id(member, header.member_id)?;
+        }
+        let (rule, result) = match response {
+            QueryResponse::Members(response) => return self.members(member, &response.members),
+            QueryResponse::Status(it) => (checks::STATUS, self.status(member, it, most)),
+            QueryResponse::Hash { requested, response } => {
+                (checks::HASH_KV, self.hash(member, *requested, response))
+            }
+            QueryResponse::State(_) => {
+                (checks::HASH, written("Hash", member, header.revision, most))
+            }
+            QueryResponse::Health(it) => (checks::HEALTH_NEEDS_LEADER, self.health(member, it)),
             QueryResponse::DowngradeAllowed => {
                 let reason = format!(
                     "{member} validated a downgrade to {NO_VERSION}, a version that does not exist"
                 );
-                return Some((checks::DOWNGRADE_TARGET, reason));
+                (checks::DOWNGRADE_TARGET, Err(reason))
             }
         };
-        let revision = header.map_or(0, |header| header.revision);
-        let (own, cluster) = header.map_or((0, 0), |header| (header.member_id, header.cluster_id));
+        result.map_err(|reason| (rule, reason))
+    }
+
+    fn cluster_id(&mut self, member: Member, cluster: u64) -> Result<(), Violation> {
         let first = *self.cluster.get_or_insert(cluster);
         if cluster == 0 || cluster != first {
             let reason = format!(
                 "{member} reports cluster id {cluster:x}, which is 0 or differs from the first one seen, {first:x}"
             );
-            return Some((checks::STABLE_IDS, reason));
+            return Err((checks::STABLE_IDS, reason));
         }
-        self.id(member, own).or_else(|| match response {
-            QueryResponse::Members(response) => self.members(member, response),
-            QueryResponse::Status(response) => self.status(member, response, most),
-            QueryResponse::Hash { requested, response } => self.hash(member, *requested, response),
-            QueryResponse::State(_) => (revision > most).then(|| {
-                let reason = format!(
-                    "Hash on {member} reports revision {revision}, but clients can have written only up to {most}"
-                );
-                (checks::HASH, reason)
-            }),
-            QueryResponse::Health(_) | QueryResponse::DowngradeAllowed => None,
-        })
+        Ok(())
     }
 
-    fn id(&mut self, member: Member, id: u64) -> Broken {
+    fn id(&mut self, member: Member, id: u64) -> Result<(), Violation> {
         let first = *self.ids.entry(id).or_insert(member);
         let ids = self.ids.iter().filter(|(_, whose)| **whose == member).count();
-        if first != member {
-            return Some((
-                checks::STABLE_IDS,
-                format!("{first} and {member} both report the member id {id:016x}"),
-            ));
-        }
-        (ids > 1 && !self.changed.contains(&member)).then(|| {
-            (
-                checks::STABLE_IDS,
-                format!("{member} has changed its member id, and now reports {id:016x}"),
-            )
-        })
+        let reason = if first != member {
+            format!("{first} and {member} both report the member id {id:016x}")
+        } else if ids > 1 && !self.changed.contains(&member) {
+            format!("{member} has changed its member id, and now reports {id:016x}")
+        } else {
+            return Ok(());
+        };
+        Err((checks::STABLE_IDS, reason))
     }
 
-    fn members(&mut self, member: Member, response: &pb::MemberListResponse) -> Broken {
+    fn members(&mut self, member: Member, list: &[pb::Member]) -> Result<(), Violation> {
         let named = |listed: &pb::Member| {
             let [url] = &listed.peer_urls[..] else { return None };
             let whose = *self.peers.get(url)?;
@@ -167,7 +155,7 @@ impl Rules {
                 listed.is_learner == is_replica || self.changed.contains(&whose) && !is_replica;
             (name && role).then_some(whose)
         };
-        let mut found: Vec<Option<Member>> = response.members.iter().map(named).collect();
+        let mut found: Vec<Option<Member>> = list.iter().map(named).collect();
         // A member that lags may not know the replicas yet.
         let unknown = Member::all(self.members)
             .filter(|it| u32::from(*it) > self.voters || self.changed.contains(it))
@@ -176,77 +164,54 @@ impl Rules {
         found.sort_unstable();
 
         if !found.into_iter().eq(Member::all(self.members).map(Some)) {
-            let listed = &response.members;
-            return Some((
-                checks::MEMBER_LIST,
-                format!(
-                    "MemberList on {member} does not match the members that were started: {listed:?}"
-                ),
-            ));
+            let reason = format!(
+                "MemberList on {member} does not match the members that were started: {list:?}"
+            );
+            return Err((checks::MEMBER_LIST, reason));
         }
-        let listed = response.members.iter().filter_map(|listed| Some((listed.id, named(listed)?)));
+        let listed = list.iter().filter_map(|listed| Some((listed.id, named(listed)?)));
         let listed: Vec<(u64, Member)> = listed.collect();
-        listed.into_iter().find_map(|(id, whose)| self.id(whose, id))
+        listed.into_iter().try_for_each(|(id, whose)| self.id(whose, id))
     }
 
-    fn status(&mut self, member: Member, response: &pb::StatusResponse, most: i64) -> Broken {
-        let revision = response.header.as_ref().map_or(0, |header| header.revision);
-        if revision > most {
-            let reason = format!(
-                "Status on {member} reports revision {revision}, but clients can have written only up to {most}"
-            );
-            return Some((checks::STATUS, reason));
-        }
-        let (applied, committed) = (response.raft_applied_index, response.raft_index);
+    fn status(&mut self, member: Member, status: &pb::StatusResponse, most: i64) -> Checked {
+        let pb::ResponseHeader { revision, raft_term: header_term, .. } =
+            status.header.unwrap_or_default();
+        written("Status", member, revision, most)?;
+        let reports = |what: String| Err(format!("Status on {member} reports {what}"));
+        let (applied, committed) = (status.raft_applied_index, status.raft_index);
         if applied > committed {
-            let reason = format!(
-                "Status on {member} reports applied index {applied} above commit index {committed}"
-            );
-            return Some((checks::STATUS, reason));
+            return reports(format!("applied index {applied} above commit index {committed}"));
         }
-        let (size, in_use) = (response.db_size, response.db_size_in_use);
+        let (size, in_use) = (status.db_size, status.db_size_in_use);
         if in_use > size || size == 0 {
-            let reason = format!(
-                "Status on {member} reports an impossible db size: {size} bytes, {in_use} in use"
-            );
-            return Some((checks::STATUS, reason));
+            return reports(format!("an impossible db size: {size} bytes, {in_use} in use"));
         }
-        let (version, whose) =
-            self.version.get_or_insert_with(|| (response.version.clone(), member)).clone();
-        if version.is_empty() || version != response.version {
-            let reason = format!(
-                "Status on {member} reports version {:?}, but {whose} reported {version:?}",
-                response.version
-            );
-            return Some((checks::STATUS, reason));
+        let version = &status.version;
+        let (first, whose) = self.version.get_or_insert_with(|| (version.clone(), member));
+        if first.is_empty() || first != version {
+            return reports(format!("version {version:?}, but {whose} reported {first:?}"));
         }
-        let (term, leader) = (response.raft_term, response.leader);
-        let header_term = response.header.as_ref().map_or(0, |header| header.raft_term);
+        let (term, leader) = (status.raft_term, status.leader);
         if term != header_term {
-            let reason = format!(
-                "Status on {member} reports term {term}, but term {header_term} in its header"
-            );
-            return Some((checks::STATUS, reason));
+            return reports(format!("term {term}, but term {header_term} in its header"));
         }
-        let reported = (leader != 0).then(|| *self.leaders.entry(term).or_insert((leader, member)));
-        if let Some((first, whose)) = reported.filter(|(first, _)| *first != leader) {
-            let reason = format!(
+        if leader == 0 {
+            return Ok(());
+        }
+        let (first, whose) = *self.leaders.entry(term).or_insert((leader, member));
+        if first != leader {
+            return Err(format!(
                 "{member} reports {leader:016x} as the leader of term {term}, but {whose} reported {first:016x}"
-            );
-            return Some((checks::STATUS, reason));
+            ));
         }
         let all_ids_known = self.ids.len() == self.members as usize && self.changed.is_empty();
-        let unknown =
-            response.leader != 0 && all_ids_known && !self.ids.contains_key(&response.leader);
-        unknown.then(|| {
-            (
-                checks::STATUS,
-                format!(
-                    "{member} reports the leader {:016x}, which is not a member",
-                    response.leader
-                ),
-            )
-        })
+        if all_ids_known && !self.ids.contains_key(&leader) {
+            return Err(format!(
+                "{member} reports the leader {leader:016x}, which is not a member"
+            ));
+        }
+        Ok(())
     }
 
     /// Returns whether the member had no leader throughout the health check. Both `Status` calls must show the same
@@ -257,40 +222,42 @@ impl Rules {
     }
 
     /// Checks that a member without a leader does not report that it is healthy.
-    fn health(&self, member: Member, health: &Health) -> Broken {
-        (health.serves && self.is_leaderless(health)).then(|| {
-            (
-                checks::HEALTH_NEEDS_LEADER,
-                format!("the health check on {member} returned SERVING while it had no leader"),
-            )
-        })
+    fn health(&self, member: Member, health: &Health) -> Checked {
+        if health.serves && self.is_leaderless(health) {
+            return Err(format!(
+                "the health check on {member} returned SERVING while it had no leader"
+            ));
+        }
+        Ok(())
     }
 
-    fn hash(&mut self, member: Member, requested: i64, response: &pb::HashKvResponse) -> Broken {
-        let version = (response.hash_revision, response.compact_revision);
-        if requested != 0 && version.0 != requested {
-            let reason = format!(
-                "HashKV on {member} hashed revision {} instead of the requested {requested}",
-                version.0
-            );
-            return Some((checks::HASH_KV, reason));
+    fn hash(&mut self, member: Member, requested: i64, response: &pb::HashKvResponse) -> Checked {
+        let pb::HashKvResponse { hash, hash_revision: revision, compact_revision, .. } = *response;
+        let hashed = format!("HashKV on {member} hashed revision {revision}");
+        if requested != 0 && revision != requested {
+            return Err(format!("{hashed} instead of the requested {requested}"));
         }
-        if response.compact_revision > response.hash_revision {
-            let reason = format!(
-                "HashKV on {member} hashed revision {}, below its compact revision {}",
-                version.0, version.1
-            );
-            return Some((checks::HASH_KV, reason));
+        if compact_revision > revision {
+            return Err(format!("{hashed}, below its compact revision {compact_revision}"));
         }
-        let (first, whose) = *self.hashes.entry(version).or_insert((response.hash, member));
-        (first != response.hash).then(|| {
-            let (revision, compacted) = version;
-            let reason = format!(
-                "HashKV differs at revision {revision} (compact revision {compacted}): {whose} returned {first:08x}, \
-                 and {member} returned {:08x}",
-                response.hash
-            );
-            (checks::HASH_KV, reason)
-        })
+        let (first, whose) =
+            *self.hashes.entry((revision, compact_revision)).or_insert((hash, member));
+        if first != hash {
+            return Err(format!(
+                "HashKV differs at revision {revision} (compact revision {compact_revision}): {whose} returned \
+                 {first:08x}, and {member} returned {hash:08x}"
+            ));
+        }
+        Ok(())
     }
+}
+
+/// Checks that clients can have written the revision in a response to `method`.
+fn written(method: &str, member: Member, revision: i64, most: i64) -> Checked {
+    if revision > most {
+        return Err(format!(
+            "{method} on {member} reports revision {revision}, but clients can have written only up to {most}"
+        ));
+    }
+    Ok(())
 }

@@ -53,7 +53,7 @@ fn hash(member_id: u64, hash_revision: i64, hash: u32) -> QueryResponse {
 }
 
 fn rule(rules: &mut Rules, member: Member, response: &QueryResponse) -> Option<&'static str> {
-    rules.hear(member, response, 50).map(|(rule, _)| rule)
+    rules.check(member, response, 50).err().map(|(rule, _)| rule)
 }
 
 #[test]
