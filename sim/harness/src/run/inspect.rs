@@ -53,43 +53,33 @@ fn held(span: &FaultSpan) -> String {
 }
 
 fn of_member(run: &RunContext, standings: &StatusTracker, member: Member) -> MemberDump {
-    let MemberStatus { role, term, vote, leader, first, last, durable, commit, applied, .. } =
-        standings.of(member).cloned().unwrap_or_default();
-    let MemberStatus { revision, compact_revision, watchers, peers, .. } =
-        standings.of(member).cloned().unwrap_or_default();
+    let status = standings.of(member).cloned().unwrap_or_default();
+    let MemberStatus { role, term, first, last, compact_revision, .. } = status;
     let disk = run.environment.disk.with(member, crate::disk::Volume::standing);
     let off_ns = run.environment.clock.wall_error_ns(Host::Member(member));
-    let row = |name, value| Row { name, value };
+    let row = |name, is_set, value| Row { name, value: if is_set { value } else { String::new() } };
     // Leave the cells empty for a member that has not reported its status since it started.
-    let reported =
-        |name, value: String| row(name, if role.is_empty() { String::new() } else { value });
-    let unless_0 = |name, number: u64, unit: &str| {
-        row(name, if number == 0 { String::new() } else { format!("{number}{unit}") })
-    };
+    let has_status = !role.is_empty();
+    let reported = |name, value| row(name, has_status, value);
+    let unless_0 = |name, number: u64, unit: &str| row(name, number > 0, format!("{number}{unit}"));
     let rows = vec![
-        row("process", run.cluster.process(member)),
+        row("process", true, run.cluster.process(member)),
         reported("role", format!("{role} t{term}")),
-        reported("leader", standings.called(leader)),
-        reported("vote", standings.called(vote)),
+        reported("leader", standings.called(status.leader)),
+        reported("vote", standings.called(status.vote)),
         reported("log", format!("{first}..{last}")),
-        reported("durable", durable.to_string()),
-        reported("commit", commit.to_string()),
-        reported("applied", applied.to_string()),
-        reported("revision", revision.to_string()),
-        reported(
-            "compacted",
-            if compact_revision > 0 { compact_revision.to_string() } else { String::new() },
-        ),
-        reported("watchers", watchers.to_string()),
+        reported("durable", status.durable.to_string()),
+        reported("commit", status.commit.to_string()),
+        reported("applied", status.applied.to_string()),
+        reported("revision", status.revision.to_string()),
+        row("compacted", has_status && compact_revision > 0, compact_revision.to_string()),
+        reported("watchers", status.watchers.to_string()),
         unless_0("unsynced", disk.unsynced_bytes, " B"),
         unless_0("dirty dir", disk.unsynced_names as u64, " entries"),
         unless_0("damaged", disk.damaged_sectors as u64, " sectors"),
-        row(
-            "clock",
-            if off_ns == 0 { String::new() } else { format!("{:+} ms", off_ns / 1_000_000) },
-        ),
+        row("clock", off_ns != 0, format!("{:+} ms", off_ns / 1_000_000)),
     ];
-    let followers = peers.iter().map(|follower| {
+    let followers = status.peers.iter().map(|follower| {
         let Follower { id, matched, in_flight, sending } = follower;
         let sending = if *sending == "replicate" { String::new() } else { format!(" ({sending})") };
         format!("{} at {matched}, {in_flight} in flight{sending}", standings.called(*id))

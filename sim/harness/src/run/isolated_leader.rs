@@ -9,9 +9,7 @@ use std::time::Duration;
 use mettle_scenarios::checks;
 
 use crate::host::Host;
-use crate::member::Member;
 use crate::model::Impairment;
-use crate::recorder::Breach;
 use crate::run_context::RunContext;
 
 /// Election timeouts that a leader may go without traffic from a quorum: two, plus one for a late tick.
@@ -28,39 +26,25 @@ pub(super) async fn watch(run: RunContext) {
         if now_ns >= run.plan.duration_ns {
             return;
         }
+        let from_ns = now_ns.saturating_sub(long_ns);
         for (member, (term, since_ns)) in run.observer.in_office() {
-            let is_late = run.model().is_impaired(
-                member,
-                Impairment::LATE_TIMERS,
-                now_ns.saturating_sub(long_ns),
-            );
+            let is_late = run.model().is_impaired(member, Impairment::LATE_TIMERS, from_ns);
             if is_late || !run.environment.is_alive(member) || now_ns < since_ns + long_ns {
                 continue;
             }
             if run.model().voters().len() > 1 {
                 run.looked(checks::ISOLATED_LEADER);
             }
-            if let Some(reason) = silence(&run, member, term, now_ns - long_ns) {
-                run.recorder.broken(Breach {
-                    rule: checks::ISOLATED_LEADER,
-                    reason,
-                    at_ns: now_ns,
-                });
-                return;
+            let peers = run.environment.net.heard_since(Host::Member(member), from_ns);
+            let needed = run.model().fewest_voters(from_ns) / 2;
+            if peers < needed {
+                let long_ms = long_ns / 1_000_000;
+                let reason = format!(
+                    "{member} is still the leader of term {term}, but received traffic from only {peers} peers in \
+                     the last {long_ms} ms; a quorum needs {needed}"
+                );
+                return run.broken(checks::ISOLATED_LEADER, reason);
             }
         }
     }
-}
-
-/// Describes the violation if the leader has not received traffic from a quorum since `since_ns`.
-fn silence(run: &RunContext, member: Member, term: u64, since_ns: u64) -> Option<String> {
-    let peers = run.environment.net.heard_since(Host::Member(member), since_ns);
-    let needed = run.model().fewest_voters(since_ns) / 2;
-    (peers < needed).then(|| {
-        let long_ms = (run.environment.now_ns() - since_ns) / 1_000_000;
-        format!(
-            "{member} is still the leader of term {term}, but received traffic from only {peers} peers in the last \
-             {long_ms} ms; a quorum needs {needed}"
-        )
-    })
 }

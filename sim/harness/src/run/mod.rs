@@ -12,11 +12,11 @@
 //!
 //! A panic in a member ends the run. The outcome then contains everything up to the panic.
 
+mod collect;
 #[cfg(madsim)]
 mod inspect;
 #[cfg(madsim)]
 mod isolated_leader;
-
 #[cfg(not(madsim))]
 mod processes;
 #[cfg(madsim)]

@@ -1,24 +1,21 @@
 //! Runs a plan on real processes, with the same clients, faults and converge phase as the simulator.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use mettle_reports::timeline::Timeline;
 use mettle_scenarios::Plan;
 
-use super::rpc_listing;
+use super::{collect, rpc_listing};
 use crate::custom::Custom;
 use crate::effects::FaultLedger;
 use crate::fault_budget::FaultBudget;
-use crate::fault_counters::consequences;
 use crate::host::ClientNumber;
 use crate::machine::{Cluster, Environment, Observer, Server, Stalls};
 use crate::member::Member;
 use crate::model::Model;
-use crate::outcome::{Convergence, Outcome, Violation};
-use crate::recorder::{Breach, Recorder};
+use crate::outcome::Outcome;
+use crate::recorder::Recorder;
 use crate::run_context::RunContext;
 use crate::stream::Streams;
 use crate::trace::Trace;
@@ -87,23 +84,19 @@ async fn stages(
         let members = members.processes().into_iter().map(|(_, process)| process);
         members.chain([std::process::id()]).collect()
     })?;
-    let (recorder, ledger, observer) =
-        (Recorder::default(), FaultLedger::new(Model::of(&plan)), Observer::default());
-    rpc_listing::tell(&recorder, &environment.trace);
-    let atlas = FaultBudget::new(plan.members, plan.unrestricted);
-    let taping = WorkloadRecorder::new(plan.tape.is_none());
     let run = RunContext {
+        observer: Observer::default(),
+        recorder: Recorder::default(),
+        ledger: FaultLedger::new(Model::of(&plan)),
+        atlas: FaultBudget::new(plan.members, plan.unrestricted),
+        taping: WorkloadRecorder::new(plan.tape.is_none()),
+        shared: Arc::default(),
         plan,
         environment,
-        observer,
         cluster,
-        recorder,
-        ledger,
-        atlas,
-        taping,
         custom,
-        shared: Arc::default(),
     };
+    rpc_listing::install(&run.recorder, &run.environment.trace);
     for member in Member::all(run.plan.members) {
         tokio::spawn(poll_status(run.clone(), member, stalls.clone()));
     }
@@ -118,11 +111,7 @@ async fn stages(
     let convergence = converge::run(&run, run.client(ClientNumber::CONVERGER)).await;
     let end_ns = run.environment.now_ns();
     run.cluster.end_all();
-    let mut outcome = outcome(&run, convergence, end_ns);
-    outcome.exemptions.extend(stalls.exemptions(run.plan.members));
-    let stalled_ms = stalls.total_ns() / 1_000_000;
-    outcome.consequences.insert("machine stalled_ms".to_owned(), stalled_ms);
-    Ok((outcome, run.ledger))
+    Ok((Outcome { convergence, ..outcome(&run, &stalls, end_ns) }, run.ledger))
 }
 
 /// Polls a member's `Status` and passes each response to the observer.
@@ -140,42 +129,27 @@ async fn poll_status(run: RunContext, member: Member, stalls: Stalls) {
     }
 }
 
-fn outcome(run: &RunContext, convergence: Convergence, end_ns: u64) -> Outcome {
-    let RunContext { plan, environment, observer, cluster, recorder, ledger, .. } = run;
-    let (leaders, mut standings) = observer.take();
-    let timeline = Timeline {
-        end_ns,
-        faults: ledger.spans(),
-        leaders,
-        roles: standings.take_roles(),
-        progress: standings.take_progress(),
-        stops: cluster.exits(),
-        ..Timeline::default()
-    };
-    let breaches = recorder.take_breaches().into_iter();
-    let violations =
-        breaches.map(|Breach { rule, reason, at_ns }| Violation { rule, reason, at_ns });
-    let net = &environment.net;
-    // Count the effects first: that needs the history, which is taken from the recorder below.
-    let faults = ledger.counts(&plan.faults, recorder, &environment.disk, &|_, _| false);
-    Outcome {
+fn outcome(run: &RunContext, stalls: &Stalls, end_ns: u64) -> Outcome {
+    let mut outcome = Outcome {
         is_from_outside: true,
-        faults,
-        calls: recorder.calls(),
-        operations: recorder.operations(),
-        traffic: recorder.traffic(),
-        examined: recorder.take_cases(),
-        violations: violations.collect(),
-        records: recorder.take(),
-        access: recorder.access(std::mem::take),
-        trace: environment.trace.take_lines(),
+        faults: run.ledger.counts(
+            &run.plan.faults,
+            &run.recorder,
+            &run.environment.disk,
+            &|_, _| false,
+        ),
+        trace: run.environment.trace.take_lines(),
         tape: run.taping.take(),
-        probes: BTreeMap::new(),
-        consequences: consequences(&plan.faults, &|id| net.effect(id), &environment.disk),
-        exemptions: ledger.exemptions(),
-        strikes: ledger.strikes(),
-        timeline,
-        convergence,
         ..Outcome::default()
-    }
+    };
+    collect::recordings(run, &mut outcome);
+    let (leaders, mut standings) = run.observer.take();
+    outcome.timeline.end_ns = end_ns;
+    outcome.timeline.leaders = leaders;
+    outcome.timeline.roles = standings.take_roles();
+    outcome.timeline.progress = standings.take_progress();
+    outcome.timeline.stops = run.cluster.exits();
+    outcome.exemptions.extend(stalls.exemptions(run.plan.members));
+    outcome.consequences.insert("machine stalled_ms".to_owned(), stalls.total_ns() / 1_000_000);
+    outcome
 }

@@ -1,11 +1,11 @@
 //! Adds a plan's read replicas to the cluster, before the workload and the faults begin.
 
+use mettle_scenarios::time::SECOND;
+
 use crate::client::Client;
 use crate::host::{ClientNumber, peer_url};
 use crate::member::Member;
 use crate::run_context::RunContext;
-
-const SECOND_NS: u64 = 1_000_000_000;
 
 /// Adds each replica as a learner, and then starts them all.
 ///
@@ -19,12 +19,10 @@ pub(super) async fn add(run: &RunContext) -> Result<(), String> {
             match add_learner(&client, replica).await {
                 Ok(id) => break id,
                 Err(status) if run.environment.now_ns() >= run.plan.duration_ns => {
-                    return Err(format!(
-                        "cannot add the read replica {replica}: {}",
-                        status.message()
-                    ));
+                    let why = status.message();
+                    return Err(format!("cannot add the read replica {replica}: {why}"));
                 }
-                Err(_) => client.pause(SECOND_NS / 20).await,
+                Err(_) => client.pause(SECOND / 20).await,
             }
         };
         run.cluster.rename(replica, id);
@@ -39,9 +37,9 @@ pub(super) async fn add(run: &RunContext) -> Result<(), String> {
 /// Returns the id of the learner, which an earlier attempt may have added already.
 async fn add_learner(client: &Client, replica: Member) -> Result<u64, tonic::Status> {
     let (at, url) = (Member::first(), peer_url(replica));
-    let listed = client.member_list(at, true, SECOND_NS).await?.members;
+    let listed = client.member_list(at, true, SECOND).await?.members;
     let learner = match listed.into_iter().find(|member| member.peer_urls.contains(&url)) {
-        None => client.member_add(at, &url, true, SECOND_NS).await?.member,
+        None => client.member_add(at, &url, true, SECOND).await?.member,
         found => found,
     };
     Ok(learner.unwrap_or_default().id)

@@ -8,25 +8,21 @@ use crate::recorder::{RecordUpdate, Recorder};
 use crate::trace::{Topic, Trace};
 
 /// If the event listing is enabled, prints each history record to it from now on.
-pub(super) fn tell(recorder: &Recorder, trace: &Trace) {
+pub(super) fn install(recorder: &Recorder, trace: &Trace) {
     if !trace.is_listed() {
         return;
     }
     let trace = trace.clone();
-    recorder.listen(move |heard| {
-        let member = u8::try_from(heard.record.member).ok().filter(|number| *number > 0);
-        trace.tell(
-            heard.now_ns,
-            member.map(Member::new),
-            Topic::Rpc,
-            format_args!("{}", line(heard)),
-        );
+    recorder.listen(move |update| {
+        let member = u8::try_from(update.record.member).ok().filter(|number| *number > 0);
+        let member = member.map(Member::new);
+        trace.tell(update.now_ns, member, Topic::Rpc, format_args!("{}", line(update)));
     });
 }
 
 /// Formats a record as `c8→m1 #1221 put /a=v7` or `c8←m1 #1221 ok after 3 ms revision 27: done`.
-fn line(heard: RecordUpdate<'_>) -> String {
-    let RecordUpdate { now_ns, record, is_over } = heard;
+fn line(update: RecordUpdate<'_>) -> String {
+    let RecordUpdate { now_ns, record, is_over } = update;
     let (who, member, id) = (display::who(record.process), record.member, record.id);
     if is_over {
         let outcome = match record.outcome {
@@ -59,9 +55,9 @@ mod tests {
             ..PutRequest::default()
         });
         let called = Record::called(1221, 8, 1, 5_000_000, put);
-        let heard = |record, is_over| line(RecordUpdate { now_ns: 8_000_000, record, is_over });
-        assert_eq!(heard(&called, false), "c8→m1 #1221 put /a=v7");
+        let listed = |record, is_over| line(RecordUpdate { now_ns: 8_000_000, record, is_over });
+        assert_eq!(listed(&called, false), "c8→m1 #1221 put /a=v7");
         let over = called.clone().ok(8_000_000, Response::Put(PutResponse::default()));
-        assert_eq!(heard(&over, true), "c8←m1 #1221 ok after 3 ms done");
+        assert_eq!(listed(&over, true), "c8←m1 #1221 ok after 3 ms done");
     }
 }

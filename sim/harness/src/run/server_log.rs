@@ -29,7 +29,7 @@ const REPORT_BYTES_MAX: usize = 1 << 20;
 
 /// Installs the log subscriber. It prints the lines that match `shown` and `window` to standard error, and also
 /// captures the log if `has_report` is set.
-pub(super) fn hear(shown: Option<&str>, has_report: bool, window: Window) -> CapturedLog {
+pub(super) fn install(shown: Option<&str>, has_report: bool, window: Window) -> CapturedLog {
     let kept = CapturedLog::default();
     let shown = shown.map(|filter| lines(io::stderr, filter, window));
     let reported = has_report.then(|| {

@@ -1,16 +1,16 @@
 //! The simulation thread: creates the runtime, runs the phases of a plan, and collects the outcome.
 
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, mpsc};
+use std::sync::{Arc, OnceLock, mpsc};
 use std::time::Duration;
 
 use madsim::runtime::{Handle, NodeHandle, Runtime};
 use mettle_plans::inject::config::{disk_config, net_config, place_in_regions};
-use mettle_reports::timeline::{Stop, Timeline};
+use mettle_reports::timeline::Stop;
 use mettle_scenarios::Plan;
 use rand::RngCore;
 
-use super::{inspect, isolated_leader, replicas, rpc_listing, server_log};
+use super::{collect, inspect, isolated_leader, replicas, rpc_listing, server_log};
 use crate::actions::operator::maintenance;
 use crate::cluster::Cluster;
 use crate::custom::Custom;
@@ -18,12 +18,11 @@ use crate::effects::FaultLedger;
 use crate::environment::{Environment, EnvironmentConfig};
 use crate::error::HarnessError;
 use crate::fault_budget::FaultBudget;
-use crate::fault_counters::consequences;
 use crate::host::ClientNumber;
 use crate::member::Member;
 use crate::observe::Observer;
-use crate::outcome::{Convergence, EventHash, Outcome, Panic, RejoiningMember, Violation};
-use crate::recorder::{Breach, Recorder};
+use crate::outcome::{Convergence, EventHash, Outcome, Panic, RejoiningMember};
+use crate::recorder::Recorder;
 use crate::run_context::RunContext;
 use crate::sabotage::leak;
 use crate::stream::{Fork, Streams};
@@ -52,17 +51,12 @@ pub struct RunOptions {
 }
 
 /// The results that must survive a panic of the simulation thread.
-#[derive(Clone, Default)]
-struct Collected {
-    run: Arc<OnceLock<RunContext>>,
-    panic: Arc<Mutex<Option<Panic>>>,
-    end: Arc<Mutex<Conclusion>>,
-}
-
 #[derive(Default)]
-struct Conclusion {
-    convergence: Convergence,
-    sim_ns: u64,
+struct Collected {
+    run: OnceLock<RunContext>,
+    panic: OnceLock<Panic>,
+    /// The result of the converge phase, and when it ended (ns).
+    end: OnceLock<(Convergence, u64)>,
 }
 
 /// Runs a plan. Call it at most once per process, because the server's hook can be set only once.
@@ -72,23 +66,17 @@ pub fn run(plan: &Plan, options: RunOptions) -> Outcome {
 
 /// Like [`run`], and also returns the ledger with the cluster model.
 pub(crate) fn run_with_ledger(plan: &Plan, options: RunOptions) -> (Outcome, FaultLedger) {
-    let log = server_log::hear(options.log.as_deref(), options.tape, options.trace.window());
-    let collected = Collected::default();
-
-    let (trace, taping) =
-        (options.trace, WorkloadRecorder::new(options.tape && plan.tape.is_none()));
+    let log = server_log::install(options.log.as_deref(), options.tape, options.trace.window());
+    let (collected, trace) = (Arc::<Collected>::default(), options.trace.clone());
+    let taping = WorkloadRecorder::new(options.tape && plan.tape.is_none());
     let (end, ended) = mpsc::channel();
     record_panics(collected.clone(), end.clone());
     #[allow(clippy::disallowed_methods, reason = "the one thread that all simulated tasks share")]
     let thread = {
-        let (plan, collected, trace) = (Arc::new(plan.clone()), collected.clone(), trace.clone());
-        let (taping, custom) = (taping.clone(), options.custom);
-        let streams = Streams::forked(plan.seed, options.fork);
-        std::thread::Builder::new().name(THREAD.to_owned()).stack_size(16 << 20).spawn(move || {
-            let parts = Parts { plan, streams, trace, taping, custom };
-            let _ =
-                end.send(catch_unwind(AssertUnwindSafe(|| simulate(parts, &collected))).is_ok());
-        })
+        let (plan, collected, taping) = (Arc::new(plan.clone()), collected.clone(), taping.clone());
+        let simulation = AssertUnwindSafe(move || simulate(plan, options, taping, &collected));
+        let builder = std::thread::Builder::new().name(THREAD.to_owned()).stack_size(16 << 20);
+        builder.spawn(move || end.send(catch_unwind(simulation).is_ok()))
     };
     thread.expect("cannot spawn the simulation thread");
     let has_returned = ended.recv().unwrap_or(false);
@@ -108,60 +96,50 @@ pub(crate) fn run_with_ledger(plan: &Plan, options: RunOptions) -> (Outcome, Fau
     (outcome, collected.run.get().map(|run| run.ledger.clone()).unwrap_or_default())
 }
 
-/// The inputs of the simulation thread.
-struct Parts {
-    plan: Arc<Plan>,
-    streams: Streams,
-    trace: Trace,
-    taping: WorkloadRecorder,
-    custom: Custom,
-}
-
-fn simulate(parts: Parts, collected: &Collected) {
+fn simulate(plan: Arc<Plan>, options: RunOptions, taping: WorkloadRecorder, collected: &Collected) {
     leak::before_the_run();
-    let trace = parts.trace.clone();
-    let seed = parts.streams.open("runtime", 0, 0).next_u64();
+    let trace = options.trace.clone();
+    let seed = Streams::forked(plan.seed, options.fork).open("runtime", 0, 0).next_u64();
     let runtime = Runtime::with_seed_and_config(seed, madsim::Config::default());
     // Leak the runtime: after a panic, its remaining tasks would be dropped outside their member's context.
     let runtime = std::mem::ManuallyDrop::new(runtime);
-    runtime.block_on(inspect::until_stop(&trace, stages(parts, collected.clone())));
+    let run = async { stages(start(plan, options, taping), collected).await };
+    runtime.block_on(inspect::until_stop(&trace, run));
 }
 
-async fn stages(parts: Parts, collected: Collected) {
-    let Parts { plan, streams, trace, taping, custom } = parts;
+/// Creates the simulated world, and boots the members.
+fn start(plan: Arc<Plan>, options: RunOptions, taping: WorkloadRecorder) -> RunContext {
+    let RunOptions { trace, fork, custom, .. } = options;
     let (net, disk) = (net_config(&plan), disk_config(&plan));
     let config = EnvironmentConfig { net, disk, event_ns: plan.disk.event_ns };
-    let environment = Environment::new(streams, config, trace);
+    let environment = Environment::new(Streams::forked(plan.seed, fork), config, trace);
     place_in_regions(&plan, &environment.net);
-    let system = &custom.system;
-
-    let observer = Observer::new(environment.clone(), &plan, system.log_reader());
+    let observer = Observer::new(environment.clone(), &plan, custom.system.log_reader());
     if !custom.invariants.is_empty() {
         observer.keep_facts();
     }
-    let cluster = Cluster::start(system, &plan, environment.clone(), &observer);
-    let (recorder, ledger) = (Recorder::default(), FaultLedger::new(observer.model().clone()));
-    rpc_listing::tell(&recorder, &environment.trace);
-    let atlas = FaultBudget::new(plan.voters(), plan.unrestricted);
-    let run = RunContext {
+    RunContext {
+        cluster: Cluster::start(&custom.system, &plan, environment.clone(), &observer),
+        recorder: Recorder::default(),
+        ledger: FaultLedger::new(observer.model().clone()),
+        atlas: FaultBudget::new(plan.voters(), plan.unrestricted),
+        shared: Arc::default(),
         plan,
         environment,
         observer,
-        cluster,
-        recorder,
-        ledger,
-        atlas,
         taping,
         custom,
-        shared: Arc::default(),
-    };
+    }
+}
+
+async fn stages(run: RunContext, collected: &Collected) {
+    rpc_listing::install(&run.recorder, &run.environment.trace);
     drop(collected.run.set(run.clone()));
     let node = Handle::current().create_node().name("clients").build();
     let housekeeping = tokio::spawn(housekeeping(run.clone()));
     let convergence = with_traffic(&run, &node).await;
     housekeeping.abort();
-    *collected.end.lock().expect("no holder panics") =
-        Conclusion { convergence, sim_ns: run.environment.now_ns() };
+    drop(collected.end.set((convergence, run.environment.now_ns())));
     run.cluster.end_all();
     Handle::current().kill(node.id());
     // Let the executor drop the tasks of the killed nodes.
@@ -228,7 +206,7 @@ async fn housekeeping(run: RunContext) {
 ///
 /// A panic in a destructor causes a second one, which would abort the process. The hook then reports on `end` and never
 /// returns, so that the run still gets its verdict.
-fn record_panics(collected: Collected, end: mpsc::Sender<bool>) {
+fn record_panics(collected: Arc<Collected>, end: mpsc::Sender<bool>) {
     let shown = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         // redb panics on some corrupt pages. The store converts that to an error, and the member exits.
@@ -237,28 +215,20 @@ fn record_panics(collected: Collected, end: mpsc::Sender<bool>) {
         }
         shown(panic);
         if std::thread::current().name() == Some(THREAD) {
-            let first = || collected.panic.lock().unwrap_or_else(PoisonError::into_inner);
-            if first().is_some() {
+            if collected.panic.get().is_some() {
                 let _ = end.send(false);
                 loop {
                     std::thread::park();
                 }
             }
-            let described = describe_panic(panic, collected.run.get());
-            collected.end.lock().unwrap_or_else(PoisonError::into_inner).sim_ns = described.at_ns;
-            *first() = Some(described);
+            drop(collected.panic.set(describe_panic(panic, collected.run.get())));
         }
     }));
 }
 
 fn describe_panic(panic: &PanicHookInfo<'_>, run: Option<&RunContext>) -> Panic {
     let location = panic.location().map(ToString::to_string).unwrap_or_default();
-    let payload = panic.payload();
-    let message = payload
-        .downcast_ref::<&str>()
-        .map(ToString::to_string)
-        .or_else(|| payload.downcast_ref::<String>().cloned())
-        .unwrap_or_default();
+    let message = panic.payload_as_str().unwrap_or_default().to_owned();
     // A panic in madsim itself is outside any task, so there is no current node to look up.
     let in_task = !location.contains("/madsim-");
     let member =
@@ -267,15 +237,10 @@ fn describe_panic(panic: &PanicHookInfo<'_>, run: Option<&RunContext>) -> Panic 
 }
 
 fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
-    let mut end = collected.end.lock().unwrap_or_else(PoisonError::into_inner);
-    let panic = collected.panic.lock().unwrap_or_else(PoisonError::into_inner).take();
-    let mut outcome = Outcome {
-        panic,
-        convergence: std::mem::take(&mut end.convergence),
-
-        timeline: Timeline { end_ns: end.sim_ns, ..Timeline::default() },
-        ..Outcome::default()
-    };
+    let (convergence, end_ns) = collected.end.get().cloned().unwrap_or_default();
+    let panic = collected.panic.get().cloned();
+    let mut outcome = Outcome { panic, convergence, ..Outcome::default() };
+    outcome.timeline.end_ns = outcome.panic.as_ref().map_or(end_ns, |it| it.at_ns.max(end_ns));
     if let Some(run) = collected.run.get().filter(|_| trace.is_cut_short()) {
         outcome.convergence = Convergence::CutShort;
         outcome.timeline.end_ns = run.environment.now_ns();
@@ -296,14 +261,10 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
         let disks = &run.environment.disk;
         outcome.faults = run.ledger.counts(&plan.faults, &run.recorder, disks, &started);
         run.ledger.stalled(disks, plan.members);
-        let started = run.ledger.started().into_iter();
-        outcome.newcomers = started
-            .map(|(member, at_ns)| {
-                let began_ns = run.observer.began_since(member, at_ns);
-                RejoiningMember { member, at_ns, began_ns }
-            })
-            .collect();
-        outcome.timeline.faults = run.ledger.spans();
+        for (member, at_ns) in run.ledger.started() {
+            let began_ns = run.observer.began_since(member, at_ns);
+            outcome.newcomers.push(RejoiningMember { member, at_ns, began_ns });
+        }
         let mut rules = run.observer.take_rules();
         outcome.examined = rules.examined();
         outcome.candidacies = Some(rules.take_candidacies());
@@ -312,26 +273,12 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
             outcome.resets = resets;
             run.model().set_marker_prefix(maintenance::MARKER_PREFIX);
         }
-        outcome.examined.extend(run.recorder.take_cases());
         run.ledger.filled(disks, plan.members, &outcome.timeline.leaders);
-        (outcome.exemptions, outcome.strikes) = (run.ledger.exemptions(), run.ledger.strikes());
-        let net = &run.environment.net;
-        outcome.consequences = consequences(&plan.faults, &|id| net.effect(id), disks);
+        collect::recordings(run, &mut outcome);
         outcome.consequences.extend(run.ledger.take_counters());
-        outcome.operations = run.recorder.operations();
-        outcome.traffic = run.recorder.traffic();
-        let breaches = run.recorder.take_breaches().into_iter();
-        outcome.violations.extend(breaches.map(|Breach { rule, reason, at_ns }| Violation {
-            rule,
-            reason,
-            at_ns,
-        }));
         outcome.timeline.stops = exits;
         describe_members(run, &mut outcome);
-        outcome.calls = run.recorder.calls();
         outcome.facts = run.observer.take_facts();
-        outcome.records = run.recorder.take();
-        outcome.access = run.recorder.access(std::mem::take);
         if let Some(kept_ns) = retention::kept_ns(plan) {
             retention::tell(run, kept_ns, &mut outcome);
         }
