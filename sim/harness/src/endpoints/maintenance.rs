@@ -22,13 +22,8 @@ pub(super) async fn run(run: Arc<Shared>, allowed: Vec<Allowed>) {
         match call {
             Allowed::Compact => {
                 let revision = run.delivered.load(Ordering::Relaxed);
-                client
-                    .call(
-                        member,
-                        Request::Compact(CompactRequest { revision, physical: false }),
-                        PERIOD_NS,
-                    )
-                    .await;
+                let compact = Request::Compact(CompactRequest { revision, physical: false });
+                client.call(member, compact, PERIOD_NS).await;
             }
             Allowed::Defragment => drop(client.defragment(member, PERIOD_NS).await),
             // Only the leader accepts `MoveLeader`, so try every other member.

@@ -116,8 +116,7 @@ async fn stages(run: Arc<Shared>, cluster: &Endpoints) -> Result<(Outcome, i64),
     maintenance.abort();
     let convergence = run.last_write().await;
     watchers.iter().for_each(tokio::task::JoinHandle::abort);
-    let may_lack_writes = run.has_gap.load(Ordering::Relaxed)
-        || !matches!(convergence, Convergence::Converged { .. });
+    let may_lack_writes = run.has_gap.load(Ordering::Relaxed) || convergence.is_err();
     let outcome = Outcome {
         is_from_outside: true,
         doubt: may_lack_writes.then(|| {
@@ -126,7 +125,7 @@ async fn stages(run: Arc<Shared>, cluster: &Endpoints) -> Result<(Outcome, i64),
         operations: run.recorder.operations(),
         records: run.recorder.take(),
         timeline: Timeline { end_ns: run.now_ns(), ..Timeline::default() },
-        convergence,
+        convergence: convergence.unwrap_or_else(|reason| Convergence::Missed { reason }),
         ..Outcome::default()
     };
     if let Err(error) = run.clean_up().await {
@@ -176,12 +175,8 @@ impl Shared {
     /// Returns the retry deadline for the calls that follow the workload.
     fn final_deadline_ns(&self, from_ns: u64) -> u64 {
         let is_stopped = self.is_stopped.load(Ordering::Relaxed);
-        from_ns
-            + if is_stopped {
-                STOPPING_NS.min(self.plan.converge_ns)
-            } else {
-                self.plan.converge_ns
-            }
+        let limit_ns = self.plan.converge_ns;
+        from_ns + if is_stopped { STOPPING_NS.min(limit_ns) } else { limit_ns }
     }
 
     /// Tries the endpoints round-robin until one responds. On failure, returns the last error.
@@ -195,26 +190,20 @@ impl Shared {
         loop {
             let member = members.next().expect("there is an endpoint");
             let called = client.call(member, request(), self.plan.traffic.deadline_ns).await;
-            match (called.response(), called.error()) {
-                (Some(response), _) => return Ok(response.clone()),
-                (None, Some(error))
-                    if self.now_ns() >= until_ns() || error.starts_with("NotFound") =>
-                {
-                    return Err(error);
-                }
-                _ => client.pause(RETRY_NS).await,
+            if let Some(response) = called.response() {
+                return Ok(response.clone());
             }
+            let error = called.error().unwrap_or_default();
+            if self.now_ns() >= until_ns() || error.starts_with("NotFound") {
+                return Err(error);
+            }
+            client.pause(RETRY_NS).await;
         }
     }
 
     async fn first_read(&self) -> Result<i64, HarnessError> {
-        let read = self
-            .call_with_retries(
-                &mut self.unrecorded(),
-                || Request::Range(self.list()),
-                || CONNECT_NS,
-            )
-            .await;
+        let list = || Request::Range(self.list());
+        let read = self.call_with_retries(&mut self.unrecorded(), list, || CONNECT_NS).await;
         let (reason, remedy) = match read {
             Ok(Response::Range(range)) if range.count == 0 => {
                 return Ok(range.header.unwrap_or_default().revision);
@@ -234,45 +223,38 @@ impl Shared {
     /// Watches the prefix at one endpoint until the run ends. The events show which revisions belong to this run.
     async fn watch(self: Arc<Self>, member: Member, base: i64) {
         let mut client = self.client(ClientNumber::evidence(member));
-        let mut start_revision = base + 1;
+        let (key, range_end) = self.span();
+        // No `prev_kv`: another client's compaction could remove the previous value.
+        let mut request =
+            WatchCreateRequest { key, range_end, start_revision: base + 1, ..Default::default() };
         loop {
-            let (key, range_end) = self.span();
-            // No `prev_kv`: another client's compaction could remove the previous value.
-            let request = WatchCreateRequest {
-                key,
-                range_end,
-                start_revision,
-                ..WatchCreateRequest::default()
-            };
             let listen = WatchSession {
                 member,
-                requests: vec![request],
+                requests: vec![request.clone()],
                 acts: Vec::new(),
                 until_ns: self.now_ns() + WATCH_NS,
                 cancel: false,
                 needs_leader: false,
                 deadline_ns: self.plan.traffic.deadline_ns,
             };
-            let delivered = |heard: &[WatcherProgress]| {
-                self.delivered.fetch_max(heard[0].revision, Ordering::Relaxed);
+            let delivered = |progress: &[WatcherProgress]| {
+                self.delivered.fetch_max(progress[0].revision, Ordering::Relaxed);
             };
-            let heard = client.listen(listen, delivered).await[0];
-            start_revision = start_revision.max(heard.revision + 1);
-            if let WatchOver::Canceled(compacted) = heard.over {
-                self.has_gap.fetch_or(
-                    compacted > self.delivered.load(Ordering::Relaxed) + 1,
-                    Ordering::Relaxed,
-                );
-                start_revision = start_revision.max(compacted);
+            let progress = client.listen(listen, delivered).await[0];
+            request.start_revision = request.start_revision.max(progress.revision + 1);
+            if let WatchOver::Canceled(compacted) = progress.over {
+                let has_gap = compacted > self.delivered.load(Ordering::Relaxed) + 1;
+                self.has_gap.fetch_or(has_gap, Ordering::Relaxed);
+                request.start_revision = request.start_revision.max(compacted);
             }
-            if heard.over != WatchOver::Left {
+            if progress.over != WatchOver::Left {
                 client.pause(RETRY_NS).await;
             }
         }
     }
 
     /// Reads all keys, makes a last write, and waits until a watcher has delivered that write.
-    async fn last_write(&self) -> Convergence {
+    async fn last_write(&self) -> Result<Convergence, String> {
         let (mut client, from_ns) = (self.client(ClientNumber::CONVERGER), self.now_ns());
         let until_ns = || self.final_deadline_ns(from_ns);
         let put = || {
@@ -282,23 +264,17 @@ impl Shared {
         };
         let read =
             self.call_with_retries(&mut client, || Request::Range(self.list()), until_ns).await;
-        let revision = match read.and(self.call_with_retries(&mut client, put, until_ns).await) {
-            Ok(response) => response.header().unwrap_or_default().revision,
-            Err(error) => {
-                return Convergence::Missed {
-                    reason: format!("the final read or write failed at every endpoint: {error}"),
-                };
-            }
-        };
+        let written = read.and(self.call_with_retries(&mut client, put, until_ns).await).map_err(
+            |error| format!("the final read or write failed at every endpoint: {error}"),
+        )?;
+        let revision = written.header().unwrap_or_default().revision;
         while self.delivered.load(Ordering::Relaxed) < revision {
             if self.now_ns() >= until_ns() {
-                return Convergence::Missed {
-                    reason: "no watcher received the event for the final write in time".to_owned(),
-                };
+                return Err("no watcher received the event for the final write in time".to_owned());
             }
             client.pause(10 * MILLISECOND).await;
         }
-        Convergence::Converged { after_ns: self.now_ns() - from_ns, revision }
+        Ok(Convergence::Converged { after_ns: self.now_ns() - from_ns, revision })
     }
 
     /// Revokes the run's leases and deletes its keys.
@@ -311,14 +287,9 @@ impl Shared {
         };
         let leases = std::mem::take(&mut *self.leases());
         for id in leases {
+            let revoke = || Request::LeaseRevoke(LeaseRequest { id });
             // If the revocation fails, the lease expires by itself.
-            let _ = self
-                .call_with_retries(
-                    &mut client,
-                    || Request::LeaseRevoke(LeaseRequest { id }),
-                    until_ns,
-                )
-                .await;
+            let _ = self.call_with_retries(&mut client, revoke, until_ns).await;
         }
         self.call_with_retries(&mut client, delete, until_ns).await.map(drop).map_err(|error| {
             HarnessError::Endpoints {

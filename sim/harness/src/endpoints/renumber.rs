@@ -10,20 +10,6 @@ use mettle_checker::history::{
     EventType, Header, KeyValue, Operand, Outcome, PlainOp, Record, Request, Response, ResponseOp,
 };
 
-/// The run's own revisions, ascending.
-struct Own(Vec<i64>);
-
-impl Own {
-    /// Maps a cluster revision to its new number. 0 means "none" and is unchanged.
-    fn at(&self, revision: i64) -> i64 {
-        if revision <= 0 {
-            revision
-        } else {
-            1 + self.0.partition_point(|own| *own <= revision) as i64
-        }
-    }
-}
-
 /// Returns the records with renumbered revisions. `base` is a revision at which the prefix was empty.
 pub(super) fn renumbered(mut records: Vec<Record>, base: i64) -> Vec<Record> {
     records.retain(|record| !met_a_compaction(record));
@@ -33,19 +19,22 @@ pub(super) fn renumbered(mut records: Vec<Record>, base: i64) -> Vec<Record> {
         visit(response, &mut |_| {}, &mut |kv| own.extend([kv.create_revision, kv.mod_revision]));
     }
     // A write at or below `base` maps to revision 1, which the checker rejects.
-    let own = Own(own.into_iter().filter(|revision| *revision > base).collect());
+    let own: Vec<i64> = own.into_iter().filter(|revision| *revision > base).collect();
+    // 0 means "none" and is unchanged.
+    let renumber =
+        |old: i64| if old <= 0 { old } else { 1 + own.partition_point(|it| *it <= old) as i64 };
     let mut members: BTreeMap<u64, u64> = BTreeMap::new();
     for (id, record) in (0..).zip(&mut records) {
         record.id = id;
         match &mut record.request {
-            Request::Range(range) => range.revision = own.at(range.revision),
+            Request::Range(range) => range.revision = renumber(range.revision),
             Request::WatchCreate(watch) => {
-                watch.start_revision = own.at(watch.start_revision - 1) + 1;
+                watch.start_revision = renumber(watch.start_revision - 1) + 1;
             }
             Request::Txn(txn) => {
                 for compare in &mut txn.compare {
                     if let Operand::ModRevision(revision) = &mut compare.operand {
-                        *revision = own.at(*revision);
+                        *revision = renumber(*revision);
                     }
                 }
             }
@@ -58,9 +47,9 @@ pub(super) fn renumbered(mut records: Vec<Record>, base: i64) -> Vec<Record> {
         record.member = header.map_or(0, |header| *members.entry(header.member_id).or_insert(next));
         record.connection = 0;
         let Some(response) = &mut record.response else { continue };
-        visit(response, &mut |header| header.revision = own.at(header.revision), &mut |kv| {
+        visit(response, &mut |header| header.revision = renumber(header.revision), &mut |kv| {
             (kv.create_revision, kv.mod_revision) =
-                (own.at(kv.create_revision), own.at(kv.mod_revision));
+                (renumber(kv.create_revision), renumber(kv.mod_revision));
         });
     }
     records
@@ -93,20 +82,17 @@ fn met_a_compaction(record: &Record) -> bool {
 
 /// Describes the first event under the prefix that none of the run's requests can have caused, if there is one.
 pub(super) fn intrusion(records: &[Record]) -> Option<String> {
-    let (mut puts, mut may_delete) = (BTreeSet::new(), false);
+    let (mut puts, mut deleted_at, mut may_delete) = (BTreeSet::new(), BTreeSet::new(), false);
     for record in records {
-        let is_open = record.outcome == Outcome::Unknown;
-        may_delete |=
-            is_open && matches!(record.request, Request::DeleteRange(_) | Request::LeaseRevoke(_));
+        if matches!(record.request, Request::DeleteRange(_) | Request::LeaseRevoke(_)) {
+            may_delete |= record.outcome == Outcome::Unknown;
+            deleted_at.extend(revision(record));
+        }
         puts.extend(record.request.ops().filter_map(|op| match op {
             PlainOp::Put(put) => Some((&put.key, &put.value)),
             _ => None,
         }));
     }
-    let deletes = records
-        .iter()
-        .filter(|it| matches!(it.request, Request::DeleteRange(_) | Request::LeaseRevoke(_)));
-    let deleted_at: BTreeSet<i64> = deletes.filter_map(revision).collect();
     let mut events = records.iter().flat_map(|record| match &record.response {
         Some(Response::Watch(response)) => &response.events[..],
         _ => &[],
@@ -127,43 +113,35 @@ fn visit(
     header: &mut dyn FnMut(&mut Header),
     kv: &mut dyn FnMut(&mut KeyValue),
 ) {
-    let (own, kvs): (_, Vec<&mut KeyValue>) = match response {
-        Response::Range(range) => (range.header.as_mut(), range.kvs.iter_mut().collect()),
-        Response::Put(put) => (put.header.as_mut(), put.prev_kv.iter_mut().collect()),
-        Response::DeleteRange(delete) => {
-            (delete.header.as_mut(), delete.prev_kvs.iter_mut().collect())
-        }
-        Response::LeaseGrant(grant) => (grant.header.as_mut(), Vec::new()),
-        Response::LeaseRevoke(revoke) => (revoke.header.as_mut(), Vec::new()),
+    let mut part = |own: Option<&mut Header>, kvs: &mut [KeyValue]| {
+        own.into_iter().for_each(&mut *header);
+        kvs.iter_mut().for_each(&mut *kv);
+    };
+    match response {
+        Response::Range(range) => part(range.header.as_mut(), &mut range.kvs),
+        Response::Put(put) => part(put.header.as_mut(), put.prev_kv.as_mut_slice()),
+        Response::DeleteRange(delete) => part(delete.header.as_mut(), &mut delete.prev_kvs),
+        Response::LeaseGrant(grant) => part(grant.header.as_mut(), &mut []),
+        Response::LeaseRevoke(revoke) => part(revoke.header.as_mut(), &mut []),
         Response::Watch(watch) => {
-            let kvs = watch
-                .events
-                .iter_mut()
-                .flat_map(|it| std::iter::once(&mut it.kv).chain(&mut it.prev_kv));
-            (Some(&mut watch.header), kvs.collect())
+            header(&mut watch.header);
+            for event in &mut watch.events {
+                std::iter::once(&mut event.kv).chain(&mut event.prev_kv).for_each(&mut *kv);
+            }
         }
         Response::Txn(txn) => {
-            let mut kvs = Vec::new();
+            part(txn.header.as_mut(), &mut []);
             for inner in &mut txn.responses {
                 match inner {
-                    ResponseOp::Range(range) => {
-                        range.header.iter_mut().for_each(&mut *header);
-                        kvs.extend(&mut range.kvs);
-                    }
-                    ResponseOp::Put(put) => {
-                        put.header.iter_mut().for_each(&mut *header);
-                        kvs.extend(&mut put.prev_kv);
-                    }
+                    ResponseOp::Range(range) => part(range.header.as_mut(), &mut range.kvs),
+                    ResponseOp::Put(put) => part(put.header.as_mut(), put.prev_kv.as_mut_slice()),
                     // The workload's transactions contain only puts and ranges.
                     ResponseOp::DeleteRange(_) | ResponseOp::Txn(_) => {}
                 }
             }
-            (txn.header.as_mut(), kvs)
         }
-        _ => (None, Vec::new()),
-    };
-    own.into_iter().for_each(header);
-    kvs.into_iter().for_each(kv);
+        _ => {}
+    }
 }
 
 #[cfg(test)]

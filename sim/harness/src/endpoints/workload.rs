@@ -60,12 +60,8 @@ pub(super) async fn client(run: Arc<Shared>, number: u16) {
 
 impl Workload<'_> {
     fn next(&mut self) -> Request {
-        let key = Blob::from(format!(
-            "{}k{}",
-            self.run.prefix,
-            self.random.below(self.run.plan.traffic.keys)
-        ));
-        let get = RangeRequest { key: key.clone(), ..RangeRequest::default() };
+        let number = self.random.below(self.run.plan.traffic.keys);
+        let key = Blob::from(format!("{}k{number}", self.run.prefix));
         match (self.random.below(20), self.seen.clone()) {
             (0..6, _) => Request::Put(self.put(key)),
             (6..8, _) => Request::Range(self.run.list()),
@@ -83,7 +79,7 @@ impl Workload<'_> {
                 prev_kv: true,
             }),
             (14, _) => self.grant_or_revoke(),
-            _ => Request::Range(get),
+            _ => Request::Range(RangeRequest { key, ..RangeRequest::default() }),
         }
     }
 
@@ -96,19 +92,11 @@ impl Workload<'_> {
 
     fn compare_and_put(&mut self, key: Blob, revision: i64) -> Request {
         let (result, operand) = (CompareResult::Equal, Operand::ModRevision(revision));
-        Request::Txn(TxnRequest {
-            compare: vec![Compare {
-                key: key.clone(),
-                range_end: Blob::default(),
-                result,
-                operand,
-            }],
-            failure: vec![RequestOp::Range(RangeRequest {
-                key: key.clone(),
-                ..RangeRequest::default()
-            })],
-            success: vec![RequestOp::Put(self.put(key))],
-        })
+        let compare =
+            vec![Compare { key: key.clone(), range_end: Blob::default(), result, operand }];
+        let success = vec![RequestOp::Put(self.put(key.clone()))];
+        let failure = vec![RequestOp::Range(RangeRequest { key, ..RangeRequest::default() })];
+        Request::Txn(TxnRequest { compare, success, failure })
     }
 
     fn grant_or_revoke(&mut self) -> Request {

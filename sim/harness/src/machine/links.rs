@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use mettle_scenarios::time::SECOND;
 use tokio::sync::{oneshot, watch};
 
 use crate::clock::Now;
@@ -16,20 +17,18 @@ use crate::stream::{FaultId, Latency, Streams, TimeKeyedRng};
 /// Delay added for a lost segment: Linux's minimum retransmission timeout (ns).
 const RETRANSMITTED_NS: u64 = 200_000_000;
 
-const SECOND_NS: u64 = 1_000_000_000;
-
 /// The links of a run. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct Links {
     state: Arc<Mutex<State>>,
     /// Notified whenever a fault is injected or healed.
     changes: Arc<watch::Sender<()>>,
-    now: Now,
+    pub(super) now: Now,
 }
 
 #[derive(Debug)]
 struct State {
-    faults: Vec<Injected>,
+    faults: BTreeMap<(Host, Host), Vec<(FaultId, LinkFault)>>,
     effects: BTreeMap<FaultId, NetEffect>,
     clients: BTreeSet<Host>,
     /// The open connections, each with its two hosts and a channel that resets it.
@@ -38,20 +37,11 @@ struct State {
     dice: TimeKeyedRng,
 }
 
-#[derive(Debug)]
-struct Injected {
-    id: FaultId,
-    from: Host,
-    to: Host,
-    fault: LinkFault,
-}
-
-/// The outcome of a connection attempt.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Dial {
-    Made,
-    Refused,
-    Hung,
+impl State {
+    /// Returns the faults in the direction `from` → `to`, oldest first.
+    fn on(&self, from: Host, to: Host) -> Vec<(FaultId, LinkFault)> {
+        self.faults.get(&(from, to)).cloned().unwrap_or_default()
+    }
 }
 
 mettle_plans::forward_links!(Links);
@@ -60,7 +50,7 @@ impl Links {
     /// Creates links without any fault.
     pub(super) fn new(streams: Streams, now: Now) -> Links {
         let state = State {
-            faults: Vec::new(),
+            faults: BTreeMap::new(),
             effects: BTreeMap::new(),
             clients: BTreeSet::new(),
             live: BTreeMap::new(),
@@ -77,13 +67,13 @@ impl Links {
 
     /// Injects a fault in the direction `from` → `to`.
     pub fn inject(&self, id: FaultId, from: Host, to: Host, fault: LinkFault) {
-        self.state().faults.push(Injected { id, from, to, fault });
+        self.state().faults.entry((from, to)).or_default().push((id, fault));
         self.changes.send_replace(());
     }
 
     /// Removes the fault `id` from every link.
     pub fn heal(&self, id: FaultId) {
-        self.state().faults.retain(|injected| injected.id != id);
+        self.state().faults.values_mut().for_each(|link| link.retain(|(other, _)| *other != id));
         self.changes.send_replace(());
     }
 
@@ -95,19 +85,9 @@ impl Links {
     /// Resets the open connections between two hosts, and returns their number.
     pub fn reset(&self, id: FaultId, a: Host, b: Host, how: Reset) -> u64 {
         let mut state = self.state();
-        let between = |(one, other, _): &(Host, Host, oneshot::Sender<Reset>)| {
-            (*one, *other) == (a, b) || (*one, *other) == (b, a)
-        };
-        let matching: Vec<u64> = state
-            .live
-            .iter()
-            .filter(|(_, ends)| between(ends))
-            .map(|(number, _)| *number)
-            .collect();
-        let mut hit = 0;
-        for (_, _, reset) in matching.iter().filter_map(|number| state.live.remove(number)) {
-            hit += u64::from(reset.send(how).is_ok());
-        }
+        let open =
+            state.live.extract_if(.., |_, (from, to, _)| [(a, b), (b, a)].contains(&(*from, *to)));
+        let hit = open.filter_map(|(_, (_, _, reset))| reset.send(how).ok()).count() as u64;
         state.effects.entry(id).or_default().connections_reset += hit;
         hit
     }
@@ -140,65 +120,39 @@ impl Links {
     /// Returns whether `from` may connect to `to`. Blocks while a fault makes connection attempts hang.
     pub(super) async fn dial(&self, from: Host, to: Host) -> bool {
         let mut changes = self.changes.subscribe();
-        let mut counted = false;
-        loop {
-            match self.dialled(from, to, &mut counted) {
-                Dial::Made => return true,
-                Dial::Refused => return false,
-                Dial::Hung => drop(changes.changed().await),
-            }
+        let blocks = |fault| matches!(fault, LinkFault::RefuseConnect | LinkFault::HangConnect);
+        let blocker = || self.state().on(from, to).into_iter().rfind(|(_, fault)| blocks(*fault));
+        match blocker() {
+            Some((id, LinkFault::RefuseConnect)) => self.count(id, |it| it.dials_refused += 1),
+            Some((id, _)) => self.count(id, |it| it.dials_hung += 1),
+            None => {}
         }
-    }
-
-    fn dialled(&self, from: Host, to: Host, counted: &mut bool) -> Dial {
-        let mut state = self.state();
-        let on = |injected: &&Injected| (injected.from, injected.to) == (from, to);
-        let mut outcomes =
-            state.faults.iter().filter(on).filter_map(|injected| match injected.fault {
-                LinkFault::RefuseConnect => Some((injected.id, Dial::Refused)),
-                LinkFault::HangConnect => Some((injected.id, Dial::Hung)),
-                _ => None,
-            });
-        let Some((id, dial)) = outcomes.next_back() else { return Dial::Made };
-        if !std::mem::replace(counted, true) {
-            let effect = state.effects.entry(id).or_default();
-            effect.dials_refused += u64::from(dial == Dial::Refused);
-            effect.dials_hung += u64::from(dial == Dial::Hung);
+        while let Some((_, LinkFault::HangConnect)) = blocker() {
+            let _ = changes.changed().await;
         }
-        dial
+        blocker().is_none()
     }
 
     /// Waits until no fault blocks traffic from `from` to `to`.
     pub(super) async fn pass(&self, from: Host, to: Host, bytes: usize) {
         let mut changes = self.changes.subscribe();
-        let mut counted = false;
-        while self.is_held(from, to, bytes, &mut counted) {
+        let blocks = |fault| matches!(fault, LinkFault::Cut | LinkFault::Clog | LinkFault::Unread);
+        let blocker = || self.state().on(from, to).into_iter().find(|(_, fault)| blocks(*fault));
+        match blocker() {
+            Some((id, LinkFault::Unread)) => self.count(id, |it| it.reads_refused += 1),
+            Some((id, _)) => self.count(id, |it| {
+                it.bytes_held += bytes as u64;
+                it.bytes_held_down += if to < from { bytes as u64 } else { 0 };
+            }),
+            None => {}
+        }
+        while blocker().is_some() {
             let _ = changes.changed().await;
         }
     }
 
-    fn is_held(&self, from: Host, to: Host, bytes: usize, counted: &mut bool) -> bool {
-        let mut state = self.state();
-        let holds = |injected: &&Injected| {
-            let fault =
-                matches!(injected.fault, LinkFault::Cut | LinkFault::Clog | LinkFault::Unread);
-            fault && (injected.from, injected.to) == (from, to)
-        };
-        let Some((id, fault)) =
-            state.faults.iter().find(holds).map(|injected| (injected.id, injected.fault))
-        else {
-            return false;
-        };
-        if !std::mem::replace(counted, true) {
-            let effect = state.effects.entry(id).or_default();
-            if fault == LinkFault::Unread {
-                effect.reads_refused += 1;
-            } else {
-                effect.bytes_held += bytes as u64;
-                effect.bytes_held_down += if to < from { bytes as u64 } else { 0 };
-            }
-        }
-        true
+    fn count(&self, id: FaultId, update: impl FnOnce(&mut NetEffect)) {
+        update(self.state().effects.entry(id).or_default());
     }
 
     /// Returns the arrival time of bytes sent now. It is no earlier than `last_ns`, the arrival of the previous bytes.
@@ -207,9 +161,7 @@ impl Links {
         let mut state = self.state();
         let State { faults, effects, dice, .. } = &mut *state;
         let mut arrival_ns = now_ns.max(last_ns);
-        for Injected { id, fault, .. } in
-            faults.iter().filter(|injected| (injected.from, injected.to) == (from, to))
-        {
+        for (id, fault) in faults.get(&(from, to)).into_iter().flatten() {
             let effect = effects.entry(*id).or_default();
             match fault {
                 LinkFault::Slow(latency) => {
@@ -219,7 +171,7 @@ impl Links {
                     effect.delay_ns += late_ns;
                 }
                 LinkFault::Bandwidth { bytes_per_s } => {
-                    arrival_ns += bytes as u64 * SECOND_NS / (*bytes_per_s).max(1);
+                    arrival_ns += bytes as u64 * SECOND / (*bytes_per_s).max(1);
                     effect.bytes_queued += bytes as u64;
                 }
                 LinkFault::Loss { ppm } if dice.at(now_ns).chance(*ppm) => {
@@ -230,10 +182,5 @@ impl Links {
             }
         }
         arrival_ns
-    }
-
-    /// Returns the nanoseconds since the start of the run.
-    pub(super) fn now_ns(&self) -> u64 {
-        self.now.ns()
     }
 }

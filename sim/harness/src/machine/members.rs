@@ -60,6 +60,12 @@ struct MemberProcess {
     ended: Vec<u64>,
 }
 
+impl MemberProcess {
+    fn signal(&self, number: libc::c_int) -> bool {
+        self.child.as_ref().is_some_and(|child| signal(child, number))
+    }
+}
+
 impl Cluster {
     /// Starts all members of a plan, each behind its proxy.
     pub fn start(
@@ -92,7 +98,7 @@ impl Cluster {
         }));
         cleanup::prepare(cluster.clone(), cluster.0.server.data.clone())?;
         for (member, listener) in proxies {
-            proxy::spawn_proxy(environment, &cluster, member, listener)?;
+            proxy::spawn(cluster.clone(), member, listener)?;
             cluster.members().insert(member, MemberProcess::default());
         }
         for member in Member::all(plan.members) {
@@ -100,6 +106,10 @@ impl Cluster {
         }
         tokio::spawn(cluster.clone().supervise());
         Ok(cluster)
+    }
+
+    pub(super) fn environment(&self) -> &Environment {
+        &self.0.environment
     }
 
     fn members(&self) -> MutexGuard<'_, BTreeMap<Member, MemberProcess>> {
@@ -188,18 +198,15 @@ impl Cluster {
 
     /// Sends SIGKILL, and keeps the member down until [`Cluster::release`]. Returns `false` if it was not running.
     pub fn kill(&self, member: Member, fault: FaultId) -> bool {
-        let killed = self.with(member, |process| {
+        self.with(member, |process| {
             let Some(mut child) = process.child.take() else { return false };
             // Reap the process even if it has just exited on its own.
             let _ = child.kill();
             let _ = child.wait();
             process.held_by.insert(fault);
-            true
-        });
-        if killed {
             self.note(member, format_args!("is killed"));
-        }
-        killed
+            true
+        })
     }
 
     /// Ends a fault's hold on a member, and starts the member unless another fault keeps it down.
@@ -224,29 +231,24 @@ impl Cluster {
 
     /// Sends SIGSTOP. Returns `false` if the process is not running.
     pub fn pause(&self, member: Member, fault: FaultId) -> bool {
-        let frozen = self.with(member, |process| {
-            let Some(child) = &process.child else { return false };
-            let frozen = signal(child, libc::SIGSTOP);
+        self.with(member, |process| {
+            let frozen = process.signal(libc::SIGSTOP);
             if frozen {
                 process.frozen_by.insert(fault);
+                self.note(member, format_args!("is paused"));
             }
             frozen
-        });
-        if frozen {
-            self.note(member, format_args!("is paused"));
-        }
-        frozen
+        })
     }
 
     /// Sends SIGCONT, unless another fault keeps the process paused.
     pub fn resume(&self, member: Member, fault: FaultId) {
-        let thawed = self.with(member, |process| {
+        self.with(member, |process| {
             let is_last = process.frozen_by.remove(&fault) && process.frozen_by.is_empty();
-            is_last && process.child.as_ref().is_some_and(|child| signal(child, libc::SIGCONT))
+            if is_last && process.signal(libc::SIGCONT) {
+                self.note(member, format_args!("resumes"));
+            }
         });
-        if thawed {
-            self.note(member, format_args!("resumes"));
-        }
     }
 
     /// Returns the PID of each running member.
@@ -287,10 +289,8 @@ impl Cluster {
         self.with(member, |process| {
             process.held_by.clear();
             process.ended.clear();
-            if !std::mem::take(&mut process.frozen_by).is_empty()
-                && let Some(child) = &process.child
-            {
-                signal(child, libc::SIGCONT);
+            if !std::mem::take(&mut process.frozen_by).is_empty() {
+                process.signal(libc::SIGCONT);
             }
         });
         self.boot_again(member);

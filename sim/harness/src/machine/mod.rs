@@ -41,17 +41,10 @@ mod stalls;
 mod supported_faults;
 
 #[cfg(not(madsim))]
-pub use environment::{ClientPlatform, Environment};
-#[cfg(not(madsim))]
-pub use leader_poller::Observer;
-#[cfg(not(madsim))]
-pub use links::Links;
-#[cfg(not(madsim))]
-pub use members::Cluster;
+pub use self::{
+    environment::ClientPlatform, environment::Environment, leader_poller::Observer, links::Links,
+    members::Cluster, process::Server, stalls::Stalls,
+};
 pub use orphans::end_with_parent;
-#[cfg(not(madsim))]
-pub use process::Server;
 pub use real::{Address, Allowed, Endpoints, Real, Servers};
-#[cfg(not(madsim))]
-pub use stalls::Stalls;
 pub use supported_faults::can_do;

@@ -13,54 +13,37 @@ use crate::host::Host;
 use crate::member::Member;
 
 /// Spawns a task that relays a member's incoming peer connections until the run ends.
-pub(super) fn spawn_proxy(
-    environment: &Environment,
-    cluster: &Cluster,
-    member: Member,
-    listener: TcpListener,
-) -> io::Result<()> {
+pub(super) fn spawn(cluster: Cluster, member: Member, listener: TcpListener) -> io::Result<()> {
     listener.set_nonblocking(true)?;
     let listener = tokio::net::TcpListener::from_std(listener)?;
-    let proxy = Proxy { environment: environment.clone(), cluster: cluster.clone(), member };
     tokio::spawn(async move {
         loop {
             if let Ok((near, source)) = listener.accept().await {
-                let proxy = proxy.clone();
-                tokio::spawn(async move { proxy.relay(near, source).await });
+                tokio::spawn(relay(cluster.clone(), member, near, source));
             }
         }
     });
     Ok(())
 }
 
-/// The proxy of one member.
-#[derive(Clone)]
-struct Proxy {
-    environment: Environment,
-    cluster: Cluster,
-    member: Member,
-}
-
-impl Proxy {
-    /// Relays one connection. Closes it immediately if it is refused, or if either process is down.
-    async fn relay(&self, near: TcpStream, source: SocketAddr) {
-        let Environment { net, platform, doors, .. } = &self.environment;
-        let doors = doors[&self.member];
-        let processes = self.cluster.processes();
-        // Peers redial a stopped member many times a second, and identifying the caller is expensive.
-        if !processes.iter().any(|(member, _)| *member == self.member) {
-            return;
-        }
-        // Reading `/proc/net/tcp` takes milliseconds, and must not block the thread of the clients and relays.
-        #[allow(clippy::disallowed_methods, reason = "real processes are not simulated")]
-        let lookup = tokio::task::spawn_blocking(move || caller(&processes, source, doors.proxy));
-        let Ok(Some(from)) = lookup.await else { return };
-        let (from, to) = (Host::Member(from), Host::Member(self.member));
-        if !net.dial(from, to).await || near.set_nodelay(true).is_err() {
-            return;
-        }
-        let Ok(far) = platform.net.connect(doors.peer).await else { return };
-        let relay = Relay { links: net.clone(), clock: platform.clock.clone(), from, to };
-        relay.run(near, far).await;
+/// Relays one connection. Closes it immediately if it is refused, or if either process is down.
+async fn relay(cluster: Cluster, member: Member, near: TcpStream, source: SocketAddr) {
+    let Environment { net, platform, doors, .. } = cluster.environment();
+    let doors = doors[&member];
+    let processes = cluster.processes();
+    // Peers redial a stopped member many times a second, and identifying the caller is expensive.
+    if !processes.iter().any(|(running, _)| *running == member) {
+        return;
     }
+    // Reading `/proc/net/tcp` takes milliseconds, and must not block the thread of the clients and relays.
+    #[allow(clippy::disallowed_methods, reason = "real processes are not simulated")]
+    let lookup = tokio::task::spawn_blocking(move || caller(&processes, source, doors.proxy));
+    let Ok(Some(from)) = lookup.await else { return };
+    let (from, to) = (Host::Member(from), Host::Member(member));
+    if !net.dial(from, to).await || near.set_nodelay(true).is_err() {
+        return;
+    }
+    let Ok(far) = platform.net.connect(doors.peer).await else { return };
+    let relay = Relay { links: net.clone(), clock: platform.clock.clone(), from, to };
+    relay.run(near, far).await;
 }

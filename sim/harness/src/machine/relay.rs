@@ -25,12 +25,6 @@ pub(super) struct Relay {
     pub(super) to: Host,
 }
 
-/// Bytes in flight, with their arrival time.
-struct Chunk {
-    arrival_ns: u64,
-    bytes: Vec<u8>,
-}
-
 impl Relay {
     /// Forwards bytes in both directions until both ends close or the connection is reset.
     pub(super) async fn run(self, near: impl Stream, far: impl Stream) {
@@ -61,7 +55,7 @@ impl Relay {
         mut reads: ReadHalf<N>,
         mut writes: WriteHalf<F>,
     ) {
-        let (send, mut arrives) = mpsc::channel::<Chunk>(CHUNKS);
+        let (send, mut arrives) = mpsc::channel::<(u64, Vec<u8>)>(CHUNKS);
         let reading = async move {
             let mut buffer = vec![0; CHUNK];
             let mut arrival_ns = 0;
@@ -69,15 +63,15 @@ impl Relay {
                 // Treat a read error as the end of the stream.
                 let length = reads.read(&mut buffer).await.unwrap_or(0);
                 arrival_ns = self.links.arrival_ns(from, to, length, arrival_ns);
-                let chunk = Chunk { arrival_ns, bytes: buffer[..length].to_vec() };
-                if send.send(chunk).await.is_err() || length == 0 {
+                if send.send((arrival_ns, buffer[..length].to_vec())).await.is_err() || length == 0
+                {
                     return;
                 }
             }
         };
         let writing = async move {
-            while let Some(Chunk { arrival_ns, bytes }) = arrives.recv().await {
-                let early_ns = arrival_ns.saturating_sub(self.links.now_ns());
+            while let Some((arrival_ns, bytes)) = arrives.recv().await {
+                let early_ns = arrival_ns.saturating_sub(self.links.now.ns());
                 if early_ns > 0 {
                     self.clock.sleep(Duration::from_nanos(early_ns)).await;
                 }

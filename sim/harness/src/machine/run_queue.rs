@@ -46,14 +46,9 @@ mod tests {
     fn the_process_whose_threads_waited_most_counts() {
         let thread = |name: &str, waited_ns: u64| (PathBuf::from(name), waited_ns);
         let mut queued = Queued::default();
-        assert_eq!(
-            queued.look(vec![vec![thread("a", 5), thread("b", 1)], vec![thread("c", 9)]]),
-            9
-        );
+        let first = vec![vec![thread("a", 5), thread("b", 1)], vec![thread("c", 9)]];
         // Thread b has ended, and d is new.
-        assert_eq!(
-            queued.look(vec![vec![thread("a", 7), thread("d", 2)], vec![thread("c", 10)]]),
-            4
-        );
+        let second = vec![vec![thread("a", 7), thread("d", 2)], vec![thread("c", 10)]];
+        assert_eq!([first, second].map(|poll| queued.look(poll)), [9, 4]);
     }
 }

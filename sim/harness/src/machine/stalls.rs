@@ -84,12 +84,8 @@ impl Stalls {
     pub fn exemptions(&self, members: u32) -> Vec<Exemption> {
         let all = self.spans.lock().unwrap_or_else(PoisonError::into_inner);
         let exempt = |what: &str, interval| {
-            Exemption::of_members(
-                (1..=members.into()).collect(),
-                interval,
-                what.to_owned(),
-                Impact::Slowdown,
-            )
+            let members = (1..=members.into()).collect();
+            Exemption::of_members(members, interval, what.to_owned(), Impact::Slowdown)
         };
         let start = exempt("start of the processes", 0..self.started_ns.load(Ordering::Relaxed));
         let stalls =
