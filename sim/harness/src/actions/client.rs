@@ -14,6 +14,7 @@ use crate::run_context::RunContext;
 use crate::stream::FaultId;
 use crate::target::ResolvedTarget;
 use mettle_plans::inject::links::{Direction, Disturbance, hold, to_clients};
+use mettle_plans::inject::process::end_ns;
 
 /// Injects the fault, and heals it after its duration.
 pub(super) async fn run(
@@ -31,12 +32,21 @@ pub(super) async fn run(
                 .await;
         }
         ClientFault::Abandon { period_ns } => {
-            let hangups = HangUps { calling, period_ns: *period_ns };
-            abandon(run, planned, resolved, hangups).await;
+            let span = run.fault_begins(planned, resolved);
+            let (from_ns, end_ns) = (run.environment.now_ns(), end_ns(run, planned));
+            let mut left = 0;
+            while run.environment.now_ns() < end_ns {
+                left += hang_up(run, planned, &calling);
+                run.sleep_until((run.environment.now_ns() + period_ns).min(end_ns)).await;
+            }
+            let to_ns = run.environment.now_ns();
+            for &member in resolved.group.iter().filter(|_| left > 0) {
+                run.ledger.effect(planned.id, Effect::Missed { member, from_ns, to_ns });
+            }
+            run.fault_ends(planned, span);
         }
-        ClientFault::Overload { rate, bytes } => {
-            let surplus = overload::Surplus { rate: *rate, bytes: *bytes };
-            overload::run(run, planned, resolved, surplus).await;
+        &ClientFault::Overload { rate, bytes } => {
+            overload::run(run, planned, resolved, rate, bytes.into()).await;
         }
         ClientFault::ReconnectElsewhere => {
             let span = run.fault_begins(planned, resolved);
@@ -52,32 +62,4 @@ pub(super) async fn run(
 fn hang_up(run: &RunContext, planned: &PlannedFault, directions: &[Direction]) -> u64 {
     let (id, net) = (FaultId(planned.id), &run.environment.net);
     directions.iter().map(|(member, client)| net.reset(id, *client, *member, Reset::HalfOpen)).sum()
-}
-
-/// The connections to drop, and the interval at which to drop them.
-struct HangUps {
-    calling: Vec<Direction>,
-    period_ns: u64,
-}
-
-/// Drops the clients' connections periodically for the duration of the fault.
-async fn abandon(
-    run: &RunContext,
-    planned: &PlannedFault,
-    resolved: &ResolvedTarget,
-    hangups: HangUps,
-) {
-    let span = run.fault_begins(planned, resolved);
-    let from_ns = run.environment.now_ns();
-    let end_ns = (planned.at_ns + planned.duration_ns).min(run.plan.duration_ns);
-    let mut left = 0;
-    while run.environment.now_ns() < end_ns {
-        left += hang_up(run, planned, &hangups.calling);
-        run.sleep_until((run.environment.now_ns() + hangups.period_ns).min(end_ns)).await;
-    }
-    let to_ns = run.environment.now_ns();
-    for member in resolved.group.iter().filter(|_| left > 0) {
-        run.ledger.effect(planned.id, Effect::Missed { member: *member, from_ns, to_ns });
-    }
-    run.fault_ends(planned, span);
 }

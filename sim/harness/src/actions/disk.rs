@@ -6,7 +6,6 @@ use mettle_scenarios::plan::PlannedFault;
 
 use crate::disk;
 use crate::effects::Effect;
-use crate::member::Member;
 use crate::observe::Damage;
 use crate::run_context::RunContext;
 use crate::stream::FaultId;
@@ -21,7 +20,9 @@ pub(super) async fn run(
 ) {
     let id = FaultId(planned.id);
     for member in &resolved.group {
-        distrust(run, *member, fault);
+        if damages_log(fault) {
+            run.observer.disk_damaged(*member, Damage::FromNowOn);
+        }
         inject(&run.environment.disk, id, *member, fault);
         run.cluster.disk_fault(*member, id, files(fault));
     }
@@ -34,14 +35,8 @@ pub(super) async fn run(
     run.ledger.effect(planned.id, Effect::OnDisk { seen: has_effect(fault) });
 }
 
-/// Exempts a member from the observer's durability checks if the fault can corrupt its WAL. Raft's durability does not
-/// depend on the state file, so corruption there causes no exemption.
-fn distrust(run: &RunContext, member: Member, fault: &DiskFault) {
-    if damages_log(fault) {
-        run.observer.disk_damaged(member, Damage::FromNowOn);
-    }
-}
-
+/// Returns whether the fault can corrupt a WAL, which exempts its member from the observer's durability checks. Raft's
+/// durability does not depend on the state file, so corruption there causes no exemption.
 fn damages_log(fault: &DiskFault) -> bool {
     let damages = match fault {
         DiskFault::BitRot { .. }

@@ -1,6 +1,6 @@
 //! Faults that replace a disk's contents: wipe, swap, rollback, and loss of the WAL or the state file.
 
-use mettle_scenarios::fault::{Fault, ImageFault};
+use mettle_scenarios::fault::ImageFault;
 use mettle_scenarios::plan::PlannedFault;
 
 use crate::disk::{FileClass, Image};
@@ -19,82 +19,20 @@ pub(super) async fn run(
     resolved: &ResolvedTarget,
     fault: &ImageFault,
 ) {
-    let disks = &run.environment.disk;
+    let (disks, id) = (&run.environment.disk, FaultId(planned.id));
+    let (mut planned, mut resolved) = (planned.clone(), resolved.clone());
+    let (mut files, mut images) = (FileClass::Any, Vec::new());
     match fault {
-        ImageFault::Wipe => {
-            replace(run, planned, resolved, |member| {
-                disks.wipe(id(planned), member);
-                // Many deployments pass `--initial-cluster-state existing` on every start.
-                let mut stream = run.environment.streams.open("wiped", planned.id.into(), 0);
-                if stream.below(2) == 0 {
-                    run.cluster.joins(member);
-                }
-            })
-            .await;
-        }
-        ImageFault::Lose { files } => {
-            let class = class(*files);
-            replace(run, planned, resolved, |member| disks.lose(id(planned), member, class)).await;
-        }
+        ImageFault::Wipe => {}
+        ImageFault::Lose { files: lost } => files = class(*lost),
         ImageFault::Rollback { age_ns } => {
-            let group = &resolved.group;
-            let images: Vec<Image> = group.iter().map(|member| disks.image(*member)).collect();
+            images.extend(resolved.group.iter().map(|member| disks.image(*member)));
             run.sleep_until(run.environment.now_ns() + age_ns).await;
-            let later = PlannedFault { at_ns: run.environment.now_ns(), ..planned.clone() };
-            replace(run, &later, resolved, |member| {
-                let place = group.iter().position(|other| *other == member);
-                disks.roll_back(
-                    id(planned),
-                    member,
-                    &images[place.expect("the member is in the group")],
-                );
-            })
-            .await;
+            planned.at_ns = run.environment.now_ns();
         }
-        ImageFault::Swap => swap(run, planned, resolved).await,
+        ImageFault::Swap if resolved.group.len() < 2 => return,
+        ImageFault::Swap => resolved.group.truncate(2),
     }
-}
-
-fn id(planned: &PlannedFault) -> FaultId {
-    FaultId(planned.id)
-}
-
-/// Swaps the disks of the first two target members.
-async fn swap(run: &RunContext, planned: &PlannedFault, resolved: &ResolvedTarget) {
-    let [first, second, ..] = resolved.group[..] else { return };
-    let pair = ResolvedTarget { group: vec![first, second], ..resolved.clone() };
-    let mut exchanged = false;
-    replace(run, planned, &pair, |member| {
-        let disks = &run.environment.disk;
-        if !std::mem::replace(&mut exchanged, true) {
-            disks.swap(id(planned), first, second);
-        }
-        // Corrupt sectors move with their disk, and so does the fault that explains them.
-        for fault in run
-            .ledger
-            .spans()
-            .iter()
-            .map(|it| FaultId(it.id))
-            .filter(|it| disks.is_damaged(member, *it))
-        {
-            run.cluster.disk_fault(member, fault, FileClass::Any);
-        }
-    })
-    .await;
-}
-
-/// Stops the members, calls `work` to replace each disk's contents, and restarts them after the fault's duration.
-async fn replace(
-    run: &RunContext,
-    planned: &PlannedFault,
-    resolved: &ResolvedTarget,
-    mut work: impl FnMut(Member),
-) {
-    let id = id(planned);
-    let files = match &planned.fault {
-        Fault::Image(ImageFault::Lose { files }) => class(*files),
-        _ => FileClass::Any,
-    };
     let taken = resolved.group.iter().copied().filter(|m| run.cluster.take_down(*m, id));
     let down: Vec<Member> = taken.collect();
     if down.len() < resolved.group.len() {
@@ -110,17 +48,43 @@ async fn replace(
         }
         run.cluster.disk_fault(*member, id, files);
     }
-    for member in &down {
-        work(*member);
-    }
-    let span = run.fault_begins(planned, resolved);
+    replace(run, id, fault, &down, &images);
+    let span = run.fault_begins(&planned, &resolved);
     run.sleep_until(planned.at_ns + planned.duration_ns).await;
     for member in &down {
-        if run.environment.disk.effect_on(*member, id).disks_replaced > 0 {
+        if disks.effect_on(*member, id).disks_replaced > 0 {
             let since_ns = run.environment.now_ns();
             run.ledger.effect(planned.id, Effect::Started { member: *member, since_ns });
         }
         run.cluster.release(*member, id);
     }
-    run.fault_ends(planned, span);
+    run.fault_ends(&planned, span);
+}
+
+/// Replaces the disk contents of the stopped members. A rollback has one of `images` for each.
+fn replace(run: &RunContext, id: FaultId, fault: &ImageFault, down: &[Member], images: &[Image]) {
+    let disks = &run.environment.disk;
+    if *fault == ImageFault::Swap {
+        disks.swap(id, down[0], down[1]);
+    }
+    for (index, &member) in down.iter().enumerate() {
+        match fault {
+            ImageFault::Wipe => {
+                disks.wipe(id, member);
+                // Many deployments pass `--initial-cluster-state existing` on every start.
+                if run.environment.streams.open("wiped", id.0.into(), 0).below(2) == 0 {
+                    run.cluster.joins(member);
+                }
+            }
+            ImageFault::Lose { files } => disks.lose(id, member, class(*files)),
+            ImageFault::Rollback { .. } => disks.roll_back(id, member, &images[index]),
+            // Corrupt sectors move with their disk, and so does the fault that explains them.
+            ImageFault::Swap => {
+                let earlier = run.ledger.spans().into_iter().map(|span| FaultId(span.id));
+                for damage in earlier.filter(|it| disks.is_damaged(member, *it)) {
+                    run.cluster.disk_fault(member, damage, FileClass::Any);
+                }
+            }
+        }
+    }
 }

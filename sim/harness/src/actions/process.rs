@@ -11,11 +11,7 @@ use mettle_plans::inject::process;
 use mettle_scenarios::fault::ProcessFault;
 use mettle_scenarios::plan::PlannedFault;
 
-#[cfg(madsim)]
-use crate::cluster::Cluster;
 use crate::effects::Effect;
-#[cfg(not(madsim))]
-use crate::machine::Cluster;
 use crate::member::Member;
 use crate::run_context::RunContext;
 use crate::stream::FaultId;
@@ -34,6 +30,7 @@ pub(super) async fn run(
     if let Some(loss) = Loss::of(run, planned, fault) {
         return power::power_loss(run, planned, resolved, loss).await;
     }
+    let id = FaultId(planned.id);
     match fault {
         ProcessFault::Kill => {
             process::kill(run, planned, resolved, |member| expect_service(run, planned, member))
@@ -51,9 +48,11 @@ pub(super) async fn run(
                 run.ledger.effect(planned.id, Effect::Slowed { member, from_ns, to_ns, least_ns });
             }
         }
-        ProcessFault::Pause => freeze(run, planned, resolved, Cluster::pause).await,
+        ProcessFault::Pause => freeze(run, planned, resolved, |it| run.cluster.pause(it, id)).await,
         #[cfg(madsim)]
-        ProcessFault::Suspend => freeze(run, planned, resolved, Cluster::suspend).await,
+        ProcessFault::Suspend => {
+            freeze(run, planned, resolved, |it| run.cluster.suspend(it, id)).await;
+        }
         #[cfg(madsim)]
         ProcessFault::CrashAt { probe, by, down_ns } => {
             power::crash_at(run, planned, resolved, probe, *by, *down_ns);
@@ -80,13 +79,7 @@ pub(super) async fn run(
             unreachable!("a power loss was injected above, or rejected by `can_do`")
         }
         #[cfg(not(madsim))]
-        ProcessFault::Suspend
-        | ProcessFault::CrashAt { .. }
-        | ProcessFault::CrashPoint { .. }
-        | ProcessFault::StallTask { .. }
-        | ProcessFault::AlterState { .. } => {
-            unreachable!("`can_do` rejects this fault for real processes")
-        }
+        _ => unreachable!("`can_do` rejects this fault for real processes"),
     }
 }
 
@@ -128,12 +121,9 @@ async fn freeze(
     run: &RunContext,
     planned: &PlannedFault,
     resolved: &ResolvedTarget,
-    freeze_one: fn(&Cluster, Member, FaultId) -> bool,
+    freeze_one: impl Fn(Member) -> bool,
 ) {
-    let group = &resolved.group;
-    let id = FaultId(planned.id);
-    let frozen: Vec<Member> =
-        group.iter().copied().filter(|member| freeze_one(&run.cluster, *member, id)).collect();
+    let frozen: Vec<Member> = resolved.group.iter().copied().filter(|it| freeze_one(*it)).collect();
     if frozen.is_empty() {
         return;
     }
@@ -148,7 +138,7 @@ async fn freeze(
         run.ledger.effect(planned.id, Effect::Seen);
     }
     for member in frozen {
-        run.cluster.resume(member, id);
+        run.cluster.resume(member, FaultId(planned.id));
         run.ledger.effect(planned.id, Effect::Missed { member, from_ns, to_ns });
     }
     run.fault_ends(planned, span);

@@ -18,14 +18,6 @@ use crate::traffic::{ClientView, Generator, LaneNumber};
 const MOST_IN_FLIGHT: u16 = 256;
 const SECOND_NS: u64 = 1_000_000_000;
 
-/// The load added on top of the normal workload.
-pub(super) struct Surplus {
-    /// Writes per second.
-    pub(super) rate: u32,
-    /// Size of each value, in bytes.
-    pub(super) bytes: u32,
-}
-
 /// A sequential client process, with at most one write in flight.
 struct Lane {
     client: Client,
@@ -37,12 +29,19 @@ pub(super) async fn run(
     run: &RunContext,
     planned: &PlannedFault,
     resolved: &ResolvedTarget,
-    surplus: Surplus,
+    per_second: u32,
+    value_bytes: u64,
 ) {
     let span = run.fault_begins(planned, resolved);
     let from_ns = run.environment.now_ns();
     let end_ns = (planned.at_ns + planned.duration_ns).min(run.plan.duration_ns);
-    let traffic = traffic(&run.plan.traffic, &surplus);
+    // A put-only workload whose clients never abandon a call.
+    let traffic = Traffic {
+        weights: OpWeights { put: 1, ..OpWeights::default() },
+        values: Values { least: value_bytes, most: value_bytes, ..Values::default() },
+        calls: Calls::default(),
+        ..run.plan.traffic.clone()
+    };
     let first = run.client_beside(ClientNumber::OVERLOADER);
     let free: Arc<Mutex<BTreeMap<u16, Lane>>> = Arc::default();
     let (mut lanes, mut calls) = (0, Vec::new());
@@ -69,7 +68,7 @@ pub(super) async fn run(
         } else {
             run.recorder.count(Count::StartsSkipped);
         }
-        next_ns += SECOND_NS / u64::from(surplus.rate);
+        next_ns += SECOND_NS / u64::from(per_second);
         run.sleep_until(next_ns.min(end_ns)).await;
     }
     for call in calls {
@@ -81,15 +80,4 @@ pub(super) async fn run(
         run.ledger.effect(planned.id, slowed);
     }
     run.fault_ends(planned, span);
-}
-
-/// Returns the settings of a put-only workload whose clients never abandon a call.
-fn traffic(base: &Traffic, surplus: &Surplus) -> Traffic {
-    let bytes = u64::from(surplus.bytes);
-    Traffic {
-        weights: OpWeights { put: 1, ..OpWeights::default() },
-        values: Values { least: bytes, most: bytes, ..Values::default() },
-        calls: Calls::default(),
-        ..base.clone()
-    }
 }
