@@ -4,6 +4,10 @@ use std::collections::BTreeMap;
 
 use mettle_checker::history::{Blob, KeyValue, RangeRequest, Request, Response};
 use mettle_server::etcd_file::{Reader, SkippedChecks};
+#[cfg(madsim)]
+use mettle_server::{
+    config::Config, etcd_file::Writer, mvcc::StoreError, platform::Platform, server,
+};
 
 use crate::client::Client;
 use crate::member::Member;
@@ -15,6 +19,11 @@ fn held(kv: &KeyValue) -> Held {
     (kv.key.clone(), kv.value.clone(), [kv.create_revision, kv.mod_revision, kv.version, kv.lease])
 }
 
+/// Builds a linearizable read of the whole key space.
+pub(crate) fn all_keys() -> RangeRequest {
+    RangeRequest { key: Blob::from(b"\0"), range_end: Blob::from(b"\0"), ..RangeRequest::default() }
+}
+
 /// Reads all keys at `revision` from a member, which is what a snapshot of that revision must hold.
 pub(crate) async fn expected(
     client: &mut Client,
@@ -22,9 +31,7 @@ pub(crate) async fn expected(
     revision: i64,
     deadline_ns: u64,
 ) -> Option<Vec<Held>> {
-    let all = Blob::from(b"\0");
-    let request =
-        RangeRequest { key: all.clone(), range_end: all, revision, ..RangeRequest::default() };
+    let request = RangeRequest { revision, ..all_keys() };
     let called = client.call(member, Request::Range(request), deadline_ns).await;
     let Response::Range(range) = called.response()? else { return None };
     Some(range.kvs.iter().map(held).collect())
@@ -41,12 +48,7 @@ pub(crate) struct Salvage {
 
 /// Salvages the data directory of a stopped member. Returns `None` if the command refuses.
 #[cfg(madsim)]
-pub(crate) async fn salvage(
-    config: &mettle_server::config::Config,
-    platform: &mettle_platform::Platform,
-) -> Option<Salvage> {
-    use mettle_server::{etcd_file::Writer, server};
-
+pub(crate) async fn salvage(config: &Config, platform: &Platform) -> Option<Salvage> {
     let server::Salvaged { store, damaged, writes_left, warnings, .. } =
         Box::pin(server::salvage(config, platform)).await.ok()?;
     let reports_loss = !damaged.is_empty() || !warnings.is_empty();
@@ -57,9 +59,7 @@ pub(crate) async fn salvage(
 
 /// Returns the whole file of a writer.
 #[cfg(madsim)]
-pub(crate) fn write(
-    writer: Result<mettle_server::etcd_file::Writer, mettle_server::mvcc::StoreError>,
-) -> Result<Vec<u8>, String> {
+pub(crate) fn write(writer: Result<Writer, StoreError>) -> Result<Vec<u8>, String> {
     let (mut writer, mut file) = (writer.map_err(|error| error.to_string())?, Vec::new());
     while let Some((piece, _)) = writer.next_piece().map_err(|error| error.to_string())? {
         file.extend(piece);
@@ -79,20 +79,19 @@ pub(crate) fn read(saved: Vec<u8>) -> Result<(i64, Vec<Held>), String> {
             held.remove(&key);
         } else {
             let numbers = [kv.create_revision, kv.mod_revision, kv.version, kv.lease];
-            held.insert(key, (Blob::from(&kv.value[..]), numbers));
+            held.insert(key.clone(), (key, Blob::from(&kv.value[..]), numbers));
         }
         Ok(())
     });
     read.map_err(|error| error.to_string())?;
-    let held = held.into_iter().map(|(key, (value, numbers))| (key, value, numbers));
-    Ok((reader.summary().revision, held.collect()))
+    Ok((reader.summary().revision, held.into_values().collect()))
 }
 
 /// Restores the file as `mettled snapshot restore` does.
 #[cfg(madsim)]
 pub(crate) async fn restore(
-    config: &mettle_server::config::Config,
-    platform: &mettle_platform::Platform,
+    config: &Config,
+    platform: &Platform,
     saved: &[u8],
 ) -> Result<(), String> {
     let describe = |error: &dyn std::fmt::Display| format!("the restore failed: {error}");
@@ -104,5 +103,5 @@ pub(crate) async fn restore(
         .chunks(cluster_id, |chunk| sender.try_send(chunk).is_ok());
     read.map_err(|error| describe(&error))?;
     drop(sender);
-    mettle_server::server::restore(config, platform, chunks).await.map_err(|error| describe(&error))
+    server::restore(config, platform, chunks).await.map_err(|error| describe(&error))
 }

@@ -58,20 +58,14 @@ impl MinimalQuorum {
         let tries_transfer =
             run.environment.streams_now().open("converge heir", 0, 0).below(3) == 0;
         if tries_transfer && !self.rest.is_empty() && run.custom.system.has_hashes() {
-            self.transfer_to_frozen(run, client).await;
+            for member in &self.members {
+                // Only the leader attempts the transfer, which times out.
+                let order = client.hand_over(*member, self.rest[0], run.plan.traffic.deadline_ns);
+                let _ = run.judge_handover(*member, self.rest[0], order).await;
+            }
             self.writes(run, client, "after a leadership transfer to a frozen member").await?;
         }
         Ok(())
-    }
-
-    /// Asks each member of the quorum to transfer leadership to a frozen member.
-    async fn transfer_to_frozen(&self, run: &RunContext, client: &Client) {
-        let deadline_ns = run.plan.traffic.deadline_ns;
-        for member in &self.members {
-            // Only the leader attempts the transfer, which times out.
-            let order = client.hand_over(*member, self.rest[0], deadline_ns);
-            let _ = run.judge_handover(*member, self.rest[0], order).await;
-        }
     }
 
     async fn writes(
@@ -80,18 +74,12 @@ impl MinimalQuorum {
         client: &mut Client,
         after: &str,
     ) -> Result<(), String> {
-        let deadline_ns = run.environment.now_ns() + run.plan.converge_ns;
-        let mut attempt = Attempt { run, deadline_ns, puts: 0 };
-        for member in &self.members {
-            attempt.progress(client, *member).await.map_err(|reason| {
-                let members: Vec<String> = self.members.iter().map(ToString::to_string).collect();
-                format!(
-                    "{after}, with {} running and all others frozen: {reason}",
-                    members.join(" and ")
-                )
-            })?;
-        }
-        Ok(())
+        let running =
+            self.members.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ");
+        let mut attempt = Attempt { run, deadline_ns: 0, puts: 0 };
+        let result = attempt.recover(client, self.members.clone()).await;
+        result
+            .map_err(|why| format!("{after}, with {running} running and all others frozen: {why}"))
     }
 
     /// Resumes or starts all members.

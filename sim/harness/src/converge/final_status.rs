@@ -7,8 +7,7 @@ use crate::member::Member;
 impl Attempt<'_> {
     /// Waits until every member reports no error and is healthy.
     pub(super) async fn upkeep(&self, client: &Client, members: &[Member]) -> Result<(), String> {
-        let is_copy =
-            |it: &&Member| self.run.model().machine(**it).role == crate::model::Role::Data;
+        let is_copy = |it: &&Member| self.run.role_of(**it) == crate::model::Role::Data;
         let has_one_copy = members.iter().filter(is_copy).count() == 1;
         for member in members {
             loop {
@@ -63,12 +62,8 @@ impl Attempt<'_> {
             loop {
                 let url = crate::host::client_url(*member, self.run.cluster.life(*member));
                 let listed = match client.member_list(*at, true, self.call_ns()).await {
-                    Ok(response)
-                        if response.members.iter().any(|it| it.client_urls == [&url[..]]) =>
-                    {
-                        break;
-                    }
-                    Ok(response) => format!("{:?}", response.members),
+                    Ok(list) if list.members.iter().any(|it| it.client_urls == [&url[..]]) => break,
+                    Ok(list) => format!("{:?}", list.members),
                     Err(status) => status.message().to_owned(),
                 };
                 let reason = format!(

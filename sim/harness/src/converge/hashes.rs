@@ -1,6 +1,8 @@
 //! The final `HashKV` checks: all members must return the same hash, and a put must change it.
 
-use super::{Attempt, RETRY_NS};
+use mettle_api::etcdserverpb::HashKvResponse;
+
+use super::Attempt;
 use crate::client::Client;
 use crate::member::Member;
 use crate::outcome::Convergence;
@@ -9,12 +11,17 @@ use crate::sabotage::sabotaged;
 /// A member's `HashKV` response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct State {
+    member: Member,
     revision: i64,
     compact_revision: i64,
     hash: u32,
 }
 
 impl State {
+    fn differs(&self, other: &State) -> bool {
+        *self != State { member: self.member, ..*other }
+    }
+
     /// Returns whether the hashes differ at the same compact revision, which means that the stores have diverged.
     fn contradicts(&self, other: &State) -> bool {
         self.hash != other.hash
@@ -51,7 +58,7 @@ impl Attempt<'_> {
         client: &Client,
         members: &[Member],
         revision: i64,
-    ) -> Result<Vec<(Member, State)>, Convergence> {
+    ) -> Result<Vec<State>, Convergence> {
         let mut is_retry = false;
         loop {
             let mut states = Vec::new();
@@ -67,18 +74,14 @@ impl Attempt<'_> {
                     result = Ok(current);
                 }
                 match result {
-                    Ok(response) => {
-                        let state = State {
-                            revision: response.header.map_or(0, |header| header.revision),
-                            compact_revision: response.compact_revision,
-                            hash: response.hash,
-                        };
-                        states.push((*member, state));
+                    Ok(HashKvResponse { header, compact_revision, hash, .. }) => {
+                        let revision = header.unwrap_or_default().revision;
+                        states.push(State { member: *member, revision, compact_revision, hash });
                     }
                     Err(status) => {
+                        let why = status.message();
                         missing = Some(format!(
-                            "HashKV at revision {revision} failed at {member}: {}",
-                            status.message()
+                            "HashKV at revision {revision} failed at {member}: {why}"
                         ));
                     }
                 }
@@ -86,69 +89,60 @@ impl Attempt<'_> {
             if let Some(reason) = first_pair(&states, State::contradicts) {
                 return Err(Convergence::HashesDiffer { reason });
             }
-            let missing = missing.or_else(|| first_pair(&states, |a, b| a != b));
+            let missing = missing.or_else(|| first_pair(&states, State::differs));
             let Some(reason) = missing else { return Ok(states) };
-            if self.late() {
-                return Err(Convergence::Missed { reason });
-            }
-            is_retry = states.iter().any(|(_, state)| state.compact_revision == revision);
-            client.pause(RETRY_NS).await;
+            is_retry = states.iter().any(|state| state.compact_revision == revision);
+            self.retry(client, reason).await.map_err(|reason| Convergence::Missed { reason })?;
         }
     }
 }
 
-/// Returns a finding for the first member whose hash is unchanged after a put, at the same compact revision.
-fn unchanged(before: &[(Member, State)], after: &[(Member, State)]) -> Option<String> {
-    let same = |(member, was): &(Member, State)| {
-        let (_, is) = after.iter().find(|(other, _)| other == member)?;
-        let changed = was.revision < is.revision && was.compact_revision == is.compact_revision;
-        (changed && was.hash == is.hash).then(|| {
-            format!(
-                "{member} returned the same hash {:08x} at revisions {} and {}, although a put \
-                 changed the store in between",
-                is.hash, was.revision, is.revision
-            )
-        })
-    };
-    before.iter().find_map(same)
+/// Returns a finding for the first member whose hash is unchanged after a put, at the same compact revision. Both
+/// lists have the same members in the same order.
+fn unchanged(before: &[State], after: &[State]) -> Option<String> {
+    let (was, is) = before.iter().zip(after).find(|(was, is)| {
+        was.revision < is.revision
+            && was.compact_revision == is.compact_revision
+            && was.hash == is.hash
+    })?;
+    Some(format!(
+        "{} returned the same hash {:08x} at revisions {} and {}, although a put changed the store in between",
+        is.member, is.hash, was.revision, is.revision
+    ))
 }
 
 /// Describes the first pair of members for which `apart` is true. All pairs are compared, because two members can
 /// conflict while the first member is comparable with neither.
-fn first_pair(
-    states: &[(Member, State)],
-    apart: impl Fn(&State, &State) -> bool,
-) -> Option<String> {
-    let mut pairs = states
-        .iter()
-        .enumerate()
-        .flat_map(|(place, first)| states[place + 1..].iter().map(move |other| (first, other)));
-    let ((first, a), (other, b)) = pairs.find(|((_, a), (_, b))| apart(a, b))?;
-    let describe = |member: &Member, state: &State| {
-        let State { revision, compact_revision, hash } = state;
+fn first_pair(states: &[State], apart: impl Fn(&State, &State) -> bool) -> Option<String> {
+    let (first, other) = states.iter().enumerate().find_map(|(place, first)| {
+        Some((first, states[place + 1..].iter().find(|other| apart(first, other))?))
+    })?;
+    let describe = |State { member, revision, compact_revision, hash }: &State| {
         format!(
             "{member} has {hash:08x} (revision {revision}, compact revision {compact_revision})"
         )
     };
-    Some(format!("HashKV responses differ: {}, {}", describe(first, a), describe(other, b)))
+    Some(format!("HashKV responses differ: {}, {}", describe(first), describe(other)))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn states(all: &[(i64, i64, u32)]) -> Vec<(Member, State)> {
-        let state = |&(revision, compact_revision, hash): &(i64, i64, u32)| State {
+    fn states(all: &[(i64, i64, u32)]) -> Vec<State> {
+        let all = Member::all(all.len() as u32).zip(all);
+        all.map(|(member, &(revision, compact_revision, hash))| State {
+            member,
             revision,
             compact_revision,
             hash,
-        };
-        Member::all(all.len() as u32).zip(all.iter().map(state)).collect()
+        })
+        .collect()
     }
 
     #[test]
     fn equal_states_are_not_reported() {
-        assert_eq!(first_pair(&states(&[(9, 4, 1), (9, 4, 1)]), |a, b| a != b), None);
+        assert_eq!(first_pair(&states(&[(9, 4, 1), (9, 4, 1)]), State::differs), None);
         assert_eq!(first_pair(&[], |_, _| true), None);
     }
 
@@ -156,7 +150,7 @@ mod tests {
     fn the_first_differing_pair_is_reported() {
         let states = states(&[(9, 4, 0xa), (9, 4, 0xa), (8, 4, 0xb), (7, 4, 0xc)]);
         assert_eq!(
-            first_pair(&states, |a, b| a != b).unwrap(),
+            first_pair(&states, State::differs).unwrap(),
             "HashKV responses differ: m1 has 0000000a (revision 9, compact revision 4), m3 has 0000000b \
              (revision 8, compact revision 4)"
         );
@@ -176,16 +170,13 @@ mod tests {
             unchanged(&before, &after).unwrap(),
             "m2 returned the same hash 00000001 at revisions 9 and 10, although a put changed the store in between"
         );
-        assert_eq!(
-            unchanged(&before, &states(&[(10, 6, 1), (10, 6, 1)])),
-            None,
-            "compacted further"
-        );
+        let compacted_further = states(&[(10, 6, 1), (10, 6, 1)]);
+        assert_eq!(unchanged(&before, &compacted_further), None);
     }
 
     #[test]
     fn hashes_differ_only_when_both_are_equally_compacted() {
-        assert!(states(&[(9, 4, 1), (9, 4, 2)])[0].1.contradicts(&states(&[(9, 4, 2)])[0].1));
-        assert!(!states(&[(9, 4, 1)])[0].1.contradicts(&states(&[(9, 6, 2)])[0].1));
+        assert!(states(&[(9, 4, 1), (9, 4, 2)])[0].contradicts(&states(&[(9, 4, 2)])[0]));
+        assert!(!states(&[(9, 4, 1)])[0].contradicts(&states(&[(9, 6, 2)])[0]));
     }
 }

@@ -3,6 +3,7 @@
 use mettle_checker::history::{Blob, RangeRequest, Request, Response};
 
 use super::Attempt;
+use crate::backup_file::all_keys;
 use crate::client::Client;
 use crate::member::Member;
 
@@ -18,15 +19,8 @@ impl Attempt<'_> {
     ) -> Result<i64, String> {
         let mut revision = 0;
         for member in members {
-            let everything = Blob::from(&[0u8]);
-            let range = RangeRequest {
-                key: everything.clone(),
-                range_end: everything,
-                ..RangeRequest::default()
-            };
             loop {
-                let request = Request::Range(range.clone());
-                let called = client.call(*member, request, self.call_ns()).await;
+                let called = client.call(*member, Request::Range(all_keys()), self.call_ns()).await;
                 let missing = if let Some(Response::Range(answer)) = called.response() {
                     let Some(left) = answer.kvs.iter().find(|kv| kv.lease != 0) else {
                         revision = answer.header.map_or(0, |header| header.revision).max(revision);
@@ -61,18 +55,9 @@ impl Attempt<'_> {
 
     /// Reads a member's store page by page at revision `at`, where 0 means the current revision.
     async fn pages(&self, client: &mut Client, member: Member, at: i64) -> Result<(), String> {
-        let mut key = Blob::from(&[0u8]);
-        let mut revision = at;
+        let mut page = RangeRequest { limit: PAGE, revision: at, serializable: true, ..all_keys() };
         loop {
-            let range = RangeRequest {
-                key: key.clone(),
-                range_end: Blob::from(&[0u8]),
-                limit: PAGE,
-                revision,
-                serializable: true,
-                ..RangeRequest::default()
-            };
-            let called = client.call(member, Request::Range(range), self.call_ns()).await;
+            let called = client.call(member, Request::Range(page.clone()), self.call_ns()).await;
             let Some(Response::Range(answer)) = called.response() else {
                 let error = called.error().unwrap_or_default();
                 let reason =
@@ -80,17 +65,11 @@ impl Attempt<'_> {
                 self.retry(client, reason).await?;
                 continue;
             };
-            if revision == 0 {
-                revision = answer.header.map_or(0, |header| header.revision);
+            if page.revision == 0 {
+                page.revision = answer.header.map_or(0, |header| header.revision);
             }
-            match answer.kvs.last() {
-                Some(last) if answer.more => {
-                    let mut next = last.key.to_vec();
-                    next.push(0);
-                    key = Blob::from(&next[..]);
-                }
-                _ => return Ok(()),
-            }
+            let Some(last) = answer.kvs.last().filter(|_| answer.more) else { return Ok(()) };
+            page.key = Blob::from([last.key.as_slice(), &[0]].concat());
         }
     }
 }

@@ -34,19 +34,15 @@ pub(super) async fn listen(
         let heard = client.beside().listen(watch(member, sends_request, until_ns), |_| {}).await;
         (member, sends_request, heard.first().copied().unwrap_or_default())
     }));
-    let mut left = Vec::new();
+    let (rule, mut left) = (checks::WATCH_PROGRESS, Vec::new());
     for (member, sends_request, heard) in heard.await {
         if heard.created && heard.over == WatchOver::Left {
-            client.recorder().looked(checks::WATCH_PROGRESS);
+            client.recorder().looked(rule);
+            left.push(member);
         }
         if let Some(reason) = find_violation(member, sends_request, &heard, revision) {
-            client.recorder().broken(Breach {
-                rule: checks::WATCH_PROGRESS,
-                reason,
-                at_ns: client.now_ns(),
-            });
+            client.recorder().broken(Breach { rule, reason, at_ns: client.now_ns() });
         }
-        left.extend((heard.created && heard.over == WatchOver::Left).then_some(member));
     }
     left
 }
@@ -57,16 +53,8 @@ fn watch(member: Member, sends_request: bool, until_ns: u64) -> WatchSession {
     let request = WatchCreateRequest { key, progress_notify: !sends_request, ..Default::default() };
     let ask = sends_request.then_some(TimedAct { at_ns: 0, act: Act::Progress });
     let (requests, acts) = (vec![request], ask.into_iter().collect());
-    let deadline_ns = until_ns;
-    WatchSession {
-        member,
-        requests,
-        acts,
-        until_ns,
-        cancel: !sends_request,
-        needs_leader: false,
-        deadline_ns,
-    }
+    let (cancel, deadline_ns) = (!sends_request, until_ns);
+    WatchSession { member, requests, acts, until_ns, cancel, needs_leader: false, deadline_ns }
 }
 
 /// Returns a finding if the watcher was not notified of `revision`. Other checks cover a watcher that was not created
@@ -95,24 +83,14 @@ mod tests {
 
     #[test]
     fn a_missing_notification_is_reported() {
-        let notified = |revision| WatcherProgress {
-            created: true,
-            revision,
-            events: 0,
-            over: WatchOver::Left,
+        let check = |created, revision, over| {
+            let progress = WatcherProgress { created, revision, events: 0, over };
+            find_violation(Member::new(1), true, &progress, 7)
         };
-        let find_violation =
-            |heard: WatcherProgress| find_violation(Member::new(1), true, &heard, 7);
-        assert_eq!(find_violation(notified(7)), None);
-        assert!(
-            find_violation(notified(6))
-                .unwrap()
-                .contains("m1 sent no requested progress notification")
-        );
-        assert_eq!(
-            find_violation(WatcherProgress { over: WatchOver::Broken, ..notified(0) }),
-            None
-        );
-        assert_eq!(find_violation(WatcherProgress { created: false, ..notified(0) }), None);
+        assert_eq!(check(true, 7, WatchOver::Left), None);
+        let reason = check(true, 6, WatchOver::Left).unwrap();
+        assert!(reason.contains("m1 sent no requested progress notification"));
+        assert_eq!(check(true, 0, WatchOver::Broken), None);
+        assert_eq!(check(false, 0, WatchOver::Left), None);
     }
 }

@@ -26,12 +26,8 @@ fn similar(path: &Path) -> Option<Vec<String>> {
         reports.filter_map(|entry| entry.file_name().into_string().ok()).collect();
     names.sort();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    let mut meant: Vec<&str> = names
-        .iter()
-        .copied()
-        .filter(|name| name.starts_with(wrong))
-        .take(SUGGESTIONS_MAX)
-        .collect();
+    let longer = names.iter().copied().filter(|name| name.starts_with(wrong));
+    let mut meant: Vec<&str> = longer.take(SUGGESTIONS_MAX).collect();
     if meant.is_empty() {
         meant.extend(nearest(wrong, &names));
     }

@@ -189,10 +189,11 @@ fn cause(fatal: &Fatal) -> Cause {
 pub fn config(plan: &Plan, number: Member, life: u64) -> Config {
     let drawn = plan.limits.in_life(life);
     let addr = |number: Member, port| SocketAddr::new(Host::Member(number).ip(), port);
-    let client = addr(number, CLIENT_PORT);
-    let peer = addr(number, PEER_PORT);
     let is_read_replica = plan.is_replica(number.into());
-    let limits = limits(&drawn);
+    let mut limits = Limits { is_read_replica, ..limits(&drawn) };
+    // Shorten the wait before membership changes are allowed, because a run lasts only about a minute.
+    limits.healthy_after = Duration::from_millis(plan.cluster.election_ms);
+    limits.store.is_keyless = plan.arbiter() == Some(number.into());
     let initial_cluster = Member::all(if is_read_replica { plan.members } else { plan.voters() })
         .map(|number| {
             let peer_addr = addr(number, PEER_PORT);
@@ -202,11 +203,11 @@ pub fn config(plan: &Plan, number: Member, life: u64) -> Config {
         .collect();
     Config {
         name: format!("{number}"),
-        listen_client: vec![client],
+        listen_client: vec![addr(number, CLIENT_PORT)],
         listen_client_http: Vec::from_iter(
             super::is_http_apart(plan).then(|| addr(number, HTTP_PORT)),
         ),
-        listen_peer: vec![peer],
+        listen_peer: vec![addr(number, PEER_PORT)],
         listen_metrics: vec![],
         advertise_client_urls: vec![client_url(number, life)],
         initial_cluster,
@@ -228,16 +229,7 @@ pub fn config(plan: &Plan, number: Member, life: u64) -> Config {
         retention: (plan.cluster.retention_s > 0)
             .then(|| Retention::Time(Duration::from_secs(plan.cluster.retention_s))),
         wal_segment_bytes: drawn.wal_segment_bytes,
-        // Shorten the wait before membership changes are allowed, because a run lasts only about a minute.
-        limits: Limits {
-            healthy_after: Duration::from_millis(plan.cluster.election_ms),
-            is_read_replica,
-            store: StoreLimits {
-                is_keyless: plan.arbiter() == Some(number.into()),
-                ..limits.store
-            },
-            ..limits
-        },
+        limits,
     }
 }
 
@@ -307,17 +299,18 @@ fn limits(drawn: &LimitSettings) -> Limits {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use super::*;
     use crate::host::MOVED_PEER_PORT;
     use crate::planner;
 
+    fn plan(settings: &str) -> Plan {
+        let text = format!("title = 't'\nwhy = 'w'\n[cluster]\n{settings}\n");
+        planner::plan(&mettle_scenarios::parse("x", "test/x", &text, NAMES).unwrap(), 1, &[])
+    }
+
     #[test]
     fn members_find_each_other_and_clients_find_them() {
-        let text = "title = 't'\nwhy = 'w'\n[cluster]\nmembers = 3\n";
-        let scenario = mettle_scenarios::parse("x", "test/x", text, NAMES).unwrap();
-        let plan = planner::plan(&scenario, 1, &[]);
+        let plan = plan("members = 3");
         let configs: Vec<Config> = Member::all(3).map(|member| config(&plan, member, 1)).collect();
         for (member, config) in Member::all(3).zip(&configs) {
             assert_eq!(config.name, member.to_string());
@@ -333,9 +326,7 @@ mod tests {
 
     #[test]
     fn moving_a_member_changes_only_its_own_peer_address() {
-        let text = "title = 't'\nwhy = 'w'\n[cluster]\nmembers = 3\n";
-        let scenario = mettle_scenarios::parse("x", "test/x", text, NAMES).unwrap();
-        let (plan, member) = (Arc::new(planner::plan(&scenario, 1, &[])), Member::new(2));
+        let (plan, member) = (Arc::new(plan("members = 3")), Member::new(2));
         let tuned = config(&plan, member, 1);
         let seat = MemberSpec {
             member,
@@ -355,9 +346,7 @@ mod tests {
 
     #[test]
     fn spare_segments_default_in_a_scenario_and_are_zero_if_a_plan_omits_them() {
-        let text = "title = 't'\nwhy = 'w'\n[cluster]\n";
-        let scenario = mettle_scenarios::parse("x", "test/x", text, NAMES).unwrap();
-        let defaults = limits(&planner::plan(&scenario, 1, &[]).limits);
+        let defaults = limits(&plan("").limits);
         assert_eq!(defaults.wal_spare_segments, Limits::default().wal_spare_segments);
         assert_eq!(limits(&serde_json::from_str("{}").unwrap()).wal_spare_segments, 0);
     }
@@ -365,11 +354,7 @@ mod tests {
     #[test]
     fn a_restart_may_bring_other_limits() {
         let turns = |alternate: u32| {
-            let text = format!(
-                "title = 't'\nwhy = 'w'\n[cluster]\n[limits]\nturn_events = 8\nalternate = {alternate}\n"
-            );
-            let scenario = mettle_scenarios::parse("x", "test/x", &text, NAMES).unwrap();
-            let plan = planner::plan(&scenario, 1, &[]);
+            let plan = plan(&format!("[limits]\nturn_events = 8\nalternate = {alternate}"));
             [1, 2, 3].map(|life| config(&plan, Member::first(), life).limits.turn_events)
         };
         assert_eq!((turns(0), turns(1)), ([8, 8, 8], [8, 64, 8]));

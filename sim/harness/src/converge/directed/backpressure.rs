@@ -42,10 +42,7 @@ pub(crate) async fn outbox_backpressure(test: &mut Test<'_>, client: &mut Client
     // This write opens the connections from the client to the follower and on to the leader.
     write(run, client, follower, "first".to_owned(), 0).await;
     run.cluster.pause(follower, test.fault);
-    let resumes = async {
-        run.sleep(2 * STEP).await;
-        run.cluster.resume(follower, test.fault);
-    };
+    let resumes = test.resume_after(2 * STEP, follower);
     check_writes(run, client, follower, &writes, resumes, "a full outbox to the leader").await;
     test.recover_all(client, from_ns).await
 }
@@ -105,5 +102,5 @@ async fn check_writes(
 /// Puts a value of at least `bytes` bytes, with the timeout of [`delayed_write::write`].
 async fn write(run: &RunContext, client: &Client, at: Member, name: String, bytes: usize) -> Ended {
     let value = format!("held_back.{at}.{name}{}", ".".repeat(bytes));
-    delayed_write::write(run, client, at, "converge.held_back", value).await
+    delayed_write::write(run, client, at, put("converge.held_back", value)).await
 }

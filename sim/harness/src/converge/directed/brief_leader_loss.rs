@@ -49,17 +49,15 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
             return Ok(());
         }
         if over != Some(WatchOver::Left) {
-            run.looked(checks::NO_LEADER_BRIEFLY);
-        }
-        let Some(over) = over else { continue };
-        if over != WatchOver::Left {
             let after_ms = (now_ns - from_ns) / MILLISECOND_NS;
             let reason = format!(
                 "{alone} ended a watch with `hasleader` only {after_ms} ms after its peers were frozen"
             );
-            run.broken(checks::NO_LEADER_BRIEFLY, reason);
+            run.verify(checks::NO_LEADER_BRIEFLY, over.is_none(), reason);
         }
-        return Ok(());
+        if over.is_some() {
+            return Ok(());
+        }
     }
     listening.await;
     test.recover(client, test.all()).await

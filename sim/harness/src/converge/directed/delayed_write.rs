@@ -8,15 +8,9 @@ pub(super) struct Ended {
     at_ns: u64,
 }
 
-/// Puts a value. The timeout is the plan's limit for recovery plus its limit for a pending request.
-pub(super) async fn write(
-    run: &RunContext,
-    client: &Client,
-    at: Member,
-    key: &str,
-    value: String,
-) -> Ended {
-    let called = client.beside().call(at, put(key, value), run.response_limit_ns()).await;
+/// Sends a put. The timeout is the plan's limit for recovery plus its limit for a pending request.
+pub(super) async fn write(run: &RunContext, client: &Client, at: Member, put: Request) -> Ended {
+    let called = client.beside().call(at, put, run.response_limit_ns()).await;
     Ended { has_response: called.response().is_some(), at_ns: run.environment.now_ns() }
 }
 

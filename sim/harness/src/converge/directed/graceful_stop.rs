@@ -13,8 +13,6 @@ const ALONE_ONE_IN: u64 = 3;
 /// Otherwise, with a probability of one in this number, the test starts with a stop while a minority is frozen.
 const SILENT_ONE_IN: u64 = 2;
 
-const FAULT: FaultId = FaultId(DirectedTest::GracefulStop.id());
-
 /// This many consecutive stops without a transfer are a violation. A single leader may have no suitable successor.
 const LEADERS: u32 = 4;
 
@@ -45,12 +43,12 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
         let from_ns = run.environment.now_ns();
         let frozen = if is_alone { without(&test.all(), leader) } else { Vec::new() };
         test.pause(&frozen);
-        let left_no_successor = stop(run, leader).await;
+        let left_no_successor = stop(test, leader).await;
         if !is_alone {
             run.looked(checks::TRANSFER_ON_STOP);
         }
         test.resume(&frozen);
-        run.cluster.release(leader, FAULT);
+        run.cluster.release(leader, test.fault);
         test.recover_all(client, from_ns).await?;
         if is_alone || !left_no_successor {
             return Ok(());
@@ -68,17 +66,17 @@ async fn stop_with_frozen_minority(test: &Test<'_>, leader: Member) {
     silent.truncate(test.spare_voters());
     test.pause(&silent);
     run.sleep(Duration::from_millis(run.plan.cluster.election_ms * 3 / 2)).await;
-    stop(run, leader).await;
+    stop(test, leader).await;
     test.resume(&silent);
-    run.cluster.release(leader, FAULT);
+    run.cluster.release(leader, test.fault);
     run.exempt_all_since(from_ns);
 }
 
 /// Stops the leader gracefully. Returns whether it exited within an election timeout and no successor was elected.
-async fn stop(run: &RunContext, leader: Member) -> bool {
-    let election_ns = run.election_ns();
+async fn stop(test: &Test<'_>, leader: Member) -> bool {
+    let (run, election_ns) = (test.run, test.run.election_ns());
     let (from_ns, changes) = (run.environment.now_ns(), run.observer.leader_changes());
-    if !run.cluster.stop(leader, FAULT) {
+    if !run.cluster.stop(leader, test.fault) {
         return false;
     }
     run.looked(checks::STOPS_IN_TIME);
@@ -89,7 +87,7 @@ async fn stop(run: &RunContext, leader: Member) -> bool {
             let reason =
                 format!("{leader} was still running {after_ms} ms after it was asked to stop");
             run.broken(checks::STOPS_IN_TIME, reason);
-            run.cluster.kill(leader, FAULT);
+            run.cluster.kill(leader, test.fault);
             return false;
         }
         run.sleep(POLL).await;

@@ -19,14 +19,13 @@ const WRITE_DELAY: Duration = Duration::from_millis(50);
 const LISTEN_NS: u64 = 400 * MILLISECOND_NS;
 
 pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
-    let run = test.run;
     let member = test.pick(&test.members())?;
     for number in 1..=TRIES {
-        let Some(wrong) = find_violation(run, client, member, number).await? else {
+        let Some(wrong) = find_violation(test.run, client, member, number).await? else {
             return Ok(());
         };
         if number == TRIES {
-            run.broken(checks::WATCH_HALF_CLOSE, format!("{member} {wrong}"));
+            test.run.broken(checks::WATCH_HALF_CLOSE, format!("{member} {wrong}"));
         }
     }
     Ok(())
@@ -48,11 +47,8 @@ async fn find_violation(
     let before = called.response().and_then(Response::header).ok_or(NO_RESPONSE)?.revision;
     let listen_ns = LISTEN_NS + 4 * run.region_trip_ns();
     let until_ns = client.now_ns() + listen_ns;
-    let from = |start_revision| WatchCreateRequest {
-        key: Blob::from(KEY),
-        start_revision,
-        ..Default::default()
-    };
+    let watch = WatchCreateRequest { key: Blob::from(KEY), ..Default::default() };
+    let from = |start_revision| WatchCreateRequest { start_revision, ..watch.clone() };
     let mut plain = leader_watch(member, until_ns, deadline_ns);
     (plain.requests, plain.needs_leader) = (vec![from(before + 1)], false);
     let acts = [Act::Nonsense, Act::Close].map(|act| TimedAct { at_ns: 0, act }).into();
@@ -69,10 +65,8 @@ async fn find_violation(
     };
     let (plain, unusual, _) = Box::pin(join3(plain, other.listen(unusual, |_| {}), written)).await;
     let ([plain], [valid, refused]) = (&plain[..], &unusual[..]) else { return Err(NO_RESPONSE) };
-    require(
-        control_delivered && plain.over == WatchOver::Left,
-        "a timely event on a normal watch",
-    )?;
+    let is_timely = control_delivered && plain.over == WatchOver::Left;
+    require(is_timely, "a timely event on a normal watch")?;
     run.looked(checks::WATCH_HALF_CLOSE);
     Ok(if valid.over != WatchOver::Left {
         Some("ended a watch after its client sent an empty request and half-closed the stream")

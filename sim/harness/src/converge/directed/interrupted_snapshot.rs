@@ -17,8 +17,6 @@ const WRITERS: u64 = 8;
 /// The probe that the leader reaches before it sends a snapshot.
 const NEEDED: &str = "consensus follower needs a snapshot";
 
-const FAULT: FaultId = FaultId(DirectedTest::InterruptedSnapshot.id());
-
 /// The follower's minimum downtime. After this long, the leader stops retaining log entries for it.
 const AWAY: Duration = Duration::from_millis(2_500);
 
@@ -35,14 +33,14 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let (leader, follower) = test.leader_and_successor()?;
     let behind = test.vary_role(follower, test.all())?;
     let from_ns = run.environment.now_ns();
-    run.cluster.kill(behind, FAULT);
+    run.cluster.kill(behind, test.fault);
     let writers =
         (0..WRITERS).map(|writer| write(run, client.beside(), leader, writer, writes / WRITERS));
     join_all(writers).await;
     let passed = Duration::from_nanos(run.environment.now_ns() - from_ns);
     run.sleep(AWAY.saturating_sub(passed)).await;
     let requested = refused_connections::reached(run, NEEDED);
-    run.cluster.release(behind, FAULT);
+    run.cluster.release(behind, test.fault);
     let is_requested = tokio::select! {
         biased;
         _ = requested => true,
@@ -50,7 +48,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     };
     let is_intact = !run.model().is_any_impaired(&[Impairment::Damaged], 0);
     if test.stream.below(REFUSED_ONE_IN) == 0 && is_requested && is_intact {
-        refused_connections::refuse(run, leader, behind).await;
+        refused_connections::refuse(test, leader, behind).await;
     } else {
         run.sleep_ns(test.stream.below(WITHIN_NS + 2 * run.region_trip_ns())).await;
         let ends = if test.stream.below(2) == 0 { behind } else { leader };

@@ -87,11 +87,11 @@ impl Isolation {
     /// leader.
     pub async fn listen(&self, run: &RunContext, client: &Client, listens: oneshot::Sender<()>) {
         let given_up_ns = run.environment.now_ns() + run.plan.converge_ns;
-        let mut listens = Some(listens);
+        let (member, mut listens) = (self.member, Some(listens));
         while run.environment.now_ns() < given_up_ns {
-            let renewals = client.idle_renewals(self.member, run.plan.traffic.deadline_ns).await;
+            let renewals = client.idle_renewals(member, run.plan.traffic.deadline_ns).await;
             let until_ns = run.environment.now_ns() + Isolation::timeout_ns(run);
-            let listen = leader_watch(self.member, until_ns, run.plan.traffic.deadline_ns);
+            let listen = leader_watch(member, until_ns, run.plan.traffic.deadline_ns);
             let mut beside = client.beside();
             let heard = beside.listen(listen, |heard| {
                 if heard.first().is_some_and(|heard| heard.created)
@@ -102,76 +102,67 @@ impl Isolation {
             });
             let is_over = heard.await.first().is_some_and(|heard| heard.over != WatchOver::Left);
             if listens.is_none() {
-                self.check_watch_and_health(run, client, is_over, until_ns).await;
-                return self.check_read_and_keep_alive(run, client, renewals).await;
+                let reason = format!(
+                    "{member} did not end a watch with `hasleader` while all its peers were frozen"
+                );
+                run.verify(checks::NO_LEADER_REPORTED, is_over, reason);
+                check_health(run, client, member, until_ns).await;
+                return check_read_and_keep_alive(run, client, member, renewals).await;
             }
             run.sleep(Duration::from_millis(100)).await;
         }
     }
+}
 
-    async fn check_watch_and_health(
-        &self,
-        run: &RunContext,
-        client: &Client,
-        is_over: bool,
-        until_ns: u64,
-    ) {
-        let member = self.member;
+/// Checks that the member reports unhealthy by `until_ns`, in every call of the health service.
+async fn check_health(run: &RunContext, client: &Client, member: Member, until_ns: u64) {
+    // Poll, because the watch may have ended for another reason before the member noticed the lost quorum.
+    while is_healthy(client, member, SECOND_NS).await {
+        if run.environment.now_ns() >= until_ns {
+            let reason = format!("{member} kept reporting healthy while all its peers were frozen");
+            return run.broken(checks::NO_LEADER_REPORTED, reason);
+        }
+        run.sleep(Duration::from_millis(100)).await;
+    }
+    let streamed = client.followed_health(member, SECOND_NS).await.ok().flatten();
+    let looks_healthy = streamed.is_none_or(|health| health.status() == ServingStatus::Serving);
+    // A failed call is no violation: a member that has just found corruption rejects all requests.
+    if looks_healthy && client.health(member, SECOND_NS).await.is_ok() {
         let reason = format!(
-            "{member} did not end a watch with `hasleader` while all its peers were frozen"
+            "{member} has no quorum, but its health Watch stream did not report it as unhealthy"
         );
-        run.verify(checks::NO_LEADER_REPORTED, is_over, reason);
-        // Poll, because the watch may have ended for another reason before the member noticed the lost quorum.
-        while is_healthy(client, member, SECOND_NS).await {
-            if run.environment.now_ns() >= until_ns {
-                let reason =
-                    format!("{member} kept reporting healthy while all its peers were frozen");
-                return run.broken(checks::NO_LEADER_REPORTED, reason);
-            }
-            run.sleep(Duration::from_millis(100)).await;
-        }
-        let streamed = client.followed_health(member, SECOND_NS).await.ok().flatten();
-        let looks_healthy = streamed.is_none_or(|health| health.status() == ServingStatus::Serving);
-        // A failed call is no violation: a member that has just found corruption rejects all requests.
-        if looks_healthy && client.health(member, SECOND_NS).await.is_ok() {
-            let reason = format!(
-                "{member} has no quorum, but its health Watch stream did not report it as unhealthy"
-            );
-            run.broken(checks::NO_LEADER_REPORTED, reason);
-        }
-        let listed = client.listed_health(member, SECOND_NS).await.unwrap_or_default();
-        if listed.iter().any(|health| health.status() == ServingStatus::Serving) {
-            let reason = format!("{member} has no quorum, but Health/List reported it as healthy");
-            run.broken(checks::NO_LEADER_REPORTED, reason);
-        }
+        run.broken(checks::NO_LEADER_REPORTED, reason);
     }
+    let listed = client.listed_health(member, SECOND_NS).await.unwrap_or_default();
+    if listed.iter().any(|health| health.status() == ServingStatus::Serving) {
+        let reason = format!("{member} has no quorum, but Health/List reported it as healthy");
+        run.broken(checks::NO_LEADER_REPORTED, reason);
+    }
+}
 
-    /// Checks that a read and a keep-alive stream with `hasleader` also fail.
-    async fn check_read_and_keep_alive(
-        &self,
-        run: &RunContext,
-        client: &Client,
-        renewals: Option<Streaming<LeaseKeepAliveResponse>>,
-    ) {
-        let member = self.member;
-        let knows = async || client.status(member, SECOND_NS).await.is_ok_and(|it| it.leader == 0);
-        if !knows().await {
-            return;
-        }
-        let has_read = client.reads_with_leader(member, SECOND_NS).await && knows().await;
-        let reason = format!("{member} served a read with `hasleader` although it had no leader");
-        run.verify(checks::NO_LEADER_REPORTED, !has_read, reason);
-        let Some(mut renewals) = renewals else { return };
-        let stays_open = tokio::select! {
-            biased;
-            _ = renewals.message() => false,
-            () = run.sleep_ns(Isolation::timeout_ns(run)) => true,
-        };
-        if stays_open && knows().await {
-            let reason = format!(
-                "{member} had no leader but did not end a keep-alive stream with `hasleader`"
-            );
-            run.broken(checks::NO_LEADER_REPORTED, reason);
-        }
+/// Checks that a read and a keep-alive stream with `hasleader` also fail.
+async fn check_read_and_keep_alive(
+    run: &RunContext,
+    client: &Client,
+    member: Member,
+    renewals: Option<Streaming<LeaseKeepAliveResponse>>,
+) {
+    let knows = async || client.status(member, SECOND_NS).await.is_ok_and(|it| it.leader == 0);
+    if !knows().await {
+        return;
+    }
+    let has_read = client.reads_with_leader(member, SECOND_NS).await && knows().await;
+    let reason = format!("{member} served a read with `hasleader` although it had no leader");
+    run.verify(checks::NO_LEADER_REPORTED, !has_read, reason);
+    let Some(mut renewals) = renewals else { return };
+    let stays_open = tokio::select! {
+        biased;
+        _ = renewals.message() => false,
+        () = run.sleep_ns(Isolation::timeout_ns(run)) => true,
+    };
+    if stays_open && knows().await {
+        let reason =
+            format!("{member} had no leader but did not end a keep-alive stream with `hasleader`");
+        run.broken(checks::NO_LEADER_REPORTED, reason);
     }
 }

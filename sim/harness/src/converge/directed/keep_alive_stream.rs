@@ -23,22 +23,21 @@ pub(super) async fn each(run: &RunContext, client: &Client, member: Member, id: 
     for again in [1, BATCH] {
         let ids = [vec![id, absent], vec![id; again]].concat();
         for number in 1..=TRIES {
-            let responses =
-                match client.renew_each(member, &ids, run.plan.traffic.deadline_ns).await {
-                    Ok(responses)
-                        if responses.iter().map(|(id, _)| id).eq(&ids) && responses[1].1 == 0 =>
-                    {
-                        run.looked(checks::KEEP_ALIVE_EACH);
-                        break;
-                    }
-                    Ok(responses) => format!(
-                        "{} responses, starting with (id, TTL) {:x?}",
-                        responses.len(),
-                        &responses[..responses.len().min(3)]
-                    ),
-                    Err(status) if status.code() == Code::NotFound => status.message().to_owned(),
-                    Err(_) => break,
-                };
+            let is_right =
+                |got: &[(i64, i64)]| got.iter().map(|(id, _)| id).eq(&ids) && got[1].1 == 0;
+            let result = client.renew_each(member, &ids, run.plan.traffic.deadline_ns).await;
+            let responses = match result {
+                Ok(got) if is_right(&got) => {
+                    run.looked(checks::KEEP_ALIVE_EACH);
+                    break;
+                }
+                Ok(got) => {
+                    let first = &got[..got.len().min(3)];
+                    format!("{} responses, starting with (id, TTL) {first:x?}", got.len())
+                }
+                Err(status) if status.code() == Code::NotFound => status.message().to_owned(),
+                Err(_) => break,
+            };
             if number == TRIES {
                 let reason = format!(
                     "{member} was sent keep-alives for lease {id:x}, missing lease {absent:x} and {again} more \

@@ -32,10 +32,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
             last = called.error().is_none().then_some(key);
         }
         let query = time_to_live(id, true);
-        let resumes = async {
-            run.sleep(REQUEST_DELAY).await;
-            run.cluster.resume(away, test.fault);
-        };
+        let resumes = test.resume_after(REQUEST_DELAY, away);
         let (called, ()) = join(client.call(away, query, test.call_ns()), resumes).await;
         run.exempt_since(&[away], from_ns);
         let Some(Response::LeaseTimeToLive(listed)) = called.response() else { continue };

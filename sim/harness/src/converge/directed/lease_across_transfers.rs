@@ -29,22 +29,18 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
             let sent_ns = run.environment.now_ns();
             let renewal = Request::LeaseKeepAlive(LeaseRequest { id });
             let called = renews.call(successor, renewal, deadline_ns).await;
-            match called.response() {
-                Some(Response::LeaseKeepAlive(renewed)) if renewed.ttl > 0 => {
-                    run.looked(checks::LEASE_RENEWED);
-                    renewed_ns = sent_ns;
-                }
-                // Expiry is a violation only if a renewal succeeded within the last TTL.
-                Some(Response::LeaseKeepAlive(_))
-                    if run.environment.now_ns() < renewed_ns + ttl_ns =>
-                {
-                    run.looked(checks::LEASE_RENEWED);
+            // Expiry is a violation only if a renewal succeeded within the last TTL.
+            if let Some(Response::LeaseKeepAlive(renewed)) = called.response()
+                && (renewed.ttl > 0 || run.environment.now_ns() < renewed_ns + ttl_ns)
+            {
+                run.looked(checks::LEASE_RENEWED);
+                if renewed.ttl <= 0 {
                     let reason = format!(
                         "{successor} reported lease {id:x} as expired less than one TTL after its last renewal"
                     );
                     return run.broken(checks::LEASE_RENEWED, reason);
                 }
-                _ => {}
+                renewed_ns = sent_ns;
             }
             run.sleep(RENEWAL_INTERVAL).await;
         }

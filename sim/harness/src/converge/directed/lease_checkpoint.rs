@@ -61,15 +61,13 @@ async fn pass_on(
     hand_over(run, client, successor, leader).await;
     let left_s = left(run, client, leader, id).await.ok_or(NO_RESPONSE)?;
     leads(leader, 2)?;
-    run.looked(checks::LEASE_CHECKPOINT);
-    if left_s > TTL.saturating_sub(MIN_DECREASE).as_secs() as i64 {
-        let (ttl_s, led_s) = (TTL.as_secs(), (NOTE_AFTER + CHECKPOINT_WITHIN).as_secs());
-        let reason = format!(
-            "after regaining leadership, {leader} reported {left_s} s of {ttl_s} s remaining for lease \
-             {id:x}, although {successor} had led for {led_s} s in between and the lease was never renewed"
-        );
-        run.broken(checks::LEASE_CHECKPOINT, reason);
-    }
+    let has_decreased = left_s <= TTL.saturating_sub(MIN_DECREASE).as_secs() as i64;
+    let (ttl_s, led_s) = (TTL.as_secs(), (NOTE_AFTER + CHECKPOINT_WITHIN).as_secs());
+    let reason = format!(
+        "after regaining leadership, {leader} reported {left_s} s of {ttl_s} s remaining for lease \
+         {id:x}, although {successor} had led for {led_s} s in between and the lease was never renewed"
+    );
+    run.verify(checks::LEASE_CHECKPOINT, has_decreased, reason);
     Ok(())
 }
 

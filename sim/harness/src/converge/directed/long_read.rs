@@ -15,7 +15,7 @@ const LARGE_VALUES: u32 = 12;
 const LARGE_BYTES: usize = 12 << 10;
 
 /// Number of reads. The client streams about half of them.
-const READS: u32 = 8;
+const READS: usize = 8;
 
 /// Number of writes per writer.
 const WRITES: u32 = 6;
@@ -24,26 +24,15 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let (run, members) = (test.run, &test.members());
     let at = test.pick(&test.members())?;
     let (from_ns, deadline_ns) = (run.environment.now_ns(), run.plan.traffic.deadline_ns);
-    for number in 0..LARGE_VALUES {
-        let value = format!("long.{number}{}", ".".repeat(LARGE_BYTES));
-        let large = put(&format!("{PREFIX}large.{number}"), value);
-        if client.call(at, large, deadline_ns).await.response().is_none() {
-            break;
-        }
-    }
+    let large = (0..LARGE_VALUES).map(|number| {
+        put(&format!("{PREFIX}large.{number}"), format!("long.{number}{}", ".".repeat(LARGE_BYTES)))
+    });
+    call_each(run, client, at, large.collect()).await;
     let (key, range_end) = (Blob::from(PREFIX), Blob::from(format!("{PREFIX}~")));
     let range =
         RangeRequest { key: key.clone(), range_end: range_end.clone(), ..RangeRequest::default() };
-    let writes =
-        join_all(members.iter().map(|member| write(client.beside(), *member, deadline_ns)));
-    let reads = async {
-        for _ in 0..READS {
-            let called = client.call(at, Request::Range(range.clone()), deadline_ns).await;
-            if called.response().is_none() {
-                break;
-            }
-        }
-    };
+    let writes = join_all(members.iter().map(|member| write(run, client.beside(), *member)));
+    let reads = call_each(run, client, at, vec![Request::Range(range); READS]);
     join(writes, reads).await;
     let delete = DeleteRangeRequest { key, range_end, prev_kv: false };
     client.call(at, Request::DeleteRange(delete), deadline_ns).await;
@@ -53,10 +42,15 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
 }
 
 /// Repeatedly overwrites a key that sorts after the large values.
-async fn write(mut client: Client, at: Member, deadline_ns: u64) {
-    for number in 0..WRITES {
-        let small = put(&format!("{PREFIX}small.{at}"), format!("long.{at}.{number}"));
-        if client.call(at, small, deadline_ns).await.response().is_none() {
+async fn write(run: &RunContext, mut client: Client, at: Member) {
+    let small = |number| put(&format!("{PREFIX}small.{at}"), format!("long.{at}.{number}"));
+    call_each(run, &mut client, at, (0..WRITES).map(small).collect()).await;
+}
+
+/// Sends the requests in order, until one fails.
+async fn call_each(run: &RunContext, client: &mut Client, at: Member, requests: Vec<Request>) {
+    for request in requests {
+        if client.call(at, request, run.plan.traffic.deadline_ns).await.response().is_none() {
             break;
         }
     }

@@ -4,7 +4,7 @@
 //! follower already has, in appends that end below the commit index, and the observer checks how far the follower
 //! commits.
 
-use super::delayed_write::{self, Ended};
+use super::delayed_write;
 use super::prelude::*;
 
 const LOSES: FaultId = FaultId(DirectedTest::LostFollowerMessages.id());
@@ -29,8 +29,12 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let step = 2 * STEP + Duration::from_nanos(run.region_trip_ns());
     let (net, from_ns) = (&run.environment.net, run.environment.now_ns());
     let (head, tail) = (Host::Member(leader), Host::Member(follower));
+    let write = |at, name: &str, padding: usize| {
+        let value = format!("lost_answers.{name}{}", ".".repeat(padding));
+        delayed_write::write(run, client, at, put("converge.lost_answers", value))
+    };
     // A follower opens its forwarding connection on its first proposal.
-    write(run, client, follower, "first", 0).await;
+    write(follower, "first", 0).await;
     run.sleep(step).await;
     for other in &without(&test.all(), leader) {
         let (id, fault) =
@@ -39,25 +43,24 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     }
     let bytes = run.plan.limits.append_bytes;
     let bytes = if bytes <= FILLED_BYTES { bytes as usize } else { 0 };
-    let names: Vec<String> = (0..WRITES).map(|number| format!("held{number}")).collect();
-    let waiting = join_all(names.iter().map(|name| write(run, client, leader, name, bytes)));
+    let waiting =
+        join_all((0..WRITES).map(|number| write(leader, &format!("held{number}"), bytes)));
     let breaks = async {
         run.sleep(step).await;
         net.inject(LOSES, head, tail, LinkFault::Cut);
         net.heal(DELAYS);
         // The follower misses this entry, so the leader must probe for the index at which their logs match.
-        let missed = write(run, client, leader, "missed", 0);
+        let missed = write(leader, "missed", 0);
         let heals = async {
             run.sleep(step).await;
             net.reset(LOSES, head, tail, Reset::Both);
             net.heal(LOSES);
             run.sleep(CONNECTED + Duration::from_nanos(3 * run.region_trip_ns())).await;
-            write(run, client, follower, "later", 0).await
+            write(follower, "later", 0).await
         };
         join(missed, heals).await.1
     };
-    let (lost, _, later) =
-        Box::pin(join3(write(run, client, follower, "lost", 0), waiting, breaks)).await;
+    let (lost, _, later) = Box::pin(join3(write(follower, "lost", 0), waiting, breaks)).await;
     if let Some(waited_ms) = lost.left_waiting_ms(run, checks::FORWARD_RETRIED, &later) {
         let reason = format!(
             "a write that {follower} forwarded to {leader} before a connection reset still had no \
@@ -67,10 +70,4 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     }
     run.exempt_all_since(from_ns);
     Ok(())
-}
-
-/// Puts a value of at least `bytes` bytes, with the timeout of [`delayed_write::write`].
-async fn write(run: &RunContext, client: &Client, at: Member, name: &str, bytes: usize) -> Ended {
-    let value = format!("lost_answers.{name}{}", ".".repeat(bytes));
-    delayed_write::write(run, client, at, "converge.lost_answers", value).await
 }

@@ -16,8 +16,6 @@ use super::prelude::*;
 
 const UNHEALTHY: &str = "etcdserver: unhealthy cluster";
 
-const RESTART: FaultId = FaultId(DirectedTest::InvalidMemberChanges.id());
-
 /// No member has this id.
 const UNKNOWN_ID: u64 = 0x0bad_1d00;
 
@@ -31,7 +29,7 @@ pub(crate) async fn invalid_member_changes(test: &mut Test<'_>, client: &mut Cli
     let requester = Requester::begin(test, client).await?;
     Box::pin(requester.stays_connected(test)).await;
     requester.invalid_changes().await;
-    requester.absent_learner().await?;
+    requester.absent_learner(test).await?;
     requester.end().await;
     test.recover(client, vec![requester.at]).await
 }
@@ -149,7 +147,7 @@ impl<'a> Requester<'a> {
 
     /// Adds a learner that never starts, updates its URL, restarts the member that took the requests, and removes the
     /// learner.
-    async fn absent_learner(&self) -> Result<(), String> {
+    async fn absent_learner(&self, test: &Test<'_>) -> Result<(), String> {
         let Requester { run, client, at, ref before, .. } = *self;
         let added = client.member_add(at, &self.unused_url(0), true, TIMEOUT_NS).await;
         if let Some(id) = added.ok().and_then(|added| Some(added.member?.id)) {
@@ -172,9 +170,7 @@ impl<'a> Requester<'a> {
                 self.lists(&expected).await;
             }
             // Restart while the change is in the WAL but probably not yet in the state file.
-            if run.cluster.kill(at, RESTART) {
-                run.cluster.release(at, RESTART);
-            }
+            test.restart(at);
         }
         self.remove_added().await
     }
@@ -224,18 +220,14 @@ impl<'a> Requester<'a> {
             } else {
                 (format!("removed {live}"), client.member_remove(at, id, TIMEOUT_NS).await)
             };
-            run.looked(checks::CHANGE_UNSAFE);
-            match response {
-                Ok(()) => {
-                    let (silent, all) = (frozen.len(), members.len());
-                    let reason = format!(
-                        "{at} {what} while {silent} of {all} voters were frozen, which loses the quorum"
-                    );
-                    run.broken(checks::CHANGE_UNSAFE, reason);
-                }
-                Err(status) if status.message() == UNHEALTHY => {}
+            let (silent, all) = (frozen.len(), members.len());
+            let reason = format!(
+                "{at} {what} while {silent} of {all} voters were frozen, which loses the quorum"
+            );
+            run.verify(checks::CHANGE_UNSAFE, response.is_err(), reason);
+            if response.is_err_and(|status| status.message() != UNHEALTHY) {
                 // The change may still be pending at the leader, and would be accepted once the members resume.
-                Err(_) => run.sleep_ns(DECISION_ELECTIONS * election_ns).await,
+                run.sleep_ns(DECISION_ELECTIONS * election_ns).await;
             }
         }
         test.resume(&frozen);

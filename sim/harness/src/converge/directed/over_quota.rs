@@ -8,8 +8,6 @@ use tonic::Code;
 
 use super::prelude::*;
 
-const RESTART: FaultId = FaultId(DirectedTest::OverQuota.id());
-
 /// This many consecutive failures are a violation. A single alarm proposal may be lost.
 const TRIES: u32 = 4;
 
@@ -23,7 +21,8 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     // This put ensures that the store is not empty.
     test.recover(client, vec![at]).await?;
     let from_ns = run.environment.now_ns();
-    restart(run, at, Some(1));
+    run.cluster.set_quota(at, Some(1));
+    test.restart(at);
     let id = id_once_current(test, client, at).await?;
     for number in 1..=TRIES {
         let Some(wrong) = find_violation(client, at, id).await else { break };
@@ -31,7 +30,8 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
             run.broken(checks::QUOTA, format!("{at} {wrong}"));
         }
     }
-    restart(run, at, None);
+    run.cluster.set_quota(at, None);
+    test.restart(at);
     test.restart_deadline();
     let disarm = AlarmAction::Deactivate;
     while client.alarm(at, disarm, AlarmType::Nospace, id, TIMEOUT_NS).await.is_err() {
@@ -56,14 +56,6 @@ async fn id_once_current(test: &Test<'_>, client: &Client, at: Member) -> Result
         client.pause(RETRY_NS).await;
     }
     Err(format!("MemberList kept failing at {at} after a restart with a different quota"))
-}
-
-/// Kills a member and restarts it with the given quota.
-fn restart(run: &RunContext, member: Member, quota_bytes: Option<u64>) {
-    run.cluster.set_quota(member, quota_bytes);
-    if run.cluster.kill(member, RESTART) {
-        run.cluster.release(member, RESTART);
-    }
 }
 
 /// Runs one attempt, and returns what the member did wrong, if anything.

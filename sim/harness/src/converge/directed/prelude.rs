@@ -74,6 +74,19 @@ impl Test<'_> {
         self.run.cluster.release(member, self.fault);
     }
 
+    /// Kills a member if it is running, and starts it again immediately.
+    pub(super) fn restart(&self, member: Member) {
+        if self.run.cluster.kill(member, self.fault) {
+            self.run.cluster.release(member, self.fault);
+        }
+    }
+
+    /// Resumes a member after `delay`.
+    pub(super) async fn resume_after(&self, delay: Duration, member: Member) {
+        self.run.sleep(delay).await;
+        self.resume(&[member]);
+    }
+
     pub(super) fn break_link(&self, from: Member, to: Member, fault: LinkFault) {
         self.run.environment.net.inject(self.fault, Host::Member(from), Host::Member(to), fault);
     }

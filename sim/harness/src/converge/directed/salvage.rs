@@ -26,24 +26,27 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     for copy in 0..COPIES {
         let spare = Member::of(FIRST_SPARE + copy);
         let damage = prepare(run, spare, &image, (copy > 0).then_some(&mut test.stream));
-        let result = recover(run, spare).await;
+        let config = config(&run.plan, Member::first(), 1);
+        let salvaged = backup_file::salvage(&config, &run.environment.boot(spare)).await;
         run.environment.kill(spare);
         run.environment.disk.discard(spare);
-        let flaw = match result {
-            Ok(Some(found))
-                if copy == 0 && found.revision < acknowledged && found.writes_left == 0 =>
-            {
-                Some(format!("silently omits the acknowledged write of revision {acknowledged}"))
-            }
-            Ok(Some(found)) => {
-                let read = backup_file::expected(client, member, found.revision, test.call_ns());
-                let Some(truth) = read.await else {
-                    continue;
-                };
-                found.differs_from(&truth, copy == 0)
-            }
-            Ok(None) => (copy == 0).then(|| "recovered nothing".to_owned()),
-            Err(why) => Some(format!("gives no valid snapshot: {why}")),
+        let flaw = match salvaged {
+            None => (copy == 0).then(|| "recovered nothing".to_owned()),
+            Some(found) => match found.file.and_then(backup_file::read) {
+                Err(why) => Some(format!("gives no valid snapshot: {why}")),
+                Ok((revision, _))
+                    if copy == 0 && revision < acknowledged && found.writes_left == 0 =>
+                {
+                    Some(format!(
+                        "silently omits the acknowledged write of revision {acknowledged}"
+                    ))
+                }
+                Ok((revision, held)) => {
+                    let read = backup_file::expected(client, member, revision, test.call_ns());
+                    let Some(truth) = read.await else { continue };
+                    difference(&held, &truth, revision, copy > 0 && found.reports_loss)
+                }
+            },
         };
         run.looked(checks::BACKUP_SALVAGED);
         if let Some(flaw) = flaw {
@@ -78,43 +81,18 @@ fn prepare(run: &RunContext, spare: Member, image: &Image, stream: Option<&mut S
     }
 }
 
-/// The content of a salvaged snapshot.
-struct Found {
-    revision: i64,
-    writes_left: usize,
-    held: Vec<Held>,
-    reports_loss: bool,
-}
-
-/// Runs `mettled snapshot save --salvage`. Returns `None` if it refuses, and an error if it writes an invalid file.
-async fn recover(run: &RunContext, spare: Member) -> Result<Option<Found>, String> {
-    let (config, platform) = (config(&run.plan, Member::new(1), 1), run.environment.boot(spare));
-    let Some(backup_file::Salvage { file, writes_left, reports_loss }) =
-        backup_file::salvage(&config, &platform).await
-    else {
-        return Ok(None);
-    };
-    let (revision, held) = backup_file::read(file?)?;
-    Ok(Some(Found { revision, writes_left, held, reports_loss }))
-}
-
-impl Found {
-    /// Compares the snapshot with the cluster's keys at its revision. After a reported loss, a key may be missing or
-    /// have an older version.
-    fn differs_from(&self, truth: &[Held], is_intact: bool) -> Option<String> {
-        let revision = self.revision;
-        if is_intact || !self.reports_loss {
-            return (self.held != truth)
-                .then(|| format!("silently differs from the cluster at revision {revision}"));
-        }
-        let is_invented = |(key, value, [_, modified, ..]): &&Held| {
-            let Ok(at) = truth.binary_search_by(|it| it.0.cmp(key)) else { return false };
-            let (_, true_value, [_, true_modified, ..]) = &truth[at];
-            modified > true_modified || modified == true_modified && value != true_value
-        };
-        let (key, ..) = self.held.iter().find(is_invented)?;
-        Some(format!(
-            "holds a version of {key:?} that the cluster did not have at revision {revision}"
-        ))
+/// Compares the snapshot with the cluster's keys at its revision. After a reported loss, a key may be missing or
+/// have an older version.
+fn difference(held: &[Held], truth: &[Held], revision: i64, allows_loss: bool) -> Option<String> {
+    if !allows_loss {
+        return (held != truth)
+            .then(|| format!("silently differs from the cluster at revision {revision}"));
     }
+    let is_invented = |(key, value, [_, modified, ..]): &&Held| {
+        let Ok(at) = truth.binary_search_by(|it| it.0.cmp(key)) else { return false };
+        let (_, true_value, [_, true_modified, ..]) = &truth[at];
+        modified > true_modified || modified == true_modified && value != true_value
+    };
+    let (key, ..) = held.iter().find(is_invented)?;
+    Some(format!("holds a version of {key:?} that the cluster did not have at revision {revision}"))
 }

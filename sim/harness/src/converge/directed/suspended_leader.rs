@@ -35,11 +35,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     go_on_without(run, &mut client.beside(), leader, id).await;
     let of_the_lease = [Request::LeaseKeepAlive(LeaseRequest { id }), time_to_live(id, false)];
     let requests = of_the_lease.into_iter().chain(reads(KEY)).map(|request| (leader, request));
-    let wakes = async {
-        run.sleep(STEP).await;
-        run.cluster.resume(leader, test.fault);
-    };
-    join(call_all(client, requests, election_ns), wakes).await;
+    join(call_all(client, requests, election_ns), test.resume_after(STEP, leader)).await;
     net.heal(test.fault);
     run.exempt_all_since(from_ns);
     test.recover(client, vec![leader]).await

@@ -5,7 +5,7 @@
 use mettle_scenarios::fault::Trigger;
 use tokio::sync::oneshot;
 
-use super::{FAULT, NEEDED, TIMEOUT};
+use super::{NEEDED, TIMEOUT};
 use crate::converge::directed::prelude::*;
 use crate::observe::RunEvent;
 
@@ -21,38 +21,32 @@ const FAILED: &str = "consensus snapshot failed";
 
 /// Refuses connections during the snapshot that has just started, and during each retry as long as they fail. The
 /// last snapshot is left undisturbed, to show that nothing else caused the failures.
-pub(super) async fn refuse(run: &RunContext, leader: Member, behind: Member) {
+pub(super) async fn refuse(test: &Test<'_>, leader: Member, behind: Member) {
+    let run = test.run;
     let failures = || run.observer.times_reached(FAILED);
     let cast = || (run.observer.leader_changes(), run.cluster.life(behind));
     let (failures_before, cast_before) = (failures(), cast());
     let (net, mut sent) = (&run.environment.net, reached(run, SENT));
     for number in 0..=SNAPSHOTS {
         if number < SNAPSHOTS {
-            net.inject(FAULT, Host::Member(leader), Host::Member(behind), LinkFault::RefuseConnect);
+            test.break_link(leader, behind, LinkFault::RefuseConnect);
             run.sleep(REFUSED).await;
-            net.heal(FAULT);
+            net.heal(test.fault);
         }
         let again = reached(run, NEEDED);
-        let is_sent = tokio::select! {
+        tokio::select! {
             biased;
-            _ = &mut sent => true,
-            _ = again => false,
+            _ = &mut sent => {}
+            _ = again => continue,
             () = run.sleep(TIMEOUT) => return,
-        };
-        if !is_sent {
-            continue;
         }
-        if number < SNAPSHOTS {
-            run.looked(checks::SNAPSHOT_RESUMES);
-        }
-        let have_failed = number == SNAPSHOTS && failures() >= failures_before + SNAPSHOTS;
-        if have_failed && cast() == cast_before {
-            run.looked(checks::SNAPSHOT_RESUMES);
+        let has_resumed = number < SNAPSHOTS;
+        if has_resumed || failures() >= failures_before + SNAPSHOTS && cast() == cast_before {
             let reason = format!(
                 "{SNAPSHOTS} consecutive snapshots from {leader} to {behind} failed instead of resuming \
                  after connections were briefly refused; the next, undisturbed snapshot succeeded"
             );
-            run.broken(checks::SNAPSHOT_RESUMES, reason);
+            run.verify(checks::SNAPSHOT_RESUMES, has_resumed, reason);
         }
         return;
     }

@@ -46,14 +46,11 @@ impl Requester<'_> {
             Err(status) if is_verdict(status) => status.message(),
             Err(_) => return,
         };
-        self.run.looked(checks::STARTED_QUORUM);
-        if outcome != NOT_STARTED {
-            let (at, started) = (self.at, self.before.partition_point(|it| !it.is_learner));
-            let voters = format!("{started} of {} voters had started", 2 * started - 1);
-            let reason = format!(
-                "{at} was asked to {what} when {voters}: expected {NOT_STARTED:?}, got {outcome}"
-            );
-            self.run.broken(checks::STARTED_QUORUM, reason);
-        }
+        let (at, started) = (self.at, self.before.partition_point(|it| !it.is_learner));
+        let voters = format!("{started} of {} voters had started", 2 * started - 1);
+        let reason = format!(
+            "{at} was asked to {what} when {voters}: expected {NOT_STARTED:?}, got {outcome}"
+        );
+        self.run.verify(checks::STARTED_QUORUM, outcome == NOT_STARTED, reason);
     }
 }
