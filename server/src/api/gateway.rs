@@ -18,7 +18,7 @@ use std::sync::{Arc, OnceLock};
 use axum::Router;
 use axum::response::IntoResponse as _;
 use axum::routing::any;
-use http::header::{CONTENT_TYPE, HeaderName};
+use http::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderName};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
 use http_body::Body as _;
 use http_body_util::BodyExt as _;
@@ -146,9 +146,12 @@ pub(super) fn routes(services: &Services, limits: GatewayLimits, disk: &Arc<dyn 
     router
 }
 
-/// Drains the body of a rejected request, because curl reports a stream reset as an error.
+/// Drains the body of a rejected request, because curl reports a stream reset as an error. A body of unknown
+/// length may be a stream whose sender waits for the response, so it is not drained.
 pub(super) async fn drain(request: Request<axum::body::Body>) {
-    let _ = axum::body::to_bytes(request.into_body(), DRAINED_MAX).await;
+    if request.headers().contains_key(CONTENT_LENGTH) {
+        let _ = axum::body::to_bytes(request.into_body(), DRAINED_MAX).await;
+    }
 }
 
 /// A gRPC method's descriptors: one for parsing JSON requests and one for writing JSON responses.

@@ -1,5 +1,9 @@
 //! Tests `--host-whitelist`, `--cors` and `--enable-grpc-gateway`.
 
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpStream;
+use std::time::Duration;
+
 use super::{receive, restart, send, wait_until_ready};
 use crate::etcdctl::cluster::{Binary, Cluster};
 
@@ -39,4 +43,19 @@ fn the_gateway_can_be_disabled() {
         assert!(head(&cluster, path, "").contains(" 404 "), "{path}");
     }
     wait_until_ready(&cluster, [0]);
+}
+
+#[test(needs(ETCDCTL))]
+fn a_request_is_refused_although_its_body_never_ends() {
+    let cluster = restricted(&["--host-whitelist=good"]);
+    for (path, host, code) in
+        [("/v3/watch", "evil", " 421 "), ("/v3/none", "good", " 404 "), ("/none", "good", " 404 ")]
+    {
+        let mut connection = TcpStream::connect(cluster.client_addr(0)).unwrap();
+        connection.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
+        let headers = format!("Host: {host}\r\nTransfer-Encoding: chunked\r\n");
+        write!(connection, "POST {path} HTTP/1.1\r\n{headers}\r\n2\r\n{{}}\r\n").unwrap();
+        let status = BufReader::new(connection).lines().next().unwrap().unwrap();
+        assert!(status.contains(code), "{path}: {status}");
+    }
 }
