@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Attributes, Body, Command, Header, ProposalId};
 use crate::identity::BootId;
+use crate::planted;
 
 /// Maximum number of terms in a lineage. The first term and the most recent ones are kept.
 const TENURES_MAX: usize = 24;
@@ -101,8 +102,15 @@ impl Lineage {
 
     /// Returns whether `--force-new-cluster` forked this history from `other`.
     pub fn was_forced_from(&self, other: &Lineage) -> bool {
-        let shares_root =
-            other.tenures.first().is_none_or(|root| self.tenures.first() == Some(root));
+        // A member that was forced before it had any leader has no term in common with its peers.
+        let shares_root = other.tenures.first().is_none_or(|root| {
+            self.tenures.first().is_some_and(|own| own == root || own.is_forced)
+        });
+        if planted!("early_force_leaves_two_clusters")
+            && self.tenures.first().is_some_and(|own| own.is_forced)
+        {
+            return false;
+        }
         shares_root
             && !self.began_otherwise(other)
             && self.tenures.iter().any(|tenure| tenure.is_forced && other.lacks(tenure))

@@ -15,7 +15,7 @@ use crate::node::membership::initial_members::others;
 use crate::node::{Fatal, Handle};
 use crate::peer::{self, Caller, Callers, Condition, PeerHello, Roster, reach};
 use crate::platform::Platform;
-use crate::probe;
+use crate::{planted, probe};
 
 /// etcd's default for `--initial-cluster-token`.
 const DEFAULT_TOKEN: &str = "etcd-cluster";
@@ -117,7 +117,15 @@ pub(super) async fn watch(handle: Handle, callers: Callers) -> Result<(), Fatal>
     let (config, platform, identity) = (handle.config(), handle.platform(), handle.identity());
     loop {
         callers.arrival().await;
-        let callers = callers.take();
+        let mut callers = callers.take();
+        // After a restart, the applied members may lack one whose addition is in the WAL.
+        let is_in_wal = |caller: &Caller| {
+            caller.identity.cluster_id == identity.cluster_id
+                && handle.shared().members.iter().any(|it| it.id == caller.identity.member_id)
+        };
+        callers.retain(
+            |it| if planted!("added_voter_taken_for_rival") { true } else { !is_in_wal(it) },
+        );
         for _ in 0..ATTEMPTS {
             let report = handle.shared().register.own().report().clone();
             let (cluster, lineage) = (handle.store().cluster(), &report.history.lineage);

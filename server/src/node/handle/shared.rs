@@ -56,7 +56,7 @@ pub(crate) struct Shared {
     pub(crate) status: RwLock<NodeStatus>,
     /// Whether the member is healthy: there is a leader, and committed entries are being applied.
     pub(crate) serves: watch::Sender<bool>,
-    /// The cluster's members when this member first started.
+    /// The cluster's members when this process started, with the changes in its WAL.
     pub(crate) members: Vec<MemberRecord>,
 }
 

@@ -11,6 +11,7 @@ use crate::node::context::Context;
 use crate::node::handle::Shared;
 use crate::node::wait_reasons::REMIND_AFTER;
 use crate::planted;
+use crate::probe::{Fact, fact};
 
 /// A state with too few copies of the keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -93,6 +94,9 @@ impl CopyMonitor {
             let mut silent = node.core.membership().voters.clone();
             silent.retain(|id| !node.shared.is_reachable(*id));
             tracing::warn!("{shortage}; unreachable voters: {silent:x?}. {}", shortage.remedy());
+            if shortage == Shortage::NoCopy {
+                fact(Fact::Other { what: "waits", number: 0 });
+            }
         }
     }
 }
