@@ -11,6 +11,9 @@ use super::{Family, Fault, Kind, named, words};
 
 impl Serialize for Fault {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if let Some(kind) = self.registered() {
+            return serializer.collect_map([("kind", kind.word)]);
+        }
         match self {
             Fault::Network(fault) => fault.serialize(serializer),
             Fault::Cut(fault) => fault.serialize(serializer),
@@ -28,9 +31,14 @@ impl Serialize for Fault {
 
 impl<'de> Deserialize<'de> for Fault {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Fault, D::Error> {
-        let (family, fields) = deserializer.deserialize_map(Fields)?;
-        let fault = (family.parse)(Json::Object(fields.clone())).map_err(D::Error::custom)?;
-        match unread(family, &fields) {
+        let (Named(family, kind), fields) = deserializer.deserialize_map(Fields)?;
+        let (fault, unknown) = if let Some(fault) = super::registered::planned(kind) {
+            (fault, fields.keys().find(|key| *key != "kind"))
+        } else {
+            let fault = (family.parse)(Json::Object(fields.clone())).map_err(D::Error::custom)?;
+            (fault, unread(family, &fields))
+        };
+        match unknown {
             Some(key) => Err(D::Error::custom(format_args!("unknown field `{key}`"))),
             None => Ok(fault),
         }
@@ -50,29 +58,28 @@ fn unread<'f>(family: &Family, fields: &'f Map<String, Json>) -> Option<&'f Stri
 struct Fields;
 
 impl<'de> Visitor<'de> for Fields {
-    type Value = (&'static Family, Map<String, Json>);
+    type Value = (Named, Map<String, Json>);
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("internally tagged enum Fault")
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
-        let (mut family, mut fields) = (None, Map::new());
+        let (mut found, mut fields) = (None, Map::new());
         while let Some(key) = map.next_key::<String>()? {
             if fields.contains_key(&key) {
                 return Err(A::Error::custom(format_args!("duplicate field `{key}`")));
             }
             let value = if key == "kind" {
                 let Named(of, kind) = map.next_value()?;
-                family = Some(of);
+                found = Some(Named(of, kind));
                 Json::from(kind.word)
             } else {
                 map.next_value()?
             };
             fields.insert(key, value);
         }
-        let family = family.ok_or_else(|| A::Error::missing_field("kind"))?;
-        Ok((family, fields))
+        Ok((found.ok_or_else(|| A::Error::missing_field("kind"))?, fields))
     }
 }
 

@@ -2,8 +2,8 @@
 //!
 //! Each family has one file, with an enum of its faults and a [`Kind`] for each: name, parameters, valid targets,
 //! default duration and impact. Every lookup by name goes through [`FAMILIES`]. The simulator implements a family in a
-//! file of the same name, with an exhaustive match on the enum. To add a fault, change those two files and add a
-//! scenario. To add a family, also add it to [`FAMILIES`].
+//! file of the same name, with an exhaustive match on the enum. The enums are released, so a new action has only a
+//! [`Kind`]: see [`Fault::registered`].
 //!
 //! A scenario holds a [`Fault<Draw>`](Fault), whose values may be ranges. A plan holds a [`Fault`], whose values are
 //! fixed. The target and the schedule are in the enclosing [`FaultRule`] or
@@ -23,6 +23,7 @@ mod network;
 mod operator;
 mod page;
 mod process;
+mod registered;
 mod rule;
 mod schema;
 mod start;
@@ -101,7 +102,7 @@ impl<T: Value> Fault<T> {
             Fault::Network(fault) => fault.kind(),
             Fault::Cut(fault) => fault.kind(),
             Fault::Link(fault) => fault.kind(),
-            Fault::Process(fault) => fault.kind(),
+            Fault::Process(fault) => self.registered().unwrap_or_else(|| fault.kind()),
             Fault::Disk(fault) => fault.kind(),
             Fault::Image(fault) => fault.kind(),
             Fault::Clock(fault) => fault.kind(),
@@ -147,7 +148,7 @@ impl<T: Value> Fault<T> {
     /// Returns the probe at which the fault crashes a member, if any.
     pub(crate) fn probe(&self) -> Option<&str> {
         match self {
-            Fault::Process(fault) => fault.probe(),
+            Fault::Process(fault) if self.registered().is_none() => fault.probe(),
             _ => None,
         }
     }

@@ -51,6 +51,7 @@ pub(super) static FAMILY: Family = Family {
         &RETIRE_MEMBER,
         &MOVE_MEMBER,
         &DOWNGRADE,
+        &ROLLING_RESTART,
     ],
     parse: |json| serde_json::from_value(json).map(Fault::Operator),
 };
@@ -184,6 +185,18 @@ static DOWNGRADE: Kind = Kind {
     // Each restart gets its own exemption from the availability checks.
     hinders: FaultImpact::Nothing,
     only_simulated: Some("a run with real processes has only one binary"),
+    ..Kind::DEFAULTS
+};
+
+static ROLLING_RESTART: Kind = Kind {
+    word: "rolling_restart",
+    about: "Restarts the members one by one within the fault's duration. Each gets half of its turn to stop gracefully.",
+    effect: "a restarted member served requests again",
+    usual_target: Group::All,
+    lasts: Lasts::Range(Draw::between(3 * SECOND, 10 * SECOND)),
+    read: |_| Ok(super::registered::read("rolling_restart")),
+    // Each restart gets its own exemption from the availability checks.
+    hinders: FaultImpact::Nothing,
     ..Kind::DEFAULTS
 };
 

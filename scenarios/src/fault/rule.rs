@@ -120,7 +120,7 @@ impl FaultRule {
         check::target(section, &rule, context, false)?;
         section.advise(check::spans(section, &rule, context))?;
         check::times(section, &rule, context)?;
-        check::founders(section, &rule, context)?;
+        check::founders(section, &rule, context);
         Ok(rule)
     }
 
@@ -148,7 +148,7 @@ impl FaultRule {
             then: Vec::new(),
         };
         check::target(section, &rule, context, true)?;
-        check::founders(section, &rule, context)?;
+        check::founders(section, &rule, context);
         section.advise(check::spans(section, &rule, context))?;
         Ok(rule)
     }

@@ -211,7 +211,7 @@ fn keys_that_other_settings_defeat_are_reported() {
             ("[cluster]\n[[fault]]\nkind = 'found'\nat = '1s'", "warning: `found` acts at time 0"),
             (
                 "[cluster]\nreplicas = 1\n[[fault]]\nkind = 'found'\nfounders = 3",
-                "`founders` is 3, but the number of voters is 2",
+                "warning: `founders` is 3, but the number of voters is 2",
             ),
             (
                 "[cluster]\n[[fault]]\nkind = 'kill'\ntarget = 'proxy'",

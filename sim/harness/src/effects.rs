@@ -178,6 +178,10 @@ impl FaultLedger {
         self.state().exemptions.push((None, exemption));
     }
 
+    pub(crate) fn exempt_outage(&self, member: Member, interval: Range<u64>, what: &str) {
+        self.exempt(&[member], interval, format!("{what} of {member}"), Impact::Outage);
+    }
+
     /// Exempts the clients of the proxy and the library.
     #[cfg(madsim)]
     pub(crate) fn exempt_indirect(&self, interval: Range<u64>, what: String) {
@@ -190,9 +194,11 @@ impl FaultLedger {
     /// Opens the interval of a directed test in the timeline.
     pub(crate) fn test_began(&self, test: DirectedTest, start_ns: u64) {
         let mut state = self.state();
-        state.test = Some(state.spans.len());
+        let index = state.spans.len();
+        state.test = Some(index);
         for member in self.model().members() {
-            self.model().set_impaired(member, Impairment::Targeted, true, start_ns);
+            self.model().impair(member, Impairment::Targeted, start_ns);
+            state.impaired.entry(index).or_default().push((member, Impairment::Targeted));
         }
         let (id, name) = (test.id(), test.name().to_owned());
         state.spans.push(FaultSpan { id, name, target: String::new(), start_ns, end_ns: None });
@@ -239,12 +245,7 @@ impl FaultLedger {
     /// Exempts a member that is down while its version changes.
     #[cfg(madsim)]
     pub fn restarted(&self, member: Member, from_ns: u64, to_ns: u64) {
-        self.exempt(
-            &[member],
-            from_ns..to_ns,
-            format!("version change of {member}"),
-            Impact::Outage,
-        );
+        self.exempt_outage(member, from_ns..to_ns, "version change");
     }
 
     /// Exempts a member during a maintenance call that may change the leader.
@@ -270,12 +271,7 @@ impl FaultLedger {
             for at_ns in disks.with(member, |volume, _| volume.filled()) {
                 let leader = leaders.iter().rfind(|leader| leader.at_ns <= at_ns);
                 if leader.is_some_and(|leader| leader.member == u32::from(member)) {
-                    self.exempt(
-                        &[member],
-                        at_ns..at_ns,
-                        format!("full disk of {member}"),
-                        Impact::Outage,
-                    );
+                    self.exempt_outage(member, at_ns..at_ns, "full disk");
                 }
             }
         }

@@ -79,13 +79,9 @@ pub(super) fn target(
     }))
 }
 
-/// Rejects more founders than voters, and warns of a start time that `found` would ignore.
-pub(super) fn founders(
-    section: &Section<'_>,
-    rule: &FaultRule,
-    context: ScenarioContext,
-) -> Checked {
-    let Fault::Maintenance(Maintenance::Found { founders }) = rule.fault else { return Ok(()) };
+/// Warns of a start time or a number of founders that `found` cannot follow.
+pub(super) fn founders(section: &Section<'_>, rule: &FaultRule, context: ScenarioContext) {
+    let Fault::Maintenance(Maintenance::Found { founders }) = rule.fault else { return };
     if rule.at.max_ns > 0 {
         section.warn(
             section
@@ -93,15 +89,12 @@ pub(super) fn founders(
                 .remedy("remove `at`; to postpone a step of `then`, give it a `delay`"),
         );
     }
-    if founders <= context.voters {
-        return Ok(());
+    if founders > context.voters {
+        let problem =
+            format!("`founders` is {founders}, but the number of voters is {}", context.voters);
+        let remedy = "lower `founders`, or raise `members` in [cluster]";
+        section.warn(section.complain("founders", problem).remedy(remedy));
     }
-    let problem =
-        format!("`founders` is {founders}, but the number of voters is {}", context.voters);
-    Err(section
-        .complain("founders", problem)
-        .remedy("lower `founders`, or raise `members` in [cluster]")
-        .into())
 }
 
 /// Describes the problem if the fault always exceeds the fault budget, so that every run would skip it.
@@ -213,7 +206,11 @@ impl Fault<Draw> {
     /// Returns the downtime after a `crash_at` fault.
     fn down(&self) -> Option<Draw> {
         match self {
-            Fault::Process(ProcessFault::CrashAt { down_ns, .. }) => Some(*down_ns),
+            Fault::Process(ProcessFault::CrashAt { down_ns, .. })
+                if self.registered().is_none() =>
+            {
+                Some(*down_ns)
+            }
             _ => None,
         }
     }

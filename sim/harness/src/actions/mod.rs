@@ -19,6 +19,7 @@ mod image;
 mod needs;
 pub(crate) mod operator;
 mod process;
+mod registered;
 #[cfg(madsim)]
 mod repair;
 mod shared;
@@ -62,6 +63,7 @@ pub async fn run(run: RunContext, planned: PlannedFault) {
     #[cfg(madsim)]
     let began_ns = run.environment.now_ns();
     match &planned.fault {
+        fault if fault.registered().is_some() => registered::run(&run, &planned, &resolved).await,
         Fault::Network(fault) => network::run(&run, &planned, &resolved, fault).await,
         Fault::Cut(fault) => cut::run(&run, &planned, &resolved, fault).await,
         Fault::Link(fault) => link::run(&run, &planned, &resolved, fault).await,

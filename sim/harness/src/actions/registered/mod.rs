@@ -1,0 +1,26 @@
+//! The actions that are registered by name. To add one, write a module with an [`Action`], and list it in [`ALL`].
+
+mod rolling_restart;
+
+use futures_util::future::BoxFuture;
+use mettle_scenarios::plan::PlannedFault;
+
+use crate::member::Member;
+use crate::run_context::RunContext;
+use crate::target::ResolvedTarget;
+
+const ALL: &[Action] = &[rolling_restart::ACTION];
+
+struct Action {
+    /// The name of its [`Kind`](mettle_scenarios::fault::Kind).
+    name: &'static str,
+    /// Acts on these members. The action's impairments and exemptions end when it returns.
+    run: for<'a> fn(&'a RunContext, &'a PlannedFault, &'a [Member]) -> BoxFuture<'a, ()>,
+}
+
+pub(super) async fn run(run: &RunContext, planned: &PlannedFault, resolved: &ResolvedTarget) {
+    let action = ALL.iter().find(|it| it.name == planned.fault.word());
+    let span = run.fault_begins(planned, resolved);
+    (action.expect("every kind has an action").run)(run, planned, &resolved.group).await;
+    run.fault_ends(planned, span);
+}

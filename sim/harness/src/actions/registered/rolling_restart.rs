@@ -1,0 +1,30 @@
+//! Restarts members one by one, as an orchestrator does that does not wait for them to be ready.
+
+use mettle_scenarios::plan::PlannedFault;
+
+use super::Action;
+use crate::effects::Effect;
+use crate::member::Member;
+use crate::run_context::RunContext;
+use crate::stream::FaultId;
+
+pub(super) const ACTION: Action = Action {
+    name: "rolling_restart",
+    run: |run, planned, group| Box::pin(restart(run, planned, group)),
+};
+
+async fn restart(run: &RunContext, planned: &PlannedFault, group: &[Member]) {
+    let (id, turn_ns) = (FaultId(planned.id), planned.duration_ns / group.len() as u64);
+    for &member in group {
+        let from_ns = run.environment.now_ns();
+        if from_ns < run.plan.duration_ns && run.cluster.stop(member, id) {
+            let since_ns = run.plan.duration_ns.min(from_ns + turn_ns / 2);
+            run.ledger.exempt_outage(member, from_ns..since_ns, "stop");
+            run.sleep_until(since_ns).await;
+            run.cluster.kill(member, id);
+            run.cluster.release(member, id);
+            run.ledger.effect(planned.id, Effect::Served { member, since_ns });
+        }
+        run.sleep_until(from_ns + turn_ns).await;
+    }
+}
