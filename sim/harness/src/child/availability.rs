@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use mettle_checker::history::{self, History, PlainOp, Record, Request};
+use mettle_checker::history::{self, History, PlainOp, Record, Request, Response};
 use mettle_checker::service::Scope;
 use mettle_checker::service::{
     self, Availability, Exemption, Impact, LeaderChange, Run, ServiceSettings,
@@ -60,6 +60,7 @@ pub(super) fn service_of(
         outcome.newcomers.iter().filter_map(|one| joins_late(one, *end_ns)).collect();
     let ends: Vec<Exemption> = stops.iter().chain(&late).map(end).collect();
     exemptions.extend(ends);
+    exemptions.extend(noticed_late(&exemptions, &history.records, model, &settings));
     exemptions.extend(too_slow(plan));
     exemptions.extend(behind_arbiter(plan, outcome, &history.records));
     if plan.traffic.cache_clients + plan.traffic.calls.proxy_permille > 0 {
@@ -182,6 +183,32 @@ fn of_operator(model: &Model) -> Vec<Exemption> {
             )
         })
         .collect()
+}
+
+/// Exempts a stream that is found broken when its client resumes reading, if there was a fault meanwhile.
+fn noticed_late(
+    exemptions: &[Exemption],
+    records: &[Record],
+    model: &Model,
+    settings: &ServiceSettings,
+) -> Vec<Exemption> {
+    let margin_ns = settings.silence_ns.max(settings.recovery_ns);
+    let late = |(member, unread): (Member, Range<u64>)| {
+        let noticed = unread.end..unread.end + settings.latency_ns;
+        records.iter().find(|it| {
+            matches!((&it.request, &it.response), (Request::WatchEnd(_), Some(Response::Error(_))))
+                && noticed.contains(&it.call_ns)
+        })?;
+        let cause = exemptions.iter().find(|Exemption { interval, .. }| {
+            interval.start < unread.end && unread.start < interval.end.saturating_add(margin_ns)
+        })?;
+        Some(Exemption {
+            scope: Scope::Streams(vec![member.into()]),
+            interval: unread.end..unread.end,
+            ..cause.clone()
+        })
+    };
+    model.periods(Impairment::Unread).into_iter().filter_map(late).collect()
 }
 
 /// Extends a slowdown that leaves a backlog of unanswered writes until a new write succeeds, up to a limit.

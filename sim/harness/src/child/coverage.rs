@@ -12,7 +12,7 @@ use super::Finished;
 use crate::model::Impairment;
 use crate::outcome::Convergence;
 
-/// Returns a reason for each step and directed test that the scenario's author wrote, and that never ran.
+/// Returns a reason for each step, operation and directed test that the scenario's author wrote, and that never ran.
 pub(super) fn unrun(run: Finished<'_>) -> Vec<String> {
     let Finished { plan, outcome, ledger, .. } = run;
     let required = |key| plan.floor.traffic.get(key).copied().unwrap_or(0);
@@ -45,7 +45,19 @@ pub(super) fn unrun(run: Finished<'_>) -> Vec<String> {
             planned.fault.word()
         )
     });
-    steps.chain(skipped_tests(run).filter(|_| required(Floor::NAMED_TESTS) > 0)).collect()
+    let script = plan.tape.iter().flat_map(|it| &it.steps);
+    let unsent = script.filter(|it| !ledger.model().has_begun(it.name)).map(|it| {
+        format!(
+            "operation {} did not run: its client was still busy when the traffic ended",
+            it.name
+        )
+    });
+    let unsent =
+        unsent.filter(|_| required(Floor::WRITTEN_OPERATIONS) > 0 && run.context.is_some());
+    steps
+        .chain(unsent)
+        .chain(skipped_tests(run).filter(|_| required(Floor::NAMED_TESTS) > 0))
+        .collect()
 }
 
 fn skipped_tests(

@@ -263,7 +263,10 @@ fn floor(
         .floor
         .traffic
         .iter()
-        .filter(|(it, _)| ![Floor::WRITTEN_FAULTS, Floor::NAMED_TESTS].contains(&it.as_str()))
+        .filter(|(it, _)| {
+            ![Floor::WRITTEN_FAULTS, Floor::NAMED_TESTS, Floor::WRITTEN_OPERATIONS]
+                .contains(&it.as_str())
+        })
         .map(|(word, floor)| {
             (word.as_str(), outcome.traffic.get(word).copied().unwrap_or(0), *floor)
         });

@@ -18,6 +18,7 @@ use super::credentials::Presented;
 use super::watch_progress::{StreamWatchers, WatchOver, WatcherProgress};
 use super::{Client, error_answer, from_wire, to_wire};
 use crate::member::Member;
+use crate::model::Impairment;
 use crate::recorder::{Breach, Count, WatchStream};
 
 /// The parameters of one watch stream.
@@ -225,7 +226,12 @@ impl OpenStream<'_> {
             Act::StopReading(for_ns) => {
                 self.client.recorder.count(Count::StoppedReading);
                 let left_ns = until_ns.saturating_sub(self.now_ns());
-                self.client.pause(for_ns.min(left_ns)).await;
+                let pause_ns = for_ns.min(left_ns);
+                if let Some(model) = &self.client.model {
+                    model.impair(self.member, Impairment::Unread, self.now_ns());
+                    model.restore(self.member, Impairment::Unread, self.now_ns() + pause_ns);
+                }
+                self.client.pause(pause_ns).await;
             }
             #[cfg(madsim)]
             Act::Nonsense => {

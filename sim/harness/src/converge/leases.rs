@@ -15,8 +15,11 @@ use crate::traffic::LONGEST_TTL;
 /// leases by an election timeout.
 const EXPIRY_WITHIN_NS: u64 = 12 * SECOND_NS;
 
+/// The TTL of the lease that every member must list, on a fast network (s). The run is idle until it expires.
+const LISTED_TTL: u64 = 4;
+
 /// Queries for a new lease's keys are retried until this long before it expires.
-const MARGIN_NS: u64 = 2 * SECOND_NS;
+const MARGIN_NS: u64 = SECOND_NS;
 
 /// Time after a grant at which the remaining TTL must be measurably lower than the granted TTL.
 const PASSED_NS: u64 = 3 * SECOND_NS;
@@ -33,9 +36,12 @@ impl Attempt<'_> {
     async fn lease_is_listed(&self, client: &mut Client) -> Result<(), String> {
         let members = self.members();
         let Some(&first) = members.first() else { return Ok(()) };
-        let until_ns = self.run.environment.now_ns() + LONGEST_TTL * SECOND_NS - MARGIN_NS;
+        let queries_ns =
+            16 * members.len() as u64 * self.run.plan.network.longest_latency().base_ns;
+        let ttl = LONGEST_TTL.min(LISTED_TTL + queries_ns / SECOND_NS);
+        let until_ns = self.run.environment.now_ns() + ttl * SECOND_NS - MARGIN_NS;
         let changes = self.run.observer.leader_changes();
-        let id = self.granted(client, first).await?;
+        let id = self.grant(client, first, ttl).await?;
         let granted_ns = self.run.environment.now_ns();
         let [kept, lost] = ["converge.lease.1", "converge.lease.2"].map(Blob::from);
         let put = |key: &Blob, lease| {
@@ -74,7 +80,7 @@ impl Attempt<'_> {
             let query = Request::LeaseTimeToLive(LeaseTimeToLiveRequest { id, keys: false });
             let called = client.call(*member, query, self.call_ns()).await;
             let Some(Response::LeaseTimeToLive(remaining)) = called.response() else { continue };
-            if self.run.observer.leader_changes() != changes {
+            if self.run.observer.leader_changes() != changes || remaining.ttl < 0 {
                 continue;
             }
             self.run.looked(checks::LEASE_COUNTS_DOWN);
@@ -90,7 +96,11 @@ impl Attempt<'_> {
 
     /// Grants a lease with a server-assigned id, and returns the id.
     pub(super) async fn granted(&self, client: &mut Client, member: Member) -> Result<i64, String> {
-        let grant = LeaseGrantRequest { id: 0, ttl: LONGEST_TTL as i64 };
+        self.grant(client, member, LONGEST_TTL).await
+    }
+
+    async fn grant(&self, client: &mut Client, member: Member, ttl: u64) -> Result<i64, String> {
+        let grant = LeaseGrantRequest { id: 0, ttl: ttl as i64 };
         match self.call_until_ok(client, member, Request::LeaseGrant(grant)).await? {
             Response::LeaseGrant(granted) => Ok(granted.id),
             other => Err(format!("{member} sent an unexpected response to LeaseGrant: {other:?}")),

@@ -145,6 +145,9 @@ impl Attempt<'_> {
     /// Starts every member, waits for progress, and runs the directed tests.
     async fn heal(&mut self, client: &mut Client) -> Result<(), String> {
         let tests = crate::planner::directed_tests(&self.run.plan);
+        if !tests.is_empty() {
+            self.finish_quiet_period().await;
+        }
         // `BareQuorum` and `IsolatedMember` run first, before members are restarted and learners are promoted.
         let all_run = self.run.are_all_running();
         let (mut first, rest): (Vec<_>, Vec<_>) = tests.into_iter().partition(|test| {
@@ -168,6 +171,18 @@ impl Attempt<'_> {
             self.all_vote(client).await?;
         }
         self.directed(client, &rest).await
+    }
+
+    /// If the traffic ended on a recovered cluster, waits until its last calls are due. A test would exempt them.
+    async fn finish_quiet_period(&self) {
+        let (run, plan) = (self.run, &self.run.plan);
+        let healed_ns = plan.duration_ns.saturating_sub(plan.service.recovery * run.election_ns());
+        let ends = run.ledger.spans().into_iter().map(|it| it.end_ns.unwrap_or(it.start_ns));
+        let left_ns =
+            (plan.duration_ns + plan.service.latency_ns).saturating_sub(run.environment.now_ns());
+        if cfg!(madsim) && ends.max().is_some_and(|end_ns| end_ns < healed_ns) {
+            run.sleep(std::time::Duration::from_nanos(left_ns)).await;
+        }
     }
 
     fn restart_deadline(&mut self) {

@@ -35,6 +35,8 @@ pub(crate) enum Impairment {
     Displaced,
     /// The operator has stopped it.
     Stopped,
+    /// A client is not reading its stream from the member, and so cannot notice that it has broken.
+    Unread,
 }
 
 impl Impairment {

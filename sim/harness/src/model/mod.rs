@@ -10,7 +10,7 @@ mod impairments;
 mod machines;
 
 use std::any::Any;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -18,6 +18,7 @@ use mettle_checker::context::Epoch;
 use mettle_reports::timeline::{Annotation, Topic};
 use mettle_scenarios::fault::{Fault, Maintenance};
 use mettle_scenarios::plan::Plan;
+use mettle_scenarios::tape::StepName;
 use tokio::sync::Notify;
 
 use crate::member::Member;
@@ -49,6 +50,8 @@ struct State {
     marker_prefix: Option<&'static str>,
     annotations: Vec<Annotation>,
     unchecked: Vec<String>,
+    /// The operations that have begun.
+    begun: BTreeSet<StepName>,
     /// The permissions and locks of the epochs that have ended.
     access: Vec<AccessHistory>,
     shared: Vec<Arc<dyn Any + Send + Sync>>,
@@ -119,6 +122,14 @@ impl Model {
 
     pub(crate) fn annotations(&self) -> Vec<Annotation> {
         self.state().annotations.clone()
+    }
+
+    pub(crate) fn begin_operation(&self, name: StepName) {
+        self.state().begun.insert(name);
+    }
+
+    pub(crate) fn has_begun(&self, name: StepName) -> bool {
+        self.state().begun.contains(&name)
     }
 
     /// Makes the verdict say that something was not checked, and why.

@@ -282,7 +282,7 @@ impl Durable {
         let is_sealed = |member: Member, log: &Log| {
             self.is_damaged(member) || log.last_entry().is_none_or(|last| last.term >= term)
         };
-        let sealed = self.logs.iter().filter(|(member, log)| is_sealed(**member, log)).count();
+        let sealed = self.voters().filter(|it| is_sealed(*it, &self.logs[it])).count();
         (sealed, self.quorum())
     }
 

@@ -26,10 +26,13 @@ pub(super) struct FaultFreePeriod {
 impl Check for FaultFreePeriod {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
         let Event::Probe(probe) = event else { return None };
-        // With a long latency, a healthy peer can seem silent.
-        self.is_over = self.is_over
-            || 4 * at.settings.latency_ns >= at.settings.election_ns
-            || at.model.is_any_impaired(&[Impairment::Targeted], 0);
+        if !self.is_over && 4 * at.settings.latency_ns >= at.settings.election_ns {
+            let why =
+                "false alarms about peers, because at this latency a healthy one can seem silent";
+            at.model.not_checked(why.to_owned());
+            self.is_over = true;
+        }
+        self.is_over = self.is_over || at.model.is_any_impaired(&[Impairment::Targeted], 0);
         // Each probe before the first fault exercises this check.
         at.cases.add(checks::NO_FALSE_ALARM, !self.is_over);
         report_if(!self.is_over && ALARMS.contains(&probe), checks::NO_FALSE_ALARM, || {

@@ -10,20 +10,28 @@ use mettle_server::probe::Fact;
 use super::check::{Check, Context, Event};
 use super::violation::{MaybeViolation, report_if};
 use crate::member::Member;
-use crate::model::Impairment;
+use crate::model::{Impairment, Model, Role};
 
 /// Limits the entries in each log at the end of a run.
 #[derive(Debug, Default)]
 pub(super) struct LogLength {
-    /// The last entry that each member applied while a disk fault could delay its flush.
+    /// The last entry that each member applied while a disk fault could delay its flush, or a peer needed it.
     excused: BTreeMap<Member, u64>,
+}
+
+/// An arbiter cannot send a snapshot, so it keeps the entries that a listed data member lacks.
+fn keeps_for_peer(model: &Model, member: Member) -> bool {
+    let absent =
+        model.machines(|it| it.listed.is_some() && !it.is_enabled && it.role == Role::Data);
+    !absent.is_empty() && model.machine(member).role == Role::Arbiter
 }
 
 impl Check for LogLength {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
         let Context { member, model, now_ns, .. } = *at;
         if let Event::Fact(Fact::Applied { index, .. }) = event
-            && model.is_impaired(member, &[Impairment::FaultyDisk], now_ns)
+            && (model.is_impaired(member, &[Impairment::FaultyDisk], now_ns)
+                || keeps_for_peer(model, member))
         {
             self.excused.insert(member, index);
         }

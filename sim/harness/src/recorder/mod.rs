@@ -203,7 +203,10 @@ impl Recorder {
 
     /// Returns the deadline and end time of each call, keyed by record id.
     pub fn calls(&self) -> BTreeMap<u64, Call> {
-        self.state().calls.clone()
+        let mut calls = self.state().calls.clone();
+        // Every call ends by its deadline, unless its client has dropped it.
+        calls.values_mut().for_each(|it| it.cancelled |= it.ended_ns == 0);
+        calls
     }
 
     /// Completes the record of operation `id` and returns its outcome.

@@ -32,8 +32,10 @@ struct Fences(Mutex<BTreeMap<usize, i64>>);
 fn start(run: &RunContext, tasks: &mut Tasks<'_>) {
     let relay = run.client(RELAY);
     Member::all(run.plan.members).for_each(|it| tasks.background(relay.beside().relay(it)));
+    // A script for the other clients leaves these to draw their own steps.
+    let tape = run.plan.tape.as_ref().filter(|it| it.steps.iter().any(Step::is_cache));
     for (index, client) in (0..run.plan.traffic.cache_clients as u16).zip(Step::CACHE_CLIENTS) {
-        let steps = match &run.plan.tape {
+        let steps = match tape {
             Some(tape) => tape
                 .steps
                 .iter()
@@ -92,6 +94,7 @@ async fn operate(run: &RunContext, mut client: CacheClient, candidate: &Client, 
         let Some(step) = lane().front().cloned() else { return };
         run.sleep_until(step.at_ns).await;
         lane().pop_front();
+        run.model().begin_operation(step.name);
         let name = step.name.to_string();
         match Operation::of(&step).expect("the recorded workload was validated") {
             Operation::List(from) => drop(client.list(None, from).await),

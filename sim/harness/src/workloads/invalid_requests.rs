@@ -36,9 +36,10 @@ async fn one_after_another(run: &RunContext, client: &Client) {
             1 => MalformedRequest::Unbuilt(one_of(&UNBUILT, &mut stream)),
             _ => {
                 let (wrong, code, text) = one_of(&WRONG, &mut stream);
+                let call_ns = client.now_ns();
                 let is_valid = || {
                     wrong.fits_a_downgrade()
-                        && run.model().is_any_impaired(&[Impairment::Downgrading], 0)
+                        && run.model().is_any_impaired(&[Impairment::Downgrading], call_ns)
                 };
                 if !is_valid() {
                     let response = client.ask_wrong(member, wrong, deadline_ns).await;

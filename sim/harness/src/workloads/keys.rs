@@ -249,6 +249,7 @@ impl Lane {
     /// own short deadline, the client switches to another member, unless another lane has already done so.
     async fn call(&mut self, operation: Operation, member: Member) {
         let Operation { request, patience, .. } = &operation;
+        self.group.run.model().begin_operation(operation.name);
         let called = self.client.call_for(member, request.clone(), *patience).await;
         let run = &self.group.run;
         operation_counts::count(&run.recorder, run.environment.now_ns(), &operation, &called);

@@ -1,4 +1,4 @@
-//! Runs `mettled proxy` in front of the cluster, with a watcher of all keys .
+//! Runs `mettled proxy` in front of the cluster, with a watcher of all keys.
 
 use std::net::SocketAddr;
 use std::time::Duration;

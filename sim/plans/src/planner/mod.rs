@@ -65,6 +65,11 @@ pub fn without_quiet_period(
     if scenario.floor.faults_fired.is_none() && !scenario.faults.is_empty() {
         plan.floor.traffic.insert(Floor::WRITTEN_FAULTS.to_owned(), scenario.faults.len() as u64);
     }
+    if scenario.floor.ok_operations.is_none()
+        && scenario.tape.as_ref().is_some_and(|it| !it.steps.is_empty())
+    {
+        plan.floor.traffic.insert(Floor::WRITTEN_OPERATIONS.to_owned(), 1);
+    }
     if matches!(&scenario.directed_tests, Selection::Named(tests) if !tests.is_empty()) {
         plan.floor.traffic.insert(Floor::NAMED_TESTS.to_owned(), 1);
     }

@@ -51,6 +51,7 @@ pub(super) fn compress(plan: &mut Plan) {
     // A short run has about a tenth of the writes.
     cluster.snapshot_count = cluster.snapshot_count.div_ceil(10);
     cluster.catch_up_entries /= 10;
+    cluster.retention_s = shorter(cluster.retention_s, 2);
     plan.traffic.compact_every_ns /= FACTOR;
     plan.traffic.progress_every_ns /= FACTOR;
     plan.traffic.deadline_ns /= 2;

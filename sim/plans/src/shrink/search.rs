@@ -29,6 +29,21 @@ impl Smallest {
     }
 }
 
+/// Puts back the first step of the cache clients if a change removed them all, because they would then draw new ones.
+fn keep_cache_step(before: &Plan, mut plan: Plan) -> Plan {
+    let first = |plan: &Plan| plan.tape.as_ref()?.steps.iter().find(|it| it.is_cache()).cloned();
+    if plan.traffic.cache_clients > 0
+        && first(&plan).is_none()
+        && let Some((tape, step)) = plan.tape.as_mut().zip(first(before))
+    {
+        // In its old place, so that an unchanged plan is recognized.
+        let mut old = before.tape.iter().flat_map(|it| &it.steps);
+        let index = old.position(|it| *it == step).unwrap_or(0).min(tape.steps.len());
+        tape.steps.insert(index, step);
+    }
+    plan
+}
+
 /// The reason why a search stopped early.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stop {
@@ -164,7 +179,9 @@ impl<'t> Search<'t> {
     ) -> Result<Option<usize>, Stop> {
         let from = &self.smallest;
         let changed = |place: usize| {
-            let plan = change(from, place % changes).filter(|plan| *plan != from.plan)?;
+            let plan = change(from, place % changes)
+                .map(|plan| keep_cache_step(&from.plan, plan))
+                .filter(|plan| *plan != from.plan)?;
             Some(Plan { seed: plan.seed.wrapping_add((place / changes) as u64), ..plan })
         };
         let hit = self.evaluator.first(changes * self.seeds, &changed, self.beyond_ns())?;

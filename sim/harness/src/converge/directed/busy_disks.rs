@@ -20,6 +20,8 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let (run, members) = (test.run, &test.members());
 
     let least_ns = run.plan.cluster.heartbeat_ms * MILLISECOND_NS / SYNCS_A_HEARTBEAT;
+    // The latency limits still apply, and a write waits for several fsyncs.
+    let least_ns = least_ns.min(run.plan.service.usual_latency_ns / 7);
     let until_ns = run.environment.now_ns() + ELECTIONS * run.election_ns();
     test.break_disks(&test.all(), DiskFault::SyncsAtLeast { least_ns });
     let writers =
@@ -52,8 +54,11 @@ async fn check_health(run: &RunContext, client: &Client, member: Member) {
         // A member that finds earlier damage rejects all requests and restarts. Until it has a leader again, it is
         // rightly unhealthy, and so are its followers.
         let is_repairing = run.cluster.exits().iter().any(|exit| {
-            let is_recent = exit.back_ns.is_none_or(|back_ns| back_ns >= from_ns);
-            exit.explained && is_recent && needed.contains(&Some(Member::of(exit.member)))
+            let exited = Member::of(exit.member);
+            let back_ns = run.observer.read_since(exited, exit.at_ns);
+            exit.explained
+                && back_ns.is_none_or(|it| it >= from_ns)
+                && needed.contains(&Some(exited))
         });
         let Some(health) = health.ok().filter(|_| !is_repairing) else { return };
         run.looked(checks::BUSY_DISK);

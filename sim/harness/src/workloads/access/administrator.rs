@@ -182,7 +182,7 @@ impl Actor {
             .or_else(|it| if step.is_redundant(it.message()) { Ok(None) } else { Err(it) });
         let error = result.as_ref().map_or_else(Status::message, |_| "");
         if matches!(step, Step::AddAccount(_))
-            && !run.model().is_any_impaired(&[Impairment::Downgrading], 0)
+            && !run.model().is_any_impaired(&[Impairment::Downgrading], call_ns)
         {
             run.looked(checks::AUTH_SET_UP);
             if error.ends_with("unhealthy cluster") {

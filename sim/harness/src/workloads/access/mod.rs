@@ -78,6 +78,7 @@ async fn operate(mut actor: Actor, queue: &Queue) {
             return;
         }
         queue().pop_front();
+        actor.run.model().begin_operation(step.name);
         actor.aim(step.member);
         (actor.user, actor.deadline_ns) = (operation.user, step.deadline_ns);
         // A user whose token is rejected logs in again, and retries once.

@@ -8,6 +8,7 @@ use mettle_server::node::storage::snapshot::STATE_FILE_NEW;
 use super::markers::{Ack, DIGITS, PREFIX, key};
 use super::site::Site;
 use crate::member::Member;
+use crate::model::Role;
 
 impl Site {
     /// Returns the writes found in the files that the member would open at startup.
@@ -30,23 +31,17 @@ impl Site {
         files.flat_map(|(_, bytes)| numbers(bytes)).collect()
     }
 
-    /// Returns, for each machine, the writes in any of its files.
-    fn all_copies(&self) -> Vec<BTreeSet<u32>> {
-        Member::all(self.run.plan.members).map(|member| self.search(member, |_| true)).collect()
-    }
-
     /// Checks that every acknowledged write is on some disk, unless the operator or a fault removed it.
     pub(super) fn check_copies(&mut self) {
         if Member::all(self.run.plan.members).any(|member| !self.run.atlas.is_whole(member)) {
             return self.note_removed();
         }
-        let copies = self.all_copies();
+        let copies: BTreeSet<u32> =
+            Member::all(self.run.plan.members).flat_map(|it| self.search(it, |_| true)).collect();
         let is_gone = |ack: &Ack| {
             // The response may have been in flight when the operator removed the disk.
             let is_overtaken = self.removals_ns.range(ack.call_ns..=ack.return_ns).next().is_some();
-            !is_overtaken
-                && !self.removed.contains(&ack.number)
-                && !copies.iter().any(|held| held.contains(&ack.number))
+            !is_overtaken && !self.removed.contains(&ack.number) && !copies.contains(&ack.number)
         };
         self.run.looked(checks::LAST_COPY);
         if let Some(ack) = self.markers.acks().into_iter().find(is_gone) {
@@ -70,8 +65,10 @@ impl Site {
 
     pub(super) fn note_removed(&mut self) {
         let acks = self.markers.acks();
+        // An arbiter drops the entries that the data members had, so it keeps no write alive.
+        let stores = self.model().machines(|it| it.role != Role::Arbiter).into_iter();
         let known: BTreeSet<u32> =
-            self.all_copies().iter().flat_map(|held| committed(held, &acks)).collect();
+            stores.flat_map(|it| committed(&self.search(it, |_| true), &acks)).collect();
         self.removed
             .extend(acks.iter().map(|ack| ack.number).filter(|number| !known.contains(number)));
     }

@@ -16,9 +16,15 @@ pub(super) async fn run(site: &mut Site, group: &[Member]) -> bool {
     site.start(group);
     site.run.sleep_until(unmounted_ns + site.action.duration_ns).await;
     site.kill(group);
-    // A member that was repaired meanwhile has a new WAL, which the mount replaces with an old one.
+    // A member that was repaired or founded a cluster meanwhile has a new WAL, which the mount replaces with an old one.
     let mut repaired = group.to_vec();
-    repaired.retain(|it| site.run.observer.began_since(*it, unmounted_ns).is_some());
+    repaired.retain(|it| {
+        site.run
+            .observer
+            .began_since(*it, unmounted_ns)
+            .or(site.markers.served_since(*it, unmounted_ns))
+            .is_some()
+    });
     for &member in &repaired {
         super::epochs::end(&site.run);
         site.forget(member, Some(site.fewest_voters(member)));
