@@ -2,14 +2,15 @@
 //!
 //! Without `cfg(madsim)` the members are real processes (see `machine`), but the interface is the same.
 
-use mettle_scenarios::checks;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use mettle_platform::BoxFuture;
 pub use mettle_scenarios::checks::HANDED_OVER;
 use mettle_scenarios::fault::{Fault, NetworkFault, Reset, Trigger};
 use mettle_scenarios::plan::{Plan, PlannedFault};
+use mettle_scenarios::{checks, time::MILLISECOND};
 use tonic::Status;
 
 use crate::client::{self, Client, ClientEnv, Transport};
@@ -33,7 +34,6 @@ use crate::stream::FaultId;
 use crate::target::{ClusterView, ResolvedTarget};
 use crate::trace::Kind;
 use crate::traffic::WorkloadRecorder;
-use mettle_platform::BoxFuture;
 
 /// The components of a run. Clones share the same state.
 #[derive(Clone)]
@@ -63,6 +63,15 @@ pub struct RunContext {
 impl RunContext {
     pub(crate) fn model(&self) -> &Model {
         self.ledger.model()
+    }
+
+    /// Returns the time on the global clock.
+    pub(crate) fn now_ns(&self) -> u64 {
+        self.environment.now_ns()
+    }
+
+    pub(crate) fn election_ns(&self) -> u64 {
+        self.plan.cluster.election_ms * MILLISECOND
     }
 
     /// Runs `task` in each epoch until it completes in one. It is cancelled when its epoch ends.
@@ -104,15 +113,19 @@ impl RunContext {
     /// Sleeps until `at_ns` on the global clock, but no later than the end of the workload.
     pub async fn sleep_until(&self, at_ns: u64) {
         let at_ns = at_ns.min(self.plan.duration_ns);
-        let now_ns = self.environment.now_ns();
+        let now_ns = self.now_ns();
         if at_ns > now_ns {
-            self.sleep(Duration::from_nanos(at_ns - now_ns)).await;
+            self.sleep_ns(at_ns - now_ns).await;
         }
     }
 
     /// Sleeps for at least 1 ms on the global clock, which clock faults do not affect.
     pub async fn sleep(&self, duration: Duration) {
         self.environment.sleep(duration).await;
+    }
+
+    pub(crate) async fn sleep_ns(&self, duration_ns: u64) {
+        self.sleep(Duration::from_nanos(duration_ns)).await;
     }
 
     /// Returns whether members send watch progress notifications within a second or two. A real server takes minutes.
@@ -141,7 +154,7 @@ impl RunContext {
 
     /// Exempts members from the availability checks from `from_ns` until now, because of the current directed test.
     pub fn exempt_since(&self, members: &[Member], from_ns: u64) {
-        self.ledger.froze(members, from_ns, self.environment.now_ns());
+        self.ledger.froze(members, from_ns, self.now_ns());
     }
 
     /// Counts one evaluation of a check that could have failed, for coverage reporting.
@@ -151,7 +164,15 @@ impl RunContext {
 
     /// Reports a violation of a check at the current time.
     pub fn broken(&self, rule: &'static str, reason: String) {
-        self.recorder.broken(Breach { rule, reason, at_ns: self.environment.now_ns() });
+        self.recorder.broken(Breach { rule, reason, at_ns: self.now_ns() });
+    }
+
+    /// Counts a case of a check, and reports a violation unless it holds.
+    pub(crate) fn verify(&self, check: &'static str, holds: bool, reason: String) {
+        self.looked(check);
+        if !holds {
+            self.broken(check, reason);
+        }
     }
 
     /// Awaits a `MoveLeader` call. If it succeeds, checks that the transferee has been elected.
@@ -167,22 +188,18 @@ impl RunContext {
         order.await?;
         // After two elections, the transferee may have won and lost leadership again.
         let elections = self.observer.leader_changes() - before;
-        if !is_checked || elections >= 2 {
-            return Ok(());
-        }
-        self.looked(checks::HANDED_OVER);
-        if self.observer.leader() != Some(transferee) {
-            self.broken(
-                checks::HANDED_OVER,
-                format!("MoveLeader succeeded on {leader}, but the transferee {transferee} has not been elected"),
+        if is_checked && elections < 2 {
+            let reason = format!(
+                "MoveLeader succeeded on {leader}, but the transferee {transferee} has not been elected"
             );
+            self.verify(checks::HANDED_OVER, self.observer.leader() == Some(transferee), reason);
         }
         Ok(())
     }
 
     /// Adds a line to the trace. The text becomes part of the event hash.
     pub fn note(&self, kind: Kind, text: std::fmt::Arguments<'_>) {
-        self.environment.trace.record(self.environment.now_ns(), None, kind, text);
+        self.environment.trace.record(self.now_ns(), None, kind, text);
     }
 
     /// Returns the current state of the members, for resolving a fault's target.
@@ -199,21 +216,15 @@ impl RunContext {
     /// Records that a fault starts, and fires the triggers that wait for it.
     pub fn fault_begins(&self, planned: &PlannedFault, resolved: &ResolvedTarget) -> Span {
         let (id, name) = (planned.id, planned.fault.word());
-        self.note(
-            Kind::Fault,
-            format_args!("{id} {name} begins: {}", target_name(planned, resolved)),
-        );
+        let target = target_name(planned, resolved);
+        self.note(Kind::Fault, format_args!("{id} {name} begins: {target}"));
         #[cfg(madsim)]
         {
             // A crash has already stopped its targets.
             let members = [&self.cluster.running()[..], &resolved.group].concat();
-            self.ledger.count_pairs(
-                name,
-                &self.observer.states_of(&members),
-                self.environment.now_ns(),
-            );
+            self.ledger.count_pairs(name, &self.observer.states_of(&members), self.now_ns());
         }
-        let span = self.ledger.fired(planned, resolved, self.environment.now_ns());
+        let span = self.ledger.fired(planned, resolved, self.now_ns());
         self.observer.happened(&RunEvent::Began(id));
         self.observer.happened(&RunEvent::Rare);
         if let Some(name) = &planned.name {
@@ -231,7 +242,7 @@ impl RunContext {
             Fault::Disk(_) => self.environment.disk.effect(FaultId(id)).slow_until_ns,
             _ => 0,
         };
-        let now_ns = self.environment.now_ns();
+        let now_ns = self.now_ns();
         self.ledger.healed(span, now_ns.max(slow_until_ns));
         if let Fault::Network(NetworkFault::Reset { how: Reset::HalfOpen | Reset::Silent }) =
             planned.fault

@@ -95,8 +95,7 @@ impl Client {
         }
         let (account, at_ns) = (self.account(self.takes_certificate()), self.now_ns());
         if is_denial(error) && (account.is_none() || sent.token.is_some()) {
-            let at =
-                if self.is_indirect() { "the proxy".to_owned() } else { sent.member.to_string() };
+            let at = self.destination(sent.member);
             let reason = format!(
                 "a client with every permission was denied: {what} by {} at {at} failed with {error:?}",
                 self.number

@@ -64,7 +64,7 @@ use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_checker::history::{Outcome, Request, Response, RpcError};
 use mettle_platform::transport::{Channel, Dial, never_sent};
 use mettle_platform::{Clock, Net, timeout};
-use tonic::{Status, Streaming};
+use tonic::{Status, Streaming, metadata::MetadataValue};
 
 use crate::host::{ClientNumber, HTTP_PORT, Host};
 use crate::member::Member;
@@ -155,6 +155,11 @@ impl Client {
     /// Returns whether the proxy chooses the member that serves this client.
     pub(crate) fn is_indirect(&self) -> bool {
         self.proxy.is_some()
+    }
+
+    /// Names the receiver of a call to `member`.
+    pub(crate) fn destination(&self, member: Member) -> String {
+        if self.is_indirect() { "the proxy".to_owned() } else { member.to_string() }
     }
 
     fn new_process(&self) -> u64 {
@@ -398,7 +403,12 @@ fn opened<T>(answer: tonic::Response<T>) -> (T, Dial) {
     (answer.into_inner(), dial.expect("the channel tags every response with its connection"))
 }
 
-fn timed<T>(message: T, deadline_ns: u64) -> tonic::Request<T> {
+fn with_leader<T>(mut request: tonic::Request<T>) -> tonic::Request<T> {
+    request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
+    request
+}
+
+pub(crate) fn timed<T>(message: T, deadline_ns: u64) -> tonic::Request<T> {
     let mut request = tonic::Request::new(message);
     request.set_timeout(Duration::from_nanos(deadline_ns));
     request

@@ -3,10 +3,9 @@
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_api::etcdserverpb::lease_client::LeaseClient;
-use tonic::metadata::MetadataValue;
 use tonic::{Status, Streaming};
 
-use super::{Client, timed};
+use super::{Client, timed, with_leader};
 use crate::member::Member;
 
 impl Client {
@@ -51,9 +50,4 @@ impl Client {
         let asked = with_leader(timed(get, deadline_ns));
         KvClient::new(self.channel(member)).range(asked).await.is_ok()
     }
-}
-
-fn with_leader<T>(mut request: tonic::Request<T>) -> tonic::Request<T> {
-    request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
-    request
 }

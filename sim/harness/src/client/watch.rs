@@ -4,19 +4,15 @@ use std::time::Duration;
 
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::watch_client::WatchClient;
-use mettle_checker::history::{
-    Request, RpcError, StreamRef, WatchCancelRequest, WatchCreateRequest,
-};
-use mettle_platform::timeout;
+use mettle_checker::history::{Request, StreamRef, WatchCancelRequest, WatchCreateRequest};
 use mettle_scenarios::checks;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::Streaming;
-use tonic::metadata::MetadataValue;
+use tonic::{Status, Streaming};
 
 use super::credentials::Presented;
 use super::watch_progress::{StreamWatchers, WatchOver, WatcherProgress};
-use super::{Client, error_answer, from_wire, to_wire};
+use super::{Client, error_answer, from_wire, to_wire, with_leader};
 use crate::member::Member;
 use crate::model::Impairment;
 use crate::recorder::{Breach, Count, WatchStream};
@@ -38,6 +34,14 @@ pub struct WatchSession {
     pub needs_leader: bool,
     /// Timeout for opening the stream (ns).
     pub deadline_ns: u64,
+}
+
+impl WatchSession {
+    /// Returns a session with one watcher, which only reads and then drops the stream.
+    pub(crate) fn of(at: Member, watch: WatchCreateRequest, until_ns: u64, open_ns: u64) -> Self {
+        let (member, requests, acts, deadline_ns) = (at, vec![watch], Vec::new(), open_ns);
+        Self { member, requests, acts, until_ns, cancel: false, needs_leader: false, deadline_ns }
+    }
 }
 
 /// An action on a watch stream, scheduled for a given time.
@@ -79,22 +83,21 @@ impl Client {
         let WatchSession { member, requests, acts, until_ns, cancel, needs_leader, deadline_ns } =
             listen;
         let (asks, asked) = mpsc::channel(REQUEST_QUEUE_LEN);
-        let watching = StreamWatchers::default();
+        let member = self.serving(member);
         let mut line = OpenStream {
-            presented: self.present(self.serving(member)),
-            member: self.serving(member),
-            stream: self.recorder.stream(),
+            presented: self.present(member),
+            on: WatchStream { process: self.process, member, stream: self.recorder.stream() },
             client: self,
             asks: Some(asks),
-            watching,
+            watching: StreamWatchers::default(),
             needs_leader,
         };
         for request in requests {
             line.watch(request);
         }
-        let mut answers = match line.open(asked, Duration::from_nanos(deadline_ns)).await {
+        let mut answers = match line.open(asked, deadline_ns).await {
             Ok(answers) => answers,
-            Err(error) => return line.over(error),
+            Err(error) => return line.over(Some(error)),
         };
         let mut acts = acts.into_iter().peekable();
         loop {
@@ -105,7 +108,7 @@ impl Client {
                     heard(&line.watching.heard);
                     return line.over(None);
                 }
-                Step::Over(error) => return line.over(error),
+                Step::Over(error) => return line.over(Some(error)),
                 Step::Time if line.now_ns() >= until_ns => break,
                 Step::Time => {
                     if let Some(TimedAct { act, .. }) = acts.next() {
@@ -125,11 +128,6 @@ impl Client {
     }
 }
 
-/// Builds the error to record when a stream ends unexpectedly without a gRPC error status.
-fn ended(code: &str, message: &str) -> RpcError {
-    RpcError { code: code.to_owned(), message: message.to_owned() }
-}
-
 /// The error with which etcd ends `hasleader` streams when there is no leader.
 const NO_LEADER: &str = "etcdserver: no leader";
 
@@ -143,8 +141,7 @@ const CANCEL_WAIT_NS: u64 = 200_000_000;
 struct OpenStream<'a> {
     client: &'a mut Client,
     presented: Presented,
-    member: Member,
-    stream: u64,
+    on: WatchStream,
     /// The queue of outgoing requests; `None` once the client has half-closed the stream.
     asks: Option<mpsc::Sender<pb::WatchRequest>>,
     watching: StreamWatchers,
@@ -157,8 +154,8 @@ enum Step {
     Answer,
     /// A response arrived and ended the last watcher.
     LastOver,
-    /// The stream ended, possibly with an error.
-    Over(Option<RpcError>),
+    /// The stream ended.
+    Over(Status),
     /// The wait timed out.
     Time,
 }
@@ -166,11 +163,6 @@ enum Step {
 impl OpenStream<'_> {
     fn now_ns(&self) -> u64 {
         self.client.now_ns()
-    }
-
-    fn on(&self) -> WatchStream {
-        let OpenStream { client, member, stream, .. } = self;
-        WatchStream { process: client.process, member: *member, stream: *stream }
     }
 
     /// Queues a message. Returns false if the queue is full or closed.
@@ -182,13 +174,13 @@ impl OpenStream<'_> {
     fn ask(&self, message: pb::WatchRequest, request: Request) -> bool {
         let sent = self.send(message);
         if sent {
-            self.client.recorder.sent(self.on(), self.now_ns(), request);
+            self.client.recorder.sent(self.on, self.now_ns(), request);
         }
         sent
     }
 
     fn watch(&mut self, mut request: WatchCreateRequest) {
-        request.stream = self.stream;
+        request.stream = self.on.stream;
         if self.ask(to_wire::watch_create(&request), Request::WatchCreate(request)) {
             self.watching.asked();
             if self.watching.heard.len() > 1 {
@@ -199,7 +191,7 @@ impl OpenStream<'_> {
 
     fn cancel(&mut self, place: usize) -> bool {
         let Some(watch_id) = self.watching.cancels(place) else { return false };
-        let cancel = WatchCancelRequest { stream: self.stream, watch_id };
+        let cancel = WatchCancelRequest { stream: self.on.stream, watch_id };
         let sent = self.ask(to_wire::watch_cancel(watch_id), Request::WatchCancel(cancel));
         if sent {
             self.watching.cancel_sent(place);
@@ -216,7 +208,7 @@ impl OpenStream<'_> {
     async fn act(&mut self, act: Act, until_ns: u64) {
         match act {
             Act::Progress => {
-                let progress = Request::WatchProgress(StreamRef { stream: self.stream });
+                let progress = Request::WatchProgress(StreamRef { stream: self.on.stream });
                 self.ask(to_wire::watch_progress(), progress);
             }
             Act::Watch(request) => self.watch(request),
@@ -228,8 +220,8 @@ impl OpenStream<'_> {
                 let left_ns = until_ns.saturating_sub(self.now_ns());
                 let pause_ns = for_ns.min(left_ns);
                 if let Some(model) = &self.client.model {
-                    model.impair(self.member, Impairment::Unread, self.now_ns());
-                    model.restore(self.member, Impairment::Unread, self.now_ns() + pause_ns);
+                    model.impair(self.on.member, Impairment::Unread, self.now_ns());
+                    model.restore(self.on.member, Impairment::Unread, self.now_ns() + pause_ns);
                 }
                 self.client.pause(pause_ns).await;
             }
@@ -243,7 +235,8 @@ impl OpenStream<'_> {
         }
     }
 
-    fn over(self, error: Option<RpcError>) -> Vec<WatcherProgress> {
+    fn over(self, status: Option<Status>) -> Vec<WatcherProgress> {
+        let error = status.as_ref().map(error_answer);
         let lacks_leader = error.as_ref().is_some_and(|error| error.message == NO_LEADER);
         if !self.needs_leader {
             self.client.recorder.looked(checks::NO_LEADER_UNASKED);
@@ -251,33 +244,30 @@ impl OpenStream<'_> {
         if lacks_leader && !self.needs_leader {
             let reason = format!(
                 "{} ended a watch stream with \"no leader\", although the client did not set hasleader",
-                self.member
+                self.on.member
             );
             let at_ns = self.now_ns();
             self.client.recorder.broken(Breach { rule: checks::NO_LEADER_UNASKED, reason, at_ns });
         }
         let error = error.filter(|error| !self.client.must_reopen(&error.message));
-        self.client.recorder.stream_over(self.on(), self.now_ns(), error);
+        self.client.recorder.stream_over(self.on, self.now_ns(), error);
         self.watching.heard
     }
 
     async fn open(
         &self,
         asked: mpsc::Receiver<pb::WatchRequest>,
-        limit: Duration,
-    ) -> Result<Streaming<pb::WatchResponse>, Option<RpcError>> {
-        let channel = self.client.converted(self.member);
+        limit_ns: u64,
+    ) -> Result<Streaming<pb::WatchResponse>, Status> {
+        let channel = self.client.converted(self.on.member);
         let mut client = WatchClient::new(channel).max_decoding_message_size(usize::MAX);
         let mut requests = tonic::Request::new(ReceiverStream::new(asked));
         if self.needs_leader {
-            requests.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
+            requests = with_leader(requests);
         }
-        let opening = client.watch(requests);
-        match timeout(&*self.client.place.clock, limit, opening).await {
-            Ok(Ok(answers)) => Ok(answers.into_inner()),
-            Ok(Err(status)) => Err(Some(error_answer(&status))),
-            Err(_) => Err(Some(ended("DeadlineExceeded", "the stream did not open in time"))),
-        }
+        let late = || Status::deadline_exceeded("the stream did not open in time");
+        let opened = self.client.within(limit_ns, client.watch(requests)).await;
+        Ok(opened.ok_or_else(late)??.into_inner())
     }
 
     /// Waits for the next response, at most until `until_ns`.
@@ -291,8 +281,8 @@ impl OpenStream<'_> {
         let answer = match answer {
             Ok(Some(answer)) => from_wire::watch(answer, self.client.recorder.values()),
             // The server must never end a watch stream cleanly, so record that as an error.
-            Ok(None) => return Step::Over(Some(ended("Ok", "the server ended the stream"))),
-            Err(status) => return Step::Over(Some(error_answer(&status))),
+            Ok(None) => return Step::Over(Status::ok("the server ended the stream")),
+            Err(status) => return Step::Over(status),
         };
         if answer.canceled {
             self.client.rejected(&self.presented, "watch", &answer.cancel_reason);
@@ -309,10 +299,10 @@ impl OpenStream<'_> {
         if cfg!(madsim) && self.watching.follows_a_cancel(&answer) {
             recorder.looked(checks::WATCH_CANCEL);
         }
-        recorder.arrived(self.on(), self.now_ns(), answer);
+        recorder.arrived(self.on, self.now_ns(), answer);
         // etcd does not guarantee this order, so the rule applies only in simulation.
         if let Some(id) = self.watching.passed_over().filter(|_| cfg!(madsim)) {
-            let member = self.member;
+            let member = self.on.member;
             let reason = format!(
                 "{member} ignored the cancel request for watcher {id} but responded to a later request"
             );

@@ -48,7 +48,7 @@ impl MinimalQuorum {
         for member in &members {
             run.cluster.raise(*member);
         }
-        let from_ns = run.environment.now_ns();
+        let from_ns = run.now_ns();
         Some(MinimalQuorum { members, rest, from_ns })
     }
 

@@ -1,17 +1,16 @@
 //! Checks the streams of the proxy and of `mettle-client` on the idle cluster.
 
-use std::time::Duration;
-
 use futures_util::future::join_all;
 use mettle_api::etcdserverpb::watch_request::RequestUnion;
 use mettle_api::etcdserverpb::{
     self as pb, kv_client::KvClient, lease_client::LeaseClient, watch_client::WatchClient,
 };
 use mettle_scenarios::checks;
+use mettle_scenarios::time::SECOND;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{StreamExt as _, iter, once, pending};
 
-use super::{MILLISECOND_NS, RETRY_NS, put};
+use super::{RETRY_NS, put};
 use crate::client::{Client, ClientProcesses, Route, watch_request};
 use crate::host::{ClientNumber, Host};
 use crate::member::Member;
@@ -20,7 +19,7 @@ use crate::run_context::RunContext;
 use crate::stream::FaultId;
 
 /// The manual promises a return to the cache after about 2 s.
-const LIMIT_NS: u64 = 6_000 * MILLISECOND_NS;
+const LIMIT_NS: u64 = 6 * SECOND;
 const STREAMS: i64 = 16;
 
 pub(super) async fn check(run: &RunContext, client: &Client, members: &[Member]) {
@@ -43,27 +42,17 @@ pub(super) async fn check(run: &RunContext, client: &Client, members: &[Member])
 
 /// Cuts the proxy off from the member that has its keep-alive stream. The stream must end before pings would end it.
 async fn fail_over(run: &RunContext, client: &Client, members: &[Member]) -> Option<()> {
-    let (net, cut, election_ns) = (
-        &run.environment.net,
-        FaultId(u32::MAX - 1),
-        run.plan.cluster.election_ms * MILLISECOND_NS,
-    );
+    let (net, cut, election_ns) = (&run.environment.net, FaultId(u32::MAX - 1), run.election_ns());
     let lists =
         join_all(members.iter().map(|it| client.member_list(*it, true, election_ns / 2))).await;
     let ids: Vec<u64> =
         lists.into_iter().map(|it| Some(it.ok()?.header?.member_id)).collect::<Option<_>>()?;
+    let mut leases = LeaseClient::new(client.converted(members[0]));
     let requests = once(pb::LeaseKeepAliveRequest { id: i64::MAX }).chain(pending());
-    let mut responses = LeaseClient::new(client.converted(members[0]))
-        .lease_keep_alive(requests)
-        .await
-        .ok()?
-        .into_inner();
+    let mut responses = leases.lease_keep_alive(requests).await.ok()?.into_inner();
     let id = client.first(&mut responses, LIMIT_NS).await.ok()?.header?.member_id;
-    let (member, from_ns, elections) = (
-        members[ids.iter().position(|it| *it == id)?],
-        client.now_ns(),
-        run.observer.leader_changes(),
-    );
+    let member = members[ids.iter().position(|it| *it == id)?];
+    let (from_ns, elections) = (client.now_ns(), run.observer.leader_changes());
     net.inject(cut, Host::Member(member), Host::Client(ClientNumber::PROXY), LinkFault::Cut);
     // The probe in progress and the next take at most 1.6 request timeouts.
     let ended = client.first(&mut responses, 4 * election_ns).await;
@@ -72,7 +61,10 @@ async fn fail_over(run: &RunContext, client: &Client, members: &[Member]) -> Opt
         .exempt_indirect(from_ns..client.now_ns(), format!("cut between the proxy and {member}"));
     (run.observer.leader_changes() == elections).then(|| run.looked(checks::PROXY_LEAVES))?;
     if ended.err()?.code() != tonic::Code::Unavailable {
-        run.broken(checks::PROXY_LEAVES, format!("the proxy did not end a stream on a silent member with Unavailable: {member} sent nothing for two request timeouts"));
+        let reason = format!(
+            "the proxy did not end a stream on a silent member with Unavailable: {member} sent nothing for two request timeouts"
+        );
+        run.broken(checks::PROXY_LEAVES, reason);
     }
     Some(())
 }
@@ -83,19 +75,13 @@ async fn move_and_return(run: &RunContext, client: &Client, any: Member) -> Opti
     let send = |request| requests.try_send(pb::WatchRequest { request_union: Some(request) }).ok();
     let returns = || client.metric(any, "mettle_proxy_returned_watch_streams_total");
     let before = returns().await?;
-    let mut responses = WatchClient::new(channel.clone())
-        .watch(ReceiverStream::new(queue))
-        .await
-        .ok()?
-        .into_inner();
+    let mut watches = WatchClient::new(channel.clone());
+    let mut responses = watches.watch(ReceiverStream::new(queue)).await.ok()?.into_inner();
     // A cached key, one that may be outside the cache, and a range that only the cluster rejects.
     for (key, end) in [("k", ""), ("other", ""), ("b", "a")] {
         send(watch_request(key, end).request_union?)?;
-        client
-            .first(&mut responses, LIMIT_NS)
-            .await
-            .ok()
-            .filter(|it| it.canceled != end.is_empty())?;
+        let created = client.first(&mut responses, LIMIT_NS).await.ok()?;
+        (created.canceled != end.is_empty()).then_some(())?;
     }
     send(RequestUnion::ProgressRequest(pb::WatchProgressRequest {}))?;
     run.looked(checks::PROXY_PROGRESS);
@@ -110,16 +96,13 @@ async fn move_and_return(run: &RunContext, client: &Client, any: Member) -> Opti
         // Only an open stream with a valid token returns.
         let next = client.first(&mut responses, 3 * RETRY_NS).await;
         next.err().is_none_or(|it| it.code() == tonic::Code::DeadlineExceeded).then_some(())?;
-        KvClient::new(channel.clone())
-            .range(pb::RangeRequest { key: "k".into(), ..Default::default() })
-            .await
-            .ok()?;
+        let get = pb::RangeRequest { key: "k".into(), ..Default::default() };
+        KvClient::new(channel.clone()).range(get).await.ok()?;
         if client.now_ns() > until_ns {
-            run.broken(
-                checks::PROXY_RETURNS,
+            let reason =
                 "a watch stream did not return to the proxy's cache, which holds all its keys"
-                    .to_owned(),
-            );
+                    .to_owned();
+            run.broken(checks::PROXY_RETURNS, reason);
             break;
         }
     }
@@ -143,24 +126,18 @@ async fn stall(run: &RunContext, writer: &mut Client, any: Member) {
 
 /// Drops watch responses whose request streams stay open, as a candidate does, and counts the member's streams.
 async fn drop_streams(run: &RunContext, client: &Client, member: Member) -> Option<()> {
-    let (env, mut stream) = (
-        run.client_env(ClientNumber::auxiliary(55)),
-        run.environment.streams.open("dropped streams", 0, 0),
-    );
+    let env = run.client_env(ClientNumber::auxiliary(55));
+    let mut stream = run.environment.streams.open("dropped streams", 0, 0);
     let endpoint = Route::Only(member)
         .connect(&env, &run.plan, run.model(), &mut stream)
         .endpoint()
         .await
         .ok()?;
-    let open = |_| async {
-        WatchClient::new(endpoint.clone())
-            .watch(once(watch_request("k", "")).chain(pending()))
-            .await
-            .ok()
-    };
+    let requests = || once(watch_request("k", "")).chain(pending());
+    let open = |_| async { WatchClient::new(endpoint.clone()).watch(requests()).await.ok() };
     let responses: Vec<_> =
         join_all((0..STREAMS).map(open)).await.into_iter().collect::<Option<_>>()?;
-    run.sleep(Duration::from_nanos(RETRY_NS)).await;
+    run.sleep_ns(RETRY_NS).await;
     let count = || client.metric(member, "etcd_debugging_mvcc_watch_stream_total");
     let (peak, until_ns) = (count().await?, client.now_ns() + LIMIT_NS);
     drop(responses);
@@ -168,7 +145,10 @@ async fn drop_streams(run: &RunContext, client: &Client, member: Member) -> Opti
     // Other clients may open a few meanwhile.
     while count().await? > peak - STREAMS / 2 {
         if client.now_ns() > until_ns {
-            run.broken(checks::STREAMS_END, format!("watch streams stay open after their client has dropped them: {member} keeps most of {STREAMS}"));
+            let reason = format!(
+                "watch streams stay open after their client has dropped them: {member} keeps most of {STREAMS}"
+            );
+            run.broken(checks::STREAMS_END, reason);
             break;
         }
         client.pause(RETRY_NS).await;

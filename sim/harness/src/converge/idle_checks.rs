@@ -1,23 +1,21 @@
 //! Checks that idle members free the resources of finished work and seal their WALs.
 
-use std::time::Duration;
-
 use futures_util::future::join;
-use mettle_scenarios::checks;
+use mettle_scenarios::{checks, time::MILLISECOND};
 
-use super::{MILLISECOND_NS, RETRY_NS};
+use super::RETRY_NS;
 use crate::member::Member;
 use crate::observe::LeakContext;
 use crate::run_context::RunContext;
 
 /// Time allowed after the idle period to free everything, since a member must first notice that a client disconnected.
-const TIMEOUT_NS: u64 = 2_000 * MILLISECOND_NS;
+const TIMEOUT_NS: u64 = 2_000 * MILLISECOND;
 
 /// Delay from the start of the idle period to the first WAL inspection. Most WALs are sealed by then.
-const FIRST_INSPECTION_NS: u64 = 800 * MILLISECOND_NS;
+const FIRST_INSPECTION_NS: u64 = 800 * MILLISECOND;
 
 /// A WAL counts as idle after this long without a write.
-const IDLE_NS: u64 = 1_100 * MILLISECOND_NS;
+const IDLE_NS: u64 = 1_100 * MILLISECOND;
 
 /// Samples the members' resource usage during the idle period, and checks for leaks afterwards. `listening` lasts for
 /// that period, and returns the member of each watcher that it closed.
@@ -28,7 +26,7 @@ pub(super) async fn look(
 ) {
     run.observer.ask_what_is_left();
     let (gone, ()) = join(listening, inspect_wals(run, members)).await;
-    let left_ns = run.environment.now_ns();
+    let left_ns = run.now_ns();
     let of = |member: Member| LeakContext {
         watchers: gone.iter().filter(|left| **left == member).count(),
         newcomers: run.recorder.watchers_since(member, left_ns - RETRY_NS),
@@ -42,17 +40,17 @@ pub(super) async fn look(
         let leftovers = run.observer.leftovers();
         let mut left = members.iter().filter_map(|member| leftovers.of(*member, of(*member)));
         let Some(reason) = left.next() else { return };
-        if run.environment.now_ns() >= left_ns + TIMEOUT_NS {
+        if run.now_ns() >= left_ns + TIMEOUT_NS {
             return run.broken(checks::NOTHING_LEFT, reason);
         }
-        run.sleep(Duration::from_nanos(RETRY_NS / 2)).await;
+        run.sleep_ns(RETRY_NS / 2).await;
     }
 }
 
 /// Inspects the WALs twice. A WAL that was not written in between must be sealed.
 async fn inspect_wals(run: &RunContext, members: &[Member]) {
     for wait_ns in [FIRST_INSPECTION_NS, IDLE_NS] {
-        run.sleep(Duration::from_nanos(wait_ns)).await;
+        run.sleep_ns(wait_ns).await;
         run.observer.look_at_tails(members);
     }
 }

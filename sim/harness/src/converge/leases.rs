@@ -2,69 +2,59 @@
 
 use mettle_checker::history::{
     Blob, LeaseGrantRequest, LeaseLeasesRequest, LeaseTimeToLiveRequest, PutRequest, Request,
-    RequestOp, Response, TxnRequest,
+    RequestOp, Response,
 };
 use mettle_scenarios::checks;
+use mettle_scenarios::time::SECOND;
 
-use super::{Attempt, RETRY_NS, SECOND_NS};
+use super::{Attempt, RETRY_NS};
 use crate::client::Client;
 use crate::member::Member;
-use crate::traffic::LONGEST_TTL;
+use crate::traffic::{LONGEST_TTL, build};
 
 /// Maximum time from the end of a lease's TTL to its revocation. It allows for new leaders, each of which extends
 /// leases by an election timeout.
-const EXPIRY_WITHIN_NS: u64 = 12 * SECOND_NS;
+const EXPIRY_WITHIN_NS: u64 = 12 * SECOND;
 
 /// The TTL of the lease that every member must list, on a fast network (s). The run is idle until it expires.
 const LISTED_TTL: u64 = 4;
 
 /// Queries for a new lease's keys are retried until this long before it expires.
-const MARGIN_NS: u64 = SECOND_NS;
+const MARGIN_NS: u64 = SECOND;
 
 /// Time after a grant at which the remaining TTL must be measurably lower than the granted TTL.
-const PASSED_NS: u64 = 3 * SECOND_NS;
+const PASSED_NS: u64 = 3 * SECOND;
 
 impl Attempt<'_> {
-    /// Checks that all members report a new lease, then waits until all leases have expired.
-    pub(super) async fn leases(&self, client: &mut Client) -> Result<(), String> {
-        self.lease_is_listed(client).await?;
-        self.leases_expire(client).await
-    }
-
     /// Grants a lease, attaches two keys in one transaction, and detaches one. Every member must then list the lease
     /// with the remaining key.
-    async fn lease_is_listed(&self, client: &mut Client) -> Result<(), String> {
+    pub(super) async fn lease_is_listed(&self, client: &mut Client) -> Result<(), String> {
         let members = self.members();
         let Some(&first) = members.first() else { return Ok(()) };
         let queries_ns =
             16 * members.len() as u64 * self.run.plan.network.longest_latency().base_ns;
-        let ttl = LONGEST_TTL.min(LISTED_TTL + queries_ns / SECOND_NS);
-        let until_ns = self.run.environment.now_ns() + ttl * SECOND_NS - MARGIN_NS;
+        let ttl = LONGEST_TTL.min(LISTED_TTL + queries_ns / SECOND);
+        let until_ns = self.run.now_ns() + ttl * SECOND - MARGIN_NS;
         let changes = self.run.observer.leader_changes();
         let id = self.grant(client, first, ttl).await?;
-        let granted_ns = self.run.environment.now_ns();
+        let granted_ns = self.run.now_ns();
         let [kept, lost] = ["converge.lease.1", "converge.lease.2"].map(Blob::from);
-        let put = |key: &Blob, lease| {
-            let (key, value) = (key.clone(), Blob::from(format!("lease.{lease:x}")));
-            PutRequest { key, value, lease, ..PutRequest::default() }
-        };
-        let success = vec![RequestOp::Put(put(&kept, id)), RequestOp::Put(put(&lost, id))];
-        let both = TxnRequest { success, ..TxnRequest::default() };
+        let value = Blob::from(format!("lease.{id:x}"));
+        let attach =
+            |key: &Blob| PutRequest { lease: id, ..build::put(key.clone(), value.clone()) };
+        let both = build::txn(vec![RequestOp::Put(attach(&kept)), RequestOp::Put(attach(&lost))]);
         self.call_until_ok(client, first, Request::Txn(both)).await?;
         // `ignore_value` keeps the value but still detaches the lease.
-        let kept_value = PutRequest { value: Blob::default(), ignore_value: true, ..put(&lost, 0) };
+        let kept_value = PutRequest { ignore_value: true, ..build::put(lost, Blob::default()) };
         self.call_until_ok(client, first, Request::Put(kept_value)).await?;
         for member in &members {
             while let Some(wrong) = self.missing_listing(client, *member, id, &kept).await {
-                if self.run.environment.now_ns() >= until_ns {
-                    return Err(wrong);
-                }
-                client.pause(RETRY_NS).await;
+                Attempt { deadline_ns: until_ns, ..*self }.retry(client, wrong).await?;
             }
         }
         // A new leader restarts each lease's TTL, and only in simulation is every leader change observed.
         if cfg!(madsim) {
-            let passed_ns = self.run.environment.now_ns() - granted_ns;
+            let passed_ns = self.run.now_ns() - granted_ns;
             client.pause(PASSED_NS.saturating_sub(passed_ns)).await;
             self.ttl_counts_down(client, id, granted_ns, changes).await;
         }
@@ -76,7 +66,7 @@ impl Attempt<'_> {
     async fn ttl_counts_down(&self, client: &mut Client, id: i64, granted_ns: u64, changes: u64) {
         let members = self.members();
         for member in members.iter().chain(&members) {
-            let passed_s = ((self.run.environment.now_ns() - granted_ns) / SECOND_NS) as i64;
+            let passed_s = ((self.run.now_ns() - granted_ns) / SECOND) as i64;
             let query = Request::LeaseTimeToLive(LeaseTimeToLiveRequest { id, keys: false });
             let called = client.call(*member, query, self.call_ns()).await;
             let Some(Response::LeaseTimeToLive(remaining)) = called.response() else { continue };
@@ -95,11 +85,12 @@ impl Attempt<'_> {
     }
 
     /// Grants a lease with a server-assigned id, and returns the id.
-    pub(super) async fn granted(&self, client: &mut Client, member: Member) -> Result<i64, String> {
-        self.grant(client, member, LONGEST_TTL).await
-    }
-
-    async fn grant(&self, client: &mut Client, member: Member, ttl: u64) -> Result<i64, String> {
+    pub(super) async fn grant(
+        &self,
+        client: &mut Client,
+        member: Member,
+        ttl: u64,
+    ) -> Result<i64, String> {
         let grant = LeaseGrantRequest { id: 0, ttl: ttl as i64 };
         match self.call_until_ok(client, member, Request::LeaseGrant(grant)).await? {
             Response::LeaseGrant(granted) => Ok(granted.id),
@@ -157,7 +148,7 @@ impl Attempt<'_> {
     /// Waits until all leases have expired, so that no expiry deletes keys during the later steps.
     pub(super) async fn leases_expire(&self, client: &mut Client) -> Result<(), String> {
         let Some(&member) = self.members().first() else { return Ok(()) };
-        let until_ns = self.run.environment.now_ns() + LONGEST_TTL * SECOND_NS + EXPIRY_WITHIN_NS;
+        let until_ns = self.run.now_ns() + LONGEST_TTL * SECOND + EXPIRY_WITHIN_NS;
         loop {
             let request = Request::LeaseLeases(LeaseLeasesRequest {});
             let called = client.call(member, request, self.call_ns()).await;
@@ -168,7 +159,7 @@ impl Attempt<'_> {
                 }
                 _ => called.error().unwrap_or_default(),
             };
-            if self.run.environment.now_ns() >= until_ns {
+            if self.run.now_ns() >= until_ns {
                 return Err(format!(
                     "leases did not expire although none was renewed; LeaseLeases at {member}: {left}"
                 ));

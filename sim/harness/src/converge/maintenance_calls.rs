@@ -1,9 +1,9 @@
 //! The directed tests that need only etcd's maintenance API, and so also run against real processes.
 
-use mettle_scenarios::checks;
+use mettle_scenarios::{checks, time::MILLISECOND};
 
+use super::TIMEOUT_NS;
 use super::steps::{Outcome, Test};
-use super::{MILLISECOND_NS, TIMEOUT_NS};
 use crate::client::Client;
 
 /// Election timeouts after which a leader must have completed or aborted a leadership transfer.
@@ -15,13 +15,13 @@ const ROUND_TRIPS: u64 = 3;
 pub(crate) async fn leader_transfer(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let (leader, successor) = test.leader_and_successor()?;
     loop {
-        let from_ns = test.run.environment.now_ns();
+        let from_ns = test.run.now_ns();
         let order = client.hand_over(leader, successor, test.call_ns());
         let result = test.run.judge_handover(leader, successor, order).await;
-        let now_ns = test.run.environment.now_ns();
+        let now_ns = test.run.now_ns();
         test.run.ledger.asked("leadership transfer", leader, from_ns, now_ns);
-        let took_ms = (now_ns - from_ns) / MILLISECOND_NS;
-        let network_ms = ROUND_TRIPS * 2 * test.run.worst_latency_ns() / MILLISECOND_NS;
+        let took_ms = (now_ns - from_ns) / MILLISECOND;
+        let network_ms = ROUND_TRIPS * 2 * test.run.worst_latency_ns() / MILLISECOND;
         let limit_ms = ELECTIONS * test.run.plan.cluster.election_ms;
         let outcome = if result.is_ok() { "succeed" } else { "fail" };
         let reason = format!(
@@ -44,12 +44,12 @@ pub(crate) async fn leader_transfer(test: &mut Test<'_>, client: &mut Client) ->
 pub(crate) async fn defragment(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let members = &test.members();
     for member in members.iter().chain(members) {
-        let from_ns = test.run.environment.now_ns();
+        let from_ns = test.run.now_ns();
         while let Err(status) = client.defragment(*member, TIMEOUT_NS).await {
             let reason = format!("Defragment failed at {member}: {}", status.message());
             test.retry(client, reason).await?;
         }
-        let now_ns = test.run.environment.now_ns();
+        let now_ns = test.run.now_ns();
         test.run.ledger.asked("defragmentation", *member, from_ns, now_ns);
     }
     Ok(())

@@ -44,21 +44,21 @@ pub use directed::Isolation;
 
 use mettle_api::etcdserverpb::Member as Listed;
 use mettle_api::health::health_check_response::ServingStatus;
-use mettle_checker::history::{Blob, PutRequest, Request};
+use mettle_checker::history::Request;
+use mettle_scenarios::directed::DirectedTest;
+use mettle_scenarios::time::{MILLISECOND, SECOND};
 
 use crate::client::Client;
 use crate::member::Member;
 use crate::model::{Impairment, Role};
 use crate::outcome::Convergence;
 use crate::run_context::RunContext;
-use mettle_scenarios::directed::DirectedTest;
+use crate::traffic::build;
 
-const MILLISECOND_NS: u64 = 1_000_000;
-const SECOND_NS: u64 = 1_000 * MILLISECOND_NS;
 /// Timeout of slow calls. It exceeds the server's proposal timeout, and a defragmentation on a slow disk.
-const TIMEOUT_NS: u64 = 30 * SECOND_NS;
+const TIMEOUT_NS: u64 = 30 * SECOND;
 /// Delay before a failed step is retried.
-const RETRY_NS: u64 = 100 * MILLISECOND_NS;
+const RETRY_NS: u64 = 100 * MILLISECOND;
 
 /// Runs the converge phase until all steps succeed or one of them times out.
 pub async fn run(run: &RunContext, client: Client) -> Convergence {
@@ -78,12 +78,13 @@ pub async fn run(run: &RunContext, client: Client) -> Convergence {
 
 /// An error describes the step that missed its deadline.
 async fn run_steps(run: &RunContext, mut client: Client) -> Result<Convergence, String> {
-    let began_ns = run.environment.now_ns();
+    let began_ns = run.now_ns();
     let deadline_ns = began_ns + run.plan.converge_ns;
     let mut attempt = Attempt { run, deadline_ns, puts: 0 };
     attempt.heal(&mut client).await?;
     if run.plan.traffic.weights.lease > 0 {
-        attempt.leases(&mut client).await?;
+        attempt.lease_is_listed(&mut client).await?;
+        attempt.leases_expire(&mut client).await?;
         attempt.restart_deadline();
     } else if run.model().has_reserved_keys() {
         attempt.leases_expire(&mut client).await?;
@@ -94,21 +95,19 @@ async fn run_steps(run: &RunContext, mut client: Client) -> Result<Convergence, 
     }
     #[cfg(madsim)]
     client_streams::check(run, &client, &members).await;
-    let revision = attempt.read(&mut client, &members).await?;
-    let revision = if run.custom.system.has_hashes() {
+    let mut revision = attempt.read(&mut client, &members).await?;
+    if run.custom.system.has_hashes() {
         match attempt.hashes(&mut client, &members, revision).await {
-            Ok(revision) => revision,
+            Ok(newer) => revision = newer,
             Err(convergence) => return Ok(convergence),
         }
-    } else {
-        revision
-    };
+    }
     attempt.watched(&client, &members, revision).await?;
     attempt.followers(&client, revision).await?;
     if run.custom.system.has_hashes() {
         attempt.upkeep(&client, &members).await?;
     }
-    let quiet_ns = run.environment.now_ns();
+    let quiet_ns = run.now_ns();
     let due = watch_progress::due(&members, run.has_early_notices());
     let listening = watch_progress::listen(&client, due, revision, QUIESCED_NS);
     #[cfg(madsim)]
@@ -118,17 +117,16 @@ async fn run_steps(run: &RunContext, mut client: Client) -> Result<Convergence, 
     for member in &members {
         attempt.read_own(&mut client, *member, revision).await?;
     }
-    run.recorder.quiesced(quiet_ns, run.environment.now_ns());
+    run.recorder.quiesced(quiet_ns, run.now_ns());
     Ok(Convergence::Converged { after_ns: quiet_ns - began_ns, revision })
 }
 
 /// Length of the final idle period, which is ample for pending watch events to arrive.
-const QUIESCED_NS: u64 = 2_000 * MILLISECOND_NS;
+const QUIESCED_NS: u64 = 2_000 * MILLISECOND;
 
 /// Builds a put with default options.
 fn put(key: &str, value: String) -> Request {
-    let (key, value) = (Blob::from(key), Blob::from(value));
-    Request::Put(PutRequest { key, value, ..PutRequest::default() })
+    Request::Put(build::put(key.into(), value.into()))
 }
 
 async fn is_healthy(client: &Client, member: Member, deadline_ns: u64) -> bool {
@@ -162,10 +160,8 @@ impl Attempt<'_> {
         self.recover(client, if rest.is_empty() { self.members() } else { self.all() }).await?;
         while self.run.model().awaits_caches() && self.run.recorder.cache_behind(i64::MAX).is_some()
         {
-            if self.late() {
-                return Err("a watch cache does not follow the cluster's new epoch".to_owned());
-            }
-            client.pause(RETRY_NS).await;
+            let reason = "a watch cache does not follow the cluster's new epoch";
+            self.retry(client, reason.to_owned()).await?;
         }
         if self.run.model().is_any_impaired(&[Impairment::ChangingMembership], 0) {
             self.all_vote(client).await?;
@@ -178,15 +174,14 @@ impl Attempt<'_> {
         let (run, plan) = (self.run, &self.run.plan);
         let healed_ns = plan.duration_ns.saturating_sub(plan.service.recovery * run.election_ns());
         let ends = run.ledger.spans().into_iter().map(|it| it.end_ns.unwrap_or(it.start_ns));
-        let left_ns =
-            (plan.duration_ns + plan.service.latency_ns).saturating_sub(run.environment.now_ns());
+        let left_ns = (plan.duration_ns + plan.service.latency_ns).saturating_sub(run.now_ns());
         if cfg!(madsim) && ends.max().is_some_and(|end_ns| end_ns < healed_ns) {
-            run.sleep(std::time::Duration::from_nanos(left_ns)).await;
+            run.sleep_ns(left_ns).await;
         }
     }
 
     fn restart_deadline(&mut self) {
-        self.deadline_ns = self.run.environment.now_ns() + self.run.plan.converge_ns;
+        self.deadline_ns = self.run.now_ns() + self.run.plan.converge_ns;
     }
 
     /// Restarts the deadline, and waits until a put through each of these members succeeds.
@@ -199,7 +194,7 @@ impl Attempt<'_> {
     }
 
     fn late(&self) -> bool {
-        self.run.environment.now_ns() >= self.deadline_ns
+        self.run.now_ns() >= self.deadline_ns
     }
 
     /// Waits before the next attempt, or fails with `reason` if the deadline has passed.

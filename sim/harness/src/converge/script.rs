@@ -116,17 +116,17 @@ impl Attempt<'_> {
         let run = self.run;
         let (script, stream) = prepare(run, name)?;
         // An arbiter leads only until it has handed over.
-        let until_ns = run.environment.now_ns() + 4 * run.election_ns();
+        let until_ns = run.now_ns() + 4 * run.election_ns();
         while run.observer.leader().is_some_and(|it| run.role_of(it) == Role::Arbiter)
-            && run.environment.now_ns() < until_ns
+            && run.now_ns() < until_ns
         {
             client.pause(RETRY_NS).await;
         }
         run.note(Kind::Fault, format_args!("directed test {} begins", name.name()));
-        run.ledger.test_began(name, run.environment.now_ns());
+        run.ledger.test_began(name, run.now_ns());
         let mut test = Test { attempt: Attempt { ..*self }, stream, fault: FaultId(name.id()) };
         let outcome = script(&mut test, client).await;
-        run.ledger.test_ended(run.environment.now_ns(), matches!(outcome, Err(Abort::Needs(_))));
+        run.ledger.test_ended(run.now_ns(), matches!(outcome, Err(Abort::Needs(_))));
         run.note(Kind::Fault, format_args!("directed test {} ends", name.name()));
         *self = test.attempt;
         self.restart_deadline();

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::ops::{Deref, DerefMut};
 
-use super::{Attempt, MILLISECOND_NS};
+use super::Attempt;
 use crate::client::Client;
 use crate::member::Member;
 use crate::model::Role;
@@ -130,21 +130,9 @@ impl RunContext {
         self.model().members().iter().all(|it| self.cluster.running().contains(it))
     }
 
-    pub(super) fn election_ns(&self) -> u64 {
-        self.plan.cluster.election_ms * MILLISECOND_NS
-    }
-
     /// Returns the longest time that a message takes.
     pub(super) fn worst_latency_ns(&self) -> u64 {
         let latency = self.plan.network.longest_latency();
         latency.base_ns + latency.jitter_ns + latency.tail_ns
-    }
-
-    /// Counts a case of a check, and reports a violation unless it holds.
-    pub(super) fn verify(&self, check: &'static str, holds: bool, reason: String) {
-        self.looked(check);
-        if !holds {
-            self.broken(check, reason);
-        }
     }
 }

@@ -52,9 +52,8 @@ fn watch(member: Member, sends_request: bool, until_ns: u64) -> WatchSession {
     let key = Blob::from("converge");
     let request = WatchCreateRequest { key, progress_notify: !sends_request, ..Default::default() };
     let ask = sends_request.then_some(TimedAct { at_ns: 0, act: Act::Progress });
-    let (requests, acts) = (vec![request], ask.into_iter().collect());
-    let (cancel, deadline_ns) = (!sends_request, until_ns);
-    WatchSession { member, requests, acts, until_ns, cancel, needs_leader: false, deadline_ns }
+    let plain = WatchSession::of(member, request, until_ns, until_ns);
+    WatchSession { acts: ask.into_iter().collect(), cancel: !sends_request, ..plain }
 }
 
 /// Returns a finding if the watcher was not notified of `revision`. Other checks cover a watcher that was not created

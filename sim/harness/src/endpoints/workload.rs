@@ -4,15 +4,17 @@
 use std::sync::Arc;
 
 use mettle_checker::history::{
-    Blob, Compare, CompareResult, DeleteRangeRequest, LeaseGrantRequest, LeaseRequest, Operand,
-    Outcome, PutRequest, RangeRequest, Request, RequestOp, Response, TxnRequest,
+    Blob, LeaseGrantRequest, LeaseRequest, Operand, Outcome, PutRequest, RangeRequest, Request,
+    RequestOp, Response, TxnRequest,
 };
+use mettle_checker::model::Span;
 use mettle_scenarios::time::SECOND;
 
 use super::{Shared, unique};
 use crate::host::ClientNumber;
 use crate::member::Member;
 use crate::stream::{Stream, Streams};
+use crate::traffic::build;
 
 /// Seconds by which a lease's TTL exceeds the run. No lease expires during the run, and a leaked one does eventually.
 const LEASE_MARGIN_S: u64 = 300;
@@ -73,13 +75,9 @@ impl Workload<'_> {
                 let (key, revision) = seen.unwrap_or((key, 0));
                 self.compare_and_put(key, revision)
             }
-            (13, _) => Request::DeleteRange(DeleteRangeRequest {
-                key,
-                range_end: Blob::default(),
-                prev_kv: true,
-            }),
+            (13, _) => Request::DeleteRange(build::delete(Span::one(&key), true)),
             (14, _) => self.grant_or_revoke(),
-            _ => Request::Range(RangeRequest { key, ..RangeRequest::default() }),
+            _ => Request::Range(build::get(key)),
         }
     }
 
@@ -91,11 +89,9 @@ impl Workload<'_> {
     }
 
     fn compare_and_put(&mut self, key: Blob, revision: i64) -> Request {
-        let (result, operand) = (CompareResult::Equal, Operand::ModRevision(revision));
-        let compare =
-            vec![Compare { key: key.clone(), range_end: Blob::default(), result, operand }];
+        let compare = vec![build::equals(key.clone(), Operand::ModRevision(revision))];
         let success = vec![RequestOp::Put(self.put(key.clone()))];
-        let failure = vec![RequestOp::Range(RangeRequest { key, ..RangeRequest::default() })];
+        let failure = vec![RequestOp::Range(build::get(key))];
         Request::Txn(TxnRequest { compare, success, failure })
     }
 

@@ -35,13 +35,9 @@ fn start(run: &RunContext, tasks: &mut Tasks<'_>) {
     // A script for the other clients leaves these to draw their own steps.
     let tape = run.plan.tape.as_ref().filter(|it| it.steps.iter().any(Step::is_cache));
     for (index, client) in (0..run.plan.traffic.cache_clients as u16).zip(Step::CACHE_CLIENTS) {
+        let is_own = |it: &&Step| it.is_cache() && it.name.client == client;
         let steps = match tape {
-            Some(tape) => tape
-                .steps
-                .iter()
-                .filter(|it| it.is_cache() && it.name.client == client)
-                .cloned()
-                .collect(),
+            Some(tape) => tape.steps.iter().filter(is_own).cloned().collect(),
             None => draw(&run.plan, run.environment.streams, client),
         };
         let mut lanes = BTreeMap::<_, Lane>::new();
@@ -50,12 +46,8 @@ fn start(run: &RunContext, tasks: &mut Tasks<'_>) {
                 run.model().reserve_keys();
             }
             run.taping.called(Some(step.clone()), Member::first());
-            lanes
-                .entry(step.name.lane)
-                .or_default()
-                .lock()
-                .expect("no holder panics")
-                .push_back(step);
+            let lane = lanes.entry(step.name.lane).or_default();
+            lane.lock().expect("no holder panics").push_back(step);
         }
         let (own, number) = (run.clone(), ClientNumber::with_cache(index));
         let main = move || process(own.clone(), number, lanes.values().cloned().collect()).boxed();
@@ -126,18 +118,18 @@ async fn lead(
     let leader =
         client.campaign(&format!("!E/{epoch}"), name.to_owned(), Duration::from_secs(2)).await?;
     let (fence, fences, from_ns) =
-        (leader.fence(), run.model().shared(Fences::default), run.environment.now_ns());
+        (leader.fence(), run.model().shared(Fences::default), run.now_ns());
     let write = async |write| {
-        let highest = *fences
-            .0
-            .lock()
-            .expect("no holder panics")
-            .entry(epoch)
-            .and_modify(|it| *it = fence.max(*it))
-            .or_insert(fence);
+        let highest = {
+            let mut fences = fences.0.lock().expect("no holder panics");
+            *fences.entry(epoch).and_modify(|it| *it = fence.max(*it)).or_insert(fence)
+        };
         run.looked(checks::ELECTION_EXCLUSIVE);
         if leader.write(write).await.is_ok() && highest > fence {
-            run.broken(checks::ELECTION_EXCLUSIVE, format!("an election had two leaders: step {name} wrote under fence {fence} after one with fence {highest} had won"));
+            let reason = format!(
+                "an election had two leaders: step {name} wrote under fence {fence} after one with fence {highest} had won"
+            );
+            run.broken(checks::ELECTION_EXCLUSIVE, reason);
         }
     };
     write(Write::put(format!("!E/first{}", fence % 8), name.to_owned(), 0)).await;
@@ -147,12 +139,8 @@ async fn lead(
         () = leader.lost() => {}
     }
     write(Write::put(format!("!E/last{}", fence % 8), name.to_owned(), 0)).await;
-    run.model().annotate(
-        Topic::Lock,
-        None,
-        from_ns..run.environment.now_ns(),
-        format!("step {name} leads with fence {fence}"),
-    );
+    let text = format!("step {name} leads with fence {fence}");
+    run.model().annotate(Topic::Lock, None, from_ns..run.now_ns(), text);
     if resigns { leader.resign().await } else { Ok(()) }
 }
 
@@ -186,8 +174,7 @@ async fn inform(run: &RunContext, number: ClientNumber, cache: &Cache) {
         run.recorder.cached(number, cache.header().revision);
         run.sleep(Duration::from_millis(300)).await;
     }
-    run.broken(
-        checks::INFORMER,
-        format!("an informer's changes do not add up to the keys in the cache of {number}"),
-    );
+    let reason =
+        format!("an informer's changes do not add up to the keys in the cache of {number}");
+    run.broken(checks::INFORMER, reason);
 }

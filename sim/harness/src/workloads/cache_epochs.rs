@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use mettle_api::etcdserverpb::watch_client::WatchClient;
-use mettle_checker::history::{PutRequest, RangeRequest, Request, Response};
+use mettle_checker::history::{RangeRequest, Request, Response};
 use mettle_client::{Cache, KeyRange};
 use mettle_reports::timeline::Topic;
 use mettle_scenarios::checks;
@@ -18,7 +18,7 @@ use crate::model::Impairment;
 use crate::net::{LinkFault, Reset};
 use crate::run_context::RunContext;
 use crate::stream::FaultId;
-use crate::traffic::cache::Source;
+use crate::traffic::{build, cache::Source};
 
 pub(super) const WORKLOAD: Workload = Workload {
     is_requested: |plan| plan.traffic.cache_clients + plan.traffic.calls.proxy_permille > 0,
@@ -38,18 +38,14 @@ pub(super) struct Caches(Mutex<BTreeMap<ClientNumber, Cache>>);
 
 impl Caches {
     pub(super) fn register(run: &RunContext, number: ClientNumber, cache: Cache) {
-        run.model()
-            .shared(Caches::default)
-            .0
-            .lock()
-            .expect("no holder panics")
-            .insert(number, cache);
+        let caches = run.model().shared(Caches::default);
+        caches.0.lock().expect("no holder panics").insert(number, cache);
     }
 }
 
 /// Writes until every cache has received a write of this epoch. The converge phase limits the time for that.
 async fn notice(run: RunContext) {
-    let (model, from_ns) = (run.model(), run.environment.now_ns());
+    let (model, from_ns) = (run.model(), run.now_ns());
     if model.awaits_caches() {
         let mut behind = ClientProcesses::of(model).numbers();
         let direct = run.client(ClientNumber::auxiliary(51));
@@ -62,14 +58,10 @@ async fn notice(run: RunContext) {
             }
             run.sleep(POLL).await;
         }
-        let now_ns = run.environment.now_ns();
+        let now_ns = run.now_ns();
         model.update_epoch(|it| it.caches_ns = Some(now_ns));
-        model.annotate(
-            Topic::Proxy,
-            None,
-            from_ns..now_ns,
-            "a cache may serve the previous epoch".to_owned(),
-        );
+        let text = "a cache may serve the previous epoch".to_owned();
+        model.annotate(Topic::Proxy, None, from_ns..now_ns, text);
     }
     std::future::pending::<()>().await;
 }
@@ -87,14 +79,14 @@ async fn probe(
     let before = if has_proxy { proxy.metric(at, metric).await? } else { i64::MAX };
     let start = if has_proxy { watch_start(proxy, at, limit_ns).await } else { None };
     let value = format!("epoch.{}", direct.now_ns());
-    let put = PutRequest { key: KEY.into(), value: value.clone().into(), ..PutRequest::default() };
+    let put = build::put(KEY.into(), value.clone().into());
     let revision =
         direct.call(at, Request::Put(put), 2 * limit_ns).await.response()?.header()?.revision;
     if let Some(start) = start {
-        run.looked(checks::PROXY_WATCH_START);
-        if start > revision {
-            run.broken(checks::PROXY_WATCH_START, format!("a new watcher of the proxy misses events: it starts at revision {start}, but a later write has revision {revision}"));
-        }
+        let reason = format!(
+            "a new watcher of the proxy misses events: it starts at revision {start}, but a later write has revision {revision}"
+        );
+        run.verify(checks::PROXY_WATCH_START, start <= revision, reason);
     }
     direct.pause(run.plan.service.usual_latency_ns).await;
     for (number, cache) in &*run.model().shared(Caches::default).0.lock().expect("no holder panics")
@@ -107,7 +99,7 @@ async fn probe(
     }
     // The read alone could have been forwarded, and the revision alone could be of the previous epoch.
     (before < revision && revision <= proxy.metric(at, metric).await?).then_some(())?;
-    let get = RangeRequest { key: KEY.into(), serializable: true, ..RangeRequest::default() };
+    let get = RangeRequest { serializable: true, ..build::get(KEY.into()) };
     if let Response::Range(read) =
         proxy.call(at, Request::Range(get), 4 * limit_ns).await.response()?
         && *read.kvs.first()?.value == *value.as_bytes()

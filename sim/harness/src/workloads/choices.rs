@@ -27,43 +27,27 @@ pub(super) fn endpoint(run: &crate::run_context::RunContext, stream: &mut Stream
 }
 
 /// One watcher's create request and its progress.
-#[derive(Clone, Debug)]
-pub(super) struct Watched {
-    pub(super) request: WatchCreateRequest,
-    pub(super) heard: WatcherProgress,
-}
+type Watched = (WatchCreateRequest, WatcherProgress);
 
 /// The client's previous watch stream, with its watchers in request order.
-#[derive(Clone, Debug)]
 pub(super) struct LastWatch {
     pub(super) watched: Vec<Watched>,
     pub(super) member: Member,
 }
 
 /// The member and the watchers for a new watch stream.
-#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Opening {
     pub(super) member: Member,
-    /// The plan's main watcher first, then any additional ones.
+    /// In creation order, beginning with the plan's main watcher.
     pub(super) requests: Vec<PlannedWatcher>,
 }
 
 /// A watcher to create on a stream.
-#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PlannedWatcher {
     pub(super) request: WatchCreateRequest,
     /// Delay from the opening of the stream to the create request (ns).
     pub(super) after_ns: u64,
     pub(super) cancel_after_ns: Option<u64>,
-}
-
-impl Opening {
-    /// Returns the watchers in creation order.
-    pub(super) fn order(&self) -> Vec<&PlannedWatcher> {
-        let mut order: Vec<&PlannedWatcher> = self.requests.iter().collect();
-        order.sort_by_key(|planned| planned.after_ns);
-        order
-    }
 }
 
 impl PlannedWatcher {
@@ -80,13 +64,12 @@ pub(super) fn begin(
     last: Option<LastWatch>,
 ) -> Opening {
     if let Some(LastWatch { watched, member }) = last {
-        let broken = watched.first().is_some_and(|first| first.heard.over == WatchOver::Broken);
+        let broken =
+            watched.first().is_some_and(|(_, progress)| progress.over == WatchOver::Broken);
         if broken || (plan.start == Start::Resume && !watched.is_empty()) {
             let elsewhere =
                 if plan.member == member { member.later(1, members) } else { plan.member };
-            let requests = watched
-                .into_iter()
-                .map(|watched| PlannedWatcher::at_once(watched.resume_request()));
+            let requests = watched.into_iter().map(resume_request).map(PlannedWatcher::at_once);
             return Opening { member: elsewhere, requests: requests.collect() };
         }
     }
@@ -96,19 +79,18 @@ pub(super) fn begin(
         after_ns: beside.after_ns,
         cancel_after_ns: beside.cancel_after_ns,
     });
-    let requests = std::iter::once(PlannedWatcher::at_once(first)).chain(beside).collect();
+    let mut requests = vec![PlannedWatcher::at_once(first)];
+    requests.extend(beside);
+    requests.sort_by_key(|planned| planned.after_ns);
     Opening { member: plan.member, requests }
 }
 
-impl Watched {
-    /// Returns the request that resumes this watcher after the last revision it received.
-    fn resume_request(self) -> WatchCreateRequest {
-        let Watched { mut request, heard } = self;
-        if heard.revision > 0 {
-            request.start_revision = heard.revision + 1;
-        }
-        request
+/// Returns the request that resumes a watcher after the last revision it received.
+fn resume_request((mut request, progress): Watched) -> WatchCreateRequest {
+    if progress.revision > 0 {
+        request.start_revision = progress.revision + 1;
     }
+    request
 }
 
 /// Returns `request` with `start` resolved to a concrete start revision.
@@ -230,22 +212,16 @@ mod tests {
         let broken =
             WatcherProgress { revision: 42, over: WatchOver::Broken, ..WatcherProgress::default() };
         let before = WatchCreateRequest { start_revision: 7, ..WatchCreateRequest::default() };
-        let watched = Watched { request: before.clone(), heard: broken };
+        let watched = (before.clone(), broken);
         let begun =
             begin(&recorder, 3, &watch(Start::Now), Some(last(vec![watched.clone(), watched])));
         let request = &begun.requests[0].request;
-        assert_eq!(
-            (request.start_revision, request.prev_kv),
-            (43, false),
-            "the previous request is reused"
-        );
-        assert_eq!(
-            (begun.member, begun.requests.len()),
-            (Member::new(2), 2),
-            "both watchers resume"
-        );
+        assert_eq!(request.start_revision, 43);
+        assert!(!request.prev_kv, "the previous request is reused");
+        assert_eq!(begun.member, Member::new(2));
+        assert_eq!(begun.requests.len(), 2, "both watchers resume");
         let unheard = WatcherProgress { over: WatchOver::Broken, ..WatcherProgress::default() };
-        let watched = vec![Watched { request: before, heard: unheard }];
+        let watched = vec![(before, unheard)];
         let again = begin(&recorder, 3, &watch(Start::Now), Some(last(watched)));
         assert_eq!(first(&again), 7, "a watcher that received nothing keeps its start revision");
     }
@@ -256,11 +232,8 @@ mod tests {
         assert!(plan.traffic.evidence && !plan.traffic.compact_ahead);
         let mut stream = stream();
         let mut drawn = |recorder: &Recorder| -> Vec<i64> {
-            (0..200)
-                .filter_map(|_| {
-                    compact_revision(recorder, recorder.compactable(&plan), &mut stream)
-                })
-                .collect()
+            let limit = recorder.compactable(&plan);
+            (0..200).filter_map(|_| compact_revision(recorder, limit, &mut stream)).collect()
         };
         let known = |revision: &i64| *revision != 10 && *revision < 1_000_000;
         assert!(!drawn(&recorder).iter().any(known), "no event has been delivered yet");

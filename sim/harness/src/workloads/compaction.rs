@@ -21,17 +21,12 @@ async fn compact(run: RunContext) {
     for ordinal in 0.. {
         let mut stream = run.environment.streams.open("traffic-compact", 0, ordinal);
         client.pause(traffic.compact_every_ns / 2 + stream.below(traffic.compact_every_ns)).await;
-        if run.environment.now_ns() >= run.plan.duration_ns {
+        if run.now_ns() >= run.plan.duration_ns {
             return;
         }
         let member = drawn(run.plan.members, &mut stream);
-        let Some(revision) = compact_revision(
-            &run.recorder,
-            run.recorder.compactable_for(&run.plan, &run.model().serving()),
-            &mut stream,
-        ) else {
-            continue;
-        };
+        let limit = run.recorder.compactable_for(&run.plan, &run.model().serving());
+        let Some(revision) = compact_revision(&run.recorder, limit, &mut stream) else { continue };
         let physical = stream.below(2) == 0;
         let request = Request::Compact(CompactRequest { revision, physical });
         client.call(member, request, traffic.deadline_ns).await;

@@ -1,7 +1,5 @@
 //! Checks that a leader reports when it has the only reachable copy of the keys, as it can beside an arbiter.
 
-use std::time::Duration;
-
 use mettle_scenarios::checks;
 
 use super::Workload;
@@ -19,7 +17,7 @@ const TIMEOUTS: u64 = 4;
 
 async fn monitor(run: RunContext) {
     let (client, model) = (run.client_beside(ClientNumber::auxiliary(91)), run.model());
-    let election_ns = run.plan.cluster.election_ms * 1_000_000;
+    let election_ns = run.election_ns();
     // The only running data voter with its term, and the boot numbers, which reveal a brief start of another.
     let sample = || {
         let (copies, arbiters): (Vec<_>, Vec<_>) =
@@ -27,15 +25,12 @@ async fn monitor(run: RunContext) {
         let running =
             copies.iter().copied().filter(|it| run.environment.is_alive(*it)).collect::<Vec<_>>();
         let ([only], [_]) = (&running[..], &arbiters[..]) else { return None };
-        Some((
-            *only,
-            *run.observer.in_office().get(only)?,
-            copies.iter().map(|it| run.cluster.life(*it)).collect::<Vec<_>>(),
-        ))
+        let boots: Vec<_> = copies.iter().map(|it| run.cluster.life(*it)).collect();
+        Some((*only, *run.observer.in_office().get(only)?, boots))
     };
     let (mut known, mut since_ns) = (None, 0);
     loop {
-        run.sleep(Duration::from_nanos(election_ns / 2)).await;
+        run.sleep_ns(election_ns / 2).await;
         if sample() != known {
             (known, since_ns) = (sample(), client.now_ns());
         }

@@ -14,11 +14,10 @@ pub(super) const WORKLOAD: Workload = Workload {
     is_requested: |plan| plan.traffic.evidence,
     start: |run, tasks| {
         for member in run.model().machines(|it| it.role != Role::Arbiter) {
-            let mut first = Some(run.direct_client(ClientNumber::evidence(member)));
+            let number = ClientNumber::evidence(member);
+            let mut first = Some(run.direct_client(number));
             tasks.background(run.each_epoch(move |run| {
-                let client = first
-                    .take()
-                    .unwrap_or_else(|| run.direct_client(ClientNumber::evidence(member)));
+                let client = first.take().unwrap_or_else(|| run.direct_client(number));
                 let recorder = run.recorder.clone();
                 watch_all(run, client, member, move |revision| recorder.delivered(member, revision))
             }));
@@ -35,7 +34,7 @@ pub(super) async fn watch_all(
 ) {
     let until_ns = run.listens_until_ns();
     let mut next = run.model().first_revision();
-    while run.environment.now_ns() < until_ns {
+    while run.now_ns() < until_ns {
         if !client.is_indirect() && !run.model().machine(member).is_in_use() {
             client.pause(100 * MILLISECOND).await;
             continue;
@@ -49,15 +48,7 @@ pub(super) async fn watch_all(
             prev_kv: true,
             ..WatchCreateRequest::default()
         };
-        let listen = WatchSession {
-            member,
-            requests: vec![request],
-            acts: Vec::new(),
-            until_ns,
-            cancel: false,
-            needs_leader: false,
-            deadline_ns: run.plan.traffic.deadline_ns,
-        };
+        let listen = WatchSession::of(member, request, until_ns, run.plan.traffic.deadline_ns);
         let heard = client.listen(listen, |heard| delivered(heard[0].revision)).await[0];
         next = next.max(heard.revision + 1);
         if let WatchOver::Canceled(compacted) = heard.over {

@@ -1,7 +1,7 @@
 //! Sends invalid requests during faults. Each must fail with its specific error, or with one that a fault can cause.
 
 use futures_util::future::join;
-use mettle_scenarios::checks;
+use mettle_scenarios::{checks, time::SECOND};
 use tonic::{Code, Status};
 
 use super::choices::endpoint;
@@ -11,8 +11,6 @@ use crate::model::Impairment;
 use crate::run_context::RunContext;
 use crate::stream::Stream;
 
-const SECOND_NS: u64 = 1_000_000_000;
-
 /// Sends invalid requests until the workload ends.
 pub(super) async fn ask(run: &RunContext, client: &Client) {
     if run.plan.traffic.calls.wrong_questions > 0 {
@@ -21,13 +19,13 @@ pub(super) async fn ask(run: &RunContext, client: &Client) {
 }
 
 async fn one_after_another(run: &RunContext, client: &Client) {
-    let gap_ns = SECOND_NS / run.plan.traffic.calls.wrong_questions;
+    let gap_ns = SECOND / run.plan.traffic.calls.wrong_questions;
     let deadline_ns = run.plan.traffic.deadline_ns;
 
     for ordinal in 0.. {
         let mut stream = run.environment.streams.open("wrong-question", 0, ordinal);
         client.pause(stream.below(2 * gap_ns + 1)).await;
-        if run.environment.now_ns() >= run.plan.duration_ns {
+        if run.now_ns() >= run.plan.duration_ns {
             return;
         }
         let member = endpoint(run, &mut stream);
@@ -51,12 +49,8 @@ async fn one_after_another(run: &RunContext, client: &Client) {
             }
         };
         if client.can_ask(unfit) {
-            check_error(
-                run,
-                member,
-                client.ask_unfit(member, unfit, deadline_ns).await,
-                unfit.refusal(),
-            );
+            let response = client.ask_unfit(member, unfit, deadline_ns).await;
+            check_error(run, member, response, unfit.refusal());
         }
     }
 }
@@ -66,7 +60,7 @@ async fn never_finish(run: &RunContext, client: &Client) {
     let member = endpoint(run, &mut run.environment.streams.open("slow-request", 0, 0));
     // Wait until the member is listening.
     client.pause(run.plan.duration_ns / 10).await;
-    let left_ns = run.plan.duration_ns.saturating_sub(run.environment.now_ns());
+    let left_ns = run.plan.duration_ns.saturating_sub(run.now_ns());
     let response = client.ask_unfit(member, MalformedRequest::Endless, left_ns).await;
     check_error(run, member, response, MalformedRequest::Endless.refusal());
 }
@@ -75,33 +69,23 @@ fn one_of<T: Copy>(all: &[T], stream: &mut Stream) -> T {
     all[stream.below(all.len() as u64) as usize]
 }
 
-fn check_error(
-    run: &RunContext,
-    member: Member,
-    response: Result<(), Status>,
-    (code, text): Refusal,
-) {
+fn check_error(run: &RunContext, member: Member, response: Result<(), Status>, expected: Refusal) {
+    let (mut code, mut text) = expected;
     // A login without a name fails for another reason once authentication is on.
     let is_login = text.ends_with("is not enabled") && run.recorder.accounts().may_be_enabled();
-    let (code, text) = match &response {
-        Err(status) if is_login && status.code() != code => (
-            Code::InvalidArgument,
-            "etcdserver: authentication failed, invalid user ID or password",
-        ),
-        _ => (code, text),
-    };
-    let Some(is_right) = is_refused(&response, code, text) else { return };
-    run.looked(checks::ERROR_SPECIFIC);
-    if !is_right {
-        let actual = response.map_or_else(
-            |status| format!("{:?}: {}", status.code(), status.message()),
-            |()| "OK".to_owned(),
-        );
-        run.broken(
-            checks::ERROR_SPECIFIC,
-            format!("{member} responded to an invalid request with {actual:?}; expected \"{code:?}: {text}\""),
-        );
+    if is_login && response.as_ref().is_err_and(|status| status.code() != code) {
+        code = Code::InvalidArgument;
+        text = "etcdserver: authentication failed, invalid user ID or password";
     }
+    let Some(is_right) = is_refused(&response, code, text) else { return };
+    let actual = response.map_or_else(
+        |status| format!("{:?}: {}", status.code(), status.message()),
+        |()| "OK".to_owned(),
+    );
+    let reason = format!(
+        "{member} responded to an invalid request with {actual:?}; expected \"{code:?}: {text}\""
+    );
+    run.verify(checks::ERROR_SPECIFIC, is_right, reason);
 }
 
 /// Returns whether a status code rejects the request itself. Faults and overload cause only the other codes.

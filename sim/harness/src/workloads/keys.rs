@@ -12,12 +12,12 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use mettle_checker::history::{NOT_TAKEN, Outcome, Request};
 use mettle_scenarios::tape::Step;
+use mettle_scenarios::time::{MILLISECOND, SECOND};
 use tokio::sync::mpsc;
 
-use super::Workload;
 use super::choices::{another, drawn};
-use super::schedule::{Start, Starts, Taker};
-use super::{operation_counts, racing};
+use super::schedule::{self, Start, Taker};
+use super::{Workload, operation_counts, racing};
 use crate::client::Client;
 use crate::host::ClientNumber;
 use crate::member::Member;
@@ -38,9 +38,6 @@ pub(super) const WORKLOAD: Workload = Workload {
 /// Maximum number of operations in flight per open-loop client.
 const MOST_IN_FLIGHT: u16 = 256;
 
-const MILLISECOND_NS: u64 = 1_000_000;
-const SECOND_NS: u64 = 1000 * MILLISECOND_NS;
-
 /// Runs a client until the workload ends and all its calls have completed.
 pub(super) async fn operate(run: RunContext, number: ClientNumber) {
     let client = run.workload_client(number);
@@ -52,6 +49,12 @@ pub(super) async fn operate(run: RunContext, number: ClientNumber) {
         group.open(client).await;
     } else {
         group.closed(client).await;
+    }
+}
+
+async fn pause_until(client: &Client, at_ns: u64) {
+    if let left_ns @ 1.. = at_ns.saturating_sub(client.now_ns()) {
+        client.pause(left_ns).await;
     }
 }
 
@@ -96,7 +99,7 @@ impl Lanes {
     }
 
     fn over(&self) -> bool {
-        self.run.environment.now_ns() >= self.run.plan.duration_ns
+        self.run.now_ns() >= self.run.plan.duration_ns
     }
 
     fn lane(&self, client: Client, lane: u16) -> Lane {
@@ -125,28 +128,22 @@ impl Lanes {
         }
     }
 
-    fn starts(&self) -> Starts {
+    /// Returns the schedule of an open loop.
+    fn starts(&self) -> Box<dyn Iterator<Item = Start> + Send> {
         if let Some(tape) = &self.run.plan.tape {
-            return Starts::taped(tape, self.number);
+            return Box::new(schedule::recorded(tape, self.number).into_iter());
         }
-        let environment = &self.run.environment;
-        let stream = environment.streams.open("traffic-start", self.number.get().into(), 0);
-        Starts::Drawn {
-            stream: Box::new(stream),
-            gap_ns: SECOND_NS / self.run.plan.traffic.rate,
-            last_ns: environment.now_ns(),
-        }
+        let streams = self.run.environment.streams;
+        let stream = streams.open("traffic-start", self.number.get().into(), 0);
+        Box::new(schedule::drawn(stream, SECOND / self.run.plan.traffic.rate, self.run.now_ns()))
     }
 
     /// Runs an open loop: operations start on schedule. One that finds no free lane is skipped and counted.
     async fn open(&self, client: Client) {
         let free: Arc<Mutex<BTreeSet<u16>>> = Arc::default();
         let (mut orders, mut lanes) = (Vec::new(), Vec::new());
-        for Start { at_ns, taker } in self.starts() {
-            let now_ns = self.run.environment.now_ns();
-            if at_ns > now_ns {
-                client.pause(at_ns - now_ns).await;
-            }
+        for (at_ns, taker) in self.starts() {
+            pause_until(&client, at_ns).await;
             if self.over() {
                 self.run.taping.skipped(self.number, at_ns);
                 break;
@@ -183,10 +180,7 @@ impl Lanes {
 impl Lane {
     async fn run_closed_loop(mut self) {
         while let Some(Next { operation, at_ns, step }) = self.next(None) {
-            let now_ns = self.group.run.environment.now_ns();
-            if at_ns > now_ns {
-                self.client.pause(at_ns - now_ns).await;
-            }
+            pause_until(&self.client, at_ns).await;
             let (run, entity) = (&self.group.run, self.name.entity());
             let stream = || run.environment.streams.open("racing", entity, operation.name.ordinal);
             racing::hold(run, &self.client, stream).await;
@@ -223,16 +217,13 @@ impl Lane {
         shared.seen.hear_compacted(run.recorder.compacted());
         let mut operation = self.source.next_operation(&shared.seen)?;
         if run.model().has_reserved_keys() {
-            super::reserved_keys::spare(
-                run,
-                &mut operation.request,
-                !matches!(self.source, Source::Drawn(_)),
-            );
+            let is_written = !matches!(self.source, Source::Drawn(_));
+            super::reserved_keys::spare(run, &mut operation.request, is_written);
         }
         let backoff_ns = std::mem::take(&mut self.backoff_ns);
         let at_ns = ordered_ns.unwrap_or_else(|| match operation.when {
             When::After(pause_ns) => {
-                let at_ns = run.environment.now_ns() + pause_ns + backoff_ns;
+                let at_ns = run.now_ns() + pause_ns + backoff_ns;
                 at_ns.next_multiple_of(run.plan.traffic.together_ns.max(1))
             }
             When::At(at_ns) => at_ns,
@@ -252,7 +243,7 @@ impl Lane {
         self.group.run.model().begin_operation(operation.name);
         let called = self.client.call_for(member, request.clone(), *patience).await;
         let run = &self.group.run;
-        operation_counts::count(&run.recorder, run.environment.now_ns(), &operation, &called);
+        operation_counts::count(&run.recorder, run.now_ns(), &operation, &called);
         let own_doing = patience.hurried || patience.abandoned_ns.is_some();
         match &called.ending {
             CallResult::Answered(response) => {
@@ -269,7 +260,7 @@ impl Lane {
             // When replaying, the recording already determines the backoff and which member to call next.
             CallResult::NeverSent(_) | CallResult::Refused(_) if operation.member.is_some() => {}
             CallResult::NeverSent(_) | CallResult::Refused(_) => {
-                self.backoff_ns = self.move_on(member, operation.name.ordinal) * MILLISECOND_NS;
+                self.backoff_ns = self.move_on(member, operation.name.ordinal) * MILLISECOND;
             }
         }
     }

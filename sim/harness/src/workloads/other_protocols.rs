@@ -57,9 +57,7 @@ async fn list(run: &RunContext, client: &Client, member: Member, path: &str) {
     run.looked(checks::REFLECTION);
     let mut services = SERVICES.into_iter().map(|name| format!("etcdserverpb.{name}"));
     if let Some(missing) = services.find(|name| !listed.contains(name)) {
-        run.broken(
-            checks::REFLECTION,
-            format!("gRPC reflection on {member} ({path}) does not list {missing}"),
-        );
+        let reason = format!("gRPC reflection on {member} ({path}) does not list {missing}");
+        run.broken(checks::REFLECTION, reason);
     }
 }

@@ -83,11 +83,8 @@ pub(crate) async fn forgets(run: RunContext, kept_ns: u64) {
     let (revision, until_ns) = (run.recorder.revision(), client.now_ns() + ROUNDS * kept_ns);
     let mut compacted = 0;
     while client.now_ns() < until_ns {
-        let Some(member) =
-            run.model().serving().into_iter().find(|it| run.cluster.running().contains(it))
-        else {
-            return;
-        };
+        let is_running = |it: &_| run.cluster.running().contains(it);
+        let Some(member) = run.model().serving().into_iter().find(is_running) else { return };
         if let Ok(answer) = client.hash_kv(member, 0, SECOND).await {
             compacted = answer.compact_revision;
         }
@@ -101,8 +98,7 @@ pub(crate) async fn forgets(run: RunContext, kept_ns: u64) {
         ROUNDS * kept_ns / SECOND,
         kept_ns / SECOND
     );
-    run.looked(checks::RETENTION_ENFORCED);
-    run.broken(checks::RETENTION_ENFORCED, reason);
+    run.verify(checks::RETENTION_ENFORCED, false, reason);
 }
 
 /// Adds the automatic compactions to the history as calls with an unknown outcome: one for each compact revision that a

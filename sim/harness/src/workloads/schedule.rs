@@ -5,29 +5,8 @@ use mettle_scenarios::tape::Tape;
 use crate::host::ClientNumber;
 use crate::stream::Stream;
 
-/// The schedule of one client.
-pub(super) enum Starts {
-    /// Random start times. The first free lane takes each operation.
-    Drawn {
-        /// The random stream for the intervals.
-        stream: Box<Stream>,
-        /// Mean interval between starts (ns).
-        gap_ns: u64,
-        /// Time of the previous start (ns).
-        last_ns: u64,
-    },
-    /// Times and lanes from a recorded workload.
-    Taped(std::vec::IntoIter<Start>),
-}
-
-/// One scheduled operation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Start {
-    /// Start time (ns).
-    pub(super) at_ns: u64,
-    /// The lane that runs it.
-    pub(super) taker: Taker,
-}
+/// The start time (ns) of a scheduled operation, and the lane that runs it.
+pub(super) type Start = (u64, Taker);
 
 /// The lane (one of a client's concurrent request sequences) that runs a scheduled operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,34 +19,23 @@ pub(super) enum Taker {
     FirstFree,
 }
 
-impl Starts {
-    /// Returns a client's schedule from a recorded workload.
-    pub(super) fn taped(tape: &Tape, client: ClientNumber) -> Starts {
-        let client = client.get();
-        let steps = tape.steps.iter().filter(|step| step.name.client == client);
-        let called =
-            steps.map(|step| Start { at_ns: step.at_ns, taker: Taker::Lane(step.name.lane) });
-        let skipped = tape.skipped.iter().filter(|start| start.client == client);
-        let skipped = skipped.map(|start| Start { at_ns: start.at_ns, taker: Taker::Skipped });
-        let mut starts: Vec<Start> = called.chain(skipped).collect();
-        // Simultaneous starts took the free lanes in ascending order, and the rest were skipped.
-        starts.sort_unstable();
-        Starts::Taped(starts.into_iter())
-    }
+/// Returns a client's schedule from a recorded workload.
+pub(super) fn recorded(tape: &Tape, client: ClientNumber) -> Vec<Start> {
+    let steps = tape.steps.iter().filter(|step| step.name.client == client.get());
+    let mut starts: Vec<_> = steps.map(|step| (step.at_ns, Taker::Lane(step.name.lane))).collect();
+    let skipped = tape.skipped.iter().filter(|start| start.client == client.get());
+    starts.extend(skipped.map(|start| (start.at_ns, Taker::Skipped)));
+    // Simultaneous starts took the free lanes in ascending order, and the rest were skipped.
+    starts.sort_unstable();
+    starts
 }
 
-impl Iterator for Starts {
-    type Item = Start;
-
-    fn next(&mut self) -> Option<Start> {
-        match self {
-            Starts::Drawn { stream, gap_ns, last_ns } => {
-                *last_ns += stream.below(2 * *gap_ns + 1);
-                Some(Start { at_ns: *last_ns, taker: Taker::FirstFree })
-            }
-            Starts::Taped(starts) => starts.next(),
-        }
-    }
+/// Returns random starts from `at_ns` on, with a mean interval of `gap_ns`.
+pub(super) fn drawn(mut gaps: Stream, gap_ns: u64, mut at_ns: u64) -> impl Iterator<Item = Start> {
+    std::iter::repeat_with(move || {
+        at_ns += gaps.below(2 * gap_ns + 1);
+        (at_ns, Taker::FirstFree)
+    })
 }
 
 #[cfg(test)]
@@ -88,8 +56,7 @@ mod tests {
         let steps = vec![step(1, 1, 9), step(2, 0, 1), step(1, 0, 9), step(1, 2, 5)];
         let skipped = vec![SkippedStart { client: 1, at_ns: 9 }];
         let tape = Tape { steps, skipped, ..Tape::default() };
-        let starts = Starts::taped(&tape, ClientNumber::traffic(1));
-        let starts: Vec<_> = starts.map(|start| (start.at_ns, start.taker)).collect();
+        let starts = recorded(&tape, ClientNumber::traffic(1));
         let lane = Taker::Lane;
         assert_eq!(starts, [(5, lane(2)), (9, lane(0)), (9, lane(1)), (9, Taker::Skipped)]);
     }

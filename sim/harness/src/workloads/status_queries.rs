@@ -6,13 +6,12 @@ use futures_util::future::join;
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::downgrade_request::DowngradeAction;
 use mettle_api::health::health_check_response::ServingStatus;
-use mettle_scenarios::checks;
+use mettle_scenarios::{checks, time::SECOND};
 use rules::Rules;
 use tonic::{Code, Status};
 
-use super::Workload;
 use super::choices::endpoint;
-use super::{invalid_requests, other_protocols};
+use super::{Workload, invalid_requests, other_protocols};
 use crate::client::Client;
 use crate::host::ClientNumber;
 use crate::member::Member;
@@ -24,8 +23,6 @@ pub(super) const WORKLOAD: Workload = Workload {
     is_requested: |plan| plan.traffic.calls.questions + plan.traffic.calls.wrong_questions > 0,
     start: |run, tasks| tasks.foreground(run.each_epoch_of_traffic(ask)),
 };
-
-const SECOND_NS: u64 = 1_000_000_000;
 
 /// A version that etcd never had.
 const NO_VERSION: &str = "1.7.0";
@@ -42,11 +39,11 @@ async fn send_valid(run: &RunContext, client: &Client) {
         return;
     }
     let mut rules = Rules::new(&run.plan);
-    let gap_ns = SECOND_NS / run.plan.traffic.calls.questions;
+    let gap_ns = SECOND / run.plan.traffic.calls.questions;
     for ordinal in 0.. {
         let mut stream = run.environment.streams.open("traffic-question", 0, ordinal);
         client.pause(stream.below(2 * gap_ns + 1)).await;
-        if run.environment.now_ns() >= run.plan.duration_ns {
+        if run.now_ns() >= run.plan.duration_ns {
             return;
         }
         let member = endpoint(run, &mut stream);
@@ -85,13 +82,9 @@ async fn send_valid(run: &RunContext, client: &Client) {
 fn check_term_is_durable(run: &RunContext, member: Member, response: &QueryResponse) {
     let reported = response.header().map_or(0, |header| header.raft_term);
     let Some(durable) = run.observer.durable_term(member).filter(|_| reported > 0) else { return };
-    run.looked(checks::TERM_DURABLE);
-    if durable < reported {
-        let reason = format!(
-            "{member} reported term {reported} to a client, but its durable term is {durable}"
-        );
-        run.broken(checks::TERM_DURABLE, reason);
-    }
+    let reason =
+        format!("{member} reported term {reported} to a client, but its durable term is {durable}");
+    run.verify(checks::TERM_DURABLE, durable >= reported, reason);
 }
 
 /// A member's response to a query.
@@ -162,14 +155,14 @@ async fn send_query(
             QueryResponse::Hash { requested: revision, response }
         }
         _ => {
-            let begin_ns = run.environment.now_ns();
+            let begin_ns = run.now_ns();
             let before = client.status(member, deadline_ns).await?;
             let health = client.health(member, deadline_ns).await?;
             let after = client.status(member, deadline_ns).await?;
             QueryResponse::Health(Health {
                 serves: health.status == i32::from(ServingStatus::Serving),
                 leaders: [before, after].map(|status| (status.raft_term, status.leader)),
-                took_ns: run.environment.now_ns() - begin_ns,
+                took_ns: run.now_ns() - begin_ns,
             })
         }
     })

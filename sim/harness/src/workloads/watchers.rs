@@ -1,7 +1,7 @@
 //! Watch clients. Each opens one stream after another, with several watchers per stream.
 
 use super::Workload;
-use super::choices::{LastWatch, Opening, Watched, begin};
+use super::choices::{LastWatch, Opening, begin};
 use super::racing;
 use crate::client::{Act, Client, TimedAct, WatchSession};
 use crate::host::ClientNumber;
@@ -32,23 +32,13 @@ pub(super) async fn watch(run: RunContext, number: u16) {
         Watches::Drawn(Box::new(watcher), run.taping.clone())
     };
     let mut last: Option<LastWatch> = None;
-    while let Some(at_ns) = watches.next_ns(run.environment.now_ns()) {
-        if at_ns >= run.plan.duration_ns {
-            break;
-        }
+    while let Some(at_ns) = watches.next_ns(run.now_ns()).filter(|it| *it < run.plan.duration_ns) {
         run.sleep_until(at_ns).await;
         let Some(plan) = watches.next_watch(at_ns) else { return };
         racing::hold(&run, &client, || streams.open("racing watch", number.into(), at_ns)).await;
         let opening = begin(&run.recorder, run.plan.members, &plan, last.take());
-        let now_ns = run.environment.now_ns();
-        let stream = Stream {
-            acts: acts(&plan, &opening, now_ns),
-            opening,
-            until_ns: (now_ns + plan.listen_ns).min(run.plan.duration_ns),
-            cancel: plan.cancel,
-            needs_leader: plan.needs_leader,
-        };
-        last = Some(stream.listen(&run, &mut client).await);
+        let until_ns = (run.now_ns() + plan.listen_ns).min(run.plan.duration_ns);
+        last = Some(listen(&run, &mut client, &opening, until_ns, Some(&plan)).await);
         client.pause(PAUSE_NS).await;
     }
     // Detach the task, so that it keeps watching while the cluster recovers after the workload.
@@ -65,16 +55,11 @@ async fn stay(
     mut last: Option<LastWatch>,
 ) {
     let until_ns = run.listens_until_ns();
-    while let Some(at_ns) = watches.next_ns(run.environment.now_ns()) {
-        if at_ns >= until_ns {
-            return;
-        }
+    while let Some(at_ns) = watches.next_ns(run.now_ns()).filter(|it| *it < until_ns) {
         let Some(plan) = watches.next_watch(at_ns) else { return };
         let mut opening = begin(&run.recorder, run.plan.members, &plan, last.take());
         opening.requests.retain(|planned| planned.after_ns == 0);
-        let stream =
-            Stream { opening, acts: Vec::new(), until_ns, cancel: false, needs_leader: false };
-        last = Some(stream.listen(&run, &mut client).await);
+        last = Some(listen(&run, &mut client, &opening, until_ns, None).await);
         client.pause(PAUSE_NS).await;
     }
 }
@@ -85,7 +70,7 @@ fn acts(plan: &WatchPlan, opening: &Opening, now_ns: u64) -> Vec<TimedAct> {
     let mut acts: Vec<TimedAct> =
         plan.progress_ns.iter().map(|after_ns| timed(*after_ns, Act::Progress)).collect();
     acts.extend(plan.stops_reading.map(|stop| timed(stop.after_ns, Act::StopReading(stop.for_ns))));
-    for (place, planned) in opening.order().into_iter().enumerate() {
+    for (place, planned) in opening.requests.iter().enumerate() {
         if planned.after_ns > 0 {
             acts.push(timed(planned.after_ns, Act::Watch(planned.request.clone())));
         }
@@ -95,36 +80,26 @@ fn acts(plan: &WatchPlan, opening: &Opening, now_ns: u64) -> Vec<TimedAct> {
     acts
 }
 
-/// The parameters of one watch stream.
-struct Stream {
-    opening: Opening,
-    acts: Vec<TimedAct>,
+/// Runs one stream. Without a `plan`, the client only reads.
+async fn listen(
+    run: &RunContext,
+    client: &mut Client,
+    opening: &Opening,
     until_ns: u64,
-    cancel: bool,
-    needs_leader: bool,
-}
-
-impl Stream {
-    async fn listen(self, run: &RunContext, client: &mut Client) -> LastWatch {
-        let Stream { opening, acts, until_ns, cancel, needs_leader } = self;
-        let order = opening.order();
-        let at_once = order.iter().filter(|planned| planned.after_ns == 0);
-        let listen = WatchSession {
-            member: opening.member,
-            requests: at_once.map(|planned| planned.request.clone()).collect(),
-            acts,
-            until_ns,
-            cancel,
-            needs_leader,
-            deadline_ns: run.plan.traffic.deadline_ns,
-        };
-        let heard = client.listen(listen, |_| {}).await;
-        // `zip` drops the watchers that were not yet created when the stream ended.
-        let watched = order
-            .iter()
-            .zip(heard)
-            .map(|(planned, heard)| Watched { request: planned.request.clone(), heard })
-            .collect();
-        LastWatch { watched, member: opening.member }
-    }
+    plan: Option<&WatchPlan>,
+) -> LastWatch {
+    let at_once = opening.requests.iter().filter(|planned| planned.after_ns == 0);
+    let session = WatchSession {
+        member: opening.member,
+        requests: at_once.map(|planned| planned.request.clone()).collect(),
+        acts: plan.map(|it| acts(it, opening, run.now_ns())).unwrap_or_default(),
+        until_ns,
+        cancel: plan.is_some_and(|it| it.cancel),
+        needs_leader: plan.is_some_and(|it| it.needs_leader),
+        deadline_ns: run.plan.traffic.deadline_ns,
+    };
+    let progress = client.listen(session, |_| {}).await;
+    // `zip` drops the watchers that were not yet created when the stream ended.
+    let watched = opening.requests.iter().map(|it| it.request.clone()).zip(progress).collect();
+    LastWatch { watched, member: opening.member }
 }

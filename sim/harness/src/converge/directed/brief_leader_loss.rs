@@ -11,12 +11,12 @@ use super::prelude::*;
 const LOSSES: u64 = 4;
 
 /// Time that must remain before the deadline once the watch has ended.
-const MARGIN_NS: u64 = 10_000 * MILLISECOND_NS;
+const MARGIN_NS: u64 = 10_000 * MILLISECOND;
 
 pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let run = test.run;
     let election_ns = run.election_ns();
-    let until_ns = run.environment.now_ns() + 5 * LOSSES * election_ns;
+    let until_ns = run.now_ns() + 5 * LOSSES * election_ns;
     test.require_all()?;
     require(until_ns + MARGIN_NS <= test.deadline_ns, "20 election timeouts and 10 s to converge")?;
     let alone = test.pick(&test.members())?;
@@ -33,7 +33,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
         if !is_led {
             break;
         }
-        let from_ns = run.environment.now_ns();
+        let from_ns = run.now_ns();
         test.pause(&rest);
         let over = tokio::select! {
             biased;
@@ -41,7 +41,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
             () = run.sleep_ns(election_ns / 4 * 9) => None,
         };
         test.resume(&rest);
-        let now_ns = run.environment.now_ns();
+        let now_ns = run.now_ns();
         run.exempt_since(&rest, from_ns);
         // A member that finds corruption exits, which ends its watches. The `members_stay_up` check covers that
         // exit.
@@ -49,7 +49,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
             return Ok(());
         }
         if over != Some(WatchOver::Left) {
-            let after_ms = (now_ns - from_ns) / MILLISECOND_NS;
+            let after_ms = (now_ns - from_ns) / MILLISECOND;
             let reason = format!(
                 "{alone} ended a watch with `hasleader` only {after_ms} ms after its peers were frozen"
             );
@@ -72,7 +72,7 @@ async fn has_stable_leader(test: &Test<'_>, client: &Client, member: Member) -> 
         let status = client.status(member, test.call_ns()).await.ok();
         let named = status.map(|status| (status.raft_term, status.leader));
         let named = named.filter(|(_, leader)| *leader != 0);
-        let now_ns = test.run.environment.now_ns();
+        let now_ns = test.run.now_ns();
         if named.is_none() || named != leadership {
             (leadership, since_ns) = (named, now_ns);
         } else if now_ns - since_ns >= long_ns {

@@ -19,10 +19,10 @@ const ELECTIONS: u64 = 3;
 pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let (run, members) = (test.run, &test.members());
 
-    let least_ns = run.plan.cluster.heartbeat_ms * MILLISECOND_NS / SYNCS_A_HEARTBEAT;
+    let least_ns = run.plan.cluster.heartbeat_ms * MILLISECOND / SYNCS_A_HEARTBEAT;
     // The latency limits still apply, and a write waits for several fsyncs.
     let least_ns = least_ns.min(run.plan.service.usual_latency_ns / 7);
-    let until_ns = run.environment.now_ns() + ELECTIONS * run.election_ns();
+    let until_ns = run.now_ns() + ELECTIONS * run.election_ns();
     test.break_disks(&test.all(), DiskFault::SyncsAtLeast { least_ns });
     let writers =
         members.iter().flat_map(|member| (0..WRITERS).map(move |number| (*member, number)));
@@ -37,7 +37,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
 /// Writes sequentially through `member` until `until_ns`.
 async fn write(run: &RunContext, mut client: Client, member: Member, number: u32, until_ns: u64) {
     let mut written = 0;
-    while run.environment.now_ns() < until_ns {
+    while run.now_ns() < until_ns {
         written += 1;
         let name = format!("turning.{member}.{number}");
         let put = put(&format!("converge.{name}"), format!("{name}.{written}"));

@@ -12,7 +12,7 @@ use crate::observe::Damage;
 const FAULT: FaultId = FaultId(DirectedTest::CorruptWalTail.id());
 
 /// Time after which an idle WAL has appended its seal record.
-const SEALED_NS: u64 = 700 * MILLISECOND_NS;
+const SEALED_NS: u64 = 700 * MILLISECOND;
 
 /// Every WAL write starts on a new page of this size.
 const PAGE: usize = 4096;
@@ -30,7 +30,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let absent: Vec<_> = run.all_voters().into_iter().filter(|it| !members.contains(it)).collect();
     require(run.atlas.damage(&[member], &absent).is_ok(), "room in the fault budget")?;
     run.sleep_ns(SEALED_NS).await;
-    let from_ns = run.environment.now_ns();
+    let from_ns = run.now_ns();
     require(run.cluster.kill(member, FAULT), "the damaged member to be running")?;
     run.ledger.test_impairs(member, &[Impairment::FaultyDisk, Impairment::Damaged], from_ns);
     run.observer.disk_damaged(member, Damage::FromNowOn);

@@ -11,7 +11,7 @@ pub(super) struct Ended {
 /// Sends a put. The timeout is the plan's limit for recovery plus its limit for a pending request.
 pub(super) async fn write(run: &RunContext, client: &Client, at: Member, put: Request) -> Ended {
     let called = client.beside().call(at, put, run.response_limit_ns()).await;
-    Ended { has_response: called.response().is_some(), at_ns: run.environment.now_ns() }
+    Ended { has_response: called.response().is_some(), at_ns: run.now_ns() }
 }
 
 impl Ended {
@@ -31,6 +31,6 @@ impl Ended {
         if is_left || (later.has_response && self.has_response) {
             run.looked(rule);
         }
-        is_left.then(|| (self.at_ns - later.at_ns) / MILLISECOND_NS)
+        is_left.then(|| (self.at_ns - later.at_ns) / MILLISECOND)
     }
 }

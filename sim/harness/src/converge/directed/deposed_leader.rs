@@ -21,7 +21,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     }
     minority.extend(test.with_role(Role::Replica));
     let (successor, unreached) = (majority[0], majority[1]);
-    let (net, from_ns) = (&run.environment.net, run.environment.now_ns());
+    let (net, from_ns) = (&run.environment.net, run.now_ns());
     let election_ns = run.election_ns();
     // The transfer requires the leader to know that the successor has the whole log.
     client.beside().call(successor, put(KEY, "deposed.before".to_owned()), election_ns).await;
@@ -51,8 +51,8 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
 /// Writes through the successor once it is elected, then reads at every member of the minority.
 async fn write_and_read(run: &RunContext, client: &Client, successor: Member, minority: &[Member]) {
     let election_ns = run.election_ns();
-    let until_ns = run.environment.now_ns() + election_ns;
-    while run.observer.leader() != Some(successor) && run.environment.now_ns() < until_ns {
+    let until_ns = run.now_ns() + election_ns;
+    while run.observer.leader() != Some(successor) && run.now_ns() < until_ns {
         run.sleep(STEP).await;
     }
     client.beside().call(successor, put(KEY, "deposed.after".to_owned()), election_ns).await;
@@ -65,7 +65,7 @@ async fn write_and_read(run: &RunContext, client: &Client, successor: Member, mi
 
 /// Returns a linearizable read of `key` in each form: get, range and read-only transaction.
 pub(super) fn reads(key: &str) -> [Request; 7] {
-    let get = RangeRequest { key: Blob::from(key), ..RangeRequest::default() };
+    let get = build::get(key.into());
     let range = RangeRequest { range_end: Blob::from(format!("{key}~")), ..get.clone() };
     let op = |serializable| RequestOp::Range(RangeRequest { serializable, ..get.clone() });
     let txn = |success, failure| Request::Txn(TxnRequest { compare: Vec::new(), success, failure });

@@ -17,7 +17,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let mut writer = client.beside();
     // A member that completes this write is caught up, so it will also receive the next entry.
     writer.call(member, write("before"), election_ns).await.response().ok_or(NO_RESPONSE)?;
-    let (from_ns, incarnation) = (run.environment.now_ns(), run.cluster.life(member));
+    let (from_ns, incarnation) = (run.now_ns(), run.cluster.life(member));
     let committed = run.observer.committed_by(member);
     test.break_disks(&[member], DiskFault::Stall);
     let written = writer.call(member, write("under"), FIRST_ELECTIONS * election_ns);
@@ -28,7 +28,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let has_entry = is_needed || run.observer.committed_by(member) > committed;
     let has_waited = run.environment.disk.effect(test.fault).stalled > 0;
     if has_entry && has_waited && incarnation == run.cluster.life(member) {
-        let hung_ms = (run.environment.now_ns() - from_ns) / MILLISECOND_NS;
+        let hung_ms = (run.now_ns() - from_ns) / MILLISECOND;
         let reason =
             format!("{member} still reported healthy after its disk had stalled for {hung_ms} ms");
         run.verify(checks::STALLED_DISK, !stays_healthy, reason);
@@ -40,9 +40,9 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
 /// Returns whether the member reports healthy on every poll until `LAST_ELECTIONS` have passed.
 async fn stays_healthy(run: &RunContext, client: &Client, member: Member) -> bool {
     let election_ns = run.election_ns();
-    let until_ns = run.environment.now_ns() + LAST_ELECTIONS * election_ns;
+    let until_ns = run.now_ns() + LAST_ELECTIONS * election_ns;
     run.sleep_ns(FIRST_ELECTIONS * election_ns).await;
-    while run.environment.now_ns() < until_ns {
+    while run.now_ns() < until_ns {
         if !is_healthy(client, member, election_ns).await {
             return false;
         }

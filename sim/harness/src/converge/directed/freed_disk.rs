@@ -10,7 +10,7 @@ const FREE_BYTES: u64 = 16 << 10;
 const WRITES: u32 = 48;
 
 /// How long the disk stays full after the last write.
-const FULL_NS: u64 = 300 * MILLISECOND_NS;
+const FULL_NS: u64 = 300 * MILLISECOND;
 
 pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let (run, members) = (test.run, test.members());
@@ -18,7 +18,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let leader = run.observer.leader();
     let follower = members.iter().find(|member| Some(**member) != leader);
     let member = *follower.or(members.first()).ok_or(Abort::Needs("a member that serves keys"))?;
-    let (from_ns, incarnation) = (run.environment.now_ns(), run.cluster.life(member));
+    let (from_ns, incarnation) = (run.now_ns(), run.cluster.life(member));
     let disks = &run.environment.disk;
     let quota_bytes = disks.used_bytes(member) + FREE_BYTES;
     test.break_disks(&[member], DiskFault::Full { quota_bytes });

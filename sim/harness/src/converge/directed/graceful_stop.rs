@@ -20,7 +20,7 @@ const LEADERS: u32 = 4;
 const ELECTIONS: u64 = 3;
 
 /// Additional time allowed for flushing the state to disk.
-const FLUSH_NS: u64 = 3_000 * MILLISECOND_NS;
+const FLUSH_NS: u64 = 3_000 * MILLISECOND;
 
 /// Interval at which the test polls for the leader's exit.
 const POLL: Duration = Duration::from_millis(10);
@@ -40,7 +40,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     }
     for _ in 0..LEADERS {
         let (leader, _) = leader_of_running(test)?;
-        let from_ns = run.environment.now_ns();
+        let from_ns = run.now_ns();
         let frozen = if is_alone { without(&test.all(), leader) } else { Vec::new() };
         test.pause(&frozen);
         let left_no_successor = stop(test, leader).await;
@@ -61,7 +61,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
 
 /// Freezes the largest possible minority, stops the leader after 1.5 election timeouts, and then resumes all members.
 async fn stop_with_frozen_minority(test: &Test<'_>, leader: Member) {
-    let (run, from_ns) = (test.run, test.run.environment.now_ns());
+    let (run, from_ns) = (test.run, test.run.now_ns());
     let mut silent = without(&test.voters(), leader);
     silent.truncate(test.spare_voters());
     test.pause(&silent);
@@ -75,15 +75,15 @@ async fn stop_with_frozen_minority(test: &Test<'_>, leader: Member) {
 /// Stops the leader gracefully. Returns whether it exited within an election timeout and no successor was elected.
 async fn stop(test: &Test<'_>, leader: Member) -> bool {
     let (run, election_ns) = (test.run, test.run.election_ns());
-    let (from_ns, changes) = (run.environment.now_ns(), run.observer.leader_changes());
+    let (from_ns, changes) = (run.now_ns(), run.observer.leader_changes());
     if !run.cluster.stop(leader, test.fault) {
         return false;
     }
     run.looked(checks::STOPS_IN_TIME);
-    let took_ns = || run.environment.now_ns() - from_ns;
+    let took_ns = || run.now_ns() - from_ns;
     while run.cluster.running().contains(&leader) {
         if took_ns() > ELECTIONS * election_ns + FLUSH_NS {
-            let after_ms = took_ns() / MILLISECOND_NS;
+            let after_ms = took_ns() / MILLISECOND;
             let reason =
                 format!("{leader} was still running {after_ms} ms after it was asked to stop");
             run.broken(checks::STOPS_IN_TIME, reason);

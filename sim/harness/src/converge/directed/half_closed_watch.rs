@@ -16,7 +16,7 @@ const TRIES: u32 = 3;
 const WRITE_DELAY: Duration = Duration::from_millis(50);
 
 /// How long the streams stay open. The control stream must receive the event within half of this time.
-const LISTEN_NS: u64 = 400 * MILLISECOND_NS;
+const LISTEN_NS: u64 = 400 * MILLISECOND;
 
 pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let member = test.pick(&test.members())?;
@@ -49,8 +49,7 @@ async fn find_violation(
     let until_ns = client.now_ns() + listen_ns;
     let watch = WatchCreateRequest { key: Blob::from(KEY), ..Default::default() };
     let from = |start_revision| WatchCreateRequest { start_revision, ..watch.clone() };
-    let mut plain = leader_watch(member, until_ns, deadline_ns);
-    (plain.requests, plain.needs_leader) = (vec![from(before + 1)], false);
+    let plain = WatchSession::of(member, from(before + 1), until_ns, deadline_ns);
     let acts = [Act::Nonsense, Act::Close].map(|act| TimedAct { at_ns: 0, act }).into();
     let unusual =
         WatchSession { requests: vec![from(before + 1), from(-1)], acts, ..plain.clone() };

@@ -24,7 +24,7 @@ const AWAY: Duration = Duration::from_millis(2_500);
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum delay from the start of the snapshot to the kill. A small snapshot is installed within this time.
-const WITHIN_NS: u64 = 12 * MILLISECOND_NS;
+const WITHIN_NS: u64 = 12 * MILLISECOND;
 
 pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let run = test.run;
@@ -32,12 +32,12 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     test.require_all().and(test.require_spare_voter())?;
     let (leader, follower) = test.leader_and_successor()?;
     let behind = test.vary_role(follower, test.all())?;
-    let from_ns = run.environment.now_ns();
+    let from_ns = run.now_ns();
     run.cluster.kill(behind, test.fault);
     let writers =
         (0..WRITERS).map(|writer| write(run, client.beside(), leader, writer, writes / WRITERS));
     join_all(writers).await;
-    let passed = Duration::from_nanos(run.environment.now_ns() - from_ns);
+    let passed = Duration::from_nanos(run.now_ns() - from_ns);
     run.sleep(AWAY.saturating_sub(passed)).await;
     let requested = refused_connections::reached(run, NEEDED);
     run.cluster.release(behind, test.fault);

@@ -60,7 +60,7 @@ impl Isolation {
 
     /// Returns the time within which the member must end its streams (ns).
     fn timeout_ns(run: &RunContext) -> u64 {
-        ELECTIONS * run.election_ns() + 2 * SECOND_NS
+        ELECTIONS * run.election_ns() + 2 * SECOND
     }
 
     /// Freezes the other members once `listens` signals that the watch exists, then waits for the checks in `listener`.
@@ -72,7 +72,7 @@ impl Isolation {
     ) -> Client {
         // No signal means that the watch was not created in time. Other checks report that.
         let is_frozen = listens.await.is_ok();
-        let from_ns = run.environment.now_ns();
+        let from_ns = run.now_ns();
         for member in self.rest.iter().filter(|_| is_frozen) {
             run.cluster.set_aside(*member, FREEZE);
         }
@@ -86,11 +86,11 @@ impl Isolation {
     /// Creates a watch at the member, signals `listens`, and checks that the member then reports the loss of its
     /// leader.
     pub async fn listen(&self, run: &RunContext, client: &Client, listens: oneshot::Sender<()>) {
-        let given_up_ns = run.environment.now_ns() + run.plan.converge_ns;
+        let given_up_ns = run.now_ns() + run.plan.converge_ns;
         let (member, mut listens) = (self.member, Some(listens));
-        while run.environment.now_ns() < given_up_ns {
+        while run.now_ns() < given_up_ns {
             let renewals = client.idle_renewals(member, run.plan.traffic.deadline_ns).await;
-            let until_ns = run.environment.now_ns() + Isolation::timeout_ns(run);
+            let until_ns = run.now_ns() + Isolation::timeout_ns(run);
             let listen = leader_watch(member, until_ns, run.plan.traffic.deadline_ns);
             let mut beside = client.beside();
             let heard = beside.listen(listen, |heard| {
@@ -117,23 +117,23 @@ impl Isolation {
 /// Checks that the member reports unhealthy by `until_ns`, in every call of the health service.
 async fn check_health(run: &RunContext, client: &Client, member: Member, until_ns: u64) {
     // Poll, because the watch may have ended for another reason before the member noticed the lost quorum.
-    while is_healthy(client, member, SECOND_NS).await {
-        if run.environment.now_ns() >= until_ns {
+    while is_healthy(client, member, SECOND).await {
+        if run.now_ns() >= until_ns {
             let reason = format!("{member} kept reporting healthy while all its peers were frozen");
             return run.broken(checks::NO_LEADER_REPORTED, reason);
         }
         run.sleep(Duration::from_millis(100)).await;
     }
-    let streamed = client.followed_health(member, SECOND_NS).await.ok().flatten();
+    let streamed = client.followed_health(member, SECOND).await.ok().flatten();
     let looks_healthy = streamed.is_none_or(|health| health.status() == ServingStatus::Serving);
     // A failed call is no violation: a member that has just found corruption rejects all requests.
-    if looks_healthy && client.health(member, SECOND_NS).await.is_ok() {
+    if looks_healthy && client.health(member, SECOND).await.is_ok() {
         let reason = format!(
             "{member} has no quorum, but its health Watch stream did not report it as unhealthy"
         );
         run.broken(checks::NO_LEADER_REPORTED, reason);
     }
-    let listed = client.listed_health(member, SECOND_NS).await.unwrap_or_default();
+    let listed = client.listed_health(member, SECOND).await.unwrap_or_default();
     if listed.iter().any(|health| health.status() == ServingStatus::Serving) {
         let reason = format!("{member} has no quorum, but Health/List reported it as healthy");
         run.broken(checks::NO_LEADER_REPORTED, reason);
@@ -147,11 +147,11 @@ async fn check_read_and_keep_alive(
     member: Member,
     renewals: Option<Streaming<LeaseKeepAliveResponse>>,
 ) {
-    let knows = async || client.status(member, SECOND_NS).await.is_ok_and(|it| it.leader == 0);
+    let knows = async || client.status(member, SECOND).await.is_ok_and(|it| it.leader == 0);
     if !knows().await {
         return;
     }
-    let has_read = client.reads_with_leader(member, SECOND_NS).await && knows().await;
+    let has_read = client.reads_with_leader(member, SECOND).await && knows().await;
     let reason = format!("{member} served a read with `hasleader` although it had no leader");
     run.verify(checks::NO_LEADER_REPORTED, !has_read, reason);
     let Some(mut renewals) = renewals else { return };

@@ -4,6 +4,7 @@
 //! state.
 
 use super::prelude::*;
+use crate::traffic::LONGEST_TTL;
 
 /// Number of times that the follower is frozen.
 const FREEZES: u32 = 5;
@@ -19,15 +20,15 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     test.require_spare_voter()?;
     let (leader, follower) = test.leader_and_successor()?;
     let away = test.vary_role(follower, test.members())?;
-    let id = test.granted(client, leader).await?;
+    let id = test.grant(client, leader, LONGEST_TTL).await?;
     for time in 0..FREEZES {
-        let from_ns = run.environment.now_ns();
+        let from_ns = run.now_ns();
         run.cluster.pause(away, test.fault);
         let mut last = None;
         for number in 0..MISSED {
             let key = Blob::from(format!("converge.away.{time}.{number}"));
             let value = Blob::from(format!("away.{id:x}.{time}.{number}"));
-            let put = PutRequest { key: key.clone(), value, lease: id, ..PutRequest::default() };
+            let put = PutRequest { lease: id, ..build::put(key.clone(), value) };
             let called = client.call(leader, Request::Put(put), test.call_ns()).await;
             last = called.error().is_none().then_some(key);
         }

@@ -19,7 +19,7 @@ const REGRANTED: i64 = 0x1a57_0000;
 const LEASES: u32 = 10;
 
 /// Interval between the renewals of consecutive leases.
-const STEP_NS: u64 = 60 * MILLISECOND_NS;
+const STEP_NS: u64 = 60 * MILLISECOND;
 
 /// Number of slowed fsyncs that fit into an election timeout. It is high enough that no disk counts as stalled.
 const SYNCS_AN_ELECTION: u64 = 6;
@@ -36,7 +36,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     for number in 0..LEASES {
         let id = REGRANTED + 1 + i64::from(number);
         steps.grant(id, i64::from(number % 3) - 1).await.ok_or(NO_RESPONSE)?;
-        short.push((id, client.now_ns() + least * SECOND_NS));
+        short.push((id, client.now_ns() + least * SECOND));
     }
     steps.renew_late(test, &short).await;
     if let Some(again_ns) = again_ns
@@ -87,7 +87,7 @@ impl Steps<'_> {
         let Some(&(_, first_ns)) = short.first() else { return };
         let (run, disks) = (self.run, &self.run.environment.disk);
         run.wait_until(first_ns - STEP_NS).await;
-        let from_ns = run.environment.now_ns();
+        let from_ns = run.now_ns();
         let least_ns = run.election_ns() / SYNCS_AN_ELECTION;
         test.break_disks(&test.all(), DiskFault::SyncsAtLeast { least_ns });
         join_all(short.iter().zip(0..).map(async |(&(id, end_ns), steps)| {
@@ -106,7 +106,7 @@ impl Steps<'_> {
     async fn survives(&self, again_ns: u64) -> bool {
         let called = self.call(time_to_live(REGRANTED, false)).await;
         let Some(Response::LeaseTimeToLive(remaining)) = called.response() else { return false };
-        let passed_s = (self.client.now_ns() - again_ns).div_ceil(SECOND_NS);
+        let passed_s = (self.client.now_ns() - again_ns).div_ceil(SECOND);
         if passed_s + 2 <= LONGEST_TTL {
             let reason = format!(
                 "lease {REGRANTED:x} was revoked and granted again for {LONGEST_TTL} s, but expired within {passed_s} s"

@@ -15,23 +15,23 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let (leader, successor) = test.leader_and_successor()?;
     let deadline_ns = run.plan.traffic.deadline_ns;
     let grant = Request::LeaseGrant(LeaseGrantRequest { id: 0, ttl: TTL });
-    let granted_ns = run.environment.now_ns();
+    let granted_ns = run.now_ns();
     let called = client.call(successor, grant, deadline_ns).await;
     let Some(Response::LeaseGrant(granted)) = called.response() else { return Err(NO_RESPONSE) };
     let id = granted.id;
-    let ttl_ns = granted.ttl as u64 * SECOND_NS;
+    let ttl_ns = granted.ttl as u64 * SECOND;
     // Run for twice the TTL, so that the lease survives only through renewals.
     let until_ns = granted_ns + 2 * ttl_ns;
     let mut renews = client.beside();
     let renewals = async {
         let mut renewed_ns = granted_ns;
-        while run.environment.now_ns() < until_ns {
-            let sent_ns = run.environment.now_ns();
+        while run.now_ns() < until_ns {
+            let sent_ns = run.now_ns();
             let renewal = Request::LeaseKeepAlive(LeaseRequest { id });
             let called = renews.call(successor, renewal, deadline_ns).await;
             // Expiry is a violation only if a renewal succeeded within the last TTL.
             if let Some(Response::LeaseKeepAlive(renewed)) = called.response()
-                && (renewed.ttl > 0 || run.environment.now_ns() < renewed_ns + ttl_ns)
+                && (renewed.ttl > 0 || run.now_ns() < renewed_ns + ttl_ns)
             {
                 run.looked(checks::LEASE_RENEWED);
                 if renewed.ttl <= 0 {
@@ -47,7 +47,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     };
     let transfers = async {
         hand_over(run, client, leader, successor).await;
-        let left_ns = until_ns.saturating_sub(run.environment.now_ns());
+        let left_ns = until_ns.saturating_sub(run.now_ns());
         run.sleep_ns(left_ns / 2).await;
         hand_over(run, client, successor, leader).await;
     };
@@ -57,9 +57,9 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
 
 /// Calls `MoveLeader` and checks the result.
 pub(super) async fn hand_over(run: &RunContext, client: &Client, from: Member, to: Member) {
-    let began_ns = run.environment.now_ns();
+    let began_ns = run.now_ns();
     // If `from` is no longer the leader, the call fails and the test merely covers less.
     let order = client.hand_over(from, to, run.plan.traffic.deadline_ns);
     let _ = run.judge_handover(from, to, order).await;
-    run.ledger.asked("leadership transfer", from, began_ns, run.environment.now_ns());
+    run.ledger.asked("leadership transfer", from, began_ns, run.now_ns());
 }

@@ -23,14 +23,13 @@ const WRITES: u32 = 6;
 pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let (run, members) = (test.run, &test.members());
     let at = test.pick(&test.members())?;
-    let (from_ns, deadline_ns) = (run.environment.now_ns(), run.plan.traffic.deadline_ns);
+    let (from_ns, deadline_ns) = (run.now_ns(), run.plan.traffic.deadline_ns);
     let large = (0..LARGE_VALUES).map(|number| {
         put(&format!("{PREFIX}large.{number}"), format!("long.{number}{}", ".".repeat(LARGE_BYTES)))
     });
     call_each(run, client, at, large.collect()).await;
     let (key, range_end) = (Blob::from(PREFIX), Blob::from(format!("{PREFIX}~")));
-    let range =
-        RangeRequest { key: key.clone(), range_end: range_end.clone(), ..RangeRequest::default() };
+    let range = RangeRequest { range_end: range_end.clone(), ..build::get(key.clone()) };
     let writes = join_all(members.iter().map(|member| write(run, client.beside(), *member)));
     let reads = call_each(run, client, at, vec![Request::Range(range); READS]);
     join(writes, reads).await;

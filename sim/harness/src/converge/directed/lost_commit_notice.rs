@@ -10,12 +10,12 @@ use super::prompt_commit;
 const WRITES: u32 = 8;
 
 /// Maximum delay from sending a write to resetting the connections.
-const WITHIN_NS: u64 = 12 * MILLISECOND_NS;
+const WITHIN_NS: u64 = 12 * MILLISECOND;
 
 pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let (run, members) = (test.run, &test.members());
     test.leader_of_all()?;
-    let from_ns = run.environment.now_ns();
+    let from_ns = run.now_ns();
     prompt_commit::check(run, client, &test.all()).await;
     for number in 0..WRITES {
         let Ok(leader) = test.leader() else { break };
@@ -28,7 +28,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
             test.reset_links(leader);
         };
         join(write, breaks).await;
-        let broke_ns = run.environment.now_ns();
+        let broke_ns = run.now_ns();
         join_all(others.iter().map(|other| read(run, client.beside(), *other, broke_ns))).await;
     }
     run.exempt_all_since(from_ns);
@@ -39,7 +39,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
 async fn read(run: &RunContext, mut client: Client, member: Member, broke_ns: u64) {
     let incarnation = run.cluster.life(member);
     let called = client.call(member, get("converge.last_word"), run.response_limit_ns()).await;
-    let after_ms = (run.environment.now_ns() - broke_ns) / MILLISECOND_NS;
+    let after_ms = (run.now_ns() - broke_ns) / MILLISECOND;
     let has_response = matches!(called.response(), Some(Response::Range(_)));
     // A member can find earlier corruption at any time and exit. Another check decides whether that exit is allowed.
     let has_run = || run.is_still_running(member, incarnation);

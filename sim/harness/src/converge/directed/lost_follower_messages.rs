@@ -27,7 +27,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let follower = test.pick(&without(&test.members(), leader))?;
     // Long enough for a few messages and an fsync.
     let step = 2 * STEP + Duration::from_nanos(run.region_trip_ns());
-    let (net, from_ns) = (&run.environment.net, run.environment.now_ns());
+    let (net, from_ns) = (&run.environment.net, run.now_ns());
     let (head, tail) = (Host::Member(leader), Host::Member(follower));
     let write = |at, name: &str, padding: usize| {
         let value = format!("lost_answers.{name}{}", ".".repeat(padding));

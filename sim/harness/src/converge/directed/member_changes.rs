@@ -67,7 +67,7 @@ impl<'a> Requester<'a> {
         let run = test.run;
         test.require_all()?;
         // Wait for the workload's `MemberList` calls to finish, since they expect the plan's original members.
-        let asked_ns = run.last_call_ends_ns().saturating_sub(run.environment.now_ns());
+        let asked_ns = run.last_call_ends_ns().saturating_sub(run.now_ns());
         // A member rejects changes while its connections are new.
         let steady_ns = run.election_ns() * 5 / 4;
         run.sleep_ns(asked_ns.max(steady_ns)).await;
@@ -78,7 +78,7 @@ impl<'a> Requester<'a> {
         let voters = before.iter().filter(|it| !it.is_learner).count();
         let is_settled = before.len() == test.all().len() && voters == test.voters().len();
         require(is_settled, "every listed member to run, and no pending promotion")?;
-        Ok(Requester { run, client, at, before, from_ns: run.environment.now_ns() })
+        Ok(Requester { run, client, at, before, from_ns: run.now_ns() })
     }
 
     /// Checks that the member list is unchanged, and exempts the test's duration from the availability checks.
@@ -178,8 +178,8 @@ impl<'a> Requester<'a> {
     /// Removes the members that the test added. The convergence timeout applies to each removal separately.
     async fn remove_added(&self) -> Result<(), String> {
         let Requester { run, client, at, ref before, .. } = *self;
-        let mut until_ns = run.environment.now_ns() + run.plan.converge_ns;
-        while run.environment.now_ns() < until_ns {
+        let mut until_ns = run.now_ns() + run.plan.converge_ns;
+        while run.now_ns() < until_ns {
             if let Ok(listed) = client.member_list(at, true, TIMEOUT_NS).await {
                 let ids = listed.members.iter().map(|it| it.id);
                 let mut added = ids.filter(|id| before.iter().all(|it| it.id != *id));
@@ -190,7 +190,7 @@ impl<'a> Requester<'a> {
                     if added.next().is_none() {
                         return Ok(());
                     }
-                    until_ns = run.environment.now_ns() + run.plan.converge_ns;
+                    until_ns = run.now_ns() + run.plan.converge_ns;
                 }
             }
             client.pause(RETRY_NS).await;

@@ -20,7 +20,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     run.wait_until(run.last_call_ends_ns()).await;
     // This put ensures that the store is not empty.
     test.recover(client, vec![at]).await?;
-    let from_ns = run.environment.now_ns();
+    let from_ns = run.now_ns();
     run.cluster.set_quota(at, Some(1));
     test.restart(at);
     let id = id_once_current(test, client, at).await?;
@@ -48,8 +48,8 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
 
 /// Waits until the member has applied all committed entries, and returns its id.
 async fn id_once_current(test: &Test<'_>, client: &Client, at: Member) -> Result<u64, String> {
-    let until_ns = test.run.environment.now_ns() + test.run.plan.converge_ns;
-    while test.run.environment.now_ns() < until_ns {
+    let until_ns = test.run.now_ns() + test.run.plan.converge_ns;
+    while test.run.now_ns() < until_ns {
         if let Ok(listed) = client.member_list(at, true, test.call_ns()).await {
             return Ok(listed.header.unwrap_or_default().member_id);
         }

@@ -16,7 +16,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     test.require_spare_voter()?;
     let (run, leader) = (test.run, test.leader_of_all()?);
     require(test.voters().iter().all(|it| run.atlas.is_whole(*it)), "all voters to be intact")?;
-    let from_ns = run.environment.now_ns();
+    let from_ns = run.now_ns();
     end_with_a_tail(test, client, leader).await;
     test.restart_deadline();
     while run.observer.leader() == Some(leader) && !test.late() {

@@ -8,16 +8,16 @@ pub(super) use mettle_checker::history::{
     LeaseTimeToLiveRequest, PutRequest, RangeRequest, Request, RequestOp, Response, TxnRequest,
     WatchCreateRequest,
 };
+pub(super) use mettle_scenarios::time::{MILLISECOND, SECOND};
 pub(super) use mettle_scenarios::{checks, directed::DirectedTest};
 
 pub(super) use crate::client::{Client, WatchOver, WatchSession};
 pub(super) use crate::converge::steps::{Abort, Outcome, Test, require, without};
-pub(super) use crate::converge::{
-    MILLISECOND_NS, RETRY_NS, SECOND_NS, TIMEOUT_NS, is_healthy, put,
-};
+pub(super) use crate::converge::{RETRY_NS, TIMEOUT_NS, is_healthy, put};
 pub(super) use crate::model::{Impairment, Role};
 pub(super) use crate::net::{LinkFault, Reset};
 pub(super) use crate::stream::{FaultId, Stream};
+pub(super) use crate::traffic::build;
 pub(super) use crate::{disk::DiskFault, host::Host, member::Member, run_context::RunContext};
 
 /// Long enough for a few messages within a region, and much shorter than an election timeout.
@@ -27,7 +27,7 @@ pub(super) const STEP: Duration = Duration::from_millis(20);
 pub(super) const NO_RESPONSE: Abort = Abort::Needs("its preparatory requests to succeed");
 
 pub(super) fn get(key: &str) -> Request {
-    Request::Range(RangeRequest { key: Blob::from(key), ..RangeRequest::default() })
+    Request::Range(build::get(key.into()))
 }
 
 pub(super) fn time_to_live(id: i64, keys: bool) -> Request {
@@ -36,9 +36,8 @@ pub(super) fn time_to_live(id: i64, keys: bool) -> Request {
 
 /// Builds a watch with `hasleader`, which the member ends if it has no leader.
 pub(super) fn leader_watch(member: Member, until_ns: u64, deadline_ns: u64) -> WatchSession {
-    let requests = vec![WatchCreateRequest { key: Blob::from("converge"), ..Default::default() }];
-    let (acts, cancel, needs_leader) = (Vec::new(), false, true);
-    WatchSession { member, requests, acts, until_ns, cancel, needs_leader, deadline_ns }
+    let request = WatchCreateRequest { key: Blob::from("converge"), ..Default::default() };
+    WatchSession { needs_leader: true, ..WatchSession::of(member, request, until_ns, deadline_ns) }
 }
 
 /// Sends all requests concurrently, each to its member.
@@ -107,7 +106,7 @@ impl Test<'_> {
         };
         for member in members {
             self.run.environment.disk.inject(self.fault, *member, fault);
-            self.run.ledger.test_impairs(*member, kinds, self.run.environment.now_ns());
+            self.run.ledger.test_impairs(*member, kinds, self.run.now_ns());
         }
     }
 
@@ -119,10 +118,6 @@ impl Test<'_> {
 }
 
 impl RunContext {
-    pub(super) async fn sleep_ns(&self, duration_ns: u64) {
-        self.sleep(Duration::from_nanos(duration_ns)).await;
-    }
-
     pub(super) async fn wait_until(&self, at_ns: u64) {
         self.sleep_ns(at_ns.saturating_sub(self.environment.now_ns())).await;
     }

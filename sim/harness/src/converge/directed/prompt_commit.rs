@@ -15,7 +15,7 @@ const TAIL_PERMILLE_MAX: u32 = 20;
 const EVENTS: u64 = 20;
 
 /// Slack added to the network and event processing time.
-const MARGIN_NS: u64 = 3 * MILLISECOND_NS;
+const MARGIN_NS: u64 = 3 * MILLISECOND;
 
 /// Interval at which the followers' commit indexes are polled.
 const POLL: Duration = Duration::from_millis(1);
@@ -29,7 +29,7 @@ pub(super) async fn check(run: &RunContext, client: &Client, members: &[Member])
     }
     let limit_ns =
         2 * (latency.base_ns + latency.jitter_ns) + EVENTS * run.plan.disk.event_ns + MARGIN_NS;
-    let heartbeat_ns = run.plan.cluster.heartbeat_ms * MILLISECOND_NS;
+    let heartbeat_ns = run.plan.cluster.heartbeat_ms * MILLISECOND;
     let (changes, mut writer) = (run.observer.leader_changes(), client.beside());
     for number in 0..WRITES {
         let put = put("converge.promptly", format!("promptly.{number}"));
@@ -37,9 +37,9 @@ pub(super) async fn check(run: &RunContext, client: &Client, members: &[Member])
         if called.response().is_none() {
             return;
         }
-        let (index, answered_ns) = (run.observer.committed_by(leader), run.environment.now_ns());
+        let (index, answered_ns) = (run.observer.committed_by(leader), run.now_ns());
         let knows = |it: &Member| *it != leader && run.observer.committed_by(*it) >= index;
-        let waited_ns = || run.environment.now_ns() - answered_ns;
+        let waited_ns = || run.now_ns() - answered_ns;
         // Write again as soon as the notice arrives. If a heartbeat carried it, the next heartbeat is then too far away
         // to make the next commit look prompt.
         while !members.iter().any(knows) && waited_ns() <= limit_ns + heartbeat_ns {
@@ -52,10 +52,9 @@ pub(super) async fn check(run: &RunContext, client: &Client, members: &[Member])
             return;
         }
     }
-    run.looked(checks::PROMPT_COMMIT);
     let reason = format!(
         "for {WRITES} consecutive writes, no follower knew of the commit {} ms after {leader} responded",
-        limit_ns / MILLISECOND_NS
+        limit_ns / MILLISECOND
     );
-    run.broken(checks::PROMPT_COMMIT, reason);
+    run.verify(checks::PROMPT_COMMIT, false, reason);
 }

@@ -42,9 +42,9 @@ async fn sizes(test: &Test<'_>, client: &Client, members: &[Member]) -> Option<V
     let (run, mut sizes) = (test.run, Vec::new());
     for &member in members {
         client.member_list(member, true, test.call_ns()).await.ok()?;
-        let from_ns = run.environment.now_ns();
+        let from_ns = run.now_ns();
         let result = client.defragment(member, TIMEOUT_NS).await;
-        run.ledger.asked("defragmentation", member, from_ns, run.environment.now_ns());
+        run.ledger.asked("defragmentation", member, from_ns, run.now_ns());
         result.ok()?;
         sizes.push(client.status(member, test.call_ns()).await.ok()?.db_size_in_use);
     }

@@ -13,7 +13,7 @@ const LEAST_ELECTIONS: u64 = 2;
 const MOST_ELECTIONS: u64 = 10;
 
 /// Margin by which the client's timeout exceeds the limit being checked.
-const MARGIN_NS: u64 = 500 * MILLISECOND_NS;
+const MARGIN_NS: u64 = 500 * MILLISECOND;
 
 /// Time for the writes to reach the frozen members before they resume.
 const WRITTEN_BEFORE: Duration = Duration::from_millis(6);
@@ -23,7 +23,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let (rest, writers) = (without(&test.all(), leader), without(&test.members(), leader));
     require(test.voters().len() > 1, "a second voter")?;
     let election_ns = run.election_ns();
-    let from_ns = run.environment.now_ns();
+    let from_ns = run.now_ns();
     test.pause(&rest);
     let elections = LEAST_ELECTIONS + test.stream.below(MOST_ELECTIONS - LEAST_ELECTIONS);
     let resumed_ns = from_ns + elections * election_ns + test.stream.below(election_ns);
@@ -61,20 +61,20 @@ async fn call_and_check(
     let due_ns = resumed_ns + run.response_limit_ns();
     let is_read = matches!(request, Request::Range(_));
     let what = if is_read { "read" } else { "put" };
-    let deadline_ns = due_ns + MARGIN_NS - run.environment.now_ns();
+    let deadline_ns = due_ns + MARGIN_NS - run.now_ns();
     client.call(member, request, deadline_ns).await;
-    let now_ns = run.environment.now_ns();
+    let now_ns = run.now_ns();
     let elected = run.observer.in_office().into_values().map(|(_, since_ns)| since_ns).max();
     let elected_ns = elected.filter(|_| is_read).unwrap_or(u64::MAX).max(resumed_ns);
     run.looked(checks::SAME_LEADER_AGAIN);
     if now_ns >= due_ns {
-        let limit_ms = (due_ns - resumed_ns) / MILLISECOND_NS;
+        let limit_ms = (due_ns - resumed_ns) / MILLISECOND;
         let reason = format!(
             "a {what} at {member} was still pending {limit_ms} ms after the followers resumed"
         );
         run.broken(checks::SAME_LEADER_AGAIN, reason);
     } else if now_ns >= elected_ns.saturating_add(run.plan.service.pending_ns) {
-        let after_ms = (now_ns - elected_ns) / MILLISECOND_NS;
+        let after_ms = (now_ns - elected_ns) / MILLISECOND;
         let reason = format!(
             "a {what} at {member} stayed pending for {after_ms} ms after a leader was elected"
         );

@@ -26,7 +26,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let Some(Response::LeaseGrant(granted)) = called.response() else { return Err(NO_RESPONSE) };
     let id = granted.id;
     holder.call(leader, Request::LeaseKeepAlive(LeaseRequest { id }), election_ns).await;
-    let (net, from_ns) = (&run.environment.net, run.environment.now_ns());
+    let (net, from_ns) = (&run.environment.net, run.now_ns());
     require(run.cluster.suspend(leader, test.fault), "the leader to be running")?;
     for peer in without(&test.all(), leader) {
         test.break_link(leader, peer, LinkFault::Clog);
@@ -44,10 +44,10 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
 /// Waits for a successor, then revokes the lease and writes the key through it.
 async fn go_on_without(run: &RunContext, client: &mut Client, leader: Member, id: i64) {
     let election_ns = run.election_ns();
-    let until_ns = run.environment.now_ns() + TIMEOUTS * election_ns;
+    let until_ns = run.now_ns() + TIMEOUTS * election_ns;
     let successor =
         || run.observer.leader().filter(|it| *it != leader && run.role_of(*it) == Role::Data);
-    while successor().is_none() && run.environment.now_ns() < until_ns {
+    while successor().is_none() && run.now_ns() < until_ns {
         run.sleep(STEP).await;
     }
     let Some(successor) = successor() else { return };

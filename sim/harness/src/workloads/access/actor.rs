@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
 
 use http::HeaderValue;
 use mettle_api::etcdserverpb as pb;
@@ -11,9 +10,9 @@ use mettle_checker::access::{Attempt, Need, Setting};
 use mettle_checker::history::{LeaseGrantRequest, PutRequest, Request, Response};
 use mettle_platform::transport::Dial;
 use mettle_reports::timeline::Topic;
+use mettle_scenarios::time::MILLISECOND;
 use tonic::Status;
 
-use super::MS;
 use crate::accounts::{is_denial, password};
 use crate::client::{Client, Credentials, Transport};
 use crate::host::ClientNumber;
@@ -21,6 +20,7 @@ use crate::member::Member;
 use crate::model::Impairment;
 use crate::run_context::RunContext;
 use crate::traffic::access::USERS;
+use crate::traffic::build;
 
 /// Calls an RPC that the history cannot represent, by the actor's route or, with `channel`, at its member.
 macro_rules! call {
@@ -29,7 +29,8 @@ macro_rules! call {
     };
     ($actor:expr, $client:ident.$method:ident, $message:expr, $route:ident) => {{
         let mut client = $client::new($actor.client.$route($actor.member));
-        let result = Box::pin(client.$method($actor.request($message))).await;
+        let request = crate::client::timed($message, $actor.deadline_ns);
+        let result = Box::pin(client.$method(request)).await;
         let outcome = result.as_ref().map_or_else(Status::message, |_| "ok");
         let what = $actor.describe(stringify!($method));
         $actor.client.list($actor.member, format_args!("{what}: {outcome}"));
@@ -120,7 +121,7 @@ impl Actor {
 
     /// Returns the time `ms` from now, or the end of the traffic if that is earlier (ns).
     pub(super) fn after(&self, ms: u16) -> u64 {
-        (self.now_ns() + u64::from(ms) * MS).min(self.run.plan.duration_ns)
+        (self.now_ns() + u64::from(ms) * MILLISECOND).min(self.run.plan.duration_ns)
     }
 
     /// Turns to member `number`, or to the next one that serves keys.
@@ -149,19 +150,11 @@ impl Actor {
         (0xa00 + self.epoch as i64) << 24 | shared.serial
     }
 
-    pub(super) fn request<T>(&self, message: T) -> tonic::Request<T> {
-        let mut request = tonic::Request::new(message);
-        request.set_timeout(Duration::from_nanos(self.deadline_ns));
-        request
-    }
-
     /// Makes a call of the history.
     pub(super) async fn send(&mut self, request: Request) -> Result<Response, Status> {
         let called = Box::pin(self.client.call(self.member, request, self.deadline_ns)).await;
-        called
-            .response()
-            .cloned()
-            .ok_or_else(|| Status::unknown(called.error().unwrap_or_default()))
+        let failure = || Status::unknown(called.error().unwrap_or_default());
+        called.response().cloned().ok_or_else(failure)
     }
 
     /// Grants a lease, which nobody renews.
@@ -172,24 +165,14 @@ impl Actor {
 
     /// Builds a put of a unique value.
     pub(super) fn put(&self, key: &str, lease: i64) -> PutRequest {
-        PutRequest {
-            key: key.into(),
-            value: format!("{:x}", self.serial()).into(),
-            lease,
-            ..PutRequest::default()
-        }
+        PutRequest { lease, ..build::put(key.into(), format!("{:x}", self.serial()).into()) }
     }
 
     /// Describes a request of this actor, as in `put by u1 at m2`.
     pub(super) fn describe(&self, request: &str) -> String {
         let other = if self.is_root { "root" } else { "an anonymous client" };
         let name = self.user.map_or(other.to_owned(), |user| format!("u{user}"));
-        let at = if self.client.is_indirect() {
-            "the proxy".to_owned()
-        } else {
-            self.member.to_string()
-        };
-        format!("{request} by {name} at {at}")
+        format!("{request} by {name} at {}", self.client.destination(self.member))
     }
 
     pub(super) fn annotate(&self, topic: Topic, from_ns: u64, text: String) {
@@ -259,9 +242,8 @@ impl Actor {
             Err(_) => return,
         };
         self.annotate(topic, self.now_ns(), format!("{}: {outcome}", attempt.what));
-        self.run
-            .recorder
-            .access(|it| it.attempts.push(Attempt { is_allowed: result.is_ok(), ..attempt }));
+        let attempt = Attempt { is_allowed: result.is_ok(), ..attempt };
+        self.run.recorder.access(|it| it.attempts.push(attempt));
     }
 
     /// Records a request, if its result says whether it was allowed.
@@ -279,22 +261,16 @@ impl Actor {
     /// Records that a stream or a waiter has been shown `revision`. Unlike in etcd, that needs the permission too.
     pub(super) fn delivered(&self, what: &str, needs: Vec<Need>, revision: i64) {
         let Some(since_ns) = self.policy_at(revision) else { return };
+        let what = format!("delivery of revision {revision} to {what}");
+        let mut attempt = self.attempt(&what, needs, since_ns);
         // A stream outlives a change of password, so name the newest.
-        let newest = |user| {
-            self.run.recorder.access(|it| {
-                it.changes
-                    .iter()
-                    .rfind(|it| it.setting == Setting::Password { user })
-                    .map_or(0, |it| it.value)
-            })
-        };
-        let attempt =
-            self.attempt(&format!("delivery of revision {revision} to {what}"), needs, since_ns);
-        self.record(
-            Topic::Request,
-            Attempt { user: self.user.map(|it| (it, newest(it))), ..attempt },
-            &Ok(()),
-        );
+        if let Some((user, version)) = &mut attempt.user {
+            let setting = Setting::Password { user: *user };
+            *version = self.run.recorder.access(|it| {
+                it.changes.iter().rfind(|it| it.setting == setting).map_or(0, |it| it.value)
+            });
+        }
+        self.record(Topic::Request, attempt, &Ok(()));
     }
 
     /// Returns a time (ns) whose policy is no newer than the write of `revision`, if authentication was on by then.
@@ -309,13 +285,8 @@ impl Actor {
     /// (ns), and the connection that confirmed it.
     pub(super) async fn catch_up(&self) -> Option<(u64, Dial)> {
         let (root, call_ns) = (self.root(), self.now_ns());
-        Some((
-            call_ns,
-            *call!(root, AuthClient.auth_status, pb::AuthStatusRequest {})
-                .ok()?
-                .extensions()
-                .get()?,
-        ))
+        let response = call!(root, AuthClient.auth_status, pb::AuthStatusRequest {}).ok()?;
+        Some((call_ns, *response.extensions().get()?))
     }
 
     /// Returns the time of an earlier [`Actor::catch_up`] if the same process still serves this actor, and else 0.
@@ -340,14 +311,8 @@ impl Actor {
 
     /// Returns whether no fault has been active, and `member` has not restarted, since `since_ns`.
     pub(super) fn is_undisturbed(&self, member: Member, since_ns: u64) -> bool {
-        let kinds = [
-            Impairment::Stalled,
-            Impairment::ClockDrift,
-            Impairment::SlowDisk,
-            Impairment::NoSpace,
-            Impairment::CorruptAlarm,
-            Impairment::Displaced,
-        ];
+        use Impairment::{ClockDrift, CorruptAlarm, Displaced, NoSpace, SlowDisk, Stalled};
+        let kinds = [Stalled, ClockDrift, SlowDisk, NoSpace, CorruptAlarm, Displaced];
         cfg!(madsim)
             && self.started_ns(member) < since_ns
             && !self.run.model().is_any_impaired(&kinds, since_ns)

@@ -8,10 +8,9 @@ use mettle_api::etcdserverpb::auth_client::AuthClient;
 use mettle_checker::access::{Change, LOCK_SLOT, NO_PASSWORD, READ, Setting, WRITE, slot_range};
 use mettle_platform::transport::never_sent;
 use mettle_reports::timeline::Topic;
-use mettle_scenarios::checks;
+use mettle_scenarios::{checks, time::MILLISECOND};
 use tonic::{Code, Status};
 
-use super::MS;
 use super::actor::{Actor, call};
 use crate::accounts::{APP, ROOT, is_denial, is_stale_token, password};
 use crate::model::Impairment;
@@ -148,7 +147,7 @@ impl Actor {
             if self.catch_up().await.is_some() {
                 return Ok(());
             }
-            self.client.pause(50 * MS).await;
+            self.client.pause(50 * MILLISECOND).await;
             self.move_on();
         }
         Err(Status::cancelled("the traffic has ended"))
@@ -162,7 +161,7 @@ impl Actor {
                     if is_denial(status.message()) || is_stale_token(status.message()) {
                         self.run.recorder.accounts().root.renew();
                     }
-                    self.client.pause(100 * MS).await;
+                    self.client.pause(100 * MILLISECOND).await;
                     self.find_member().await?;
                 }
                 result => return result,
@@ -176,24 +175,18 @@ impl Actor {
         let change = |(setting, value)| Change { setting, value, call_ns, return_ns: None };
         let sent: Vec<Change> = step.changes().into_iter().map(change).collect();
         run.recorder.access(|it| it.changes.extend(&sent));
-        let result = self
-            .send_step(step)
-            .await
-            .or_else(|it| if step.is_redundant(it.message()) { Ok(None) } else { Err(it) });
+        let result = match self.send_step(step).await {
+            Err(status) if step.is_redundant(status.message()) => Ok(None),
+            result => result,
+        };
         let error = result.as_ref().map_or_else(Status::message, |_| "");
         if matches!(step, Step::AddAccount(_))
             && !run.model().is_any_impaired(&[Impairment::Downgrading], call_ns)
         {
-            run.looked(checks::AUTH_SET_UP);
-            if error.ends_with("unhealthy cluster") {
-                run.broken(
-                    checks::AUTH_SET_UP,
-                    format!(
-                        "a member with a quorum refused the first user: {} returned {error:?}",
-                        self.member
-                    ),
-                );
-            }
+            let at = self.member;
+            let reason =
+                format!("a member with a quorum refused the first user: {at} returned {error:?}");
+            run.verify(checks::AUTH_SET_UP, !error.ends_with("unhealthy cluster"), reason);
         }
         if result.as_ref().is_err_and(never_sent)
             || is_stale_token(error)
@@ -204,10 +197,9 @@ impl Actor {
         }
         let return_ns = result.is_ok().then(|| self.now_ns());
         run.recorder.access(|it| {
-            it.changes
-                .iter_mut()
-                .filter(|it| sent.contains(it))
-                .for_each(|it| it.return_ns = return_ns);
+            for change in it.changes.iter_mut().filter(|it| sent.contains(it)) {
+                change.return_ns = return_ns;
+            }
         });
         let text = match (step, sent.first()) {
             (Step::DeleteRole(role), _) => format!("role r{role} is deleted"),
@@ -215,11 +207,8 @@ impl Actor {
             (_, None) => return result,
         };
         self.client.list(self.member, format_args!("policy: {text}"));
-        self.annotate(
-            Topic::Policy,
-            call_ns,
-            if result.is_ok() { text } else { text + " (outcome unknown)" },
-        );
+        let text = if result.is_ok() { text } else { text + " (outcome unknown)" };
+        self.annotate(Topic::Policy, call_ns, text);
         result
     }
 

@@ -6,24 +6,20 @@ use mettle_api::v3lockpb::{self as lock, lock_client::LockClient};
 use mettle_checker::access::Need::{Read, Write};
 use mettle_checker::access::{FencedWrite, LOCK_SLOT, Tenure};
 use mettle_checker::history::{
-    DeleteRangeRequest, KeyValue, LeaseRequest, PutRequest, RangeRequest, Request, RequestOp,
-    Response,
+    DeleteRangeRequest, KeyValue, LeaseRequest, PutRequest, Request, RequestOp, Response,
 };
 use mettle_platform::transport::never_sent;
 use mettle_reports::timeline::Topic;
 use mettle_scenarios::checks;
+use mettle_scenarios::time::MILLISECOND;
 use tonic::Status;
 
-use super::MS;
 use super::actor::{Actor, call};
 use super::requests::if_created;
+use crate::traffic::build;
 
 fn delete(key: &str) -> DeleteRangeRequest {
     DeleteRangeRequest { key: key.into(), ..DeleteRangeRequest::default() }
-}
-
-fn was_sent<T>(result: &Result<T, Status>) -> bool {
-    !result.as_ref().is_err_and(never_sent)
 }
 
 impl Actor {
@@ -32,11 +28,8 @@ impl Actor {
     }
 
     async fn get(&mut self, key: &str) -> Result<Option<KeyValue>, Status> {
-        let get = RangeRequest { key: key.into(), ..RangeRequest::default() };
-        let Response::Range(mut found) = self.send(Request::Range(get)).await? else {
-            return Ok(None);
-        };
-        Ok(found.kvs.pop())
+        let response = self.send(Request::Range(build::get(key.into()))).await?;
+        Ok(if let Response::Range(mut found) = response { found.kvs.pop() } else { None })
     }
 
     /// Revokes a lease, and returns the revision.
@@ -47,15 +40,10 @@ impl Actor {
     /// Waits for the lock `name`.
     async fn acquire(&self, name: &str, lease: i64, campaign: bool) -> Result<Tenure, Status> {
         let (key, call_ns) = (format!("{name}/{lease:x}"), self.now_ns());
-        let (what, value) = if campaign {
-            (format!("Campaign {name}"), "first")
-        } else {
-            (format!("Lock {name}"), "")
-        };
-        let joined = self.client.implied(
-            self.member,
-            Request::Put(PutRequest { value: value.into(), ..self.put(&key, lease) }),
-        );
+        let (method, value) = if campaign { ("Campaign", "first") } else { ("Lock", "") };
+        let what = format!("{method} {name}");
+        let put = PutRequest { value: value.into(), ..self.put(&key, lease) };
+        let joined = self.client.implied(self.member, Request::Put(put));
         let left = self.client.implied(self.member, Request::DeleteRange(delete(&key)));
         let name = name.to_owned().into();
         let result = if campaign {
@@ -67,19 +55,15 @@ impl Actor {
             call!(self, LockClient.lock, lock::LockRequest { name, lease })
                 .map(|it| (it.into_inner().header, None))
         };
-        joined(was_sent(&result));
-        left(was_sent(&result) && result.is_err());
+        let was_sent = !result.as_ref().is_err_and(never_sent);
+        joined(was_sent);
+        left(was_sent && result.is_err());
         let (header, token) =
             self.decided(&what, vec![Read(LOCK_SLOT), Write(LOCK_SLOT)], call_ns, result)?;
         let revision = header.unwrap_or_default().revision;
         self.delivered(&what, vec![Read(LOCK_SLOT)], revision);
-        Ok(Tenure {
-            what: self.describe(&what),
-            token,
-            revision,
-            return_ns: self.now_ns(),
-            ..Tenure::default()
-        })
+        let what = self.describe(&what);
+        Ok(Tenure { what, token, revision, return_ns: self.now_ns(), ..Tenure::default() })
     }
 
     pub(super) async fn take_turn(
@@ -90,7 +74,7 @@ impl Actor {
     ) -> Result<(), Status> {
         let (name, lease, mut root) = (self.lock_name(), self.grant(3).await?, self.root());
         let revocation = async {
-            root.client.pause(u64::from(revoke_ms?) * MS).await;
+            root.client.pause(u64::from(revoke_ms?) * MILLISECOND).await;
             root.move_on();
             root.revoke(lease).await
         };
@@ -145,12 +129,8 @@ impl Actor {
     ) -> Result<(), Status> {
         if !campaign {
             self.client.implied(self.member, Request::DeleteRange(delete(key)))(true);
-            return call!(
-                self,
-                LockClient.unlock,
-                lock::UnlockRequest { key: key.to_owned().into() }
-            )
-            .map(drop);
+            let unlock = lock::UnlockRequest { key: key.to_owned().into() };
+            return call!(self, LockClient.unlock, unlock).map(drop);
         }
         // The name and the lease are optional. etcd needs the lease.
         let mut leader =
@@ -164,16 +144,9 @@ impl Actor {
             election::ProclaimRequest { leader: Some(leader.clone()), value: "new".into() };
         call!(self, ElectionClient.proclaim, proclaim)?;
         if let Some(stored) = self.get(key).await? {
-            self.run.looked(checks::LOCK_KEEPS_LEASE);
-            if stored.lease != lease {
-                self.run.broken(
-                    checks::LOCK_KEEPS_LEASE,
-                    format!(
-                        "a leader's key lost its lease: {key} after {}",
-                        self.describe("Proclaim")
-                    ),
-                );
-            }
+            let what = self.describe("Proclaim");
+            let reason = format!("a leader's key lost its lease: {key} after {what}");
+            self.run.verify(checks::LOCK_KEEPS_LEASE, stored.lease == lease, reason);
         }
         let resign = if_created(key, rev, RequestOp::DeleteRange(delete(key)));
         self.client.implied(self.member, Request::Txn(resign))(true);
@@ -190,26 +163,28 @@ impl Actor {
         let key = format!("{name}/{lease:x}");
         let result = async {
    root.send(Request::Put(root.put(&format!("{name}/holder"), lease))).await?;
-   let retry = async { self.client.pause(50 * MS).await; self.acquire(&name, lease, campaign).await };
+   let retry = async { self.client.pause(50 * MILLISECOND).await; self.acquire(&name, lease, campaign).await };
    // A process whose call may be dropped makes no further call.
 let mut reader = self.root();
 let queued = tokio::select! {
                 biased;
                 ended = self.acquire(&name, lease, campaign) => return ended.map(drop),
                 ended = retry, if retries => return ended.map(drop),
-                queued = async { self.client.pause(200 * MS).await; reader.get(&key).await } => queued?,
+                queued = async { self.client.pause(200 * MILLISECOND).await; reader.get(&key).await } => queued?,
    };
    // A member repeats a rejected deletion after an election timeout.
    let (left_ns, limit_ms) = (self.now_ns(), 2 * self.run.plan.cluster.election_ms + 500);
    while queued.as_ref().is_some_and(|it| it.version > i64::from(retries)) {
-    self.client.pause(200 * MS).await;
-    let (waited_ms, stored) = ((self.now_ns() - left_ns) / MS, root.get(&key).await?);
+    self.client.pause(200 * MILLISECOND).await;
+    let (waited_ms, stored) = ((self.now_ns() - left_ns) / MILLISECOND, root.get(&key).await?);
     if !self.is_undisturbed(self.member, began_ns) || self.run.observer.leader_changes() != elections { break; }
     self.run.looked(checks::LOCK_WAITER_LEAVES);
     if stored.is_none() { break; }
     if waited_ms > limit_ms {
      let what = self.describe("the wait");
-     self.run.broken(checks::LOCK_WAITER_LEAVES, format!("a waiter that gave up is still queued: {key} exists {waited_ms} ms after {what} was cancelled"));
+     let reason = format!(
+"a waiter that gave up is still queued: {key} exists {waited_ms} ms \
+                         after {what} was cancelled"); self.run.broken(checks::LOCK_WAITER_LEAVES, reason);
      break;
     }
    }
@@ -225,7 +200,7 @@ let queued = tokio::select! {
             (self.run.recorder.clone(), self.now_ns(), self.after(ms));
         let request = election::LeaderRequest { name: self.lock_name().into() };
         let (what, needs) = (format!("Observe {}", self.lock_name()), || vec![Read(LOCK_SLOT)]);
-        self.deadline_ns = self.deadline_ns.max(u64::from(ms) * MS);
+        self.deadline_ns = self.deadline_ns.max(u64::from(ms) * MILLISECOND);
         let opened = call!(self, ElectionClient.observe, request.clone());
         let mut responses = self.decided(&what, needs(), call_ns, opened)?.into_inner();
         let index = recorder.access(|it| {

@@ -29,8 +29,6 @@ use actor::Actor;
 
 pub(super) const WORKLOAD: Workload = Workload { is_requested: |plan| plan.traffic.access, start };
 
-const MS: u64 = 1_000_000;
-
 /// The steps that a client has yet to begin.
 type Queue = Mutex<VecDeque<(Step, Operation)>>;
 

@@ -12,17 +12,17 @@ use mettle_checker::access::Need::{Admin, Read, Write};
 use mettle_checker::access::{LOCK_SLOT, slot_range};
 use mettle_checker::display;
 use mettle_checker::history::{
-    Blob, Compare, CompareResult, DeleteRangeRequest, LeaseRequest, LeaseTimeToLiveRequest,
-    Operand, PutRequest, RangeRequest, Record, Request, RequestOp, Response, TxnRequest,
-    WatchCreateRequest,
+    DeleteRangeRequest, LeaseRequest, LeaseTimeToLiveRequest, Operand, PutRequest, RangeRequest,
+    Record, Request, RequestOp, Response, TxnRequest, WatchCreateRequest,
 };
+use mettle_scenarios::time::MILLISECOND;
 use tonic::Status;
 
-use super::MS;
 use super::actor::{Actor, call};
 use crate::accounts::{ROOT, password};
 use crate::client::{Credentials, WatchSession};
 use crate::traffic::access::{Action, LeaseCall};
+use crate::traffic::build;
 
 fn key(slot: u8, name: &str) -> String {
     format!("{}/{name}", slot_range(slot)[0])
@@ -30,20 +30,13 @@ fn key(slot: u8, name: &str) -> String {
 
 fn range(from: u8, to: u8, serializable: bool) -> RangeRequest {
     let ([key, _], [_, end]) = (slot_range(from), slot_range(to));
-    RangeRequest {
-        key: key.into(),
-        range_end: end.into(),
-        limit: 4,
-        keys_only: true,
-        serializable,
-        ..RangeRequest::default()
-    }
+    let first = build::get(key.into());
+    RangeRequest { range_end: end.into(), limit: 4, keys_only: true, serializable, ..first }
 }
 
 /// Builds a transaction that runs `op` if `key` has this create revision.
 pub(super) fn if_created(key: &str, revision: i64, op: RequestOp) -> TxnRequest {
-    let (result, operand) = (CompareResult::Equal, Operand::CreateRevision(revision));
-    let compare = vec![Compare { key: key.into(), range_end: Blob::default(), result, operand }];
+    let compare = vec![build::equals(key.into(), Operand::CreateRevision(revision))];
     TxnRequest { compare, success: vec![op], failure: vec![] }
 }
 
@@ -79,7 +72,7 @@ impl Actor {
                     RequestOp::Put(put(write, false))
                 };
                 let success = vec![RequestOp::Range(range(nested_read, nested_read, false))];
-                let failure = vec![RequestOp::Txn(TxnRequest { success, ..TxnRequest::default() })];
+                let failure = vec![RequestOp::Txn(build::txn(success))];
                 let txn = TxnRequest { failure, ..if_created(&key(compare, "absent"), 0, op) };
                 (Request::Txn(txn), vec![Read(compare), Write(write), Read(nested_read)])
             }
@@ -104,17 +97,14 @@ impl Actor {
     pub(super) async fn reconnect(&mut self, ms: u16) -> Result<(), Status> {
         let (mut seen_ns, until_ns) = (self.now_ns(), self.after(ms));
         while self.now_ns() < until_ns {
-            self.client.pause(10 * MS).await;
+            self.client.pause(10 * MILLISECOND).await;
             let mut members = self.run.model().endpoints().into_iter();
             let Some(member) = members.find(|it| self.started_ns(*it) > seen_ns) else { continue };
             (self.member, seen_ns) = (member, self.now_ns());
             let reads = (0..LOCK_SLOT).map(|slot| {
                 let mut reader = self.beside();
-                async move {
-                    reader
-                        .use_keys(Action::Range { from: slot, to: slot, serializable: true })
-                        .await
-                }
+                let read = Action::Range { from: slot, to: slot, serializable: true };
+                async move { reader.use_keys(read).await }
             });
             futures_util::future::join_all(reads).await;
         }
@@ -161,15 +151,8 @@ impl Actor {
         let (what, needs) =
             (describe(&Request::WatchCreate(request.clone())), || (from..=to).map(Read).collect());
         let before = self.catch_up().await;
-        let session = WatchSession {
-            member: self.member,
-            requests: vec![request],
-            acts: Vec::new(),
-            until_ns: self.after(ms.max(100)),
-            cancel: false,
-            needs_leader: false,
-            deadline_ns: self.deadline_ns,
-        };
+        let session =
+            WatchSession::of(self.member, request, self.after(ms.max(100)), self.deadline_ns);
         let (mut client, mut writer, until_ns) =
             (self.client.beside(), self.root(), AtomicU64::new(self.after(ms)));
         let (mut events, mut policy) = (0, None);
@@ -188,18 +171,15 @@ impl Actor {
         let writing = async {
             writer.client.set_credentials(Credentials::App);
             while writer.after(400) < until_ns.load(Relaxed) {
-                writer.client.pause(400 * MS).await;
+                writer.client.pause(400 * MILLISECOND).await;
                 writer.send(Request::Put(writer.put(&key(from, "w"), 0))).await.ok();
             }
         };
         if !join(watching, writing).await.0 {
             return Ok(());
         }
-        let result = if client.cancel_reason.is_empty() {
-            Ok(())
-        } else {
-            Err(Status::aborted(client.cancel_reason))
-        };
+        let reason = client.cancel_reason;
+        let result = if reason.is_empty() { Ok(()) } else { Err(Status::aborted(reason)) };
         self.decided(&what, needs(), self.current_since(before).await, result)
     }
 

@@ -155,23 +155,20 @@ impl Rules {
                 listed.is_learner == is_replica || self.changed.contains(&whose) && !is_replica;
             (name && role).then_some(whose)
         };
-        let mut found: Vec<Option<Member>> = list.iter().map(named).collect();
-        // A member that lags may not know the replicas yet.
-        let unknown = Member::all(self.members)
-            .filter(|it| u32::from(*it) > self.voters || self.changed.contains(it))
-            .map(Some);
-        found.extend(unknown.filter(|replica| !found.contains(replica)).collect::<Vec<_>>());
-        found.sort_unstable();
-
-        if !found.into_iter().eq(Member::all(self.members).map(Some)) {
+        let found: Vec<Option<Member>> = list.iter().map(named).collect();
+        let is_listed = |it: Member| match found.iter().filter(|whose| **whose == Some(it)).count()
+        {
+            // A member that lags may not know the replicas yet.
+            0 => u32::from(it) > self.voters || self.changed.contains(&it),
+            times => times == 1,
+        };
+        if found.contains(&None) || !Member::all(self.members).all(is_listed) {
             let reason = format!(
                 "MemberList on {member} does not match the members that were started: {list:?}"
             );
             return Err((checks::MEMBER_LIST, reason));
         }
-        let listed = list.iter().filter_map(|listed| Some((listed.id, named(listed)?)));
-        let listed: Vec<(u64, Member)> = listed.collect();
-        listed.into_iter().try_for_each(|(id, whose)| self.id(whose, id))
+        found.into_iter().flatten().zip(list).try_for_each(|(whose, it)| self.id(whose, it.id))
     }
 
     fn status(&mut self, member: Member, status: &pb::StatusResponse, most: i64) -> Checked {

@@ -124,7 +124,7 @@ fn a_member_without_a_leader_is_unhealthy() {
     assert_eq!(health(true, (4, 12), (4, 0), 1_000), None);
     assert_eq!(health(true, (4, 0), (5, 0), 1_000), None);
     assert_eq!(
-        health(true, (4, 0), (4, 0), SECOND_NS),
+        health(true, (4, 0), (4, 0), SECOND),
         None,
         "there may have been a leader between the calls"
     );

@@ -62,12 +62,11 @@ impl Requester<'_> {
         // The sender of a broken stream may notice the break later than the receiver.
         run.sleep_ns(2 * election_ns).await;
         if unrest() == unrest_before {
-            run.looked(checks::PEERS_CONNECTED);
             let reason = format!(
                 "after transferring leadership to {successor}, {leader} rejected a membership change because its \
                  peer connections were too recent, although no stream broke"
             );
-            run.broken(checks::PEERS_CONNECTED, reason);
+            run.verify(checks::PEERS_CONNECTED, false, reason);
         }
     }
 }
