@@ -22,6 +22,7 @@ use super::{Client, failure, from_wire, lease, to_wire};
 use crate::host::{CLIENT_PORT, ClientNumber, Host};
 use crate::member::Member;
 use crate::recorder::{CallResult, Values};
+use crate::traffic::build;
 
 pub(crate) const RELAY: ClientNumber = ClientNumber::auxiliary(50);
 const DEADLINE_NS: u64 = 3_000_000_000;
@@ -143,10 +144,8 @@ fn operation(sent: &pb::RequestOp) -> RequestOp {
     match &sent.request {
         Some(RequestTxn(it)) => RequestOp::Txn(txn(it)),
         Some(RequestPut(it)) => RequestOp::Put(PutRequest {
-            key: it.key[..].into(),
-            value: it.value[..].into(),
             lease: it.lease,
-            ..PutRequest::default()
+            ..build::put(it.key[..].into(), it.value[..].into())
         }),
         Some(RequestRange(it)) => RequestOp::Range(RangeRequest {
             key: it.key[..].into(),

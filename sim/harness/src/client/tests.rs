@@ -11,6 +11,7 @@ use mettle_checker::history::{
 use super::watch_progress::{StreamWatchers, WatchOver, WatcherProgress};
 use super::*;
 use crate::recorder::Values;
+use crate::traffic::build;
 
 fn header(revision: i64) -> pb::ResponseHeader {
     pb::ResponseHeader { cluster_id: 7, member_id: 8, revision, raft_term: 3 }
@@ -67,18 +68,13 @@ fn a_request_is_sent_with_every_field() {
     assert_eq!(sent.sort_order(), pb::range_request::SortOrder::Descend);
     assert_eq!(sent.sort_target(), pb::range_request::SortTarget::Mod);
     assert_eq!((sent.max_mod_revision, sent.min_mod_revision), (6, 0));
+    let equal = build::equals("a".into(), Operand::ModRevision(4));
     let inner = TxnRequest {
-        compare: vec![Compare {
-            key: Blob::from("a"),
-            range_end: Blob::default(),
-            result: CompareResult::Less,
-            operand: Operand::ModRevision(4),
-        }],
+        compare: vec![Compare { result: CompareResult::Less, ..equal }],
         success: vec![RequestOp::Put(PutRequest { lease: 9, ..PutRequest::default() })],
         failure: vec![RequestOp::Range(read)],
     };
-    let outer = TxnRequest { success: vec![RequestOp::Txn(inner)], ..TxnRequest::default() };
-    let sent = to_wire::txn(&outer);
+    let sent = to_wire::txn(&build::txn(vec![RequestOp::Txn(inner)]));
     let Some(pb::request_op::Request::RequestTxn(inner)) = &sent.success[0].request else {
         panic!("expected a nested transaction: {sent:?}")
     };

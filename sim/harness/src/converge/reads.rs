@@ -1,11 +1,12 @@
 //! The final reads of the whole key space: linearizable through each member, and serializable from each member's store.
 
-use mettle_checker::history::{Blob, RangeRequest, Request, Response};
+use mettle_checker::history::{RangeRequest, Request, Response};
 
 use super::Attempt;
 use crate::backup_file::all_keys;
 use crate::client::Client;
 use crate::member::Member;
+use crate::traffic::paging::next_page;
 
 /// Maximum number of keys per page of a serializable read.
 const PAGE: i64 = 256;
@@ -55,21 +56,18 @@ impl Attempt<'_> {
 
     /// Reads a member's store page by page at revision `at`, where 0 means the current revision.
     async fn pages(&self, client: &mut Client, member: Member, at: i64) -> Result<(), String> {
-        let mut page = RangeRequest { limit: PAGE, revision: at, serializable: true, ..all_keys() };
-        loop {
-            let called = client.call(member, Request::Range(page.clone()), self.call_ns()).await;
-            let Some(Response::Range(answer)) = called.response() else {
-                let error = called.error().unwrap_or_default();
-                let reason =
-                    format!("no serializable read at {member} succeeded; last error: {error}");
-                self.retry(client, reason).await?;
+        let first = RangeRequest { limit: PAGE, revision: at, serializable: true, ..all_keys() };
+        let mut next = Some(first);
+        while let Some(page) = next.clone().map(Request::Range) {
+            let called = client.call(member, page.clone(), self.call_ns()).await;
+            if let Some(response) = called.response() {
+                next = next_page(&page, response);
                 continue;
-            };
-            if page.revision == 0 {
-                page.revision = answer.header.map_or(0, |header| header.revision);
             }
-            let Some(last) = answer.kvs.last().filter(|_| answer.more) else { return Ok(()) };
-            page.key = Blob::from([last.key.as_slice(), &[0]].concat());
+            let error = called.error().unwrap_or_default();
+            let reason = format!("no serializable read at {member} succeeded; last error: {error}");
+            self.retry(client, reason).await?;
         }
+        Ok(())
     }
 }

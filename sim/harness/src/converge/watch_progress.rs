@@ -13,11 +13,8 @@ use crate::recorder::Breach;
 /// Returns the watchers to create, as (member, whether it sends a progress request). Each member gets one that sends a
 /// request. If periodic notifications are frequent enough, it also gets one that waits for them.
 pub(super) fn due(members: &[Member], has_early_notices: bool) -> Vec<(Member, bool)> {
-    let asking = members.iter().map(|member| (*member, true));
-    let waiting = members.iter().map(|member| (*member, false)).filter(|_| has_early_notices);
-    let mut all: Vec<(Member, bool)> = asking.chain(waiting).collect();
-    all.sort_by_key(|(member, sends_request)| (*member, !sends_request));
-    all
+    let kinds: &[bool] = if has_early_notices { &[true, false] } else { &[true] };
+    members.iter().flat_map(|member| kinds.iter().map(|kind| (*member, *kind))).collect()
 }
 
 /// Runs the watchers in `due` for `for_ns` on an idle cluster, and checks that each is notified of `revision`.

@@ -15,9 +15,9 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use mettle_checker::history::{
-    Blob, DeleteRangeRequest, History, LeaseRequest, Origin, PutRequest, RangeRequest, Request,
-    Response, WatchCreateRequest,
+    History, LeaseRequest, Origin, RangeRequest, Request, Response, WatchCreateRequest,
 };
+use mettle_checker::model::Span;
 use mettle_reports::timeline::Timeline;
 use mettle_scenarios::Plan;
 use mettle_scenarios::time::{MILLISECOND, SECOND};
@@ -31,6 +31,7 @@ use crate::member::Member;
 use crate::outcome::{Convergence, Outcome};
 use crate::recorder::Recorder;
 use crate::trace::Trace;
+use crate::traffic::build;
 
 /// Delay before a call or a watch is retried (ns).
 const RETRY_NS: u64 = 200 * MILLISECOND;
@@ -162,14 +163,13 @@ impl Shared {
     }
 
     /// Returns the `key` and `range_end` that cover the prefix.
-    fn span(&self) -> (Blob, Blob) {
+    fn span(&self) -> Span {
         let end = format!("{}0", &self.prefix[..self.prefix.len() - 1]);
-        (Blob::from(&self.prefix[..]), Blob::from(end))
+        Span { key: self.prefix[..].into(), range_end: end.into() }
     }
 
     fn list(&self) -> RangeRequest {
-        let (key, range_end) = self.span();
-        RangeRequest { key, range_end, ..RangeRequest::default() }
+        build::range(self.span())
     }
 
     /// Returns the retry deadline for the calls that follow the workload.
@@ -223,20 +223,13 @@ impl Shared {
     /// Watches the prefix at one endpoint until the run ends. The events show which revisions belong to this run.
     async fn watch(self: Arc<Self>, member: Member, base: i64) {
         let mut client = self.client(ClientNumber::evidence(member));
-        let (key, range_end) = self.span();
+        let Span { key, range_end } = self.span();
         // No `prev_kv`: another client's compaction could remove the previous value.
         let mut request =
             WatchCreateRequest { key, range_end, start_revision: base + 1, ..Default::default() };
         loop {
-            let listen = WatchSession {
-                member,
-                requests: vec![request.clone()],
-                acts: Vec::new(),
-                until_ns: self.now_ns() + WATCH_NS,
-                cancel: false,
-                needs_leader: false,
-                deadline_ns: self.plan.traffic.deadline_ns,
-            };
+            let (until_ns, open_ns) = (self.now_ns() + WATCH_NS, self.plan.traffic.deadline_ns);
+            let listen = WatchSession::of(member, request.clone(), until_ns, open_ns);
             let delivered = |progress: &[WatcherProgress]| {
                 self.delivered.fetch_max(progress[0].revision, Ordering::Relaxed);
             };
@@ -257,11 +250,8 @@ impl Shared {
     async fn last_write(&self) -> Result<Convergence, String> {
         let (mut client, from_ns) = (self.client(ClientNumber::CONVERGER), self.now_ns());
         let until_ns = || self.final_deadline_ns(from_ns);
-        let put = || {
-            let (key, value) =
-                (Blob::from(format!("{}end", self.prefix)), Blob::from(self.now_ns().to_string()));
-            Request::Put(PutRequest { key, value, ..PutRequest::default() })
-        };
+        let key = format!("{}end", self.prefix);
+        let put = || Request::Put(build::put(key[..].into(), self.now_ns().to_string().into()));
         let read =
             self.call_with_retries(&mut client, || Request::Range(self.list()), until_ns).await;
         let written = read.and(self.call_with_retries(&mut client, put, until_ns).await).map_err(
@@ -281,10 +271,7 @@ impl Shared {
     async fn clean_up(&self) -> Result<(), HarnessError> {
         let (mut client, from_ns) = (self.unrecorded(), self.now_ns());
         let until_ns = || self.final_deadline_ns(from_ns);
-        let delete = || {
-            let (key, range_end) = self.span();
-            Request::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv: false })
-        };
+        let delete = || Request::DeleteRange(build::delete(self.span(), false));
         let leases = std::mem::take(&mut *self.leases());
         for id in leases {
             let revoke = || Request::LeaseRevoke(LeaseRequest { id });

@@ -146,12 +146,11 @@ fn visit(
 
 #[cfg(test)]
 mod tests {
-    use mettle_checker::history::{
-        Blob, History, Origin, PutRequest, PutResponse, RangeRequest, RangeResponse,
-    };
+    use mettle_checker::history::{Blob, History, Origin, PutResponse, RangeResponse};
     use mettle_checker::{Options, Verdict, check};
 
     use super::*;
+    use crate::traffic::build;
 
     fn header(revision: i64) -> Header {
         Header { revision, ..Header::default() }
@@ -161,8 +160,7 @@ mod tests {
     fn verdict(at: i64, shown: i64) -> Verdict {
         let (key, value) = (Blob::from("k"), |revision: i64| Blob::from(revision.to_string()));
         let put = |id: u64, revision| {
-            let request =
-                PutRequest { key: key.clone(), value: value(revision), ..PutRequest::default() };
+            let request = build::put(key.clone(), value(revision));
             let response = PutResponse { header: Some(header(revision)), prev_kv: None };
             Record::called(id, 1, 1, 10 * id, Request::Put(request))
                 .ok(10 * id + 5, Response::Put(response))
@@ -178,7 +176,7 @@ mod tests {
         };
         let found =
             RangeResponse { header: Some(header(at)), kvs: vec![kv], more: false, count: 1 };
-        let get = Request::Range(RangeRequest { key: key.clone(), ..RangeRequest::default() });
+        let get = Request::Range(build::get(key.clone()));
         let read = Record::called(3, 1, 1, 30, get).ok(35, Response::Range(found));
         let records = renumbered(vec![put(1, 110), put(2, 150), read], 100);
         let origin = Origin { start_revision: Some(1), ..Origin::default() };

@@ -4,8 +4,6 @@
 //! the partition still count as active. Members report when they gain and lose leadership, and the simulated network
 //! records whose bytes each member has read.
 
-use std::time::Duration;
-
 use mettle_scenarios::checks;
 
 use crate::host::Host;
@@ -17,12 +15,10 @@ const TIMEOUTS: u64 = 3;
 
 /// Checks every leader once per election timeout, until the first violation or the end of the workload.
 pub(super) async fn watch(run: RunContext) {
-    let election_ns = run.plan.cluster.election_ms * 1_000_000;
-    let long_ns = TIMEOUTS * election_ns;
-
+    let long_ns = TIMEOUTS * run.election_ns();
     loop {
-        run.sleep(Duration::from_nanos(election_ns)).await;
-        let now_ns = run.environment.now_ns();
+        run.sleep_ns(run.election_ns()).await;
+        let now_ns = run.now_ns();
         if now_ns >= run.plan.duration_ns {
             return;
         }

@@ -109,7 +109,7 @@ async fn stages(
     }
     run.sleep_until(run.plan.duration_ns).await;
     let convergence = converge::run(&run, run.client(ClientNumber::CONVERGER)).await;
-    let end_ns = run.environment.now_ns();
+    let end_ns = run.now_ns();
     run.cluster.end_all();
     Ok((Outcome { convergence, ..outcome(&run, &stalls, end_ns) }, run.ledger))
 }
@@ -121,23 +121,19 @@ async fn poll_status(run: RunContext, member: Member, stalls: Stalls) {
     loop {
         if let Ok(status) = client.status(member, STATUS_TIMEOUT_NS).await {
             if let Some(stalls) = starting.take() {
-                stalls.has_started(run.environment.now_ns());
+                stalls.has_started(run.now_ns());
             }
-            run.observer.hear(run.environment.now_ns(), member, &status);
+            run.observer.hear(run.now_ns(), member, &status);
         }
         run.sleep(POLL_INTERVAL).await;
     }
 }
 
 fn outcome(run: &RunContext, stalls: &Stalls, end_ns: u64) -> Outcome {
+    let disks = &run.environment.disk;
     let mut outcome = Outcome {
         is_from_outside: true,
-        faults: run.ledger.counts(
-            &run.plan.faults,
-            &run.recorder,
-            &run.environment.disk,
-            &|_, _| false,
-        ),
+        faults: run.ledger.counts(&run.plan.faults, &run.recorder, disks, &|_, _| false),
         trace: run.environment.trace.take_lines(),
         tape: run.taping.take(),
         ..Outcome::default()

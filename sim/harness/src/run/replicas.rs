@@ -18,7 +18,7 @@ pub(super) async fn add(run: &RunContext) -> Result<(), String> {
         let id = loop {
             match add_learner(&client, replica).await {
                 Ok(id) => break id,
-                Err(status) if run.environment.now_ns() >= run.plan.duration_ns => {
+                Err(status) if run.now_ns() >= run.plan.duration_ns => {
                     let why = status.message();
                     return Err(format!("cannot add the read replica {replica}: {why}"));
                 }

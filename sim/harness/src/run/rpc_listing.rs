@@ -43,17 +43,13 @@ fn line(update: RecordUpdate<'_>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use mettle_checker::history::{PutRequest, PutResponse, Record, Response};
+    use mettle_checker::history::{PutResponse, Record, Response};
 
     use super::*;
 
     #[test]
     fn a_request_and_its_response_are_a_line_each() {
-        let put = Request::Put(PutRequest {
-            key: "/a".into(),
-            value: "v7".into(),
-            ..PutRequest::default()
-        });
+        let put = Request::Put(crate::traffic::build::put("/a".into(), "v7".into()));
         let called = Record::called(1221, 8, 1, 5_000_000, put);
         let listed = |record, is_over| line(RecordUpdate { now_ns: 8_000_000, record, is_over });
         assert_eq!(listed(&called, false), "c8→m1 #1221 put /a=v7");

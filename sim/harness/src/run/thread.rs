@@ -139,7 +139,7 @@ async fn stages(run: RunContext, collected: &Collected) {
     let housekeeping = tokio::spawn(housekeeping(run.clone()));
     let convergence = with_traffic(&run, &node).await;
     housekeeping.abort();
-    drop(collected.end.set((convergence, run.environment.now_ns())));
+    drop(collected.end.set((convergence, run.now_ns())));
     run.cluster.end_all();
     Handle::current().kill(node.id());
     // Let the executor drop the tasks of the killed nodes.
@@ -233,7 +233,7 @@ fn describe_panic(panic: &PanicHookInfo<'_>, run: Option<&RunContext>) -> Panic 
     let in_task = !location.contains("/madsim-");
     let member =
         run.filter(|_| in_task).and_then(|run| run.observer.member_on(madsim::plugin::node()));
-    Panic { at_ns: run.map_or(0, |run| run.environment.now_ns()), member, message, location }
+    Panic { at_ns: run.map_or(0, RunContext::now_ns), member, message, location }
 }
 
 fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
@@ -243,7 +243,7 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
     outcome.timeline.end_ns = outcome.panic.as_ref().map_or(end_ns, |it| it.at_ns.max(end_ns));
     if let Some(run) = collected.run.get().filter(|_| trace.is_cut_short()) {
         outcome.convergence = Convergence::CutShort;
-        outcome.timeline.end_ns = run.environment.now_ns();
+        outcome.timeline.end_ns = run.now_ns();
     }
     outcome.hash = EventHash {
         global: trace.hash(),

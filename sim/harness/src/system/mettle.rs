@@ -301,16 +301,11 @@ fn limits(drawn: &LimitSettings) -> Limits {
 mod tests {
     use super::*;
     use crate::host::MOVED_PEER_PORT;
-    use crate::planner;
-
-    fn plan(settings: &str) -> Plan {
-        let text = format!("title = 't'\nwhy = 'w'\n[cluster]\n{settings}\n");
-        planner::plan(&mettle_scenarios::parse("x", "test/x", &text, NAMES).unwrap(), 1, &[])
-    }
+    use crate::system::test_plan;
 
     #[test]
     fn members_find_each_other_and_clients_find_them() {
-        let plan = plan("members = 3");
+        let plan = test_plan("members = 3");
         let configs: Vec<Config> = Member::all(3).map(|member| config(&plan, member, 1)).collect();
         for (member, config) in Member::all(3).zip(&configs) {
             assert_eq!(config.name, member.to_string());
@@ -326,7 +321,7 @@ mod tests {
 
     #[test]
     fn moving_a_member_changes_only_its_own_peer_address() {
-        let (plan, member) = (Arc::new(plan("members = 3")), Member::new(2));
+        let (plan, member) = (Arc::new(test_plan("members = 3")), Member::new(2));
         let tuned = config(&plan, member, 1);
         let seat = MemberSpec {
             member,
@@ -346,7 +341,7 @@ mod tests {
 
     #[test]
     fn spare_segments_default_in_a_scenario_and_are_zero_if_a_plan_omits_them() {
-        let defaults = limits(&plan("").limits);
+        let defaults = limits(&test_plan("").limits);
         assert_eq!(defaults.wal_spare_segments, Limits::default().wal_spare_segments);
         assert_eq!(limits(&serde_json::from_str("{}").unwrap()).wal_spare_segments, 0);
     }
@@ -354,7 +349,7 @@ mod tests {
     #[test]
     fn a_restart_may_bring_other_limits() {
         let turns = |alternate: u32| {
-            let plan = plan(&format!("[limits]\nturn_events = 8\nalternate = {alternate}"));
+            let plan = test_plan(&format!("[limits]\nturn_events = 8\nalternate = {alternate}"));
             [1, 2, 3].map(|life| config(&plan, Member::first(), life).limits.turn_events)
         };
         assert_eq!((turns(0), turns(1)), ([8, 8, 8], [8, 64, 8]));

@@ -193,6 +193,14 @@ pub trait DurableLog: fmt::Debug + Send {
     fn entry(&self, index: u64) -> Option<(u64, u32)>;
 }
 
+/// Plans a scenario for [`Mettle`] that has `settings` after its `[cluster]` line.
+#[cfg(test)]
+pub(crate) fn test_plan(settings: &str) -> Plan {
+    let text = format!("title = 't'\nwhy = 'w'\n[cluster]\n{settings}\n");
+    let scenario = mettle_scenarios::parse("x", "test/x", &text, Mettle.probes()).unwrap();
+    crate::planner::plan(&scenario, 1, &[])
+}
+
 // Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]
 pub use self::MemberSpec as Seat;

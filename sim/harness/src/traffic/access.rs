@@ -5,13 +5,13 @@
 use mettle_checker::access::LOCK_SLOT;
 use mettle_scenarios::plan::Plan;
 use mettle_scenarios::tape::{Step, StepName, StepPurpose};
+use mettle_scenarios::time::MILLISECOND;
 use serde::{Deserialize, Serialize};
 
 use crate::stream::{Stream, Streams};
 
 /// Number of users. User n begins with role n, and may get the shared role, whose number is [`USERS`].
 pub(crate) const USERS: u8 = 3;
-const MS: u64 = 1_000_000;
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -174,7 +174,7 @@ pub(crate) fn draw(plan: &Plan, streams: Streams) -> Vec<Step> {
             request: serde_json::json!(Operation { user, action }),
         }
     };
-    let (mut steps, mut begin_ns) = (Vec::new(), plan.cluster.election_ms * MS);
+    let (mut steps, mut begin_ns) = (Vec::new(), plan.cluster.election_ms * MILLISECOND);
     let mut stream = streams.open("access set-up", 0, 0);
     // A late set-up meets faults and open streams.
     if flag(&mut stream) {
@@ -184,7 +184,7 @@ pub(crate) fn draw(plan: &Plan, streams: Streams) -> Vec<Step> {
     for (client, (draw, pause_ms)) in Step::ACCESS_CLIENTS.zip(LANES) {
         let (mut stream, mut at_ns) = (streams.open("access", client.into(), 0), begin_ns);
         for ordinal in 2.. {
-            at_ns += stream.below(pause_ms * MS);
+            at_ns += stream.below(pause_ms * MILLISECOND);
             if at_ns >= plan.duration_ns {
                 break;
             }
@@ -195,7 +195,7 @@ pub(crate) fn draw(plan: &Plan, streams: Streams) -> Vec<Step> {
             | Action::Reconnect { ms }
             | Action::Lock { hold_ms: ms, .. } = action
             {
-                at_ns += u64::from(ms) * MS;
+                at_ns += u64::from(ms) * MILLISECOND;
             }
         }
     }

@@ -17,7 +17,7 @@ mod keys;
 mod large_txn;
 mod lease;
 mod operation;
-mod paging;
+pub(crate) mod paging;
 mod range;
 mod record_replay;
 mod reference;

@@ -18,7 +18,7 @@ impl Draw<'_> {
 }
 
 /// Returns the request for the page after `answer`, or `None` if that was the last page.
-pub(super) fn next_page(page: &Request, answer: &Response) -> Option<RangeRequest> {
+pub(crate) fn next_page(page: &Request, answer: &Response) -> Option<RangeRequest> {
     let (Request::Range(page), Response::Range(answer)) = (page, answer) else { return None };
     let last = answer.kvs.last().filter(|_| answer.more)?;
     let revision =

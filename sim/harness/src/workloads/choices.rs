@@ -131,12 +131,11 @@ pub(super) fn compact_revision(
 #[cfg(test)]
 mod tests {
     use mettle_checker::history::{CompactRequest, Header, PutResponse, Request, Response};
-    use mettle_server::probe::NAMES;
 
     use super::*;
-    use crate::planner;
     use crate::recorder::CallResult;
     use crate::stream::Streams;
+    use crate::system::test_plan;
 
     const M1: Member = Member::new(1);
 
@@ -154,12 +153,6 @@ mod tests {
         recorder.ended(id, 1, &CallResult::Answered(response));
         recorder.called(1, M1, 2, compact);
         recorder
-    }
-
-    fn plan() -> mettle_scenarios::Plan {
-        let text = "title = 't'\nwhy = 'w'\n[cluster]\nmembers = 3\n";
-        let scenario = mettle_scenarios::parse("x", "test/x", text, NAMES).unwrap();
-        planner::plan(&scenario, 1, &[])
     }
 
     fn watch(start: Start) -> WatchPlan {
@@ -228,7 +221,7 @@ mod tests {
 
     #[test]
     fn nothing_is_compacted_that_an_evidence_watcher_has_not_delivered() {
-        let (recorder, plan) = (recorder(110, 10), plan());
+        let (recorder, plan) = (recorder(110, 10), test_plan("members = 3"));
         assert!(plan.traffic.evidence && !plan.traffic.compact_ahead);
         let mut stream = stream();
         let mut drawn = |recorder: &Recorder| -> Vec<i64> {

@@ -85,14 +85,6 @@ struct Lane {
     backoff_ns: u64,
 }
 
-/// The next operation of a lane.
-struct Next {
-    operation: Operation,
-    at_ns: u64,
-    /// The operation's entry for the recorded workload, if recording is enabled.
-    step: Option<Step>,
-}
-
 impl Lanes {
     fn shared(&self) -> MutexGuard<'_, Shared> {
         self.shared.lock().expect("no holder panics")
@@ -179,13 +171,12 @@ impl Lanes {
 
 impl Lane {
     async fn run_closed_loop(mut self) {
-        while let Some(Next { operation, at_ns, step }) = self.next(None) {
+        while let Some((operation, at_ns, step)) = self.next(None) {
             pause_until(&self.client, at_ns).await;
             let (run, entity) = (&self.group.run, self.name.entity());
             let stream = || run.environment.streams.open("racing", entity, operation.name.ordinal);
             racing::hold(run, &self.client, stream).await;
-            let member = self.member_for(&operation);
-            self.group.run.taping.called(step, member);
+            let member = self.record(&operation, step);
             if self.group.over() {
                 return;
             }
@@ -199,16 +190,16 @@ impl Lane {
         free: Arc<Mutex<BTreeSet<u16>>>,
     ) {
         while let Some(at_ns) = schedule.recv().await {
-            let Some(Next { operation, step, .. }) = self.next(Some(at_ns)) else { return };
-            let member = self.member_for(&operation);
-            self.group.run.taping.called(step, member);
+            let Some((operation, _, step)) = self.next(Some(at_ns)) else { return };
+            let member = self.record(&operation, step);
             self.call(operation, member).await;
             free.lock().expect("no holder panics").insert(self.name.lane);
         }
     }
 
-    /// Returns the lane's next operation. In an open loop, `ordered_ns` is its scheduled start.
-    fn next(&mut self, ordered_ns: Option<u64>) -> Option<Next> {
+    /// Returns the lane's next operation, its time, and its entry for the recorded workload, if recording is enabled.
+    /// In an open loop, `ordered_ns` is its scheduled start.
+    fn next(&mut self, ordered_ns: Option<u64>) -> Option<(Operation, u64, Option<Step>)> {
         let run = &self.group.run;
         let mut shared = self.group.shared();
         if let Some(epoch) = run.model().open_epoch().filter(|it| *it != shared.epoch) {
@@ -229,11 +220,14 @@ impl Lane {
             When::At(at_ns) => at_ns,
         });
         let step = run.taping.step(&operation, &shared.seen, at_ns);
-        Some(Next { operation, at_ns, step })
+        Some((operation, at_ns, step))
     }
 
-    fn member_for(&self, operation: &Operation) -> Member {
-        operation.member.unwrap_or_else(|| self.group.shared().member)
+    /// Chooses the member to call, and records `step` with it.
+    fn record(&self, operation: &Operation, step: Option<Step>) -> Member {
+        let member = operation.member.unwrap_or_else(|| self.group.shared().member);
+        self.group.run.taping.called(step, member);
+        member
     }
 
     /// Sends one request. If it fails because the member is unavailable, and not because of the request or the client's

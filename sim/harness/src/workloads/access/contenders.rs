@@ -156,40 +156,52 @@ impl Actor {
 
     /// Queues behind a key that stays, gives up, and checks that the waiter's key goes long before its lease ends.
     pub(super) async fn give_up(&mut self, campaign: bool, retries: bool) -> Result<(), Status> {
-        let (mut root, began_ns, elections) =
-            (self.root(), self.now_ns(), self.run.observer.leader_changes());
+        let (mut root, began_ns) = (self.root(), self.now_ns());
+        let elections = self.run.observer.leader_changes();
         let lease = root.grant(8).await?;
         let name = format!("!L/taken{lease:x}");
         let key = format!("{name}/{lease:x}");
         let result = async {
-   root.send(Request::Put(root.put(&format!("{name}/holder"), lease))).await?;
-   let retry = async { self.client.pause(50 * MILLISECOND).await; self.acquire(&name, lease, campaign).await };
-   // A process whose call may be dropped makes no further call.
-let mut reader = self.root();
-let queued = tokio::select! {
+            root.send(Request::Put(root.put(&format!("{name}/holder"), lease))).await?;
+            let retry = async {
+                self.client.pause(50 * MILLISECOND).await;
+                self.acquire(&name, lease, campaign).await
+            };
+            // A process whose call may be dropped makes no further call.
+            let mut reader = self.root();
+            let read = async {
+                self.client.pause(200 * MILLISECOND).await;
+                reader.get(&key).await
+            };
+            let queued = tokio::select! {
                 biased;
                 ended = self.acquire(&name, lease, campaign) => return ended.map(drop),
                 ended = retry, if retries => return ended.map(drop),
-                queued = async { self.client.pause(200 * MILLISECOND).await; reader.get(&key).await } => queued?,
-   };
-   // A member repeats a rejected deletion after an election timeout.
-   let (left_ns, limit_ms) = (self.now_ns(), 2 * self.run.plan.cluster.election_ms + 500);
-   while queued.as_ref().is_some_and(|it| it.version > i64::from(retries)) {
-    self.client.pause(200 * MILLISECOND).await;
-    let (waited_ms, stored) = ((self.now_ns() - left_ns) / MILLISECOND, root.get(&key).await?);
-    if !self.is_undisturbed(self.member, began_ns) || self.run.observer.leader_changes() != elections { break; }
-    self.run.looked(checks::LOCK_WAITER_LEAVES);
-    if stored.is_none() { break; }
-    if waited_ms > limit_ms {
-     let what = self.describe("the wait");
-     let reason = format!(
-"a waiter that gave up is still queued: {key} exists {waited_ms} ms \
-                         after {what} was cancelled"); self.run.broken(checks::LOCK_WAITER_LEAVES, reason);
-     break;
-    }
-   }
-   Ok(())
-  }.await;
+                queued = read => queued?,
+            };
+            // A member repeats a rejected deletion after an election timeout.
+            let (left_ns, limit_ms) = (self.now_ns(), 2 * self.run.plan.cluster.election_ms + 500);
+            while queued.as_ref().is_some_and(|it| it.version > i64::from(retries)) {
+                self.client.pause(200 * MILLISECOND).await;
+                let waited_ms = (self.now_ns() - left_ns) / MILLISECOND;
+                let is_gone = root.get(&key).await?.is_none();
+                let has_new_leader = self.run.observer.leader_changes() != elections;
+                if has_new_leader || !self.is_undisturbed(self.member, began_ns) {
+                    break;
+                }
+                let (what, is_late) = (self.describe("the wait"), waited_ms > limit_ms);
+                let reason = format!(
+                    "a waiter that gave up is still queued: {key} exists {waited_ms} ms \
+                     after {what} was cancelled"
+                );
+                self.run.verify(checks::LOCK_WAITER_LEAVES, is_gone || !is_late, reason);
+                if is_gone || is_late {
+                    break;
+                }
+            }
+            Ok(())
+        }
+        .await;
         root.revoke(lease).await;
         result
     }

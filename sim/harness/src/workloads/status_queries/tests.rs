@@ -1,18 +1,13 @@
 //! Tests that each response check accepts valid responses and rejects invalid ones.
 
-use mettle_scenarios::checks;
-use mettle_server::probe::NAMES;
-
 use super::*;
-use crate::planner;
+use crate::system::test_plan;
 
 const M1: Member = Member::new(1);
 const M2: Member = Member::new(2);
 
 fn rules() -> Rules {
-    let text = "title = 't'\nwhy = 'w'\n[cluster]\nmembers = 3\n";
-    let scenario = mettle_scenarios::parse("x", "test/x", text, NAMES).unwrap();
-    Rules::new(&planner::plan(&scenario, 1, &[]))
+    Rules::new(&test_plan("members = 3"))
 }
 
 fn header(member_id: u64, revision: i64) -> pb::ResponseHeader {
@@ -70,11 +65,8 @@ fn members_are_listed_as_they_are() {
     }
     let mut other = rules();
     assert_eq!(rule(&mut other, M2, &hash(11, 9, 1)), None);
-    assert_eq!(
-        rule(&mut other, M1, &list(good())),
-        Some(checks::STABLE_IDS),
-        "m2 has already reported the id of m1"
-    );
+    let violated = rule(&mut other, M1, &list(good()));
+    assert_eq!(violated, Some(checks::STABLE_IDS), "m2 has already reported the id of m1");
 }
 
 #[test]
@@ -123,11 +115,8 @@ fn a_member_without_a_leader_is_unhealthy() {
     assert_eq!(health(false, (4, 0), (4, 0), 1_000), None);
     assert_eq!(health(true, (4, 12), (4, 0), 1_000), None);
     assert_eq!(health(true, (4, 0), (5, 0), 1_000), None);
-    assert_eq!(
-        health(true, (4, 0), (4, 0), SECOND),
-        None,
-        "there may have been a leader between the calls"
-    );
+    let slow = health(true, (4, 0), (4, 0), SECOND);
+    assert_eq!(slow, None, "there may have been a leader between the calls");
 }
 
 #[test]
