@@ -33,8 +33,8 @@ pub(super) async fn run(
         ImageFault::Swap if resolved.group.len() < 2 => return,
         ImageFault::Swap => resolved.group.truncate(2),
     }
-    let taken = resolved.group.iter().copied().filter(|m| run.cluster.take_down(*m, id));
-    let down: Vec<Member> = taken.collect();
+    let mut down = resolved.group.clone();
+    down.retain(|member| run.cluster.take_down(*member, id));
     if down.len() < resolved.group.len() {
         // The supervisor has given up on a target member: change no disk, and restart the others.
         for member in &down {

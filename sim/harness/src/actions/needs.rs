@@ -31,7 +31,7 @@ pub(super) fn check(
         Need::FirstDowngrade => !model.is_any_impaired(&[Downgrading], 0),
         Need::NoArbiter => model.machines(|it| it.role == Role::Arbiter).is_empty(),
         Need::DataTarget => group.iter().any(|it| model.machine(*it).role == Role::Data),
-        Need::Witness => witness::missing(run, planned).is_none(),
+        Need::Witness => !witness::is_missing(run, planned),
         _ => unreachable!("{need:?} has no condition"),
     };
     let unmet = needs::of(planned.fault.kind()).into_iter().find(|need| !is_met(need));

@@ -111,7 +111,7 @@ async fn stop(run: &RunContext, planned: &PlannedFault, resolved: &ResolvedTarge
 }
 
 /// Counts the fault as effective once the restarted member responds to a client.
-fn expect_service(run: &RunContext, planned: &PlannedFault, member: Member) {
+pub(super) fn expect_service(run: &RunContext, planned: &PlannedFault, member: Member) {
     let since_ns = run.environment.now_ns();
     run.ledger.effect(planned.id, Effect::Served { member, since_ns });
 }

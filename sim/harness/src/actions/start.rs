@@ -12,27 +12,18 @@ const LEADER_TIMEOUT_NS: u64 = 3_000_000_000;
 
 /// Waits until a fault is due. Returns it with its actual start time, or `None` if its trigger never fires.
 pub(crate) async fn begin(run: &RunContext, planned: PlannedFault) -> Option<PlannedFault> {
-    let started = match &planned.start {
-        None => {
-            run.sleep_until(planned.at_ns).await;
-            planned
-        }
-        Some(start) => {
-            if waited(run, &planned, start).await.is_none() {
-                let awaited = start
-                    .after
-                    .as_ref()
-                    .map_or("the previous step".to_owned(), |it| format!("`{it}`"));
-                run.ledger.explain(
-                    planned.id,
-                    &format!("it was still waiting for {awaited} or its delay when its time ended"),
-                );
-                return None;
-            }
-            PlannedFault { at_ns: run.environment.now_ns(), ..planned }
-        }
+    let Some(start) = &planned.start else {
+        run.sleep_until(planned.at_ns).await;
+        return Some(with_leader(run, planned).await);
     };
-    Some(with_leader(run, started).await)
+    if waited(run, &planned, start).await.is_none() {
+        let trigger = start.after.as_ref().map(|it| format!("`{it}`"));
+        let awaited = trigger.as_deref().unwrap_or("the previous step");
+        let reason = format!("it was still waiting for {awaited} or its delay when its time ended");
+        run.ledger.explain(planned.id, &reason);
+        return None;
+    }
+    Some(with_leader(run, PlannedFault { at_ns: run.environment.now_ns(), ..planned }).await)
 }
 
 /// Waits for the previous step, then for the trigger, then for the delay.
@@ -51,9 +42,7 @@ async fn waited(run: &RunContext, planned: &PlannedFault, start: &Start) -> Opti
         let happens = run.observer.wait_for_trigger(planned.id, trigger.clone(), *skip);
         notified(run, happens, *until_ns).await?;
     }
-    if *delay_ns > 0 {
-        run.sleep_until(run.environment.now_ns() + delay_ns).await;
-    }
+    run.sleep_until(run.environment.now_ns() + delay_ns).await;
     (run.environment.now_ns() < run.plan.duration_ns).then_some(())
 }
 
@@ -70,11 +59,7 @@ async fn notified(run: &RunContext, signal: oneshot::Receiver<()>, until_ns: u64
 /// no target is skipped later.
 async fn with_leader(run: &RunContext, planned: PlannedFault) -> PlannedFault {
     let aimed = planned.target.groups().contains(&Group::Leader);
-    let leads = |run: &RunContext| {
-        let leader = run.observer.leader();
-        leader.is_some_and(|leader| run.cluster.running().contains(&leader))
-    };
-    if !aimed || leads(run) {
+    if !aimed || run.observer.leader().is_some_and(|it| run.cluster.running().contains(&it)) {
         return planned;
     }
     let elected = RunEvent::Trigger(mettle_scenarios::fault::Trigger::LeaderElected);

@@ -23,49 +23,42 @@ const CATCH_UP_NS: u64 = 5_000_000_000;
 /// Heartbeat intervals within which an altered state must be replaced. Digests are compared every 100.
 pub(super) const REPLACED_WITHIN_HEARTBEATS: u64 = 500;
 
-/// Returns the reason to skip a disk rollback or an alteration now, if there is one. `None` for all other faults.
-pub(super) fn missing(run: &RunContext, planned: &PlannedFault) -> Option<&'static str> {
+/// Returns whether a disk rollback or an alteration would have no witness now. `false` for all other faults.
+pub(super) fn is_missing(run: &RunContext, planned: &PlannedFault) -> bool {
     let (before_ns, after_ns) = match planned.fault {
         Fault::Image(ImageFault::Rollback { age_ns }) => {
             (0, age_ns + planned.duration_ns + RECONNECT_NS)
         }
-
         Fault::Process(ProcessFault::AlterState { .. }) => {
             (CATCH_UP_NS, REPLACED_WITHIN_HEARTBEATS * run.plan.cluster.heartbeat_ms * 1_000_000)
         }
-        _ => return None,
+        _ => return false,
     };
-    let now_ns = run.environment.now_ns();
-    missing_within(run, planned, now_ns.saturating_sub(before_ns)..now_ns + after_ns)
+    is_missing_within(run, planned.id, before_ns, after_ns)
 }
 
-/// Returns the reason to skip a power loss that would keep `member` down for `down_ns`, if there is one.
+/// Skips a power loss that would keep `group` down for `down_ns` without a witness. Returns whether it did.
 #[cfg(madsim)]
-pub(super) fn missing_without_power(
+pub(super) fn skip_unwitnessed(
     run: &RunContext,
     planned: &PlannedFault,
-    member: Member,
+    group: &[Member],
     down_ns: u64,
-) -> Option<&'static str> {
-    if !run.environment.disk.has_lied(member) {
-        return None;
-    }
-    let now_ns = run.environment.now_ns();
+) -> bool {
     // Look back as well: a peer that has only just reconnected is not a witness yet.
-    missing_within(
-        run,
-        planned,
-        now_ns.saturating_sub(RECONNECT_NS)..now_ns + down_ns + RECONNECT_NS,
-    )
+    let is_missing = group.iter().any(|member| run.environment.disk.has_lied(*member))
+        && is_missing_within(run, planned.id, RECONNECT_NS, down_ns + RECONNECT_NS);
+    if is_missing {
+        let reason = "another fault may strike those who remember what the member promised";
+        super::skip(run, planned, reason);
+    }
+    is_missing
 }
 
-fn missing_within(
-    run: &RunContext,
-    planned: &PlannedFault,
-    time: Range<u64>,
-) -> Option<&'static str> {
-    let is_missing = !run.plan.unrestricted && may_interfere(&run.plan.faults, planned.id, time);
-    is_missing.then_some("another fault may strike those who remember what the member promised")
+fn is_missing_within(run: &RunContext, fault: u32, before_ns: u64, after_ns: u64) -> bool {
+    let now_ns = run.environment.now_ns();
+    let time = now_ns.saturating_sub(before_ns)..now_ns + after_ns;
+    !run.plan.unrestricted && may_interfere(&run.plan.faults, fault, time)
 }
 
 /// Returns whether a fault other than `this` may stop a witness, or cut the link to it, during `time`.

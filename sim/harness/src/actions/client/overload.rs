@@ -44,18 +44,15 @@ pub(super) async fn run(
     };
     let first = run.client_beside(ClientNumber::OVERLOADER);
     let free: Arc<Mutex<BTreeMap<u16, Lane>>> = Arc::default();
-    let (mut lanes, mut calls) = (0, Vec::new());
+    let (mut lanes, mut calls) = (0..MOST_IN_FLIGHT, Vec::new());
     let mut next_ns = from_ns;
     while next_ns < end_ns {
         let ready = free.lock().expect("no holder panics").pop_first();
         let lane = ready.or_else(|| {
-            let lane = lanes;
-            (lane < MOST_IN_FLIGHT).then(|| {
-                lanes += 1;
-                let name = LaneNumber { client: ClientNumber::OVERLOADER, lane };
-                let generator = Generator::new(run.environment.streams, name, &traffic);
-                (lane, Lane { client: first.beside(), generator })
-            })
+            let lane = lanes.next()?;
+            let name = LaneNumber { client: ClientNumber::OVERLOADER, lane };
+            let generator = Generator::new(run.environment.streams, name, &traffic);
+            Some((lane, Lane { client: first.beside(), generator }))
         });
         if let Some((number, mut lane)) = lane {
             let member = resolved.group[usize::from(number) % resolved.group.len()];

@@ -2,18 +2,17 @@
 
 use mettle_api::etcdserverpb::AlarmType;
 use mettle_api::etcdserverpb::alarm_request::AlarmAction;
-use mettle_checker::history::{
-    Blob, DeleteRangeRequest, PutRequest, Request, RequestOp, TxnRequest,
-};
+use mettle_checker::history::{Blob, DeleteRangeRequest, Request, RequestOp};
 use mettle_scenarios::checks;
 use mettle_scenarios::plan::PlannedFault;
-use tonic::Code;
+use tonic::{Code, Status};
 
 use super::{Operator, SECOND_NS};
 use crate::member::Member;
 use crate::stream::Stream;
 use crate::target::ResolvedTarget;
 use crate::trace::Kind;
+use crate::traffic::build::{put, txn};
 
 /// How long after a failed `Activate` call the alarm may still take effect (ns).
 const LINGERS_NS: u64 = 10 * SECOND_NS;
@@ -43,14 +42,15 @@ impl Operator<'_> {
         resolved: &ResolvedTarget,
     ) -> bool {
         let (run, at) = (self.run, resolved.group[0]);
-        let Ok(id) = self.id(at).await else { return false };
+        let Ok(status) = self.client.status(at, SECOND_NS).await else { return false };
+        let id = status.header.unwrap_or_default().member_id;
         let Some(alarm) = self.raise(kind, at, id).await else { return false };
         if alarm.is_certain() {
             self.check_writes_rejected(at, alarm).await;
         }
         // This id is unique to the fault, so no member or other operator disarms the second alarm.
         let second = self.raise(kind, at, 1 + u64::from(planned.id)).await;
-        run.sleep_until((planned.at_ns + planned.duration_ns).min(run.plan.duration_ns)).await;
+        run.sleep_until(planned.at_ns + planned.duration_ns).await;
         let is_disarmed = self.disarm(alarm).await;
         if let Some(second) = second {
             if is_disarmed && second.is_certain() {
@@ -84,14 +84,10 @@ impl Operator<'_> {
             self.start_given_up();
             let disarm = AlarmAction::Deactivate;
             let disarmed = self.client.alarm(member, disarm, kind, id, SECOND_NS / 2).await;
-            if let Err(status) = &disarmed {
-                run.note(
-                    Kind::Fault,
-                    format_args!("the alarm is not disarmed: {}", status.message()),
-                );
-            }
-            if disarmed.is_ok() && run.environment.now_ns() >= lingers_until_ns {
-                return true;
+            match disarmed.as_ref().map_err(Status::message) {
+                Ok(_) if run.environment.now_ns() >= lingers_until_ns => return true,
+                Ok(_) => {}
+                Err(why) => run.note(Kind::Fault, format_args!("the alarm is not disarmed: {why}")),
             }
             self.client.pause(SECOND_NS / 20).await;
         }
@@ -100,16 +96,12 @@ impl Operator<'_> {
 
     /// Checks that `alarm` is still active after the alarm for the id `disarmed` was disarmed.
     async fn check_still_raised(&mut self, at: Member, alarm: Alarm, disarmed: u64) {
-        let is_listed = self.lists(at, alarm).await;
-        if is_listed.is_some() {
-            self.run.looked(checks::DISARM_ONE);
-        }
-        if is_listed == Some(false) {
+        if let Some(is_listed) = self.lists(at, alarm).await {
             let id = alarm.id;
             let reason = format!(
                 "{at} no longer lists the alarm for {id:016x}, but only the alarm for {disarmed:016x} was disarmed"
             );
-            self.run.broken(checks::DISARM_ONE, reason);
+            self.run.verify(checks::DISARM_ONE, is_listed, reason);
         }
         #[cfg(madsim)]
         self.check_alarm_type(at, alarm).await;
@@ -128,13 +120,11 @@ impl Operator<'_> {
             let own = response.alarms.iter().filter(|alarm| alarm.member_id == id);
             let kinds: Vec<AlarmType> =
                 own.map(mettle_api::etcdserverpb::AlarmMember::alarm).collect();
-            run.looked(checks::ALARM_TYPE);
-            if !kinds.iter().eq((query == AlarmType::None).then_some(&kind)) {
-                let reason = format!(
-                    "{id:016x} has a {kind:?} alarm, but for the filter {query:?} {at} lists {kinds:?}"
-                );
-                run.broken(checks::ALARM_TYPE, reason);
-            }
+            let is_expected = kinds.iter().eq((query == AlarmType::None).then_some(&kind));
+            let reason = format!(
+                "{id:016x} has a {kind:?} alarm, but for the filter {query:?} {at} lists {kinds:?}"
+            );
+            run.verify(checks::ALARM_TYPE, is_expected, reason);
         }
         let Ok(status) = self.client.status(at, SECOND_NS).await else { return };
         let expected = format!("memberID:{id} alarm:{}", kind.as_str_name());
@@ -183,17 +173,16 @@ fn forbidden(kind: AlarmType, value: String, shape: &mut Stream) -> Request {
     let (key, value) = (Blob::from("alarm"), Blob::from(value));
     // NOSPACE still allows deletes.
     let deletes = kind == AlarmType::Corrupt && shape.below(3) == 0;
-    let put = PutRequest { key: key.clone(), value, ..PutRequest::default() };
+    let put = put(key.clone(), value);
     let delete = DeleteRangeRequest { key, ..DeleteRangeRequest::default() };
     let op =
         if deletes { RequestOp::DeleteRange(delete.clone()) } else { RequestOp::Put(put.clone()) };
-    let within = |op| TxnRequest { success: vec![op], ..TxnRequest::default() };
     // Mettle also rejects writes in nested transactions. etcd checks only the top level, so real runs omit them.
     match shape.below(if cfg!(madsim) { 3 } else { 2 }) {
         0 if deletes => Request::DeleteRange(delete),
         0 => Request::Put(put),
-        1 => Request::Txn(within(op)),
-        _ => Request::Txn(within(RequestOp::Txn(within(op)))),
+        1 => Request::Txn(txn(vec![op])),
+        _ => Request::Txn(txn(vec![RequestOp::Txn(txn(vec![op]))])),
     }
 }
 

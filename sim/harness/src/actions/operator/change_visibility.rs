@@ -45,30 +45,20 @@ impl Operator<'_> {
         }
         let others =
             self.run.model().members().into_iter().filter(|other| ![at, whose].contains(other));
-        let calls = others.map(async |other| {
-            let listed = self.client.member_list(other, true, SECOND_NS).await;
-            (other, listed)
-        });
+        let calls = others.map(async |it| (it, self.client.member_list(it, true, SECOND_NS).await));
+        let (change, defect) = match changed {
+            Changed::Added(id) => (format!("the addition of {id:016x}"), "omits that member"),
+            Changed::Removed(id) => (format!("the removal of {id:016x}"), "still has that member"),
+            Changed::Moved(id, url) => {
+                (format!("{id:016x}'s new peer URL {url}"), "does not show that URL")
+            }
+        };
         for (other, listed) in join_all(calls).await {
             let Ok(listed) = listed else { continue };
-            self.run.looked(checks::CHANGE_LISTED);
-            if !changed.is_in(&listed.members) {
-                let (changed, listed) = match changed {
-                    Changed::Added(id) => {
-                        (format!("the addition of {id:016x}"), "omits that member")
-                    }
-                    Changed::Removed(id) => {
-                        (format!("the removal of {id:016x}"), "still has that member")
-                    }
-                    Changed::Moved(id, url) => {
-                        (format!("{id:016x}'s new peer URL {url}"), "does not show that URL")
-                    }
-                };
-                let reason = format!(
-                    "{at} acknowledged {changed}, but a later linearizable MemberList on {other} {listed}"
-                );
-                self.run.broken(checks::CHANGE_LISTED, reason);
-            }
+            let reason = format!(
+                "{at} acknowledged {change}, but a later linearizable MemberList on {other} {defect}"
+            );
+            self.run.verify(checks::CHANGE_LISTED, changed.is_in(&listed.members), reason);
         }
     }
 }

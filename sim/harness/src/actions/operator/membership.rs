@@ -43,17 +43,15 @@ pub(super) struct Change {
 
 impl Change {
     pub(super) fn of(member: Member) -> Change {
-        let (old, as_learner, is_sent_twice, until_ns, has_begun, is_uncertain, is_learner) =
-            Default::default();
         Change {
             member,
-            old,
-            as_learner,
-            is_sent_twice,
-            until_ns,
-            has_begun,
-            is_uncertain,
-            is_learner,
+            old: None,
+            as_learner: false,
+            is_sent_twice: false,
+            until_ns: None,
+            has_begun: false,
+            is_uncertain: false,
+            is_learner: false,
         }
     }
 }
@@ -168,11 +166,11 @@ impl Operator<'_> {
             return;
         }
         copies.retain(|it| *it != removed);
-        run.looked(checks::REMOVAL_KEEPS_COPY);
-        if copies.iter().all(|it| run.atlas.is_whole(*it) && run.observer.log_end(*it) < committed)
-        {
-            run.broken(checks::REMOVAL_KEEPS_COPY, format!("{removed} was removed, although no other data member has committed entry {committed}"));
-        }
+        let is_behind = |it| run.atlas.is_whole(it) && run.observer.log_end(it) < committed;
+        let reason = format!(
+            "{removed} was removed, although no other data member has committed entry {committed}"
+        );
+        run.verify(checks::REMOVAL_KEEPS_COPY, !copies.into_iter().all(is_behind), reason);
     }
 
     /// Awaits the first call, or both. Returns a member and its result, preferring success.
@@ -187,14 +185,11 @@ impl Operator<'_> {
         }
         let (first, second) = tokio::join!(first, second);
         if first.is_ok() || second.is_ok() {
-            self.run.looked(checks::CHANGE_ONCE);
-        }
-        if first.is_ok() && second.is_ok() {
             let member = change.member;
             let reason = format!(
                 "concurrent calls on {at} and {other} for the same change to {member} both succeeded"
             );
-            self.run.broken(checks::CHANGE_ONCE, reason);
+            self.run.verify(checks::CHANGE_ONCE, first.is_err() || second.is_err(), reason);
         }
         if second.is_ok() { (other, second) } else { (at, first) }
     }
@@ -202,14 +197,13 @@ impl Operator<'_> {
     /// Checks that a `MemberAdd` response lists the new member with the requested URL and role.
     fn is_listed(&self, answer: &MemberAddResponse, url: &str, is_learner: bool) {
         let is_it = |listed: &Listed| listed.peer_urls == [url] && listed.is_learner == is_learner;
-        self.run.looked(checks::ADDED);
-        if !answer.member.as_ref().is_some_and(is_it) || !answer.members.iter().any(is_it) {
-            let asked = if is_learner { "a learner" } else { "a voter" };
-            self.run.broken(
-                checks::ADDED,
-                format!("MemberAdd for {asked} at {url} succeeded, but the response shows no such member: {answer:?}"),
-            );
-        }
+        let is_shown =
+            answer.member.as_ref().is_some_and(is_it) && answer.members.iter().any(is_it);
+        let asked = if is_learner { "a learner" } else { "a voter" };
+        let reason = format!(
+            "MemberAdd for {asked} at {url} succeeded, but the response shows no such member: {answer:?}"
+        );
+        self.run.verify(checks::ADDED, is_shown, reason);
     }
 
     /// Checks that a learner cannot be promoted before its process has started, since it has no log entries.

@@ -37,8 +37,7 @@ impl Operator<'_> {
 
     /// Restarts the member that was removed while down, and checks that it exits unless another fault interferes.
     pub(super) async fn check_removed_exits(&self, member: Member, id: FaultId, since_ns: u64) {
-        let run = self.run;
-        let election_ns = run.plan.cluster.election_ms * 1_000_000;
+        let (run, election_ns) = (self.run, self.run.election_ns());
         self.client.pause(FORGET_AFTER_ELECTIONS * election_ns).await;
         if !self.is_only_fault(id, since_ns) {
             return;

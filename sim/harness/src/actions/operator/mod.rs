@@ -26,7 +26,6 @@ use mettle_api::etcdserverpb::AlarmType;
 use mettle_checker::history::{CompactRequest, Request};
 use mettle_scenarios::fault::OperatorAction;
 use mettle_scenarios::plan::PlannedFault;
-use tonic::Status;
 
 use crate::client::Client;
 use crate::effects::Effect;
@@ -67,12 +66,7 @@ pub(super) async fn run(
         #[cfg(madsim)]
         OperatorAction::Downgrade => operator.downgrade(planned, &resolved.group).await,
         #[cfg(not(madsim))]
-        OperatorAction::ReplaceMember
-        | OperatorAction::RetireMember
-        | OperatorAction::MoveMember
-        | OperatorAction::Downgrade => {
-            unreachable!("`can_do` rejects this action for real processes")
-        }
+        _ => unreachable!("`can_do` rejects this action for real processes"),
     };
     if is_done {
         run.ledger.effect(planned.id, Effect::Seen);
@@ -124,11 +118,5 @@ impl Operator<'_> {
                 self.run.cluster.raise(member);
             }
         }
-    }
-
-    /// Returns the member id from the header of a member's `Status` response.
-    async fn id(&self, member: Member) -> Result<u64, Status> {
-        let status = self.client.status(member, SECOND_NS).await?;
-        Ok(status.header.unwrap_or_default().member_id)
     }
 }

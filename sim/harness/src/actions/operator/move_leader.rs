@@ -5,7 +5,6 @@ use mettle_scenarios::plan::PlannedFault;
 use tonic::Status;
 
 use super::{Operator, SECOND_NS};
-use crate::member::Member;
 use crate::target::ResolvedTarget;
 
 impl Operator<'_> {
@@ -17,8 +16,8 @@ impl Operator<'_> {
     ) -> Result<(), Status> {
         let leader = resolved.group[0];
         let mut stream = self.run.environment.streams.open("heir", planned.id.into(), 0);
-        let candidates: Vec<Member> =
-            self.run.model().members().into_iter().filter(|member| *member != leader).collect();
+        let mut candidates = self.run.model().members();
+        candidates.retain(|member| *member != leader);
         if candidates.is_empty() {
             return Err(Status::failed_precondition("there is no other member"));
         }
@@ -29,15 +28,13 @@ impl Operator<'_> {
         let order = self.client.move_leader(leader, transferee_id, deadline_ns);
         self.run.judge_handover(leader, transferee, order).await?;
         let after = self.client.status(leader, deadline_ns).await?;
-        self.run.looked(HANDED_OVER);
         // `Status` reports the durable term, which can lag behind, so a changed leader also counts.
-        if after.raft_term <= before.raft_term && after.leader == before.leader {
-            let term = after.raft_term;
-            let reason = format!(
-                "MoveLeader succeeded on {leader}, but the leader and term {term} are unchanged"
-            );
-            self.run.broken(HANDED_OVER, reason);
-        }
+        let term = after.raft_term;
+        let has_changed = term > before.raft_term || after.leader != before.leader;
+        let reason = format!(
+            "MoveLeader succeeded on {leader}, but the leader and term {term} are unchanged"
+        );
+        self.run.verify(HANDED_OVER, has_changed, reason);
         Ok(())
     }
 }

@@ -7,7 +7,7 @@ use mettle_scenarios::plan::PlannedFault;
 
 use super::Operator;
 use super::membership::{Change, Goal};
-use crate::effects::Effect;
+use crate::actions::process::expect_service;
 use crate::host::{moved_peer_url, peer_url};
 use crate::member::Member;
 use crate::stream::FaultId;
@@ -26,8 +26,7 @@ impl Operator<'_> {
         run.model().members().into_iter().for_each(|it| run.cluster.joins(it));
         if run.cluster.take_down(member, fault) {
             run.sleep_until(planned.at_ns + planned.duration_ns).await;
-            let since_ns = run.environment.now_ns();
-            run.ledger.effect(planned.id, Effect::Served { member, since_ns });
+            expect_service(run, planned, member);
             run.cluster.release(member, fault);
         }
         false

@@ -16,40 +16,28 @@ impl Operator<'_> {
         let run = self.run;
         let mut stream = run.environment.streams.open("by hand", u32::from(member).into(), 0);
         let by_hand = stream.below(2) == 0;
-        for attempt in 0.. {
-            if run.environment.now_ns() >= run.plan.duration_ns {
-                return;
-            }
+        for attempt in (0..).take_while(|_| run.environment.now_ns() < run.plan.duration_ns) {
             let sent_ns = run.environment.now_ns();
             let listed = self.member_at(self.helper(member, attempt), member).await;
+            let (listed, now_ns) = (listed.ok().flatten(), run.environment.now_ns());
             // The list may show the voter that another replacement is removing. That one waits for the new member.
-            if run.model().is_impaired(
-                member,
-                &[Impairment::ChangingMembership],
-                run.environment.now_ns(),
-            ) {
+            if run.model().is_impaired(member, &[Impairment::ChangingMembership], now_ns) {
                 return;
             }
-            let listed = listed.ok().flatten();
-            let is_learner = listed.as_ref().map(|listed| listed.is_learner);
-            if is_learner == Some(false) {
+            if listed.as_ref().is_some_and(|it| !it.is_learner) {
                 run.observer.has_vote(member, true);
-                run.ledger.votes(member, run.environment.now_ns());
-                return;
+                return run.ledger.votes(member, now_ns);
             }
-            if is_learner == Some(true) && run.environment.is_alive(member) {
-                run.looked(checks::LEARNER_NOT_LEADER);
-            }
-            let led = run.observer.in_office().get(&member).copied();
             // A killed leader never reports that it stepped down, so require a live process.
-            if let (Some(true), Some((term, since_ns))) = (is_learner, led)
-                && since_ns < sent_ns
-                && run.environment.is_alive(member)
-            {
-                run.broken(
-                    checks::LEARNER_NOT_LEADER,
-                    format!("{member} is the leader of term {term}, but is listed as a learner"),
-                );
+            if listed.is_some() && run.environment.is_alive(member) {
+                run.looked(checks::LEARNER_NOT_LEADER);
+                let led = run.observer.in_office().get(&member).copied();
+                if let Some((term, _)) = led.filter(|(_, since_ns)| *since_ns < sent_ns) {
+                    let reason = format!(
+                        "{member} is the leader of term {term}, but is listed as a learner"
+                    );
+                    run.broken(checks::LEARNER_NOT_LEADER, reason);
+                }
             }
             match listed {
                 Some(learner) if by_hand => {
@@ -65,14 +53,11 @@ impl Operator<'_> {
         let until_ns = self.run.environment.now_ns() + SECOND_NS;
         while self.run.environment.now_ns() < until_ns.min(self.run.plan.duration_ns) {
             if let Ok(members) = self.client.member_promote(at, id, SECOND_NS).await {
-                self.run.looked(checks::PROMOTED);
-                if members.iter().any(|member| member.id == id && member.is_learner) {
-                    let reason = format!(
-                        "{at} promoted {id:016x}, but its response still lists a learner: {members:?}"
-                    );
-                    self.run.broken(checks::PROMOTED, reason);
-                }
-                return;
+                let is_learner = members.iter().any(|member| member.id == id && member.is_learner);
+                let reason = format!(
+                    "{at} promoted {id:016x}, but its response still lists a learner: {members:?}"
+                );
+                return self.run.verify(checks::PROMOTED, !is_learner, reason);
             }
             self.client.pause(RETRY_NS).await;
         }

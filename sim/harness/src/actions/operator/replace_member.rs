@@ -21,10 +21,8 @@ impl Operator<'_> {
     /// Kills a member as if its machine had failed, replaces it, and starts the new one after the fault's duration.
     pub(super) async fn replace(&self, planned: &PlannedFault, member: Member) -> bool {
         let Some(mut place) = self.place(planned, member).await else { return false };
-        if !self.run.cluster.take_down(member, FaultId(planned.id)) {
-            return false;
-        }
-        self.succeed(planned, &mut place).await
+        self.run.cluster.take_down(member, FaultId(planned.id))
+            && self.succeed(planned, &mut place).await
     }
 
     /// Removes a running member, waits for it to exit, and replaces it.
@@ -78,10 +76,9 @@ impl Operator<'_> {
             run.ledger.learns(member, run.environment.now_ns());
         }
         if self.coin(planned, "late machine") {
-            let late_ns = LATE * run.plan.cluster.election_ms * 1_000_000;
-            run.sleep_until((run.environment.now_ns() + late_ns).min(run.plan.duration_ns)).await;
+            run.sleep_until(run.environment.now_ns() + LATE * run.election_ns()).await;
         }
-        run.sleep_until((planned.at_ns + planned.duration_ns).min(run.plan.duration_ns)).await;
+        run.sleep_until(planned.at_ns + planned.duration_ns).await;
         let since_ns = run.environment.now_ns();
         run.ledger.effect(planned.id, Effect::Started { member, since_ns });
         run.cluster.release(member, id);

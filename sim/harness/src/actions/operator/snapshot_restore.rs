@@ -20,8 +20,7 @@ use tokio::sync::oneshot;
 use tonic::Status;
 
 use crate::accounts::{ROOT, is_denial, password};
-use crate::backup_file::restore;
-use crate::backup_file::{Held, read};
+use crate::backup_file::{Held, read, restore};
 use crate::disk::{Keep, PowerLoss};
 use crate::effects::Effect;
 use crate::host::{PEER_PORT, peer_url};
@@ -47,13 +46,9 @@ pub(super) async fn run(run: &RunContext, planned: &PlannedFault, saved: &[u8]) 
     let mut stream = run.environment.streams.open("rot in a backup", planned.id.into(), 0);
     let (mut corrupted, at) = (saved.to_vec(), stream.below(saved.len() as u64) as usize);
     corrupted[at] ^= 1 << stream.below(8);
-    run.looked(checks::BACKUP_CORRUPT);
-    if read(corrupted).is_ok() {
-        run.broken(
-            checks::BACKUP_CORRUPT,
-            format!("a snapshot was accepted with a flipped bit in byte {at} of {}", saved.len()),
-        );
-    }
+    let reason =
+        format!("a snapshot was accepted with a flipped bit in byte {at} of {}", saved.len());
+    run.verify(checks::BACKUP_CORRUPT, read(corrupted).is_err(), reason);
     let place = run.plan.faults.iter().take_while(|other| other.id != planned.id).count();
     let spare = Member::of(FIRST_SPARE + place as u32 % SPARES);
     let (config, before) = (alone(&run.plan, spare), run.environment.boot(spare));
@@ -67,24 +62,18 @@ pub(super) async fn run(run: &RunContext, planned: &PlannedFault, saved: &[u8]) 
         .unwrap_or_else(|_| Err("restoring and reading it timed out after a minute".to_owned()));
     run.environment.kill(spare);
     run.environment.disk.discard(spare);
-    run.looked(checks::BACKUP_RESTORED);
-    match response {
-        Ok(response) if keys(&response).eq(held.iter().cloned()) => {}
+    let (is_equal, reason) = match &response {
         Ok(response) => {
-            let (held, restored) = (held.len(), response.kvs.len());
+            let (saved, restored) = (held.len(), response.kvs.len());
             let reason = format!(
-                "at revision {revision}, the restored member ({restored} keys) differs from the backup ({held} keys)"
+                "at revision {revision}, the restored member ({restored} keys) differs from the backup ({saved} keys)"
             );
-            run.broken(checks::BACKUP_RESTORED, reason);
+            run.ledger.effect(planned.id, Effect::Seen);
+            (keys(response).eq(held), reason)
         }
-        Err(why) => {
-            return run.broken(
-                checks::BACKUP_RESTORED,
-                format!("the backup of revision {revision}: {why}"),
-            );
-        }
-    }
-    run.ledger.effect(planned.id, Effect::Seen);
+        Err(why) => (false, format!("the backup of revision {revision}: {why}")),
+    };
+    run.verify(checks::BACKUP_RESTORED, is_equal, reason);
 }
 
 /// Returns the configuration of a single-member cluster on a spare machine, with the plan's limits.

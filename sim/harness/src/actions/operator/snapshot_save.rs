@@ -17,26 +17,19 @@ impl Operator<'_> {
         let (revision, held) = match read(saved.clone()) {
             Ok(read) => read,
             Err(why) => {
-                self.run.looked(checks::BACKUP_CONTENT);
-                self.run.broken(
-                    checks::BACKUP_CONTENT,
-                    format!("cannot read the snapshot from {from}: {why}"),
-                );
+                let reason = format!("cannot read the snapshot from {from}: {why}");
+                self.run.verify(checks::BACKUP_CONTENT, false, reason);
                 return Some(saved);
             }
         };
-        if let Some(keys) =
-            backup_file::expected(&mut self.client, from, revision, deadline_ns).await
-        {
-            self.run.looked(checks::BACKUP_CONTENT);
-            if keys != held {
-                let (read_keys, held) = (keys.len(), held.len());
-                let reason = format!(
-                    "the snapshot from {from} ({held} keys) differs from a range read at its revision {revision} \
-                     ({read_keys} keys)"
-                );
-                self.run.broken(checks::BACKUP_CONTENT, reason);
-            }
+        let expected = backup_file::expected(&mut self.client, from, revision, deadline_ns).await;
+        if let Some(keys) = expected {
+            let (read_keys, saved_keys) = (keys.len(), held.len());
+            let reason = format!(
+                "the snapshot from {from} ({saved_keys} keys) differs from a range read at its revision {revision} \
+                 ({read_keys} keys)"
+            );
+            self.run.verify(checks::BACKUP_CONTENT, keys == held, reason);
         }
         Some(saved)
     }

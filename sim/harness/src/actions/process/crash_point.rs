@@ -7,8 +7,7 @@ use mettle_scenarios::fault::{OPERATIONS_COUNTER, RECOVERY_COUNTER};
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::settings::Unsynced;
 
-use crate::actions::skip;
-use crate::actions::witness::missing_without_power;
+use crate::actions::witness::skip_unwitnessed;
 use crate::clock;
 use crate::effects::Effect;
 use crate::member::Member;
@@ -73,12 +72,10 @@ impl CrashPoint<'_> {
     /// Cuts the power, and restarts the member after its downtime. Returns whether it did.
     async fn crash(&self) -> bool {
         let CrashPoint { run, planned, member, unsynced, down_ns } = *self;
-        if let Some(why) = missing_without_power(run, planned, member, down_ns) {
-            skip(run, planned, why);
-            return false;
-        }
         let id = FaultId(planned.id);
-        if run.cluster.power_loss(id, member, Loss::any(unsynced).policy).is_none() {
+        if skip_unwitnessed(run, planned, &[member], down_ns)
+            || run.cluster.power_loss(id, member, Loss::any(unsynced).policy).is_none()
+        {
             return false;
         }
         let span = run.fault_begins(planned, &run.view().against_rest(vec![member]));

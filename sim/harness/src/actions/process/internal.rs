@@ -83,13 +83,12 @@ pub(super) async fn alter(
         client.call(through, Request::Put(put), run.plan.traffic.deadline_ns).await;
         run.sleep(heartbeat).await;
     }
-    run.looked(checks::ALTERED_REPLACED);
-    if run.observer.is_altered(member) {
-        let reason = format!(
-            "{member} still has its altered state after {REPLACED_WITHIN_HEARTBEATS} heartbeat intervals"
-        );
-        run.broken(checks::ALTERED_REPLACED, reason);
-    } else {
+    let is_replaced = !run.observer.is_altered(member);
+    let reason = format!(
+        "{member} still has its altered state after {REPLACED_WITHIN_HEARTBEATS} heartbeat intervals"
+    );
+    run.verify(checks::ALTERED_REPLACED, is_replaced, reason);
+    if is_replaced {
         run.ledger.effect(planned.id, Effect::Seen);
     }
     run.fault_ends(planned, span);

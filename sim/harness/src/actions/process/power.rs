@@ -6,8 +6,7 @@ use madsim::time::TimeHandle;
 use mettle_scenarios::fault::{Crash, Group, Target};
 use mettle_scenarios::plan::PlannedFault;
 
-use crate::actions::skip;
-use crate::actions::witness::missing_without_power;
+use crate::actions::witness::skip_unwitnessed;
 use crate::clock;
 use crate::effects::Effect;
 use crate::member::Member;
@@ -28,10 +27,8 @@ pub(super) async fn power_loss(
     while !resolved.group.iter().any(has_unsynced) && run.environment.now_ns() < deadline_ns {
         clock::until(&TimeHandle::current(), run.environment.now_ns() + POLL_NS).await;
     }
-    let missing =
-        |member: &Member| missing_without_power(run, planned, *member, planned.duration_ns);
-    if let Some(why) = resolved.group.iter().find_map(missing) {
-        return skip(run, planned, why);
+    if skip_unwitnessed(run, planned, &resolved.group, planned.duration_ns) {
+        return;
     }
     let mut dead = Vec::new();
     for member in &resolved.group {
@@ -74,10 +71,8 @@ pub(super) fn crash_at(
         let (run, planned) = (run.clone(), planned.clone());
         let (id, policy) = (FaultId(planned.id), Loss::any(run.plan.disk.unsynced).policy);
         Box::new(move |member: Member| {
-            if by == Crash::PowerLoss
-                && let Some(why) = missing_without_power(&run, &planned, member, down_ns)
-            {
-                return skip(&run, &planned, why);
+            if by == Crash::PowerLoss && skip_unwitnessed(&run, &planned, &[member], down_ns) {
+                return;
             }
             let fenced = run.cluster.fence(member, |environment| match by {
                 Crash::Kill => environment.kill(member),

@@ -4,7 +4,7 @@
 //! A restore and `--force-new-cluster` always may. A wipe or a restored old copy may only if the members that lack a
 //! write can form a quorum. Even then the write must survive if a *witness*, a member that holds it, stayed reachable.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use mettle_checker::epochs::{Reset, Start};
 use mettle_checker::history::Blob;
@@ -14,7 +14,7 @@ use super::copies::committed;
 use super::markers::{Markers, key};
 use super::site::Site;
 use crate::member::Member;
-use crate::model::Role;
+use crate::model::{Machine, Role};
 use crate::run_context::RunContext;
 
 /// Window before an action in which a witness must have acknowledged a write, and no fault may be active (ns).
@@ -77,12 +77,8 @@ impl Site {
     /// Returns a lower bound on the number of voters in a member's configuration: the smallest size of the cluster
     /// since shortly before the member last served.
     pub(super) fn fewest_voters(&self, member: Member) -> usize {
-        let last_ns = self
-            .markers
-            .acks()
-            .iter()
-            .rfind(|ack| ack.member == member)
-            .map_or(0, |ack| ack.call_ns);
+        let last = self.markers.acks().into_iter().rfind(|ack| ack.member == member);
+        let last_ns = last.map_or(0, |ack| ack.call_ns);
         let fewest =
             self.model().fewest_voters(last_ns.saturating_sub(BEFORE_NS)).min(self.voters());
         let put_back = self.amnesia(member).and_then(|amnesia| amnesia.voters);
@@ -121,9 +117,9 @@ impl Site {
 
     /// Records the data loss that is permitted after an action has replaced the directories of `group`.
     pub(super) fn assess(&mut self, group: &[Member]) {
-        let amnesiacs: Vec<_> =
+        let amnesiacs: BTreeMap<_, _> =
             self.amnesia.keys().filter_map(|it| Some((*it, self.amnesia(*it)?))).collect();
-        let is_amnesiac = |member: &Member| amnesiacs.iter().any(|(other, _)| other == member);
+        let is_amnesiac = |member: &Member| amnesiacs.contains_key(member);
         let (model, voters) = (self.model().clone(), self.model().listed_voters());
         let healthy = voters.iter().filter(|it| !is_amnesiac(it) && model.machine(**it).is_enabled);
         let has_keys = healthy.clone().any(|it| model.machine(*it).role == Role::Data);
@@ -132,7 +128,7 @@ impl Site {
         for member in forced {
             self.expose_forced(member);
         }
-        let quorum = |(member, amnesia): &(Member, Amnesia)| {
+        let quorum = |(member, amnesia): (&Member, &Amnesia)| {
             let flags = self.flags(*member);
             let founders = if flags.existing { self.voters() } else { flags.cluster.len() };
             amnesia.voters.unwrap_or(usize::MAX).min(founders.max(1)) / 2 + 1
@@ -162,17 +158,12 @@ impl Site {
                 && self.markers.served_since(**member, now_ns.saturating_sub(BEFORE_NS)).is_some()
         };
         // A witness connects only to the peer URLs in its own member list.
-        let is_listed = |(member, _): &(Member, Amnesia)| {
-            model
-                .machine(*member)
-                .listed
-                .is_some_and(|listed| listed.url == self.flags(*member).peer_url)
-        };
-        let is_plain = !self.has_lost_data() && amnesiacs.iter().all(is_listed);
-        let witnesses = voters.iter().filter(|_| is_plain);
-        let held = witnesses
-            .filter(is_witness)
-            .flat_map(|member| committed(&self.held_by(*member), &acks));
+        let is_listed =
+            |Machine { listed, flags, .. }| listed.is_some_and(|it| it.url == flags.peer_url);
+        let is_plain =
+            !self.has_lost_data() && amnesiacs.keys().all(|it| is_listed(model.machine(*it)));
+        let witnesses = voters.iter().filter(|it| is_plain && is_witness(it));
+        let held = witnesses.flat_map(|member| committed(&self.held_by(*member), &acks));
         let (writes, action) = (held.map(key).collect(), self.action.id);
         let until_ns = now_ns + self.action.duration_ns + AFTER_NS;
         let witnessed = Witnessed { writes, action, until_ns, copies };

@@ -9,6 +9,7 @@ use mettle_checker::history::{RangeRequest, Request};
 
 use super::markers::{Markers, key, read};
 use super::site::{POLL, list_at, set_list};
+use crate::backup_file::all_keys;
 use crate::client::Client;
 use crate::member::Member;
 use crate::model::{Impairment, Listed, Role};
@@ -98,16 +99,8 @@ pub(super) async fn open(
     let (model, index) = (run.model(), run.model().epoch());
     let is_due = || (model.epoch() == index && model.open_epoch().is_none()).then_some(());
     let read_all = async |revision| {
-        let all = RangeRequest {
-            key: "\0".into(),
-            range_end: "\0".into(),
-            revision,
-            ..RangeRequest::default()
-        };
-        (
-            run.recorder.next_id(),
-            client.beside().call(at, Request::Range(all), 3 * super::SECOND_NS).await,
-        )
+        let all = Request::Range(RangeRequest { revision, ..all_keys() });
+        (run.recorder.next_id(), client.beside().call(at, all, 3 * super::SECOND_NS).await)
     };
     is_due()?;
     // A store at revision 1 would imply that there are no leases either.

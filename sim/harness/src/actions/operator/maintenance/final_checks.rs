@@ -6,10 +6,8 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use mettle_scenarios::checks;
 
-use super::SECOND_NS;
-use super::site::Site;
-use super::site::{list_at, set_list};
-use super::{epochs, force_new_cluster, restore_backup};
+use super::site::{Site, list_at, set_list};
+use super::{SECOND_NS, epochs, force_new_cluster, restore_backup};
 use crate::backup_file;
 use crate::member::Member;
 use crate::model::Role;
@@ -39,11 +37,7 @@ impl Site {
                     let reason = format!(
                         "{member} does not serve writes, although the operator left it a quorum"
                     );
-                    return Err(if run.lacks_intact_quorum() {
-                        Convergence::NotOwed { reason }
-                    } else {
-                        Convergence::Missed { reason }
-                    });
+                    return Err(self.failure(true, reason));
                 }
                 None if silent.is_empty() || waited_ns > REMINDER_NS => break (serving, silent),
                 _ => run.sleep(Duration::from_secs(1)).await,
@@ -82,17 +76,17 @@ impl Site {
             run.sleep(Duration::from_secs(1)).await;
         }
         let reason = "the operator's actions left no cluster that serves".to_owned();
-        Err(
-            if self.is_sound
-                && !candidates.is_empty()
-                && self.must_serve(candidates[0])
-                && !run.lacks_intact_quorum()
-            {
-                Convergence::Missed { reason }
-            } else {
-                Convergence::NotOwed { reason }
-            },
-        )
+        let is_owed = self.is_sound && candidates.first().is_some_and(|it| self.must_serve(*it));
+        Err(self.failure(is_owed, reason))
+    }
+
+    /// A failure to serve is a violation only if service is owed, and a quorum of disks is intact.
+    fn failure(&self, is_owed: bool, reason: String) -> Convergence {
+        if is_owed && !self.run.lacks_intact_quorum() {
+            Convergence::Missed { reason }
+        } else {
+            Convergence::NotOwed { reason }
+        }
     }
 
     fn abandon(&self, members: &[Member]) {
@@ -106,10 +100,8 @@ impl Site {
 
     /// Sends a write to each member. Returns those that acknowledge it, with their cluster ids.
     async fn probe(&self, members: &[Member]) -> BTreeMap<Member, u64> {
-        let acks =
-            join_all(members.iter().map(|it| self.markers.write(&self.run, &self.client, *it)))
-                .await;
-        acks.into_iter().flatten().map(|ack| (ack.member, ack.cluster)).collect()
+        let writes = members.iter().map(|it| self.markers.write(&self.run, &self.client, *it));
+        join_all(writes).await.into_iter().flatten().map(|ack| (ack.member, ack.cluster)).collect()
     }
 
     /// Returns whether a member must serve without the operator's help.
@@ -128,13 +120,9 @@ impl Site {
             let waits = self.run.observer.has_explained_wait(member, since_ns);
             let refuses =
                 exits.iter().any(|exit| exit.member == u32::from(member) && exit.at_ns >= since_ns);
-            self.run.looked(checks::SAYS_WHY);
-            if !waits && !refuses {
-                self.run.broken(
-                    checks::SAYS_WHY,
-                    format!("{member} is running but accepts no writes, and has not logged why"),
-                );
-            }
+            let reason =
+                format!("{member} is running but accepts no writes, and has not logged why");
+            self.run.verify(checks::SAYS_WHY, waits || refuses, reason);
         }
     }
 
@@ -142,9 +130,8 @@ impl Site {
     async fn check_one_cluster(&self, serving: &BTreeMap<Member, u64>) {
         let mut lists = BTreeMap::new();
         for &member in serving.keys() {
-            lists.extend(
-                list_at(&self.run, &self.client, member).await.map(|listed| (member, listed)),
-            );
+            let listed = list_at(&self.run, &self.client, member).await;
+            lists.extend(listed.map(|listed| (member, listed)));
         }
         for (lone, _) in lists.iter().filter(|(_, listed)| listed.len() == 1) {
             let url = &self.flags(*lone).peer_url;

@@ -3,8 +3,7 @@
 use mettle_scenarios::checks;
 
 use super::epochs;
-use super::site::Site;
-use super::site::{POLL, RETRY_NS, list_at};
+use super::site::{POLL, RETRY_NS, Site, list_at};
 use crate::member::Member;
 
 pub(super) async fn run(
@@ -37,13 +36,8 @@ pub(super) async fn run(
     let listed = if is_served { list_at(&site.run, &site.client, member).await } else { None };
     let size = listed.map_or(0, |it| it.len());
     if is_certain && size > 0 {
-        site.run.looked(checks::FORCED_ALONE);
-        if size > 1 {
-            site.run.broken(
-                checks::FORCED_ALONE,
-                format!("{member} lists {size} members after --force-new-cluster"),
-            );
-        }
+        let reason = format!("{member} lists {size} members after --force-new-cluster");
+        site.run.verify(checks::FORCED_ALONE, size == 1, reason);
     }
     if (is_served || stop_others) && size <= 1 {
         site.declare(&alone);

@@ -4,9 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use mettle_checker::history::{
-    Blob, PutRequest, RangeRequest, Request, RequestOp, Response, TxnRequest,
-};
+use mettle_checker::history::{Blob, RangeRequest, Request, RequestOp, Response};
 
 use super::data_loss::Exposure;
 use super::{SECOND_NS, epochs};
@@ -15,6 +13,7 @@ use crate::host::ClientNumber;
 use crate::member::Member;
 use crate::model::{Impairment, Role};
 use crate::run_context::RunContext;
+use crate::traffic::build::{get, put, txn};
 
 /// Every marker begins with this, and ends with [`DIGITS`] digits.
 pub(crate) const PREFIX: &str = "!w/";
@@ -102,19 +101,16 @@ impl Markers {
     fn served(&self, run: &RunContext, member: Member, call_ns: u64) {
         let (mut state, model, now_ns) = (self.state(), run.model(), run.environment.now_ns());
         state.served.entry(member).or_default().push((call_ns, now_ns));
-        if state.displaced.get(&member).is_some_and(|ns| *ns < call_ns)
-            && model.machine(member).is_member()
-        {
+        let is_member = model.machine(member).is_member();
+        if is_member && state.displaced.get(&member).is_some_and(|ns| *ns < call_ns) {
             state.displaced.remove(&member);
             model.restore(member, Impairment::Displaced, now_ns);
             if run.atlas.is_whole(member) {
                 run.observer.disk_repaired(member);
             }
         }
-        if model.voters().contains(&member)
-            && !model.is_impaired(member, &[Impairment::ChangingMembership], call_ns)
-            && model.machine(member).is_member()
-        {
+        let is_changing = model.is_impaired(member, &[Impairment::ChangingMembership], call_ns);
+        if is_member && !is_changing && model.voters().contains(&member) {
             run.observer.has_vote(member, true);
         }
     }
@@ -134,13 +130,8 @@ impl Markers {
         } else {
             self.state().sent += 1;
             ack.number = self.state().sent;
-            let put = PutRequest {
-                key: key(ack.number),
-                value: key(ack.number),
-                ..PutRequest::default()
-            };
-            let success = vec![RequestOp::Put(put), RequestOp::Range(all_keys())];
-            let request = Request::Txn(TxnRequest { success, ..TxnRequest::default() });
+            let write = RequestOp::Put(put(key(ack.number), key(ack.number)));
+            let request = Request::Txn(txn(vec![write, RequestOp::Range(all_keys())]));
             let header =
                 client.beside().call(member, request, deadline_ns).await.response()?.header()?;
             let entry = run.model().epoch().zip(run.observer.index_of(header.revision));
@@ -176,10 +167,5 @@ pub(super) async fn read(client: &Client, member: Member) -> Option<Vec<Blob>> {
 }
 
 fn all_keys() -> RangeRequest {
-    RangeRequest {
-        key: PREFIX.into(),
-        range_end: "!w0".into(),
-        keys_only: true,
-        ..RangeRequest::default()
-    }
+    RangeRequest { range_end: "!w0".into(), keys_only: true, ..get(PREFIX.into()) }
 }

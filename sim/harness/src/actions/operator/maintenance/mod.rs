@@ -46,11 +46,8 @@ pub(in crate::actions) async fn shared_turn(
     run: &RunContext,
     planned: &PlannedFault,
 ) -> Option<OwnedRwLockReadGuard<impl Send + Sync + use<>>> {
-    if matches!(planned.fault, Fault::Operator(_)) {
-        Some(site(run).read_owned().await)
-    } else {
-        None
-    }
+    let Fault::Operator(_) = planned.fault else { return None };
+    Some(site(run).read_owned().await)
 }
 
 /// Starts the marker clients, which a maintenance action needs from the beginning of the traffic.

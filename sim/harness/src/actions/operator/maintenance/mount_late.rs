@@ -19,11 +19,8 @@ pub(super) async fn run(site: &mut Site, group: &[Member]) -> bool {
     // A member that was repaired or founded a cluster meanwhile has a new WAL, which the mount replaces with an old one.
     let mut repaired = group.to_vec();
     repaired.retain(|it| {
-        site.run
-            .observer
-            .began_since(*it, unmounted_ns)
-            .or(site.markers.served_since(*it, unmounted_ns))
-            .is_some()
+        site.run.observer.began_since(*it, unmounted_ns).is_some()
+            || site.markers.served_since(*it, unmounted_ns).is_some()
     });
     for &member in &repaired {
         super::epochs::end(&site.run);
