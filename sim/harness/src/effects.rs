@@ -23,6 +23,7 @@ use crate::model::{Impairment, Model};
 use crate::recorder::Recorder;
 use crate::stream::FaultId;
 use crate::target::ResolvedTarget;
+pub(crate) use exemptions::{numbers, of_member};
 
 /// The record of a run's faults and exemptions. Clones share the same state.
 #[derive(Clone, Debug, Default)]
@@ -35,7 +36,6 @@ struct State {
     exemptions: Vec<(Option<Until>, Exemption)>,
     /// The index in `spans` of the directed test that is running.
     test: Option<usize>,
-    fired: BTreeMap<u32, u64>,
     skipped: BTreeSet<u32>,
     /// Why each action or directed test did not run.
     reasons: BTreeMap<u32, String>,
@@ -128,12 +128,10 @@ impl FaultLedger {
     pub fn fired(&self, planned: &PlannedFault, resolved: &ResolvedTarget, now_ns: u64) -> Span {
         let mut state = self.state();
         let id = planned.id;
-        *state.fired.entry(id).or_default() += 1;
         state.struck.insert(id, resolved.group.clone());
         let place = state.spans.len();
-        state
-            .impaired
-            .insert(place, impairments::record(self.model(), planned, &resolved.group, now_ns));
+        let impaired = impairments::record(self.model(), planned, &resolved.group, now_ns);
+        state.impaired.insert(place, impaired);
         let earned = exemptions::of(planned, resolved, now_ns).into_iter();
         state.exemptions.extend(earned.map(|it| (Some(Until::Healed(place)), it)));
         state.spans.push(FaultSpan {
@@ -166,46 +164,38 @@ impl FaultLedger {
     }
 
     fn each_until(&self, until: Until, mut change: impl FnMut(&mut Exemption)) {
-        for (_, exemption) in
-            self.state().exemptions.iter_mut().filter(|(own, _)| *own == Some(until))
-        {
-            change(exemption);
-        }
+        let mut state = self.state();
+        let open = state.exemptions.iter_mut().filter(|(own, _)| *own == Some(until));
+        open.for_each(|(_, exemption)| change(exemption));
     }
 
-    fn exempt(&self, members: &[Member], interval: Range<u64>, what: String, impact: Impact) {
-        let exemption = Exemption::of_members(exemptions::numbers(members), interval, what, impact);
+    fn exempt(&self, exemption: Exemption) {
         self.state().exemptions.push((None, exemption));
     }
 
     pub(crate) fn exempt_outage(&self, member: Member, interval: Range<u64>, what: &str) {
-        self.exempt(&[member], interval, format!("{what} of {member}"), Impact::Outage);
+        self.exempt(of_member(member, interval, what, Impact::Outage));
     }
 
     /// Exempts the clients of the proxy and the library.
     #[cfg(madsim)]
     pub(crate) fn exempt_indirect(&self, interval: Range<u64>, what: String) {
         let of_none = Exemption::of_members(Vec::new(), interval, what, Impact::Outage);
-        self.state()
-            .exemptions
-            .push((None, Exemption { scope: Scope::Clients(vec![0]), ..of_none }));
+        self.exempt(Exemption { scope: Scope::Clients(vec![0]), ..of_none });
     }
 
     /// Opens the interval of a directed test in the timeline.
     pub(crate) fn test_began(&self, test: DirectedTest, start_ns: u64) {
-        let mut state = self.state();
-        let index = state.spans.len();
-        state.test = Some(index);
-        for member in self.model().members() {
-            self.model().impair(member, Impairment::Targeted, start_ns);
-            state.impaired.entry(index).or_default().push((member, Impairment::Targeted));
-        }
-        let (id, name) = (test.id(), test.name().to_owned());
+        let (id, name, mut state) = (test.id(), test.name().to_owned(), self.state());
+        state.test = Some(state.spans.len());
         state.spans.push(FaultSpan { id, name, target: String::new(), start_ns, end_ns: None });
+        drop(state);
+        for member in self.model().members() {
+            self.test_impairs(member, &[Impairment::Targeted], start_ns);
+        }
     }
 
     /// Records impairments that last until the current directed test ends.
-    #[cfg(madsim)]
     pub(crate) fn test_impairs(&self, member: Member, kinds: &[Impairment], now_ns: u64) {
         let mut state = self.state();
         let index = state.test.expect("a directed test is running");
@@ -230,16 +220,10 @@ impl FaultLedger {
 
     /// Exempts members that the current directed test disturbed.
     pub fn froze(&self, members: &[Member], from_ns: u64, to_ns: u64) {
-        let test = {
-            let state = self.state();
-            state.test.map(|index| format!("directed test {}", state.spans[index].name))
-        };
-        self.exempt(
-            members,
-            from_ns..to_ns,
-            test.unwrap_or_else(|| "freeze".to_owned()),
-            Impact::Outage,
-        );
+        let test = self.state().test;
+        let test = test.map(|index| format!("directed test {}", self.state().spans[index].name));
+        let what = test.unwrap_or_else(|| "freeze".to_owned());
+        self.exempt(Exemption::of_members(numbers(members), from_ns..to_ns, what, Impact::Outage));
     }
 
     /// Exempts a member that is down while its version changes.
@@ -250,7 +234,7 @@ impl FaultLedger {
 
     /// Exempts a member during a maintenance call that may change the leader.
     pub fn asked(&self, what: &str, member: Member, from_ns: u64, to_ns: u64) {
-        self.exempt(&[member], from_ns..to_ns, format!("{what} of {member}"), Impact::Transfer);
+        self.exempt(of_member(member, from_ns..to_ns, what, Impact::Transfer));
     }
 
     /// Exempts members during disk stalls that are too long for any server to hide.
@@ -258,7 +242,7 @@ impl FaultLedger {
     pub fn stalled(&self, disks: &DiskHandle, members: u32) {
         for member in Member::all(members) {
             for stall in disks.with(member, |volume, _| volume.stalls().to_vec()) {
-                self.exempt(&[member], stall, format!("disk stall of {member}"), Impact::Slowdown);
+                self.exempt(of_member(member, stall, "disk stall", Impact::Slowdown));
             }
         }
     }
@@ -280,13 +264,7 @@ impl FaultLedger {
     /// Exempts a learner until its promotion, because it does not count towards a quorum.
     #[cfg(madsim)]
     pub fn learns(&self, member: Member, from_ns: u64) {
-        let what = format!("learner phase of {member}");
-        let exemption = Exemption::of_members(
-            exemptions::numbers(&[member]),
-            from_ns..u64::MAX,
-            what,
-            Impact::Outage,
-        );
+        let exemption = of_member(member, from_ns..u64::MAX, "learner phase", Impact::Outage);
         self.state().exemptions.push((Some(Until::Promoted(member)), exemption));
     }
 
@@ -398,7 +376,7 @@ impl FaultLedger {
         let count = |planned: &PlannedFault| FaultCount {
             name: planned.fault.word().to_owned(),
             armed: 1,
-            fired: state.fired.get(&planned.id).copied().unwrap_or(0),
+            fired: state.spans.iter().filter(|span| span.id == planned.id).count() as u64,
             skipped: u64::from(state.skipped.contains(&planned.id)),
             effect: state
                 .effects
@@ -468,11 +446,8 @@ mod tests {
         ledger.effect(2, Effect::Missed { member, from_ns: 5, to_ns: 15 });
         ledger.effect(1, Effect::Started { member, since_ns: 30 });
         let effects = |recorder: &Recorder| {
-            ledger
-                .counts(&plan, recorder, &disks(), &|_, since_ns| since_ns < 30)
-                .iter()
-                .map(|count| count.effect)
-                .collect::<Vec<_>>()
+            let counts = ledger.counts(&plan, recorder, &disks(), &|_, since_ns| since_ns < 30);
+            counts.iter().map(|count| count.effect).collect::<Vec<_>>()
         };
         assert_eq!(effects(&recorder), [0, 0]);
         let left = recorder.called(1, member, 9, Request::Put(PutRequest::default()));

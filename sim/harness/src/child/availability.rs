@@ -4,15 +4,14 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use mettle_checker::history::{self, History, PlainOp, Record, Request, Response};
-use mettle_checker::service::Scope;
 use mettle_checker::service::{
-    self, Availability, Exemption, Impact, LeaderChange, Run, ServiceSettings,
+    self, Availability, Exemption, Impact, LeaderChange, Run, Scope, ServiceSettings,
 };
-use mettle_reports::timeline::Topic;
-use mettle_reports::timeline::{Stop, Timeline};
+use mettle_reports::timeline::{Stop, Timeline, Topic};
 use mettle_scenarios::Plan;
 
 use crate::client::notices_silence_ns;
+use crate::effects::{numbers, of_member};
 use crate::member::Member;
 use crate::model::{Impairment, Model};
 use crate::outcome::{Outcome, RejoiningMember};
@@ -75,13 +74,8 @@ pub(super) fn service_of(
     for Exemption { scope, interval, cause } in &exemptions {
         if let Scope::Members(members) | Scope::Links { from: members, .. } = scope {
             let time = interval.start..interval.end.saturating_add(settings.recovery_ns);
-            for member in members {
-                model.annotate(
-                    Topic::Exempt,
-                    Some(Member::of(*member as u32)),
-                    time.clone(),
-                    cause.what.clone(),
-                );
+            for member in members.iter().map(|it| Member::of(*it as u32)) {
+                model.annotate(Topic::Exempt, Some(member), time.clone(), cause.what.clone());
             }
         }
     }
@@ -106,12 +100,9 @@ pub(super) fn service_of(
 }
 
 fn check_each_epoch(whole: &Run<'_>, model: &Model) -> Availability {
-    let voters = model
-        .voter_history()
-        .into_iter()
-        .map(|(at_ns, it)| (at_ns, it.into_iter().map(u64::from).collect()));
-    let (voters, mut sum) =
-        (voters.collect::<Vec<_>>(), Availability { checks: Vec::new(), exempt_permille: 1000 });
+    let numbered = |(at_ns, voters): (u64, Vec<Member>)| (at_ns, numbers(&voters));
+    let voters: Vec<_> = model.voter_history().into_iter().map(numbered).collect();
+    let mut sum = Availability { checks: Vec::new(), exempt_permille: 1000 };
     for epoch in model.epochs() {
         let time = epoch.began_ns..epoch.ended_ns.unwrap_or(whole.end_ns);
         let before = (time.start > 0)
@@ -119,16 +110,13 @@ fn check_each_epoch(whole: &Run<'_>, model: &Model) -> Availability {
         let candidacies = whole.candidacies.map(|all| {
             all.iter().copied().filter(|it| time.contains(&it.at_ns)).collect::<Vec<_>>()
         });
+        let mut leaders = whole.leaders.to_vec();
+        leaders.retain(|it| time.contains(&it.at_ns));
         let own = (time != (0..whole.end_ns)).then(|| epoch.records(whole.records));
         let run = Run {
             records: own.as_deref().unwrap_or(whole.records),
             exemptions: &whole.exemptions.iter().cloned().chain(before).collect::<Vec<_>>(),
-            leaders: &whole
-                .leaders
-                .iter()
-                .copied()
-                .filter(|it| time.contains(&it.at_ns))
-                .collect::<Vec<_>>(),
+            leaders: &leaders,
             candidacies: candidacies.as_deref(),
             end_ns: time.end,
             ..*whole
@@ -139,10 +127,8 @@ fn check_each_epoch(whole: &Run<'_>, model: &Model) -> Availability {
             check.finding = earlier.finding.or(check.finding.take());
         }
         let checked = u64::from(1000 - part.exempt_permille) * time.end / whole.end_ns.max(1);
-        sum = Availability {
-            exempt_permille: sum.exempt_permille.saturating_sub(checked as u32),
-            ..part
-        };
+        sum.exempt_permille = sum.exempt_permille.saturating_sub(checked as u32);
+        sum.checks = part.checks;
     }
     sum
 }
@@ -170,19 +156,11 @@ fn of_operator(model: &Model) -> Vec<Exemption> {
         (Impairment::Displaced, "rejoin"),
         (Impairment::ChangingMembership, "membership change"),
     ];
-    let periods = kinds
-        .into_iter()
-        .flat_map(|(kind, what)| model.periods(kind).into_iter().map(move |it| (it, what)));
-    periods
-        .map(|((member, time), what)| {
-            Exemption::of_members(
-                vec![member.into()],
-                time,
-                format!("{what} of {member}"),
-                Impact::Outage,
-            )
-        })
-        .collect()
+    let of_kind = |(kind, what)| {
+        let periods = model.periods(kind).into_iter();
+        periods.map(move |(member, time)| of_member(member, time, what, Impact::Outage))
+    };
+    kinds.into_iter().flat_map(of_kind).collect()
 }
 
 /// Exempts a stream that is found broken when its client resumes reading, if there was a fault meanwhile.
@@ -246,18 +224,11 @@ fn behind_arbiter(plan: &Plan, outcome: &Outcome, records: &[Record]) -> Vec<Exe
             bytes(it.interval.start..it.interval.end.min(led.at_ns)) > ARBITER_LOG_BYTES / 2
         })
     });
-    stuck
-        .map(|led| {
-            let end_ns =
-                leaders.iter().find(|it| it.at_ns > led.at_ns).map_or(u64::MAX, |it| it.at_ns);
-            of_all(
-                plan.members.into(),
-                led.at_ns..end_ns,
-                "wait behind the arbiter",
-                Impact::Outage,
-            )
-        })
-        .collect()
+    let terms = stuck.map(|led| {
+        led.at_ns..leaders.iter().find(|it| it.at_ns > led.at_ns).map_or(u64::MAX, |it| it.at_ns)
+    });
+    let what = "wait behind the arbiter";
+    terms.map(|time| of_all(plan.members.into(), time, what, Impact::Outage)).collect()
 }
 
 /// Exempts all members for the whole run if the election timeout is too short for the network latency.
@@ -268,14 +239,8 @@ fn too_slow(plan: &Plan) -> Option<Exemption> {
     let latency = plan.network.longest_latency();
     let round_trip_ns = 2 * (latency.base_ns + latency.jitter_ns);
     let is_slow = 10 * round_trip_ns > plan.cluster.election_ms * MILLISECOND_NS;
-    is_slow.then(|| {
-        of_all(
-            plan.members.into(),
-            0..u64::MAX,
-            "election timeout below ten round trips",
-            Impact::Slowdown,
-        )
-    })
+    let what = "election timeout below ten round trips";
+    is_slow.then(|| of_all(plan.members.into(), 0..u64::MAX, what, Impact::Slowdown))
 }
 
 /// Returns whether the members that exited and never recovered leave less than a quorum. In that case no member can be
@@ -358,7 +323,6 @@ fn mib_ns(plan: &Plan) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::member::Member;
 
     const SECOND_NS: u64 = 1_000 * MILLISECOND_NS;
 
@@ -366,29 +330,20 @@ mod tests {
         start_s * SECOND_NS..end_s * SECOND_NS
     }
 
+    /// Returns an exit at 10 s, after which the member is back at 60 s.
+    fn stop(member: u32, last: bool) -> Stop {
+        let (at_ns, back_ns) = (10 * SECOND_NS, Some(60 * SECOND_NS));
+        Stop { member, at_ns, back_ns, reason: String::new(), last, explained: true }
+    }
+
     /// Returns when the exemption of a member that exited at 10 s ends (ms).
     fn exempt_until_ms(back_s: u64, obstacles: &[Range<u64>]) -> u64 {
-        let stop = Stop {
-            member: 2,
-            at_ns: 10 * SECOND_NS,
-            back_ns: Some(back_s * SECOND_NS),
-            reason: String::new(),
-            last: false,
-            explained: true,
-        };
+        let stop = Stop { back_ns: Some(back_s * SECOND_NS), ..stop(2, false) };
         stopped(&stop, obstacles, 5 * SECOND_NS, false).interval.end / MILLISECOND_NS
     }
 
     #[test]
     fn a_member_without_its_log_waits_for_a_majority_of_peers() {
-        let stop = |member, last| Stop {
-            member,
-            at_ns: 10 * SECOND_NS,
-            back_ns: Some(60 * SECOND_NS),
-            reason: String::new(),
-            last,
-            explained: true,
-        };
         let away = |members, stops: &[Stop]| peer_downtimes(members, &stop(3, false), stops).len();
         assert_eq!(away(3, &[stop(2, true), stop(3, false)]), 1);
         assert_eq!(

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use mettle_checker::display::time;
 use mettle_plans::planner::{rule_of, step_of, unmet_need};
 use mettle_reports::timeline::Topic;
-use mettle_reports::verdict::{Finding, NOT_CHECKED, Status, Verdict};
+use mettle_reports::verdict::{NOT_CHECKED, Status, Verdict};
 use mettle_scenarios::settings::Floor;
 
 use super::Finished;
+use super::findings::finding;
 use crate::model::Impairment;
 use crate::outcome::Convergence;
 
@@ -25,10 +26,8 @@ pub(super) fn unrun(run: Finished<'_>) -> Vec<String> {
             ledger.model().not_checked(format!("the fault `{}`: {why}", planned.fault.word()));
             continue;
         }
-        steps
-            .entry((rule_of(planned.id), step_of(planned.id)))
-            .or_default()
-            .push((planned, count.fired));
+        let step = (rule_of(planned.id), step_of(planned.id));
+        steps.entry(step).or_default().push((planned, count.fired));
     }
     steps.retain(|(rule, _), repeats| {
         (1..=required(Floor::WRITTEN_FAULTS)).contains(&(*rule).into())
@@ -36,44 +35,31 @@ pub(super) fn unrun(run: Finished<'_>) -> Vec<String> {
     });
     let steps = steps.into_iter().map(|((rule, step), repeats)| {
         let (planned, _) = repeats[0];
-        let reason = ledger
-            .reason(planned.id)
-            .unwrap_or("its target never reached the state that it acts on".to_owned());
-        format!(
-            "step {} of [[fault]] {rule} (`{}`) did not run: {reason}",
-            step + 1,
-            planned.fault.word()
-        )
+        let (word, reason) = (planned.fault.word(), ledger.reason(planned.id));
+        let reason =
+            reason.as_deref().unwrap_or("its target never reached the state that it acts on");
+        format!("step {} of [[fault]] {rule} (`{word}`) did not run: {reason}", step + 1)
     });
-    let script = plan.tape.iter().flat_map(|it| &it.steps);
-    let unsent = script.filter(|it| !ledger.model().has_begun(it.name)).map(|it| {
-        format!(
-            "operation {} did not run: its client was still busy when the traffic ended",
-            it.name
-        )
-    });
-    let unsent =
-        unsent.filter(|_| required(Floor::WRITTEN_OPERATIONS) > 0 && run.context.is_some());
-    steps
-        .chain(unsent)
-        .chain(skipped_tests(run).filter(|_| required(Floor::NAMED_TESTS) > 0))
-        .collect()
+    let mut unrun: Vec<_> = steps.collect();
+    if required(Floor::WRITTEN_OPERATIONS) > 0 && run.context.is_some() {
+        let script = plan.tape.iter().flat_map(|it| &it.steps).map(|it| it.name);
+        let unsent = script.filter(|name| !ledger.model().has_begun(*name));
+        let reason = "its client was still busy when the traffic ended";
+        unrun.extend(unsent.map(|name| format!("operation {name} did not run: {reason}")));
+    }
+    if required(Floor::NAMED_TESTS) > 0 {
+        unrun.extend(skipped_tests(run));
+    }
+    unrun
 }
 
-fn skipped_tests(
-    Finished { plan, outcome, ledger, .. }: Finished<'_>,
-) -> impl Iterator<Item = String> {
-    let tests = plan
-        .directed_tests
-        .iter()
-        .flatten()
-        .filter(|test| !outcome.timeline.faults.iter().any(|it| it.id == test.id()));
-    tests.map(|test| {
+fn skipped_tests(run: Finished<'_>) -> impl Iterator<Item = String> {
+    let Finished { plan, outcome, ledger, .. } = run;
+    let has_run = |id| outcome.timeline.faults.iter().any(|it| it.id == id);
+    plan.directed_tests.iter().flatten().filter(move |test| !has_run(test.id())).map(|test| {
         let need = unmet_need(plan, *test).map(|need| format!("it needs {}", need.description()));
-        let reason = ledger
-            .reason(test.id())
-            .or(need)
-            .unwrap_or("the cluster did not get that far".to_owned());
+        let reason = ledger.reason(test.id()).or(need);
+        let reason = reason.as_deref().unwrap_or("the cluster did not get that far");
         format!("the directed test {} did not run: {reason}", test.name())
     })
 }
@@ -85,19 +71,12 @@ pub(super) fn describe(run: Finished<'_>, verdict: &mut Verdict) {
         (1..).zip(model.epochs()).filter(|(_, it)| it.opened_ns.is_some()).collect::<Vec<_>>();
     for (index, (number, epoch)) in epochs.iter().enumerate() {
         if epochs[0].1.ended_ns.is_some() {
-            model.annotate(
-                Topic::Epoch,
-                None,
-                epoch.began_ns..epoch.ended_ns.unwrap_or(u64::MAX),
-                format!("epoch {number}"),
-            );
+            let time = epoch.began_ns..epoch.ended_ns.unwrap_or(u64::MAX);
+            model.annotate(Topic::Epoch, None, time, format!("epoch {number}"));
         }
-        let next_ns = epochs
-            .get(index + 1)
-            .and_then(|(_, next)| next.opened_ns)
-            .unwrap_or(outcome.timeline.end_ns);
         if let Some(ended_ns) = epoch.ended_ns {
-            let (from, to) = (time(ended_ns), time(next_ns));
+            let next_ns = epochs.get(index + 1).and_then(|(_, next)| next.opened_ns);
+            let (from, to) = (time(ended_ns), time(next_ns.unwrap_or(outcome.timeline.end_ns)));
             model.not_checked(format!("keys, watches, leases and availability between epochs, from {from} to {to}; marker keys and each member's WAL and messages were checked"));
         }
     }
@@ -111,13 +90,7 @@ pub(super) fn describe(run: Finished<'_>, verdict: &mut Verdict) {
         model.not_checked("availability, because the cluster's faults are unknown".to_owned());
     }
     let skipped = skipped_tests(run).filter(|_| verdict.verdict == Status::Pass);
-    let note = |reason| Finding {
-        verdict: Status::Unknown,
-        checker: NOT_CHECKED.to_owned(),
-        reason,
-        at_ns: None,
-        records: Vec::new(),
-    };
+    let note = |reason| finding(Status::Unknown, NOT_CHECKED, reason);
     verdict.notes.extend(model.unchecked().into_iter().chain(skipped).map(note));
     let features = [
         ("auth", run.context.is_some_and(|it| !it.access.is_empty())),

@@ -22,7 +22,7 @@ use siphasher::sip128::{Hasher128 as _, SipHasher13};
 use super::scope::Scope;
 use crate::error::HarnessError;
 use crate::observe::ALWAYS_EXAMINED;
-use crate::outcome::{Convergence, Outcome};
+use crate::outcome::{Convergence, Outcome, Violation};
 use crate::response_coverage::seen;
 use crate::sabotage::sabotaged;
 use mettle_scenarios::settings::Floor;
@@ -63,20 +63,21 @@ pub(super) fn verdict(
         return Err(HarnessError::NotConverged);
     }
     let faults = counts::by_kind(&outcome.faults, &plan.dropped);
-    let mut findings = by_cause(history(judgement, records), observed(outcome));
+    let (broken, inconclusive) = history(judgement, records);
+    let mut findings = by_cause(broken, observed(outcome));
     findings.extend(convergence(outcome));
-    findings.extend(served(service));
-    findings.extend(inconclusive(judgement));
+    findings.extend(service.iter().filter_map(unavailability));
+    findings.extend(inconclusive);
     if let Some(doubt) = &outcome.doubt {
         for finding in findings.iter_mut().filter(|it| it.verdict == Status::Broken) {
             (finding.verdict, finding.reason) =
                 (Status::Unknown, format!("{doubt}; otherwise: {}", finding.reason));
         }
     }
-    findings.extend(
-        judged.unrun.iter().map(|reason| finding(Status::Unknown, "floor", reason.clone())),
-    );
-    findings.extend(floor(plan, outcome, judged, &faults));
+    let too_little = judged.unrun.iter().cloned().chain(floor(plan, outcome, judgement, &faults));
+    findings.extend(too_little.map(|reason| finding(Status::Unknown, "floor", reason)));
+    let unexamined = unexamined(plan, outcome, judged).into_iter();
+    findings.extend(unexamined.map(|reason| finding(Status::Unknown, "examined", reason)));
     findings.sort_by_key(|finding| finding.verdict);
     findings.iter_mut().for_each(name);
     let (findings, notes): (Vec<_>, Vec<_>) =
@@ -131,7 +132,7 @@ pub(crate) fn plan_hash(plan: &Plan) -> String {
     format!("{:032x}", hasher.finish128().as_u128())
 }
 
-fn finding(verdict: Status, checker: &str, reason: String) -> Finding {
+pub(super) fn finding(verdict: Status, checker: &str, reason: String) -> Finding {
     Finding { verdict, checker: checker.to_owned(), reason, at_ns: None, records: Vec::new() }
 }
 
@@ -148,155 +149,106 @@ fn by_cause(mut history: Vec<Finding>, observed: Vec<Finding>) -> Vec<Finding> {
     all
 }
 
-/// Returns the violations of the availability checks.
-fn served(service: &[ServiceCheck]) -> Vec<Finding> {
-    let found = service.iter().filter_map(|check| Some((check.name, check.finding.as_ref()?)));
-    found
-        .map(|(name, found)| Finding {
-            at_ns: Some(found.at_ns),
-            records: found.evidence.clone(),
-            ..finding(Status::Broken, name, found.reason.clone())
-        })
-        .collect()
+fn violation(checker: &str, reason: String, at_ns: u64) -> Finding {
+    Finding { at_ns: Some(at_ns), ..finding(Status::Broken, checker, reason) }
 }
 
-/// Returns the violations that the history checker found.
-fn history(judgement: &Report, records: &[Record]) -> Vec<Finding> {
-    if sabotaged!("broken guarantees are left out") {
-        return Vec::new();
-    }
+/// Returns the violation that an availability check found, if any.
+fn unavailability(check: &ServiceCheck) -> Option<Finding> {
+    let found = check.finding.clone()?;
+    Some(Finding { records: found.evidence, ..violation(check.name, found.reason, found.at_ns) })
+}
+
+/// Returns the violations that the history checker found, and its inconclusive checks.
+fn history(judgement: &Report, records: &[Record]) -> (Vec<Finding>, Vec<Finding>) {
     // A record's id is its index in `records`.
-    let ended_ns = |id: &u64| {
-        let record = records.get(*id as usize)?;
-        Some(record.return_ns.unwrap_or(record.call_ns))
-    };
-    let broken = judgement.checks.iter().filter_map(|check| match &check.verdict {
-        Ruling::Broken(violation) => Some(violation),
-        Ruling::Legal | Ruling::Unknown(_) => None,
-    });
-    broken
-        .map(|violation| Finding {
-            at_ns: violation.evidence.iter().filter_map(ended_ns).max(),
-            records: violation.evidence.clone(),
-            ..finding(Status::Broken, violation.checker, violation.reason.clone())
-        })
-        .collect()
-}
-
-/// Returns the history checks that were inconclusive.
-fn inconclusive(judgement: &Report) -> Vec<Finding> {
-    let inconclusive = judgement.checks.iter().filter_map(|check| match &check.verdict {
-        Ruling::Unknown(doubt) => Some(doubt),
-        Ruling::Legal | Ruling::Broken(_) => None,
-    });
-    inconclusive
-        .map(|doubt| Finding {
-            records: doubt.evidence.clone(),
-            ..finding(Status::Unknown, doubt.checker, doubt.reason.clone())
-        })
-        .collect()
+    let ended_ns =
+        |id: &u64| records.get(*id as usize).map(|it| it.return_ns.unwrap_or(it.call_ns));
+    let (mut broken, mut inconclusive) = (Vec::new(), Vec::new());
+    for check in &judgement.checks {
+        match &check.verdict {
+            Ruling::Legal => {}
+            Ruling::Broken(violation) => broken.push(Finding {
+                at_ns: violation.evidence.iter().filter_map(ended_ns).max(),
+                records: violation.evidence.clone(),
+                ..finding(Status::Broken, violation.checker, violation.reason.clone())
+            }),
+            Ruling::Unknown(doubt) => inconclusive.push(Finding {
+                records: doubt.evidence.clone(),
+                ..finding(Status::Unknown, doubt.checker, doubt.reason.clone())
+            }),
+        }
+    }
+    if sabotaged!("broken guarantees are left out") {
+        broken.clear();
+    }
+    (broken, inconclusive)
 }
 
 /// Returns the violations detected during the run, including unexplained exits and panics.
 fn observed(outcome: &Outcome) -> Vec<Finding> {
-    let mut findings: Vec<Finding> = outcome
-        .violations
-        .iter()
-        .map(|violation| Finding {
-            at_ns: Some(violation.at_ns),
-            ..finding(Status::Broken, &checks::long_name(violation.rule), violation.reason.clone())
-        })
-        .collect();
-    findings.extend(outcome.timeline.stops.iter().filter(|exit| !exit.explained).map(|exit| {
-        let reason = format!(
-            "m{} exited, and no injected fault explains the exit: {}",
-            exit.member, exit.reason
-        );
-        Finding { at_ns: Some(exit.at_ns), ..finding(Status::Broken, "members_stay_up", reason) }
-    }));
+    let mut findings = Vec::new();
+    for Violation { rule, reason, at_ns } in &outcome.violations {
+        findings.push(violation(&checks::long_name(rule), reason.clone(), *at_ns));
+    }
+    for exit in outcome.timeline.stops.iter().filter(|exit| !exit.explained) {
+        let (member, why) = (exit.member, &exit.reason);
+        let reason = format!("m{member} exited, and no injected fault explains the exit: {why}");
+        findings.push(violation("members_stay_up", reason, exit.at_ns));
+    }
     if let Some(panic) = &outcome.panic {
         let member = panic.member.map_or_else(String::new, |member| format!("{member} "));
         let reason = format!("{member}panicked at {}: {}", panic.location, panic.message);
-        let at_ns = Some(panic.at_ns);
-        findings.push(Finding { at_ns, ..finding(Status::Broken, "no_panic", reason) });
+        findings.push(violation("no_panic", reason, panic.at_ns));
     }
     findings
 }
 
 fn convergence(outcome: &Outcome) -> Option<Finding> {
-    match &outcome.convergence {
+    let (status, check, reason): (_, _, &str) = match &outcome.convergence {
         Convergence::NotReached | Convergence::Converged { .. } | Convergence::NotOwed { .. } => {
-            None
+            return None;
         }
-        Convergence::CutShort => {
-            Some(finding(Status::Unknown, "converge", "the run was cut short".to_owned()))
-        }
-        Convergence::Missed { reason } => {
-            Some(finding(Status::NoConvergence, "converge", reason.clone()))
-        }
-        Convergence::HashesDiffer { reason } => {
-            Some(finding(Status::Broken, "hashes_agree", reason.clone()))
-        }
-        Convergence::HashInsensitive { reason } => {
-            Some(finding(Status::Broken, "hash_sensitive", reason.clone()))
-        }
-    }
+        Convergence::CutShort => (Status::Unknown, "converge", "the run was cut short"),
+        Convergence::Missed { reason } => (Status::NoConvergence, "converge", reason),
+        Convergence::HashesDiffer { reason } => (Status::Broken, "hashes_agree", reason),
+        Convergence::HashInsensitive { reason } => (Status::Broken, "hash_sensitive", reason),
+    };
+    Some(finding(status, check, reason.to_owned()))
 }
 
-/// Returns a finding for each minimum-activity requirement that the run missed.
-fn floor(
-    plan: &Plan,
-    outcome: &Outcome,
-    judged: &CheckResults<'_>,
-    faults: &[FaultCount],
-) -> Vec<Finding> {
-    let judgement = judged.judgement;
-    let fired = faults.iter().map(|fault| fault.fired).sum();
-    let unexamined = unexamined(plan, judgement).into_iter();
-    let unexamined = unexamined.chain(missing_cases(outcome).filter(|_| judged.tells_facts));
-    let reached = [
+/// Returns a reason for each minimum-activity requirement that the run missed.
+fn floor(plan: &Plan, outcome: &Outcome, judgement: &Report, faults: &[FaultCount]) -> Vec<String> {
+    let mut counts = vec![
         ("successful operations", outcome.operations.ok, plan.floor.ok_operations),
-        ("faults fired", fired, plan.floor.faults_fired),
+        ("faults fired", faults.iter().map(|fault| fault.fired).sum(), plan.floor.faults_fired),
         ("watch events delivered", judgement.figures.events, plan.floor.watch_events),
     ];
-    let traffic = plan
-        .floor
-        .traffic
-        .iter()
-        .filter(|(it, _)| {
-            ![Floor::WRITTEN_FAULTS, Floor::NAMED_TESTS, Floor::WRITTEN_OPERATIONS]
-                .contains(&it.as_str())
-        })
-        .map(|(word, floor)| {
-            (word.as_str(), outcome.traffic.get(word).copied().unwrap_or(0), *floor)
-        });
-    reached
-        .into_iter()
-        .chain(traffic)
-        .filter(|(_, reached, floor)| reached < floor)
-        .map(|(what, reached, floor)| {
-            let reason = format!(
-                "too little activity for a verdict: {reached} {what}, but `[floor]` requires {floor}"
-            );
-            finding(Status::Unknown, "floor", reason)
-        })
-        .chain(unexamined)
-
-        .collect()
+    let written = [Floor::WRITTEN_FAULTS, Floor::NAMED_TESTS, Floor::WRITTEN_OPERATIONS];
+    for (word, floor) in plan.floor.traffic.iter().filter(|it| !written.contains(&it.0.as_str())) {
+        counts.push((word, outcome.traffic.get(word).copied().unwrap_or(0), *floor));
+    }
+    let reason = |(what, count, floor)| {
+        format!("too little activity for a verdict: {count} {what}, but `[floor]` requires {floor}")
+    };
+    counts.into_iter().filter(|(_, count, floor)| count < floor).map(reason).collect()
 }
 
-/// Returns a finding for each history check that should have had something to examine, but did not.
-fn unexamined(plan: &Plan, judgement: &Report) -> Vec<Finding> {
+/// Returns a reason for each history or observer check that should have had something to examine, but did not.
+fn unexamined(plan: &Plan, outcome: &Outcome, judged: &CheckResults<'_>) -> Vec<String> {
     let left_out = &plan.floor.not_examined;
     let unknown = left_out.iter().filter(|name| !CHECKERS.contains(&name.as_str())).map(|name| {
         format!("`not_examined` lists `{name}`, which is not the name of a history check")
     });
-    let empty = judgement.checks.iter().filter(|check| check.examined == 0);
-    let empty = empty.filter(|check| examinable(plan, check.name));
-    let empty = empty.filter(|check| !left_out.iter().any(|name| name == check.name));
-    let empty =
-        empty.map(|check| format!("the check {} had nothing to examine in this run", check.name));
-    unknown.chain(empty).map(|reason| finding(Status::Unknown, "examined", reason)).collect()
+    let reason = |name: &str| format!("the check {name} had nothing to examine in this run");
+    let empty = judged.judgement.checks.iter().filter(|it| it.examined == 0).map(|it| it.name);
+    let history =
+        empty.filter(|name| examinable(plan, name) && !left_out.iter().any(|it| it == name));
+    let observer = ALWAYS_EXAMINED
+        .into_iter()
+        .filter(|rule| judged.tells_facts && !outcome.examined.contains_key(rule))
+        .map(|rule| reason(checks::id(&checks::long_name(rule))));
+    unknown.chain(history.map(reason)).chain(observer).collect()
 }
 
 /// Returns whether the check `name` must have something to examine in every run of `plan`. Other checks depend on
@@ -314,19 +266,6 @@ fn examinable(plan: &Plan, name: &str) -> bool {
         "watch.prev_kv" => traffic.evidence,
         _ => false,
     }
-}
-
-/// Returns a finding for each observer check that should examine something in every run, but did not.
-fn missing_cases(outcome: &Outcome) -> impl Iterator<Item = Finding> {
-    let missing_cases =
-        ALWAYS_EXAMINED.into_iter().filter(|rule| !outcome.examined.contains_key(rule));
-    missing_cases.map(|rule| {
-        let reason = format!(
-            "the check {} had nothing to examine in this run",
-            checks::id(&checks::long_name(rule))
-        );
-        finding(Status::Unknown, "examined", reason)
-    })
 }
 
 /// Returns the counters of the faults' effects on the network and the disks.

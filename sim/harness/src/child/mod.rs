@@ -16,21 +16,19 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io::{Read as _, Write as _};
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use clap::{Args, Parser};
-use mettle_checker::ClusterSettings;
 use mettle_checker::access::AccessHistory;
-use mettle_checker::history::{History, Origin, Record};
-use mettle_checker::{Options, context::Context};
+use mettle_checker::history::{History, Origin};
+use mettle_checker::{ClusterSettings, Options, context::Context};
 use mettle_reports::commands::Commands;
 use mettle_reports::verdict::Verdict;
-use mettle_scenarios::Plan;
+use mettle_scenarios::{Plan, checks};
 
 use crate::custom::Custom;
 use crate::effects::FaultLedger;
 use crate::error::{EXIT_HARNESS, HarnessError};
-use crate::invariant::{Broken, Evidence, Invariant, ReportedFact};
+use crate::invariant::{Broken, Evidence};
 use crate::machine::{Real, Servers};
 use crate::model::{Impairment, Model};
 use crate::outcome::{Outcome, Violation};
@@ -50,13 +48,13 @@ pub struct ChildArgs {
     #[arg(long)]
     tape: bool,
     /// Commands to show in the report, as JSON
-    #[arg(long, value_parser = commands)]
+    #[arg(long, value_parser = json::<Commands>)]
     commands: Option<Commands>,
     /// Print the server log lines that match this filter
     #[arg(long)]
     log: Option<String>,
     /// Events to list and the point at which to stop the run, as JSON
-    #[arg(long, value_parser = look, default_value = "{}")]
+    #[arg(long, value_parser = json::<InspectOptions>, default_value = "{}")]
     look: InspectOptions,
     /// At time AT (ns), switch to the alternative random streams with this NUMBER
     #[arg(long, value_name = "AT:NUMBER")]
@@ -68,7 +66,7 @@ pub struct ChildArgs {
     #[arg(long)]
     seconds: Option<u64>,
     /// Run against real servers, configured by this JSON; needs a build without the simulator
-    #[arg(long, value_parser = real)]
+    #[arg(long, value_parser = json::<Real>)]
     real: Option<Real>,
 }
 
@@ -79,15 +77,7 @@ impl ChildArgs {
     }
 }
 
-fn commands(text: &str) -> Result<Commands, serde_json::Error> {
-    serde_json::from_str(text)
-}
-
-fn real(text: &str) -> Result<Real, serde_json::Error> {
-    serde_json::from_str(text)
-}
-
-fn look(text: &str) -> Result<InspectOptions, serde_json::Error> {
+fn json<T: serde::de::DeserializeOwned>(text: &str) -> serde_json::Result<T> {
     serde_json::from_str(text)
 }
 
@@ -159,17 +149,16 @@ fn run_and_check(
         ..Origin::default()
     };
     let history = History { origin, records: std::mem::take(&mut outcome.records) };
-    let broken = custom_violations(plan, custom, &history.records, &outcome.facts);
-    outcome.violations.extend(broken);
+    let evidence = Evidence { plan, records: &history.records, facts: &outcome.facts };
+    for rule in &custom.invariants {
+        if let Some(Broken { at_ns, reason }) = rule.check(&evidence) {
+            outcome.violations.push(Violation { rule: rule.name(), reason, at_ns });
+        }
+    }
     let is_shared = matches!(&args.real, Some(Real { servers: Servers::Running(_), .. }));
     let context = (!is_shared).then(|| context(plan, &outcome, ledger.model()));
-    let run = Finished {
-        plan,
-        outcome: &outcome,
-        history: &history,
-        ledger: &ledger,
-        context: context.as_ref(),
-    };
+    let context = context.as_ref();
+    let run = Finished { plan, outcome: &outcome, history: &history, ledger: &ledger, context };
     let (verdict, placed) = check(run, args, custom)?;
 
     let unwritten = args.report.as_ref().and_then(|report| {
@@ -185,12 +174,8 @@ fn run_and_check(
     });
     let unwritten = unwritten.map(|error| error.to_string());
     let tape = taped.and_then(|taped| taped.tape).filter(|_| args.tape);
-    Ok(ChildResult::Judged(Box::new(Judged {
-        verdict,
-        strikes: strikes.collect(),
-        unwritten,
-        tape,
-    })))
+    let judged = Judged { verdict, strikes: strikes.collect(), unwritten, tape };
+    Ok(ChildResult::Judged(Box::new(judged)))
 }
 
 /// A run that has ended.
@@ -241,10 +226,7 @@ fn check(
         }
         None => (Scope::Safety, custom.system_name()),
     };
-    let is_broken = outcome
-        .violations
-        .iter()
-        .any(|it| scope.counts(&mettle_scenarios::checks::long_name(it.rule)))
+    let is_broken = outcome.violations.iter().any(|it| scope.counts(&checks::long_name(it.rule)))
         || service.iter().any(|it| it.finding.is_some() && scope.counts(it.name));
     let most = if is_broken { STEPS_WHEN_BROKEN } else { u64::MAX };
     let options = Options { steps: args.steps.min(most), ..Options::default() };
@@ -286,21 +268,6 @@ fn unknown_cluster() -> ClusterSettings {
         every_grant: true,
         ..ClusterSettings::default()
     }
-}
-
-/// Returns the violations of the invariants that a test supplied.
-fn custom_violations(
-    plan: &Plan,
-    custom: &Custom,
-    records: &[Record],
-    facts: &[ReportedFact],
-) -> Vec<Violation> {
-    let evidence = Evidence { plan, records, facts };
-    let check = |rule: &Arc<dyn Invariant>| {
-        let Broken { at_ns, reason } = rule.check(&evidence)?;
-        Some(Violation { rule: rule.name(), reason, at_ns })
-    };
-    custom.invariants.iter().filter_map(check).collect()
 }
 
 /// Default step budget for the linearizability search. A typical run needs tens of thousands of steps. One in a hundred

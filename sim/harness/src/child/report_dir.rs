@@ -47,14 +47,8 @@ pub(super) fn write(
     file("verdict.json", &|out| out.write_all(verdict.print().as_bytes()))?;
     file("log.txt", &|out| out.write_all(outcome.timeline.log.as_bytes()))?;
     let timeline = Timeline { placed, ..timeline(outcome) };
-    let page = html::annotated_page(
-        plan,
-        history,
-        verdict,
-        &timeline,
-        commands,
-        &ledger.model().annotations(),
-    );
+    let annotations = ledger.model().annotations();
+    let page = html::annotated_page(plan, history, verdict, &timeline, commands, &annotations);
     file("index.html", &|out| out.write_all(page.as_bytes()))
 }
 

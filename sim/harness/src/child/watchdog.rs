@@ -14,10 +14,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use super::ChildResult;
-use super::send_result;
+use super::{ChildResult, send_result};
 use crate::error::{EXIT_HARNESS, HarnessError};
-
 use crate::trace::Trace;
 
 /// Event budget of a run. The busiest swarm runs have half a million events.

@@ -1,5 +1,7 @@
 //! Maps each fault to the exemptions from the availability checks that it causes.
 
+use std::ops::Range;
+
 use mettle_checker::service::{Cause, Exemption, Impact, Scope};
 use mettle_scenarios::fault::{Between, Fault, FaultImpact, NetworkFault, OperatorAction, Reset};
 use mettle_scenarios::plan::PlannedFault;
@@ -12,11 +14,8 @@ use mettle_scenarios::fault::{Crash, Maintenance, ProcessFault};
 pub(super) fn of(planned: &PlannedFault, target: &ResolvedTarget, start_ns: u64) -> Vec<Exemption> {
     let exemption = |(scope, impact)| {
         let what = format!("{} of {}", planned.fault.word(), super::target_name(planned, target));
-        Exemption {
-            scope,
-            interval: start_ns..u64::MAX,
-            cause: Cause { what, impact, fault: Some(planned.id) },
-        }
+        let cause = Cause { what, impact, fault: Some(planned.id) };
+        Exemption { scope, interval: start_ns..u64::MAX, cause }
     };
     if planned.target.client().is_some() {
         return vec![exemption((Scope::Clients(vec![0]), Impact::Outage))];
@@ -24,33 +23,33 @@ pub(super) fn of(planned: &PlannedFault, target: &ResolvedTarget, start_ns: u64)
     scopes(&planned.fault, target).into_iter().map(exemption).collect()
 }
 
+/// Returns an exemption whose cause reads "`what` of `member`".
+pub(crate) fn of_member(member: Member, time: Range<u64>, what: &str, impact: Impact) -> Exemption {
+    Exemption::of_members(vec![member.into()], time, format!("{what} of {member}"), impact)
+}
+
 /// Converts members to the numbers that the checker uses.
-pub(super) fn numbers(members: &[Member]) -> Vec<u64> {
+pub(crate) fn numbers(members: &[Member]) -> Vec<u64> {
     members.iter().map(|member| u32::from(*member).into()).collect()
 }
 
 fn scopes(fault: &Fault, target: &ResolvedTarget) -> Vec<(Scope, Impact)> {
     use Impact::{Outage, Slowdown, Transfer};
+    // The model has the times at which these stop a member.
+    if let Fault::Maintenance(Maintenance::CopyData { .. } | Maintenance::SaveBackup { .. }) = fault
+    {
+        return Vec::new();
+    }
     let (group, rest) = (numbers(&target.group), numbers(&target.rest));
     let all = [&group[..], &rest].concat();
     let across = Scope::links(group.clone(), rest);
     let clients = (Scope::Clients(group.clone()), Outage);
     match fault.kind().hinders {
         FaultImpact::Nothing => Vec::new(),
-        // The model has the times at which these stop a member.
-        _ if matches!(
-            fault,
-            Fault::Maintenance(Maintenance::CopyData { .. } | Maintenance::SaveBackup { .. })
-        ) =>
-        {
-            Vec::new()
-        }
         // A machine without power does not close its connections, so its clients keep using dead ones.
         FaultImpact::Group if cuts_power(fault) => vec![(Scope::Members(group), Outage), clients],
         FaultImpact::Group => vec![(Scope::Members(group), Outage)],
-        FaultImpact::GroupSlowed
-            if matches!(fault, Fault::Operator(OperatorAction::MoveLeader)) =>
-        {
+        FaultImpact::GroupSlowed if *fault == Fault::Operator(OperatorAction::MoveLeader) => {
             vec![(Scope::Members(group), Transfer)]
         }
         FaultImpact::GroupSlowed => vec![(Scope::Members(group), Slowdown)],
@@ -87,16 +86,15 @@ fn scopes(fault: &Fault, target: &ResolvedTarget) -> Vec<(Scope, Impact)> {
 }
 
 fn cuts_power(fault: &Fault) -> bool {
-    let by_crash =
-        matches!(fault, Fault::Process(ProcessFault::CrashAt { by: Crash::PowerLoss, .. }));
-    by_crash
-        || [
-            "power_loss",
-            "power_loss_many",
-            "lost_unsynced",
-            "torn_write",
-            "lost_rename",
-            "crash_point",
-        ]
-        .contains(&fault.word())
+    let Fault::Process(fault) = fault else { return false };
+    matches!(
+        fault,
+        ProcessFault::CrashAt { by: Crash::PowerLoss, .. }
+            | ProcessFault::PowerLoss { .. }
+            | ProcessFault::PowerLossMany { .. }
+            | ProcessFault::LostUnsynced
+            | ProcessFault::TornWrite
+            | ProcessFault::LostRename
+            | ProcessFault::CrashPoint { .. }
+    )
 }

@@ -104,12 +104,8 @@ impl Model {
 
     /// Returns the operator's member list, as `--initial-cluster` needs it.
     pub(crate) fn peer_urls(&self) -> Vec<(Member, String)> {
-        let state = self.state();
-        state
-            .machines
-            .iter()
-            .filter_map(|(member, it)| Some((*member, it.listed.clone()?.url)))
-            .collect()
+        let machines = &self.state().machines;
+        machines.iter().filter_map(|(member, it)| Some((*member, it.listed.clone()?.url))).collect()
     }
 
     /// Returns the committed voters, including any that do not run.

@@ -5,24 +5,17 @@ use mettle_reports::verdict::FaultCount;
 /// Sums the counters by kind, in order of first appearance in the plan. A fault that the planner dropped counts as
 /// skipped and not as armed.
 pub(super) fn by_kind(planned: &[FaultCount], dropped: &[String]) -> Vec<FaultCount> {
-    let nothing = |name: &str| FaultCount {
-        name: name.to_owned(),
-        armed: 0,
-        fired: 0,
-        effect: 0,
-        skipped: 0,
-    };
-    let dropped = dropped.iter().map(|word| FaultCount { skipped: 1, ..nothing(word) });
+    let skipped = |name| FaultCount { name, armed: 0, fired: 0, effect: 0, skipped: 1 };
     let mut kinds: Vec<FaultCount> = Vec::new();
-    for fault in planned.iter().cloned().chain(dropped) {
-        let place = kinds.iter().position(|kind| kind.name == fault.name).unwrap_or_else(|| {
-            kinds.push(nothing(&fault.name));
-            kinds.len() - 1
-        });
-        kinds[place].armed += fault.armed;
-        kinds[place].fired += fault.fired;
-        kinds[place].effect += fault.effect;
-        kinds[place].skipped += fault.skipped;
+    for fault in planned.iter().cloned().chain(dropped.iter().cloned().map(skipped)) {
+        if let Some(kind) = kinds.iter_mut().find(|kind| kind.name == fault.name) {
+            kind.armed += fault.armed;
+            kind.fired += fault.fired;
+            kind.effect += fault.effect;
+            kind.skipped += fault.skipped;
+        } else {
+            kinds.push(fault);
+        }
     }
     kinds
 }

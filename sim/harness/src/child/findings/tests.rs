@@ -10,7 +10,7 @@ use mettle_scenarios::parse;
 use super::*;
 use crate::member::Member;
 use crate::observe::LAST_LOOK;
-use crate::outcome::{Panic, Violation};
+use crate::outcome::Panic;
 use crate::planner;
 
 fn plan() -> Plan {
@@ -32,26 +32,31 @@ fn good() -> (Outcome, Report) {
     (outcome, Report { verdict: Ruling::Legal, checks: Vec::new(), figures, placed: Vec::new() })
 }
 
+fn stale_read(evidence: Vec<u64>) -> Check {
+    let (checker, reason) = ("kv.stale_read", "old".to_owned());
+    check(Ruling::Broken(Broken { checker, reason, evidence, revision: None }))
+}
+
 fn check(verdict: Ruling) -> Check {
     Check { name: "kv", verdict, examined: 1 }
 }
 
-/// Returns the verdict of a run with an empty history and no availability findings.
-fn judged(outcome: &Outcome, judgement: &Report) -> Result<Verdict, HarnessError> {
-    verdict(
-        &plan(),
-        outcome,
-        &CheckResults {
-            judgement,
-            service: &[],
-            records: &[],
-            tells_facts: true,
-            exempt_permille: None,
-            scope: Scope::All,
-            system: "mettle",
-            unrun: &[],
-        },
-    )
+/// Returns the results of a run with an empty history and no availability findings.
+fn results(judgement: &Report) -> CheckResults<'_> {
+    CheckResults {
+        judgement,
+        service: &[],
+        records: &[],
+        tells_facts: true,
+        exempt_permille: None,
+        scope: Scope::All,
+        system: "mettle",
+        unrun: &[],
+    }
+}
+
+fn judged(outcome: &Outcome, report: &Report) -> Result<Verdict, HarnessError> {
+    verdict(&plan(), outcome, &results(report))
 }
 
 fn status_and_check(outcome: &Outcome, report: &Report) -> (Status, String) {
@@ -85,12 +90,7 @@ fn what_is_broken_comes_first_and_too_little_last() {
     let reason = "two leaders".to_owned();
     outcome.violations.push(Violation { rule: "one leader per term", reason, at_ns: 9 });
     assert_eq!(status_and_check(&outcome, &report).1, "observe.one_leader_per_term");
-    report.checks.push(check(Ruling::Broken(Broken {
-        checker: "kv.stale_read",
-        reason: "old".to_owned(),
-        evidence: vec![1, 2],
-        revision: None,
-    })));
+    report.checks.push(stale_read(vec![1, 2]));
     let all = judged(&outcome, &report).unwrap().findings;
     assert_eq!(all.len(), 5);
     assert_eq!(all[1].records, [1, 2]);
@@ -105,24 +105,13 @@ fn violations_are_ordered_by_time_with_availability_last() {
     let records: Vec<Record> = (0..3)
         .map(|id| Record::called(id, id, 1, 10 * id, put()).ok(10 * id + 5, response()))
         .collect();
-    let (checker, reason) = ("kv.stale_read", "old".to_owned());
-    let evidence = vec![0, 1];
-    report.checks.push(check(Ruling::Broken(Broken { checker, reason, evidence, revision: None })));
+    report.checks.push(stale_read(vec![0, 1]));
     let finding = ServiceFinding { reason: "late".to_owned(), evidence: vec![0], at_ns: 1 };
     let service = [ServiceCheck { name: "service.latency", examined: 1, finding: Some(finding) }];
     let mut names = |at_ns: u64| {
         let reason = "two leaders".to_owned();
         outcome.violations = vec![Violation { rule: "one leader per term", reason, at_ns }];
-        let judged = CheckResults {
-            judgement: &report,
-            service: &service,
-            records: &records,
-            tells_facts: true,
-            exempt_permille: None,
-            scope: Scope::All,
-            system: "mettle",
-            unrun: &[],
-        };
+        let judged = CheckResults { service: &service, records: &records, ..results(&report) };
         let findings = verdict(&plan(), &outcome, &judged).unwrap().findings;
         findings.into_iter().map(|finding| finding.checker).collect::<Vec<_>>()
     };
@@ -169,14 +158,8 @@ fn a_required_check_without_cases_makes_the_verdict_unknown() {
 fn a_member_may_exit_only_when_a_fault_explains_it() {
     let (mut outcome, report) = good();
     let reason = "log: corrupt".to_owned();
-    outcome.timeline.stops.push(Stop {
-        member: 1,
-        at_ns: 3,
-        back_ns: None,
-        reason,
-        last: true,
-        explained: true,
-    });
+    let stop = Stop { member: 1, at_ns: 3, back_ns: None, reason, last: true, explained: true };
+    outcome.timeline.stops.push(stop);
     assert_eq!(status_and_check(&outcome, &report).0, Status::Pass);
     outcome.timeline.stops[0].explained = false;
     assert_eq!(status_and_check(&outcome, &report), (Status::Broken, "members_stay_up".to_owned()));
