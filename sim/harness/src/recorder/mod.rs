@@ -205,7 +205,9 @@ impl Recorder {
     pub fn calls(&self) -> BTreeMap<u64, Call> {
         let mut calls = self.state().calls.clone();
         // Every call ends by its deadline, unless its client has dropped it.
-        calls.values_mut().for_each(|it| it.cancelled |= it.ended_ns == 0);
+        for call in calls.values_mut() {
+            call.cancelled |= call.ended_ns == 0;
+        }
         calls
     }
 

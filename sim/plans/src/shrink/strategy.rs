@@ -16,7 +16,7 @@ use mettle_scenarios::time::{MILLISECOND, SECOND};
 
 use super::part::{
     BackgroundTraffic, Clients, FaultTimes, Faults, Gaps, Settings, Skipped, Steps, UnfiredFaults,
-    UnpinnedFaults, Watches, defaults, recent, shown_by, sparse, until,
+    UnpinnedFaults, Watches, defaults, fault_ids, recent, shown_by, sparse, until, without,
 };
 use super::search::{Number, Part, Search, Smallest, Stop};
 
@@ -33,6 +33,9 @@ const RECENT_NS: [u64; 6] = [0, SECOND, 2 * SECOND, 4 * SECOND, 8 * SECOND, u64:
 /// Other seeds are tried only while the plan has more faults or operations than this. Smaller plans are readable.
 const READABLE_FAULTS: usize = 3;
 const READABLE_STEPS: usize = 12;
+
+/// A plan with more faults than this was drawn by a swarm, and most of them only shift its timing.
+const MANY_FAULTS: usize = 8;
 
 /// Number of seeds with which each reduction is tried while the plan is still large.
 const SEEDS: usize = 8;
@@ -115,6 +118,9 @@ pub fn shrink(search: &mut Search<'_>, bucket: &Bucket) -> Result<(), Stop> {
     let is_service = bucket.checker.starts_with("service.");
     let waits_ns = if is_service { search.smallest.plan.traffic.deadline_ns + SECOND } else { 0 };
     search.cut_runs_short(GRACE_NS + waits_ns);
+    if Faults.count(&search.smallest) > MANY_FAULTS {
+        simplify(search)?;
+    }
     let is_shorter = search.take(1, |from, _| recent(from, u64::MAX))?.is_some();
     if !is_shorter && !search.still_fails()? {
         // The check needs a full run, so it would seem to pass for every candidate.
@@ -125,6 +131,29 @@ pub fn shrink(search: &mut Search<'_>, bucket: &Bucket) -> Result<(), Stop> {
     let left = search.smallest.plan.clone();
     search.make_runs_whole()?;
     rounds(search, bucket, if search.smallest.plan == left { LATER_PIECES } else { usize::MAX })
+}
+
+/// Tries the plan without faults, or with only the maintenance actions. This comes before the traffic is cut at the
+/// failure, because with other timing a later operation may fail instead.
+fn simplify(search: &mut Search<'_>) -> Result<(), Stop> {
+    let calm = |from: &Smallest, place| {
+        let kept = from
+            .plan
+            .faults
+            .iter()
+            .filter(|it| place > 0 && matches!(it.fault, Fault::Maintenance(_)));
+        let mut ids = fault_ids(&from.plan);
+        ids.retain(|id| kept.clone().all(|it| it.id != *id));
+        Some(without(&from.plan, &ids))
+    };
+    if search.with_seeds(2, |search| search.take(2, calm))?.is_some() {
+        // The failure does not depend on exact timing, so first remove what makes a run expensive.
+        search.take(2, |from, place| one_workload(&from.plan, place == 0))?;
+        search.take(2, |from, place| without_role(&from.plan, place == 0))?;
+        search.lower(MEMBERS)?;
+        search.thin(&BackgroundTraffic, 1)?;
+    }
+    Ok(())
 }
 
 /// Runs rounds of reductions. While the plan is still large, tries other seeds and repeats.

@@ -34,6 +34,8 @@ impl Site {
     /// Checks that every acknowledged write is on some disk, unless the operator or a fault removed it.
     pub(super) fn check_copies(&mut self) {
         if Member::all(self.run.plan.members).any(|member| !self.run.atlas.is_whole(member)) {
+            let what = "whether a write lost its last copy while a disk was damaged";
+            self.model().not_checked(what.to_owned());
             return self.note_removed();
         }
         let copies: BTreeSet<u32> =

@@ -119,6 +119,9 @@ impl Site {
             return Some(change);
         }
         if change.is_uncertain {
+            let what =
+                format!("the availability of {}, once a change to it timed out", change.member);
+            self.model().not_checked(what);
             self.is_sound = false;
             self.model().impair(change.member, Impairment::ChangingMembership, self.now_ns());
         }
