@@ -5,6 +5,7 @@ use super::windows::Window;
 use super::{Run, STALE, ServiceCheck, ServiceFinding};
 use crate::display;
 use crate::history::{Outcome, Record, Request, Response, is_local, makes_revision};
+use crate::model::Span;
 
 /// A write that was acknowledged.
 #[derive(Clone, Copy)]
@@ -33,14 +34,17 @@ pub(super) fn check(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
         let best = before.filter(|best| made[*best].revision > made[place].revision);
         highest.push(best.unwrap_or(place));
     }
-    let newest = |heard_ns: u64| {
+    let newest = |read: &Record, heard_ns: u64| {
         let before = made.partition_point(|one| one.at_ns < heard_ns);
+        if read.member == 0 {
+            return made[..before].iter().rfind(|it| puts_into(it.writer, read)).copied();
+        }
         before.checked_sub(1).map(|last| made[highest[last]])
     };
     for (record, window) in steady(run, windows).filter(|(record, _)| is_answered(record)) {
         let heard_ns = record.call_ns.saturating_sub(run.settings.latency_ns);
         let told = || window.told(record.call_ns);
-        check.look(newest(heard_ns).and_then(|newest| older(record, newest, told)));
+        check.look(newest(record, heard_ns).and_then(|newest| older(record, newest, told)));
     }
     for quiet in run.records.iter().filter(|one| matches!(one.request, Request::Quiesced(_))) {
         let from_ns = quiet.call_ns.saturating_add(run.settings.latency_ns);
@@ -49,10 +53,19 @@ pub(super) fn check(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
         for record in run.records.iter().filter(inside).filter(|record| is_answered(record)) {
             let after = display::duration(record.call_ns - quiet.call_ns);
             let told = || format!("{after} after the quiet period began");
-            check.look(newest(quiet.call_ns).and_then(|newest| older(record, newest, told)));
+            check
+                .look(newest(record, quiet.call_ns).and_then(|newest| older(record, newest, told)));
         }
     }
     check
+}
+
+/// Returns whether `write` puts a key that `read` covers. The revision of a cache need not follow any other key.
+fn puts_into(write: &Record, read: &Record) -> bool {
+    let (Request::Put(put), Request::Range(range)) = (&write.request, &read.request) else {
+        return false;
+    };
+    Span::new(&range.key, &range.range_end).contains(&put.key)
 }
 
 /// Returns whether the record is a successful serializable read.

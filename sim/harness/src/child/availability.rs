@@ -31,9 +31,11 @@ const MIB_NS: u64 = 100 * MILLISECOND_NS;
 
 /// Number of simulated TCP windows per MiB.
 const WINDOWS: u64 = 4;
-/// The number of unanswered writes that count as a backlog, and the recovery timeouts allowed for draining it.
+/// The number of unanswered writes that count as a backlog.
 const BACKLOG: usize = 64;
-const DRAIN_RECOVERIES: u64 = 4;
+
+/// The time within which backpressure must let a backlog drain and a write succeed, whatever the election timeout (ns).
+const DRAIN_NS: u64 = 5_000_000_000;
 /// The documented default of `--bound-arbiter-log-bytes`.
 const ARBITER_LOG_BYTES: usize = 16 << 20;
 
@@ -47,7 +49,7 @@ pub(super) fn service_of(
     let Timeline { end_ns, leaders, stops, .. } = &outcome.timeline;
     let mut exemptions = outcome.exemptions.clone();
     let settings = settings(plan);
-    extend_until_drained(&mut exemptions, &history.records, &settings);
+    extend_until_drained(plan, &mut exemptions, &history.records, &settings);
     exemptions.extend(of_operator(model));
     let is_short = plan.unrestricted && too_few_are_left(plan.voters(), stops);
     let end = |stop: &Stop| {
@@ -195,6 +197,7 @@ fn noticed_late(
 
 /// Extends a slowdown that leaves a backlog of unanswered writes until a new write succeeds, up to a limit.
 fn extend_until_drained(
+    plan: &Plan,
     exemptions: &mut [Exemption],
     records: &[Record],
     settings: &ServiceSettings,
@@ -208,7 +211,11 @@ fn extend_until_drained(
         if backlog >= BACKLOG {
             let served = puts()
                 .filter(|it| it.call_ns >= interval.end && it.outcome == history::Outcome::Ok);
-            let limit_ns = interval.end.saturating_add(DRAIN_RECOVERIES * settings.recovery_ns);
+            // With a lowered batch size, each write may need an fsync of its own.
+            let syncs = backlog as u64 / (plan.limits.wal_batch_bytes / 4096).max(1);
+            let drain_ns = DRAIN_NS + 2 * syncs * plan.disk.sync.base_ns;
+            let limit_ns =
+                interval.end.saturating_add(drain_ns.saturating_sub(settings.recovery_ns));
             interval.end = served.filter_map(|it| it.return_ns).fold(limit_ns, u64::min);
         }
     }

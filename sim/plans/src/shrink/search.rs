@@ -7,6 +7,7 @@ use std::fmt;
 use std::ops::{Range, RangeInclusive};
 
 use mettle_scenarios::Plan;
+use mettle_scenarios::tape::Step;
 
 use super::Found;
 
@@ -29,17 +30,22 @@ impl Smallest {
     }
 }
 
-/// Puts back the first step of the cache clients if a change removed them all, because they would then draw new ones.
-fn keep_cache_step(before: &Plan, mut plan: Plan) -> Plan {
-    let first = |plan: &Plan| plan.tape.as_ref()?.steps.iter().find(|it| it.is_cache()).cloned();
-    if plan.traffic.cache_clients > 0
-        && first(&plan).is_none()
-        && let Some((tape, step)) = plan.tape.as_mut().zip(first(before))
-    {
-        // In its old place, so that an unchanged plan is recognized.
-        let mut old = before.tape.iter().flat_map(|it| &it.steps);
-        let index = old.position(|it| *it == step).unwrap_or(0).min(tape.steps.len());
-        tape.steps.insert(index, step);
+/// Puts back the first step of the cache clients or the users if a change removed all, because they would draw new ones.
+fn keep_scripts(before: &Plan, mut plan: Plan) -> Plan {
+    let Some((old, tape)) = before.tape.as_ref().zip(plan.tape.as_mut()) else { return plan };
+    let workloads = [
+        (plan.traffic.cache_clients > 0, Step::is_cache as fn(&Step) -> bool),
+        (plan.traffic.access, Step::is_access),
+    ];
+    let mut missing: Vec<usize> = workloads
+        .into_iter()
+        .filter(|(is_on, is_own)| *is_on && !tape.steps.iter().any(is_own))
+        .filter_map(|(_, is_own)| old.steps.iter().position(is_own))
+        .collect();
+    // In their old places, so that an unchanged plan is recognised.
+    missing.sort_unstable();
+    for index in missing {
+        tape.steps.insert(index.min(tape.steps.len()), old.steps[index].clone());
     }
     plan
 }
@@ -180,7 +186,7 @@ impl<'t> Search<'t> {
         let from = &self.smallest;
         let changed = |place: usize| {
             let plan = change(from, place % changes)
-                .map(|plan| keep_cache_step(&from.plan, plan))
+                .map(|plan| keep_scripts(&from.plan, plan))
                 .filter(|plan| *plan != from.plan)?;
             Some(Plan { seed: plan.seed.wrapping_add((place / changes) as u64), ..plan })
         };
