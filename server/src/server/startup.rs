@@ -306,6 +306,12 @@ impl<'a> Startup<'a> {
         wanted: Option<(NodeId, BootId)>,
     ) {
         let (identity, local) = (found.known.identity, &mut found.local);
+        // An intact sole voter decides without its learners, so an unreachable one must not delay it.
+        let is_decided = local.stored == Stored::Intact && !local.is_forced;
+        let is_decided = if planted!("sole_voter_waits_for_learner") { false } else { is_decided };
+        if is_decided {
+            return;
+        }
         let peers = others(&*self.platform.net, &local.members, local.id);
         let ask = async |(&to, &addr)| {
             let life =

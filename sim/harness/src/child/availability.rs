@@ -62,11 +62,9 @@ pub(super) fn service_of(
     let ends: Vec<Exemption> = stops.iter().chain(&late).map(end).collect();
     exemptions.extend(ends);
     exemptions.extend(noticed_late(&exemptions, &history.records, model, &settings));
-    exemptions.extend(
-        too_slow(plan).inspect(|it| {
-            model.not_checked(format!("availability, because of an {}", it.cause.what))
-        }),
-    );
+    exemptions.extend(too_slow(plan).inspect(|it| {
+        model.not_checked(format!("availability, because of an {}", it.cause.what));
+    }));
     exemptions.extend(behind_arbiter(plan, outcome, &history.records));
     if plan.traffic.cache_clients + plan.traffic.calls.proxy_permille > 0 {
         exemptions.extend(of_indirect_clients(&exemptions));
