@@ -624,6 +624,18 @@ fn healthy_member_is_not_stale() {
 }
 
 #[test]
+fn a_cache_need_follow_only_the_keys_that_are_read() {
+    let mut run = healthy_run();
+    run.read(0, 20_500, 18);
+    assert_eq!(run.broken(), [STALE]);
+    let Request::Range(read) = &mut run.records.last_mut().unwrap().request else {
+        panic!("not a read")
+    };
+    read.key = "idle".into();
+    assert_eq!(run.broken(), [""; 0]);
+}
+
+#[test]
 fn response_carries_the_leader_term() {
     let answered_in = |raft_term| {
         let mut run = healthy_run();

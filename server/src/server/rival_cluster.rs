@@ -123,9 +123,12 @@ pub(super) async fn watch(handle: Handle, callers: Callers) -> Result<(), Fatal>
             caller.identity.cluster_id == identity.cluster_id
                 && handle.shared().members.iter().any(|it| it.id == caller.identity.member_id)
         };
-        callers.retain(
-            |it| if planted!("added_voter_taken_for_rival") { true } else { !is_in_wal(it) },
-        );
+        callers.retain(|it| {
+            if planted!("added_voter_taken_for_rival") {
+                return true;
+            }
+            !is_in_wal(it)
+        });
         for _ in 0..ATTEMPTS {
             let report = handle.shared().register.own().report().clone();
             let (cluster, lineage) = (handle.store().cluster(), &report.history.lineage);

@@ -88,6 +88,25 @@ pub(super) fn all_take_effect() -> Result<(), Failed> {
     if problems.is_empty() { dir.remove() } else { Err(problems.join("\n").into()) }
 }
 
+/// Checks that an operation or a directed test that never runs makes the verdict unknown, with the reason.
+pub(super) fn unrun_input_is_unknown() -> Result<(), Failed> {
+    let dir = Workspace::new("unrun")?;
+    dir.write("base.toml", "title = 't'\nwhy = 'w'\ncluster.members = 3\ntraffic.duration = '3s'")?;
+    let blocked = "fault = [{ kind = 'pause', target = 'all', at = '2s', for = '1s' }]; \
+                   operation = [{ at = '2500ms', put = { key = 'a' } }, { at = '2600ms', put = { key = 'b' } }]";
+    let alone = "directed_tests = ['deposed_leader']; fault = [{ kind = 'found', founders = 1 }]";
+    for (lines, start) in [
+        (blocked, "operation 1.2 did not run"),
+        (alone, "the directed test deposed_leader did not run"),
+    ] {
+        let ([_, verdict, reason], _) = run(&dir, lines)?;
+        if verdict != "unknown" || !reason.as_str().is_some_and(|it| it.starts_with(start)) {
+            return Err(format!("`{lines}` gives {verdict}: {reason}").into());
+        }
+    }
+    dir.remove()
+}
+
 /// Returns the event hash, the verdict with its reason, and the number of warnings.
 fn run(dir: &Workspace, lines: &str) -> Result<([Value; 3], usize), Failed> {
     dir.write("row.toml", &format!("extends = 'base.toml'\n{}", lines.replace("; ", "\n")))?;

@@ -59,6 +59,7 @@ fn fast() -> Vec<Test> {
         Test::new("commands::a slow request is refused", simulator::refuses_a_slow_request),
         Test::new("commands::a fork keeps earlier events", why::fork_keeps_earlier_events),
         Test::new("keys::every key has a row", keys::all_have_a_row),
+        Test::new("keys::input that never runs is unknown", keys::unrun_input_is_unknown),
         Test::new("regions::a write takes one round trip", regions::writes_take_one_round_trip),
         Test::new("tape::a step can be removed", || {
             recorded_workload::without_one_step("smoke/basic-3", 1)

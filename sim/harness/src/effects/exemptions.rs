@@ -78,9 +78,9 @@ fn scopes(fault: &Fault, target: &ResolvedTarget) -> Vec<(Scope, Impact)> {
             let peers = (across, if is_noticed { Impact::Reset } else { Outage });
             if target.link { vec![peers] } else { vec![peers, clients] }
         }
-        FaultImpact::Clients => vec![clients],
+        // A user watches on the connection of its calls, so dropping them breaks its streams too.
+        FaultImpact::Clients | FaultImpact::Calls => vec![clients],
         FaultImpact::Streams => vec![(Scope::Streams(group), Outage)],
-        FaultImpact::Calls => vec![(Scope::Calls(group), Outage)],
         FaultImpact::AllCalls => vec![(Scope::Calls(all), Outage)],
     }
 }

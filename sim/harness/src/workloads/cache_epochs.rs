@@ -51,7 +51,7 @@ async fn notice(run: RunContext) {
         let direct = run.client(ClientNumber::auxiliary(51));
         let mut clients = (direct.beside().through_proxy(), direct);
         for turn in 0.. {
-            let at = Member::first().later(turn, run.plan.members);
+            let at = model.serving().into_iter().cycle().nth(turn).unwrap_or(Member::first());
             Box::pin(probe(&run, &mut clients, at, &mut behind)).await;
             if behind.is_empty() {
                 break;

@@ -258,5 +258,6 @@ fn a_check_that_needs_a_full_run_gets_one_and_unneeded_features_go() {
     strategy::shrink(&mut search, &bucket()).unwrap();
     let plan = search.smallest.plan;
     assert_eq!((plan.faults.len(), plan.traffic.access, plan.members), (0, false, 1));
-    assert_eq!(evaluator.0, 2);
+    // Four runs try the plan with fewer faults, and two show that a shortened run passes.
+    assert_eq!(evaluator.0, 6);
 }
