@@ -60,6 +60,8 @@ struct Remote {
     ids: BTreeMap<i64, i64>,
     /// The create requests without a response, in order: the id of a resumed watcher, or `None` for a new one.
     unconfirmed: VecDeque<Option<i64>>,
+    /// The cluster's id that the latest new watcher repeated.
+    duplicate: Option<i64>,
     /// Requests to send. The client's next one is read only when this is empty.
     unsent: VecDeque<RequestUnion>,
 }
@@ -86,10 +88,19 @@ impl Remote {
         self.last_id += 1;
         // A duplicate id stays one, so that the cluster rejects it.
         let taken = self.ids.get(&create.watch_id).filter(|_| create.watch_id != 0);
-        let watch_id = taken.copied().unwrap_or(self.last_id);
+        self.duplicate = taken.copied();
+        let watch_id = self.duplicate.unwrap_or(self.last_id);
         self.unsent
             .push_back(RequestUnion::CreateRequest(pb::WatchCreateRequest { watch_id, ..create }));
         self.unconfirmed.push_back(None);
+    }
+
+    /// Returns whether a duplicate was accepted because its predecessor has ended. That one's cancel request will hit it.
+    fn is_doomed(&self, remote: i64) -> bool {
+        if planted!("proxy_cancels_successor") {
+            return false;
+        }
+        self.duplicate == Some(remote) && !self.watchers.contains_key(&remote)
     }
 
     fn cancel(&mut self, id: i64) {
@@ -257,6 +268,9 @@ impl Forwarded {
             }
             Some(_) => return Err(unauthorized(&received.cancel_reason)),
             None => match session.creating.take() {
+                Some(create) if !received.canceled && self.remote.is_doomed(received.watch_id) => {
+                    self.handle(session, RequestUnion::CreateRequest(create));
+                }
                 Some(create) if !received.canceled => {
                     let id = session.add(create, received.header.unwrap_or_default(), None);
                     self.remote.link(received.watch_id, id, 0);
