@@ -105,7 +105,7 @@ pub(super) fn service_of(
 
 fn check_each_epoch(whole: &Run<'_>, model: &Model) -> Availability {
     let numbered = |(at_ns, voters): (u64, Vec<Member>)| (at_ns, numbers(&voters));
-    let voters: Vec<_> = model.voter_history().into_iter().map(numbered).collect();
+    let voters: Vec<_> = model.possible_voters().into_iter().map(numbered).collect();
     let mut sum = Availability { checks: Vec::new(), exempt_permille: 1000 };
     for epoch in model.epochs() {
         let time = epoch.began_ns..epoch.ended_ns.unwrap_or(whole.end_ns);

@@ -1,5 +1,7 @@
 //! The machines of a run, with their roles and flags, and the cluster's membership.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use mettle_scenarios::plan::Plan;
 
 use super::{Impairment, Model};
@@ -127,6 +129,24 @@ impl Model {
     /// Returns each committed set of voters, with its start time (ns).
     pub(crate) fn voter_history(&self) -> Vec<(u64, Vec<Member>)> {
         self.state().voters.clone()
+    }
+
+    /// Like [`Model::voter_history`], with each member whose addition may be committed, although no leader has used it.
+    pub(crate) fn possible_voters(&self) -> BTreeMap<u64, Vec<Member>> {
+        let (history, mut changes) =
+            (self.voter_history(), self.periods(Impairment::ChangingMembership));
+        changes.retain(|(member, _)| self.machine(*member).role != Role::Replica);
+        let voters_at = |at_ns: u64| {
+            let committed =
+                history.iter().rfind(|it| it.0 <= at_ns).into_iter().flat_map(|it| &it.1);
+            let pending = changes.iter().filter(|it| it.1.contains(&at_ns)).map(|it| &it.0);
+            (
+                at_ns,
+                committed.chain(pending).copied().collect::<BTreeSet<_>>().into_iter().collect(),
+            )
+        };
+        let edges = changes.iter().flat_map(|(_, time)| [time.start, time.end]);
+        edges.chain(history.iter().map(|it| it.0)).map(voters_at).collect()
     }
 
     pub(crate) fn set_voters(&self, now_ns: u64, voters: Vec<Member>) {

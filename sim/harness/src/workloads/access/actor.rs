@@ -315,6 +315,7 @@ impl Actor {
         let kinds = [Stalled, ClockDrift, SlowDisk, NoSpace, CorruptAlarm, Displaced];
         cfg!(madsim)
             && self.started_ns(member) < since_ns
+            && !self.run.model().is_impaired(member, &[Impairment::Targeted], since_ns)
             && !self.run.model().is_any_impaired(&kinds, since_ns)
             && self.run.ledger.exemptions().iter().all(|it| it.interval.end < since_ns)
             && self.run.ledger.spans().iter().all(|it| it.end_ns.unwrap_or(it.start_ns) < since_ns)
