@@ -54,8 +54,7 @@ impl Cluster {
         let by_disk = self.explained(number, cause);
         let is = |what| self.model().is_impaired(number, &[what], now_ns);
         let always = self.model().epoch().is_none()
-            || is(Impairment::Displaced)
-            || !by_disk && is(Impairment::ChangingMembership);
+            || !by_disk && (is(Impairment::Displaced) || is(Impairment::ChangingMembership));
         let mut member = self.member(number);
         if member.life != life || member.condition != Condition::Up {
             return;

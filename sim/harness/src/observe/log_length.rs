@@ -10,7 +10,7 @@ use mettle_server::probe::Fact;
 use super::check::{Check, Context, Event};
 use super::violation::{MaybeViolation, report_if};
 use crate::member::Member;
-use crate::model::{Impairment, Model, Role};
+use crate::model::{Impairment, Role};
 
 /// Limits the entries in each log at the end of a run.
 #[derive(Debug, Default)]
@@ -20,18 +20,21 @@ pub(super) struct LogLength {
 }
 
 /// An arbiter cannot send a snapshot, so it keeps the entries that a listed data member lacks.
-fn keeps_for_peer(model: &Model, member: Member) -> bool {
-    let absent =
-        model.machines(|it| it.listed.is_some() && !it.is_enabled && it.role == Role::Data);
-    !absent.is_empty() && model.machine(member).role == Role::Arbiter
+fn keeps_for_peer(at: &Context<'_>) -> bool {
+    let Context { member, model, .. } = *at;
+    let is_absent = |it: Member| !model.machine(it).is_enabled || at.durable.is_damaged(it);
+    model.machines(|it| it.role == Role::Arbiter).contains(&member)
+        && model
+            .machines(|it| it.listed.is_some() && it.role == Role::Data)
+            .into_iter()
+            .any(is_absent)
 }
 
 impl Check for LogLength {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
         let Context { member, model, now_ns, .. } = *at;
         if let Event::Fact(Fact::Applied { index, .. }) = event
-            && (model.is_impaired(member, &[Impairment::FaultyDisk], now_ns)
-                || keeps_for_peer(model, member))
+            && (model.is_impaired(member, &[Impairment::FaultyDisk], now_ns) || keeps_for_peer(at))
         {
             self.excused.insert(member, index);
         }
