@@ -49,6 +49,8 @@ checks! {
     REFLECTION: "api.reflection", Response, "reflection lists what is served";
     /// The fields of a `Status` response are consistent.
     STATUS: "api.status", Response, "status says what can be";
+    /// `/livez`, `/readyz`, `/health` and the main gauges agree with the API, on an idle member and during an alarm.
+    MONITORING: "api.monitoring", Response, "monitoring agrees with the api";
     /// Each member reports one id of its own, and all report one cluster id.
     STABLE_IDS: "api.stable_ids", Response, "members keep their ids";
     /// `HashKV` responses agree for the same revision and compact revision.

@@ -87,6 +87,22 @@ impl Client {
         self.raw_over(channel, request, deadline_ns).await
     }
 
+    /// Gets a page of `at` without credentials. Returns whether the HTTP status is a success, and the text.
+    pub(crate) async fn http_page(
+        &self,
+        at: Member,
+        path: &str,
+        deadline_ns: u64,
+    ) -> Result<(bool, String), Status> {
+        let request = Request::get(path).body(Body::empty()).expect("the path is well formed");
+        let channel = Converted(self.gateways[at.index()].clone(), Transport::Grpc, None);
+        match self.raw_over(channel, request, deadline_ns).await {
+            Ok(page) => Ok((true, String::from_utf8_lossy(&page).into_owned())),
+            Err(page) if page.code() == Code::NotFound => Ok((false, page.message().to_owned())),
+            Err(status) => Err(status),
+        }
+    }
+
     /// Sends `request` over `channel`. Returns the full response body or the error.
     pub(super) async fn raw_over(
         &self,

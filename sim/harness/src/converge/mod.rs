@@ -33,6 +33,8 @@ mod hashes;
 mod idle_checks;
 mod leases;
 mod maintenance_calls;
+#[cfg(madsim)]
+mod monitoring;
 mod reads;
 mod script;
 mod steps;
@@ -118,6 +120,10 @@ async fn run_steps(run: &RunContext, mut client: Client) -> Result<Convergence, 
         attempt.read_own(&mut client, *member, revision).await?;
     }
     run.recorder.quiesced(quiet_ns, run.now_ns());
+    #[cfg(madsim)]
+    if run.custom.system.has_hashes() {
+        attempt.monitoring_agrees(&mut client, &members).await;
+    }
     Ok(Convergence::Converged { after_ns: quiet_ns - began_ns, revision })
 }
 

@@ -135,6 +135,25 @@ impl Operator<'_> {
                 format!("{id:016x} has a {kind:?} alarm, but the Status errors of {at} omit it"),
             );
         }
+        self.check_alarm_pages(at, life, kind, id).await;
+    }
+
+    /// Checks the HTTP pages of `at`, which has applied the alarm for `id` since its start number `boot`.
+    #[cfg(madsim)]
+    async fn check_alarm_pages(&self, at: Member, boot: u64, kind: AlarmType, id: u64) {
+        let name = kind.as_str_name();
+        let gauge = format!("alarm_type=\"{name}\",server_id=\"{id:x}\"}} 1");
+        let pages = [("/metrics", true, &*gauge), ("/health", false, "ALARM")];
+        let readiness = (kind == AlarmType::Corrupt).then_some(("/readyz", false, name));
+        for (path, must_succeed, text) in pages.into_iter().chain(readiness) {
+            if let Ok((succeeds, page)) = self.client.http_page(at, path, SECOND_NS).await
+                && self.run.cluster.life(at) == boot
+            {
+                let is_shown = succeeds == must_succeed && page.contains(text);
+                let reason = format!("{path} of {at} does not report the {name} alarm");
+                self.run.verify(checks::MONITORING, is_shown, reason);
+            }
+        }
     }
 
     /// Returns whether the member `at` lists the alarm, or `None` if the call fails.
