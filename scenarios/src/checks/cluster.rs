@@ -11,6 +11,8 @@ checks! {
     CHANGE_ONCE: "member.change_once", Response, "a change of members is made once";
     /// An invalid membership change is rejected with etcd's error code.
     CHANGE_INVALID: "member.invalid_change", Response, "a change of members that makes no sense is refused";
+    /// An administrative call has the documented result for its receiver's role and its target. A healthy cluster decides it.
+    ADMIN_RESULT: "member.admin_result", Response, "an administrative call has its documented result";
     /// A membership change is rejected if the connected voters would have no quorum after it.
     CHANGE_UNSAFE: "member.unsafe_change", Response, "a change of members that costs the quorum is refused";
     /// A membership change is rejected if the started voters would have no quorum after it.
@@ -51,6 +53,8 @@ checks! {
     RECOVERABLE: "operator.recoverable", Unavailability, "the operator has a way out";
     /// Beside an arbiter, a leader reports in `Status` that it has the only reachable copy of the keys.
     SINGLE_COPY: "arbiter.single_copy", Response, "a single copy is reported";
+    /// An arbiter discards only entries that all data voters have, or that one has if its log exceeds its limit.
+    ARBITER_RETAINS: "arbiter.retains_log", LostWrite, "an arbiter retains what a data member lacks";
     /// A data member is removed only if another one has every committed entry.
     REMOVAL_KEEPS_COPY: "arbiter.removal_keeps_copy", LostWrite, "a removal keeps a current copy";
 }

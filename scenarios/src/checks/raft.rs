@@ -19,6 +19,18 @@ checks! {
     TIMEOUTS_DIFFER: "raft.timeout_randomized", Protocol, "election timeouts differ";
     /// A randomized election timeout is at least the configured one, and less than twice that.
     TIMEOUTS_IN_RANGE: "raft.timeout_range", Protocol, "election timeouts are in their range";
+    /// A member campaigns only with the pre-votes of a quorum, except in a transfer, and leads only with its votes.
+    ELECTION_QUORUM: "raft.election_quorum", SplitBrain, "an election has a quorum";
+    /// A leader commits an entry only after a quorum of the voters has acknowledged it in the leader's term.
+    COMMIT_QUORUM: "raft.commit_quorum", Protocol, "a commit has a quorum";
+    /// A follower commits first only if it forms a quorum with its current leader, and no membership change is open.
+    EARLY_COMMIT: "raft.early_commit", Protocol, "a follower commits first only as part of a quorum";
+    /// Within a term, a member's log keeps every entry that it has acknowledged or sent.
+    ENTRIES_KEPT: "raft.entries_kept", LostWrite, "a log keeps its entries within a term";
+    /// A leader decides on a membership change only after it has applied its first entry and the previous change.
+    CHANGE_IN_TURN: "raft.change_in_turn", Protocol, "membership changes are decided one at a time";
+    /// A leadership transfer goes to one data voter, lasts at most an election timeout, and stops the log meanwhile.
+    TRANSFER_BOUNDS: "raft.transfer_bounds", Protocol, "a transfer keeps its bounds";
     /// A new leader has every entry that was committed in an earlier term.
     LEADER_COMPLETE: "raft.leader_completeness", LostWrite, "a new leader holds what is committed";
     /// A follower's log equals the leader's up to the index that it acknowledges.
@@ -41,7 +53,7 @@ checks! {
     CHECK_QUORUM: "raft.check_quorum", Unavailability, "a leader that hears no quorum steps down";
     /// A leader that faults cut off from a quorum does not stay leader.
     ISOLATED_LEADER: "raft.isolated_leader", Unavailability, "a leader hears a quorum";
-    /// A read index is at least the commit index at the request, and a quorum confirmed the leader after the request.
+    /// A read index covers all that any member may have committed at the request, and a quorum confirmed the leader since.
     READS_CONFIRMED: "raft.read_index", StaleRead, "a quorum confirms a read";
     /// A read uses only a read index that was requested after the read arrived.
     READS_FRESH: "raft.read_batch", StaleRead, "a read goes by a question that was asked after the read came";

@@ -128,6 +128,7 @@ impl Core {
         leader.needs_broadcast = true;
         leader.changes_after = index;
         self.log.push(Entry { term, index, payload });
+        probe::fact(probe::Fact::Other { what: "appends configuration", number: index });
         if cfg!(any(debug_assertions, madsim)) {
             self.log.check_changes();
         }

@@ -251,6 +251,7 @@ impl Core {
             let body = if is_answered {
                 MessageBody::Append { prev_index, prev_term, entries, commit }
             } else if announces {
+                fact(Fact::Other { what: "announces durable", number: durable });
                 follower.sent_durable = durable;
                 leader.announced = leader.announced.max(durable);
                 MessageBody::Durable {

@@ -49,6 +49,7 @@ impl Core {
 
     /// Records `to` as the transfer target and starts the transfer timeout.
     pub(super) fn begin_transfer(&mut self, to: NodeId) {
+        probe::fact(probe::Fact::Other { what: "begins transfer", number: to });
         self.role_state.expect_leader().transfer = Some(Transfer { to, ticks: 0 });
     }
 

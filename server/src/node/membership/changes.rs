@@ -14,6 +14,7 @@ use crate::consensus::types::{Index, NodeId, Role, Term};
 use crate::node::context::{Context, election_ticks};
 use crate::node::membership::initial_members::others;
 use crate::node::membership::reconfig_check::has_quorum_after_add;
+use crate::probe::{Fact, fact};
 use crate::{planted, probe};
 
 /// A learner may be promoted when its match index is at least this percentage of the leader's last index.
@@ -97,6 +98,9 @@ impl Membership {
         let taken = if let Some(wanted) = self.validate_change(node, id, &change) {
             let membership = node.core.membership().with(wanted);
             tracing::info!(?wanted, "proposing a membership change");
+            if let MembershipChange::Promote(learner) = wanted {
+                fact(Fact::Other { what: "promotes", number: learner });
+            }
             node.core.propose_membership(membership, command)
         } else {
             if self.removes_last_copy(node, &change) {
@@ -108,6 +112,7 @@ impl Membership {
             node.core.propose(command)
         };
         if taken.is_ok() {
+            fact(Fact::Other { what: "decides change", number: node.core.last_index() });
             let last = (node.core.status().term, node.core.last_index());
             self.changes = Changes { last, ..Changes::default() };
         }

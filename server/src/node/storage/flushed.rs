@@ -39,6 +39,8 @@ impl Storage {
         let cut = by_all.max(at_limit.min(by_any)).min(self.truncation.durable());
         let first = node.core.first_index();
         if node.truncate_log(cut) {
+            let what = if cut <= at_limit { "arbiter overflows" } else { "arbiter truncates" };
+            probe::fact(probe::Fact::Other { what, number: cut });
             self.truncation.done(node.core.log_bytes());
             if cut > by_all {
                 probe!("arbiter discards entries that a data member lacks");

@@ -20,6 +20,7 @@ const ALL: &[(Scope, Constructor)] = &[
     (Scope::Epoch, new::<super::leader_disk::LeaderDiskLag>),
     (Scope::Process, new::<super::disk_precautions::DiskPrecautions>),
     (Scope::Process, new::<super::protocol::ProtocolChecks>),
+    (Scope::Run, new::<super::arbiter_duties::ArbiterDuties>),
     (Scope::Epoch, new::<super::follower_retention::FollowerRetention>),
     (Scope::Process, new::<super::config_durability::UnannouncedChanges>),
     (Scope::Run, new::<super::false_alarms::FaultFreePeriod>),

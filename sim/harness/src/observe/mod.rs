@@ -6,6 +6,7 @@
 //! from a member that was killed in the middle of a poll are ignored, since the rest of that poll can affect neither
 //! disk nor network.
 
+mod arbiter_duties;
 mod case_counts;
 mod check;
 mod committed_config;

@@ -3,10 +3,13 @@
 //! Raft masks many bugs: a needless election or slow log probing only delays clients briefly. These checks detect the
 //! bug directly. They use each member's own ticks and never compare two members, so they need no exemptions for faults.
 
+mod following;
 mod leading;
+mod quorums;
 mod serving;
 #[cfg(test)]
 mod tests;
+mod transfers;
 mod voting;
 
 use mettle_scenarios::checks::{self, Cases};
@@ -14,10 +17,13 @@ use mettle_server::probe::MessageKind::{
     self, Accepted, Append, Committed, Heartbeat, HeartbeatAnswer, PreVote, PreVoteGranted,
     Refused, Rejected, Vote,
 };
-use mettle_server::probe::{MessageSummary, RaftEvent, RaftState};
+use mettle_server::probe::{Fact, MessageSummary, RaftEvent, RaftState};
 
+use self::following::FollowerChecks;
 use self::leading::LeaderChecks;
+use self::quorums::QuorumChecks;
 use self::serving::ServingChecks;
+use self::transfers::TransferChecks;
 use self::voting::VoteChecks;
 use super::check::{Check, Context, Event};
 use super::violation::{MaybeViolation, report_if};
@@ -31,6 +37,9 @@ pub(super) struct ProtocolChecks {
     voting: VoteChecks,
     leading: LeaderChecks,
     serving: ServingChecks,
+    quorums: QuorumChecks,
+    following: FollowerChecks,
+    transfers: TransferChecks,
 }
 
 /// A received message that is being handled, and the member's state before it.
@@ -44,8 +53,14 @@ struct Step {
 
 impl Check for ProtocolChecks {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
-        let Event::Raft(event) = event else { return None };
-        let (rule, reason) = self.check(event, at.cases)?;
+        if let Event::Fact(Fact::Other { what: "announces durable", number }) = event {
+            self.leading.announces(number);
+        }
+        let of_message = if let Event::Raft(it) = event { self.check(it, at.cases) } else { None };
+        let (rule, reason) = of_message
+            .or_else(|| self.quorums.on(event, at.cases))
+            .or_else(|| self.following.on(event, at.cases))
+            .or_else(|| self.transfers.on(event, at.cases))?;
         Some((rule, format!("{} {reason}", at.member)))
     }
 

@@ -14,6 +14,8 @@ pub(super) struct LeaderChecks {
     followers: BTreeMap<u64, Follower>,
     /// The highest index sent to any follower.
     sent: u64,
+    /// The highest index that a follower was allowed to commit first.
+    announced: u64,
     /// The latest `ReadIndex` round sent in a heartbeat.
     round: u64,
     /// Ticks since the last heartbeat.
@@ -170,10 +172,15 @@ impl LeaderChecks {
         Some((checks::CATCHES_UP, reason?))
     }
 
+    pub(super) fn announces(&mut self, durable: u64) {
+        self.announced = self.announced.max(durable);
+    }
+
     pub(super) fn asked(&mut self, own: &RaftState<'_>, by: u64, name: &[u8]) {
         self.enter(own.term);
         if own.leader == own.id {
-            let first = ReadIndexRequest { round: self.round, commit: own.commit, copies: 0 };
+            let commit = own.commit.max(self.announced);
+            let first = ReadIndexRequest { round: self.round, commit, copies: 0 };
             self.requests.entry((by, name.to_vec())).or_insert(first).copies += 1;
         }
     }
@@ -199,7 +206,7 @@ impl LeaderChecks {
         cases.add(checks::READS_CONFIRMED, true);
         report_if(2 * witnesses <= voters || index < commit, checks::READS_CONFIRMED, || {
             format!(
-                "returned read index {index} in term {}; expected at least {commit} (the commit index at the \
+                "returned read index {index} in term {}; expected at least {commit} (possibly committed at the \
                  request) and a quorum of confirmations since the request, got {witnesses} of {voters}",
                 own.term
             )
