@@ -63,7 +63,7 @@ pub fn of(kind: &Kind) -> Vec<Need> {
     };
     let own: &[Need] = match kind.word {
         "alarm_nospace" | "alarm_corrupt" | "move_leader" | "snapshot_save"
-        | "snapshot_restore" => &[OneHistory],
+        | "snapshot_restore" | "request_burst" => &[OneHistory],
         "replace_member" | "retire_member" => &[ThreeVoters],
         "move_member" => &[OneHistory, IntactDisks, StartedMembers],
         "downgrade" => &[OneHistory, IntactDisks, NoArbiter, FirstDowngrade],

@@ -6,6 +6,7 @@
 mod aimed;
 mod fault_rules;
 mod features;
+mod held;
 mod leader_churn;
 mod maintenance;
 mod mix;

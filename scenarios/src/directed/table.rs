@@ -56,7 +56,7 @@ tests! {
     LongRead: "long_read", Full, OneIn(2) from "converge long read", [SmallResponses];
     /// A leader is replaced without learning of it. Its side of the partition must not serve stale reads.
     DeposedLeader: "deposed_leader", Full, OneInUnlessFive(3) from "converge deposed", [ThreeMembers];
-    /// Invalid membership changes are requested, and must be rejected.
+    /// Each member gets each administrative call with each kind of target. Invalid ones must be rejected.
     InvalidMemberChanges: "invalid_member_changes", Full, Variant(0, 7) from "converge refused changes", [IntactDisks];
     /// A minority is frozen, and a membership change that would cost the quorum must be rejected.
     UnsafeMemberChange: "unsafe_member_change", Full, Variant(1, 7) from "converge refused changes", [ThreeMembers, IntactDisks];

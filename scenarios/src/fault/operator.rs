@@ -52,6 +52,7 @@ pub(super) static FAMILY: Family = Family {
         &MOVE_MEMBER,
         &DOWNGRADE,
         &ROLLING_RESTART,
+        &REQUEST_BURST,
     ],
     parse: |json| serde_json::from_value(json).map(Fault::Operator),
 };
@@ -197,6 +198,18 @@ static ROLLING_RESTART: Kind = Kind {
     read: |_| Ok(super::registered::read("rolling_restart")),
     // Each restart gets its own exemption from the availability checks.
     hinders: FaultImpact::Nothing,
+    ..Kind::DEFAULTS
+};
+
+static REQUEST_BURST: Kind = Kind {
+    word: "request_burst",
+    about: "Sends one member requests of each kind within the fault's duration: on keys and leases that were just \
+            written through another member, and administrative calls that must change nothing.",
+    effect: "the member served a request",
+    lasts: Lasts::Range(Draw::between(SECOND / 2, 3 * SECOND)),
+    read: |_| Ok(super::registered::read("request_burst")),
+    hinders: FaultImpact::Nothing,
+    only_simulated: Some("real processes do not report their roles"),
     ..Kind::DEFAULTS
 };
 

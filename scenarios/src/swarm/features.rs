@@ -17,10 +17,12 @@ pub enum Feature {
     Regions,
     /// Maintenance actions.
     Maintenance,
+    /// Rare states that a stalled task holds open, while requests are aimed at them.
+    HeldStates,
 }
 
 /// The key and the description of each feature, in the order of [`Feature`].
-const KEYS: [(&str, &str); 3] = [
+const KEYS: [(&str, &str); 4] = [
     (
         "access_permille",
         "Chance in 1000 that a run has `access`, unless `[traffic]` sets that key.",
@@ -34,6 +36,12 @@ const KEYS: [(&str, &str); 3] = [
         "maintenance_permille",
         "Chance in 1000 that a run has up to three further maintenance actions, whatever `only` lists. Half of \
          these runs start with fewer voters.",
+    ),
+    (
+        "held_permille",
+        "Chance in 1000 that a run brings about one or two rare states of a member, holds each open with `stall_task`, \
+         and aims a `request_burst` at it, whatever `only` lists. Some of these runs add the directed test \
+         `invalid_member_changes`.",
     ),
 ];
 

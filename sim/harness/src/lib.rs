@@ -5,6 +5,8 @@
 
 mod accounts;
 mod actions;
+#[cfg(madsim)]
+mod admin_calls;
 mod backup_file;
 pub mod child;
 pub mod client;

@@ -47,6 +47,8 @@ struct State {
     epochs: Vec<Epoch>,
     impairments: Vec<impairments::Period>,
     has_reserved_keys: bool,
+    /// The target of the latest burst of requests, and the burst's end (ns).
+    aimed: Option<(Member, u64)>,
     marker_prefix: Option<&'static str>,
     annotations: Vec<Annotation>,
     unchecked: Vec<String>,
@@ -90,6 +92,17 @@ impl Model {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Asks the users and the operator to send their requests to this member for a while.
+    pub(crate) fn aim_at(&self, member: Member, until_ns: u64) {
+        self.state().aimed = Some((member, until_ns));
+    }
+
+    /// Returns the member that requests are aimed at now, if it serves keys.
+    pub(crate) fn aimed(&self, now_ns: u64) -> Option<Member> {
+        let (member, until_ns) = self.state().aimed?;
+        (now_ns < until_ns && self.serving().contains(&member)).then_some(member)
     }
 
     /// Announces that a workload uses [`RESERVED_KEYS`]. Call it before the traffic begins.

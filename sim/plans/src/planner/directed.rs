@@ -38,6 +38,18 @@ pub(super) fn draw(plan: &Plan, selection: &Selection, streams: Streams) -> Vec<
     DirectedTest::ALL.iter().copied().filter(is_selected).collect()
 }
 
+/// Sometimes adds the test that sends every administrative call, more often if the members differ in their roles.
+pub(super) fn add_admin_calls(plan: &Plan, tests: &mut Vec<DirectedTest>, streams: Streams) {
+    let test = DirectedTest::InvalidMemberChanges;
+    let one_in = if plan.arbiter().is_some() || plan.voters() < plan.members { 4 } else { 16 };
+    if streams.open("plan admin calls", 0, 0).below(one_in) == 0
+        && can_run(plan, test)
+        && let Err(at) = tests.binary_search_by_key(&test.id(), |it| it.id())
+    {
+        tests.insert(at, test);
+    }
+}
+
 /// Returns whether the plan meets all preconditions of the test.
 pub fn can_run(plan: &Plan, test: DirectedTest) -> bool {
     unmet_need(plan, test).is_none()

@@ -50,6 +50,7 @@ fn drawn(
         let faults = swarm.client_faults(process, duration_ns, &streams);
         rules.extend(faults.into_iter().filter(|rule| numbers.unmet_need(rule).is_none()));
     }
+    rules.extend(swarm.held_states(members, duration_ns, probes, &streams));
     rules
 }
 

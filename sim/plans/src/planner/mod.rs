@@ -78,7 +78,13 @@ pub fn without_quiet_period(
         Selection::None if scenario.service.trials => &Selection::All,
         selection => selection,
     };
-    Plan { directed_tests: Some(directed::draw(&plan, selection, streams)), ..plan }
+    let mut tests = directed::draw(&plan, selection, streams);
+    if matches!(selection, Selection::Basic | Selection::All)
+        && scenario.swarm.as_ref().is_some_and(|it| it.adds(Feature::HeldStates, &streams))
+    {
+        directed::add_admin_calls(&plan, &mut tests, streams);
+    }
+    Plan { directed_tests: Some(tests), ..plan }
 }
 
 /// Returns the streams that a plan is drawn from. Each swarm shifts the seed by its title. Otherwise a sweep of many

@@ -1,5 +1,7 @@
 //! The actions that are registered by name. To add one, write a module with an [`Action`], and list it in [`ALL`].
 
+#[cfg(madsim)]
+mod request_burst;
 mod rolling_restart;
 
 use futures_util::future::BoxFuture;
@@ -9,7 +11,11 @@ use crate::member::Member;
 use crate::run_context::RunContext;
 use crate::target::ResolvedTarget;
 
-const ALL: &[Action] = &[rolling_restart::ACTION];
+const ALL: &[Action] = &[
+    rolling_restart::ACTION,
+    #[cfg(madsim)]
+    request_burst::ACTION,
+];
 
 struct Action {
     /// The name of its [`Kind`](mettle_scenarios::fault::Kind).

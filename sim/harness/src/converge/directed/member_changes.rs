@@ -1,6 +1,6 @@
 //! Directed tests: membership changes that the cluster must reject.
 //!
-//! - `InvalidMemberChanges` requests invalid changes, some of them for a temporary learner that never starts.
+//! - `InvalidMemberChanges` makes every administrative call, also for a temporary learner that never starts.
 //! - `UnsafeMemberChange` freezes the largest possible minority, so that adding a voter or removing a live one would
 //!   lose the quorum.
 //! - `AbsentVoters` creates the same situation with voters that never start.
@@ -13,11 +13,9 @@ use tonic::Code::{FailedPrecondition, InvalidArgument, NotFound};
 use tonic::{Code, Status};
 
 use super::prelude::*;
+use crate::admin_calls::{Caller, Kind, Target};
 
 const UNHEALTHY: &str = "etcdserver: unhealthy cluster";
-
-/// No member has this id.
-const UNKNOWN_ID: u64 = 0x0bad_1d00;
 
 /// Election timeouts within which the leader accepts or rejects a pending change.
 const DECISION_ELECTIONS: u64 = 6;
@@ -28,7 +26,7 @@ const FINAL: [Code; 3] = [NotFound, FailedPrecondition, InvalidArgument];
 pub(crate) async fn invalid_member_changes(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let requester = Requester::begin(test, client).await?;
     Box::pin(requester.stays_connected(test)).await;
-    requester.invalid_changes().await;
+    requester.call_all(&Target::all(test.run, &requester.before)).await;
     requester.absent_learner(test).await?;
     requester.end().await;
     test.recover(client, vec![requester.at]).await
@@ -126,23 +124,8 @@ impl<'a> Requester<'a> {
         self.run.verify(checks::MEMBER_RESPONSES, listed == expected, reason);
     }
 
-    async fn invalid_changes(&self) {
-        let Requester { client, at, ref before, .. } = *self;
-        let (first, url) = (&before[0], self.unused_url(0));
-        let response = client.member_remove(at, UNKNOWN_ID, TIMEOUT_NS).await;
-        self.refuses("remove an unknown member", NotFound, response);
-        let response = client.member_promote(at, UNKNOWN_ID, TIMEOUT_NS).await;
-        self.refuses("promote an unknown member", NotFound, response);
-        let response = client.member_update(at, UNKNOWN_ID, &url, TIMEOUT_NS).await;
-        self.refuses("update an unknown member", NotFound, response);
-        let response = client.move_leader(at, UNKNOWN_ID, TIMEOUT_NS).await;
-        self.refuses("transfer leadership to an unknown member", FailedPrecondition, response);
-        let response = client.member_promote(at, first.id, TIMEOUT_NS).await;
-        self.refuses("promote a voter", FailedPrecondition, response);
-        let response = client.member_add(at, &first.peer_urls[0], true, TIMEOUT_NS).await;
-        self.refuses("add a member with a peer URL in use", FailedPrecondition, response);
-        let response = client.member_add(at, "no url", true, TIMEOUT_NS).await;
-        self.refuses("add a member with an invalid peer URL", InvalidArgument, response);
+    async fn call_all(&self, targets: &[Target]) {
+        Caller { run: self.run, client: self.client, is_calm: true }.require_all(targets).await;
     }
 
     /// Adds a learner that never starts, updates its URL, restarts the member that took the requests, and removes the
@@ -157,10 +140,7 @@ impl<'a> Requester<'a> {
                 let response = client.member_add(at, &self.unused_url(1), true, TIMEOUT_NS).await;
                 self.refuses("add a learner beyond the limit", FailedPrecondition, response);
             }
-            let response = client.member_promote(at, id, TIMEOUT_NS).await;
-            self.refuses("promote a learner that never started", FailedPrecondition, response);
-            let response = client.member_update(at, id, &before[0].peer_urls[0], TIMEOUT_NS).await;
-            self.refuses("update a member to a peer URL in use", FailedPrecondition, response);
+            self.call_all(&[Target::absent(Kind::Unstarted, id, self.unused_url(0))]).await;
             let url = self.unused_url(2);
             if let Ok(updated) = client.member_update(at, id, &url, TIMEOUT_NS).await {
                 let moved =
@@ -171,6 +151,8 @@ impl<'a> Requester<'a> {
             }
             // Restart while the change is in the WAL but probably not yet in the state file.
             test.restart(at);
+            self.remove_added().await?;
+            self.call_all(&[Target::absent(Kind::Removed, id, self.unused_url(2))]).await;
         }
         self.remove_added().await
     }

@@ -78,7 +78,7 @@ async fn operate(mut actor: Actor, queue: &Queue) {
         }
         queue().pop_front();
         actor.run.model().begin_operation(step.name);
-        actor.aim(step.member);
+        actor.aim(actor.run.model().aimed(actor.now_ns()).map_or(step.member, u32::from));
         (actor.user, actor.deadline_ns) = (operation.user, step.deadline_ns);
         // A user whose token is rejected logs in again, and retries once.
         for _ in 0..2 {
