@@ -71,7 +71,7 @@ pub fn of(kind: &Kind) -> Vec<Need> {
         "alter_state" => &[NoArbiter, ThreeVoters, Witness],
         "restore_backup" | "force_new_cluster" => &[DataTarget, IntactTargets],
         "copy_data" | "save_backup" => &[IntactTargets],
-        "found" | "add_member" => &[],
+        "found" | "add_member" | "recovery_drill" => &[],
         word if Maintenance::has_word(word) => &[IntactDisks],
         _ => &[],
     };

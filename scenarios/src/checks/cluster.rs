@@ -49,6 +49,14 @@ checks! {
     FORCED_ALONE: "operator.forced_alone", Response, "a forced member is alone";
     /// At the end of a run, a member that does not serve has logged why.
     SAYS_WHY: "operator.says_why", Unavailability, "a member that does not serve says why";
+    /// Where the manual says that a member serves or a membership change is accepted, that happens in time.
+    MUST_SERVE: "operator.serves", Unavailability, "a member serves where the manual says so";
+    /// Where the manual says that a member waits, it serves no linearizable read.
+    MUST_WAIT: "operator.waits", SplitBrain, "a member waits where the manual says so";
+    /// Where the manual says that a start, a restore or a membership change is refused, it is.
+    MUST_REFUSE: "operator.refused", Response, "an action is refused where the manual says so";
+    /// A restored, forced, salvaged, repaired or moved member serves its source's keys, history, leases, users and alarms.
+    SAME_CONTENTS: "operator.same_contents", Response, "a copy serves what its source did";
     /// If no member serves, `--force-new-cluster` or `--salvage` brings one back.
     RECOVERABLE: "operator.recoverable", Unavailability, "the operator has a way out";
     /// Beside an arbiter, a leader reports in `Status` that it has the only reachable copy of the keys.

@@ -97,6 +97,7 @@ pub(super) static FAMILY: Family = Family {
         &SAVE_BACKUP,
         &RESTORE_BACKUP,
         &FORCE_NEW_CLUSTER,
+        &RECOVERY_DRILL,
     ],
     parse: |json| serde_json::from_value(json).map(Fault::Maintenance),
 };
@@ -232,6 +233,16 @@ static FORCE_NEW_CLUSTER: Kind = Kind {
             .into())
     },
     ..DOWNTIME
+};
+
+static RECOVERY_DRILL: Kind = Kind {
+    word: "recovery_drill",
+    about: "After the run, takes a cluster on spare machines through random incidents and the manual's remedies. Each \
+            member must serve, wait or be refused exactly as the manual says. The target has no effect.",
+    effect: "the drill ran",
+    hinders: FaultImpact::Nothing,
+    read: |_| Ok(super::registered::read("recovery_drill")),
+    ..INSTANT
 };
 
 impl Maintenance {

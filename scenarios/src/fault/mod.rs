@@ -23,7 +23,7 @@ mod network;
 mod operator;
 mod page;
 mod process;
-mod registered;
+pub(crate) mod registered;
 mod rule;
 mod schema;
 mod start;

@@ -24,7 +24,7 @@ fn encode<T: Value>(word: &str, zero: T) -> Fault<T> {
 }
 
 /// Returns the action of this name, for the `read` of its [`Kind`].
-pub(super) fn read(word: &str) -> Fault<Draw> {
+pub(crate) fn read(word: &str) -> Fault<Draw> {
     encode(word, Draw::exactly(0))
 }
 

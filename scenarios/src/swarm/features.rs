@@ -19,10 +19,12 @@ pub enum Feature {
     Maintenance,
     /// Rare states that a stalled task holds open, while requests are aimed at them.
     HeldStates,
+    /// A recovery drill.
+    Drill,
 }
 
 /// The key and the description of each feature, in the order of [`Feature`].
-const KEYS: [(&str, &str); 4] = [
+const KEYS: [(&str, &str); 5] = [
     (
         "access_permille",
         "Chance in 1000 that a run has `access`, unless `[traffic]` sets that key.",
@@ -42,6 +44,10 @@ const KEYS: [(&str, &str); 4] = [
         "Chance in 1000 that a run brings about one or two rare states of a member, holds each open with `stall_task`, \
          and aims a `request_burst` at it, whatever `only` lists. Some of these runs add the directed test \
          `invalid_member_changes`.",
+    ),
+    (
+        "drill_permille",
+        "Chance in 1000 that a `recovery_drill` follows a run, whatever `only` lists.",
     ),
 ];
 

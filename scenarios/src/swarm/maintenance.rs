@@ -9,12 +9,21 @@ use crate::time::{Draw, SECOND};
 /// The name of the bootstrap action. It is drawn once per seed, separately from the other faults.
 pub(super) const FOUND: &str = "found";
 
+const DRILL: &str = "recovery_drill";
+
 const ADD_VOTER: Maintenance = Maintenance::AddMember { learner: false, absent: false };
 
 /// Keeps the random streams of added actions apart from those of the swarm's other faults.
 const FIRST_ORDINAL: u64 = 3000;
 
 impl Swarm {
+    /// Draws the action that `drill_permille` adds to this seed.
+    pub fn drill(&self, sources: &impl Sources) -> Option<FaultRule> {
+        let is_drawn =
+            self.adds(Feature::Drill, sources) && !self.without.iter().any(|it| it == DRILL);
+        is_drawn.then(|| step(fault::registered::read(DRILL), Group::Any, Draw::exactly(0)))
+    }
+
     /// Draws the actions that `maintenance_permille` adds to this seed.
     pub fn maintenance(
         &self,
@@ -38,9 +47,11 @@ impl Swarm {
             rules.push(recovery(voters, duration_ns, &mut random));
         }
         let kinds = || {
-            fault::all()
-                .map(|(_, kind)| kind)
-                .filter(|it| Maintenance::has_word(it.word) && it.word != FOUND && allows(it.word))
+            fault::all().map(|(_, kind)| kind).filter(|it| {
+                Maintenance::has_word(it.word)
+                    && ![FOUND, DRILL].contains(&it.word)
+                    && allows(it.word)
+            })
         };
         let others = random.between(0, 1) + u64::from(!recovers);
         rules.extend((FIRST_ORDINAL..FIRST_ORDINAL + others).filter_map(|ordinal| {

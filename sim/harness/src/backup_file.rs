@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use mettle_api::etcdserverpb::SnapshotResponse;
 use mettle_checker::history::{Blob, KeyValue, RangeRequest, Request, Response};
 use mettle_server::etcd_file::{Reader, SkippedChecks};
 #[cfg(madsim)]
 use mettle_server::{
     config::Config, etcd_file::Writer, mvcc::StoreError, platform::Platform, server,
 };
+use tonic::{Status, Streaming};
 
 use crate::client::Client;
 use crate::member::Member;
@@ -35,6 +37,28 @@ pub(crate) async fn expected(
     let called = client.call(member, Request::Range(request), deadline_ns).await;
     let Response::Range(range) = called.response()? else { return None };
     Some(range.kvs.iter().map(held).collect())
+}
+
+/// Returns the whole file that `Maintenance.Snapshot` streams.
+pub(crate) async fn download(mut pieces: Streaming<SnapshotResponse>) -> Result<Vec<u8>, Status> {
+    let (mut saved, mut left) = (Vec::new(), u64::MAX);
+    while let Some(SnapshotResponse { blob, remaining_bytes, .. }) = pieces.message().await? {
+        saved.extend(blob);
+        left = remaining_bytes;
+    }
+    if left == 0 { Ok(saved) } else { Err(Status::unavailable("the snapshot stream ended early")) }
+}
+
+/// Saves the data directory of a stopped member. Returns the file, and the number of writes in the WAL that it omits.
+#[cfg(madsim)]
+pub(crate) async fn save_directory(
+    config: &Config,
+    platform: &Platform,
+) -> Option<(Vec<u8>, usize)> {
+    let server::Stopped { store, writes_left } =
+        server::open_stopped(config, platform).await.ok()?;
+    let save = move || write(Writer::begin(store.into()));
+    Some((mettle_platform::blocking(&platform.disk, save).await.ok()?, writes_left))
 }
 
 /// The outcome of `mettled snapshot save --salvage`.
@@ -87,20 +111,32 @@ pub(crate) fn read(saved: Vec<u8>) -> Result<(i64, Vec<Held>), String> {
     Ok((reader.summary().revision, held.into_values().collect()))
 }
 
+/// `--bump-revision` with `--mark-compacted`, unless it is 0, and `--drop-auth`.
+#[cfg(madsim)]
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct RestoreOptions {
+    pub(crate) bump: i64,
+    pub(crate) drops_auth: bool,
+}
+
 /// Restores the file as `mettled snapshot restore` does.
 #[cfg(madsim)]
 pub(crate) async fn restore(
     config: &Config,
     platform: &Platform,
     saved: &[u8],
+    options: RestoreOptions,
 ) -> Result<(), String> {
     let describe = |error: &dyn std::fmt::Display| format!("the restore failed: {error}");
     let cluster_id = config.identity().map_err(|error| describe(&error))?.cluster_id;
-    let reader = Reader::open(saved.to_vec(), saved.len() as u64, SkippedChecks::default());
+    let waived = SkippedChecks { auth: options.drops_auth, hash: false };
+    let mut reader = Reader::open(saved.to_vec(), saved.len() as u64, waived)
+        .map_err(|error| describe(&error))?;
+    if options.bump > 0 {
+        reader.bump(options.bump);
+    }
     let (sender, chunks) = tokio::sync::mpsc::channel(saved.len());
-    let read = reader
-        .map_err(|error| describe(&error))?
-        .chunks(cluster_id, |chunk| sender.try_send(chunk).is_ok());
+    let read = reader.chunks(cluster_id, |chunk| sender.try_send(chunk).is_ok());
     read.map_err(|error| describe(&error))?;
     drop(sender);
     server::restore(config, platform, chunks).await.map_err(|error| describe(&error))

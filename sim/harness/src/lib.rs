@@ -15,6 +15,8 @@ pub mod cluster;
 pub mod converge;
 pub mod custom;
 pub mod digest;
+#[cfg(madsim)]
+mod drill;
 pub mod effects;
 #[cfg(not(madsim))]
 mod endpoints;
@@ -25,6 +27,7 @@ pub mod invariant;
 pub mod machine;
 mod model;
 pub mod observe;
+mod oracle;
 pub mod outcome;
 pub mod planner;
 pub mod recorder;

@@ -7,6 +7,11 @@ use mettle_checker::history::{
     NOT_TAKEN, Outcome, REFUSALS, Record, Request, RequestOp, Response, TxnRequest, WatchResponse,
 };
 
+/// Returns each row of the manual's recovery tables, with its counter in a verdict's `seen`.
+pub fn recovery_rows() -> impl Iterator<Item = (&'static str, String)> {
+    crate::oracle::Row::ALL.iter().map(|row| (row.text(), format!("fault {}", row.counter())))
+}
+
 /// Returns the number of occurrences of each kind. Kinds that did not occur have no entry.
 pub fn seen(records: &[Record]) -> BTreeMap<String, u64> {
     let mut seen: BTreeMap<String, u64> = BTreeMap::new();

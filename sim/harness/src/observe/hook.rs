@@ -3,6 +3,7 @@
 mod internal;
 mod membership;
 mod queries;
+mod spares;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -60,6 +61,8 @@ struct State {
     messages: Messages,
     probes: BTreeMap<&'static str, u64>,
     members: BTreeMap<NodeId, Member>,
+    /// The processes on spare machines, and when each last logged why it waits (ns).
+    spares: BTreeMap<NodeId, (Member, Option<u64>)>,
     traps: Vec<Trap>,
     waits: Waits,
     histories: BTreeMap<Member, History>,
@@ -184,7 +187,7 @@ fn enters(waited: &RunEvent, entered: StateSet) -> bool {
 
 impl Hook for Observer {
     fn probe(&self, name: &'static str) {
-        let Some(member) = self.current_member() else { return };
+        let Some(member) = self.current_member() else { return self.spare_probe(name) };
         self.trace(member, Topic::Probe, format_args!("{name}"));
         let now_ns = self.0.environment.now_ns();
         let mut state = self.state();
@@ -215,7 +218,7 @@ impl Hook for Observer {
     }
 
     fn fact(&self, fact: Fact) {
-        let Some(member) = self.current_member() else { return };
+        let Some(member) = self.current_member() else { return self.spare_fact(fact) };
         if sabotaged!("no fact is heard") {
             return;
         }

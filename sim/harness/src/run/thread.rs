@@ -138,10 +138,11 @@ async fn stages(run: RunContext, collected: &Collected) {
     let node = Handle::current().create_node().name("clients").build();
     let housekeeping = tokio::spawn(housekeeping(run.clone()));
     let convergence = with_traffic(&run, &node).await;
-    housekeeping.abort();
     drop(collected.end.set((convergence, run.now_ns())));
     run.cluster.end_all();
     Handle::current().kill(node.id());
+    Box::pin(crate::drill::run_all(&run)).await;
+    housekeeping.abort();
     // Let the executor drop the tasks of the killed nodes.
     run.sleep(Duration::from_millis(1)).await;
 }
@@ -231,8 +232,10 @@ fn describe_panic(panic: &PanicHookInfo<'_>, run: Option<&RunContext>) -> Panic 
     let message = panic.payload_as_str().unwrap_or_default().to_owned();
     // A panic in madsim itself is outside any task, so there is no current node to look up.
     let in_task = !location.contains("/madsim-");
-    let member =
-        run.filter(|_| in_task).and_then(|run| run.observer.member_on(madsim::plugin::node()));
+    let member = run.filter(|_| in_task).and_then(|run| {
+        let node = madsim::plugin::node();
+        run.observer.member_on(node).or_else(|| run.observer.spare_on(node))
+    });
     Panic { at_ns: run.map_or(0, RunContext::now_ns), member, message, location }
 }
 

@@ -12,7 +12,7 @@ use mettle_scenarios::tape::Step;
 use crate::host::{ClientNumber, HTTP_PORT, Host};
 
 /// Wraps a member's network, so that connections from all clients but those of users have the common name `root`.
-pub(super) fn with_root_certificates(net: Arc<dyn Net>) -> Arc<dyn Net> {
+pub(crate) fn with_root_certificates(net: Arc<dyn Net>) -> Arc<dyn Net> {
     Arc::new(Certified(net))
 }
 

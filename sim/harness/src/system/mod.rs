@@ -10,6 +10,8 @@ mod service_rules;
 mod signer;
 
 pub(crate) use certificate::is_http_apart;
+#[cfg(madsim)]
+pub(crate) use certificate::with_root_certificates;
 pub use command_line::CommandLine;
 pub use mettle::{METTLE, Mettle, NOTE_AFTER, config};
 pub use service_rules::WithServiceRules;

@@ -51,6 +51,7 @@ fn drawn(
         rules.extend(faults.into_iter().filter(|rule| numbers.unmet_need(rule).is_none()));
     }
     rules.extend(swarm.held_states(members, duration_ns, probes, &streams));
+    rules.extend(swarm.drill(&streams));
     rules
 }
 

@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 use tonic::Status;
 
 use crate::accounts::{ROOT, is_denial, password};
-use crate::backup_file::{Held, read, restore};
+use crate::backup_file::{Held, RestoreOptions, read, restore};
 use crate::disk::{Keep, PowerLoss};
 use crate::effects::Effect;
 use crate::host::{PEER_PORT, peer_url};
@@ -53,7 +53,7 @@ pub(super) async fn run(run: &RunContext, planned: &PlannedFault, saved: &[u8]) 
     let spare = Member::of(FIRST_SPARE + place as u32 % SPARES);
     let (config, before) = (alone(&run.plan, spare), run.environment.boot(spare));
     let tried = timeout(&*before.clock, RESTORE_TIMEOUT, async {
-        restore(&config, &before, saved).await?;
+        restore(&config, &before, saved, RestoreOptions::default()).await?;
         run.environment.power_loss(FaultId(planned.id), spare, PowerLoss::clean(Keep::Nothing));
         serve(&config, run.environment.boot(spare), revision).await
     });

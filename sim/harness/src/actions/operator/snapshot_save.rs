@@ -1,8 +1,6 @@
 //! Saves a snapshot, and checks that it is valid and matches a range read at its revision.
 
-use mettle_api::etcdserverpb::SnapshotResponse;
 use mettle_scenarios::checks;
-use tonic::{Status, Streaming};
 
 use super::Operator;
 use crate::backup_file::{self, read};
@@ -13,7 +11,7 @@ impl Operator<'_> {
     pub(super) async fn save(&mut self, from: Member) -> Option<Vec<u8>> {
         let deadline_ns = self.run.plan.traffic.deadline_ns;
         let pieces = self.client.snapshot(from, deadline_ns).await.ok()?;
-        let saved = all(pieces).await.ok()?;
+        let saved = backup_file::download(pieces).await.ok()?;
         let (revision, held) = match read(saved.clone()) {
             Ok(read) => read,
             Err(why) => {
@@ -33,13 +31,4 @@ impl Operator<'_> {
         }
         Some(saved)
     }
-}
-
-async fn all(mut pieces: Streaming<SnapshotResponse>) -> Result<Vec<u8>, Status> {
-    let (mut saved, mut left) = (Vec::new(), u64::MAX);
-    while let Some(SnapshotResponse { blob, remaining_bytes, .. }) = pieces.message().await? {
-        saved.extend(blob);
-        left = remaining_bytes;
-    }
-    if left == 0 { Ok(saved) } else { Err(Status::unavailable("the snapshot stream ended early")) }
 }

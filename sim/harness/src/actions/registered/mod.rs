@@ -15,7 +15,11 @@ const ALL: &[Action] = &[
     rolling_restart::ACTION,
     #[cfg(madsim)]
     request_burst::ACTION,
+    RECOVERY_DRILL,
 ];
+
+/// Its span is the request. The drill itself follows the run.
+const RECOVERY_DRILL: Action = Action { name: "recovery_drill", run: |_, _, _| Box::pin(async {}) };
 
 struct Action {
     /// The name of its [`Kind`](mettle_scenarios::fault::Kind).

@@ -3,7 +3,7 @@
 use super::markers::PREFIX;
 use super::site::Site;
 use super::{add_member, epochs, save_backup};
-use crate::backup_file::{read, restore};
+use crate::backup_file::{RestoreOptions, read, restore};
 use crate::member::Member;
 use crate::model::Role;
 use crate::system::CommandLine;
@@ -40,7 +40,7 @@ pub(super) async fn run(site: &mut Site, group: &[Member], new_token: bool, alon
                 CommandLine { cluster, token, existing: false, force: false, ..it.flags.clone() }
         });
         let command = site.command(member, async move |config, platform| {
-            restore(&config, platform, &file).await.ok()
+            restore(&config, platform, &file, RestoreOptions::default()).await.ok()
         });
         failed.extend(command.await.is_none().then_some(member));
     }

@@ -1,0 +1,56 @@
+//! The oracle against examples from the manual.
+
+use super::Directory::{Intact, New, OldCopy, WalLost, Wiped};
+use super::*;
+
+/// Returns `voters` data members, of which the first run on these directories.
+fn cluster(voters: u32, running: &[Directory]) -> Situation {
+    let node = |member: Member| match running.get(member.index()) {
+        Some(directory) => Node { is_running: true, ..Node::stopped(Role::Data, true, *directory) },
+        None => Node::stopped(Role::Data, true, Intact),
+    };
+    Situation { nodes: Member::all(voters).map(|it| (it, node(it))).collect(), forced: None }
+}
+
+fn second(situation: &mut Situation) -> &mut Node {
+    situation.nodes.get_mut(&Member::new(2)).unwrap()
+}
+
+#[test]
+fn a_repair_needs_a_quorum_of_the_others() {
+    let first = |voters, running: &[Directory]| cluster(voters, running).predict(Member::first());
+    assert_eq!(first(3, &[Wiped, Intact, Intact]), Some(Row::Wiped));
+    assert_eq!(first(3, &[Wiped, Intact]), Some(Row::WipedWaits));
+    assert_eq!(first(2, &[WalLost, Intact]), Some(Row::WalLostWaits));
+    assert_eq!(first(3, &[OldCopy, Intact]), Some(Row::OldCopyWaits));
+    assert_eq!(first(3, &[OldCopy, Intact, OldCopy]), Some(Row::OldCopyResumes));
+}
+
+#[test]
+fn a_late_member_of_three_needs_both_others_unless_it_is_awaited() {
+    let mut late = cluster(3, &[New, Intact]);
+    assert_eq!(late.predict(Member::first()), Some(Row::NoWitnesses));
+    second(&mut late).awaits = true;
+    assert_eq!(late.predict(Member::first()), Some(Row::Awaited));
+    assert_eq!(cluster(3, &[New, Intact, Intact]).predict(Member::first()), Some(Row::FirstStart));
+}
+
+#[test]
+fn a_force_is_refused_beside_a_quorum() {
+    let forced = |running: &[Directory]| {
+        Situation { forced: Some(Member::first()), ..cluster(3, running) }.predict(Member::first())
+    };
+    assert_eq!(forced(&[Intact; 3]), Some(Row::ForcedBesideQuorum));
+    assert_eq!(forced(&[Intact; 2]), Some(Row::Forced));
+    assert_eq!(forced(&[WalLost]), Some(Row::ForcedWithoutWal));
+}
+
+#[test]
+fn a_change_keeps_a_quorum_and_a_copy() {
+    let mut two = cluster(3, &[Intact; 2]);
+    assert_eq!([true, false].map(|it| two.predict_add(it)), [Row::AddCostsQuorum, Row::Add]);
+    assert_eq!(two.predict_remove(Member::first(), true), Row::RemoveCostsQuorum);
+    assert_eq!(two.predict_remove(Member::new(3), true), Row::Remove);
+    second(&mut two).role = Role::Arbiter;
+    assert_eq!(two.predict_remove(Member::first(), false), Row::RemoveLastCopy);
+}
