@@ -76,7 +76,7 @@ impl Drill {
         self.boots += 1;
         let environment = self.run.environment.clone();
         let mut platform = environment.boot(member);
-        platform.net = with_root_certificates(platform.net);
+        platform.net = with_root_certificates(platform.net, false);
         let (stop, exit) = (Arc::new(Notify::new()), Arc::new(OnceLock::new()));
         let args = (self.config(member), platform, environment, stop.clone(), exit.clone());
         let (args, handle) = (Mutex::new(Some(args)), Handle::current());

@@ -64,7 +64,8 @@ impl System for Mettle {
         }
         let access = AccessConfig { auth: auth(&seat.plan.limits), ..AccessConfig::default() };
         if seat.plan.traffic.access {
-            platform.net = super::certificate::with_root_certificates(platform.net);
+            let shares_port = config.listen_client_http.is_empty();
+            platform.net = super::certificate::with_root_certificates(platform.net, shares_port);
         }
         Box::pin(async move {
             server::run_with_access(config, access, platform, stop, None).await.map_err(ended)
@@ -205,7 +206,7 @@ pub fn config(plan: &Plan, number: Member, life: u64) -> Config {
         name: format!("{number}"),
         listen_client: vec![addr(number, CLIENT_PORT)],
         listen_client_http: Vec::from_iter(
-            super::is_http_apart(plan).then(|| addr(number, HTTP_PORT)),
+            (plan.limits.http_apart == 1).then(|| addr(number, HTTP_PORT)),
         ),
         listen_peer: vec![addr(number, PEER_PORT)],
         listen_metrics: vec![],

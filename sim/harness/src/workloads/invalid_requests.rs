@@ -48,7 +48,8 @@ async fn one_after_another(run: &RunContext, client: &Client) {
                 continue;
             }
         };
-        if client.can_ask(unfit) {
+        // With authentication, the port of the gateway may be forwarded to the common listener.
+        if run.plan.limits.http_apart == 1 || !matches!(unfit, MalformedRequest::Misaddressed) {
             let response = client.ask_unfit(member, unfit, deadline_ns).await;
             check_error(run, member, response, unfit.refusal());
         }
