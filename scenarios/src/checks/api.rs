@@ -87,10 +87,24 @@ checks! {
     PROXY_RETURNS: "proxy.returns", Unavailability, "a moved stream returns";
     /// A client whose user always has every permission is never denied.
     AUTH_ENTITLED: "auth.entitled", Response, "an entitled client is not denied";
-    /// A member keeps accepting a simple token that is in use there.
+    /// A member keeps accepting a simple token that is in use there, and any token until it expires or is revoked or evicted.
     AUTH_TOKEN_KEPT: "auth.token_kept", Response, "a token in use stays valid";
     /// A quorum can add the first users and roles while another member is down.
     AUTH_SET_UP: "auth.set_up", Unavailability, "a quorum can set up authentication";
+    /// While a user's roles do not change, each request is allowed exactly if they cover it.
+    AUTH_DECISION: "auth.decision", Response, "permissions cover exactly their ranges";
+    /// Each call of the Auth service has the documented result or error, and advances the auth revision as documented.
+    AUTH_RESPONSE: "auth.response", Response, "the Auth service follows its model";
+    /// A token that was revoked, has expired or was never issued is rejected.
+    AUTH_TOKEN_ENDS: "auth.token_ends", Response, "an invalid token is rejected";
+    /// A change to the policy promptly ends the watchers and observers that lose their permission, and no others.
+    AUTH_STREAMS: "auth.streams", Response, "a stream ends with its permission";
+    /// Each call of a lock or an election changes the keys as its key operation would, in every field.
+    LOCK_KEYS: "lock.keys", Response, "locks and elections are key operations";
+    /// Each response of a lock or an election matches the keys, and no waiter succeeds before its turn.
+    LOCK_RESPONSE: "lock.response", Response, "locks and elections report their keys";
+    /// A waiter succeeds once it is first and fails once its key is gone, and `Observe` delivers each new leader and value.
+    LOCK_LIVE: "lock.live", Unavailability, "a waiting call responds when it is due";
     /// A leader's key keeps its lease, even if `Proclaim` omits it.
     LOCK_KEEPS_LEASE: "lock.keeps_lease", Lease, "the key of a leader keeps its lease";
     /// A waiter that gives up leaves the queue of its lock, even if it has repeated its call.

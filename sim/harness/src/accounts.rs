@@ -8,7 +8,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use http::HeaderValue;
+use mettle_platform::transport::never_sent;
 use tokio::sync::Notify;
+use tonic::{Code, Status};
 
 use crate::member::Member;
 
@@ -39,9 +41,39 @@ pub(crate) struct Accounts {
     pub(crate) root: Account,
     pub(crate) app: Account,
     may_be_enabled: AtomicBool,
+    changes: Mutex<PolicyChanges>,
+}
+
+/// Counts the calls that may change any user or role.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct PolicyChanges {
+    pub(crate) sent: u64,
+    /// The calls that may still take effect.
+    pub(crate) pending: u64,
+    /// When the last call returned (ns).
+    pub(crate) last_ns: u64,
+}
+
+impl PolicyChanges {
+    pub(crate) fn begin(&mut self) {
+        self.sent += 1;
+        self.pending += 1;
+    }
+
+    pub(crate) fn end<T>(&mut self, now_ns: u64, result: &Result<T, Status>) {
+        let refusals = [Code::InvalidArgument, Code::FailedPrecondition, Code::ResourceExhausted];
+        let is_known =
+            result.as_ref().err().is_none_or(|it| never_sent(it) || refusals.contains(&it.code()));
+        self.pending -= u64::from(is_known);
+        self.last_ns = now_ns;
+    }
 }
 
 impl Accounts {
+    pub(crate) fn changes(&self) -> MutexGuard<'_, PolicyChanges> {
+        self.changes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Returns whether a request to enable authentication has been sent.
     pub(crate) fn may_be_enabled(&self) -> bool {
         self.may_be_enabled.load(Ordering::Relaxed)

@@ -3,7 +3,7 @@
 use http::HeaderValue;
 use mettle_scenarios::checks;
 
-use super::{Client, Transport};
+use super::{Client, Converted, Transport};
 use crate::accounts::{Account, is_denial, is_stale_token};
 use crate::member::Member;
 use crate::recorder::Breach;
@@ -38,6 +38,20 @@ impl Presented {
 impl Client {
     pub(crate) fn set_credentials(&mut self, credentials: Credentials) {
         self.credentials = credentials;
+    }
+
+    pub(crate) fn transport(&self) -> Transport {
+        self.transport
+    }
+
+    /// Returns a process with the same credentials that bypasses the proxy.
+    pub(crate) fn direct(&self) -> Client {
+        Client { proxy: None, process: self.recorder.process(), ..self.beside() }
+    }
+
+    /// Returns a route to the JSON gateway on the connection that has this host's certificate.
+    pub(crate) fn json_on_client_port(&self, member: Member) -> Converted {
+        Converted(self.channels[member.index()].clone(), Transport::Json, None)
     }
 
     fn account(&self, takes_certificate: bool) -> Option<&Account> {

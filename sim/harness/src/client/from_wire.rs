@@ -20,7 +20,7 @@ pub(super) fn header(header: pb::ResponseHeader) -> Header {
     }
 }
 
-fn key_value(kv: mvccpb::KeyValue, values: &Values) -> KeyValue {
+pub(crate) fn key_value(kv: mvccpb::KeyValue, values: &Values) -> KeyValue {
     KeyValue {
         key: Blob::from(&kv.key[..]),
         value: values.shared(&kv.value),

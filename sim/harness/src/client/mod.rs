@@ -51,6 +51,7 @@ pub use self::{
 };
 pub use connection::notices_silence_ns;
 pub(crate) use credentials::Credentials;
+pub(crate) use from_wire::key_value;
 use transport::Converted;
 pub(crate) use transport::Transport;
 pub use watch::{Act, TimedAct, WatchSession};
@@ -315,7 +316,11 @@ impl Client {
     }
 
     /// Returns the result of `work`, unless it takes longer than `limit_ns` on the client's clock.
-    async fn within<T>(&self, limit_ns: u64, work: impl Future<Output = T>) -> Option<T> {
+    pub(crate) async fn within<T>(
+        &self,
+        limit_ns: u64,
+        work: impl Future<Output = T>,
+    ) -> Option<T> {
         timeout(&*self.place.clock, Duration::from_nanos(limit_ns), Box::pin(work)).await.ok()
     }
 

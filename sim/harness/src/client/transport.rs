@@ -33,7 +33,7 @@ pub(crate) enum Transport {
 }
 
 /// The gateway's route for each method that the workload calls.
-const ROUTES: [(&str, &str, &str); 11] = [
+const ROUTES: &[(&str, &str, &str)] = &[
     ("KV", "Range", "/v3/kv/range"),
     ("KV", "Put", "/v3/kv/put"),
     ("KV", "DeleteRange", "/v3/kv/deleterange"),
@@ -45,6 +45,41 @@ const ROUTES: [(&str, &str, &str); 11] = [
     ("Lease", "LeaseKeepAlive", "/v3/lease/keepalive"),
     ("Lease", "LeaseTimeToLive", "/v3/lease/timetolive"),
     ("Lease", "LeaseLeases", "/v3/lease/leases"),
+    ("Auth", "AuthStatus", "/v3/auth/status"),
+    ("Auth", "Authenticate", "/v3/auth/authenticate"),
+    ("Auth", "AuthEnable", "/v3/auth/enable"),
+    ("Auth", "AuthDisable", "/v3/auth/disable"),
+    ("Auth", "UserAdd", "/v3/auth/user/add"),
+    ("Auth", "UserGet", "/v3/auth/user/get"),
+    ("Auth", "UserList", "/v3/auth/user/list"),
+    ("Auth", "UserDelete", "/v3/auth/user/delete"),
+    ("Auth", "UserChangePassword", "/v3/auth/user/changepw"),
+    ("Auth", "UserGrantRole", "/v3/auth/user/grant"),
+    ("Auth", "UserRevokeRole", "/v3/auth/user/revoke"),
+    ("Auth", "RoleAdd", "/v3/auth/role/add"),
+    ("Auth", "RoleGet", "/v3/auth/role/get"),
+    ("Auth", "RoleList", "/v3/auth/role/list"),
+    ("Auth", "RoleDelete", "/v3/auth/role/delete"),
+    ("Auth", "RoleGrantPermission", "/v3/auth/role/grant"),
+    ("Auth", "RoleRevokePermission", "/v3/auth/role/revoke"),
+    ("Lock", "Lock", "/v3/lock/lock"),
+    ("Lock", "Unlock", "/v3/lock/unlock"),
+    ("Election", "Campaign", "/v3/election/campaign"),
+    ("Election", "Proclaim", "/v3/election/proclaim"),
+    ("Election", "Leader", "/v3/election/leader"),
+    ("Election", "Observe", "/v3/election/observe"),
+    ("Election", "Resign", "/v3/election/resign"),
+    ("Cluster", "MemberAdd", "/v3/cluster/member/add"),
+    ("Cluster", "MemberRemove", "/v3/cluster/member/remove"),
+    ("Cluster", "MemberUpdate", "/v3/cluster/member/update"),
+    ("Cluster", "MemberPromote", "/v3/cluster/member/promote"),
+    ("Maintenance", "Alarm", "/v3/maintenance/alarm"),
+    ("Maintenance", "Status", "/v3/maintenance/status"),
+    ("Maintenance", "Defragment", "/v3/maintenance/defragment"),
+    ("Maintenance", "Hash", "/v3/maintenance/hash"),
+    ("Maintenance", "HashKV", "/v3/maintenance/hashkv"),
+    ("Maintenance", "Downgrade", "/v3/maintenance/downgrade"),
+    ("Maintenance", "MoveLeader", "/v3/maintenance/transfer-leadership"),
 ];
 
 static DESCRIPTORS: LazyLock<DescriptorPool> = LazyLock::new(|| {
@@ -136,9 +171,10 @@ async fn with_json(mut channel: Channel, request: Request<Body>) -> Result<Respo
 }
 
 fn route(path: &str) -> Option<(MethodDescriptor, &'static str)> {
-    let (service, method) = path.strip_prefix("/etcdserverpb.")?.split_once('/')?;
+    let (full_name, method) = path.strip_prefix('/')?.split_once('/')?;
+    let (_, service) = full_name.split_once('.')?;
     let (.., route) = ROUTES.iter().find(|it| (it.0, it.1) == (service, method))?;
-    let service = DESCRIPTORS.get_service_by_name(&format!("etcdserverpb.{service}"))?;
+    let service = DESCRIPTORS.get_service_by_name(full_name)?;
     service.methods().find(|it| it.name() == method).map(|method| (method, *route))
 }
 
@@ -219,7 +255,8 @@ mod tests {
     #[test]
     fn every_route_has_a_method() {
         for (service, method, _) in ROUTES {
-            assert!(route(&format!("/etcdserverpb.{service}/{method}")).is_some(), "{method}");
+            let service = DESCRIPTORS.services().find(|it| it.name() == *service).unwrap();
+            assert!(route(&format!("/{}/{method}", service.full_name())).is_some(), "{method}");
         }
     }
 

@@ -1,6 +1,10 @@
 //! The operations of the permission and lock workloads, as a plan records them, and their generator.
 //!
-//! Each is complete in itself: it logs in, and prepares its own leases and keys. So any can be removed from a plan.
+//! Each is complete in itself: it logs in, and prepares its own leases and keys, or a model predicts it in any state. So
+//! any can be removed from a plan.
+
+pub(crate) mod contest;
+pub(crate) mod tenant;
 
 use mettle_checker::access::LOCK_SLOT;
 use mettle_scenarios::plan::Plan;
@@ -9,6 +13,7 @@ use mettle_scenarios::time::MILLISECOND;
 use serde::{Deserialize, Serialize};
 
 use crate::stream::{Stream, Streams};
+use tenant::{Edit, Query, ROOT_ROLE};
 
 /// Number of users. User n begins with role n, and may get the shared role, whose number is [`USERS`].
 pub(crate) const USERS: u8 = 3;
@@ -97,6 +102,25 @@ pub(crate) enum Action {
         campaign: bool,
         retries: bool,
     },
+    /// Disables authentication for this long.
+    Disable {
+        ms: u16,
+    },
+    /// Leaves a token unused until it has expired, if the run lasts that long.
+    LetExpire,
+    /// Calls the JSON gateway with root's certificate.
+    GatewayCertificate,
+    /// Changes a user or a role of the tenant. `then` follows at once, and grants the role again. With `reuses_range`,
+    /// the change concerns a range that the role already has.
+    Edit {
+        edit: Edit,
+        role: u8,
+        then: Option<Edit>,
+        reuses_range: bool,
+    },
+    InvalidEdit(u8),
+    Query(Query),
+    Contest(contest::Move),
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -109,6 +133,19 @@ pub(crate) enum LeaseCall {
 }
 
 impl Action {
+    /// Returns whether the exact result is predicted. That relies on Mettle's guarantees, and on the simulator's events.
+    pub(crate) fn is_modelled(self) -> bool {
+        matches!(
+            self,
+            Self::LetExpire
+                | Self::GatewayCertificate
+                | Self::Edit { .. }
+                | Self::InvalidEdit(_)
+                | Self::Query(_)
+                | Self::Contest(_)
+        )
+    }
+
     fn needs_user(self) -> bool {
         matches!(
             self,
@@ -132,6 +169,20 @@ impl Operation {
                 slot < LOCK_SLOT
             }
             Action::Permit { slot, .. } => slot <= LOCK_SLOT,
+            Action::Edit { edit, role, then, .. } => {
+                let roles =
+                    ROOT_ROLE + u8::from(matches!(edit, Edit::GrantRole | Edit::RevokeRole));
+                role < roles
+                    && matches!(
+                        (edit, then),
+                        (_, None)
+                            | (Edit::DeleteRole, Some(Edit::AddRole))
+                            | (
+                                Edit::DeleteUser,
+                                Some(Edit::AddUser | Edit::AddUserWithoutPassword)
+                            )
+                    )
+            }
             action => it.user.is_some() || !action.needs_user(),
         };
         let is_valid =
@@ -158,6 +209,15 @@ const LANES: [Lane; 11] = [
     (|_| Action::Reconnect { ms: 4000 }, 1),
 ];
 
+/// Further clients of a simulated run, each with the number of runs in four that have it.
+const OPTIONAL_LANES: [(Lane, u64); 5] = [
+    ((tenant::action, 300), 3),
+    ((contest::action, 300), 3),
+    ((|it| Action::Disable { ms: it.below(600) as u16 }, 6000), 1),
+    ((|_| Action::LetExpire, 4000), 4),
+    ((|_| Action::GatewayCertificate, 8000), 2),
+];
+
 /// Draws all steps of a run. They depend on nothing that happens in it, so a recording replays exactly.
 pub(crate) fn draw(plan: &Plan, streams: Streams) -> Vec<Step> {
     let step = |client, ordinal, at_ns, stream: &mut Stream, action: Action| {
@@ -181,7 +241,10 @@ pub(crate) fn draw(plan: &Plan, streams: Streams) -> Vec<Step> {
         begin_ns += stream.below(plan.duration_ns * 2 / 5 + 1);
         steps.push(step(Step::ACCESS_CLIENTS.start, 1, begin_ns, &mut stream, Action::SetUp));
     }
-    for (client, (draw, pause_ms)) in Step::ACCESS_CLIENTS.zip(LANES) {
+    let optional =
+        OPTIONAL_LANES.map(|(lane, runs)| (cfg!(madsim) && stream.below(4) < runs).then_some(lane));
+    for (client, lane) in Step::ACCESS_CLIENTS.zip(LANES.map(Some).into_iter().chain(optional)) {
+        let Some((draw, pause_ms)) = lane else { continue };
         let (mut stream, mut at_ns) = (streams.open("access", client.into(), 0), begin_ns);
         for ordinal in 2.. {
             at_ns += stream.below(pause_ms * MILLISECOND);
@@ -193,6 +256,7 @@ pub(crate) fn draw(plan: &Plan, streams: Streams) -> Vec<Step> {
             if let Action::Watch { ms, .. }
             | Action::Observe { ms }
             | Action::Reconnect { ms }
+            | Action::Disable { ms }
             | Action::Lock { hold_ms: ms, .. } = action
             {
                 at_ns += u64::from(ms) * MILLISECOND;

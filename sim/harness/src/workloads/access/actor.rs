@@ -14,10 +14,9 @@ use mettle_scenarios::time::MILLISECOND;
 use tonic::Status;
 
 use crate::accounts::{is_denial, password};
-use crate::client::{Client, Credentials, Transport};
+use crate::client::{Client, Credentials};
 use crate::host::ClientNumber;
 use crate::member::Member;
-use crate::model::Impairment;
 use crate::run_context::RunContext;
 use crate::traffic::access::USERS;
 use crate::traffic::build;
@@ -51,6 +50,7 @@ pub(super) struct Shared {
     /// Each user's token, and the password version that it was issued for.
     tokens: BTreeMap<u8, (HeaderValue, u32)>,
     serial: i64,
+    tenants: u64,
 }
 
 pub(super) struct Actor {
@@ -61,6 +61,8 @@ pub(super) struct Actor {
     pub(super) user: Option<u8>,
     pub(super) deadline_ns: u64,
     pub(super) epoch: usize,
+    /// Whether authentication may be disabled later, so that a delayed call could be allowed after all.
+    pub(super) may_disable: bool,
     is_root: bool,
     /// The password version of the token in use.
     password: u32,
@@ -77,6 +79,7 @@ impl Actor {
             user: None,
             deadline_ns: run.plan.traffic.deadline_ns,
             epoch: run.model().epoch().unwrap_or(0),
+            may_disable: false,
             is_root: true,
             password: 0,
             shared: Arc::default(),
@@ -85,7 +88,12 @@ impl Actor {
 
     /// Returns an actor that calls the same member as root.
     pub(super) fn root(&self) -> Actor {
-        Actor { member: self.member, shared: self.shared.clone(), ..Actor::new(&self.run) }
+        Actor {
+            member: self.member,
+            may_disable: self.may_disable,
+            shared: self.shared.clone(),
+            ..Actor::new(&self.run)
+        }
     }
 
     /// Returns a second actor with the same identity and route.
@@ -100,11 +108,7 @@ impl Actor {
 
     /// Returns an actor on a host without a certificate, which may use the proxy.
     pub(super) fn on(&self, host: ClientNumber) -> Actor {
-        Actor {
-            client: self.run.workload_client(host).using(Transport::Grpc),
-            is_root: false,
-            ..self.root()
-        }
+        Actor { client: self.run.workload_client(host), is_root: false, ..self.root() }
     }
 
     pub(super) fn shared(&self) -> MutexGuard<'_, Shared> {
@@ -148,6 +152,12 @@ impl Actor {
         let mut shared = self.shared();
         shared.serial += 1;
         (0xa00 + self.epoch as i64) << 24 | shared.serial
+    }
+
+    pub(super) fn next_tenant(&self) -> u64 {
+        let mut shared = self.shared();
+        shared.tenants += 1;
+        shared.tenants
     }
 
     /// Makes a call of the history.
@@ -238,6 +248,15 @@ impl Actor {
     fn record<T>(&self, topic: Topic, attempt: Attempt, result: &Result<T, Status>) {
         let outcome = match result {
             Ok(_) => "allowed",
+            // A call that began while authentication was disabled has no user, whatever its token.
+            Err(status)
+                if status.message().ends_with("user name is empty")
+                    && self.may_disable
+                    && self.user.is_some()
+                    && !self.is_enforced_since(attempt.since_ns) =>
+            {
+                return;
+            }
             Err(status) if is_denial(status.message()) => "denied",
             Err(_) => return,
         };
@@ -293,31 +312,5 @@ impl Actor {
     pub(super) async fn current_since(&self, before: Option<(u64, Dial)>) -> u64 {
         let Some((at_ns, dial)) = before.filter(|_| !self.client.is_indirect()) else { return 0 };
         if self.catch_up().await.is_some_and(|after| after.1 == dial) { at_ns } else { 0 }
-    }
-
-    /// Returns when the member's latest process had read its WAL (ns). Real processes do not report that.
-    #[cfg_attr(
-        not(madsim),
-        allow(unused_variables, clippy::unused_self, reason = "only simulated runs use it")
-    )]
-    pub(super) fn started_ns(&self, member: Member) -> u64 {
-        #[cfg(madsim)]
-        return std::iter::successors(Some(0), |ns| self.run.observer.read_since(member, ns + 1))
-            .last()
-            .unwrap_or(0);
-        #[cfg(not(madsim))]
-        0
-    }
-
-    /// Returns whether no fault has been active, and `member` has not restarted, since `since_ns`.
-    pub(super) fn is_undisturbed(&self, member: Member, since_ns: u64) -> bool {
-        use Impairment::{ClockDrift, CorruptAlarm, Displaced, NoSpace, SlowDisk, Stalled};
-        let kinds = [Stalled, ClockDrift, SlowDisk, NoSpace, CorruptAlarm, Displaced];
-        cfg!(madsim)
-            && self.started_ns(member) < since_ns
-            && !self.run.model().is_impaired(member, &[Impairment::Targeted], since_ns)
-            && !self.run.model().is_any_impaired(&kinds, since_ns)
-            && self.run.ledger.exemptions().iter().all(|it| it.interval.end < since_ns)
-            && self.run.ledger.spans().iter().all(|it| it.end_ns.unwrap_or(it.start_ns) < since_ns)
     }
 }

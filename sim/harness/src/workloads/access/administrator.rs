@@ -62,7 +62,9 @@ impl Step {
 
 impl Actor {
     /// Creates the users and roles, and enables authentication. Fails if the traffic ends first.
-    pub(super) async fn set_up(&mut self) -> Result<(), Status> {
+    ///
+    /// With `enables_early`, it also tries to enable authentication before root exists, and before root has its role.
+    pub(super) async fn set_up(&mut self, enables_early: bool) -> Result<(), Status> {
         if self.run.recorder.accounts().may_be_enabled() {
             let inherited =
                 Change { setting: Setting::Enabled, value: 1, call_ns: 0, return_ns: None };
@@ -87,6 +89,10 @@ impl Actor {
                 );
             }
         }
+        if enables_early {
+            granted.retain(|it| !matches!(it, Step::GrantOwnRole(ROOT)));
+            self.enable_early("root user does not exist").await?;
+        }
         // Once authentication is on, concurrent changes make each other retry, up to eight times.
         for steps in added.chunks(7).chain(granted.chunks(7)) {
             self.find_member().await?;
@@ -97,6 +103,25 @@ impl Actor {
             .await?;
         }
         self.run.recorder.accounts().enabling();
+        if enables_early {
+            self.enable_early("root user does not have root role").await?;
+            self.complete(Step::GrantOwnRole(ROOT)).await?;
+        }
+        self.enable().await
+    }
+
+    async fn enable_early(&mut self, expected: &str) -> Result<(), Status> {
+        self.find_member().await?;
+        let result = self.try_once(Step::Set(Setting::Enabled, 1)).await;
+        let error = result.as_ref().map_or_else(Status::message, |_| "OK");
+        if result.is_ok() || error.contains("root user") {
+            let reason = format!("an early AuthEnable returned {error:?}; expected {expected:?}");
+            self.run.verify(checks::AUTH_RESPONSE, error.ends_with(expected), reason);
+        }
+        Ok(())
+    }
+
+    async fn enable(&mut self) -> Result<(), Status> {
         self.in_order(&[Step::Set(Setting::Enabled, 1)]).await?;
         self.run.recorder.accounts().root.renew();
         self.run.recorder.accounts().app.renew();
@@ -116,6 +141,12 @@ impl Actor {
             )],
             Action::SharedRole(has) => {
                 vec![Step::Set(Setting::Role { user, role: USERS }, has.into())]
+            }
+            Action::Disable { ms } => {
+                self.find_member().await?;
+                self.in_order(&[Step::Set(Setting::Enabled, 0)]).await?;
+                self.run.sleep_until(self.after(ms)).await;
+                return self.enable().await;
             }
             Action::ChangePassword => vec![Step::Set(Setting::Password { user }, password)],
             Action::ReplaceUser => {
@@ -175,7 +206,10 @@ impl Actor {
         let change = |(setting, value)| Change { setting, value, call_ns, return_ns: None };
         let sent: Vec<Change> = step.changes().into_iter().map(change).collect();
         run.recorder.access(|it| it.changes.extend(&sent));
-        let result = match self.send_step(step).await {
+        run.recorder.accounts().changes().begin();
+        let result = self.send_step(step).await;
+        run.recorder.accounts().changes().end(self.now_ns(), &result);
+        let result = match result {
             Err(status) if step.is_redundant(status.message()) => Ok(None),
             result => result,
         };
@@ -190,6 +224,7 @@ impl Actor {
         }
         if result.as_ref().is_err_and(never_sent)
             || is_stale_token(error)
+            || error.contains("root user")
             || error.ends_with("too many requests")
         {
             run.recorder.access(|it| it.changes.retain(|it| !sent.contains(it)));
@@ -237,6 +272,7 @@ impl Actor {
             ),
             Step::DeleteUser(it) => send!(user_delete, pb::AuthUserDeleteRequest { name: u(it) }),
             Step::DeleteRole(it) => send!(role_delete, pb::AuthRoleDeleteRequest { role: r(it) }),
+            Step::Set(Setting::Enabled, 0) => send!(auth_disable, pb::AuthDisableRequest {}),
             Step::Set(Setting::Enabled, _) => send!(auth_enable, pb::AuthEnableRequest {}),
             Step::Set(Setting::Permission { role, slot }, 0) => {
                 let [key, range_end] = slot_range(slot).map(Into::into);

@@ -179,8 +179,7 @@ impl Actor {
                 ended = retry, if retries => return ended.map(drop),
                 queued = read => queued?,
             };
-            // A member repeats a rejected deletion after an election timeout.
-            let (left_ns, limit_ms) = (self.now_ns(), 2 * self.run.plan.cluster.election_ms + 500);
+            let (left_ns, limit_ms) = (self.now_ns(), self.patience_ns() / MILLISECOND);
             while queued.as_ref().is_some_and(|it| it.version > i64::from(retries)) {
                 self.client.pause(200 * MILLISECOND).await;
                 let waited_ms = (self.now_ns() - left_ns) / MILLISECOND;

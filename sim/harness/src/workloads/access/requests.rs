@@ -4,10 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use futures_util::future::join;
 use mettle_api::etcdserverpb as pb;
-use mettle_api::etcdserverpb::auth_client::AuthClient;
 use mettle_api::etcdserverpb::cluster_client::ClusterClient;
-use mettle_api::etcdserverpb::kv_client::KvClient;
-use mettle_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use mettle_checker::access::Need::{Admin, Read, Write};
 use mettle_checker::access::{LOCK_SLOT, slot_range};
 use mettle_checker::display;
@@ -19,7 +16,7 @@ use mettle_scenarios::time::MILLISECOND;
 use tonic::Status;
 
 use super::actor::{Actor, call};
-use crate::accounts::{ROOT, password};
+use super::admin_calls::has_effect;
 use crate::client::{Credentials, WatchSession};
 use crate::traffic::access::{Action, LeaseCall};
 use crate::traffic::build;
@@ -40,7 +37,7 @@ pub(super) fn if_created(key: &str, revision: i64, op: RequestOp) -> TxnRequest 
     TxnRequest { compare, success: vec![op], failure: vec![] }
 }
 
-fn describe(request: &Request) -> String {
+pub(super) fn describe(request: &Request) -> String {
     let text = display::describe(&Record::called(0, 0, 0, 0, request.clone()));
     text.rsplit_once(" by ").map_or(&*text, |(request, _)| request).replace(" on stream 0", "")
 }
@@ -193,47 +190,13 @@ impl Actor {
         self.decided("member list", vec![], since_ns, result).map(drop)
     }
 
-    /// Makes a call that only root may make, and that would change nothing.
+    /// Makes a call that only root may make.
     pub(super) async fn act_as_root(&self, number: u8) -> Result<(), Status> {
-        /// Why such a call fails once it is authorized.
-        const FUTILE: [&str; 4] = [
-            "role name not found",
-            "member not found",
-            "future revision",
-            "invalid auth management",
-        ];
-        macro_rules! send {
-            ($client:ident.$method:ident, $request:expr) => {
-                (stringify!($method), call!(self, $client.$method, $request).map(drop))
-            };
+        if self.may_disable && has_effect(number) {
+            return Ok(());
         }
-        // The user exists, because "user name not found" is also how a deleted caller is denied.
-        let (name, role, before) = (ROOT.to_owned(), "absent".to_owned(), self.catch_up().await);
-        let (what, result) = match number {
-            0 => send!(MaintenanceClient.hash, pb::HashRequest {}),
-            1 => send!(MaintenanceClient.hash_kv, pb::HashKvRequest::default()),
-            2 => send!(
-                KvClient.compact,
-                pb::CompactionRequest { revision: i64::MAX, physical: false }
-            ),
-            3 => send!(ClusterClient.member_remove, pb::MemberRemoveRequest { id: 1 }),
-            4 => {
-                send!(AuthClient.user_grant_role, pb::AuthUserGrantRoleRequest { user: name, role })
-            }
-            5 => send!(AuthClient.user_get, pb::AuthUserGetRequest { name }),
-            6 => send!(AuthClient.user_list, pb::AuthUserListRequest {}),
-            7 => send!(AuthClient.user_delete, pb::AuthUserDeleteRequest { name }),
-            8 => send!(AuthClient.role_get, pb::AuthRoleGetRequest { role }),
-            9 => send!(AuthClient.role_list, pb::AuthRoleListRequest {}),
-            10 => send!(AuthClient.role_delete, pb::AuthRoleDeleteRequest { role }),
-            _ => {
-                let (password, hashed_password) = (password(0), String::new());
-                let request = pb::AuthUserChangePasswordRequest { name, password, hashed_password };
-                send!(AuthClient.user_change_password, request)
-            }
-        };
-        let is_futile = |status: &Status| FUTILE.iter().any(|it| status.message().ends_with(it));
-        let result = result.or_else(|it| if is_futile(&it) { Ok(()) } else { Err(it) });
+        let before = self.catch_up().await;
+        let (what, result) = self.administer(number).await;
         self.decided(what, vec![Admin], self.current_since(before).await, result)
     }
 }
