@@ -180,6 +180,7 @@ fn noticed_late(
         records.iter().find(|it| {
             matches!((&it.request, &it.response), (Request::WatchEnd(_), Some(Response::Error(_))))
                 && noticed.contains(&it.call_ns)
+                && it.member == u64::from(member)
         })?;
         let cause = exemptions.iter().find(|Exemption { interval, .. }| {
             interval.start < unread.end && unread.start < interval.end.saturating_add(margin_ns)

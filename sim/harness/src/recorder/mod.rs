@@ -219,10 +219,12 @@ impl Recorder {
         state.in_flight = state.in_flight.saturating_sub(1);
         state.calls.entry(id).or_default().ended_ns = now_ns;
         let called = state.records[id as usize].clone();
-        if let CallResult::Answered(response) = ending
-            && state.is_current(called.process, |(first, _)| id >= first)
-        {
-            state.revisions.on_response(response);
+        if state.is_current(called.process, |(first, _)| id >= first) {
+            match ending {
+                CallResult::Answered(response) => state.revisions.on_response(response),
+                CallResult::Refused(error) => state.revisions.on_error(&called.request, error),
+                CallResult::NeverSent(_) => {}
+            }
         }
         state.records[id as usize] = match ending {
             CallResult::Answered(response) => called.ok(now_ns, response.clone()),

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use mettle_checker::history::{EventType, Request, Response, WatchResponse};
+use mettle_checker::history::{EventType, Request, Response, RpcError, WatchResponse};
 use mettle_scenarios::Plan;
 
 use super::Recorder;
@@ -17,6 +17,8 @@ pub(super) struct RevisionTracker {
     revision: i64,
     /// Highest revision that may have been compacted.
     compacted: i64,
+    /// Highest compact revision that a rejected read or a cancelled watch implies.
+    reported_compaction: i64,
     /// Number of requests that may have created a revision.
     writes: i64,
     /// Revisions in which a watcher saw a delete event.
@@ -51,9 +53,20 @@ impl RevisionTracker {
         self.revision = self.revision.max(revision);
     }
 
-    /// Updates the highest revision and the known deletes from a watch response.
+    /// Notes the compaction that a rejected read implies.
+    pub(super) fn on_error(&mut self, request: &Request, error: &RpcError) {
+        if let Request::Range(range) = request
+            && error.message.ends_with("required revision has been compacted")
+        {
+            self.reported_compaction =
+                self.reported_compaction.max(range.revision.saturating_add(1));
+        }
+    }
+
+    /// Updates the revisions and the known deletes from a watch response.
     pub(super) fn on_watch_response(&mut self, response: &WatchResponse) {
         self.revision = self.revision.max(response.header.revision);
+        self.reported_compaction = self.reported_compaction.max(response.compact_revision);
         let deletions = response.events.iter().filter(|event| event.kind == EventType::Delete);
         self.deletions.extend(deletions.map(|event| event.kv.mod_revision));
     }
@@ -105,6 +118,11 @@ impl Recorder {
     /// Returns the highest revision that may have been compacted.
     pub fn compacted(&self) -> i64 {
         self.state().revisions.compacted
+    }
+
+    /// Returns the highest compact revision that a rejected read or a cancelled watch implies.
+    pub(crate) fn reported_compaction(&self) -> i64 {
+        self.state().revisions.reported_compaction
     }
 
     /// Records that auto-compaction may have removed the revisions before `revision`.

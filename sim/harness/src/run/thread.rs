@@ -283,7 +283,7 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
         describe_members(run, &mut outcome);
         outcome.facts = run.observer.take_facts();
         if let Some(kept_ns) = retention::kept_ns(plan) {
-            retention::tell(run, kept_ns, &mut outcome);
+            retention::record_compactions(run, kept_ns, &mut outcome);
         }
     }
     outcome.trace = trace.take_lines();

@@ -47,12 +47,26 @@ async fn watch(run: RunContext) {
         let member = known[turn % known.len()];
         client.pause(kept_ns / POLLS).await;
         let sent_ns = client.now_ns();
+        let (reported, incarnation) =
+            (run.recorder.reported_compaction(), run.cluster.life(member));
         // Listing alarms needs a quorum, so the header's revision includes all writes committed before `sent_ns`.
         let alarms = client.alarm(member, AlarmAction::Get, AlarmType::Nospace, 0, SECOND).await;
-        if let Some(header) = alarms.ok().and_then(|answer| answer.header) {
+        let header = alarms.ok().and_then(|answer| answer.header);
+        if let Some(header) = header {
             samples.push((sent_ns, header.revision));
         }
         let hashed = client.hash_kv(member, 0, SECOND).await;
+        // The history does not say when members compacted, so its checks accept any "compacted" response.
+        if let Ok(actual) = hashed.as_ref().map(|it| it.compact_revision)
+            && header.is_some()
+            && reported > 0
+            && incarnation == run.cluster.life(member)
+        {
+            let reason = format!(
+                "a client was told that the revisions before {reported} are compacted, but {member} later had compact revision {actual}"
+            );
+            run.verify(checks::RETENTION_KEPT, reported <= actual, reason);
+        }
         let Some(kept) = kept_from(&samples, kept_ns, client.now_ns()) else { continue };
         run.recorder.forgets_before(kept);
         // A member with a fast clock compacts early.
@@ -103,7 +117,7 @@ pub(crate) async fn forgets(run: RunContext, kept_ns: u64) {
 
 /// Adds the automatic compactions to the history as calls with an unknown outcome: one for each compact revision that a
 /// watcher was cancelled with, and one for the final revision of each epoch.
-pub(crate) fn tell(run: &RunContext, kept_ns: u64, outcome: &mut Outcome) {
+pub(crate) fn record_compactions(run: &RunContext, kept_ns: u64, outcome: &mut Outcome) {
     let ended = run.model().epochs().into_iter().filter(|it| it.ended_ns.is_some());
     let last = ended.filter_map(|epoch| {
         let records = epoch.records(&outcome.records);
