@@ -24,6 +24,7 @@ mod secrets;
 #[cfg(not(madsim))]
 mod security;
 
+pub use bounds::visit_bounds;
 #[cfg(not(madsim))]
 pub(crate) use command_line::takes_value;
 pub use command_line::{ParsedFlags, StartError, read};

@@ -275,5 +275,18 @@ macro_rules! threshold {
     }};
 }
 
+/// Reports to the simulator that a limit takes effect: `at_limit!("bound-reads-bytes", permit.is_none())`.
+///
+/// The name is that of the flag or constant. A site reports once per run, and a normal build evaluates nothing.
+macro_rules! at_limit {
+    ($name:literal, $is_reached:expr) => {
+        if cfg!(madsim) && $is_reached {
+            static REPORTED: std::sync::Once = std::sync::Once::new();
+            REPORTED.call_once(|| $crate::probe::reached(concat!("limit ", $name)));
+        }
+    };
+}
+pub(crate) use at_limit;
+
 #[cfg(test)]
 mod tests;

@@ -142,7 +142,16 @@ const SERVICES: [&str; 11] = [
 /// Returns the coverage probe name of every error that a member can return to clients.
 pub fn refusal_probes() -> impl Iterator<Item = &'static str> {
     let texts = Refusal::ALL.map(|refusal| refusal.code_and_text().1);
-    texts.into_iter().chain(ProtocolError::probes()).chain(transport::REFUSAL_PROBES)
+    texts
+        .into_iter()
+        .chain(ProtocolError::probes())
+        .chain(transport::REFUSAL_PROBES)
+        .chain(access_refusal_probes())
+}
+
+/// Returns those of [`refusal_probes`] that stand for the errors of access control and of an arbiter.
+pub fn access_refusal_probes() -> impl Iterator<Item = &'static str> {
+    status::ACCESS_REFUSALS.iter().map(|refusal| refusal.code_and_text().1)
 }
 
 /// Returns the path of every client method. Each is also a coverage probe, hit on the method's first call.

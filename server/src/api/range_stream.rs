@@ -79,6 +79,7 @@ impl RangeCursor {
         let revision = *self.revision.get_or_insert(found.revision);
         found.count = *self.count.get_or_insert(found.count);
         let mut piece = found.under(header(&self.node, revision));
+        crate::probe::at_limit!("bound-response-bytes", rest.is_some());
         if rest.is_some() {
             piece = pb::RangeResponse { kvs: piece.kvs, ..pb::RangeResponse::default() };
         }

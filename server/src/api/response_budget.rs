@@ -43,6 +43,10 @@ impl ResponsePermit {
     /// # Errors
     /// Returns [`Refusal::TooManyRequests`] if the memory does not become available within the request timeout.
     pub(super) async fn wait(node: &Handle, bytes: u64) -> Result<ResponsePermit, Refusal> {
+        crate::probe::at_limit!(
+            "bound-answers-bytes",
+            bytes > (node.answers().bytes_max() - node.answers().taken_bytes()) as u64
+        );
         let share = node.answers().wait(usize::try_from(bytes).unwrap_or(usize::MAX));
         let share = timeout(&*node.platform().clock, node.request_timeout(), share).await;
         let share = share.map_err(|_| Refusal::TooManyRequests)?;

@@ -239,6 +239,31 @@ impl Refusal {
     }
 }
 
+/// The errors that [`Refusal::ALL`] leaves out.
+pub(super) const ACCESS_REFUSALS: [Refusal; 21] = [
+    Refusal::Arbiter,
+    Refusal::Auth(AuthError::UserEmpty),
+    Refusal::Auth(AuthError::RoleEmpty),
+    Refusal::Auth(AuthError::AuthFailed),
+    Refusal::Auth(AuthError::PermissionNotGiven),
+    Refusal::Auth(AuthError::InvalidManagement),
+    Refusal::Auth(AuthError::OldRevision),
+    Refusal::Auth(AuthError::NoRootUser),
+    Refusal::Auth(AuthError::NoRootRole),
+    Refusal::Auth(AuthError::UserExists),
+    Refusal::Auth(AuthError::UserNotFound),
+    Refusal::Auth(AuthError::RoleExists),
+    Refusal::Auth(AuthError::RoleNotFound),
+    Refusal::Auth(AuthError::RoleNotGranted),
+    Refusal::Auth(AuthError::PermissionNotGranted),
+    Refusal::Auth(AuthError::Denied),
+    Refusal::Auth(AuthError::InvalidToken),
+    Refusal::Auth(AuthError::NoPassword),
+    Refusal::Auth(AuthError::LongPassword),
+    Refusal::Auth(AuthError::NotCapable),
+    Refusal::Auth(AuthError::CannotSign),
+];
+
 const fn auth_code(error: AuthError) -> Code {
     match error {
         AuthError::UserEmpty
@@ -276,9 +301,7 @@ impl From<Refusal> for Status {
     /// Also hits a coverage probe named after the text, so that a simulator sweep can report errors never returned.
     fn from(refusal: Refusal) -> Status {
         let (code, text) = refusal.code_and_text();
-        if !matches!(refusal, Refusal::Auth(_) | Refusal::Arbiter) {
-            probe::reached(text);
-        }
+        probe::reached(text);
         Status::new(code, text)
     }
 }

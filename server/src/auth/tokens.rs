@@ -79,6 +79,7 @@ impl Tokens {
     pub(super) fn with(&self, index: u64, login: &Login) -> Tokens {
         let mut next = self.clone();
         if self.logins.len() >= crate::threshold!(TOKENS_MAX, 2) {
+            crate::probe::at_limit!("TOKENS_MAX", true);
             let mut count_and_oldest = BTreeMap::new();
             for (&index, login) in &self.logins {
                 count_and_oldest.entry(&login.user).or_insert((0_usize, index)).0 += 1;

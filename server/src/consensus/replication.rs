@@ -229,6 +229,10 @@ impl Core {
                 return;
             };
             let mut entries = self.log.slice(follower.next, self.config.append_bytes_max);
+            crate::probe::at_limit!(
+                "bound-append-bytes",
+                entries.last().is_some_and(|it| it.index < self.log.stable())
+            );
             if !remembers {
                 // A newly promoted voter that has not learned of its promotion never campaigns. If it had entries that
                 // this leader then lost in a crash, it would also deny this member its vote, and no leader could be

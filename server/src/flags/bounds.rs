@@ -1,5 +1,7 @@
 //! The `--bound-*` flags, which set a member's resource limits. etcd does not have them.
 
+use std::ops::RangeInclusive;
+
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 
 use super::FlagError;
@@ -28,6 +30,16 @@ const MUST_FIT_A_REQUEST: [(&str, &str); 2] = [
 
 /// The minimum size of the ballast (disk space reserved for when the disk fills up), in state file segments.
 const BALLAST_SEGMENTS: usize = 2;
+
+/// Calls `visit` for each `--bound-*` flag, with its name, the values that it accepts, and its field of `limits`.
+pub fn visit_bounds(
+    limits: &mut Limits,
+    mut visit: impl FnMut(&'static str, RangeInclusive<usize>, &mut usize),
+) {
+    for bound in BOUNDS {
+        visit(bound.flag, bound.takes.clone(), (bound.field)(limits));
+    }
+}
 
 /// The limit flags that were set, with their values.
 #[derive(Clone, Debug, Default)]

@@ -178,7 +178,9 @@ impl EventBuffer {
     }
 
     fn is_full(&self) -> bool {
-        self.bytes >= crate::threshold!(SCAN_BYTES_MAX, 256)
+        let is_full = self.bytes >= crate::threshold!(SCAN_BYTES_MAX, 256);
+        crate::probe::at_limit!("SCAN_BYTES_MAX", is_full);
+        is_full
     }
 
     fn add(&mut self, revision: i64, event: Event) {

@@ -31,7 +31,8 @@ impl PrunedChecksums {
     /// Adds the changes pruned in one step. Returns `None` if the total size exceeds [`FORGOTTEN_BYTES_MAX`].
     pub(super) fn with(mut self, gone: &[IndexEntry]) -> Option<PrunedChecksums> {
         self.bytes += gone.len() * size_of::<Checksum>();
-        if self.bytes > FORGOTTEN_BYTES_MAX {
+        if self.bytes > crate::threshold!(FORGOTTEN_BYTES_MAX, 96) {
+            crate::probe::at_limit!("FORGOTTEN_BYTES_MAX", true);
             return None;
         }
         self.steps.push(gone.iter().map(|entry| (entry.revision, entry.crc)).collect());

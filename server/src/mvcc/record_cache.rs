@@ -55,6 +55,10 @@ impl RecordCache {
     }
 
     pub(crate) fn keep(&self, revision: Revision, record: Record) {
+        crate::probe::at_limit!(
+            "bound-values-bytes",
+            self.0.weight() + Weight.weight(&revision, &record) > self.0.capacity()
+        );
         self.0.insert(revision, record);
     }
 }

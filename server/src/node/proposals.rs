@@ -83,6 +83,7 @@ impl Proposals {
         let is_full = self.is_leaderless && self.idle >= self.waiting_max
             || self.bytes + draft.size() > PROPOSALS_BYTES_MAX;
         if is_full || span >= WINDOW {
+            crate::probe::at_limit!("bound-waiting-proposals", self.idle >= self.waiting_max);
             probe!("proposal refused, too many wait");
             let _ = reply.send(Err(NodeError::TooManyRequests));
             return;

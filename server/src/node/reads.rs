@@ -64,6 +64,7 @@ impl Reads {
     /// Queues a read for the next round, or rejects it if too many are pending.
     pub fn join(&mut self, waiter: ReadWaiter) {
         if self.waiting >= self.waiting_max {
+            crate::probe::at_limit!("bound-waiting-reads", true);
             let _ = waiter.send(Err(NodeError::TooManyRequests));
             return;
         }

@@ -37,6 +37,8 @@ impl Outbox {
     /// Returns whether a message of `bytes` bytes would be accepted.
     pub(super) fn has_capacity(&self, bytes: usize) -> bool {
         let waiting = self.waiting_bytes();
+        crate::probe::at_limit!("bound-outbox-messages", self.messages.capacity() == 0);
+        crate::probe::at_limit!("bound-outbox-bytes", waiting + bytes > self.bytes_max);
         self.messages.capacity() > 0 && (waiting == 0 || waiting + bytes <= self.bytes_max)
     }
 

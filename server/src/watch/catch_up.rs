@@ -128,6 +128,7 @@ impl PendingReads {
                 ranges.remove(0);
                 continue;
             };
+            crate::probe::at_limit!("bound-watch-scan-changes", history.next <= upto);
             let served = ranges.partition_point(|behind| behind.next < history.next).max(1);
             bytes += history_bytes(&history);
             found.push((history, ranges.drain(..served).collect()));
@@ -239,6 +240,10 @@ impl Hub {
             .filter(|name| self.streams[&name.0].has_capacity(&self.limits))
             .take(self.limits.sync_watchers)
             .collect();
+        crate::probe::at_limit!(
+            "bound-watch-sync-watchers",
+            turn.len() == self.limits.sync_watchers
+        );
         self.last_served = turn.last().copied();
         turn
     }

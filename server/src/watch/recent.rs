@@ -16,6 +16,7 @@ impl RecentChanges {
     pub(crate) fn push(&mut self, changes: SharedChanges, bytes_max: usize) {
         self.bytes += bytes(&changes);
         self.changes.push_back(changes);
+        crate::probe::at_limit!("bound-watch-recent-bytes", self.bytes > bytes_max);
         while self.bytes > bytes_max {
             let Some(oldest) = self.changes.pop_front() else { break };
             self.bytes -= bytes(&oldest);

@@ -59,6 +59,14 @@ impl Stream {
         if self.is_hub_full(limits) {
             return self.wants_more && self.outbox.is_empty();
         }
+        crate::probe::at_limit!(
+            "bound-watch-stream-responses",
+            self.outbox.len() >= limits.outbox_responses
+        );
+        crate::probe::at_limit!(
+            "bound-watch-stream-bytes",
+            self.outbox_bytes >= limits.outbox_bytes
+        );
         self.outbox.len() < limits.outbox_responses && self.outbox_bytes < limits.outbox_bytes
     }
 
@@ -159,6 +167,7 @@ impl Stream {
             bytes += more;
             piece.push(event);
         }
+        crate::probe::at_limit!("bound-watch-fragment-bytes", !pieces.is_empty());
         let last = pieces.len();
         for (index, events) in pieces.into_iter().chain([piece]).enumerate() {
             let fragment = index < last;

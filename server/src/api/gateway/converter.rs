@@ -24,7 +24,9 @@ impl<T: Send + 'static> Converter<T> {
     /// Starts converting a message of `bytes` bytes. [`Converter::poll_result`] returns the result.
     pub(super) fn start(&mut self, bytes: usize, convert: impl FnOnce() -> T + Send + 'static) {
         self.inline_bytes += bytes;
-        if self.inline_bytes <= crate::threshold!(JSON_INLINE_BYTES_MAX, 64) {
+        let is_inline = self.inline_bytes <= crate::threshold!(JSON_INLINE_BYTES_MAX, 64);
+        crate::probe::at_limit!("JSON_INLINE_BYTES_MAX", !is_inline);
+        if is_inline {
             self.running = Some(Box::pin(ready(convert())));
         } else {
             let disk = self.disk.clone();

@@ -82,6 +82,10 @@ impl Messages {
                 Direction::In { .. } => flag == COMPRESSED,
                 Direction::Out => length <= crate::threshold!(GZIP_BYTES_MAX, 128),
             };
+            crate::probe::at_limit!(
+                "GZIP_BYTES_MAX",
+                !is_changed && matches!(self.direction, Direction::Out)
+            );
             if is_changed {
                 return self.change(PREFIX_BYTES + length).await;
             }

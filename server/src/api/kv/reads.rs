@@ -33,7 +33,9 @@ impl Kv {
     /// Returns [`Refusal::TooManyRequests`] if the reads in flight have exhausted the budget.
     pub(super) fn admit_read(&self, request_bytes: usize) -> Result<BytePermit, Refusal> {
         let reads = &self.node.shared().reads;
-        reads.take(CALL_BYTES + request_bytes).ok_or(Refusal::TooManyRequests)
+        let permit = reads.take(CALL_BYTES + request_bytes);
+        crate::probe::at_limit!("bound-reads-bytes", permit.is_none());
+        permit.ok_or(Refusal::TooManyRequests)
     }
 
     /// Reads a range once memory for its response is available. Cached data is read inline, without a reader thread.
@@ -97,6 +99,7 @@ impl Kv {
         let (clock, revision) = (&self.node.platform().clock, self.node.store().revision());
         let pace = &self.node.shared().pace;
         let wait = pace.lock().expect("lock poisoned").wait(took, revision, clock.now());
+        crate::probe::at_limit!("bound-pages-percent", !wait.is_zero());
         if !wait.is_zero() {
             clock.sleep(wait).await;
         }

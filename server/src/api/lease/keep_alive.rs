@@ -53,6 +53,7 @@ impl KeepAliveBatcher {
                     batch.push(next);
                     shares.push(share);
                 }
+                crate::probe::at_limit!("PILE_MAX", batch.len() == PILE_MAX);
                 let all = join_all(batch.into_iter().map(&*answer));
                 *answered = all.await.into();
             }

@@ -13,6 +13,10 @@ use crate::peer::{ByteBudget, Closed, Inbox, Received};
 
 /// Wraps a client's proposal in an event, or rejects it if the inbox's budget for proposals is exhausted.
 pub(crate) fn proposed(allowance: &ByteBudget, proposal: Proposal) -> Result<Event, NodeError> {
+    crate::probe::at_limit!(
+        "bound-inbox-bytes",
+        allowance.taken_bytes() + proposal.draft.size() > allowance.bytes_max()
+    );
     let share = allowance.take(proposal.draft.size()).ok_or(NodeError::TooManyRequests)?;
     Ok(Event::Propose(proposal, share))
 }

@@ -21,6 +21,7 @@ impl BatchMerger {
     /// Adds `next`. If it cannot be merged, returns the previous batch and starts a new one.
     pub(crate) fn add(&mut self, next: AppendBatch) -> Option<AppendBatch> {
         let bytes: usize = next.entries.iter().map(Entry::size).sum();
+        crate::probe::at_limit!("bound-wal-batch-bytes", self.bytes + bytes > self.bytes_max);
         match &mut self.batch {
             Some(batch) if self.bytes + bytes <= self.bytes_max && follows(batch, &next) => {
                 batch.token = next.token;

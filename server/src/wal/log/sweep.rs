@@ -85,6 +85,7 @@ impl Wal {
             return Ok(None);
         }
         self.sweeps.is_in_progress = true;
+        crate::probe::at_limit!("bound-wal-spare-segments", self.spares.len() >= self.spares_max);
         let wants_spare = has_space && self.spares.len() < self.spares_max;
         Ok(Some(Sweep {
             disk: self.disk.clone(),

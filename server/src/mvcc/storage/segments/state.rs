@@ -139,6 +139,7 @@ impl State {
             draft.add(&outline?, sealed);
             left -= sealed.len() as u64;
             // A remainder of up to half a segment is added to the current segment.
+            crate::probe::at_limit!("bound-segment-bytes", draft.bytes() >= self.segment_bytes);
             if left == 0 || draft.bytes() >= self.segment_bytes && left > self.segment_bytes / 2 {
                 let alive = LiveRecords::all(draft.count(), draft.bytes());
                 let segment = Arc::new(draft.write(&*file, space)?);

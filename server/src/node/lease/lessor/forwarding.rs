@@ -22,10 +22,12 @@ async fn relay<F: Future<Output = usize>>(
 ) {
     let (mut calls, mut under_way, mut asks) = (FuturesUnordered::new(), 0, Vec::new());
     loop {
+        let has_room = under_way < crate::threshold!(RELAYED_MAX, 64);
+        crate::probe::at_limit!("RELAYED_MAX", !has_room);
         tokio::select! {
             biased;
             Some(count) = calls.next() => under_way -= count,
-            count = asked.recv_many(&mut asks, crate::threshold!(LEASE_QUESTIONS_MAX, 32)), if under_way < RELAYED_MAX => {
+            count = asked.recv_many(&mut asks, crate::threshold!(LEASE_QUESTIONS_MAX, 32)), if has_room => {
                 if count == 0 {
                     return;
                 }
