@@ -26,6 +26,12 @@ pub use epoch::Epoch;
 pub struct Context {
     /// The election timeout (ms).
     pub election_timeout_ms: u64,
+    /// `--max-txn-ops`, unless it is the default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_txn_ops: Option<usize>,
+    /// `--max-request-bytes`, unless it is the default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_request_bytes: Option<u64>,
     /// The time that fast clocks gained, by which a lease may expire early (ns).
     pub clock_gain_ns: u64,
     /// Whether a machine may have had several member ids.
@@ -122,6 +128,8 @@ impl Context {
             corrupt: given.corrupt || applies(self.corrupt_from_ns),
             replaced: given.replaced || self.replaced,
             every_grant: true,
+            max_txn_ops: self.max_txn_ops.unwrap_or(options.cluster.max_txn_ops),
+            max_request_bytes: self.max_request_bytes.unwrap_or(options.cluster.max_request_bytes),
             election_timeout_ms: self.election_timeout_ms,
             ..given
         }

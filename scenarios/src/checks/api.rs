@@ -43,6 +43,12 @@ checks! {
     MALFORMED_REJECTED: "api.malformed", Response, "malformed requests are refused";
     /// Each kind of invalid request gets its own error code and text.
     ERROR_SPECIFIC: "api.error_text", Response, "a wrong request gets its own refusal";
+    /// A write of exactly `--max-request-bytes` is accepted, one byte more is rejected, and a read has no such limit.
+    REQUEST_SIZE: "api.request_size", Response, "the request size limit is exact";
+    /// A lease is granted with the requested TTL, or with 1.5 election timeouts if that is longer.
+    GRANTED_TTL: "api.granted_ttl", Response, "a lease gets the requested or the minimum ttl";
+    /// A slow reader gets a complete range or snapshot of one revision, and a response to each keep-alive, in order.
+    SLOW_READER: "stream.slow_reader", Response, "a slow reader gets a complete response";
     /// Reads through the JSON gateway and with gzip are linearizable too.
     READ_FORMS: "api.read_forms", StaleRead, "a read is linearizable in every form";
     /// gRPC reflection lists the services that the member serves.

@@ -15,6 +15,7 @@ impl Swarm {
     /// Randomly omits operation types, and draws `evidence`, `compact_ahead` and `together`.
     pub fn mix(&self, traffic: &mut Traffic, sources: &impl Sources) {
         let weights = &mut traffic.weights;
+        let edge_cases = weights.has_edge_cases().then_some(weights.odd);
         for (weight, ordinal) in weights.each().into_iter().zip(0..) {
             if self.leaves_out(&mut sources.source("swarm operation", ordinal)) {
                 *weight = 0;
@@ -22,6 +23,12 @@ impl Swarm {
         }
         if weights.total() == 0 {
             *weights = OpWeights { put: 1, ..OpWeights::default() };
+        }
+        // Edge cases vary all other operations, so it takes two draws to leave them out.
+        if let Some(odd) = edge_cases
+            && !self.leaves_out(&mut sources.source("swarm edge cases", 0))
+        {
+            weights.odd = odd;
         }
         let coin = |purpose| sources.source(purpose, 0).between(0, 1) == 0;
         // Without `evidence` watchers, the checker has to search for the order of writes with unknown outcome. With too

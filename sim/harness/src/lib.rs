@@ -24,6 +24,7 @@ pub mod error;
 pub mod fault;
 pub mod fault_counters;
 pub mod invariant;
+pub mod limits;
 pub mod machine;
 mod model;
 pub mod observe;

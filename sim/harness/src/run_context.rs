@@ -13,7 +13,7 @@ use mettle_scenarios::plan::{Plan, PlannedFault};
 use mettle_scenarios::{checks, time::MILLISECOND};
 use tonic::Status;
 
-use crate::client::{self, Client, ClientEnv, Transport};
+use crate::client::{self, Client, ClientEnv, Dialect, Transport};
 #[cfg(madsim)]
 use crate::cluster::Cluster;
 use crate::custom::Custom;
@@ -68,6 +68,11 @@ impl RunContext {
     /// Returns the time on the global clock.
     pub(crate) fn now_ns(&self) -> u64 {
         self.environment.now_ns()
+    }
+
+    /// Returns whether clients add the edge cases that only the simulated Mettle is known to support.
+    pub(crate) fn has_edge_cases(&self) -> bool {
+        cfg!(madsim) && self.plan.traffic.weights.has_edge_cases() && self.custom.is_mettle()
     }
 
     pub(crate) fn election_ns(&self) -> u64 {
@@ -283,9 +288,18 @@ impl RunContext {
         let mut stream = self.environment.streams.open("client transport", number.get().into(), 0);
         let mut uses = |permille| cfg!(madsim) && stream.below(1000) < permille;
         let transport = match (uses(calls.json_permille), uses(calls.gzip_permille)) {
-            (true, _) => Transport::Json,
+            (true, _) => Transport::Json(Dialect::default()),
             (false, true) => Transport::Gzip,
             (false, false) => Transport::Grpc,
+        };
+        let transport = match transport {
+            Transport::Json(_) if self.has_edge_cases() => {
+                Transport::Json(Dialect::draw(&mut stream))
+            }
+            Transport::Gzip if self.has_edge_cases() && stream.below(2) == 0 => {
+                Transport::PartlyGzip
+            }
+            transport => transport,
         };
         self.client(number).using(transport)
     }
@@ -294,6 +308,7 @@ impl RunContext {
     pub fn client(&self, number: ClientNumber) -> Client {
         Client::new(self.client_env(number), number, self.plan.members, self.recorder.clone())
             .with_model(self.model().clone())
+            .with_edge_cases(self.has_edge_cases())
     }
 
     /// Boots the host for the client `number`.

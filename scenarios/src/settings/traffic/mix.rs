@@ -53,7 +53,7 @@ weights! {
     delete_all = 0,
     /// Paginated list, with all pages at the revision of the first.
     paged = 0,
-    /// Unusual but valid request, such as a range end below its key or a negative limit.
+    /// Unusual request, such as an inverted range. From 10 on, all clients add edge cases, such as reused ids.
     odd = 0,
     /// Request that validation must reject.
     malformed = 0,
@@ -90,6 +90,12 @@ impl OpWeights {
     /// Returns the default mix, for a scenario without `weights`.
     pub fn usual() -> OpWeights {
         Keys::defaults(OpWeights::read)
+    }
+
+    /// Returns whether clients draw from the API's whole domain. Plans that were stored with a lower weight for `odd`
+    /// keep their exact schedule.
+    pub fn has_edge_cases(&self) -> bool {
+        self.odd >= 10
     }
 
     /// Returns the sum of all weights.

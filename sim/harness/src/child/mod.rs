@@ -156,7 +156,7 @@ fn run_and_check(
         }
     }
     let is_shared = matches!(&args.real, Some(Real { servers: Servers::Running(_), .. }));
-    let context = (!is_shared).then(|| context(plan, &outcome, ledger.model()));
+    let context = (!is_shared).then(|| context(plan, &outcome, ledger.model(), custom));
     let context = context.as_ref();
     let run = Finished { plan, outcome: &outcome, history: &history, ledger: &ledger, context };
     let (verdict, placed) = check(run, args, custom)?;
@@ -190,10 +190,15 @@ struct Finished<'a> {
 }
 
 /// Returns what the history checks must know from the cluster model.
-fn context(plan: &Plan, outcome: &Outcome, model: &Model) -> Context {
+fn context(plan: &Plan, outcome: &Outcome, model: &Model, custom: &Custom) -> Context {
     let first_ns = |what| model.periods(what).first().map(|(_, time)| time.start);
     let mut context = Context::default();
     context.election_timeout_ms = plan.cluster.election_ms;
+    if custom.is_mettle() {
+        context.max_txn_ops = crate::limits::lowered(plan, "max-txn-ops");
+        context.max_request_bytes =
+            crate::limits::lowered(plan, "max-request-bytes").map(|it| it as u64);
+    }
     context.clock_gain_ns = model.clock_gain_ns();
     context.replaced =
         model.is_any_impaired(&[Impairment::ChangingMembership, Impairment::Displaced], 0);

@@ -72,7 +72,7 @@ impl Client {
 
     /// Returns whether a certificate counts on the route of the recorded calls.
     pub(super) fn takes_certificate(&self) -> bool {
-        !self.is_indirect() && self.transport != Transport::Json
+        !self.is_indirect() && !self.transport.is_json()
     }
 
     pub(super) fn present(&self, member: Member) -> Presented {

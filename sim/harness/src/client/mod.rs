@@ -15,6 +15,7 @@ mod credentials;
 mod from_wire;
 #[cfg(madsim)]
 mod invalid_arguments;
+mod json_dialect;
 mod lease;
 #[cfg(madsim)]
 mod malformed;
@@ -27,6 +28,8 @@ mod range_stream;
 mod raw;
 #[cfg(madsim)]
 mod relay;
+#[cfg(madsim)]
+mod slow_reader;
 #[cfg(test)]
 mod tests;
 mod to_wire;
@@ -42,6 +45,8 @@ pub(crate) use self::{
     processes::ClientProcesses,
     raw::watch_request,
     relay::RELAY,
+    slow_reader::Reading,
+    to_wire::range as range_to_wire,
 };
 #[cfg(madsim)]
 pub use self::{
@@ -52,6 +57,7 @@ pub use self::{
 pub use connection::notices_silence_ns;
 pub(crate) use credentials::Credentials;
 pub(crate) use from_wire::key_value;
+pub(crate) use json_dialect::Dialect;
 use transport::Converted;
 pub(crate) use transport::Transport;
 pub use watch::{Act, TimedAct, WatchSession};
@@ -110,6 +116,8 @@ pub struct Client {
     gateways: Vec<Channel>,
     /// The transport of the calls and watches in the history.
     transport: Transport,
+    /// Whether requests also take their less common forms on the wire.
+    has_edge_cases: bool,
     /// Knows which machines serve clients.
     model: Option<Model>,
     /// The channel to the proxy, if the calls and watches in the history go through it.
@@ -135,6 +143,7 @@ impl Client {
             channels,
             gateways,
             transport: Transport::Grpc,
+            has_edge_cases: false,
             model: None,
             proxy: None,
             credentials: Credentials::Root,
@@ -173,6 +182,10 @@ impl Client {
             Some(known) if !known.contains(&member) => known[self.process as usize % known.len()],
             _ => member,
         }
+    }
+
+    pub(crate) fn with_edge_cases(self, has_edge_cases: bool) -> Client {
+        Client { has_edge_cases, ..self }
     }
 
     pub(crate) fn using(self, transport: Transport) -> Client {
@@ -223,8 +236,7 @@ impl Client {
 
     /// Returns the connection to `member` in this client's transport.
     pub(crate) fn converted(&self, member: Member) -> Converted {
-        let channels =
-            if self.transport == Transport::Json { &self.gateways } else { &self.channels };
+        let channels = if self.transport.is_json() { &self.gateways } else { &self.channels };
         let channel = self.proxy.as_ref().unwrap_or(&channels[member.index()]).clone();
         Converted(channel, self.transport, self.token(self.takes_certificate()))
     }
@@ -250,7 +262,7 @@ impl Client {
             || is_local && presented.is_new() && !self.is_indirect();
         self.recorder.waits(id, patience.deadline_ns, may_fail);
         self.note(format_args!("{} calls {id} {op} at {member}", self.number));
-        // Use RangeStream for every second eligible range request.
+        // Every second request takes its other form: a range is streamed, and a comparison omits a zero operand.
         let sending = self.send(member, &request, patience.deadline_ns, id.is_multiple_of(2));
         let answer = match patience.abandoned_ns {
             None => sending.await,
@@ -333,13 +345,13 @@ impl Client {
         member: Member,
         request: &Request,
         deadline_ns: u64,
-        in_pieces: bool,
+        in_other_form: bool,
     ) -> Result<tonic::Response<Response>, Status> {
         let values = self.recorder.values();
         let mut kv = KvClient::new(self.converted(member)).max_decoding_message_size(usize::MAX);
         Ok(match request {
-            Request::Range(range) if in_pieces && range_stream::may_be(range) => {
-                let reading = range_stream::read(&mut kv, to_wire::range(range), deadline_ns);
+            Request::Range(range) if in_other_form && self.can_stream(range) => {
+                let reading = self.stream_range(&mut kv, to_wire::range(range), deadline_ns);
                 let late = || Status::deadline_exceeded("the RangeStream call timed out");
                 let response = self.within(deadline_ns, reading).await.ok_or_else(late)??;
                 response.map(|it| Response::Range(from_wire::range(it, values)))
@@ -362,7 +374,11 @@ impl Client {
                 response.map(|it| Response::Compact(from_wire::compact(it)))
             }
             Request::Txn(txn) => {
-                let mut response = kv.txn(timed(to_wire::txn(txn), deadline_ns)).await?;
+                let mut txn = to_wire::txn(txn);
+                if in_other_form && self.has_edge_cases {
+                    to_wire::omit_zero_operands(&mut txn);
+                }
+                let mut response = kv.txn(timed(txn, deadline_ns)).await?;
                 let txn = from_wire::txn(std::mem::take(response.get_mut()), values);
                 let empty = "the transaction response contains an empty operation response";
                 let txn = txn.ok_or_else(|| Status::internal(empty))?;

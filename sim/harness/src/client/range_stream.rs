@@ -2,44 +2,71 @@
 
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::kv_client::KvClient;
-use mettle_checker::history::{RangeRequest, SortOrder};
+use mettle_checker::history::{RangeRequest, SortOrder, SortTarget};
 use tonic::{Code, Response, Status};
 
-use super::{Converted, timed};
+use super::{Client, Converted, timed};
 
-/// Returns whether `RangeStream` supports the request: a key range with no sort order and no revision filters.
-pub(super) fn may_be(request: &RangeRequest) -> bool {
-    let bounds = [
-        request.min_mod_revision,
-        request.max_mod_revision,
-        request.min_create_revision,
-        request.max_create_revision,
-    ];
-    let is_plain = request.sort_order == SortOrder::None && bounds == [0; 4];
-    is_plain && !request.range_end.is_empty()
-}
+impl Client {
+    /// Returns whether to try `RangeStream`, which needs key order and no revision filters.
+    pub(super) fn can_stream(&self, request: &RangeRequest) -> bool {
+        let bounds = [
+            request.min_mod_revision,
+            request.max_mod_revision,
+            request.min_create_revision,
+            request.max_create_revision,
+        ];
+        let is_supported = if self.has_edge_cases {
+            let is_in_key_order =
+                request.sort_target == SortTarget::Key && request.sort_order != SortOrder::Descend;
+            // Most reads of one key still take the path that real clients use.
+            let is_wanted = !request.range_end.is_empty() || request.revision != 0;
+            is_in_key_order && is_wanted && !self.transport.is_json()
+        } else {
+            request.sort_order == SortOrder::None && !request.range_end.is_empty()
+        };
+        is_supported && bounds == [0; 4]
+    }
 
-/// Reads all chunks. Falls back to `Range` if the server lacks `RangeStream` (before etcd 3.7), or if the revision is
-/// compacted mid-stream.
-pub(super) async fn read(
-    kv: &mut KvClient<Converted>,
-    request: pb::RangeRequest,
-    deadline_ns: u64,
-) -> Result<Response<pb::RangeResponse>, Status> {
-    let gathering = async {
-        let mut pieces = kv.range_stream(timed(request.clone(), deadline_ns)).await?;
-        let mut whole = pb::RangeResponse::default();
-        while let Some(piece) = pieces.get_mut().message().await? {
-            let piece = piece.range_response.unwrap_or_default();
-            whole.kvs.extend(piece.kvs);
-            (whole.header, whole.more, whole.count) = (piece.header, piece.more, piece.count);
+    /// Reads all chunks.
+    pub(super) async fn stream_range(
+        &self,
+        kv: &mut KvClient<Converted>,
+        request: pb::RangeRequest,
+        deadline_ns: u64,
+    ) -> Result<Response<pb::RangeResponse>, Status> {
+        let gathering = async {
+            let mut pieces = kv.range_stream(timed(request.clone(), deadline_ns)).await?;
+            let mut whole = pb::RangeResponse::default();
+            while let Some(piece) = pieces.get_mut().message().await? {
+                let piece = piece.range_response.unwrap_or_default();
+                whole.kvs.extend(piece.kvs);
+                (whole.header, whole.more, whole.count) = (piece.header, piece.more, piece.count);
+            }
+            Ok::<_, Status>(pieces.map(|_| whole))
+        };
+        match gathering.await {
+            Err(status) if self.falls_back(&request, &status) => {
+                kv.range(timed(request, deadline_ns)).await
+            }
+            result => result,
         }
-        Ok::<_, Status>(pieces.map(|_| whole))
-    };
-    match gathering.await {
-        Err(status) if matches!(status.code(), Code::Unimplemented | Code::OutOfRange) => {
-            kv.range(timed(request, deadline_ns)).await
+    }
+
+    /// Returns whether to repeat a failed stream with `Range`, so that the history does not record its error.
+    fn falls_back(&self, request: &pb::RangeRequest, status: &Status) -> bool {
+        if !self.has_edge_cases {
+            // The server may lack `RangeStream`, as etcd does before 3.7.
+            return matches!(status.code(), Code::Unimplemented | Code::OutOfRange);
         }
-        result => result,
+        // A compaction may overtake a stream of the current revision. No `Range` can fail like that.
+        let is_overtaken =
+            request.revision <= 0 && status.message().ends_with("has been compacted");
+        if let Some(model) = self.model.as_ref().filter(|_| is_overtaken) {
+            model.not_checked(
+                "a RangeStream of the current revision that ended as compacted".to_owned(),
+            );
+        }
+        is_overtaken
     }
 }

@@ -11,7 +11,7 @@ fn bytes(blob: &Blob) -> Bytes {
     Bytes::copy_from_slice(blob)
 }
 
-pub(super) fn range(request: &RangeRequest) -> pb::RangeRequest {
+pub(crate) fn range(request: &RangeRequest) -> pb::RangeRequest {
     use pb::range_request::{SortOrder as Order, SortTarget as Target};
     let order = match request.sort_order {
         SortOrder::None => Order::None,
@@ -66,6 +66,19 @@ pub(super) fn txn(request: &TxnRequest) -> pb::TxnRequest {
         compare: request.compare.iter().map(compare).collect(),
         success: request.success.iter().map(operation).collect(),
         failure: request.failure.iter().map(operation).collect(),
+    }
+}
+
+/// Leaves out the operands of comparisons that the server must assume anyway.
+pub(super) fn omit_zero_operands(txn: &mut pb::TxnRequest) {
+    use pb::compare::TargetUnion::{CreateRevision, Lease, ModRevision, Value, Version};
+    for compare in &mut txn.compare {
+        compare.target_union.take_if(|operand| match operand {
+            Version(number) | CreateRevision(number) | ModRevision(number) | Lease(number) => {
+                *number == 0
+            }
+            Value(value) => value.is_empty(),
+        });
     }
 }
 

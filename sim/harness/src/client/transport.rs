@@ -24,12 +24,22 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::Service;
 
+use super::Dialect;
+
 /// How a client reaches the members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Transport {
     Grpc,
     Gzip,
-    Json,
+    /// Announces gzip, but compresses only some messages. Each message has its own flag.
+    PartlyGzip,
+    Json(Dialect),
+}
+
+impl Transport {
+    pub(super) fn is_json(self) -> bool {
+        matches!(self, Transport::Json(_))
+    }
 }
 
 /// The gateway's route for each method that the workload calls.
@@ -105,15 +115,16 @@ impl Service<Request<Body>> for Converted {
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         if let Some(token) = &self.2 {
-            let is_json = self.1 == Transport::Json || !is_grpc(request.headers());
+            let is_json = self.1.is_json() || !is_grpc(request.headers());
             request
                 .headers_mut()
                 .insert(if is_json { "authorization" } else { "token" }, token.clone());
         }
         match self.1 {
             Transport::Grpc => self.0.call(request),
-            Transport::Gzip => Box::pin(with_gzip(self.0.clone(), request)),
-            Transport::Json => Box::pin(with_json(self.0.clone(), request)),
+            Transport::Gzip => Box::pin(with_gzip(self.0.clone(), request, true)),
+            Transport::PartlyGzip => Box::pin(with_gzip(self.0.clone(), request, false)),
+            Transport::Json(dialect) => Box::pin(with_json(self.0.clone(), request, dialect)),
         }
     }
 }
@@ -121,9 +132,13 @@ impl Service<Request<Body>> for Converted {
 async fn with_gzip(
     mut channel: Channel,
     mut request: Request<Body>,
+    compresses_all: bool,
 ) -> Result<Response<Body>, Status> {
     request.headers_mut().insert("grpc-encoding", HeaderValue::from_static("gzip"));
-    let compress = |message: Bytes| Ok(prefixed(true, &gzip(&message[PREFIX_BYTES..])));
+    let compress = move |message: Bytes| {
+        let is_compressed = compresses_all || message.len().is_multiple_of(2);
+        Ok(if is_compressed { prefixed(true, &gzip(&message[PREFIX_BYTES..])) } else { message })
+    };
     let mut response =
         channel.call(request.map(|body| recode(body, next_message, compress))).await?;
     response.headers_mut().remove("grpc-encoding");
@@ -136,19 +151,23 @@ async fn with_gzip(
     Ok(response.map(|body| recode(body, next_message, decompress)))
 }
 
-async fn with_json(mut channel: Channel, request: Request<Body>) -> Result<Response<Body>, Status> {
+async fn with_json(
+    mut channel: Channel,
+    request: Request<Body>,
+    dialect: Dialect,
+) -> Result<Response<Body>, Status> {
     let (mut head, body) = request.into_parts();
     let (method, route) =
         route(head.uri.path()).ok_or_else(|| Status::unimplemented("no gateway route"))?;
-    head.uri = http::Uri::from_static(route);
+    head.uri = dialect.route(route).parse().map_err(unreadable)?;
     head.headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     if let Some(value) = head.headers.remove("hasleader") {
         head.headers.insert("grpc-metadata-hasleader", value);
     }
-    let input = method.input();
+    let (input, is_stream) = (method.input(), method.is_client_streaming());
     let to_json = move |message: Bytes| {
         let message = DynamicMessage::decode(input.clone(), &message[PREFIX_BYTES..]);
-        Ok(serde_json::to_vec(&message.map_err(unreadable)?).map_err(unreadable)?.into())
+        Ok(dialect.write(&message.map_err(unreadable)?, is_stream).map_err(unreadable)?.into())
     };
     let request = Request::from_parts(head, recode(body, next_message, to_json));
     let (head, body) = channel.call(request).await?.into_parts();
@@ -201,7 +220,7 @@ pub(super) fn gunzip(compressed: &[u8]) -> std::io::Result<Vec<u8>> {
     GzDecoder::new(compressed).read_to_end(&mut plain).map(|_| plain)
 }
 
-fn prefixed(is_compressed: bool, message: &[u8]) -> Bytes {
+pub(super) fn prefixed(is_compressed: bool, message: &[u8]) -> Bytes {
     let mut framed = vec![u8::from(is_compressed)];
     framed.put_u32(message.len() as u32);
     framed.extend_from_slice(message);
@@ -209,7 +228,7 @@ fn prefixed(is_compressed: bool, message: &[u8]) -> Bytes {
 }
 
 /// Returns the length of the first gRPC message with its prefix, if it is complete.
-fn next_message(buffer: &[u8]) -> Option<usize> {
+pub(super) fn next_message(buffer: &[u8]) -> Option<usize> {
     let length = PREFIX_BYTES + buffer.get(1..PREFIX_BYTES)?.get_u32() as usize;
     (length <= buffer.len()).then_some(length)
 }

@@ -193,6 +193,9 @@ impl Hook for Observer {
         let mut state = self.state();
         let hits = state.probes.entry(name).or_default();
         *hits += 1;
+        if crate::limits::is_only_counted(name) {
+            return;
+        }
         let is_rare = *hits <= RARE_HITS || hits.is_power_of_two();
         state.rules.check(now_ns, member, Event::Probe(name), &self.0.environment.disk);
         state.of(member).replacements.reached(name);

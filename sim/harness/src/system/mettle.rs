@@ -52,6 +52,7 @@ impl System for Mettle {
     ) -> Process {
         let tuned = config(&seat.plan, seat.member, seat.life);
         let mut config = flags.config(seat.member, seat.life, tuned);
+        crate::limits::lower(&seat.plan, &mut config);
         if seat.plan.members == 1 {
             // Without a peer listener, a single member does not wait for peers, so short plans keep their timing.
             config.listen_peer.clear();

@@ -10,8 +10,8 @@ use mettle_checker::history::{
 use super::large_txn::MAX_TXN_OPS;
 use super::{Draw, Span, build};
 
-/// A value size, in bytes, that exceeds the server's request size limit.
-const TOO_LARGE: usize = 1_600_000;
+/// The bytes by which an oversized value exceeds the request size limit: 1,600,000 in all, by default.
+const EXCESS_BYTES: usize = 27_136;
 
 impl Draw<'_> {
     /// Generates a request that every member must reject.
@@ -43,6 +43,7 @@ impl Draw<'_> {
         let get = RequestOp::Range(build::get(key.clone()));
         let of = |success| Request::Txn(build::txn(success));
         let comparing = |compare| Request::Txn(TxnRequest { compare, ..TxnRequest::default() });
+        let too_large = self.limits.max_request_bytes as usize + EXCESS_BYTES;
         match self.stream.below(18) {
             0 => Request::Range(RangeRequest::default()),
             1 => Request::Put(PutRequest { key: Blob::default(), ..put }),
@@ -67,7 +68,7 @@ impl Draw<'_> {
                 comparing(vec![build::equals(key, Operand::Version(0)); MAX_TXN_OPS as usize + 1])
             }
             13..=16 => of(self.overlapping(put)),
-            _ => Request::Put(PutRequest { value: Blob::from(vec![b'x'; TOO_LARGE]), ..put }),
+            _ => Request::Put(PutRequest { value: Blob::from(vec![b'x'; too_large]), ..put }),
         }
     }
 

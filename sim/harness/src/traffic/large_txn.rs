@@ -17,9 +17,13 @@ struct Written {
 }
 
 impl Draw<'_> {
-    /// Generates a transaction with up to [`MAX_TXN_OPS`] operations.
+    /// Generates a transaction with up to as many operations as the cluster allows.
     pub(super) fn large_txn(&mut self) -> TxnRequest {
-        self.large_txn_of(MAX_TXN_OPS, &mut Written::default(), &mut Written::default())
+        self.large_txn_of(
+            self.limits.max_txn_ops as u64,
+            &mut Written::default(),
+            &mut Written::default(),
+        )
     }
 
     fn large_txn_of(

@@ -8,7 +8,7 @@ use mettle_checker::history::{
 use super::{Draw, build};
 
 /// A lease id that is never granted, so puts that use it are rejected.
-pub(super) const NO_SUCH_LEASE: i64 = 0x7e57;
+pub(crate) const NO_SUCH_LEASE: i64 = 0x7e57;
 
 /// Number of leased keys that a client chooses from: the first ones in key order among those that it has seen.
 const LEASED_KEYS: u64 = 4;
@@ -83,7 +83,7 @@ impl Draw<'_> {
         }
     }
 
-    fn new_lease(&mut self) -> LeaseGrantRequest {
+    pub(super) fn new_lease(&mut self) -> LeaseGrantRequest {
         let id = 1 + self.stream.below(i64::MAX as u64) as i64;
         // Derive the sign from the id: a separate draw would shift all later draws.
         let id = if id % NEGATIVE_ONE_IN == 0 { -id } else { id };

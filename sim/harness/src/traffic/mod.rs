@@ -12,10 +12,13 @@ pub(crate) mod build;
 pub(crate) mod cache;
 mod client_view;
 mod custom;
+mod edge_cases;
+mod follow_up;
 mod invalid;
 mod keys;
 mod large_txn;
 mod lease;
+mod neighbourhood;
 mod operation;
 pub(crate) mod paging;
 mod range;
@@ -33,14 +36,18 @@ pub use operation::{CallTimeout, LaneNumber, Operation, When};
 pub use record_replay::{Source, Watches, WorkloadRecorder, check};
 pub use watch::{ExtraWatcher, Start, Stop, WatchPlan, Watcher};
 
+use mettle_checker::ClusterSettings;
 use mettle_checker::history::{Blob, RangeRequest, Request, Response};
 use mettle_checker::model::Span;
 use mettle_scenarios::settings::{Calls, KeyShape, OpWeights, Traffic, wide};
 use mettle_scenarios::tape::StepPurpose;
 
 use crate::stream::{Stream, Streams};
+use follow_up::Previous;
 use keys::KeyNames;
 use lease::Holder;
+#[cfg(madsim)]
+pub(crate) use lease::NO_SUCH_LEASE;
 use values::ValueDraw;
 
 /// Minimum deadline for calls that use a shortened deadline (ns).
@@ -60,6 +67,10 @@ pub struct Generator {
     next_page: Option<RangeRequest>,
     /// Set if this lane only holds a lease.
     holder: Option<Holder>,
+    /// The limits of the cluster's requests.
+    limits: ClusterSettings,
+    /// Set only with edge cases.
+    previous: Option<Previous>,
 }
 
 impl Generator {
@@ -73,7 +84,22 @@ impl Generator {
         let is_holder = may_hold && reads.below(1000) < traffic.calls.holders_permille;
         let weights = if is_reader { weights.of_reader() } else { weights.clone() };
         let (traffic, holder) = (traffic.clone(), is_holder.then(Holder::default));
-        Generator { streams, lane, ordinal: 0, traffic, weights, next_page: None, holder }
+        Generator {
+            streams,
+            lane,
+            ordinal: 0,
+            traffic,
+            weights,
+            next_page: None,
+            holder,
+            limits: ClusterSettings::default(),
+            previous: None,
+        }
+    }
+
+    /// Fits the requests to a cluster whose limits are not etcd's defaults.
+    pub(crate) fn with_limits(self, limits: ClusterSettings) -> Generator {
+        Generator { limits, ..self }
     }
 
     /// Returns the next page request if a paginated list is in progress, and a random operation otherwise.
@@ -86,22 +112,37 @@ impl Generator {
             stream,
             keys: KeyNames::new(&self.traffic),
             seen,
+            limits: self.limits,
             longest_ttl_s: self.traffic.longest_ttl_s,
-            values: ValueDraw::new(self.streams, self.lane, self.ordinal, &self.traffic.values),
+            values: ValueDraw::new(self.streams, self.lane, self.ordinal, &self.traffic.values)
+                .within(self.limits.max_request_bytes),
         };
         // A uniform distribution around the mean keeps every pause finite.
-        let pause_ns = draw.stream.below(self.traffic.pace_ns.saturating_mul(2).saturating_add(1));
+        let mut pause_ns =
+            draw.stream.below(self.traffic.pace_ns.saturating_mul(2).saturating_add(1));
         let page = self.next_page.take();
-        let (aim, request) = match (page, &self.holder) {
+        let (mut aim, mut request) = match (page, &self.holder) {
             (Some(page), _) => (StepPurpose::LaterPage, Request::Range(page)),
             (None, Some(holder)) => (StepPurpose::Answer, draw.hold(holder)),
             (None, None) => draw.request(&self.weights),
         };
+        if self.traffic.weights.has_edge_cases() {
+            if let Some(next) = self.previous.take().and_then(|it| draw.follow_up(it)) {
+                (aim, request) = next;
+                pause_ns /= 8;
+            } else {
+                draw.vary(&mut aim, &mut request);
+            }
+            self.previous = Some(Previous::new(aim, request.clone()));
+        }
         Operation { name, member: None, when: When::After(pause_ns), request, patience, aim }
     }
 
     /// Processes the response to one of this lane's operations, to continue a paginated list or to hold a lease.
     pub fn hear(&mut self, operation: &Operation, answer: &Response) {
+        if let Some(previous) = &mut self.previous {
+            previous.on_response(answer);
+        }
         if let Some(holder) = &mut self.holder {
             holder.hear(answer);
         }
@@ -142,6 +183,7 @@ struct Draw<'a> {
     keys: KeyNames,
     seen: &'a ClientView,
     longest_ttl_s: u64,
+    limits: ClusterSettings,
     values: ValueDraw<'a>,
 }
 
@@ -172,6 +214,7 @@ impl Draw<'_> {
             }
             Some(11) => Request::DeleteRange(self.delete_of(Span::everything())),
             Some(12) => return (StepPurpose::FirstPage, Request::Range(self.first_page())),
+            Some(13) if weights.has_edge_cases() => self.edge_case(),
             Some(13) => self.odd(),
             Some(14) => return (StepPurpose::Refusal, self.malformed()),
             Some(_) => self.lease(),

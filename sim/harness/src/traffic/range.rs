@@ -21,7 +21,7 @@ impl Draw<'_> {
     }
 
     /// Randomly adds `count_only`, `keys_only`, a limit, a sort order and revision filters.
-    fn with_options(&mut self, mut range: RangeRequest) -> RangeRequest {
+    pub(super) fn with_options(&mut self, mut range: RangeRequest) -> RangeRequest {
         match self.stream.below(10) {
             0 => range.count_only = true,
             1 => range.keys_only = true,

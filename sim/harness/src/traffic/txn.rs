@@ -55,6 +55,10 @@ impl Draw<'_> {
 
     pub(super) fn compare(&mut self) -> Compare {
         let key = self.key();
+        self.compare_of(key)
+    }
+
+    pub(super) fn compare_of(&mut self, key: Blob) -> Compare {
         let seen = self.seen.key(&key).cloned();
         let near = |number: i64, draw: &mut Self| number + i64::from(draw.stream.below(4) == 0);
         let operand = match self.stream.below(5) {
@@ -102,7 +106,7 @@ impl Draw<'_> {
         }
     }
 
-    fn put_in(&mut self, key: Blob) -> RequestOp {
+    pub(super) fn put_in(&mut self, key: Blob) -> RequestOp {
         let mut put = build::put(key, self.values.next());
         put.prev_kv = self.percent(30);
         match self.stream.below(100) {

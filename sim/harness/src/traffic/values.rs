@@ -24,7 +24,8 @@ pub(super) struct ValueDraw<'a> {
     /// The operation's name, which prefixes its values.
     name: String,
     drawn: u32,
-    bytes: u64,
+    /// What is left of the request's budget.
+    bytes_left: u64,
 }
 
 impl ValueDraw<'_> {
@@ -36,7 +37,18 @@ impl ValueDraw<'_> {
         settings: &Values,
     ) -> ValueDraw<'_> {
         let stream = streams.open("traffic-value", lane.entity(), ordinal);
-        ValueDraw { settings, stream, name: lane.step(ordinal).to_string(), drawn: 0, bytes: 0 }
+        ValueDraw {
+            settings,
+            stream,
+            name: lane.step(ordinal).to_string(),
+            drawn: 0,
+            bytes_left: REQUEST_BYTES,
+        }
+    }
+
+    /// Lowers the budget for the request's values.
+    pub(super) fn within(self, bytes: u64) -> Self {
+        ValueDraw { bytes_left: self.bytes_left.min(bytes), ..self }
     }
 
     /// Returns the next value. It is unique unless it is empty or one of the deliberately repeated values.
@@ -54,9 +66,9 @@ impl ValueDraw<'_> {
         let (low, high) =
             if self.permille(large_permille) { (most, LONGEST_VALUE) } else { (least, most) };
         let length = spread(&mut self.stream, low, high);
-        let length = length.min(REQUEST_BYTES.saturating_sub(self.bytes));
+        let length = length.min(self.bytes_left);
         let binary = self.permille(binary_permille);
-        self.bytes += length;
+        self.bytes_left -= length;
         if length == 0 {
             return Blob::default();
         }

@@ -1,5 +1,7 @@
 //! Generates watch streams: key ranges, start revisions, durations, and resumption after a break.
 
+mod edge_cases;
+
 use mettle_checker::history::{Blob, WatchCreateRequest, WatchFilter};
 use mettle_scenarios::settings::Traffic;
 use serde::{Deserialize, Serialize};
@@ -150,7 +152,7 @@ impl Watcher {
         let for_ns = spread(&mut stream, SHORTEST_STOP_NS, LONGEST_STOP_NS);
         let stops_reading = slow.then_some(Stop { after_ns, for_ns });
         let needs_leader = stream.below(1000) < self.traffic.watch.leader_permille;
-        WatchPlan {
+        let mut plan = WatchPlan {
             request,
             start,
             member,
@@ -160,7 +162,11 @@ impl Watcher {
             beside,
             stops_reading,
             needs_leader,
+        };
+        if self.traffic.weights.has_edge_cases() {
+            self.add_edge_cases(&mut plan, &mut stream);
         }
+        plan
     }
 
     /// Draws a watcher's key range, filters and flags.

@@ -26,6 +26,22 @@ pub(super) fn endpoint(run: &crate::run_context::RunContext, stream: &mut Stream
     known[stream.below(known.len() as u64) as usize]
 }
 
+/// Returns the start times of up to `most` episodes, spread over the traffic. A quiet workload gets fewer.
+#[cfg(madsim)]
+pub(super) fn episodes(
+    run: &crate::run_context::RunContext,
+    name: &str,
+    most: u64,
+) -> Vec<(u64, Stream)> {
+    let gap_ns = (run.plan.duration_ns / most).max(2 * run.plan.traffic.pace_ns).max(1);
+    let episode = |number| {
+        let mut stream = run.environment.streams.open(name, 0, number);
+        (number * gap_ns + stream.below(gap_ns), stream)
+    };
+    let time = run.now_ns().max(2 * run.election_ns())..run.plan.duration_ns;
+    (0..most).map(episode).filter(|(at_ns, _)| time.contains(at_ns)).collect()
+}
+
 /// One watcher's create request and its progress.
 type Watched = (WatchCreateRequest, WatcherProgress);
 

@@ -103,7 +103,10 @@ impl Lanes {
             (None, Some(own)) => {
                 Source::Own(Own::new(own(self.number.get()), streams, name, traffic))
             }
-            (None, None) => Source::Drawn(Box::new(Generator::new(streams, name, traffic))),
+            (None, None) => {
+                let limits = crate::limits::of_requests(plan, &self.run.custom);
+                Source::Drawn(Box::new(Generator::new(streams, name, traffic).with_limits(limits)))
+            }
         };
         Lane { group: self.clone(), name, client, source, backoff_ns: 0 }
     }

@@ -13,6 +13,8 @@ mod compaction;
 mod copy_monitor;
 mod evidence;
 #[cfg(madsim)]
+mod expiry_races;
+#[cfg(madsim)]
 mod invalid_requests;
 mod keys;
 mod operation_counts;
@@ -21,10 +23,14 @@ mod other_protocols;
 #[cfg(madsim)]
 mod proxy;
 mod racing;
+#[cfg(madsim)]
+mod request_sizes;
 mod reserved_keys;
 #[cfg(madsim)]
 pub(crate) mod retention;
 mod schedule;
+#[cfg(madsim)]
+mod slow_readers;
 #[cfg(madsim)]
 mod status_queries;
 mod watchers;
@@ -54,6 +60,12 @@ const ALL: &[Workload] = &[
     copy_monitor::WORKLOAD,
     #[cfg(madsim)]
     cache_epochs::WORKLOAD,
+    #[cfg(madsim)]
+    expiry_races::WORKLOAD,
+    #[cfg(madsim)]
+    slow_readers::WORKLOAD,
+    #[cfg(madsim)]
+    request_sizes::WORKLOAD,
 ];
 
 /// A kind of client.
