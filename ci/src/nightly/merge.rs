@@ -143,6 +143,7 @@ fn common_gaps(a: &Unreached, b: &Unreached) -> Unreached {
         rules: both(|it| &it.rules),
         answers: both(|it| &it.answers),
         probes: both(|it| &it.probes),
+        limits: both(|it| &it.limits),
         methods: both(|it| &it.methods),
         demanded: both(|it| &it.demanded),
         faults: both(|it| &it.faults),

@@ -183,6 +183,7 @@ fn unreached(nightly: &NightlyRun) -> String {
         ("Faults without any effect", &unreached.faults_without_effect),
         ("Faults that never fired", &unreached.faults),
         ("Probes never reached", &unreached.probes),
+        ("Limits never reached", &unreached.limits),
         ("gRPC methods never called", &unreached.methods),
         ("History checks never exercised", &unreached.guarantees),
         ("Run-time checks never exercised", &unreached.rules),

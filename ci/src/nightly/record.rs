@@ -74,6 +74,7 @@ pub(super) struct Unreached {
     pub(super) rules: BTreeSet<String>,
     pub(super) answers: BTreeSet<String>,
     pub(super) probes: BTreeSet<String>,
+    pub(super) limits: BTreeSet<String>,
     pub(super) methods: BTreeSet<String>,
     /// The situations that a long sweep must reach but this one did not, as text.
     pub(super) demanded: BTreeSet<String>,

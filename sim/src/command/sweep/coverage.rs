@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use mettle_checker::history::REFUSALS;
+use mettle_reports::sweep::page::list;
 use mettle_scenarios::checks;
 use mettle_scenarios::fault::MemberState;
 use mettle_server::api::{method_probes, refusal_probes};
@@ -53,6 +54,10 @@ pub(super) struct Unreached {
     answers: Vec<String>,
     /// Probes never reached, including the probe for each of the server's error messages.
     probes: Vec<String>,
+    /// Errors of the server's table that no member returned.
+    refusals: Vec<String>,
+    /// Limits that no member was seen to reach.
+    limits: Vec<String>,
     /// gRPC methods never called.
     methods: Vec<String>,
     /// Descriptions of the gaps in the basic coverage that a long sweep requires.
@@ -82,6 +87,8 @@ impl Unreached {
             rules: rules.filter(|name| !has(examined, name)).collect(),
             answers: answers.filter(|name| !has(seen, name)).collect(),
             probes: NAMES.iter().copied().chain(refusal_probes()).filter_map(missed).collect(),
+            refusals: refusal_probes().filter_map(missed).collect(),
+            limits: mettle_harness::limits::unreached(|name| has(probes, name)),
             methods: method_probes().filter_map(missed).collect(),
         }
     }
@@ -103,13 +110,26 @@ impl Unreached {
         demanded.chain(rules.chain(calls).filter(|_| runs >= RULES_DEMANDED_FROM)).collect()
     }
 
+    /// Renders the refusals and limits as a section of the sweep's page.
+    pub(super) fn section(&self) -> String {
+        format!(
+            "<section><h2>Refusals and limits</h2>{}{}</section>\n",
+            list("Refusals never returned", &self.refusals),
+            list("Limits never reached", &self.limits)
+        )
+    }
+
     /// Formats the gaps as lines. A short sweep has many, so it lists only the unexercised guarantees.
     pub(super) fn lines(&self, runs: u64) -> Vec<String> {
+        let mut probes = self.probes.clone();
+        probes.retain(|name| !self.refusals.contains(name));
         let all = [
             ("guarantees without a case", &self.guarantees),
             ("run-time checks without a case", &self.rules),
             ("responses never seen", &self.answers),
-            ("probes never reached", &self.probes),
+            ("probes never reached", &probes),
+            ("refusals never returned", &self.refusals),
+            ("limits never reached", &self.limits),
             ("methods never called", &self.methods),
         ];
         let shown = if runs < NAMED_FROM { &all[..1] } else { &all[..] };
@@ -213,6 +233,16 @@ mod tests {
     }
 
     #[test]
+    fn refusals_and_limits_are_listed_until_they_are_met() {
+        let (none, denied) = (counts(&[]), "etcdserver: permission denied");
+        let met = counts(&[(denied, 1), ("limit bound-reads-bytes", 1)]);
+        let [before, after] = [&none, &met].map(|it| Unreached::of(it, &none, &none).section());
+        for name in [denied, "bound-reads-bytes"] {
+            assert!(before.contains(name) && !after.contains(name), "{name}");
+        }
+    }
+
+    #[test]
     fn pairs_are_counted_once() {
         let seen = ["kill during state:candidate", "kill during pause", "kill bytes"]
             .map(|it| (format!("fault {it}"), 9));
@@ -236,7 +266,7 @@ mod tests {
         let met = REFUSALS.len() - NOT_SERVED.len() - NOT_RECORDED.len() + ANSWERS.len();
         assert_eq!(unreached.answers.len(), met - 2);
         let [few, many] = [5, 500].map(|runs| unreached.lines(runs));
-        assert_eq!((few.len(), many.len()), (1, 5));
+        assert_eq!((few.len(), many.len()), (1, 7));
         assert_eq!(few[0], "guarantees without a case (1): lease");
         assert_eq!(many[0], few[0]);
     }

@@ -78,8 +78,9 @@ fn render(tally: &Tally, summary: &Summary, text: &str, directory: &Path) -> Str
         _ => "error",
     };
     let sections = format!(
-        "{}<section><h2>Summary</h2><pre><code>{}</code></pre></section>\n",
+        "{}{}<section><h2>Summary</h2><pre><code>{}</code></pre></section>\n",
         page::sections(&failures, &summary.coverage),
+        tally.unreached().section(),
         xml(text)
     );
     let title = format!("Sweep of {}", text.lines().next().unwrap_or_default());

@@ -177,7 +177,7 @@ impl Tally {
             .collect()
     }
 
-    fn unreached(&self) -> Unreached {
+    pub(super) fn unreached(&self) -> Unreached {
         Unreached::of(&self.probes, &self.examined, &self.seen)
     }
 
