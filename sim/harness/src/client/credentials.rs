@@ -3,7 +3,7 @@
 use http::HeaderValue;
 use mettle_scenarios::checks;
 
-use super::{Client, Converted, Transport};
+use super::{Client, Converted, Dialect, Transport};
 use crate::accounts::{Account, is_denial, is_stale_token};
 use crate::member::Member;
 use crate::recorder::Breach;
@@ -51,7 +51,7 @@ impl Client {
 
     /// Returns a route to the JSON gateway on the connection that has this host's certificate.
     pub(crate) fn json_on_client_port(&self, member: Member) -> Converted {
-        Converted(self.channels[member.index()].clone(), Transport::Json, None)
+        Converted(self.channels[member.index()].clone(), Transport::Json(Dialect::default()), None)
     }
 
     fn account(&self, takes_certificate: bool) -> Option<&Account> {
