@@ -50,6 +50,8 @@ use running::{Components, Running};
 pub use salvage::{Salvaged, salvage};
 use startup::Startup;
 use storage::Opened;
+#[cfg(madsim)]
+pub use storage::reconcile;
 
 /// Time limit for a graceful shutdown, even if the disk hangs.
 const STOP_TIMEOUT: Duration = Duration::from_secs(9);

@@ -17,7 +17,7 @@ use super::response::{header, read};
 use super::{Refusal, require_leader};
 use crate::command::{AuthError, LeaseGrant, LeaseRevoke};
 use crate::node::Handle;
-use crate::planted;
+use crate::{planted, probe};
 
 /// Maximum lease TTL, in seconds.
 ///
@@ -73,12 +73,14 @@ async fn renewal(
     asked: Result<pb::LeaseKeepAliveRequest, Status>,
 ) -> Result<pb::LeaseKeepAliveResponse, Status> {
     let request = asked?;
+    let requested_ns = probe::true_time_ns();
     authorize(&node, &credentials, Call::LeaseKeepAlive(&request)).await?;
     let id = request.id;
     // Read the revision before renewing, as etcd does: a later revision might already include the lease's revocation.
     let revision = node.store().revision();
     let time = node.lease_time(id, true).await.map_err(Refusal::from)?;
     let ttl = time.map_or(0, |time| time.granted);
+    probe::storage(probe::StorageEvent::LeaseRenewed { id, ttl, requested_ns });
     let header = Some(header(&node, revision));
     Ok(pb::LeaseKeepAliveResponse { header, id, ttl })
 }

@@ -279,6 +279,8 @@ fn apply_to_leases(writer: &mut Writer<'_>, body: &Body, term: Term) -> ApplyRes
             let is_due = is_of_leader && writer.lease_at_version(expire.id, expire.seen).is_some();
             if is_due {
                 writer.end_lease(expire.id)?;
+                let index = writer.applied().index + 1;
+                probe::storage(probe::StorageEvent::LeaseExpired { index, id: expire.id });
             } else {
                 probe!("lease expiry out of date");
             }

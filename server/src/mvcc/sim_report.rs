@@ -19,7 +19,7 @@ impl Store {
 
     /// Reports the state digest. This serializes all leases and members.
     pub(crate) fn report_digest(&self) {
-        let Some(memory) = self.memory().ok().filter(|_| !self.limits().is_keyless) else { return };
+        let Ok(memory) = self.memory() else { return };
         let state = &memory.state;
         let mut index = memory.index.clone();
         if memory.pruning.is_some() {
@@ -36,6 +36,11 @@ impl Store {
             ("leases", whole.add(&leases)),
         ];
         parts.extend(memory.auth.digest().map(|auth| ("users and roles", whole.add(&auth))));
+        probe::storage(probe::StorageEvent::State(state.applied.index, &parts));
+        // An arbiter's state can be compared only with its own files.
+        if self.limits().is_keyless {
+            return;
+        }
         probe::state_parts(&parts);
         probe::fact(Fact::Digested {
             index: state.applied.index,

@@ -18,6 +18,7 @@ use crate::command::{
 };
 use crate::consensus::types::Membership;
 use crate::mvcc::AppliedMark;
+use crate::probe::StorageEvent;
 use crate::{planted, probe};
 
 /// Exclusive write access to the store while one batch of entries is applied.
@@ -189,6 +190,10 @@ impl Writer<'_> {
     }
 
     fn change_lease(&mut self, id: i64, lease: Option<Lease>) {
+        if let Some(Lease { granted, ttl, remaining, .. }) = lease {
+            let index = self.memory.state.applied.index + 1;
+            crate::probe::storage(StorageEvent::LeaseStored { index, id, granted, ttl, remaining });
+        }
         match lease {
             Some(lease) => self.memory.leases.put(id, lease),
             None => self.memory.leases.remove(id),

@@ -186,6 +186,7 @@ impl EventLoop {
             Event::Propose(proposal, _share) => self.node.proposals.join(proposal),
             Event::Read { reply } => self.reads.join(reply),
             Event::Persisted(token) => {
+                probe::storage(probe::StorageEvent::Persisted(token.0));
                 self.flow.backlog.wrote(token);
                 self.node.core.persisted(token);
                 self.integrity.mark_term(&mut self.node);

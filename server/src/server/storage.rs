@@ -20,7 +20,7 @@ use crate::identity::{BootId, Identity};
 use crate::mvcc::{Cluster, Store};
 use crate::node::handle::PolicyAge;
 use crate::node::integrity::markers_in;
-use crate::node::{Fatal, storage::snapshot};
+use crate::node::{Fatal, storage::sim_report, storage::snapshot};
 use crate::peer::{
     AdvertisedState, BootState, FirstIncarnations, History, KnownPeers, PeerRegistry, Position,
     Report,
@@ -255,6 +255,7 @@ impl Opened {
         };
         let beginning = BootState { life, term: stored.hard_state.term, last_index };
         wal.begin_life(life).await?;
+        sim_report::opened(&store, &stored);
         tracing::info!(%life, term = beginning.term, last_index, "opened storage: starting Raft");
         Ok(Storage { wal, store, core: Core::new(core, stored), beginning, markers, policy_age })
     }
@@ -343,6 +344,17 @@ fn check_life(store: &Store, own: Identity, log: BootId) -> Result<(), Fatal> {
         return Err(Fatal::LogOfAnotherLife { state, log });
     }
     Ok(())
+}
+
+/// Checks and reconciles a WAL and a store as startup does, for the simulator's copies of a member's files.
+#[cfg(madsim)]
+pub async fn reconcile(
+    recovered: Recovered,
+    store: &Store,
+    wal: &mut Wal,
+) -> Result<Stored, Fatal> {
+    check_life(store, store.identity(), recovered.life)?;
+    stored(recovered, store.cluster().membership.clone(), store, wal).await
 }
 
 /// Reconciles the WAL with the store, and returns the initial state for the Raft core.

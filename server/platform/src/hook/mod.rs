@@ -6,12 +6,14 @@
 mod faults;
 mod raft_events;
 mod status;
+mod storage_events;
 
 use std::sync::OnceLock;
 
 pub use faults::{ALTERED_ID, StatePart, alteration, stallable, threshold};
 pub use raft_events::{MessageKind, MessageSummary, RaftEvent, RaftState, talk};
 pub use status::{Follower, MemberStatus, TracedMessage, is_watched, said, stands};
+pub use storage_events::{StorageEvent, storage, true_time_ns};
 
 /// The simulator's callbacks. "The member" below is the member on whose task the callback runs.
 pub trait Hook: Send + Sync {
@@ -56,6 +58,14 @@ pub trait Hook: Send + Sync {
     fn stands(&self, _standing: MemberStatus) {}
     /// Records the name and checksum of each part of the state that the next [`Fact::Digested`] covers.
     fn state_parts(&self, _parts: &[(&'static str, u32)]) {}
+
+    /// Records a storage event of the member.
+    fn storage(&self, _event: &StorageEvent<'_>) {}
+
+    /// Returns the time since the start of the run (ns).
+    fn true_time_ns(&self) -> u64 {
+        0
+    }
 }
 
 /// An event that a member reports so that the simulator can check invariants during a run.

@@ -6,6 +6,7 @@ use super::Store;
 use crate::mvcc::storage::{Parts, ReadView, guarded};
 use crate::mvcc::write_back::Unstored;
 use crate::mvcc::{AppliedMark, StoreError};
+use crate::probe::{self, StorageEvent};
 
 impl Store {
     /// Makes all applied changes durable, and returns the last durable log entry.
@@ -47,6 +48,7 @@ impl Store {
         self.check_not_failed()?;
         let Some(parts) = self.storage.parts() else { return Ok(T::default()) };
         self.or_fail(guarded(|| work(parts)))
+            .inspect(|_| probe::storage(StorageEvent::Step("space released")))
     }
 
     /// Runs backend maintenance that may move records, then publishes a read view with their new locations.
@@ -59,6 +61,7 @@ impl Store {
         let Some(parts) = self.storage.parts() else { return Ok(T::default()) };
         let done = guarded(|| Ok((work(parts)?, self.storage.view()?)));
         let (value, stored) = self.or_fail(done)?;
+        probe::storage(StorageEvent::Step("segments rearranged"));
         let mut memory = self.memory_mut()?;
         memory.records = memory.records.after(0, stored);
         self.shown.show(&mut memory);
@@ -90,6 +93,13 @@ impl Store {
             memory.durable = unstored.state.applied;
         }
         self.shown.show(&mut memory);
+        probe::storage(StorageEvent::Step(match (is_durable, memory.is_removing()) {
+            (true, _) if memory.pruning.is_some() => "flush while pruning",
+            (true, true) => "flush while removing",
+            (true, false) => "flush",
+            (false, true) => "compaction step",
+            (false, false) => "write-back",
+        }));
         Ok(memory.durable)
     }
 

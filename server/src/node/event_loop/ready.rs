@@ -3,7 +3,7 @@
 use super::EventLoop;
 use super::status::trace_message;
 use crate::consensus::types::Ready;
-use crate::node::{Fatal, storage::applier, storage::wal_writer};
+use crate::node::{Fatal, storage::applier, storage::sim_report, storage::wal_writer};
 
 impl EventLoop {
     /// Submits pending proposals and reads, and dispatches `Ready`s until the core has none left.
@@ -52,6 +52,7 @@ impl EventLoop {
             }
         }
         if let Some(batch) = ready.append {
+            sim_report::submitted(&batch);
             self.flow.backlog.writes(batch.token, &batch.entries);
             let _ = self.node.writer.send(wal_writer::Job::Append(batch));
         }

@@ -11,6 +11,7 @@ impl Storage {
     /// Truncates the log as far as possible now that the store is durable up to `index`.
     pub(crate) fn on_flushed(&mut self, node: &mut Context, index: Index) {
         let index = if planted!("truncate_to_applied") { node.applied } else { index };
+        probe::storage(probe::StorageEvent::Flushed(index));
         self.truncation
             .set_cluster_size(node.shared.known_members().map_or(usize::MAX, |known| known.len()));
         let place_of_tail = |bytes_max| node.core.place_of_tail(bytes_max);
@@ -61,6 +62,7 @@ impl Context {
         let Some(mark) = self.mark_at(index).filter(|_| index > self.core.first_index()) else {
             return false;
         };
+        probe::storage(probe::StorageEvent::Flushed(index));
         self.core.compact(index);
         let _ = self.writer.send(wal_writer::Job::Cut(mark));
         probe!("log cut");

@@ -12,6 +12,7 @@ mod downgrade;
 mod flushed;
 mod incoming_snapshot;
 mod read_retry;
+pub(crate) mod sim_report;
 pub mod snapshot;
 pub(crate) mod store_scheduler;
 mod truncation;

@@ -170,6 +170,7 @@ pub(crate) async fn install(shared: &Shared, mut store: Store) -> Result<Arc<Sto
     let disk = &shared.platform.disk;
     put_in_place(disk).await?;
     store.tell_standing();
+    probe::storage(probe::StorageEvent::Flushed(store.applied().index));
     store.meters = Some(Arc::clone(&shared.meters));
     let store = Arc::new(store);
     if planted!("snapshot_gets_old_applied_index") {

@@ -18,6 +18,7 @@ mod gc_policy;
 mod list;
 mod manifest;
 mod offsets;
+mod pins;
 mod salvage;
 mod segment;
 mod space;

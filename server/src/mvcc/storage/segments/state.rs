@@ -12,6 +12,7 @@ use serde::Serialize;
 use super::blob::Blob;
 use super::list::List;
 use super::manifest::{COPIES, Manifest, SUPERBLOCKS_END, Superblock};
+use super::pins::Pins;
 use super::segment::{Location, Segment, SegmentBuilder};
 use super::space::{Extent, Space};
 use super::tables::{LiveRecords, SegmentEntry, Tables};
@@ -44,6 +45,8 @@ pub(super) struct State {
     damaged: BTreeSet<Revision>,
     /// Whether a segment rewrite ran out of disk space since the last commit.
     is_full: bool,
+    /// Only for [`State::check_invariants`].
+    pins: Pins,
 }
 
 impl State {
@@ -88,6 +91,7 @@ impl State {
             removed: None,
             damaged: BTreeSet::new(),
             is_full: false,
+            pins: Pins::default(),
         }
     }
 
@@ -203,6 +207,10 @@ impl State {
         superblock.write(&*self.tables.file, COPIES[1])?;
         replaced.into_iter().flatten().for_each(|blob| self.space.free(blob.extent()));
         (self.superblock, self.is_full) = (Some(superblock), false);
+        if cfg!(any(debug_assertions, madsim)) {
+            self.pins.committed =
+                manifest.segments.iter().map(|(label, ..)| label.extent()).collect();
+        }
         self.read.append(&mut self.retired);
         self.free_unpinned();
         self.has_committed = true;
@@ -256,9 +264,12 @@ impl State {
             .collect()
     }
 
-    /// Asserts that the segments are in order and that no block is allocated twice.
-    pub(super) fn check_invariants(&self) {
+    /// Asserts that the segments are in order and that no block is allocated twice, or freed while in use.
+    pub(super) fn check_invariants(&mut self) {
         self.tables.segments.check_invariants();
-        self.space.check_invariants(self.used());
+        let mut used = self.used();
+        self.pins
+            .check_invariants(self.tables.segments.iter().map(|held| &held.segment), &mut used);
+        self.space.check_invariants(used);
     }
 }
