@@ -54,6 +54,12 @@ impl FileContents {
         }
     }
 
+    /// Returns a copy of what a power loss needs. It is marked as diverged, so its cache is not rebuilt.
+    pub(super) fn without_cache(&self) -> FileContents {
+        let (durable, unsynced) = (self.durable.clone(), self.unsynced.clone());
+        FileContents { durable, unsynced, diverged: true, ..FileContents::new(self.class) }
+    }
+
     pub(super) fn len(&self) -> u64 {
         self.cached.len() as u64
     }

@@ -38,6 +38,7 @@ mod injection;
 mod invariants;
 mod operation;
 mod power;
+mod preview;
 mod space;
 mod speed;
 #[cfg(feature = "platform")]

@@ -135,6 +135,23 @@ impl Volume {
         ordinal: u64,
         tears_from_either_end: bool,
     ) -> PowerLossEffect {
+        let effect = self.lose_unsynced(now_ns, id, policy, ordinal, tears_from_either_end);
+        self.files.values_mut().for_each(FileContents::drop_cache);
+        self.power_losses.push((id, effect));
+        let line = format_args!("power loss {} {} {policy:?} {effect:?}", id.0, self.member);
+        self.trace.record(now_ns, Some(self.member), Kind::Fault, line);
+        effect
+    }
+
+    /// Decides the durable bytes and names after a power loss.
+    pub(super) fn lose_unsynced(
+        &mut self,
+        now_ns: u64,
+        id: FaultId,
+        policy: PowerLoss,
+        ordinal: u64,
+        tears_from_either_end: bool,
+    ) -> PowerLossEffect {
         self.settle(now_ns);
         self.stop(now_ns);
         self.barriers.clear();
@@ -150,14 +167,9 @@ impl Volume {
                 loss.apply_to(contents, op);
             }
             contents.diverged |= !unsynced.is_empty();
-            contents.drop_cache();
         }
         self.lose_names(&mut loss);
-        let effect = loss.effect;
-        self.power_losses.push((id, effect));
-        let line = format_args!("power loss {} {} {policy:?} {effect:?}", id.0, self.member);
-        self.trace.record(now_ns, Some(self.member), Kind::Fault, line);
-        effect
+        loss.effect
     }
 
     /// Draws the cut point: the ordinal of a random unsynced operation, or `u64::MAX` to keep them all.

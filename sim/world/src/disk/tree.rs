@@ -23,6 +23,16 @@ pub(super) enum NameChange {
 }
 
 impl NameChange {
+    /// Returns the file that this change gives a name, with that name.
+    pub(super) fn named_file(&self) -> Option<(&str, FileId)> {
+        match self {
+            NameChange::Create { path, file } | NameChange::Rename { to: path, file, .. } => {
+                Some((path, *file))
+            }
+            NameChange::Directory { .. } | NameChange::Remove { .. } => None,
+        }
+    }
+
     /// Returns the directory that must be synced to make this change durable.
     pub(super) fn directory(&self) -> &str {
         match self {

@@ -23,7 +23,7 @@ use crate::trace::{Event, Kind, Topic, Trace};
 const STALL_NS: u64 = 500_000_000;
 
 /// A sync in progress.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Barrier {
     pub(super) target: Target,
     pub(super) up_to: u64,
@@ -31,14 +31,14 @@ pub(super) struct Barrier {
     pub(super) at_ns: u64,
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Target {
     File(FileId),
     Directory(String),
 }
 
 /// A directory change that has not been synced yet.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct UnsyncedName {
     pub(super) ordinal: u64,
     pub(super) change: NameChange,
@@ -271,12 +271,9 @@ impl Volume {
     /// Frees files that are not open and not referenced by the current tree, the durable tree or an unsynced change.
     pub(super) fn drop_unnamed(&mut self) {
         let Volume { files, opened, names, durable_names, unsynced_names, .. } = self;
-        let pending = unsynced_names.iter().filter_map(|op| match &op.change {
-            NameChange::Create { file, .. } | NameChange::Rename { file, .. } => Some(file),
-            NameChange::Directory { .. } | NameChange::Remove { .. } => None,
-        });
+        let pending = unsynced_names.iter().filter_map(|op| Some(op.change.named_file()?.1));
         let trees = names.files.values().chain(durable_names.files.values());
-        let kept: BTreeSet<FileId> = trees.chain(opened.keys()).chain(pending).copied().collect();
+        let kept: BTreeSet<FileId> = trees.chain(opened.keys()).copied().chain(pending).collect();
         files.retain(|id, _| kept.contains(id));
     }
 
