@@ -98,7 +98,7 @@ impl Need {
         match self {
             Need::ThreeMembers => "at least 3 voters",
             Need::Leases => "lease traffic",
-            Need::IntactDisks => "no fault that damages a disk",
+            Need::IntactDisks => "disks without unrepaired damage",
             Need::WalBitRot => "a `bit_rot` fault in the WAL",
             Need::DiskFull => "a `disk_full` fault",
             Need::ShortLog => "`snapshot_count` + `catch_up_entries` ≤ 392",

@@ -10,7 +10,7 @@ use mettle_scenarios::directed::{DirectedTest, Need};
 use super::steps::{Abort, Outcome, Test, require};
 use super::{Attempt, RETRY_NS};
 use crate::client::Client;
-use crate::model::{Impairment, Role};
+use crate::model::Role;
 use crate::run_context::RunContext;
 use crate::stream::{FaultId, Stream};
 use crate::trace::Kind;
@@ -79,7 +79,7 @@ pub(super) fn prepare(run: &RunContext, test: DirectedTest) -> Outcome<(Script, 
     for &need in test.needs() {
         let is_met = match need {
             Need::ThreeMembers => run.all_voters().len() >= 3,
-            Need::IntactDisks => !run.model().is_any_impaired(&[Impairment::Damaged], 0),
+            Need::IntactDisks => run.are_disks_intact(),
             // These only narrow the draw, because the tests inject their own faults.
             Need::WalBitRot | Need::DiskFull => true,
             Need::Leases | Need::ShortLog | Need::SmallResponses | Need::SmallOutbox => {

@@ -9,7 +9,7 @@ use std::ops::{Deref, DerefMut};
 use super::Attempt;
 use crate::client::Client;
 use crate::member::Member;
-use crate::model::Role;
+use crate::model::{Impairment, Role};
 use crate::run_context::RunContext;
 use crate::stream::{FaultId, Stream};
 
@@ -124,6 +124,11 @@ impl RunContext {
     pub(super) fn all_voters(&self) -> BTreeSet<Member> {
         let due = self.model().machines(|it| it.is_member() && it.role != Role::Replica);
         due.into_iter().chain(self.model().voters()).chain(self.model().listed_voters()).collect()
+    }
+
+    /// Returns whether all damage that faults have done to disks is repaired.
+    pub(super) fn are_disks_intact(&self) -> bool {
+        self.model().periods(Impairment::Damaged).iter().all(|(it, _)| self.atlas.is_whole(*it))
     }
 
     pub(super) fn are_all_running(&self) -> bool {

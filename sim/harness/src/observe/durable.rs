@@ -369,9 +369,9 @@ impl Durable {
 
     /// Returns the highest index that the durable state files of a quorum cover, according to their WALs.
     fn covered_by_a_quorum(&self) -> u64 {
-        let mut starts: Vec<u64> = self.logs.values().map(|log| log.scan.start()).collect();
+        let mut starts: Vec<u64> = self.voters().map(|it| self.logs[&it].scan.start()).collect();
         starts.sort_unstable_by(|one, other| other.cmp(one));
-        starts.get(self.logs.len() / 2).copied().unwrap_or(0)
+        starts.get(starts.len() / 2).copied().unwrap_or(0)
     }
 
     fn lacks(&self, index: u64, entry: EntryId, quorum: usize) -> MaybeViolation {

@@ -46,7 +46,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
         _ = requested => true,
         () = run.sleep(TIMEOUT) => false,
     };
-    let is_intact = !run.model().is_any_impaired(&[Impairment::Damaged], 0);
+    let is_intact = run.are_disks_intact();
     if test.stream.below(REFUSED_ONE_IN) == 0 && is_requested && is_intact {
         refused_connections::refuse(test, leader, behind).await;
     } else {
