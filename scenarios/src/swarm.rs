@@ -10,6 +10,7 @@ mod held;
 mod leader_churn;
 mod maintenance;
 mod mix;
+mod recoveries;
 
 pub use features::Feature;
 

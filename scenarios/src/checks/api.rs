@@ -11,6 +11,8 @@ checks! {
     LEASE_COUNTS_DOWN: "lease.counts_down", Lease, "a lease that nobody renews runs out";
     /// A new leader continues a long lease from its checkpoint.
     LEASE_CHECKPOINT: "lease.checkpoint", Lease, "a new leader does not reset a lease";
+    /// No applied expiry or checkpoint ends a lease before the TTL of its grant or of an acknowledged renewal.
+    LEASE_PROMISED: "lease.promise_replicated", Lease, "the replicated state keeps every lease promise";
     /// `LeaseTimeToLive` lists every key whose put was acknowledged before the request.
     LEASE_KEYS: "lease.keys_current", Lease, "a lease is told as it is";
     /// Each keep-alive on a stream gets its response, in order.

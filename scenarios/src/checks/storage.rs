@@ -31,6 +31,12 @@ checks! {
     ALTERED_REPLACED: "state.altered_replaced", StateDivergence, "an altered state is replaced";
     /// A starting member uses only those bytes of its state file that are durable.
     STATE_DURABLE: "state.opened_durable", Durability, "the state is opened as it is durable";
+    /// After a power loss at any moment, the state file holds the state that the member had at an applied index, and no less than was flushed.
+    COPY_STATE: "recovery.state", Durability, "a power loss would leave a state that the member had";
+    /// After a power loss at any moment, the WAL holds exactly the hard state and entries that Raft stored, up to a batch in flight.
+    COPY_WAL: "recovery.wal", Durability, "a power loss would leave the log that was stored";
+    /// After a power loss at any moment, the WAL continues the state file, and applying and compacting lead to the same state again.
+    COPY_RESUMES: "recovery.resumes", Durability, "a member would resume after a power loss";
     /// A member does not count itself as stalled while it applies entries.
     PROGRESS_SEEN: "state.no_false_stall", Unavailability, "a state machine that advances does not hang";
     /// An idle member holds no message, proposal, entry or watcher of finished work.
@@ -41,6 +47,8 @@ checks! {
     BUSY_DISK: "disk.busy_is_healthy", Response, "a busy disk is not taken for one that hangs";
     /// A member whose disk is stalled does not report that it is healthy.
     STALLED_DISK: "disk.stalled_is_unhealthy", Response, "a member whose disk hangs does not say that it serves";
+    /// A member does not take another I/O error for a full disk.
+    FULL_DISK: "disk.full_only_if_full", Response, "only a full disk is taken for full";
     /// A snapshot transfer survives a short connection failure.
     SNAPSHOT_RESUMES: "peer.snapshot_resumes", Response, "a snapshot outlives its connection";
     /// Before the first fault, no member treats a peer as silent or foreign.

@@ -34,7 +34,7 @@ pub enum ClientFault<T = u64> {
 
 pub(super) static FAMILY: Family = Family {
     name: "client",
-    kinds: &[&SLOW_WATCHER, &ABANDON, &RECONNECT_ELSEWHERE, &OVERLOAD],
+    kinds: &[&SLOW_WATCHER, &ABANDON, &RECONNECT_ELSEWHERE, &OVERLOAD, &WRITE_BURST],
     parse: |json| serde_json::from_value(json).map(Fault::Client),
 };
 
@@ -83,6 +83,17 @@ static OVERLOAD: Kind = Kind {
         Ok(ClientFault::Overload { rate, bytes: keys.count("bytes", 1..=1 << 20, 4096)? }.into())
     },
     hinders: FaultImpact::EverybodySlowed,
+    ..Kind::DEFAULTS
+};
+
+static WRITE_BURST: Kind = Kind {
+    word: "write_burst",
+    about: "Sends up to 256 writes at once that change no key. A leader without a quorum gets a long uncommitted log.",
+    effect: "the writes were sent",
+    lasts: Lasts::Range(Draw::between(SECOND, 2 * SECOND)),
+    read: |_| Ok(super::registered::read("write_burst")),
+    hinders: FaultImpact::EverybodySlowed,
+    only_simulated: Some("only the simulator checks the logs that it lengthens"),
     ..Kind::DEFAULTS
 };
 

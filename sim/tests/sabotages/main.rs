@@ -57,6 +57,8 @@ enum Detector {
     Same,
     /// The sabotage breaks `cargo sim same` itself, so this source of nondeterminism must go undetected.
     Leak(&'static str),
+    /// The sabotage disables this check, which must leave the events of a run unchanged.
+    Passive(&'static str),
 }
 
 /// Returns a sabotage's detector. Panics for an unlisted name, so that no sabotage goes untested.
@@ -76,6 +78,9 @@ fn detector_of(name: &str) -> Detector {
         "no fact is heard" => Sweep(CUT, "the check raft.one_leader had nothing to examine"),
         "no last look at the disks" => {
             Sweep(POWER, "the check wal.committed_survive had nothing to examine")
+        }
+        "no copy is opened" => {
+            Detector::Passive("observe.a_member_would_resume_after_a_power_loss")
         }
         "isolation cuts one direction" => Sweep(CUT, "missing: fault isolate bytes_held_down"),
         "a power loss keeps nothing" => Sweep(POWER, "missing: fault power_loss sectors_kept"),
@@ -112,6 +117,7 @@ impl Detector {
                 Some(other) => Err(Failed::from(format!("expected `{words}` in: {other}"))),
                 None => Err(Failed::from("the sweep passed with all its expected coverage")),
             },
+            Detector::Passive(check) => changes_no_event(name, check),
             Detector::Test(test) => unit_tests::notice(test, name),
             Detector::Same => match difference(Some(name), seed)? {
                 Some(report) if report.contains("first difference: trace.ndjson line") => Ok(()),
@@ -149,6 +155,27 @@ fn complaint(story: &SweepSpec, sabotage: Option<&str>) -> Result<Option<String>
         return Ok((!complaint.is_empty()).then_some(complaint));
     }
     Ok(Some(format!("{}\n{complaint}", summary["failures"])))
+}
+
+/// Checks that swarm runs have the same events with `check`, and with the sabotage that disables it.
+fn changes_no_event(sabotage: &str, check: &str) -> Result<(), Failed> {
+    for scenario in ["swarm/everything", "swarm/damage", "swarm/leases", "swarm/versions"] {
+        let verdict = |sabotage: &str| -> Result<serde_json::Value, Failed> {
+            let mut run = Command::new(simulator()?);
+            run.args(["run", scenario, "--seed", "1", "--json"]).env(VARIABLE, sabotage);
+            Ok(serde_json::from_slice(&output(&mut run)?.stdout)?)
+        };
+        let (with, without) = (verdict("")?, verdict(sabotage)?);
+        if with["examined"][check].is_null() || !without["examined"][check].is_null() {
+            return Err(
+                format!("{check} must run in {scenario}, but only without the sabotage").into()
+            );
+        }
+        if ["trace_hash", "probes"].iter().any(|key| with[key] != without[key]) {
+            return Err(format!("{check} changes the events of {scenario}").into());
+        }
+    }
+    Ok(())
 }
 
 /// Runs `same` on the shortest scenario. Returns its output if the two runs differ.

@@ -92,6 +92,7 @@ pub(super) fn describe(run: Finished<'_>, verdict: &mut Verdict) {
     let skipped = skipped_tests(run).filter(|_| verdict.verdict == Status::Pass);
     let note = |reason| finding(Status::Unknown, NOT_CHECKED, reason);
     verdict.notes.extend(model.unchecked().into_iter().chain(skipped).map(note));
+    verdict.seen.extend(model.seen());
     let features = [
         ("auth", run.context.is_some_and(|it| !it.access.is_empty())),
         ("proxy", plan.traffic.calls.proxy_permille > 0),

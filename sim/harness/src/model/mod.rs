@@ -52,6 +52,7 @@ struct State {
     marker_prefix: Option<&'static str>,
     annotations: Vec<Annotation>,
     unchecked: Vec<String>,
+    seen: BTreeMap<String, u64>,
     /// The operations that have begun.
     begun: BTreeSet<StepName>,
     /// The permissions and locks of the epochs that have ended.
@@ -135,6 +136,15 @@ impl Model {
 
     pub(crate) fn annotations(&self) -> Vec<Annotation> {
         self.state().annotations.clone()
+    }
+
+    /// Adds to a coverage counter in the verdict's `seen`.
+    pub(crate) fn count_seen(&self, name: String, count: u64) {
+        *self.state().seen.entry(name).or_default() += count;
+    }
+
+    pub(crate) fn seen(&self) -> BTreeMap<String, u64> {
+        self.state().seen.clone()
     }
 
     pub(crate) fn begin_operation(&self, name: StepName) {

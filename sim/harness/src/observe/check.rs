@@ -5,7 +5,7 @@ use std::fmt::Debug;
 
 use mettle_scenarios::checks::Cases;
 use mettle_scenarios::plan::Plan;
-use mettle_server::probe::{Fact, RaftEvent};
+use mettle_server::probe::{Fact, RaftEvent, StorageEvent};
 
 use super::disk_log::WalSource;
 use super::durable::Durable;
@@ -25,6 +25,9 @@ const ALL: &[(Scope, Constructor)] = &[
     (Scope::Process, new::<super::config_durability::UnannouncedChanges>),
     (Scope::Run, new::<super::false_alarms::FaultFreePeriod>),
     (Scope::Epoch, new::<super::log_length::LogLength>),
+    (Scope::Epoch, new::<super::lease_promises::LeasePromises>),
+    (Scope::Process, new::<super::index_orders::IndexOrders>),
+    (Scope::Run, new::<super::full_disk::FullDisk>),
 ];
 
 type Constructor = fn() -> Box<dyn Check>;
@@ -60,6 +63,8 @@ pub(super) enum Event<'a> {
     Raft(&'a RaftEvent<'a>),
     #[cfg_attr(not(madsim), allow(dead_code, reason = "only simulated runs use it"))]
     Probe(&'a str),
+    #[cfg_attr(not(madsim), allow(dead_code, reason = "only simulated runs use it"))]
+    Lease(&'a StorageEvent<'a>),
     /// The run has ended.
     End,
 }

@@ -4,6 +4,7 @@ mod internal;
 mod membership;
 mod queries;
 mod spares;
+mod storage;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,6 +19,7 @@ use mettle_server::probe::{self, Fact, Hook, MemberStatus, RaftEvent, StatePart,
 
 use super::check::Event;
 use super::messages::{Link, Messages};
+use super::recovery::{self, Copies, Moment};
 use super::replaced::{NEW_STATE, Replacements};
 use super::states::{StateSet, States};
 use super::wait::{self, Waits};
@@ -51,6 +53,8 @@ struct Inner {
     has_internal: AtomicBool,
     thresholds_permille: u64,
     state: Mutex<State>,
+    /// Locked apart from `state`, because the server's code calls the hook while it opens a copy.
+    copies: Mutex<Copies>,
 }
 
 #[derive(Default)]
@@ -82,6 +86,8 @@ struct History {
     began: Vec<u64>,
     /// When it last logged why it waits (ns).
     waiting: Option<u64>,
+    /// When all damage to its disk was last found repaired (ns).
+    repaired_ns: u64,
 }
 
 impl State {
@@ -136,6 +142,7 @@ impl Observer {
             has_internal: AtomicBool::new(false),
             thresholds_permille: plan.limits.thresholds_permille,
             state,
+            copies: Mutex::new(Copies::new(plan)),
         }));
         probe::set(Box::new(observer.clone()));
         observer
@@ -151,10 +158,10 @@ impl Observer {
         self.state().members.get(&node).copied()
     }
 
-    /// Returns the member whose task is being polled, if its process is alive.
+    /// Returns the member whose task is being polled, if its process is alive and no copy of its files is open.
     fn current_member(&self) -> Option<Member> {
         let member = self.member_on(madsim::plugin::node())?;
-        self.0.environment.is_alive(member).then_some(member)
+        (!recovery::is_in_copy() && self.0.environment.is_alive(member)).then_some(member)
     }
 
     /// Adds a line to the human-readable trace, without affecting the event hash.
@@ -189,6 +196,7 @@ impl Hook for Observer {
     fn probe(&self, name: &'static str) {
         let Some(member) = self.current_member() else { return self.spare_probe(name) };
         self.trace(member, Topic::Probe, format_args!("{name}"));
+        self.check_copy(member, |_| Moment::at_probe(name));
         let now_ns = self.0.environment.now_ns();
         let mut state = self.state();
         let hits = state.probes.entry(name).or_default();
@@ -255,6 +263,14 @@ impl Hook for Observer {
 
     fn state_parts(&self, parts: &[(&'static str, u32)]) {
         self.state().rules.state_parts(parts);
+    }
+
+    fn storage(&self, event: &probe::StorageEvent<'_>) {
+        self.on_storage(event);
+    }
+
+    fn true_time_ns(&self) -> u64 {
+        self.0.environment.now_ns()
     }
 
     fn talk(&self, talk: &RaftEvent<'_>) {

@@ -19,11 +19,14 @@ mod false_alarms;
 mod fixture;
 mod follower_commit;
 mod follower_retention;
+mod full_disk;
 #[cfg(madsim)]
 mod hook;
+mod index_orders;
 mod leader_disk;
 #[cfg(any(madsim, test))]
 mod leaks;
+mod lease_promises;
 mod log_length;
 mod member_status;
 #[cfg(any(madsim, test))]
@@ -31,6 +34,9 @@ mod messages;
 mod promises;
 mod protocol;
 mod raft;
+#[cfg(any(madsim, test))]
+#[cfg_attr(not(madsim), allow(dead_code, reason = "only simulated runs use it"))]
+mod recovery;
 #[cfg(any(madsim, test))]
 mod replaced;
 mod rules;

@@ -30,8 +30,11 @@ use crate::system::LogReader;
 /// Name and checksum of each part of a member's applied state.
 type StateParts = Vec<(&'static str, u32)>;
 
-/// The checks in [`Promises`] that compare a member only with its own disk.
-const OF_ONE_MEMBER: [&str; 4] = [
+/// The checks that compare a member only with its own disk.
+const OF_ONE_MEMBER: [&str; 7] = [
+    checks::COPY_STATE,
+    checks::COPY_WAL,
+    checks::COPY_RESUMES,
     checks::VOTE_DURABLE,
     checks::ACKNOWLEDGED_DURABLE,
     checks::RECOVERY_WHOLE,
@@ -69,7 +72,7 @@ pub struct Rules {
     #[cfg(madsim)]
     idle: IdleWals,
 
-    cases: Cases,
+    pub(super) cases: Cases,
     leaders: Vec<Leadership>,
     candidacies: Vec<Candidacy>,
     /// The current leaders, each with its term and the time of its election (ns).
@@ -238,7 +241,7 @@ impl Rules {
         }
     }
 
-    fn note(&mut self, at_ns: u64, broken: MaybeViolation) {
+    pub(super) fn note(&mut self, at_ns: u64, broken: MaybeViolation) {
         if let Some((rule, reason)) = broken.filter(|(rule, _)| self.applies(rule)) {
             self.violations.push(Violation { rule, reason, at_ns });
         }

@@ -28,6 +28,7 @@ pub const NAMES: &[&str] = &[
     "every end is explained",
     "no fact is heard",
     "no last look at the disks",
+    "no copy is opened",
     "hashes never contradict",
     "the service is not judged",
     "broken guarantees are left out",

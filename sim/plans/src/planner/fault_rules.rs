@@ -52,6 +52,7 @@ fn drawn(
     }
     rules.extend(swarm.held_states(members, duration_ns, probes, &streams));
     rules.extend(swarm.drill(&streams));
+    rules.extend(swarm.recovery_faults(members, duration_ns, &streams));
     rules
 }
 

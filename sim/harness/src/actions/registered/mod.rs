@@ -3,6 +3,8 @@
 #[cfg(madsim)]
 mod request_burst;
 mod rolling_restart;
+#[cfg(madsim)]
+mod write_burst;
 
 use futures_util::future::BoxFuture;
 use mettle_scenarios::plan::PlannedFault;
@@ -16,6 +18,8 @@ const ALL: &[Action] = &[
     #[cfg(madsim)]
     request_burst::ACTION,
     RECOVERY_DRILL,
+    #[cfg(madsim)]
+    write_burst::ACTION,
 ];
 
 /// Its span is the request. The drill itself follows the run.

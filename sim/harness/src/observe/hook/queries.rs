@@ -125,6 +125,7 @@ impl Observer {
     /// Records that all damage to a member's disk has been repaired.
     pub fn disk_repaired(&self, member: Member) {
         self.state().rules.disk_repaired(member);
+        self.state().of(member).repaired_ns = self.0.environment.now_ns();
     }
 
     /// Records whether a member counts toward quorums: false just before its removal, true once it is a voter.
@@ -154,6 +155,7 @@ impl Observer {
 
     /// Records that a member is about to start, and notes the WAL contents that it must recover.
     pub fn starts(&self, member: Member) {
+        self.copies().begin_process(member);
         let mut state = self.state();
         state.rules.starts(member, &self.0.environment.disk);
         state.standings.starts(member);
@@ -195,6 +197,7 @@ impl Observer {
     /// Runs the final checks of the disks, and takes the checks' state and findings.
     pub fn take_rules(&self) -> Rules {
         let mut rules = std::mem::take(&mut self.state().rules);
+        self.count_copies(&mut rules);
         if !sabotaged!("no last look at the disks") {
             rules.end(self.0.environment.now_ns(), &self.0.environment.disk);
         }
