@@ -19,6 +19,8 @@ mod namespace;
 mod permission;
 mod policy;
 mod routes;
+#[cfg(madsim)]
+pub mod simulated;
 mod stall;
 mod state;
 mod watch;

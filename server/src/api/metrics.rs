@@ -22,6 +22,7 @@ pub(super) fn render(node: &Handle, calls: &Calls) -> String {
     write_cluster(&mut page, node);
     write_store(&mut page, node);
     write_watchers(&mut page, node);
+    write_budgets(&mut page, node);
     write_counters(&mut page, node);
     write_peers(&mut page, node);
     copies::write_metrics(&mut page, node);
@@ -148,6 +149,15 @@ fn write_watchers(page: &mut Page, node: &Handle) {
         "etcd_debugging_mvcc_pending_events_total",
         "Watch events queued for clients.",
         pending,
+    );
+}
+
+fn write_budgets(page: &mut Page, node: &Handle) {
+    let budgets = [&node.shared().reads, &node.shared().proposed, node.answers()];
+    page.gauge(
+        "mettle_reserved_bytes",
+        "Memory reserved for requests in progress and unread responses.",
+        budgets.into_iter().map(crate::peer::ByteBudget::taken_bytes).sum::<usize>(),
     );
 }
 

@@ -184,7 +184,7 @@ impl Cached {
             self.cursors.range_mut(first..).zip(session.watchers.range_mut(first..))
         {
             assert_eq!(id, same, "each watcher has a cursor");
-            if queued >= QUEUED_EVENTS_MAX {
+            if queued >= crate::threshold!(QUEUED_EVENTS_MAX, 1) {
                 self.resume_at = Some(id);
                 return;
             }
