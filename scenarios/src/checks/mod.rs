@@ -21,6 +21,7 @@ macro_rules! checks {
 }
 
 mod api;
+mod clients;
 mod cluster;
 mod raft;
 mod storage;
@@ -28,7 +29,7 @@ mod storage;
 use std::collections::BTreeMap;
 
 #[allow(clippy::wildcard_imports, reason = "the constants share one namespace")]
-pub use self::{api::*, cluster::*, raft::*, storage::*};
+pub use self::{api::*, clients::*, cluster::*, raft::*, storage::*};
 
 /// A check that runs during a simulation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,7 +97,7 @@ impl Anomaly {
 
 /// Returns all checks.
 pub fn all() -> impl Iterator<Item = &'static Check> {
-    [raft::ALL, storage::ALL, api::ALL, cluster::ALL].into_iter().flatten()
+    [raft::ALL, storage::ALL, api::ALL, clients::ALL, cluster::ALL].into_iter().flatten()
 }
 
 /// Returns the check with this id or long name.

@@ -20,6 +20,8 @@ mod drill;
 pub mod effects;
 #[cfg(not(madsim))]
 mod endpoints;
+#[cfg(madsim)]
+mod epilogue;
 pub mod error;
 pub mod fault;
 pub mod fault_counters;

@@ -17,6 +17,8 @@ pub(crate) struct ClientProcesses(Mutex<BTreeMap<ClientNumber, Process>>);
 struct Process {
     main: Box<dyn Fn() -> BoxFuture<'static, ()> + Send>,
     node: Option<NodeId>,
+    /// The name of the latest node, which no other node has.
+    name: String,
     /// The numbers of active faults, which may overlap.
     kills: i32,
     pauses: i32,
@@ -35,6 +37,11 @@ impl ClientProcesses {
         self.all().keys().copied().collect()
     }
 
+    /// Returns the name under which the runtime counts the tasks of a process.
+    pub(crate) fn node_name(&self, number: ClientNumber) -> String {
+        self.all()[&number].name.clone()
+    }
+
     /// Runs `main` now, and again after each kill.
     pub(crate) fn start(
         &self,
@@ -42,8 +49,10 @@ impl ClientProcesses {
         number: ClientNumber,
         main: impl Fn() -> BoxFuture<'static, ()> + Send + 'static,
     ) {
-        self.all()
-            .insert(number, Process { main: Box::new(main), node: None, kills: 0, pauses: 0 });
+        self.all().insert(
+            number,
+            Process { main: Box::new(main), node: None, name: String::new(), kills: 0, pauses: 0 },
+        );
         self.add_faults(net, number, 0, 0);
     }
 
@@ -61,7 +70,8 @@ impl ClientProcesses {
         process.pauses += pauses;
         if process.kills == 0 {
             let node = *process.node.get_or_insert_with(|| {
-                let node = handle.create_node().name(number.to_string()).build();
+                process.name = format!("{number}.{}", handle.metrics().num_nodes());
+                let node = handle.create_node().name(process.name.clone()).build();
                 node.spawn((process.main)());
                 node.id()
             });

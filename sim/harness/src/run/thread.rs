@@ -192,6 +192,9 @@ async fn converged(run: &RunContext, node: &NodeHandle) -> Convergence {
         let forgotten = node.spawn(retention::forgets(run.clone(), kept_ns));
         forgotten.await.expect("the converge phase is not cancelled");
     }
+    if let Convergence::Converged { .. } = convergence {
+        crate::epilogue::run(run, node).await;
+    }
     convergence
 }
 
@@ -278,6 +281,7 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
         }
         run.ledger.filled(disks, plan.members, &outcome.timeline.leaders);
         collect::recordings(run, &mut outcome);
+        crate::workloads::proxy_reads::check(run, &mut outcome);
         outcome.consequences.extend(run.ledger.take_counters());
         outcome.timeline.stops = exits;
         describe_members(run, &mut outcome);

@@ -22,6 +22,8 @@ mod operation_counts;
 mod other_protocols;
 #[cfg(madsim)]
 mod proxy;
+#[cfg(madsim)]
+pub(crate) mod proxy_reads;
 mod racing;
 #[cfg(madsim)]
 mod request_sizes;

@@ -226,6 +226,14 @@ impl Network {
         self.connections.iter().count()
     }
 
+    /// Returns the other host of each connection that `host` keeps open.
+    pub fn connected_to(&self, host: Host) -> Vec<Host> {
+        let ends = self.connections.iter().map(|(_, it)| &it.ends);
+        let pairs = ends.flat_map(|[one, other]| [(one, other), (other, one)]);
+        let open = pairs.filter(|(own, _)| own.host == host && !own.closed && !own.gone);
+        open.map(|(_, other)| other.host).collect()
+    }
+
     fn link(&mut self, from: Host, to: Host) -> &mut Link {
         let Network { links, streams, config, .. } = self;
         links.entry((from, to)).or_insert_with(|| {

@@ -1,0 +1,142 @@
+//! The epilogue: what is checked after the history has ended.
+//!
+//! All clients vanish, and the members and the proxy must free what they used. Then the run draws *trials*: short random
+//! sessions of a single client. With no other writer, a trial knows the exact result of each call, and through a `tap`
+//! it sees, delays and fails the requests that the proxy or the library makes. Its calls are not in the history.
+
+mod baseline;
+mod keys;
+mod library;
+mod line;
+mod proxy;
+mod rig;
+mod tap;
+mod user;
+mod visitors;
+
+use futures_util::FutureExt as _;
+use madsim::runtime::{Handle, NodeHandle};
+use mettle_platform::BoxFuture;
+use mettle_scenarios::{Plan, checks};
+
+use crate::client::ClientProcesses;
+use crate::host::{ClientNumber, Host};
+use crate::member::Member;
+use crate::model::Role;
+use crate::net::Reset;
+use crate::run_context::RunContext;
+use crate::system::METTLE;
+use rig::{Checked, Rig};
+use tap::FAULT;
+
+type Session = for<'r> fn(&'r Rig) -> BoxFuture<'r, Checked>;
+
+/// The check that a trial reports by default, the plans that have it, its chance in percent, and its session.
+type Trial = (&'static str, fn(&Plan) -> bool, u64, Session);
+
+/// The election is last, because the leases that it leaves would expire during another trial.
+const TRIALS: &[Trial] = &[
+    (checks::MEMBER_BASELINE, |_| true, 20, |it| visitors::of_member(it).boxed()),
+    (checks::SEND_TIMEOUT, |_| true, 5, |it| visitors::stop_reading(it).boxed()),
+    (checks::PROXY_TRANSPARENT, has_proxy, 70, |it| proxy::traffic::run(it).boxed()),
+    (checks::PROXY_FORWARDS, has_proxy, 30, |it| proxy::failures::forward(it).boxed()),
+    (checks::PROXY_OUTAGE, has_proxy, 15, |it| proxy::failures::outage(it).boxed()),
+    (checks::PROXY_BUDGET, has_proxy, 25, |it| proxy::slow_clients::run(it).boxed()),
+    (checks::PROXY_BASELINE, has_proxy, 30, |it| visitors::of_proxy(it).boxed()),
+    (
+        checks::PROXY_PERMISSIONS,
+        |it| has_proxy(it) && it.traffic.access,
+        100,
+        |it| proxy::permissions::run(it).boxed(),
+    ),
+    (
+        checks::CLIENT_LOGIN,
+        |it| has_library(it) && it.traffic.access,
+        60,
+        |it| library::requests::log_in(it).boxed(),
+    ),
+    (checks::CLIENT_RETRIES, has_library, 40, |it| library::requests::retry(it).boxed()),
+    (checks::CLIENT_CACHE, has_library, 60, |it| library::cache::run(it).boxed()),
+    (checks::WORK_QUEUE, has_library, 40, |it| library::work_queue::run(it).boxed()),
+    (checks::CLIENT_SUCCESSION, has_library, 40, |it| library::election::run(it).boxed()),
+];
+
+fn has_proxy(plan: &Plan) -> bool {
+    plan.traffic.calls.proxy_permille > 0
+}
+
+fn has_library(plan: &Plan) -> bool {
+    plan.traffic.cache_clients > 0
+}
+
+/// Runs the epilogue on a cluster that has converged. `clients` is the node of the workloads.
+pub(crate) async fn run(run: &RunContext, clients: &NodeHandle) {
+    if run.custom.system.name() != METTLE {
+        return;
+    }
+    vanish(run, clients, Some(ClientNumber::PROXY));
+    if has_proxy(&run.plan) {
+        conduct(run, checks::PROXY_BASELINE, |it| {
+            baseline::of_proxy(it, ClientNumber::PROXY, None).boxed()
+        })
+        .await;
+    }
+    conduct(run, checks::MEMBER_BASELINE, |it| baseline::of_members(it).boxed()).await;
+    for (check, is_requested, percent, session) in TRIALS {
+        if is_requested(&run.plan)
+            && run.environment.streams.open(check, 0, 0).below(100) < *percent
+        {
+            conduct(run, check, *session).await;
+        }
+    }
+}
+
+/// Runs one session. Its failure counts only if the cluster has served without interruption.
+async fn conduct(run: &RunContext, check: &'static str, session: Session) {
+    let mut members = run.model().machines(|it| it.is_member() && it.role == Role::Data);
+    members.retain(|it| run.cluster.running().contains(it));
+    let mut stream = run.environment.streams.open(check, 1, 0);
+    let Some(&member) = members.get(stream.below(members.len().max(1) as u64) as usize) else {
+        return;
+    };
+    let (node, own) = (Handle::current().create_node().name("trial").build(), run.clone());
+    let incidents = || (run.observer.leader_changes(), run.cluster.exits().len());
+    let before = incidents();
+    let task = node.spawn(async move {
+        let rig = Rig::new(own, check, member, stream).await;
+        let result = rig.within(120, "the end of a call", session(&rig)).await;
+        (result.and_then(|it| it), rig.direct.is_disturbed())
+    });
+    if let (Err(failure), is_disturbed) = task.await.expect("a trial is not cancelled") {
+        let check = failure.check.unwrap_or(check);
+        if is_disturbed || incidents() != before {
+            let id = checks::all().find(|it| it.rule == check).map_or(check, |it| it.id);
+            run.model().not_checked(format!(
+                "{id} after the history, because the cluster delayed or refused a request"
+            ));
+        } else {
+            run.broken(check, failure.reason);
+        }
+    }
+    vanish(run, &node, None);
+}
+
+/// Kills all clients but `spared`. A reset stands for the pings that would find their half-open connections after hours.
+fn vanish(run: &RunContext, node: &NodeHandle, spared: Option<ClientNumber>) {
+    let (net, processes) = (&run.environment.net, ClientProcesses::of(run.model()));
+    for number in processes.numbers().into_iter().filter(|it| Some(*it) != spared) {
+        processes.add_faults(net, number, 1, 0);
+    }
+    Handle::current().kill(node.id());
+    let spared = spared.map(Host::Client);
+    for client in net.clients().into_iter().filter(|it| Some(*it) != spared) {
+        net.kill(client);
+    }
+    for server in Member::all(run.plan.members).map(Host::Member).chain(spared) {
+        for client in net.with(|it, _| it.connected_to(server)) {
+            if client.member().is_none() && Some(client) != spared {
+                net.reset(FAULT, server, client, Reset::Both);
+            }
+        }
+    }
+}
