@@ -241,11 +241,14 @@ pub(crate) fn draw(plan: &Plan, streams: Streams) -> Vec<Step> {
         begin_ns += stream.below(plan.duration_ns * 2 / 5 + 1);
         steps.push(step(Step::ACCESS_CLIENTS.start, 1, begin_ns, &mut stream, Action::SetUp));
     }
+    let (own, mut stream) = (purpose(plan, "access"), streams.open(&purpose(plan, "lanes"), 0, 0));
     let optional =
         OPTIONAL_LANES.map(|(lane, runs)| (cfg!(madsim) && stream.below(4) < runs).then_some(lane));
     for (client, lane) in Step::ACCESS_CLIENTS.zip(LANES.map(Some).into_iter().chain(optional)) {
         let Some((draw, pause_ms)) = lane else { continue };
-        let (mut stream, mut at_ns) = (streams.open("access", client.into(), 0), begin_ns);
+        let is_optional = usize::from(client - Step::ACCESS_CLIENTS.start) >= LANES.len();
+        let purpose = if is_optional { own.as_str() } else { "access" };
+        let (mut stream, mut at_ns) = (streams.open(purpose, client.into(), 0), begin_ns);
         for ordinal in 2.. {
             at_ns += stream.below(pause_ms * MILLISECOND);
             if at_ns >= plan.duration_ns {
@@ -264,6 +267,11 @@ pub(crate) fn draw(plan: &Plan, streams: Streams) -> Vec<Step> {
         }
     }
     steps
+}
+
+/// Names a random stream after the scenario, so that swarms with the same seed do not repeat each other's operations.
+pub(crate) fn purpose(plan: &Plan, what: &str) -> String {
+    format!("{what} of {}", plan.scenario)
 }
 
 fn below(stream: &mut Stream, limit: u8) -> u8 {

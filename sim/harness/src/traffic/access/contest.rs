@@ -56,8 +56,8 @@ pub(crate) enum Claimed {
 pub(super) fn action(stream: &mut Stream) -> Action {
     // Most calls share the first name, so that its queue grows.
     let name = [0, 0, 0, 0, 0, 0, 1, 1, 2, 3][stream.below(10) as usize];
-    let (key, lease, campaign) = (below(stream, 240), below(stream, 3), flag(stream));
-    let revision = match stream.below(9) {
+    let (key, lease, campaign) = (below(stream, 240), below(stream, 4), flag(stream));
+    let revision = match stream.below(11) {
         0 => Claimed::Created(-1),
         1 => Claimed::Created(1),
         2 => Claimed::Modified,
