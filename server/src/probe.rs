@@ -1,6 +1,8 @@
 //! The `probe!`, `planted!` and `threshold!` macros, built on the [hook](mettle_platform::hook), and the probe names.
 
 pub use mettle_platform::hook::*;
+#[cfg(test)]
+pub use tests::reached;
 
 /// All probe names, sorted. `probe!` rejects any other name at compile time.
 pub const NAMES: &[&str] = &[
@@ -188,6 +190,13 @@ pub const NAMES: &[&str] = &[
 ];
 
 pub use mettle_platform::hook::is_one_of;
+
+/// Returns the unit test that covers a probe which sweeps seldom or never reach.
+pub fn covering_test(probe: &str) -> Option<&'static str> {
+    COVERED.lines().find_map(|row| row.strip_prefix(probe)?.strip_prefix(": "))
+}
+
+const COVERED: &str = include_str!("probe/covered.txt");
 
 /// Returns whether `name` is in [`NAMES`].
 pub const fn is_known(name: &str) -> bool {

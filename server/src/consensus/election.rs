@@ -63,7 +63,10 @@ impl Core {
         self.set_leader(0);
         let votes = Votes::from([(self.config.id, true)]);
         let late = match std::mem::replace(&mut self.role_state, RoleState::Follower) {
-            RoleState::Candidate { votes, .. } => Some(votes),
+            RoleState::Candidate { votes, .. } => {
+                probe!("consensus election without a winner");
+                Some(votes)
+            }
             RoleState::PreCandidate { late, .. } => late,
             RoleState::Follower | RoleState::Leader(_) => None,
         };
@@ -79,9 +82,6 @@ impl Core {
     /// crash, restart with a shorter log, and win with votes granted for the longer one. The candidate's own vote is a
     /// deferred message too, so it counts only once it is durable.
     pub(super) fn become_candidate(&mut self, transfer: bool) {
-        if matches!(self.role_state, RoleState::Candidate { .. }) {
-            probe!("consensus election without a winner");
-        }
         self.set_leader(0);
         self.term += 1;
         self.vote = self.config.id;

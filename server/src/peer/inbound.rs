@@ -405,3 +405,20 @@ impl<I: Inbox> Peer for PeerService<I> {
         Ok(Response::new(Box::pin(frames.map(|payload| Ok(Frame { payload, ..Frame::default() })))))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::{Alarm, Body, Draft, Header, ProposalId};
+
+    #[test]
+    fn a_damaged_command_is_rejected() {
+        let (id, body) = (ProposalId::default(), Body::Alarm(Alarm { member: 1, is_raised: true }));
+        let mut bytes = Draft::new(Header::of(id), &body).named(id).to_vec();
+        let check =
+            |it: &[u8]| check_commands(&MessageBody::Propose { command: it.to_vec().into() });
+        assert!(check(&bytes).is_ok());
+        *bytes.last_mut().unwrap() ^= 1;
+        assert_eq!(check(&bytes).unwrap_err().code(), tonic::Code::DataLoss);
+    }
+}

@@ -1,7 +1,9 @@
-//! Checks that every name in `NAMES` is used by a `probe!` in the source.
+//! Checks that every name in `NAMES` is used by a `probe!` in the source, and that `covered.txt` is true.
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
+use std::sync::LazyLock;
 
 use super::*;
 
@@ -25,4 +27,29 @@ fn every_listed_probe_name_is_used() {
     }
     assert!(contains("abc", "bc") && contains("abc", "") && !contains("abc", "ca"));
     assert!(NAMES.is_sorted() && is_known("log cut") && !is_known("log cutt"));
+}
+
+/// The environment variable that names the probe which a test process is to report.
+const AWAITED: &str = "METTLE_AWAITED_PROBE";
+
+/// Replaces the hook's function in unit tests.
+#[allow(clippy::print_stdout, reason = "the parent process reads it")]
+pub fn reached(name: &'static str) {
+    static PROBE: LazyLock<String> = LazyLock::new(|| std::env::var(AWAITED).unwrap_or_default());
+    if *PROBE == name {
+        println!("{AWAITED}");
+    }
+    mettle_platform::hook::reached(name);
+}
+
+#[test]
+fn each_covering_test_reaches_its_probe() {
+    let is_false = |row: &&str| {
+        let (probe, _) = row.split_once(": ").unwrap();
+        let mut test = Command::new(std::env::current_exe().unwrap());
+        test.args([covering_test(probe).unwrap(), "--nocapture"]).env(AWAITED, probe);
+        !String::from_utf8_lossy(&test.output().unwrap().stdout).contains(AWAITED)
+    };
+    let false_rows: Vec<_> = COVERED.lines().filter(is_false).collect();
+    assert!(false_rows.is_empty(), "these tests do not reach their probes: {false_rows:#?}");
 }

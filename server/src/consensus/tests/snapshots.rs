@@ -102,6 +102,22 @@ fn a_member_that_lost_what_it_acknowledged_stops() {
     assert_eq!(bench.broken, Some(SafetyViolation::LostEntries { known: 3, last: 2 }));
 }
 
+#[test]
+fn an_acknowledgement_may_precede_the_end_of_a_snapshot() {
+    let mut bench = leader_with_a_laggard();
+    let sent = bench.receive(2, 2, accepted(4));
+    assert!(sent.iter().any(|it| matches!(it.body, MessageBody::Append { prev_index: 4, .. })));
+}
+
+#[test]
+fn a_snapshot_behind_the_commit_index_changes_nothing() {
+    let mut bench = Fixture::new(3, &[1, 1, 1, 1], 1);
+    bench.receive(2, 1, heartbeat(3));
+    let mark = SnapshotMark { index: 2, term: 1, ..SnapshotMark::default() };
+    assert_eq!(bench.receive(2, 1, MessageBody::Snapshot { mark })[0].body, accepted(3));
+    assert_eq!((bench.core.first_index(), bench.core.last_index()), (1, 4));
+}
+
 fn stored(start: u64, terms: &[u64], commit: u64) -> Stored {
     Stored {
         hard_state: HardState { term: 3, vote: 2, commit },

@@ -165,3 +165,15 @@ fn a_segment_torn_while_it_was_created_is_made_again() {
         assert_eq!(open_sized(&disk, 20_000).unwrap().1.last_index(), index);
     }
 }
+
+#[test]
+fn an_old_segment_needs_its_header_and_its_last_batch() {
+    let whole = long_log().bytes(SECOND);
+    let ends = batches(&whole);
+    for lost in [0..SEGMENT_HEADER_LEN, ends[ends.len() - 2].0..whole.len()] {
+        let (disk, mut bytes) = (long_log(), whole.clone());
+        bytes[lost].fill(0);
+        disk.set_bytes(SECOND, bytes);
+        assert!(matches!(open(&disk), Err(WalError::Corrupt { .. })));
+    }
+}

@@ -8,7 +8,7 @@ use mettle_reports::sweep::page::list;
 use mettle_scenarios::checks;
 use mettle_scenarios::fault::MemberState;
 use mettle_server::api::{method_probes, refusal_probes};
-use mettle_server::probe::NAMES;
+use mettle_server::probe::{NAMES, covering_test};
 use serde::Serialize;
 
 use crate::response_coverage::{ANSWERS, refusal};
@@ -123,11 +123,13 @@ impl Unreached {
     pub(super) fn lines(&self, runs: u64) -> Vec<String> {
         let mut probes = self.probes.clone();
         probes.retain(|name| !self.refusals.contains(name));
+        let tested = probes.extract_if(.., |name| covering_test(name).is_some()).collect();
         let all = [
             ("guarantees without a case", &self.guarantees),
             ("run-time checks without a case", &self.rules),
             ("responses never seen", &self.answers),
             ("probes never reached", &probes),
+            ("probes left to unit tests", &tested),
             ("refusals never returned", &self.refusals),
             ("limits never reached", &self.limits),
             ("methods never called", &self.methods),
@@ -266,7 +268,7 @@ mod tests {
         let met = REFUSALS.len() - NOT_SERVED.len() - NOT_RECORDED.len() + ANSWERS.len();
         assert_eq!(unreached.answers.len(), met - 2);
         let [few, many] = [5, 500].map(|runs| unreached.lines(runs));
-        assert_eq!((few.len(), many.len()), (1, 7));
+        assert_eq!((few.len(), many.len()), (1, 8));
         assert_eq!(few[0], "guarantees without a case (1): lease");
         assert_eq!(many[0], few[0]);
     }
