@@ -41,6 +41,7 @@ const STATES: &[State] = &[
     ("overwritten-log", "partition", Leader, AtProbe("consensus conflicting entries cut"), STORAGE),
     ("catch-up", "kill", Any, AtState(Starting), &[Applier, Applier, WalWriter]),
     ("snapshot-sent", "kill", Follower, AtState(SendingSnapshot), &[SnapshotSender]),
+    ("snapshot-chunk", "partition", Follower, AtProbe("snapshot takes another chunk"), &[SnapshotReceiver]),
     ("snapshot-received", "kill", Follower, AtState(MemberState::ReplacingState), &[SnapshotReceiver]),
     ("snapshot-written", "partition", Follower, AtProbe("snapshot written, not yet in place"), STORAGE),
     ("snapshot-installed", "partition", Follower, AtProbe("snapshot in place"), &[WalWriter, WatchHub]),
@@ -49,15 +50,20 @@ const STATES: &[State] = &[
     ("shutdown", "stop", Struck, StallFirst(Any), STORAGE),
     ("pending-change", "retire_member", Follower, AtProbe("consensus membership changed"), STORAGE),
     ("removal", "retire_member", Struck, StallFirst(Any), &[WalWriter, PeerLink, Lessor]),
+    ("leader-removal", "retire_member", Struck, StallFirst(Leader), &[PeerLink, Lessor]),
     ("newcomer", "replace_member", Follower, AtState(Starting), STORAGE),
 ];
 
-/// The operator's calls that disturb a member, and so are no part of a burst. Half of the states meet one.
-const HEAVY_CALLS: [(&str, Group); 4] = [
+/// Most states also meet one of these: a call that disturbs a member and so is no part of a burst, or a fault.
+const EVENTS: &[(&str, Group)] = &[
     ("compact", Struck),
     ("defragment", Struck),
     ("snapshot_save", Struck),
     ("move_leader", Leader),
+    ("move_leader", Leader),
+    ("reset", Struck),
+    ("corrupt_bytes", Struck),
+    ("power_loss", Struck),
 ];
 
 /// Keeps the random streams of these faults apart from those of the swarm's other faults.
@@ -143,8 +149,8 @@ fn faults(
         lasts: Draw::exactly(stall_ns),
         ..meanwhile("request_burst", Struck, 0)?
     });
-    let heavy = HEAVY_CALLS.get(random.between(0, 2 * HEAVY_CALLS.len() as u64 - 1) as usize);
-    let heavy = heavy.and_then(|&(word, target)| meanwhile(word, target, stall_ns));
-    rules.extend(heavy.filter(|it| it.fits(members)));
+    let event = EVENTS.get(random.between(0, EVENTS.len() as u64 * 4 / 3) as usize);
+    let event = event.and_then(|&(word, target)| meanwhile(word, target, stall_ns));
+    rules.extend(event.filter(|it| it.fits(members)));
     Some(rules)
 }

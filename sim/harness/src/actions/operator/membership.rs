@@ -117,9 +117,9 @@ impl Operator<'_> {
             }
             (Some(old), _) => {
                 let committed = self.run.observer.last_committed();
-                // This may be the member that is to be removed.
+                // Sent once: the member that is removed reports success whoever removed it.
                 let aimed = self.run.model().aimed(self.run.now_ns());
-                let asked = [aimed.unwrap_or(asked[0]), asked[1]];
+                let asked = aimed.map_or(asked, |it| [it; 2]);
                 let calls = asked.map(|at| self.client.member_remove(at, old.id, CALL_TIMEOUT_NS));
                 let (at, removed) = self.send(change, asked, calls).await;
                 if removed.is_ok() {

@@ -198,12 +198,11 @@ impl Burst<'_> {
         let is_apart = |it| {
             model.is_impaired(it, &[Impairment::Displaced, Impairment::Maintained], planned.at_ns)
         };
-        let is_one_cluster = model.open_epoch() == epoch && !is_apart(member) && !is_apart(other);
         for ended in ended.into_iter().flatten() {
-            let target = &ended.case.target;
-            if target.kind == Kind::Unknown && !is_apart(ended.case.at)
-                || is_one_cluster && steady.contains(target)
-            {
+            let Case { at, ref target, .. } = ended.case;
+            let is_steady =
+                target.kind == Kind::Unknown || !is_apart(other) && steady.contains(target);
+            if is_steady && !is_apart(at) && model.open_epoch() == epoch {
                 caller.check(&ended, false);
             } else {
                 model.not_checked(
