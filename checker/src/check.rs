@@ -13,23 +13,32 @@ use crate::header::headers;
 use crate::history::{History, Outcome};
 use crate::initial_store::{InferredStore, initial_store};
 use crate::lease::{Before, LEASE, Leases, leases, renewed_at_revocation};
+use crate::lease_timeline::Timelines;
 use crate::linearizability::ops::Ops;
 use crate::linearizability::{CheckedRange, Ordered};
 use crate::minimize::minimize;
 use crate::model::Store;
+use crate::partly_checked;
 use crate::rejection::refusals;
 use crate::serializable::{SERIALIZABLE, serializable};
 use crate::session::sessions;
+use crate::skipped::{Examination, Skip, Skipped};
 use crate::streams::{Streams, streams};
 use crate::verdict::{ASSUMPTIONS, Check, Figures, Guarantee, LINEARIZABILITY, Report, Verdict};
 use crate::watch::{self, Watched, watches};
 
 /// Checks a history against etcd's API guarantees.
 pub fn check(history: &History, options: &Options) -> Report {
+    examine(history, options).report
+}
+
+/// Checks a history against etcd's API guarantees, and counts what could not be checked in full.
+pub fn examine(history: &History, options: &Options) -> Examination {
     let mut figures = count(history);
     let needed = needed_bytes(history);
     if let Some(verdict) = precheck(history, needed, options) {
-        return conclude(vec![Check { name: ASSUMPTIONS, verdict, examined: 0 }], figures);
+        let report = conclude(vec![Check { name: ASSUMPTIONS, verdict, examined: 0 }], figures);
+        return Examination::new(report, Skipped::default());
     }
     let budget = Budget::left(options, needed);
     let streams = streams(&history.records);
@@ -46,13 +55,32 @@ pub fn check(history: &History, options: &Options) -> Report {
     let case = Case { history, streams: &streams, range: &range, leases: Some(&known), budget };
     let ends = case.ends(&store, Some(tolerance_ns));
     let spare = budget.memory_bytes >= needed;
+    let mut skipped = Skipped::default();
+    skipped.add(Skip::InferredStart, usize::from(inferred.is_some()));
+    skipped.add(Skip::LeaseLiveness, known.excused.borrow().len());
+    for record in &history.records {
+        partly_checked::count(record, &history.origin, settings, &mut skipped);
+        skipped.add(
+            Skip::OldRevision,
+            usize::from(partly_checked::reads_below(record, store.floor())),
+        );
+    }
+    let mut timelines = Timelines::new(&store);
+    let has_timelines = !known.all.is_empty() && inferred.is_none();
+    if has_timelines {
+        history.records.iter().for_each(|record| timelines.add(record, tolerance_ns));
+    }
     let asked = CheckInputs { case, inferred, tolerance_ns, spare, settings };
     let found = match case.ops(&ends) {
-        Ok(ops) => asked.in_order(&ops, store, &mut figures),
+        Ok(mut ops) => {
+            ops.timelines = has_timelines.then(|| known.scope(&timelines));
+            asked.in_order(&ops, store, &mut figures, &mut skipped)
+        }
         Err(verdict) => asked.without_order(verdict, store, &figures),
     };
     checks.push(found.order);
-    let verdict = found.lease.unwrap_or(lease);
+    let verdict =
+        found.lease.or(found.timeline.filter(|_| lease == Verdict::Legal)).unwrap_or(lease);
     checks.push(Check { name: LEASE, verdict, examined: known.examined });
     checks.extend(found.above);
     checks.push(sessions(&history.records));
@@ -61,7 +89,7 @@ pub fn check(history: &History, options: &Options) -> Report {
     }
     let mut report = conclude(checks, figures);
     report.placed = found.placed;
-    report
+    Examination::new(report, skipped)
 }
 
 /// The inputs for checking a complete history.
@@ -81,6 +109,8 @@ struct OrderResult {
     order: Check,
     /// A lease violation found during ordering: an early expiry, or a renewal at the revision that revoked it.
     lease: Option<Verdict>,
+    /// The violation of a lease timeline. Any other violation has the more specific message.
+    timeline: Option<Verdict>,
     /// The results of the checks that depend on the order of writes.
     above: Vec<Check>,
     /// The indeterminate writes that took effect, as (revision, record id).
@@ -91,7 +121,13 @@ struct OrderResult {
 
 impl CheckInputs<'_> {
     /// Searches for a linearization, then runs the checks that depend on it.
-    fn in_order(&self, ops: &Ops<'_>, store: Store, figures: &mut Figures) -> OrderResult {
+    fn in_order(
+        &self,
+        ops: &Ops<'_>,
+        store: Store,
+        figures: &mut Figures,
+        skipped: &mut Skipped,
+    ) -> OrderResult {
         let mut ordered = self.case.order(ops, store);
         figures.steps = ordered.steps;
         let examined = figures.ok + figures.fail + figures.unknown;
@@ -102,6 +138,7 @@ impl CheckInputs<'_> {
             return OrderResult {
                 order,
                 lease: Some(early.verdict),
+                timeline: None,
                 above: Vec::new(),
                 placed: Vec::new(),
                 doubted: None,
@@ -129,11 +166,13 @@ impl CheckInputs<'_> {
             let records = &self.case.history.records;
             renewed_at_revocation(self.case.leases?, records, &placement.store, i64::MAX)
         });
+        skipped.merge(&ordered.skipped(ops, |_| false));
         let sure =
             |inferred: &InferredStore| ordered.stale || inferred.proves(ordered.about.as_ref());
         OrderResult {
             order: Check { name: LINEARIZABILITY, verdict, examined },
             lease,
+            timeline: ordered.lease_violation().filter(|_| all_legal(&above)),
             above,
             placed: placed(ops, &ordered),
             doubted: self.inferred.as_ref().map(sure),
@@ -147,7 +186,7 @@ impl CheckInputs<'_> {
         }
         let order = Check { name: LINEARIZABILITY, verdict, examined: figures.ok };
         let above = unplaced(self.case.streams);
-        OrderResult { order, lease: None, above, placed: Vec::new(), doubted: None }
+        OrderResult { order, lease: None, timeline: None, above, placed: Vec::new(), doubted: None }
     }
 
     /// Checks whether an early lease expiry would make the history linearizable.
@@ -278,13 +317,17 @@ pub(crate) fn above(
             }
         }
     }
-    let legal = found.iter().all(|check| check.verdict == Verdict::Legal);
+    let legal = all_legal(&found);
     if let (Some((reason, evidence)), true) = (&ordered.contradicted, legal) {
         let verdict = Verdict::broken(watch::EVENT, reason.clone(), evidence.clone());
         let own = found.iter_mut().find(|check| check.name == watch::EVENT);
         own.expect("the watch checks ran").verdict = verdict;
     }
     found
+}
+
+pub(crate) fn all_legal(checks: &[Check]) -> bool {
+    checks.iter().all(|check| check.verdict == Verdict::Legal)
 }
 
 fn count(history: &History) -> Figures {

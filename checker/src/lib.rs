@@ -37,23 +37,27 @@ mod header;
 pub mod history;
 mod initial_store;
 mod lease;
+mod lease_timeline;
 mod linearizability;
 mod member_ids;
 mod minimize;
 pub mod model;
+mod partly_checked;
 mod rejection;
 mod serializable;
 pub mod service;
 mod session;
+mod skipped;
 pub mod streams;
 mod verdict;
 mod watch;
 
 pub use assumptions::{Contradiction, assumptions};
 pub use budget::{Options, needed_bytes};
-pub use check::{check, sufficient};
+pub use check::{check, examine, sufficient};
 pub use cluster_settings::ClusterSettings;
 pub use guarantees::{CHECKERS, GUARANTEES};
+pub use skipped::{Examination, Skipped};
 pub use verdict::{
     Check, Figures, Guarantee, Inconclusive, LINEARIZABILITY, Report, Verdict, Violation,
 };

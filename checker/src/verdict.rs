@@ -5,6 +5,9 @@ use serde::{Serialize, Serializer};
 /// The name of the check that a history is well formed.
 pub(crate) const ASSUMPTIONS: &str = "assumptions";
 
+/// The name of the lease checks.
+pub(crate) const LEASE: &str = "lease";
+
 /// The name of the check that a single order of operations explains every response.
 pub const LINEARIZABILITY: &str = "linearizability";
 

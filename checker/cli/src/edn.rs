@@ -1,4 +1,6 @@
 //! Parses EDN. Tags (`#jepsen.history.Op{…}`) and forms discarded by `#_` are skipped.
+//!
+//! JSON is read as EDN in which a colon is a blank and `null` is `nil`.
 
 mod value;
 
@@ -8,7 +10,10 @@ pub(crate) use value::Edn;
 const DEEPEST: u32 = 64;
 
 /// Size limit of one top-level form, in bytes.
-const LONGEST: usize = 1 << 20;
+const LONGEST: usize = 64 << 20;
+
+/// Size limit of one string or word, in bytes.
+const LONGEST_TOKEN: usize = 1 << 20;
 
 /// Parses the first value in `text`, and returns it with the remaining text.
 pub(crate) fn first(text: &str) -> Result<(Edn, &str), String> {
@@ -22,11 +27,12 @@ pub(crate) struct Parser<'a> {
     pub(crate) line: u64,
     /// The byte offset by which the current form must end to stay within `LONGEST`.
     until: usize,
+    pub(crate) is_json: bool,
 }
 
 impl<'a> Parser<'a> {
     pub(crate) fn new(text: &'a str) -> Self {
-        Parser { text, at: 0, line: 1, until: usize::MAX }
+        Parser { text, at: 0, line: 1, until: usize::MAX, is_json: false }
     }
 
     /// Parses the next form.
@@ -61,7 +67,11 @@ impl<'a> Parser<'a> {
                 while self.peek().is_some_and(|next| next != '\n') {
                     self.next();
                 }
-            } else if next.is_whitespace() || next == ',' || next == '\u{feff}' {
+            } else if next.is_whitespace()
+                || next == ','
+                || next == '\u{feff}'
+                || self.is_json && next == ':'
+            {
                 self.next();
             } else if next == '#' && self.text[self.at..].starts_with("#_") {
                 self.at += 2;
@@ -148,9 +158,15 @@ impl<'a> Parser<'a> {
                 set.sort_unstable();
                 Ok(Edn::Set(set.into()))
             }
-            Some('"') => self.string(),
             Some('}' | ']' | ')') => Err("unmatched closing bracket".to_owned()),
-            Some(_) => Ok(self.word()),
+            Some(first) => {
+                let from = self.at;
+                let token = if first == '"' { self.string()? } else { self.word() };
+                if self.at - from > LONGEST_TOKEN {
+                    return Err(format!("a string or word is longer than {LONGEST_TOKEN} bytes"));
+                }
+                Ok(token)
+            }
         }
     }
 
@@ -213,11 +229,21 @@ impl<'a> Parser<'a> {
         let word = &self.text[from..self.at];
         match word.strip_prefix(':') {
             Some(keyword) => Edn::Keyword(keyword.into()),
-            None if word == "nil" => Edn::Nil,
+            None if word == "nil" || self.is_json && word == "null" => Edn::Nil,
             None => word
                 .trim_end_matches('N')
                 .parse()
                 .map_or_else(|_| Edn::Symbol(word.into()), Edn::Number),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_collection_may_be_longer_than_a_token() {
+        let text = format!("#{{{}}}", "1234567890123456 ".repeat(70_000));
+        assert!(text.len() > super::LONGEST_TOKEN);
+        assert_eq!(super::first(&text).unwrap().0.elements().unwrap().len(), 70_000);
     }
 }

@@ -8,7 +8,7 @@ use mettle_checker::build::Build;
 use mettle_checker::changes::{Changes, changes};
 use mettle_checker::display::row::{Row, each_of};
 use mettle_checker::history::History;
-use mettle_checker::{Report, Verdict};
+use mettle_checker::{Examination, Report, Skipped, Verdict};
 use mettle_page::scene::{Scene, Stage};
 use mettle_page::{Fault, Finding, Meanwhile, Page};
 
@@ -21,6 +21,19 @@ pub fn of_recording(
     report: &Report,
     memory_bytes: u64,
 ) -> Result<String, u64> {
+    let examination = Examination::new(report.clone(), Skipped::default());
+    of_examination(file, command, recording, &examination, memory_bytes)
+}
+
+/// Like [`of_recording`], and also shows what was not checked.
+pub fn of_examination(
+    file: &str,
+    command: &str,
+    recording: &Recording,
+    examination: &Examination,
+    memory_bytes: u64,
+) -> Result<String, u64> {
+    let Examination { report, skipped, .. } = examination;
     let count = recording.len();
     let (history, nemesis, rows) = match recording {
         Recording::Etcd { history, .. } => {
@@ -40,7 +53,7 @@ pub fn of_recording(
             )
         }
     };
-    Ok(made(&Subject { file, command, history, nemesis }, report, rows))
+    Ok(made(&Subject { file, command, history, nemesis, skipped }, report, rows))
 }
 
 /// Like [`of_recording`], but for an [`Input`].
@@ -48,7 +61,11 @@ pub fn page(file: &str, input: &Input, report: &Report, memory_bytes: u64) -> Re
     let rows = rows_within(each(input, &report.placed), input.len(), held(input), memory_bytes)?;
     let history = if let Input::KeySpace(history) = input { Some(history) } else { None };
     let command = &format!("mettle-check {file}");
-    Ok(made(&Subject { file, command, history, nemesis: &[] }, report, rows))
+    Ok(made(
+        &Subject { file, command, history, nemesis: &[], skipped: &Skipped::default() },
+        report,
+        rows,
+    ))
 }
 
 /// What a page shows besides the rows and the report.
@@ -58,10 +75,11 @@ struct Subject<'a> {
     /// The etcd history; `None` for a Jepsen-style log.
     history: Option<&'a History>,
     nemesis: &'a [Nemesis],
+    skipped: &'a Skipped,
 }
 
 fn made(subject: &Subject<'_>, report: &Report, rows: Vec<Row>) -> String {
-    let Subject { file, command, history, nemesis } = *subject;
+    let Subject { file, command, history, nemesis, skipped } = *subject;
     let (word, checker, reason, evidence, revision) = parts(&report.verdict);
     let counted = history.is_none();
     let base =
@@ -117,7 +135,7 @@ fn made(subject: &Subject<'_>, report: &Report, rows: Vec<Row>) -> String {
         violation,
         revision,
         scene,
-        ..Page::default()
+        run: serde_json::json!({ "not_checked": skipped.lines().collect::<Vec<_>>() }),
     };
     page.render()
 }

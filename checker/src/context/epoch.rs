@@ -76,6 +76,17 @@ impl Epoch {
             // The opening read includes the effects of the other operations.
             self.opened_ns? <= record.call_ns || revision > Some(first)
         };
+        // The opening read does not show whether a lease without keys was revoked before or after it.
+        if !is_kept && matches!(record.response, Some(Response::LeaseRevoke(_))) {
+            let request = record.request.clone();
+            return Some(Record::called(
+                record.id,
+                alone(record),
+                record.member,
+                record.call_ns,
+                request,
+            ));
+        }
         is_kept.then(|| record.clone())
     }
 }

@@ -16,7 +16,7 @@ use crate::access::{self, AccessHistory};
 use crate::epochs::{self, Reset};
 use crate::history::{Blob, History, PlainOp, Record};
 use crate::rejection::refusals;
-use crate::{Check, ClusterSettings, Options, Report, Verdict};
+use crate::{Check, ClusterSettings, Examination, Options, Report, Skipped, Verdict};
 pub use epoch::Epoch;
 
 /// The circumstances of a complete recording: one in which no other client wrote.
@@ -70,18 +70,21 @@ impl Context {
         &self,
         history: &History,
         options: &Options,
-    ) -> (Report, BTreeMap<&'static str, u64>) {
+    ) -> (Examination, BTreeMap<&'static str, u64>) {
         let lease_tolerance_ns = options.lease_tolerance_ns.saturating_add(self.clock_gain_ns);
         let within =
             Options { cluster: self.settings(options, u64::MAX), lease_tolerance_ns, ..*options };
         let (mut report, mut times) = (access::empty_report(), BTreeMap::new());
+        let mut skipped = Skipped::default();
         if self.epochs.iter().all(|it| it.store.is_none() && it.ended_ns.is_none()) {
-            report = crate::check(history, &within);
+            Examination { report, skipped } = crate::examine(history, &within);
         } else {
             for part in
                 (0..self.epochs.len()).filter_map(|it| epoch::history(history, &self.epochs, it))
             {
-                merge(&mut report, crate::check(&part, &within));
+                let part = crate::examine(&part, &within);
+                skipped.merge(&part.skipped);
+                merge(&mut report, part.report);
             }
             let verdict = crate::sufficient(&report.figures);
             add(&mut report, Check { name: crate::verdict::ASSUMPTIONS, verdict, examined: 0 });
@@ -115,7 +118,7 @@ impl Context {
             times = access::check(access, &mut own).into_iter().chain(times).collect();
             own.checks.into_iter().for_each(|it| add(&mut report, it));
         }
-        (report, times)
+        (Examination::new(report, skipped), times)
     }
 
     /// Returns the settings that apply to responses before `until_ns`.

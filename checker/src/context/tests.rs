@@ -46,7 +46,7 @@ fn verdict(context: &Context, records: Vec<Record>) -> &'static str {
         History { origin: Origin { start_revision: Some(1), ..Origin::default() }, records };
     let file = context.write(&history, Vec::new()).unwrap();
     let stored = Context::from_header(file.split(|it| *it == b'\n').next().unwrap()).unwrap();
-    stored.unwrap().check(&history, &Options::default()).0.verdict.name()
+    stored.unwrap().check(&history, &Options::default()).0.report.verdict.name()
 }
 
 #[test]

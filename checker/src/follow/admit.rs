@@ -8,7 +8,7 @@ use crate::linearizability::Bounds;
 use crate::linearizability::real_time::{self, Slotted};
 use crate::session::SESSION;
 use crate::verdict::Verdict;
-use crate::{Contradiction, display, header, watch};
+use crate::{Contradiction, display, header, partly_checked, watch};
 
 impl Follower {
     /// Admits the records that were called before time `before` (all if `None`), in call order.
@@ -53,6 +53,7 @@ impl Follower {
     }
 
     fn count(&mut self, record: &Record) {
+        partly_checked::count(record, &self.origin, &self.options.cluster, &mut self.skipped);
         if record.request.op().is_operation() {
             match record.outcome {
                 Outcome::Ok => self.figures.ok += 1,

@@ -2,10 +2,11 @@
 
 use super::window::{Checked, Status, Window};
 use super::{Follower, Held};
-use crate::history::{History, Record, Request, Response, Role};
+use crate::history::{History, Record, Role};
 use crate::initial_store;
 use crate::linearizability::CheckedRange;
 use crate::model::Store;
+use crate::partly_checked::reads_below;
 use crate::verdict::Verdict;
 
 impl Follower {
@@ -60,8 +61,8 @@ impl Follower {
             Status::Checked(firm) => {
                 let held: Vec<Held> = held.collect();
                 let done = held.iter().zip(&firm.keep).filter(|(_, keep)| !**keep);
-                let older = done.filter(|(held, _)| reads_below_floor(held, floor)).count();
-                self.unjudged += older as u64;
+                let older = done.filter(|(held, _)| reads_below(&held.record, floor)).count();
+                self.skip_old(older);
                 let held = held.into_iter();
                 let kept = held.zip(&firm.keep).filter(|(_, keep)| **keep).map(|(held, _)| held);
                 self.held.extend(kept);
@@ -87,7 +88,8 @@ impl Follower {
             leases.prepare(&mut store);
         }
         let options = self.options.check_options();
-        Window { history, roles, judged, starts: &self.starts, guess, leases, options }.judge(store)
+        let (starts, timelines) = (&self.starts, &self.ledger.timelines);
+        Window { history, roles, judged, starts, guess, leases, timelines, options }.judge(store)
     }
 
     /// Adopts the result of a checked window as the starting state for the next.
@@ -97,6 +99,7 @@ impl Follower {
         self.guessed = self.guessed.or(firm.guessed);
         self.ambiguities = firm.ambiguities;
         self.unjudged += firm.dropped;
+        self.skipped.merge(&firm.skipped);
         self.unplaced.extend(firm.unplaced);
         let held =
             self.held.iter().filter(|held| matches!(held.role, Role::Compaction | Role::Error));
@@ -105,6 +108,9 @@ impl Follower {
         self.unplaced.retain(|id, _| ids.contains(id));
         self.starts = firm.starts;
         let mut store = firm.store;
+        if let Some(it) = &firm.timelines {
+            self.ledger.timelines.advance(&store, &it.clock, &it.filled, it.may_inherit);
+        }
         if !self.ledger.is_idle() {
             self.ledger.forward(&mut store, &firm.ended);
         }
@@ -125,22 +131,6 @@ fn is_inside(role: Role, until: i64) -> bool {
             revision <= until
         }
         _ => true,
-    }
-}
-
-/// Returns whether a record reads a revision below `floor`, the oldest one retained.
-pub(super) fn reads_below_floor(held: &Held, floor: i64) -> bool {
-    if let Role::Local(revision) = held.role {
-        return revision < floor;
-    }
-    match (&held.record.request, &held.record.response) {
-        (Request::Range(range), Some(Response::Range(_))) => {
-            range.revision > 0 && range.revision < floor
-        }
-        (_, Some(Response::Watch(response))) => {
-            response.events.iter().any(|event| event.kv.mod_revision <= floor && floor > 1)
-        }
-        _ => false,
     }
 }
 

@@ -1,20 +1,20 @@
 //! Finishes follow mode: checks the remaining records and assembles the report.
 
-use super::advance::reads_below_floor;
 use super::window::Status;
 use super::{Follower, Held, START_REMEDY};
-use crate::Contradiction;
-use crate::check::{check, conclude, sufficient, unplaced};
+use crate::check::{conclude, examine, sufficient, unplaced};
 use crate::guarantees::GUARANTEES;
 use crate::header::HEADER;
 use crate::history::{History, Record, Role};
 use crate::lease::LEASE;
 use crate::linearizability::CheckedRange;
+use crate::partly_checked::reads_below;
 use crate::rejection::REFUSAL;
 use crate::serializable::SERIALIZABLE;
 use crate::session::SESSION;
 use crate::streams::streams_of;
 use crate::verdict::{ASSUMPTIONS, Check, Guarantee, LINEARIZABILITY, Report, Verdict};
+use crate::{Contradiction, Examination};
 
 impl Follower {
     /// Finishes a history that was cut short and may lack its last calls. Violations before the watermark
@@ -51,8 +51,7 @@ impl Follower {
         if !self.cut {
             return Ok(self.whole(held));
         }
-        self.unjudged +=
-            held.iter().filter(|held| reads_below_floor(held, store.floor())).count() as u64;
+        self.skip_old(held.iter().filter(|held| reads_below(&held.record, store.floor())).count());
         let (records, roles): (Vec<Record>, Vec<Role>) =
             held.into_iter().map(|held| (held.record, held.role)).unzip();
         let history = History { origin: self.origin.clone(), records };
@@ -82,6 +81,7 @@ impl Follower {
                 self.figures.placed += firm.placed;
                 self.figures.steps += firm.steps;
                 self.figures.revisions = firm.store.revision();
+                self.skipped.merge(&firm.skipped);
                 firm.checks
             }
         };
@@ -94,7 +94,9 @@ impl Follower {
     fn whole(&mut self, held: Vec<Held>) -> Report {
         let records = held.into_iter().map(|held| held.record).collect();
         let history = History { origin: self.origin.clone(), records };
-        let report = check(&history, &self.options.check_options());
+        let Examination { report, skipped } = examine(&history, &self.options.check_options());
+        self.skipped = skipped;
+        self.ledger.excused.clear();
         self.show(&report.verdict, &history.records);
         report
     }

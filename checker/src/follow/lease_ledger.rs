@@ -10,7 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster_settings::ClusterSettings;
 use crate::history::{Outcome, Record, Request, Response};
-use crate::lease::{Before, Lease, LeaseEnd, Leases, NOT_FOUND, granted, leases, named, revision};
+use crate::lease::{Before, Lease, LeaseEnd, Leases, NOT_FOUND, granted, leases, revision};
+use crate::lease_timeline::{Timelines, named};
 use crate::model::Store;
 use crate::verdict::Verdict;
 
@@ -20,6 +21,7 @@ use crate::verdict::Verdict;
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
     before: Before,
+    pub(crate) timelines: Timelines,
     /// The records, by id.
     kept: BTreeMap<u64, Record>,
     /// Whether the history has had a fault-free (quiet) period so far.
@@ -31,6 +33,8 @@ pub(crate) struct Ledger {
     /// The number of time-to-live responses whose keys could not be checked, because the lease had ended
     /// and its keys were already dropped.
     pub(crate) unjudged: u64,
+    /// The leases whose timely expiry could not be checked.
+    pub(crate) excused: BTreeSet<i64>,
 }
 
 /// A lease expiry that definitely happened.
@@ -52,6 +56,7 @@ impl Ledger {
     /// Loads the leases of the initial store.
     pub(crate) fn begin(&mut self, store: &Store) {
         self.before = Before::of(store, &self.settings);
+        self.timelines = Timelines::new(store);
     }
 
     /// Returns whether the history has used no leases so far.
@@ -69,6 +74,7 @@ impl Ledger {
             request if request.op().is_lease() => {}
             _ => return,
         }
+        self.timelines.add(record, self.tolerance_ns);
         let alone = Leases::alone(record, &self.before);
         let (examined, granted, nameless) = (alone.examined, alone.granted, alone.nameless);
         self.examined += examined;
@@ -97,6 +103,9 @@ impl Ledger {
         let known = self.leases(by);
         let verdict = leases(self.kept.values(), &known, self.tolerance_ns);
         let (keep, unjudged) = (self.needed(&known), self.unjudged_keys(&known));
+        let excused = known.excused.take();
+        drop(known);
+        self.excused.extend(excused);
         self.unjudged += unjudged;
         self.kept.retain(|id, _| keep.contains(id));
         self.before.looked = by;
@@ -222,8 +231,28 @@ impl Ledger {
             let old = |id: &i64| over.get(id).is_some_and(|over| record.call_ns < over.looked);
             own.is_empty() || !own.iter().all(old)
         });
+        self.forget_incarnations(store.revision());
         if cfg!(debug_assertions) {
             self.check_invariants();
+        }
+    }
+
+    /// Drops the grants before revision `checked` of ids that are reused often. Such an id then counts as one that was
+    /// in use before the recording, and only its timeline constrains it.
+    fn forget_incarnations(&mut self, checked: i64) {
+        const GRANTS_MAX: usize = 16;
+        let known = self.leases(self.before.looked);
+        let reused = known.all.iter().filter(|(_, lease)| lease.grants.len() > GRANTS_MAX);
+        let grants = reused.flat_map(|(id, lease)| lease.grants.iter().map(|grant| (*id, *grant)));
+        let past = grants.filter(|(_, it)| {
+            it.outcome == Outcome::Ok && known.has_settled(it) && revision(it) < checked
+        });
+        let past: Vec<(i64, u64)> = past.map(|(id, grant)| (id, grant.id)).collect();
+        for (id, grant) in past {
+            self.kept.remove(&grant);
+            self.before.old.insert(id);
+            self.before.over.remove(&id);
+            self.before.spent.remove(&id);
         }
     }
 

@@ -31,6 +31,7 @@ mod interval_set;
 mod lease_ledger;
 mod options;
 mod push;
+mod watch_tails;
 mod window;
 
 use std::collections::BTreeMap;
@@ -45,6 +46,7 @@ use crate::history::{Origin, Record, Role};
 use crate::linearizability::Bounds;
 use crate::linearizability::follow_support::ambiguity::AmbiguousRevision;
 use crate::model::Store;
+use crate::skipped::{Skip, Skipped};
 use crate::verdict::{Figures, LINEARIZABILITY, Verdict};
 use crate::{Contradiction, display, rejection};
 
@@ -118,6 +120,7 @@ pub struct Follower {
     broken: Option<Verdict>,
     evidence: Vec<Record>,
     unjudged: u64,
+    skipped: Skipped,
     records: u64,
     locals: u64,
     responses: u64,
@@ -160,6 +163,7 @@ impl Follower {
             broken: None,
             evidence: Vec::new(),
             unjudged: 0,
+            skipped: Skipped::default(),
             records: 0,
             locals: 0,
             responses: 0,
@@ -217,6 +221,19 @@ impl Follower {
     /// Returns the number of responses that were not checked because their revisions were already dropped.
     pub fn unjudged(&self) -> u64 {
         self.unjudged + self.ledger.unjudged
+    }
+
+    /// Returns what was not checked in full so far.
+    pub fn skipped(&self) -> Skipped {
+        let mut skipped = self.skipped.clone();
+        skipped.add(Skip::LeaseLiveness, self.ledger.excused.len());
+        skipped
+    }
+
+    /// Counts responses about revisions that were already dropped.
+    fn skip_old(&mut self, count: usize) {
+        self.unjudged += count as u64;
+        self.skipped.add(Skip::OldRevision, count);
     }
 
     fn base(&self) -> i64 {

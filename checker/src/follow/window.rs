@@ -3,16 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::lease_ledger::Ended;
+use super::watch_tails::{Tail, reserved_ids, tails};
 use crate::budget::{Budget, Options, needed_bytes};
 use crate::case::Case;
-use crate::check::above;
+use crate::check::{above, all_legal};
 use crate::early_expiry::expired_early;
 use crate::history::{History, Record, Request, Response, Role};
 use crate::lease::{LEASE, Leases, renewed_at_revocation};
+use crate::lease_timeline::{Clock, Filled, Timelines};
 use crate::linearizability::follow_support::ambiguity::{AmbiguousRevision, Settled, Writer};
+use crate::linearizability::ops::Ops;
 use crate::linearizability::{Bounds, CheckedRange, Ordered};
 use crate::model::Store;
-use crate::streams::{Streams, Watcher, is_progress, moment, streams_of};
+use crate::skipped::{Skip, Skipped};
+use crate::streams::{Streams, moment, streams_of};
 use crate::verdict::{Check, LINEARIZABILITY, Verdict};
 
 /// The records that are checked together.
@@ -27,6 +31,7 @@ pub(super) struct Window<'a> {
     pub(super) guess: bool,
     /// The leases, if the history has any.
     pub(super) leases: Option<Leases<'a>>,
+    pub(super) timelines: &'a Timelines,
     pub(super) options: Options,
 }
 
@@ -70,10 +75,19 @@ pub(super) struct Checked {
     pub(super) steps: u64,
     /// The leases that expired.
     pub(super) ended: Vec<Ended>,
+    pub(super) timelines: Option<TimelineUpdate>,
     /// Revisions that more than one write could have produced.
     pub(super) ambiguities: Vec<AmbiguousRevision>,
     /// The number of ambiguous revisions that were dropped because no later record can resolve them.
     pub(super) dropped: u64,
+    pub(super) skipped: Skipped,
+}
+
+/// What the lease timelines adopt from a checked window.
+pub(super) struct TimelineUpdate {
+    pub(super) clock: Clock,
+    pub(super) filled: BTreeMap<i64, Filled>,
+    pub(super) may_inherit: bool,
 }
 
 impl Window<'_> {
@@ -89,11 +103,12 @@ impl Window<'_> {
         let case = Case { history, streams: &streams, range: judged, leases, budget };
         let tolerance_ns = self.options.lease_tolerance_ns;
         let ends = case.ends(&store, Some(tolerance_ns));
-        let ops = match case.ops(&ends) {
+        let mut ops = match case.ops(&ends) {
             Ok(ops) => ops,
             Err(verdict @ Verdict::Unknown(_)) => return Status::Stuck(Box::new(store), verdict),
             Err(verdict) => return Status::Broken(verdict),
         };
+        ops.timelines = leases.map(|leases| leases.scope(self.timelines));
         let mut ordered = case.order(&ops, store);
         if let Some(store) = ordered.store.take() {
             if let Verdict::Unknown(_) = ordered.verdict {
@@ -104,6 +119,18 @@ impl Window<'_> {
             let early = expired_early(&Case { budget, ..case }, store, tolerance_ns);
             return Status::Broken(early.map_or(ordered.verdict, |early| early.verdict));
         }
+        self.conclude(&ops, ordered, &heard, &streams)
+    }
+
+    /// Runs the checks that depend on the order, and determines the part of the window that is final.
+    fn conclude(
+        &self,
+        ops: &Ops<'_>,
+        mut ordered: Ordered,
+        heard: &[bool],
+        streams: &Streams<'_>,
+    ) -> Status {
+        let (judged, until) = (&self.judged, self.judged.until.unwrap_or(i64::MAX));
         let placement = ordered.placement.as_ref().expect("no store implies a placement");
         if let (Some((reason, evidence)), Some(_)) = (&ordered.inconclusive, judged.until) {
             let verdict = Verdict::unknown(LINEARIZABILITY, reason.clone(), evidence.clone());
@@ -113,27 +140,37 @@ impl Window<'_> {
         let firm = guessed.filter(|_| !self.guess).map_or(until, |hole| hole - 1);
         let narrower = (firm < until).then(|| self.heard(firm));
         let narrower_streams = narrower.as_ref().map(|heard| self.streams(heard));
-        let own = narrower.as_ref().unwrap_or(&heard);
-        let streams = narrower_streams.as_ref().unwrap_or(&streams);
-        let mut checks = above(&ops, streams, &ordered, firm, &self.options.cluster);
+        let own = narrower.as_deref().unwrap_or(heard);
+        let streams = narrower_streams.as_ref().unwrap_or(streams);
+        let mut checks = above(ops, streams, &ordered, firm, &self.options.cluster);
         checks.extend(self.renewals(&placement.store, firm));
+        let timeline = ordered.lease_violation().filter(|_| all_legal(&checks));
+        checks.extend(timeline.map(|verdict| Check { name: LEASE, verdict, examined: 0 }));
         checks.push(Check { name: LINEARIZABILITY, verdict: ordered.verdict.clone(), examined: 0 });
         let broken = checks.iter().rev().find(|check| matches!(check.verdict, Verdict::Broken(_)));
         if let (Some(broken), Some(_)) = (broken, judged.until) {
             return Status::Broken(broken.verdict.clone());
         }
-        let starts = tails(streams);
+        let mut starts = tails(streams);
+        let records = self.history.records.iter().zip(own);
+        starts.extend(reserved_ids(records.filter_map(|(record, own)| own.then_some(record))));
         let settled = placement.settled(&ops.ambiguities, firm);
         let keep = self.keep(
             &ordered,
             &Finalized { heard: own, streams, tails: &starts, firm, settled: &settled },
         );
+        let skipped = self.skipped(ops, &ordered, &keep, &settled);
         let placement = ordered.placement.take().expect("the placement was checked above");
         let unplaced =
             ordered.unplaced.iter().map(|(place, bounds)| (ops.record(*place).id, *bounds));
         let unplaced = unplaced.filter(|(_, bounds)| ends_by(*bounds, firm)).collect();
         let placed = placement.placed.iter().filter(|placed| placed.0 <= firm).count() as u64;
         let dropped = judged.ambiguities.len() - ops.ambiguities.len();
+        let timelines = ordered.leases.zip(ops.timelines).map(|(leases, scope)| TimelineUpdate {
+            clock: leases.clock,
+            filled: filled(&placement.placed, &settled),
+            may_inherit: scope.may_inherit,
+        });
         let mut store = placement.store;
         store.undo_to(firm.min(store.revision()));
         let ended = ended(&settled, &mut store);
@@ -147,9 +184,29 @@ impl Window<'_> {
             guessed: guessed.filter(|_| self.guess),
             steps: ordered.steps,
             ended,
+            skipped,
+            timelines,
             ambiguities: settled.ambiguities,
             dropped: dropped as u64,
         }))
+    }
+
+    /// Returns what this window skipped, and no later window checks again.
+    fn skipped(
+        &self,
+        ops: &Ops<'_>,
+        ordered: &Ordered,
+        keep: &[bool],
+        settled: &Settled,
+    ) -> Skipped {
+        let kept = self.history.records.iter().zip(keep).filter(|(_, keep)| **keep && ops.goes_on);
+        let kept: BTreeSet<u64> = kept.map(|(record, _)| record.id).collect();
+        let mut skipped = ordered.skipped(ops, |id| kept.contains(&id));
+        // A timeline does not learn later that such a revision ended its lease.
+        let new = settled.ambiguities.iter().filter(|it| it.revision > ops.base);
+        let ends = new.filter(|it| it.among.iter().any(|writer| writer.ended().is_some()));
+        skipped.add(Skip::AmbiguousWriter, ends.count());
+        skipped
     }
 
     /// Checks that no lease renewal succeeded at the revision that revoked the lease, up to revision `firm`.
@@ -190,8 +247,8 @@ impl Window<'_> {
         for watcher in streams.live.iter().map(|watcher| &streams.watchers[*watcher]) {
             kept.extend([watcher.create.id, watcher.created.record.id]);
             kept.extend(watcher.cancel.map(|cancel| cancel.id));
-            kept.extend(&tails[&watcher.create.id].records);
         }
+        kept.extend(tails.values().flat_map(|tail| &tail.records));
         let unplaced: BTreeMap<u32, Bounds> = ordered.unplaced.iter().copied().collect();
         let keeps = |place: usize, record: &Record| match self.roles[place] {
             Role::Mutator(revision) | Role::Observer(revision) | Role::Local(revision) => {
@@ -208,6 +265,16 @@ impl Window<'_> {
         };
         self.history.records.iter().enumerate().map(|(place, one)| keeps(place, one)).collect()
     }
+}
+
+/// Returns what is certain about the writers of the unclaimed revisions.
+fn filled(placed: &[(i64, u32)], settled: &Settled) -> BTreeMap<i64, Filled> {
+    let known = settled.made.iter().map(|(made, writer)| (made.revision, writer.ended()));
+    let mut all = BTreeMap::new();
+    for (revision, ended) in placed.iter().map(|(revision, _)| (*revision, None)).chain(known) {
+        all.insert(revision, Filled { ended, call_ns: 0 });
+    }
+    all
 }
 
 /// Returns the leases that definitely expired. Also marks them as ended in `store`, since the replay
@@ -253,38 +320,4 @@ fn shows(record: &Record) -> i64 {
     let Some(Response::Watch(response)) = &record.response else { return 0 };
     let events = response.events.iter().map(|event| event.kv.mod_revision);
     events.max().unwrap_or(0).max(response.header.revision)
-}
-
-/// Returns the resume point of each active watcher, by the id of its create request.
-fn tails(streams: &Streams<'_>) -> BTreeMap<u64, Tail> {
-    let live = streams.live.iter().map(|watcher| &streams.watchers[*watcher]);
-    live.map(|watcher| (watcher.create.id, tail(watcher))).collect()
-}
-
-/// The ids of a watcher's last responses, and the revision at which to resume checking it.
-struct Tail {
-    start: i64,
-    records: Vec<u64>,
-}
-
-fn tail(watcher: &Watcher<'_>) -> Tail {
-    let arrivals = &watcher.arrivals;
-    let notices = arrivals.iter().filter(|arrival| is_progress(arrival.response));
-    let notice = notices.max_by_key(|arrival| arrival.response.header.revision);
-    let last = arrivals.iter().rposition(|arrival| !arrival.response.events.is_empty());
-    let told = last.map_or(0, |last| {
-        arrivals[last].response.events.last().map_or(0, |event| event.kv.mod_revision)
-    });
-    if let Some(notice) = notice.filter(|notice| notice.response.header.revision >= told) {
-        let next = notice.response.header.revision.saturating_add(1);
-        return Tail { start: watcher.start.max(next), records: vec![notice.record.id] };
-    }
-    let Some(last) = last else { return Tail { start: watcher.start, records: Vec::new() } };
-    // Keep all fragments of a fragmented response.
-    let parts = arrivals[..last].iter().rev().take_while(|arrival| arrival.response.fragment);
-    let from = last - parts.count();
-    let records = arrivals[from..].iter().filter(|arrival| !is_progress(arrival.response));
-    let first = arrivals[from].response.events.first();
-    let start = first.map_or(watcher.start, |event| event.kv.mod_revision.max(watcher.start));
-    Tail { start, records: records.map(|arrival| arrival.record.id).collect() }
 }

@@ -2,12 +2,13 @@
 
 use super::collect::{Leases, revision};
 use super::describe::{asked, at, not_yet, too_early};
-use super::lifecycle::{Lease, promised};
+use super::lifecycle::Lease;
 use super::prior_state::LeaseEnd;
 use super::renewal_header::not_after_revocation;
 use super::violation::{Checked, wrong};
 use crate::display;
 use crate::history::{Outcome, Record};
+use crate::lease_timeline::promised;
 use crate::verdict::Verdict;
 
 /// Runs the lease checks and returns the first definite violation, if any.
@@ -58,7 +59,7 @@ impl Check<'_, '_> {
         let answered = answered.filter(|record| ripe(record));
         let answered: Vec<&Record> = answered.copied().collect();
         if let [first, second, ..] = answered[..]
-            && let Some(grant) = lease.grant_for(second)
+            && let Some(grant) = lease.grant_for(first).and(lease.grant_for(second))
         {
             let what = format!(
                 "{} {}, although {} had already ended lease {id} ({}); it was granted only once, by {}",
@@ -76,7 +77,7 @@ impl Check<'_, '_> {
 
     /// Checks that a lease was granted before it was used.
     fn granted_before(&self, id: i64, lease: &Lease<'_>) -> Checked {
-        if lease.old || !self.leases.granted || self.leases.nameless.is_some() {
+        if lease.old || self.leases.may_inherit() {
             return Ok(());
         }
         let used = lease.puts.iter().map(|(_, put)| *put);

@@ -1,5 +1,6 @@
 //! Groups the records of a history by lease id.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::lifecycle::{Expiry, Lease};
@@ -8,6 +9,7 @@ use crate::history::{
     Blob, EXPIRY_PROCESS, LeaseRequest, Outcome, PlainOp, PutRequest, Record, Request, Response,
     RpcError, TxnRequest, TxnResponse,
 };
+use crate::lease_timeline::{Scope, Timelines};
 use crate::linearizability::CheckedRange;
 use crate::model::Store;
 
@@ -28,6 +30,8 @@ pub(crate) struct Leases<'a> {
     attached: BTreeMap<i64, BTreeSet<&'a Blob>>,
     /// The number of records that involve leases.
     pub(crate) examined: u64,
+    /// The leases that outlived a quiet period, which an unknown grant or renewal may explain.
+    pub(crate) excused: RefCell<BTreeSet<i64>>,
 }
 
 impl<'a> Leases<'a> {
@@ -65,6 +69,16 @@ impl<'a> Leases<'a> {
         self.by == u64::MAX || record.return_ns.is_some_and(|at| at < self.by)
     }
 
+    /// Returns whether a lease may exist although no record shows its grant.
+    pub(crate) fn may_inherit(&self) -> bool {
+        !self.granted || self.nameless.is_some()
+    }
+
+    /// Returns the circumstances under which `timelines` are checked.
+    pub(crate) fn scope<'b>(&self, timelines: &'b Timelines) -> Scope<'b> {
+        Scope { timelines, watermark_ns: self.by, may_inherit: self.may_inherit() }
+    }
+
     /// Collects the leases of a single record.
     pub(crate) fn alone(record: &'a Record, before: &'a Before) -> Self {
         let mut leases = Leases::nothing(before, u64::MAX);
@@ -81,6 +95,7 @@ impl<'a> Leases<'a> {
             nameless: before.nameless,
             attached: BTreeMap::new(),
             examined: 0,
+            excused: RefCell::default(),
         }
     }
 
@@ -222,7 +237,7 @@ impl<'a> Leases<'a> {
         let shown = |record: &Record| Some(record.response.as_ref()?.header()?.revision);
         let mut answered: Option<Vec<(u64, i64)>> = None;
         let mut lives = BTreeMap::new();
-        if !self.granted || self.nameless.is_some() {
+        if self.may_inherit() {
             return lives;
         }
         for record in records {

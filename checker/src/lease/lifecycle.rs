@@ -3,8 +3,7 @@
 use super::collect::revision;
 use super::prior_state::LeaseEnd;
 use crate::history::{Outcome, Record, Request, Response};
-
-const SECOND_NS: u64 = 1_000_000_000;
+use crate::lease_timeline::promised;
 
 /// The records that refer to one lease id.
 #[derive(Debug, Default)]
@@ -121,12 +120,6 @@ impl<'a> Lease<'a> {
         all.sort_by_key(|expiry| expiry.at_ns);
         all
     }
-}
-
-/// Returns the time until which a grant or renewal guarantees the lease: call time + TTL - tolerance.
-pub(crate) fn promised(record: &Record, ttl: i64, tolerance_ns: u64) -> u64 {
-    let whole = u64::try_from(ttl).unwrap_or(0).saturating_mul(SECOND_NS);
-    record.call_ns.saturating_add(whole).saturating_sub(tolerance_ns)
 }
 
 /// The earliest time at which a lease may expire.

@@ -28,7 +28,15 @@ pub(super) fn live<'a>(
             }
             for kv in shown(record).iter().filter(|_| leases.has_settled(record)) {
                 let lease = leases.all.get(&kv.lease).filter(|_| kv.lease != 0);
+                if lease.is_some_and(|lease| has_unknown_deadline(lease, quiet)) {
+                    leases.excused.borrow_mut().insert(kv.lease);
+                    continue;
+                }
                 let Some(lease) = lease.filter(|lease| over(lease, quiet)) else { continue };
+                let since_quiet = quiet.return_ns..=record.return_ns;
+                if lease.grants.iter().any(|grant| since_quiet.contains(&Some(grant.call_ns))) {
+                    continue;
+                }
                 let (life, told) = lease.life(tolerance_ns);
                 let waited = quiet.return_ns.unwrap_or(0) - quiet.call_ns;
                 let what = format!(
@@ -50,13 +58,19 @@ pub(super) fn live<'a>(
     Ok(())
 }
 
+/// Returns whether a grant or renewal may have taken effect at an unknown time before the end of a quiet period.
+fn has_unknown_deadline(lease: &Lease<'_>, quiet: &Record) -> bool {
+    let lost = lease.grants.iter().filter(|grant| grant.outcome != Outcome::Ok);
+    let mut lost = lost.map(|grant| grant.call_ns).chain(lease.lost_renewal);
+    lease.old
+        || lease.grants.is_empty() && lease.renewals.is_empty()
+        || lost.any(|call_ns| Some(call_ns) < quiet.return_ns)
+}
+
 /// Returns whether a lease must have expired by the end of a quiet period.
 fn over(lease: &Lease<'_>, quiet: &Record) -> bool {
     let Some(until) = quiet.return_ns else { return false };
     let waited = until.saturating_sub(quiet.call_ns);
-    if lease.lost_renewal.is_some_and(|lost| lost < until) || lease.old {
-        return false;
-    }
     let given = lease.grants.iter().map(|grant| (*grant, granted(grant)));
     // A renewal called after the period cannot have kept the lease alive.
     let renewed = lease.renewals.iter().copied().filter(|(_, ttl)| *ttl > 0);

@@ -21,9 +21,9 @@
 //! In `--follow` mode, `follow/lease_ledger` retains the lease records that later records may contradict. For a lease that
 //! has ended it retains only the id and the end.
 //!
-//! Servers choose lease ids at random, so an id normally identifies one lease, and most rules skip ids that are
-//! granted more than once. Each grant of such an id starts a new **incarnation**. A response has **settled** once
-//! every operation called before it returned has been read; only settled responses are used as evidence.
+//! Each grant of an id starts a new **incarnation**. The rules here need no order of writes, and apply where a record
+//! can belong to only one incarnation; [`lease_timeline`](crate::lease_timeline) checks the rest. A response has
+//! **settled** once every operation called before it returned has been read; only settled responses are evidence.
 
 mod check;
 mod collect;
@@ -43,7 +43,6 @@ pub(crate) use expiries::Ends;
 pub(crate) use lifecycle::{Expiry, Lease, granted};
 pub(crate) use prior_state::{Before, LeaseEnd};
 pub(crate) use renewal_header::renewed_at_revocation;
-pub(crate) use responses::{NOT_FOUND, named};
+pub(crate) use responses::NOT_FOUND;
 
-/// The checker's name.
-pub(crate) const LEASE: &str = "lease";
+pub(crate) use crate::verdict::LEASE;

@@ -10,9 +10,9 @@ use crate::display;
 use crate::history::{
     LeaseKeepAliveResponse, LeaseTimeToLiveResponse, Outcome, Record, Request, Response,
 };
+use crate::lease_timeline::{EXISTS, named};
 
 pub(crate) const NOT_FOUND: &str = "etcdserver: requested lease not found";
-const EXISTS: &str = "etcdserver: lease already exists";
 
 impl Check<'_, '_> {
     /// Checks the response of one record.
@@ -142,7 +142,11 @@ impl Check<'_, '_> {
         if self.alive_after(lease, record).is_some() {
             return false;
         }
-        let renewals = lease.renewals.iter().copied().filter(|(renewal, _)| in_time(renewal));
+        let renewals = lease
+            .renewals
+            .iter()
+            .copied()
+            .filter(|(renewal, _)| in_time(renewal) && lease.grant_for(renewal).is_some());
         let alone = Lease { grants: vec![grant], renewals: renewals.collect(), ..Lease::default() };
         let expired = alone.expires(self.tolerance_ns);
         let ended = lease.revocations.iter().any(|end| in_time(end));
@@ -187,7 +191,7 @@ impl Check<'_, '_> {
         let over = over.filter(|end| end.return_ns < Some(record.call_ns));
         // If the lease expired, accept the error without comparing it with the expiry time.
         let expired = self.leases.before.over.get(&id).is_some_and(|over| over.by.is_some());
-        let other = other || expired;
+        let other = other || expired || self.leases.may_inherit();
         if other && over.is_none() {
             return Ok(());
         }
@@ -293,12 +297,4 @@ fn about(wanted: i64, told: i64, record: &Record) -> Checked {
     let what =
         format!("{}, {}, reports on lease {told} instead", display::describe(record), at(record));
     wrong(what, &[record])
-}
-
-/// Returns the ids of the leases that a request revokes or attaches keys to.
-pub(crate) fn named(request: &Request) -> Vec<i64> {
-    match request {
-        Request::LeaseRevoke(lease) => vec![lease.id],
-        _ => request.lease_puts().map(|put| put.lease).collect(),
-    }
 }

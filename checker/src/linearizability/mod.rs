@@ -62,6 +62,7 @@ pub(crate) mod follow_support;
 mod indeterminate;
 mod key_fit;
 mod key_timeline;
+mod lease_order;
 mod messages;
 mod neighbours;
 pub(crate) mod observations;

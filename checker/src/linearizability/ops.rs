@@ -1,13 +1,16 @@
 //! Classifies the operations of a history and indexes them by revision.
 
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::anomaly::{LOST_WRITE, PHANTOM_WRITE, WRONG_RESPONSE};
 use crate::display;
 use crate::history::{
     Blob, History, Record, RecordedFields, Request, Response, Role, is_revocation, role,
 };
+use crate::lease_timeline::Scope;
 use crate::model::Store;
+use crate::skipped::Skip;
 use crate::verdict::{LINEARIZABILITY, Verdict, Violation};
 
 use super::by_revision::ByRevision;
@@ -24,6 +27,8 @@ pub(crate) struct Ops<'a> {
     pub(crate) lives: BTreeMap<i64, (i64, i64)>,
     /// For each lease that may be revoked or expire: the keys attached to it in the initial store.
     pub(crate) attached: Option<&'a BTreeMap<i64, Vec<Blob>>>,
+    /// The lease timelines that an order must fit.
+    pub(crate) timelines: Option<Scope<'a>>,
     /// Which response fields the history records.
     pub(crate) recorded: RecordedFields,
     /// The revision of the store before the first operation.
@@ -50,6 +55,8 @@ pub(crate) struct Ops<'a> {
     pub(crate) quiet: BTreeMap<u64, i64>,
     /// A time by which the store had definitely reached revision `top`.
     pub(crate) seen_ns: u64,
+    /// The ids of the records that a check accepted without proof.
+    pub(crate) skipped: RefCell<BTreeSet<(u64, Skip)>>,
 }
 
 /// Returns the keys attached in `store` to each lease that `records` or `ends` may revoke.
@@ -80,6 +87,8 @@ impl<'a> Ops<'a> {
             ends,
             lives: BTreeMap::new(),
             attached: None,
+            timelines: None,
+            skipped: RefCell::default(),
             recorded: RecordedFields::of(&history.origin),
             base: judged_range.base,
             mutators: Vec::new(),
@@ -132,6 +141,11 @@ impl<'a> Ops<'a> {
         Ok(ops)
     }
 
+    /// Notes that `record` was not checked in full.
+    pub(crate) fn skip(&self, skip: Skip, record: &Record) {
+        self.skipped.borrow_mut().insert((record.id, skip));
+    }
+
     pub(crate) fn record(&self, place: u32) -> &'a Record {
         let place = place as usize;
         self.records.get(place).unwrap_or_else(|| &self.ends[place - self.records.len()])
@@ -151,6 +165,15 @@ impl<'a> Ops<'a> {
     pub(crate) fn made(&self) -> impl Iterator<Item = (i64, u32)> + Clone {
         let made = self.mutators.iter().enumerate();
         made.filter_map(|(number, place)| Some((self.base + 1 + number as i64, (*place)?)))
+    }
+
+    /// Returns each renewal with its header revision, which the store had reached when it returned.
+    pub(crate) fn renewals(&self) -> impl Iterator<Item = (i64, &'a Record)> + use<'a> {
+        let records = if self.timelines.is_some() { self.records } else { &[] };
+        records.iter().filter_map(|record| match &record.response {
+            Some(Response::LeaseKeepAlive(response)) => Some((response.header?.revision, record)),
+            _ => None,
+        })
     }
 
     /// Returns the revisions that no acknowledged write produced.

@@ -3,6 +3,7 @@
 
 use super::checked_range::{Bounds, CheckedRange};
 use super::indeterminate::IndeterminateWrites;
+use super::lease_order::{self, LeaseOrder};
 use super::messages::{self, Explanation};
 use super::observations::{self, Observation};
 use super::ops::Ops;
@@ -13,6 +14,7 @@ use super::{omissions, real_time, unplaced};
 use crate::budget::Budget;
 use crate::history::Blob;
 use crate::model::{Scope, Store};
+use crate::skipped::{Skip, Skipped};
 use crate::streams::Streams;
 use crate::verdict::Verdict;
 
@@ -30,6 +32,8 @@ pub(crate) struct Ordered {
     pub(crate) inconclusive: Option<Explanation>,
     /// For each compaction and error, by record index: the range of positions it may have in the order.
     pub(crate) unplaced: Vec<(u32, Bounds)>,
+    /// The result of checking the lease timelines, if there are any and an order fits all other evidence.
+    pub(crate) leases: Option<LeaseOrder>,
     pub(crate) steps: u64,
     /// Whether the revisions of two operations contradict their real-time order.
     pub(crate) stale: bool,
@@ -49,6 +53,25 @@ pub(crate) struct MismatchedField {
 }
 
 impl Ordered {
+    /// Returns what the checks of this order skipped, except in the records that `is_rechecked` selects by id.
+    pub(crate) fn skipped(&self, ops: &Ops<'_>, is_rechecked: impl Fn(u64) -> bool) -> Skipped {
+        let mut skipped =
+            self.leases.as_ref().and_then(|it| it.result.clone().ok()).unwrap_or_default();
+        skipped.add(
+            Skip::LeaseSearch,
+            usize::from(ops.timelines.is_some() && self.inconclusive.is_some()),
+        );
+        for (id, skip) in ops.skipped.borrow().iter() {
+            skipped.add(*skip, usize::from(!is_rechecked(*id)));
+        }
+        skipped
+    }
+
+    /// Returns the violation of a lease timeline, if there is one.
+    pub(crate) fn lease_violation(&self) -> Option<Verdict> {
+        self.leases.as_ref()?.result.as_ref().err().cloned().map(Verdict::Broken)
+    }
+
     fn about(mut self, failure: &Failure) -> Self {
         self.guessed = failure.guessed;
         if let (Cause::Answer(_, mismatch), false) = (&failure.cause, failure.guessed)
@@ -69,6 +92,7 @@ impl Ordered {
             inconclusive: None,
             unplaced: Vec::new(),
             steps,
+            leases: None,
             stale: false,
             about: None,
             guessed: false,
@@ -100,7 +124,11 @@ pub(crate) fn order(
     }
     let indeterminate = IndeterminateWrites::new(ops);
     let mut ordered = replayed(ops, &indeterminate, streams, store, budget);
-    if let Some(placement) = &ordered.placement {
+    if let Some(placement) = &mut ordered.placement {
+        let fits = ordered.contradicted.is_none() && ordered.inconclusive.is_none();
+        ordered.leases = ops.timelines.filter(|_| fits).map(|scope| {
+            lease_order::check(ops, &indeterminate, streams, scope, placement, budget)
+        });
         match unplaced::check(ops, &indeterminate, &placement.store, judged_range, budget.steps) {
             Ok(unplaced) => ordered.unplaced = unplaced,
             Err(verdict) => ordered.verdict = verdict,
@@ -169,7 +197,7 @@ fn replayed(
 /// read, possibly hundreds of choices later.
 ///
 /// Always false in follow mode, which must find every write that could have produced a revision.
-fn serializable_reads_guide(input: Input<'_, '_>) -> bool {
+pub(super) fn serializable_reads_guide(input: Input<'_, '_>) -> bool {
     let Input { ops, answer_evidence, watch_evidence, .. } = input;
     let is_unseen = |hole: i64| {
         answer_evidence.at_hole(hole).is_empty()

@@ -8,7 +8,7 @@ use super::ops::Ops;
 use crate::display;
 use crate::history::{Event, EventType, KeyValue, Record, RecordedFields, Request, Response};
 use crate::model::{Change, Mismatch, Scope, Store, View, differ};
-use crate::streams::{Streams, Watcher};
+use crate::streams::{Refused, Streams, Watcher};
 
 /// One event that a watcher received.
 #[derive(Clone, Copy, Debug)]
@@ -33,6 +33,7 @@ pub(crate) struct WatchEvidence<'a, 'b> {
     /// The `prev_kv` of events, by its `mod_revision`. Only covers revisions that no watcher received.
     earlier: BTreeMap<i64, &'a KeyValue>,
     watchers: &'b [Watcher<'a>],
+    refused: &'b [Refused<'a>],
     /// For each watcher: the last revision up to which it must have received every event.
     heard: Vec<i64>,
     /// The highest revision in any event or serializable read.
@@ -58,7 +59,7 @@ impl<'a, 'b> WatchEvidence<'a, 'b> {
         let before = received.all().iter().filter_map(|(_, one)| one.event.prev_kv.as_ref());
         let unheard = before.filter(|kv| received.at(kv.mod_revision).is_empty());
         let earlier = unheard.map(|kv| (kv.mod_revision, kv)).collect();
-        WatchEvidence { received, earlier, watchers, heard, top }
+        WatchEvidence { received, earlier, watchers, refused: &streams.refused, heard, top }
     }
 
     /// Returns the key written at `revision`, if it is known only from the `prev_kv` of a later event.
@@ -77,10 +78,9 @@ impl<'a, 'b> WatchEvidence<'a, 'b> {
         for (revision, received) in self.received.all() {
             seen(*revision, received.record.call_ns);
         }
-        for watcher in self.watchers {
-            for arrival in &watcher.arrivals {
-                seen(arrival.response.header.revision, arrival.record.call_ns);
-            }
+        let arrivals = self.watchers.iter().flat_map(|it| it.arrivals.iter().chain([&it.created]));
+        for arrival in arrivals.chain(self.refused.iter().map(|it| &it.answer)) {
+            seen(arrival.response.header.revision, arrival.record.call_ns);
         }
         for (revision, place) in ops.locals.all() {
             if let Some(return_ns) = ops.record(*place).return_ns {

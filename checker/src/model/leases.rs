@@ -120,10 +120,15 @@ impl Store {
         self.leases.attached.keys().copied()
     }
 
+    /// Returns the keys that were ever put with `lease`.
+    pub(crate) fn ever_attached(&self, lease: i64) -> impl Iterator<Item = &Blob> {
+        self.leases.attached.get(&lease).into_iter().flatten()
+    }
+
     /// Returns the keys currently attached to `lease`, in order.
     pub fn attached(&self, lease: i64) -> Vec<Blob> {
         let now = self.now();
-        let keys = self.leases.attached.get(&lease).into_iter().flatten();
+        let keys = self.ever_attached(lease);
         let hangs = |key: &&Blob| now.get(key).is_some_and(|version| version.lease == lease);
         keys.filter(hangs).cloned().collect()
     }

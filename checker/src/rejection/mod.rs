@@ -10,7 +10,7 @@ mod tests;
 
 use crate::cluster_settings::ClusterSettings;
 use crate::display;
-use crate::history::{Outcome, Record, Response, RpcError, code_of};
+use crate::history::{Outcome, Record, Request, Response, RpcError, code_of};
 use crate::model::{Invalid, validate};
 use crate::verdict::{Check, Verdict, Violation};
 
@@ -114,6 +114,15 @@ impl Found {
         };
         let asked = display::describe(record);
         Some(format!("{asked} was rejected with \"{said}\", but {because}"))
+    }
+}
+
+/// Returns whether the history cannot show if the error `text` was justified.
+pub(crate) fn is_taken_on_trust(request: &Request, text: &str, settings: &ClusterSettings) -> bool {
+    match reason(request, text, settings) {
+        Reason::Setting { believed, .. } => believed,
+        Reason::Invalid(given) => validate(request, settings).perhaps.contains(&given),
+        Reason::Store | Reason::Nothing => code_of(text).is_none(),
     }
 }
 

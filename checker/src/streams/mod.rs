@@ -90,6 +90,12 @@ pub fn is_progress(response: &WatchResponse) -> bool {
     response.events.is_empty() && !response.created && !response.canceled && !response.fragment
 }
 
+/// Returns whether the server ended a watcher by itself. etcd then reserves the id until the client cancels it.
+pub(crate) fn keeps_id(response: &WatchResponse) -> bool {
+    let has_reason = !response.created && !response.cancel_reason.is_empty();
+    response.canceled && (response.compact_revision != 0 || has_reason)
+}
+
 /// All watchers of a history, and the protocol violations found while assigning responses to them.
 #[derive(Debug, Default)]
 pub struct Streams<'a> {
@@ -127,7 +133,7 @@ pub struct Refused<'a> {
     pub create: &'a Record,
     /// The response that rejected the request.
     pub answer: Arrival<'a>,
-    /// Whether the requested watch id is or was in use on the stream.
+    /// Whether the requested watch id may still be in use on the stream.
     pub taken: bool,
 }
 
@@ -138,8 +144,10 @@ struct Stream<'a> {
     live: BTreeMap<i64, usize>,
     /// The ids of canceled watchers, with the response that canceled each.
     canceled: BTreeMap<i64, &'a Record>,
-    /// Cancel requests for watchers whose creation is not yet confirmed.
-    early: BTreeMap<i64, &'a Record>,
+    /// The cancel requests that followed a pending create request, by watch id and the number of earlier creates.
+    early: BTreeMap<(i64, usize), &'a Record>,
+    /// The number of create requests that were answered.
+    answered: usize,
 }
 
 /// Assigns the watch records of a history to watchers.
@@ -159,7 +167,7 @@ pub fn moment(record: &Record) -> (u64, u8) {
 }
 
 /// Like [`streams`], for part of a history. `starts` overrides the first revision to check for some watchers, keyed
-/// by the record id of their create request.
+/// by the record id of their create request. A cancellation whose id is in `starts` belongs to an earlier part.
 pub fn streams_of<'a>(
     records: impl Iterator<Item = &'a Record>,
     starts: &BTreeMap<u64, i64>,
@@ -175,14 +183,21 @@ pub fn streams_of<'a>(
             }
             (Request::WatchResponse(at), Some(Response::Watch(response))) => {
                 let stream = open.entry(at.stream).or_default();
-                all.arrived(stream, Arrival { record, response });
+                if response.canceled && starts.contains_key(&record.id) {
+                    stream.canceled.insert(response.watch_id, record);
+                } else {
+                    all.arrived(stream, Arrival { record, response });
+                }
             }
             (Request::WatchCancel(request), _) => {
                 let stream = open.entry(request.stream).or_default();
                 if let Some(&watcher) = stream.live.get(&request.watch_id) {
                     all.watchers[watcher].cancel.get_or_insert(record);
-                } else if !stream.asked.is_empty() {
-                    stream.early.insert(request.watch_id, record);
+                }
+                // A pending create request may reuse the id of a watcher whose cancellation is in flight.
+                if !stream.asked.is_empty() {
+                    let creates = stream.answered + stream.asked.len();
+                    stream.early.entry((request.watch_id, creates)).or_insert(record);
                 }
             }
             (Request::WatchEnd(at), _) => {
@@ -195,7 +210,8 @@ pub fn streams_of<'a>(
     }
     for stream in open.into_values() {
         all.asked.extend(stream.asked.iter().map(|(record, _)| *record));
-        all.asked.extend(stream.early.values());
+        let early = stream.early.iter().filter(|((_, creates), _)| *creates > stream.answered);
+        all.asked.extend(early.map(|(_, cancel)| *cancel));
         all.live.extend(stream.live.values());
         all.over(stream, None);
     }
@@ -220,6 +236,20 @@ impl<'a> Streams<'a> {
     fn arrived(&mut self, stream: &mut Stream<'a>, arrival: Arrival<'a>) {
         self.responses += 1;
         let response = arrival.response;
+        let has_events = !response.events.is_empty() || response.fragment;
+        if has_events && (response.created || response.canceled) {
+            let what =
+                "received events or a fragment in the response that creates or cancels a watcher"
+                    .to_owned();
+            self.wrong(if response.created { CREATED } else { CANCELED }, what, &[arrival.record]);
+        }
+        if !response.canceled
+            && (response.compact_revision != 0 || !response.cancel_reason.is_empty())
+        {
+            let what =
+                "received a compact_revision or a cancel_reason without a cancellation".to_owned();
+            self.wrong(CANCELED, what, &[arrival.record]);
+        }
         if response.created {
             self.created(stream, arrival);
             return;
@@ -259,9 +289,12 @@ impl<'a> Streams<'a> {
             );
             return self.wrong(CREATED, what, &[arrival.record]);
         };
+        stream.answered += 1;
         if response.canceled && response.compact_revision == 0 {
             let id = request.watch_id;
-            let taken = stream.live.contains_key(&id) || stream.canceled.contains_key(&id);
+            let end = stream.canceled.get(&id).and_then(|end| end.response.as_ref());
+            let taken = stream.live.contains_key(&id)
+                || matches!(end, Some(Response::Watch(end)) if keeps_id(end));
             self.refused.push(Refused { request, create, answer: arrival, taken });
             return;
         }
@@ -289,19 +322,21 @@ impl<'a> Streams<'a> {
             0 => response.header.revision.saturating_add(1),
             start => start,
         };
+        let later = (response.watch_id, stream.answered)..=(response.watch_id, usize::MAX);
         let mut watcher = Watcher {
             request,
             create,
             span: Span::new(&request.key, &request.range_end),
             start,
             created: arrival,
-            cancel: stream.early.remove(&response.watch_id),
+            cancel: stream.early.range(later).next().map(|(_, cancel)| *cancel),
             over_ns: None,
             arrivals: Vec::new(),
         };
         if response.canceled {
             watcher.over_ns = Some(arrival.record.call_ns);
             watcher.arrivals.push(arrival);
+            stream.canceled.insert(response.watch_id, arrival.record);
         } else {
             stream.canceled.remove(&response.watch_id);
             stream.live.insert(response.watch_id, self.watchers.len());

@@ -20,7 +20,7 @@ impl WatcherCheck<'_, '_> {
         for group in self.watcher.groups() {
             let arrival = group[0];
             let response = arrival.response;
-            header::reached(self, arrival)?;
+            group.iter().try_for_each(|part| header::reached(self, *part))?;
             if response.canceled && response.compact_revision == 0 {
                 canceled::was_requested(self, arrival)?;
             } else if response.canceled {

@@ -4,6 +4,7 @@ use super::context::{Found, Position, WatcherCheck};
 use super::guarantee::WatchGuarantee;
 use crate::display;
 use crate::history::{Outcome, Record};
+use crate::skipped::Skip;
 use crate::streams::Arrival;
 use crate::verdict::Guarantee;
 
@@ -70,6 +71,9 @@ pub(super) fn canceled(
         compaction.revision == compacted && compaction.record.call_ns <= record.call_ns
     });
     let past = walk.store.floor() > 1 && compacted <= walk.store.floor();
+    if past && !known {
+        walk.ops.skip(Skip::OldRevision, record);
+    }
     if known || past {
         return Ok(());
     }

@@ -148,6 +148,13 @@ pub(super) fn difference(expected: &KeyValue, got: &KeyValue) -> Option<String> 
     let number = |field: &str, expected: i64, got: i64| {
         (expected != got).then(|| format!("{field} {got}, expected {expected}"))
     };
+    if expected.key != got.key {
+        return Some(format!(
+            "key {}, expected {}",
+            display::short(&got.key),
+            display::short(&expected.key)
+        ));
+    }
     if expected.value != got.value {
         return Some(format!(
             "value {}, expected {}",

@@ -35,7 +35,7 @@ fn same(walk: &WatcherCheck<'_, '_>, told: &EventWithChange<'_>) -> Found {
 #[inline]
 pub(super) fn of_a_write(walk: &WatcherCheck<'_, '_>, event: &Event, record: &Record) -> Found {
     let (revision, top) = (event.kv.mod_revision, walk.store.revision());
-    if revision <= top {
+    if (2..=top).contains(&revision) {
         return Ok(());
     }
     let what = format!(

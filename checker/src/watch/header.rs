@@ -3,10 +3,13 @@
 
 use super::context::{Found, WatcherCheck, shown};
 use super::guarantee::{ReceivedEvent, WatchGuarantee};
+use super::revision_times::RevisionTimes;
 use crate::display;
 use crate::history::Record;
-use crate::streams::Arrival;
-use crate::verdict::Guarantee;
+use crate::linearizability::ops::Ops;
+use crate::skipped::Skip;
+use crate::streams::{Arrival, Refused};
+use crate::verdict::{Guarantee, Violation};
 
 pub(crate) const HEADER: &str = "watch.header";
 
@@ -39,12 +42,44 @@ fn not_older(walk: &WatcherCheck<'_, '_>, heard: &ReceivedEvent<'_, '_>) -> Foun
 #[inline]
 pub(super) fn reached(walk: &WatcherCheck<'_, '_>, arrival: Arrival<'_>) -> Found {
     let revision = arrival.response.header.revision;
+    match too_new(walk.ops, walk.reach, walk.store.revision(), arrival) {
+        None => Ok(()),
+        Some((what, None)) => walk.wrong(HEADER, revision, what, arrival.record),
+        Some((what, Some(writer))) => {
+            let evidence = vec![arrival.record.id, walk.watcher.create.id, writer];
+            walk.broken(HEADER, revision, what, evidence, arrival.record)
+        }
+    }
+}
+
+/// Like [`reached`], for the rejection of a create request. `top` is the last replayed revision.
+pub(super) fn of_refusal(
+    ops: &Ops<'_>,
+    reach: &RevisionTimes,
+    top: i64,
+    refused: &Refused<'_>,
+) -> Option<Violation> {
+    let (what, writer) = too_new(ops, reach, top, refused.answer)?;
+    let reason = format!("{} {what}", display::describe(refused.create));
+    let evidence =
+        [refused.answer.record.id, refused.create.id].into_iter().chain(writer).collect();
+    Some(Violation { checker: HEADER, reason, evidence, revision: None })
+}
+
+/// Returns why the store cannot have reached a header's revision, and the id of the write that shows it.
+#[inline]
+fn too_new(
+    ops: &Ops<'_>,
+    reach: &RevisionTimes,
+    top: i64,
+    arrival: Arrival<'_>,
+) -> Option<(String, Option<u64>)> {
+    let revision = arrival.response.header.revision;
     let at = arrival.record.call_ns;
-    let top = walk.store.revision();
-    let place = revision.min(top).saturating_sub(walk.reach.first);
-    let called = usize::try_from(place).ok().and_then(|place| walk.reach.called.get(place));
+    let place = revision.min(top).saturating_sub(reach.first);
+    let called = usize::try_from(place).ok().and_then(|place| reach.called.get(place));
     if let Some((_, writer)) = called.filter(|(called, _)| *called > at) {
-        let writer: &Record = walk.ops.record(*writer);
+        let writer: &Record = ops.record(*writer);
         let what = format!(
             "received header revision {revision} {} before {} was called, although that write \
              produced revision {} and must have come first",
@@ -52,17 +87,19 @@ pub(super) fn reached(walk: &WatcherCheck<'_, '_>, arrival: Arrival<'_>) -> Foun
             display::describe(writer),
             display::revision(writer).unwrap_or(revision)
         );
-        let evidence = vec![arrival.record.id, walk.watcher.create.id, writer.id];
-        return walk.broken(HEADER, revision, what, evidence, arrival.record);
+        return Some((what, Some(writer.id)));
     }
-    let spare = walk.reach.spare.partition_point(|called| *called <= at) as i64;
+    if revision > top {
+        ops.skip(Skip::UnseenRevision, arrival.record);
+    }
+    let spare = reach.spare.partition_point(|called| *called <= at) as i64;
     if revision.saturating_sub(top) > spare {
         let what = format!(
             "received header revision {revision}, but the writes called by then can only have \
              reached revision {}",
             top + spare
         );
-        return walk.wrong(HEADER, revision, what, arrival.record);
+        return Some((what, None));
     }
-    Ok(())
+    None
 }

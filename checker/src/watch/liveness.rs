@@ -10,6 +10,7 @@ use super::guarantee::WatchGuarantee;
 use crate::display;
 use crate::history::{Outcome, Record, Request};
 use crate::linearizability::ops::Ops;
+use crate::skipped::Skip;
 use crate::streams::{Streams, Unanswered, Watcher};
 use crate::verdict::{Guarantee, Violation};
 
@@ -153,6 +154,7 @@ pub(super) fn live(
     }
     // Etcd guarantees nothing for a negative start revision.
     if walk.watcher.request.start_revision < 0 {
+        walk.ops.skip(Skip::WatchLiveness, walk.watcher.create);
         return Ok(());
     }
     let Some((missing, change)) = walk.first_missing(position.done, revision) else {

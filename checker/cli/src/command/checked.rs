@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use mettle_check::import::{self, Recording};
 use mettle_checker::history::ReadError;
-use mettle_checker::{Report, Verdict};
+use mettle_checker::{Examination, Skipped, Verdict, examine};
 
 use super::args::Args;
 use super::progress::Progress;
@@ -15,7 +15,7 @@ pub(crate) struct Checked {
     /// The file as named on the command line.
     pub(crate) file: String,
     /// The history and its report, or the reason why the file cannot be read.
-    pub(crate) outcome: Result<(Recording, Report), ReadError>,
+    pub(crate) outcome: Result<(Recording, Examination), ReadError>,
 }
 
 /// Exit statuses, in order of increasing severity.
@@ -50,7 +50,14 @@ impl Checked {
                 (Recording::Etcd { history, .. }, Some(context)) => {
                     context.check(history, &args.options()).0
                 }
-                _ => mettle_check::check(&input, &args.options()),
+                (Recording::Etcd { history, .. }, None) => examine(history, &args.options()),
+                (Recording::Log(log), _) => {
+                    Examination::new(log.check(&args.options()), log.not_checked.clone())
+                }
+                _ => Examination::new(
+                    mettle_check::check(&input, &args.options()),
+                    Skipped::default(),
+                ),
             };
             (input, report)
         });
@@ -59,7 +66,7 @@ impl Checked {
 
     /// Returns the exit status for this result.
     pub(crate) fn exit(&self) -> Exit {
-        match self.outcome.as_ref().map(|(_, report)| &report.verdict) {
+        match self.outcome.as_ref().map(|(_, it)| &it.report.verdict) {
             Err(_) => Exit::BadInput,
             Ok(Verdict::Legal) => Exit::Legal,
             Ok(Verdict::Broken(_)) => Exit::Broken,

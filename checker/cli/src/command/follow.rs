@@ -11,7 +11,7 @@ use std::time::Duration;
 use mettle_check::import::Recording;
 use mettle_checker::follow::{FollowOptions, Follower};
 use mettle_checker::history::{History, Limits, Line, ReadError, Reader};
-use mettle_checker::{Contradiction, Report};
+use mettle_checker::{Contradiction, Examination};
 use nix::sys::signal::{SigSet, Signal};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag;
@@ -58,7 +58,7 @@ pub(crate) fn follow(args: &Args) -> Exit {
 struct Followed {
     /// The records that the verdict cites as evidence.
     history: History,
-    report: Report,
+    report: Examination,
     unjudged: u64,
 }
 
@@ -124,6 +124,7 @@ fn followed(path: &Path, args: &Args) -> Result<Followed, ReadError> {
     let report = report.map_err(|found| wrong(&name, &found, None))?;
     let (origin, records) = (reader.origin().clone(), follower.evidence().to_vec());
     let history = History { origin, records };
+    let report = Examination::new(report, follower.skipped());
     Ok(Followed { history, report, unjudged: follower.unjudged() })
 }
 

@@ -1,8 +1,8 @@
 //! `--json`: prints one line of JSON per history.
 
 use mettle_check::import::Recording;
-use mettle_checker::Report;
 use mettle_checker::build::Build;
+use mettle_checker::{Examination, Report, Skipped};
 use serde::Serialize;
 
 use super::checked::Checked;
@@ -12,6 +12,8 @@ struct Line<'a> {
     file: &'a str,
     #[serde(flatten)]
     report: &'a Report,
+    /// What was checked only in part.
+    not_checked: &'a Skipped,
     /// Entries of the file that were not checked.
     skipped: u64,
     /// The model of a Jepsen-style log.
@@ -42,13 +44,14 @@ pub(crate) fn line(judged: &Checked) -> String {
     let file = &judged.file[..];
     let build = Build::current();
     let json = match &judged.outcome {
-        Ok((recording, report)) => {
+        Ok((recording, Examination { report, skipped, .. })) => {
             let model =
                 if let Recording::Log(log) = recording { Some(log.model.name()) } else { None };
             serde_json::to_string(&Line {
                 file,
                 report,
                 skipped: recording.skipped(),
+                not_checked: skipped,
                 model,
                 build,
             })

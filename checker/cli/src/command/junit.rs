@@ -32,7 +32,7 @@ impl Junit {
             Err(error) => {
                 self.0.push(case("input", Status::Error(problem("input", &error.to_string()))));
             }
-            Ok((_, report)) => {
+            Ok((_, mettle_checker::Examination { report, .. })) => {
                 self.0.extend(report.checks.iter().map(|it| case(it.name, status(&it.verdict))));
             }
         }

@@ -101,7 +101,7 @@ fn check_all(args: &Args) -> Exit {
         print_result(args, &judged);
         if let (Some(path), Ok((input, report))) = (&args.html, &judged.outcome) {
             let memory_bytes = args.options().memory_bytes;
-            match mettle_check::page::of_recording(
+            match mettle_check::page::of_examination(
                 &judged.file,
                 &command_line(),
                 input,

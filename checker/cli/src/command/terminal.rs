@@ -7,7 +7,7 @@ use anstyle::{AnsiColor, Style};
 use mettle_check::import::Recording;
 use mettle_check::rows;
 use mettle_checker::display::{folded, long_keys};
-use mettle_checker::{Figures, Report, Verdict};
+use mettle_checker::{Examination, Figures, Report, Verdict};
 use mettle_page::table::table;
 
 use super::checked::Checked;
@@ -30,15 +30,23 @@ fn colour(verdict: &Verdict) -> Style {
 
 /// Returns the output for one history as styled fragments, or nothing if the file could not be read.
 pub(crate) fn page(judged: &Checked) -> Vec<(Style, String)> {
-    let Ok((recording, report)) = &judged.outcome else { return Vec::new() };
-    vec![
+    let Ok((recording, Examination { report, skipped, .. })) = &judged.outcome else {
+        return Vec::new();
+    };
+    let mut parts = vec![
         (Style::new(), format!("{}: ", judged.file)),
         (colour(&report.verdict), report.verdict.name().to_owned()),
         (
             Style::new(),
             format!("\n{}  {}\n", finding(recording, report), figures(recording, report)),
         ),
-    ]
+    ];
+    // Nothing that was left out can undo a violation.
+    if !matches!(report.verdict, Verdict::Broken(_)) {
+        parts
+            .extend(skipped.lines().map(|line| (Style::new(), format!("  not checked: {line}\n"))));
+    }
+    parts
 }
 
 fn finding(recording: &Recording, report: &Report) -> String {

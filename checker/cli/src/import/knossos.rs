@@ -1,4 +1,4 @@
-//! Reads histories in EDN, as Knossos, Jepsen (`history.edn`) and porcupine write them.
+//! Reads histories in EDN, as Knossos, Jepsen (`history.edn`) and porcupine write them, and in JSON, as elle-cli reads them.
 
 use mettle_checker::history::ReadError;
 
@@ -13,9 +13,9 @@ impl Importer for Knossos {
     fn about(&self) -> About {
         About {
             name: "knossos",
-            help: "A history in EDN, such as Jepsen's history.edn",
+            help: "A history in EDN or JSON, such as Jepsen's history.edn",
             what: "Jepsen's `history.edn` and Knossos histories: maps or `[process type f value]`, in a \
-                   vector, in a list or at the top level",
+                   vector, in a list or at the top level; or the same maps in JSON (`history.json`)",
             judged_as: "the [model](#models) chosen by `--model`",
         }
     }
@@ -23,6 +23,7 @@ impl Importer for Knossos {
     fn detects(&self, head: &Head<'_>) -> bool {
         let operations = head.text.contains(":process") || head.text.contains(":invoke");
         head.first.starts_with(['{', '[', '(', '#']) && operations
+            || is_json(head.text) && head.text.contains("\"process\"")
     }
 
     fn read(&self, from: Opened<'_>) -> Result<Recording, ReadError> {
@@ -32,13 +33,21 @@ impl Importer for Knossos {
     }
 
     fn files(&self) -> &'static [&'static str] {
-        &["history.edn"]
+        &["history.edn", "history.json"]
     }
+}
+
+/// Returns whether the first map of `text` starts with a JSON field.
+fn is_json(text: &str) -> bool {
+    let map = text.trim_start().trim_start_matches('[').trim_start().strip_prefix('{');
+    let field = map.and_then(|it| it.trim_start().strip_prefix('"')?.split_once('"'));
+    field.is_some_and(|(_, rest)| rest.trim_start().starts_with(':'))
 }
 
 /// Parses the operations in `text`, which are either top-level forms or the elements of one vector or list.
 pub(super) fn events(file: &str, text: &str) -> Result<Vec<Event>, ReadError> {
     let mut parser = Parser::new(text);
+    parser.is_json = is_json(text);
     let mut events = Vec::new();
     let mut closes: Option<char> = None;
     loop {
@@ -50,6 +59,7 @@ pub(super) fn events(file: &str, text: &str) -> Result<Vec<Event>, ReadError> {
         skipped.map_err(&wrong)?;
         match parser.peek() {
             None if closes.is_some() => return Err(wrong("the vector is not closed".to_owned())),
+            None if parser.is_json => return Ok(Event::numbered(events)),
             None => return Ok(events),
             Some(open @ ('[' | '(')) if closes.is_none() && parser.holds_others() => {
                 if !events.is_empty() {
@@ -82,7 +92,7 @@ fn event(operation: Edn, line: u64) -> Result<Event, &'static str> {
     match operation {
         Edn::Map(map) => {
             for (name, content) in map {
-                let Edn::Keyword(name) = name else { continue };
+                let (Edn::Keyword(name) | Edn::Text(name)) = name else { continue };
                 if let Some(place) = NAMES.iter().position(|known| **known == *name) {
                     fields[place] = content;
                 }

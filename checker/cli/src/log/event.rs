@@ -25,6 +25,14 @@ impl Event {
         Event { line, process, kind, name, value, key: None, has_other_error: false }
     }
 
+    /// Numbers the events by position if some share a line, because evidence identifies them by that number.
+    pub(crate) fn numbered(mut events: Vec<Event>) -> Vec<Event> {
+        if !events.is_sorted_by(|one, next| one.line < next.line) {
+            events.iter_mut().zip(1..).for_each(|(event, line)| event.line = line);
+        }
+        events
+    }
+
     pub(crate) fn with_key(self, key: Edn) -> Event {
         let key = match key {
             Edn::Nil => None,
@@ -40,7 +48,7 @@ impl Event {
     }
 
     pub(super) fn is_of_nemesis(&self) -> bool {
-        matches!(&self.process, Edn::Keyword(name) if &**name == "nemesis")
+        matches!(&self.process, Edn::Keyword(name) | Edn::Text(name) if &**name == "nemesis")
     }
 }
 
@@ -57,7 +65,7 @@ pub(crate) enum Kind {
 
 impl Kind {
     pub(crate) fn of(word: &Edn) -> Result<Kind, &'static str> {
-        match if let Edn::Keyword(word) = word { &**word } else { "" } {
+        match if let Edn::Keyword(word) | Edn::Text(word) = word { &**word } else { "" } {
             "invoke" => Ok(Kind::Invoke),
             "ok" => Ok(Kind::Ok),
             "fail" => Ok(Kind::Fail),

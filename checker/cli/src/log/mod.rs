@@ -4,6 +4,7 @@
 //! pairs to its operations and classifies violations. `search` checks each key independently.
 
 mod event;
+mod mutex;
 mod nemesis;
 mod pairs;
 mod queue;
@@ -17,7 +18,7 @@ mod versioned;
 
 use mettle_checker::display::row::Row;
 use mettle_checker::history::Outcome;
-use mettle_checker::{Figures, Options, Report, Verdict};
+use mettle_checker::{Figures, Options, Report, Skipped, Verdict};
 use mettle_search::Call;
 use mettle_search::append::{Append, AppendOp};
 use mettle_search::register::{Register, RegisterOp};
@@ -65,6 +66,8 @@ pub struct Log {
     pub nemesis: Vec<Nemesis>,
     /// The number of `:info` entries that were skipped because they complete no invocation.
     pub skipped: u64,
+    /// What the model checks only in part.
+    pub not_checked: Skipped,
     pub(crate) operations: Operations,
     pub(crate) is_keyed: bool,
     /// The display rows of all operations, including failed ones, in call order.
@@ -87,7 +90,7 @@ impl Log {
                 let (all, initial) = register::convert(&pairs, settings, &mut values)?;
                 Operations::Register(all, initial)
             }
-            Model::Mutex => Operations::Register(register::of_mutex(&pairs), Some(register::FREE)),
+            Model::Mutex => Operations::Register(mutex::convert(&pairs), Some(mutex::FREE)),
             Model::Set => Operations::Set(set::convert(&pairs, &mut values)?),
             Model::Queue => Operations::Queue(queue::convert(&pairs, &mut values)?),
         };
@@ -100,10 +103,12 @@ impl Log {
                 remedy: "leave it out".to_owned(),
             });
         }
+        let drains = pairs.iter().filter(|it| it.name() == "drain" && it.outcome() == Outcome::Ok);
         Ok(Log {
             model,
             nemesis: nemesis::faults(events),
             skipped,
+            not_checked: Skipped::of_drains(drains.count()),
             operations,
             is_keyed,
             rows: pairs.iter().map(Pair::row).collect(),
@@ -142,7 +147,7 @@ impl Log {
         options: &Options,
     ) -> (Verdict, u64) {
         if self.model == Model::Mutex {
-            return self.each_key(all, options, searched(register::Mutex));
+            return self.each_key(all, options, mutex::check);
         }
         self.each_key(all, options, searched(Register { initial }))
     }

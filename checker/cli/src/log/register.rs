@@ -1,19 +1,15 @@
-//! The register model for arbitrary values, and the mutex model, which is a register with two values.
+//! The register model for arbitrary values.
 
 use mettle_checker::anomaly::{GARBAGE_READ, NOT_LINEARIZABLE, STALE_READ};
 use mettle_checker::history::Outcome;
-use mettle_search::register::{Register, RegisterMismatch, RegisterOp};
-use mettle_search::{Call, Model};
+use mettle_search::Call;
+use mettle_search::register::{Register, RegisterOp};
 
 use super::Keyed;
 use super::pairs::{Pair, Refusal};
 use super::search::Explained;
 use super::settings::{Fail, Settings};
 use super::values::{NIL, Values};
-
-/// The value of a mutex without a holder.
-pub(super) const FREE: u64 = 0;
-const HELD: u64 = 1;
 
 /// Converts a log to register operations, and returns them with the initial value.
 pub(super) fn convert(
@@ -105,60 +101,5 @@ impl Explained for Register {
             }
             _ => NOT_LINEARIZABLE,
         }
-    }
-}
-
-pub(super) fn of_mutex(pairs: &[Pair<'_>]) -> Keyed<RegisterOp> {
-    let op = |pair: &Pair<'_>| match pair.name() {
-        "acquire" => RegisterOp::Cas(FREE, HELD),
-        _ => RegisterOp::Cas(HELD, FREE),
-    };
-    pairs
-        .iter()
-        .filter(|pair| pair.outcome() != Outcome::Fail)
-        .map(|pair| pair.keyed(op(pair)))
-        .collect()
-}
-
-/// A lock that any process may release, as in Knossos's mutex model.
-pub(super) struct Mutex;
-
-const LOCK: Register = Register { initial: Some(FREE) };
-
-impl Model for Mutex {
-    type Op = RegisterOp;
-    type State = Option<u64>;
-    type Mismatch = RegisterMismatch;
-
-    fn initial(&self) -> Option<u64> {
-        LOCK.initial()
-    }
-
-    fn step(&self, state: &Option<u64>, op: &RegisterOp) -> Result<Option<u64>, RegisterMismatch> {
-        LOCK.step(state, op)
-    }
-
-    fn digest(&self, state: &Option<u64>) -> u128 {
-        LOCK.digest(state)
-    }
-
-    fn effect(&self, op: &RegisterOp) -> Option<[u64; 3]> {
-        LOCK.effect(op)
-    }
-
-    fn is_overwritten(&self) -> bool {
-        true
-    }
-}
-
-impl Explained for Mutex {
-    fn starts(&self, _: &[Call<RegisterOp>]) -> Vec<Mutex> {
-        vec![Mutex]
-    }
-
-    fn anomaly(&self, calls: &[Call<RegisterOp>], ops: &[usize]) -> &'static str {
-        let acquires =
-            ops.iter().filter(|op| calls[**op].op == RegisterOp::Cas(FREE, HELD)).count();
-        if 2 * acquires > ops.len() { "two lock holders" } else { "double release" }
     }
 }

@@ -11,6 +11,9 @@ use mettle_search::{Call, Limits, Model, Outcome, SearchResult, Stuck, search};
 
 use super::Logged;
 
+/// The anomaly of a lock that was acquired while it was held.
+pub(super) const TWO_HOLDERS: &str = "two lock holders";
+
 /// The step limit for shrinking a contradiction.
 const SHRINK_STEPS: u64 = 2_000_000;
 /// Maximum number of operations cited as evidence; the latest ones are kept.
@@ -157,6 +160,11 @@ pub(super) fn broken(found: &Contradiction, rows: Rows<'_>, anywhere: bool) -> V
                 by(first)
             )
         }
+        (TWO_HOLDERS, [first, second]) => format!(
+            "{} and {} both succeeded, and no release is left to come between them",
+            by(first),
+            by(second)
+        ),
         _ => display::together(&all.iter().collect::<Vec<_>>(), anywhere),
     };
     let evidence = all[all.len().saturating_sub(EVIDENCE)..].iter().map(|row| row.id).collect();

@@ -7,11 +7,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use mettle_checker::Verdict;
 use mettle_checker::anomaly::{
     GARBAGE_READ, LOST_WRITE, REORDERED_WRITES, SPLIT_BRAIN, STALE_READ,
 };
 use mettle_checker::history::Outcome;
+use mettle_checker::{LINEARIZABILITY, Verdict};
 use mettle_search::{Call, Limits};
 
 use super::Keyed;
@@ -53,6 +53,10 @@ pub(super) fn convert(pairs: &[Pair<'_>], values: &mut Values) -> Result<Keyed<S
 
 pub(super) fn check(calls: &[Call<SetOp>], rows: Rows<'_>, _: Limits) -> (Verdict, u64) {
     let verdict = match order(calls).and_then(|order| in_real_time(calls, &order)) {
+        Ok(()) if calls.iter().all(|call| matches!(call.op, SetOp::Add(_))) => {
+            let reason = "no read of the set succeeded, so a lost element would not show; end the test with a read";
+            Verdict::unknown(LINEARIZABILITY, reason.to_owned(), vec![rows(0).id])
+        }
         Ok(()) => Verdict::Legal,
         Err(found) => broken(&found, rows, false),
     };

@@ -186,10 +186,12 @@ fn verdicts_match_brute_force() {
             let log = open_from("random", bytes, None, Limits::default(), &settings)
                 .expect("the history parses");
             let is_legal = has_order(model, &Reference::default(), &operations);
+            let is_read = operations.iter().any(|(it, _)| !it.is_change && it.returned.is_some());
+            let passed = if model == Model::Set && !is_read { "unknown" } else { "legal" };
             let verdict = mettle_check::check(&log, &Options::default()).verdict;
             assert_eq!(
                 verdict.name(),
-                if is_legal { "legal" } else { "broken" },
+                if is_legal { passed } else { "broken" },
                 "{verdict:?}\n{text}"
             );
             legal += u32::from(is_legal);

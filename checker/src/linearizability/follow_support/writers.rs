@@ -82,8 +82,7 @@ impl Replay<'_, '_> {
         let stays = able.iter().copied().find(|number| self.ends(*number).is_none());
         let executed = stays.filter(|_| !other).unwrap_or(own);
         let _ = self.store.execute(&self.indeterminate.writes[executed as usize].record.request);
-        let ends_one_of_many = self.ends(own).is_some_and(|lease| !self.store.is_once(lease));
-        if other || ends_one_of_many {
+        if other {
             able = vec![own];
         }
         (self.attribution(point, &able), other)
@@ -98,8 +97,7 @@ impl Replay<'_, '_> {
         before: &PossibleWriters,
     ) -> (Vec<u32>, bool) {
         let own = chosen(point);
-        let class = |replay: &Self, number: u32| replay.indeterminate.writes[number as usize].class;
-        let alike = |number: &u32| class(self, *number) == class(self, own);
+        let alike = |number: &u32| self.are_alike(*number, own);
         let (mut able, others): (Vec<u32>, Vec<u32>) =
             point.pool.iter().partition(|one| alike(one));
         let untried = &point.pool[point.next..];
@@ -195,8 +193,13 @@ impl Replay<'_, '_> {
     }
 
     fn have_equal_requests(&self, able: &[u32]) -> bool {
-        let class = |number: &u32| self.indeterminate.writes[*number as usize].class;
-        able.iter().all(|number| class(number) == class(&able[0]))
+        able.iter().all(|number| self.are_alike(*number, able[0]))
+    }
+
+    /// Returns whether two writes are interchangeable. All ends of one lease id are: its timeline finds the cause.
+    fn are_alike(&self, one: u32, other: u32) -> bool {
+        let class = |number: u32| self.indeterminate.writes[number as usize].class;
+        class(one) == class(other) || self.ends(one).is_some() && self.ends(one) == self.ends(other)
     }
 
     fn attribution(&self, point: &ChoicePoint, able: &[u32]) -> Attribution {

@@ -121,7 +121,7 @@ impl<'a> IndeterminateWrites<'a> {
                 .find(|other| all.writes[**other as usize].record.request == record.request);
             let reserved = all.reservations.of(number as u32).is_some();
             let class = same.copied().unwrap_or(number as u32);
-            if class == number as u32 && !reserved {
+            if class == number as u32 && !reserved && only.is_none() {
                 alike.push(class);
             }
             let class = if only.is_some() || reserved { number as u32 } else { class };

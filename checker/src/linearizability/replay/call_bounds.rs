@@ -33,6 +33,9 @@ impl Replay<'_, '_> {
                 seen(shown, at);
             }
         }
+        for (revision, record) in self.ops.renewals() {
+            seen(revision, record.return_ns.unwrap_or(u64::MAX));
+        }
         if let Some(watch_evidence) = self.watch_evidence {
             watch_evidence.observations(self.ops, &mut seen);
         }

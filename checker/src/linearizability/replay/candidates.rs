@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 use super::Replay;
 use super::choice_point::ChoicePoint;
-use crate::history::{EventType, PlainOp};
+use crate::history::{EventType, Outcome, PlainOp};
 use crate::linearizability::key_fit::Fit;
 use crate::linearizability::watch_evidence::WatchEvidence;
 
@@ -70,7 +70,22 @@ impl Replay<'_, '_> {
             point.pool.retain(|number| *number != hinted);
             point.pool.insert(0, hinted);
         }
+        if self.indeterminate.ends {
+            self.drop_other_ends(&mut point.pool);
+        }
         self.push_point(point);
+    }
+
+    /// Lets an acknowledged revocation stand for every other end of its lease, since no other revision can need it.
+    fn drop_other_ends(&self, pool: &mut Vec<u32>) {
+        let is_acknowledged = |number: &&u32| {
+            self.indeterminate.writes[**number as usize].record.outcome == Outcome::Ok
+        };
+        let revoked: Vec<_> =
+            pool.iter().filter(is_acknowledged).filter_map(|it| self.ends(*it)).collect();
+        pool.retain(|it| {
+            is_acknowledged(&it) || self.ends(*it).is_none_or(|id| !revoked.contains(&id))
+        });
     }
 
     /// If a later event's `prev_kv` shows the value written at `hole`, moves the puts of that value to the

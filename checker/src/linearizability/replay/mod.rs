@@ -11,6 +11,7 @@ mod feasibility;
 mod fits;
 mod interchangeable;
 mod invariants;
+mod leases;
 mod matching;
 mod outcome;
 mod pruning;
@@ -26,6 +27,7 @@ use super::ops::Ops;
 use super::response_evidence::ResponseEvidence;
 use super::watch_evidence::WatchEvidence;
 use crate::budget::Budget;
+use crate::lease_timeline::{Clock, Scope};
 use crate::model::Store;
 
 pub(in crate::linearizability) use choice_point::ChoicePoint;
@@ -65,6 +67,8 @@ pub(crate) struct Replay<'a, 'b> {
     pub(super) watch_evidence: Option<&'b WatchEvidence<'a, 'b>>,
     /// Watch events that only determine which candidate is tried first, and never rule one out.
     hints: Option<&'b WatchEvidence<'a, 'b>>,
+    /// The lease timelines, if a complete order must fit them.
+    leases: Option<(Scope<'b>, &'b Clock)>,
     /// At index i: the latest time at which the write of revision `base + 1 + i` can have been called.
     pub(super) called_by: Vec<u64>,
     /// The last revision to replay.
@@ -106,6 +110,7 @@ impl<'a, 'b> Replay<'a, 'b> {
             answer_evidence,
             watch_evidence,
             hints: None,
+            leases: None,
             called_by: Vec::new(),
             top,
             first_hole: hole.unwrap_or(ops.top + 1),
@@ -134,6 +139,11 @@ impl<'a, 'b> Replay<'a, 'b> {
         Replay { hints, ..self }
     }
 
+    /// Accepts only an order in which every lease id has a timeline.
+    pub(crate) fn with_leases(self, scope: Scope<'b>, clock: &'b Clock) -> Self {
+        Replay { leases: Some((scope, clock)), ..self }
+    }
+
     /// Returns the steps so far, including conflict set computation, so that the step limit bounds run time.
     fn spent(&self) -> u64 {
         self.steps + self.looks.get() / VISITS_PER_STEP
@@ -149,9 +159,12 @@ impl<'a, 'b> Replay<'a, 'b> {
             let failure = self.failure(base, contradiction.cause);
             return self.refuted(failure);
         }
-        while self.store.revision() < self.top {
+        loop {
             let revision = self.store.revision() + 1;
-            let done = if self.ops.mutator(revision).is_some() {
+            let done = if revision > self.top {
+                let Err(conflicts) = self.check_timelines() else { break };
+                Err(conflicts)
+            } else if self.ops.mutator(revision).is_some() {
                 self.apply_acknowledged(revision).map_err(|contradiction| {
                     let conflicts = self.conflict_set(
                         &contradiction.spans,

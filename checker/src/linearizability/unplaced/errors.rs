@@ -13,6 +13,7 @@ use crate::linearizability::indeterminate::{IndeterminateWrites, reads};
 use crate::linearizability::neighbours::{Sides, with_neighbours};
 use crate::linearizability::ops::{Ops, broken};
 use crate::model::{Refusal, Store};
+use crate::skipped::Skip;
 use crate::verdict::{LINEARIZABILITY, Verdict};
 
 const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
@@ -85,9 +86,33 @@ pub(super) fn error(
         true
     };
     if explained {
+        if !is_certain(record, message, context, bounds.low / 2) {
+            context.ops.skip(Skip::ErrorState, record);
+        }
         return Ok(());
     }
     Err(unexplained(record, message, context, bounds.low / 2))
+}
+
+/// Returns whether an error that may be justified is so in every order. The request saw at least revision `from`.
+fn is_certain(record: &Record, message: &str, context: &ErrorContext<'_, '_>, from: i64) -> bool {
+    let store = context.store;
+    if message == COMPACTED {
+        let needed = match &record.request {
+            Request::Range(range) => range.revision.saturating_add(1),
+            Request::Compact(compact) => compact.revision,
+            _ => return false,
+        };
+        let first = context.compactions.partition_point(|it| it.revision < needed);
+        return context.compactions[first..]
+            .iter()
+            .any(|it| it.done && it.record.return_ns < Some(record.call_ns));
+    }
+    let mut refusals = [Refusal::FutureRevision, Refusal::KeyNotFound].into_iter();
+    let Some(refusal) = refusals.find(|it| it.text() == message) else { return true };
+    matches!(record.request, Request::Compact(_))
+        || (store.floor()..=store.revision()).contains(&from)
+            && store.at(from).refusal(&record.request) == Some(refusal)
 }
 
 /// Builds the violation for an unjustified error. `from` is the lowest revision the request can have seen.

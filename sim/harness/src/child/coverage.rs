@@ -64,6 +64,14 @@ fn skipped_tests(run: Finished<'_>) -> impl Iterator<Item = String> {
     })
 }
 
+/// Makes the verdict count what the checks of the history left out.
+pub(super) fn note_skipped(run: Finished<'_>, skipped: &mettle_checker::Skipped) {
+    let lines: Vec<String> = skipped.lines().collect();
+    if !lines.is_empty() {
+        run.ledger.model().not_checked(format!("in the history: {}", lines.join("; ")));
+    }
+}
+
 /// Adds the run's features and omissions to its verdict, and its epochs and stopped members to its page.
 pub(super) fn describe(run: Finished<'_>, verdict: &mut Verdict) {
     let (Finished { plan, outcome, .. }, model) = (run, run.ledger.model());

@@ -235,15 +235,16 @@ fn check(
         || service.iter().any(|it| it.finding.is_some() && scope.counts(it.name));
     let most = if is_broken { STEPS_WHEN_BROKEN } else { u64::MAX };
     let options = Options { steps: args.steps.min(most), ..Options::default() };
-    let (judgement, broken_at_ns) = match context {
+    let (examined, broken_at_ns) = match context {
         Some(context) => context.check(history, &options),
         None => (
-            mettle_checker::check(history, &Options { cluster: unknown_cluster(), ..options }),
+            mettle_checker::examine(history, &Options { cluster: unknown_cluster(), ..options }),
             BTreeMap::new(),
         ),
     };
+    coverage::note_skipped(run, &examined.skipped);
     let judged = findings::CheckResults {
-        judgement: &judgement,
+        judgement: &examined.report,
         service: &service,
         exempt_permille,
         records: &history.records,
@@ -261,7 +262,7 @@ fn check(
             mettle_reports::summary::course(first, &outcome.timeline, &history.records);
     }
     coverage::describe(run, &mut verdict);
-    Ok((verdict, judgement.placed))
+    Ok((verdict, examined.report.placed))
 }
 
 /// Returns lenient checker settings for an external cluster, whose flags, alarms and clocks are unknown.

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 /// Files and directories, relative to `checker/`, whose string literals appear in the checker's output.
-const SCANNED: [&str; 23] = [
+const SCANNED: [&str; 24] = [
     "cli/src/judge.rs",
     "cli/src/log/search.rs",
     "cli/src/rows.rs",
@@ -17,6 +17,7 @@ const SCANNED: [&str; 23] = [
     "src/fallback_search",
     "src/header.rs",
     "src/lease",
+    "src/lease_timeline",
     "src/rejection",
     "src/serializable.rs",
     "src/model/compare.rs",
