@@ -60,7 +60,7 @@ enum Action {
     NightlyMerge(nightly::merge::MergeArgs),
     /// Measure which lines of the server the swarms reach, and write a page
     Coverage(coverage::CoverageArgs),
-    /// Measure how many mechanical changes to the server the swarms catch; rerun the command to resume
+    /// List the mechanical changes to the server and client that no swarm or unit test catches; rerun the command to resume
     Mutants(mutants::MutantsArgs),
     /// Benchmark `mettled` against etcd, and write docs/reference/benchmarks.md
     ///

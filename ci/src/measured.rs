@@ -1,7 +1,7 @@
-//! What `coverage` and `mutants` share: the server modules that they measure, and the instrumented build.
+//! The server's core modules, and the instrumented builds of `coverage` and `mutants`.
 
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
@@ -28,25 +28,42 @@ pub(crate) fn core_module(path: &str) -> Option<&'static str> {
     CORE.iter().find(|(_, prefixes)| has(prefixes)).map(|(name, _)| *name)
 }
 
-/// Builds the simulator with the rustc wrapper `ci/wrappers/NAME.sh`, and moves it to `TARGET/NAME/`. Returns the
-/// compiler's errors, as JSON, if there are any.
+/// What a build made, or the compiler's errors as JSON.
+pub(crate) type Compiled<T> = Result<T, Vec<Value>>;
+
+/// Runs Cargo with the rustc wrapper `ci/wrappers/NAME.sh`, and returns each executable with its target's name.
 ///
 /// Cargo keeps separate artifacts of the workspace's crates for each wrapper, and shares those of the dependencies.
-pub(crate) fn build(root: &Path, name: &str) -> Result<Result<PathBuf, Vec<Value>>, String> {
-    let directory = target(root).join(name);
-    let mut command = cargo(root);
-    command.args(["build", "--profile", "sim", "-p", "mettle-sim", "--config", SIMULATED_FLAGS]);
+pub(crate) fn compile(
+    root: &Path,
+    name: &str,
+    mut command: Command,
+) -> Result<Compiled<Vec<(String, PathBuf)>>, String> {
     command.env("RUSTC_WORKSPACE_WRAPPER", root.join(format!("ci/wrappers/{name}.sh")));
-    command.env("METTLE_MUTATED", directory.join("src"));
+    command.env("METTLE_MUTATED", target(root).join(name).join("src"));
     let output = command.args(["--message-format", "json"]).stderr(Stdio::inherit()).output();
     let output = output.map_err(|cause| format!("cannot start cargo: {cause}"))?;
     let lines = output.stdout.split(|byte| *byte == b'\n');
-    let mut messages = lines.filter_map(|line| serde_json::from_slice::<Value>(line).ok());
+    let messages = lines.filter_map(|line| serde_json::from_slice::<Value>(line).ok());
     if !output.status.success() {
         let diagnostics = messages.map(|it| it["message"].clone());
         return Ok(Err(diagnostics.filter(|it| it["level"] == "error").collect()));
     }
-    let built = messages.find_map(|it| it["executable"].as_str().map(PathBuf::from));
+    let executable = |it: Value| {
+        Some((it["target"]["name"].as_str()?.into(), it["executable"].as_str()?.into()))
+    };
+    Ok(Ok(messages.filter_map(executable).collect()))
+}
+
+/// Builds the simulator with the wrapper `name`, and moves it to `TARGET/NAME/`.
+pub(crate) fn build(root: &Path, name: &str) -> Result<Compiled<PathBuf>, String> {
+    let directory = target(root).join(name);
+    let mut command = cargo(root);
+    command.args(["build", "--profile", "sim", "-p", "mettle-sim", "--config", SIMULATED_FLAGS]);
+    let built = match compile(root, name, command)? {
+        Ok(mut programs) => programs.pop().map(|(_, program)| program),
+        Err(errors) => return Ok(Err(errors)),
+    };
     let (built, program) = (built.ok_or("cargo built no binary")?, directory.join("mettle-sim"));
     // Left in place, the binary would be taken for the one that `cargo sim` builds.
     std::fs::create_dir_all(&directory)
@@ -59,7 +76,7 @@ pub(crate) fn build(root: &Path, name: &str) -> Result<Result<PathBuf, Vec<Value
 /// Formats the errors of a failed build.
 pub(crate) fn rendered(errors: &[Value]) -> String {
     let texts: String = errors.iter().filter_map(|it| it["rendered"].as_str()).collect();
-    format!("the simulator does not build\n{texts}")
+    format!("the build failed\n{texts}")
 }
 
 #[cfg(test)]

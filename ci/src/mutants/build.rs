@@ -1,75 +1,115 @@
-//! Draws a sample of mutants, and builds the simulator on a copy of the server that contains all of them.
+//! Builds the simulator and the unit tests on a copy of the server and the client that contains all mutants.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::{Hash as _, Hasher as _};
 use std::path::{Path, PathBuf};
 
+use anstream::eprintln;
 use serde_json::Value;
-use siphasher::sip::SipHasher13;
 
+use super::MutantsArgs;
+use super::sample::{STALE, Sample};
 use super::sites::{self, Site};
-use crate::cargo::target;
-use crate::measured::{self, SOURCE};
+use super::unit_tests::Binary;
+use crate::cargo::{cargo, target};
+use crate::measured::{self, Compiled};
 
-/// Parts of the paths of files that have no mutants: tests and checks, and what the simulated build lacks.
-const SKIPPED: [&str; 4] = ["tests", "invariants", "sim_report", "auth/jwt"];
+/// The mutated libraries and their directories. `ci/wrappers/mutants.sh` names them too.
+const CRATES: [(&str, &str); 2] = [("mettle_server", "server"), ("mettle_client", "server/client")];
 
-/// A simulator binary, and its mutants by number.
-pub(crate) struct Sample {
-    pub(super) program: PathBuf,
-    pub(super) mutants: BTreeMap<usize, Site>,
-    /// The number of sites that the sample was drawn from.
-    pub(super) sites: usize,
+/// Parts of the paths of files that have no mutants: tests, and code that only serves the simulator.
+const TESTS: [&str; 4] = ["tests", "/golden.rs", "/bounds/page.rs", "/ignored/section.rs"];
+const FOR_SIMULATOR: [&str; 6] = [
+    "/invariants.rs",
+    "/probe",
+    "/sim_report.rs",
+    "/simulated.rs",
+    "/status_report.rs",
+    "/message_trace.rs",
+];
+
+/// The directories that unit tests name relative to their source files.
+const LINKED: [&str; 2] = ["docs", "server/tests"];
+
+/// A sample, and the binaries that contain it.
+pub(crate) struct Build {
+    pub(super) sample: Sample,
+    pub(super) simulator: PathBuf,
+    pub(super) tests: Vec<Binary>,
 }
 
-/// Builds `count` mutants of the core modules. A site that the compiler refuses is replaced by the next one.
-pub(crate) fn build(root: &Path, count: usize, seed: &str) -> Result<Sample, String> {
-    let (source, mut files, mut all) = (root.join(SOURCE), BTreeMap::new(), Vec::new());
-    for path in ["rs", "txt"].iter().flat_map(|extension| crate::tidy::files(&source, extension)) {
-        let text = std::fs::read_to_string(source.join(&path))
-            .map_err(|cause| format!("cannot read {}: {cause}", path.display()))?;
-        let path = path.to_string_lossy().into_owned();
-        let is_skipped = SKIPPED.iter().any(|it| path.contains(it));
-        if measured::core_module(&path).is_some() && !is_skipped {
-            all.extend(sites::find(&path, &text)?);
+/// Builds the sample that `args` select. A site that the compiler refuses counts as absent.
+pub(crate) fn build(root: &Path, args: &MutantsArgs) -> Result<Build, String> {
+    let (files, mut all) = (read_sources(root)?, Vec::new());
+    for (path, text) in &files {
+        if !TESTS.iter().chain(&FOR_SIMULATOR).any(|it| path.contains(it)) {
+            all.extend(sites::find(path, text)?);
         }
-        files.insert(path, text);
     }
-    all.sort_by_cached_key(|site| {
-        let mut hasher = SipHasher13::new();
-        (seed, &site.path, site.lines.start, &site.change).hash(&mut hasher);
-        hasher.finish()
-    });
-    let sites = all.len();
-    // Spare sites save a build for each round of refusals.
-    let mut mutants: BTreeMap<usize, Site> =
-        all.into_iter().enumerate().take(count + count / 4 + 8).collect();
+    eprintln!("mutants: the source has {} sites", all.len());
+    let mut sample = Sample::load(root)?;
+    sample.draw(all, args);
     loop {
-        write_copy(&target(root).join("mutants/src"), &files, &mutants)?;
-        let errors = match measured::build(root, "mutants")? {
-            Ok(program) => {
-                let mutants = mutants.into_iter().take(count).collect();
-                return Ok(Sample { program, mutants, sites });
-            }
+        for mutant in sample.mutants.iter().filter(|it| it.site.is_none()) {
+            eprintln!("mutants: {mutant}: {STALE}");
+        }
+        let sites = sample.sites();
+        write_copy(root, &files, &sites)
+            .map_err(|cause| format!("cannot copy the source: {cause}"))?;
+        let errors = match build_tests(root)? {
+            Ok(tests) => match measured::build(root, "mutants")? {
+                Ok(simulator) => return Ok(Build { sample, simulator, tests }),
+                Err(errors) => errors,
+            },
             Err(errors) => errors,
         };
-        let refused: BTreeSet<usize> = errors.iter().filter_map(|it| blame(it, &mutants)).collect();
+        let refused: BTreeSet<_> = errors.iter().filter_map(|it| blame(it, &sites)).collect();
         if refused.is_empty() {
             return Err(measured::rendered(&errors));
         }
-        mutants.retain(|id, _| !refused.contains(id));
+        for id in refused {
+            eprintln!("mutants: the compiler refuses {}", sample.mutants[id]);
+            sample.mutants[id].site = None;
+        }
+        sample.refill();
     }
 }
 
+/// Returns the source files of the mutated crates, by their paths in the workspace.
+fn read_sources(root: &Path) -> Result<BTreeMap<String, String>, String> {
+    let mut files = BTreeMap::new();
+    for (_, directory) in CRATES {
+        let source = root.join(directory).join("src");
+        for path in ["rs", "txt"].iter().flat_map(|it| crate::tidy::files(&source, it)) {
+            let path = format!("{directory}/src/{}", path.display());
+            let text = std::fs::read_to_string(root.join(&path))
+                .map_err(|cause| format!("cannot read {path}: {cause}"))?;
+            files.insert(path, text);
+        }
+    }
+    Ok(files)
+}
+
+fn build_tests(root: &Path) -> Result<Compiled<Vec<Binary>>, String> {
+    let mut command = cargo(root);
+    command.args(["test", "--no-run", "--workspace", "--lib"]);
+    command.env("METTLE_EMPTY", target(root).join("mutants/src/empty.rs"));
+    let binary = |(name, program): (String, PathBuf)| {
+        let (_, directory) = CRATES.iter().find(|it| it.0 == name)?;
+        Some(Binary { program, directory: root.join(directory) })
+    };
+    let built = measured::compile(root, "mutants", command)?;
+    Ok(built.map(|programs| programs.into_iter().filter_map(binary).collect()))
+}
+
 /// Returns the site that is nearest to any place that a compiler error names.
-fn blame(error: &Value, mutants: &BTreeMap<usize, Site>) -> Option<usize> {
+fn blame(error: &Value, mutants: &[(usize, &Site)]) -> Option<usize> {
     let parts = std::iter::once(error).chain(error["children"].as_array().into_iter().flatten());
     let spans = parts.flat_map(|part| part["spans"].as_array().into_iter().flatten());
     let distances = spans.flat_map(|span| {
         let path = span["file_name"].as_str().and_then(|it| it.rsplit_once("mutants/src/"));
         let line = span["line_start"].as_u64().unwrap_or(0) as usize;
         let in_file =
-            mutants.iter().filter(move |(_, site)| path.is_some_and(|it| it.1 == site.path));
+            mutants.iter().filter(move |(_, site)| path.is_some_and(|it| it.1 == site.key.file));
         in_file.map(move |(id, Site { lines, .. })| {
             (line.abs_diff(line.clamp(lines.start, lines.end - 1)), lines.len(), *id)
         })
@@ -77,26 +117,36 @@ fn blame(error: &Value, mutants: &BTreeMap<usize, Site>) -> Option<usize> {
     distances.min().map(|(.., id)| id)
 }
 
-/// Writes the rewritten server. Unchanged files keep their timestamps, so that a resumed measurement builds nothing.
+/// Writes the rewritten crates. Unchanged files keep their timestamps, so that a resumed measurement builds nothing.
 fn write_copy(
-    directory: &Path,
+    root: &Path,
     files: &BTreeMap<String, String>,
-    mutants: &BTreeMap<usize, Site>,
-) -> Result<(), String> {
-    let rewritten = files.iter().map(|(path, text)| {
-        let own = mutants.iter().filter(|(_, site)| site.path == *path);
-        let text = sites::apply(text, &own.map(|(id, site)| (*id, site)).collect::<Vec<_>>());
-        (path.as_str(), if path == "lib.rs" { text + "mod mutant;\n" } else { text })
-    });
-    for (path, text) in rewritten.chain([("mutant.rs", include_str!("runtime.rs").to_owned())]) {
+    mutants: &[(usize, &Site)],
+) -> std::io::Result<()> {
+    let directory = target(root).join("mutants/src");
+    let write = |path: &str, text: &str| {
         let path = directory.join(path);
-        if std::fs::read_to_string(&path).ok().as_ref() != Some(&text) {
-            std::fs::create_dir_all(path.parent().unwrap_or(directory))
-                .and_then(|()| std::fs::write(&path, text))
-                .map_err(|cause| format!("cannot write {}: {cause}", path.display()))?;
+        if std::fs::read_to_string(&path).is_ok_and(|old| old == text) {
+            return Ok(());
         }
+        std::fs::create_dir_all(path.parent().unwrap_or(&directory))?;
+        std::fs::write(&path, text)
+    };
+    for (path, text) in files {
+        let own: Vec<_> = mutants.iter().filter(|it| it.1.key.file == *path).copied().collect();
+        let mut text = sites::apply(text, &own);
+        if let Some(source) = path.strip_suffix("/lib.rs") {
+            text += "mod mutant;\n";
+            write(&format!("{source}/mutant.rs"), include_str!("runtime.rs"))?;
+        }
+        write(path, &text)?;
     }
-    Ok(())
+    for path in LINKED {
+        // An existing link may lead to another checkout.
+        let _ = std::fs::remove_file(directory.join(path));
+        std::os::unix::fs::symlink(root.join(path), directory.join(path))?;
+    }
+    write("empty.rs", "")
 }
 
 #[cfg(test)]
@@ -108,7 +158,7 @@ mod tests {
     #[test]
     fn an_error_is_blamed_on_the_nearest_site_in_its_file() {
         let sites = sites::find("wal/a.rs", "fn f() {\na();\n\n\nb();\n}").unwrap();
-        let mutants = sites.into_iter().enumerate().collect();
+        let mutants: Vec<_> = sites.iter().enumerate().collect();
         let at =
             |file: &str, line: u64| json!({ "spans": [{ "file_name": file, "line_start": line }] });
         assert_eq!(blame(&at("target/mutants/src/wal/a.rs", 4), &mutants), Some(1));

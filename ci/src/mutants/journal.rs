@@ -1,46 +1,72 @@
-//! Computes results on all cores, and appends each to a file, so that an interrupted measurement can resume.
+//! Keeps the result of every run of a binary in a file, so that no later measurement repeats it.
 
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::io::Write as _;
 use std::path::Path;
-use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// Returns the results for `keys`, computing those that the file lacks. No work starts once `goes_on` returns false.
-pub(super) fn complete<T: Serialize + DeserializeOwned + Send>(
-    path: &Path,
-    keys: impl Iterator<Item = usize>,
-    goes_on: &(impl Fn() -> bool + Sync),
-    work: impl Fn(usize) -> Result<T, String> + Sync,
-) -> Result<BTreeMap<usize, T>, String> {
-    let unwritten = |cause| format!("cannot write {}: {cause}", path.display());
-    let text = std::fs::read_to_string(path).unwrap_or_default();
-    let keys: Vec<usize> = keys.collect();
-    let mut done: BTreeMap<usize, T> =
-        text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
-    done.retain(|key, _| keys.contains(key));
-    let left: Vec<usize> = keys.into_iter().filter(|key| !done.contains_key(key)).collect();
-    let file = std::fs::File::options().create(true).append(true).open(path).map_err(unwritten)?;
-    let (left, done) = (Mutex::new(left.into_iter()), Mutex::new(done));
-    let next = || left.lock().expect("no holder panics").next().filter(|_| goes_on());
-    let worker = || {
-        while let Some(key) = next() {
-            let result = work(key)?;
-            let line = serde_json::to_string(&(key, &result)).expect("a result serializes");
-            // The newline comes first, because a killed process may have left half a line.
-            (&file).write_all(format!("\n{line}").as_bytes()).map_err(unwritten)?;
-            done.lock().expect("no holder panics").insert(key, result);
+pub(super) struct Journal<T> {
+    file: File,
+    /// The results of earlier measurements.
+    done: BTreeMap<String, T>,
+}
+
+impl<T: Clone + Serialize + DeserializeOwned> Journal<T> {
+    /// Opens the journal of `program`, which is named after the program's content.
+    pub(super) fn of(root: &Path, program: &Path) -> Result<Self, String> {
+        let content = std::fs::read(program)
+            .map_err(|cause| format!("cannot read {}: {cause}", program.display()))?;
+        let name = format!("mutants/{:016x}.ndjson", super::hash(content));
+        Self::open(&crate::cargo::target(root).join(name))
+    }
+
+    fn open(path: &Path) -> Result<Self, String> {
+        let text = std::fs::read_to_string(path).unwrap_or_default();
+        let done = text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
+        let file = File::options().create(true).append(true).open(path);
+        let file = file.map_err(|cause| format!("cannot write {}: {cause}", path.display()))?;
+        Ok(Journal { file, done })
+    }
+
+    /// Returns the stored result for `key`, or else computes and stores it.
+    pub(super) fn get(
+        &self,
+        key: &str,
+        work: impl FnOnce() -> Result<T, String>,
+    ) -> Result<T, String> {
+        if let Some(result) = self.done.get(key) {
+            return Ok(result.clone());
         }
-        Ok::<(), String>(())
+        let result = work()?;
+        let line = serde_json::to_string(&(key, &result)).expect("a result serializes");
+        // The newline comes first, because a killed process may have left half a line.
+        let written = (&self.file).write_all(format!("\n{line}").as_bytes());
+        written.map(|()| result).map_err(|cause| format!("cannot store a result: {cause}"))
+    }
+}
+
+/// Maps `items` in parallel, keeping their order. No work starts after an error.
+pub(super) fn on_all_cores<I: Sync, T: Send>(
+    items: &[I],
+    work: impl Fn(&I) -> Result<T, String> + Sync,
+) -> Result<Vec<T>, String> {
+    let next = AtomicUsize::new(0);
+    let step = || {
+        let index = next.fetch_add(1, Ordering::Relaxed);
+        let result = work(items.get(index)?);
+        Some((index, result.inspect_err(|_| next.store(items.len(), Ordering::Relaxed))))
     };
-    std::thread::scope(|scope| {
+    let worker = || std::iter::from_fn(step).collect::<Vec<_>>();
+    let results: BTreeMap<_, _> = std::thread::scope(|scope| {
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         let workers: Vec<_> = (0..cores).map(|_| scope.spawn(worker)).collect();
-        workers.into_iter().try_for_each(|it| it.join().expect("no worker panics"))
-    })?;
-    Ok(done.into_inner().expect("no holder panics"))
+        workers.into_iter().flat_map(|it| it.join().expect("no worker panics")).collect()
+    });
+    results.into_values().collect()
 }
 
 #[cfg(test)]
@@ -50,12 +76,13 @@ mod tests {
     #[test]
     fn finished_work_is_kept_and_half_a_line_is_redone() {
         let path = std::env::temp_dir().join(format!("mettle-journal-{}", std::process::id()));
-        std::fs::write(&path, "[0,7]\n[9,7]\n[1,").unwrap();
-        let results =
-            |goes_on: bool| complete(&path, 0..3, &|| goes_on, |key| Ok(10 * key)).unwrap();
-        assert_eq!(results(false), [(0, 7)].into());
-        assert_eq!(results(true), [(0, 7), (1, 10), (2, 20)].into());
-        assert_eq!(results(false).len(), 3);
+        std::fs::write(&path, "[\"a\",7]\n[\"b\",").unwrap();
+        let results = |keys: &[&str], value: u8| {
+            let journal = Journal::open(&path).unwrap();
+            on_all_cores(keys, |key| journal.get(key, || Ok(value))).unwrap()
+        };
+        assert_eq!(results(&["a", "b"], 8), [7, 8]);
+        assert_eq!(results(&["a", "b", "c"], 9), [7, 8, 9]);
         std::fs::remove_file(&path).unwrap();
     }
 }

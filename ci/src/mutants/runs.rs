@@ -1,40 +1,44 @@
 //! Runs plans with and without a mutant, and classifies each mutant by the results.
 
 use std::collections::BTreeMap;
-use std::io::Write as _;
+use std::fmt;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
+use anstream::eprintln;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// A mutant can loop forever or allocate without end, so each run has these limits.
-const SECONDS_MAX: &str = "120";
-const MEMORY_KIB_MAX: u64 = 8 << 20;
+use super::journal::{Journal, on_all_cores};
+use super::{hash, limited};
+
+/// The CPU-seconds allowed to a run without a mutant.
+const CLEAN_SECONDS_MAX: u64 = 120;
 
 /// The plan of one swarm and seed.
-pub(super) struct Plan {
+struct Plan {
     /// The arguments of `run` that select the plan.
-    pub(super) name: String,
-    pub(super) json: Vec<u8>,
+    name: String,
+    json: Vec<u8>,
 }
 
 /// The result of one run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Run {
+struct Run {
     /// The failed check, or the harness error. `None` for a pass, and for an unknown verdict.
-    pub(super) failure: Option<String>,
+    failure: Option<String>,
     hash: String,
+    seconds: f64,
     /// Whether the mutant changed only an operand, and never the value of its condition.
     is_masked: bool,
     /// The sites that the run reached, each with whether its mutant would have had a different value.
     sites: BTreeMap<usize, bool>,
 }
 
-/// What became of a mutant.
+/// What the swarms saw of a mutant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Class {
+pub(super) enum Class {
     NeverReached,
     NeverDifferent,
     SameHash,
@@ -43,7 +47,7 @@ pub(crate) enum Class {
 }
 
 impl Class {
-    pub(crate) fn name(self) -> &'static str {
+    pub(super) fn name(self) -> &'static str {
         match self {
             Class::NeverReached => "never reached",
             Class::NeverDifferent => "never a different value",
@@ -55,87 +59,107 @@ impl Class {
 }
 
 /// The result of testing one mutant.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Outcome {
     pub(super) class: Class,
-    pub(super) runs: usize,
+    runs: usize,
+    /// The number of plans in which the mutant has a different value.
+    touching: usize,
     /// The plan that caught the mutant, or else the first whose events it changed.
-    pub(super) plan: Option<String>,
-    pub(super) failure: Option<String>,
+    plan: Option<String>,
+    failure: Option<String>,
 }
 
-/// Returns the plans of all swarms for `seeds` seeds, ordered by seed.
-pub(super) fn plans(root: &Path, program: &Path, seeds: u64) -> Result<Vec<Plan>, String> {
-    let swarms = crate::tidy::files(&root.join("scenarios/swarm"), "toml");
-    let mut plans = Vec::new();
-    for (seed, file) in (0..seeds).flat_map(|seed| swarms.iter().map(move |it| (seed, it))) {
-        let name = format!("swarm/{} --seed {seed}", file.with_extension("").display());
-        let mut plan = Command::new(program);
-        let output = plan.current_dir(root).args(["plan", "--json"]).args(name.split(' ')).output();
-        let output = output.ok().filter(|it| it.status.success());
-        plans.push(Plan { json: output.ok_or(format!("cannot plan {name}"))?.stdout, name });
+impl fmt::Display for Outcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let by = self.failure.as_ref().map_or(String::new(), |it| format!(" by {it}"));
+        let plan = self.plan.as_ref().map_or(String::new(), |it| format!(" in {it}"));
+        write!(f, "{}{by}{plan} ({} of {} plans)", self.class.name(), self.runs, self.touching)
     }
-    Ok(plans)
 }
 
-/// Runs a plan. A run that hangs or aborts twice has failed; once may be the fault of a busy machine.
-pub(super) fn run(program: &Path, plan: &Plan, mutant: Option<usize>) -> Result<Run, String> {
-    let first = run_once(program, plan, mutant)?;
-    if first.hash.is_empty() { run_once(program, plan, mutant) } else { Ok(first) }
+/// The plans of all swarms for some seeds, each with its run without a mutant.
+pub(super) struct Pool<'a> {
+    program: &'a Path,
+    journal: Journal<Run>,
+    clean: Vec<(Plan, Run)>,
 }
 
-fn run_once(program: &Path, plan: &Plan, mutant: Option<usize>) -> Result<Run, String> {
-    let mut command = Command::new("sh");
-    command.args(["-c", &format!("ulimit -v {MEMORY_KIB_MAX}; exec \"$0\" \"$@\"")]).arg(program);
-    command.args(["child", "--seconds", SECONDS_MAX]);
-    command.env("METTLE_MUTANT", mutant.map(|id| id.to_string()).unwrap_or_default());
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
-    let output = command.spawn().and_then(|mut child| {
-        child.stdin.take().expect("stdin is piped").write_all(&plan.json)?;
-        child.wait_with_output()
-    });
-    let output = output.map_err(|cause| format!("cannot run {}: {cause}", plan.name))?;
-    Ok(parse(&serde_json::from_slice(&output.stdout).unwrap_or_default()))
+impl<'a> Pool<'a> {
+    /// Runs each plan without a mutant, to learn which mutants it touches.
+    pub(super) fn survey(root: &Path, program: &'a Path, seeds: u64) -> Result<Self, String> {
+        let mut pool = Pool { program, journal: Journal::of(root, program)?, clean: Vec::new() };
+        let swarms = crate::tidy::files(&root.join("scenarios/swarm"), "toml");
+        let pairs: Vec<_> =
+            (0..seeds).flat_map(|seed| swarms.iter().map(move |it| (seed, it))).collect();
+        eprintln!("mutants: running {} plans without a mutant", pairs.len());
+        pool.clean = on_all_cores(&pairs, |(seed, file)| {
+            let name = format!("swarm/{} --seed {seed}", file.with_extension("").display());
+            let mut command = Command::new(program);
+            command.current_dir(root).args(["plan", "--json"]).args(name.split(' '));
+            let output = command.output().ok().filter(|it| it.status.success());
+            let plan = Plan { json: output.ok_or(format!("cannot plan {name}"))?.stdout, name };
+            let run = pool.run(&plan, None, CLEAN_SECONDS_MAX)?;
+            if let Some(failure) = &run.failure {
+                eprintln!("mutants: {} fails, and is left out: {failure}", plan.name);
+            }
+            Ok((plan, run))
+        })?;
+        Ok(pool)
+    }
+
+    pub(super) fn test(&self, id: usize, runs_max: usize) -> Result<Outcome, String> {
+        test(id, &self.clean, runs_max, |plan, limit| self.run(plan, Some(id), limit))
+    }
+
+    fn run(&self, plan: &Plan, mutant: Option<usize>, limit: u64) -> Result<Run, String> {
+        self.journal.get(&format!("{} {:016x} {mutant:?}", plan.name, hash(&plan.json)), || {
+            let mut command = limited::command(self.program, mutant, limit);
+            // The child's own limit is on elapsed time, and must not come first.
+            command.args(["child", "--seconds", "86400"]);
+            let (output, seconds) = limited::output(&mut command, &plan.json)?;
+            Ok(Run {
+                seconds,
+                ..parse(&serde_json::from_slice(&output.stdout).unwrap_or_default())
+            })
+        })
+    }
 }
 
 fn parse(result: &Value) -> Run {
     let verdict = &result["judged"]["verdict"];
     let failure = [&verdict["check"], &verdict["checker"], &result["harness"]["reason"]];
-    let failure = failure.iter().find_map(|it| it.as_str()).unwrap_or("the run aborted");
+    let failure = failure.iter().find_map(|it| it.as_str()).unwrap_or("an abort or a hang");
     let has = |probe: &str| !verdict["probes"][probe].is_null();
-    let mut sites = BTreeMap::new();
-    for probe in verdict["probes"].as_object().into_iter().flat_map(|it| it.keys()) {
-        if let ["mutant", id, level] = probe.split(' ').collect::<Vec<_>>()[..]
-            && let Ok(id) = id.parse()
-        {
-            *sites.entry(id).or_default() |= level == "differs";
-        }
-    }
+    let probes = verdict["probes"].as_object().into_iter().flat_map(|it| it.keys());
     Run {
         failure: (verdict["verdict"] != "pass" && verdict["verdict"] != "unknown")
             .then(|| failure.to_owned()),
         is_masked: has("mutant masked") && !has("mutant decided"),
         hash: verdict["trace_hash"].as_str().unwrap_or_default().to_owned(),
-        sites,
+        seconds: 0.0,
+        sites: limited::sites(probes.map(String::as_str)),
     }
 }
 
 /// Tests a mutant on at most `runs_max` plans. In any plan whose clean run it would not have changed, its run is the
 /// same byte for byte, so those plans are left out.
-pub(super) fn test(
+fn test(
     id: usize,
-    clean: &[(&Plan, Run)],
+    clean: &[(Plan, Run)],
     runs_max: usize,
-    run: impl Fn(&Plan) -> Result<Run, String>,
+    run: impl Fn(&Plan, u64) -> Result<Run, String>,
 ) -> Result<Outcome, String> {
     let passing = || clean.iter().filter(|(_, run)| run.failure.is_none());
     let is_reached = passing().any(|(_, run)| run.sites.contains_key(&id));
     let class = if is_reached { Class::NeverDifferent } else { Class::NeverReached };
-    let mut outcome = Outcome { class, runs: 0, plan: None, failure: None };
-    for (plan, clean) in
-        passing().filter(|(_, run)| run.sites.get(&id) == Some(&true)).take(runs_max)
-    {
-        let Run { failure, hash, is_masked, .. } = run(plan)?;
+    let mut touching: Vec<_> =
+        passing().filter(|(_, run)| run.sites.get(&id) == Some(&true)).collect();
+    // Each mutant has its own order, which does not depend on `runs_max`.
+    touching.sort_by_cached_key(|(plan, _)| hash((id, &plan.name)));
+    let mut outcome =
+        Outcome { class, runs: 0, touching: touching.len(), plan: None, failure: None };
+    for (plan, clean) in touching.into_iter().take(runs_max) {
+        let Run { failure, hash, is_masked, .. } = run(plan, limited::hang_seconds(clean.seconds))?;
         outcome.runs += 1;
         if failure.is_some() {
             let plan = Some(plan.name.clone());
@@ -163,45 +187,63 @@ mod tests {
         }}}))
     }
 
+    fn plan(name: &str) -> Plan {
+        Plan { name: name.into(), json: Vec::new() }
+    }
+
+    #[test]
+    fn plans_come_from_the_whole_pool_and_more_runs_begin_with_the_same_ones() {
+        let run = result("pass", "h", json!({ "mutant 0 differs": 1 }));
+        let clean: Vec<_> = (0..100).map(|it| (plan(&format!("{it:02}")), run.clone())).collect();
+        let [few, more] = [5, 10].map(|runs_max| {
+            let names = std::cell::RefCell::new(Vec::new());
+            let record = |plan: &Plan, _| {
+                names.borrow_mut().push(plan.name.clone());
+                Ok(run.clone())
+            };
+            test(0, &clean, runs_max, record).unwrap();
+            names.into_inner()
+        });
+        assert_eq!(few, more[..5]);
+        assert!(more.iter().any(|name| name.as_str() > "50"), "{more:?}");
+    }
+
     #[test]
     fn each_mutant_gets_its_class() {
-        let plans = ["a", "b", "c", "d"].map(|name| Plan { name: name.into(), json: Vec::new() });
         let touching =
             json!({ "mutant 1 reached": 1, "mutant 2 differs": 1, "mutant 2 reached": 1 });
         let clean = [
-            (&plans[0], result("pass", "h", json!({ "mutant 2 reached": 1, "wal synced": 9 }))),
+            (plan("a"), result("pass", "h", json!({ "mutant 2 reached": 1, "wal synced": 9 }))),
             (
-                &plans[1],
+                plan("b"),
                 result("broken", "h", json!({ "mutant 0 differs": 1, "mutant 2 differs": 1 })),
             ),
-            (&plans[2], result("pass", "h", touching.clone())),
-            (&plans[3], result("pass", "h", touching)),
+            (plan("c"), result("pass", "h", touching.clone())),
+            (plan("d"), result("pass", "h", touching)),
         ];
-        let tested = |id, runs_max, verdict: &str, hash: &str| {
-            let run = |plan: &Plan| {
+        let class = |id, verdict: &str, hash: &str| {
+            let run = |plan: &Plan, _| {
                 Ok(if plan.name == "d" {
                     result(verdict, hash, json!({}))
                 } else {
                     clean[2].1.clone()
                 })
             };
-            let Outcome { class, runs, plan, .. } = test(id, &clean, runs_max, run).unwrap();
-            (class, runs, plan.unwrap_or_default())
+            test(id, &clean, 9, run).unwrap().class
         };
-        assert_eq!(tested(0, 9, "broken", "x"), (Class::NeverReached, 0, String::new()));
-        assert_eq!(tested(1, 9, "broken", "x"), (Class::NeverDifferent, 0, String::new()));
-        assert_eq!(tested(2, 9, "pass", "h"), (Class::SameHash, 2, String::new()));
-        assert_eq!(tested(2, 9, "pass", "x"), (Class::DifferentAndPassed, 2, "d".into()));
-        assert_eq!(tested(2, 9, "broken", "h"), (Class::Caught, 2, "d".into()));
-        assert_eq!(tested(2, 1, "broken", "h"), (Class::SameHash, 1, String::new()));
-        assert_eq!(tested(2, 9, "unknown", "x").0, Class::DifferentAndPassed);
-        let masked = |_: &Plan| Ok(result("pass", "h", json!({ "mutant masked": 4 })));
+        assert_eq!(class(0, "broken", "x"), Class::NeverReached);
+        assert_eq!(class(1, "broken", "x"), Class::NeverDifferent);
+        assert_eq!(class(2, "pass", "h"), Class::SameHash);
+        assert_eq!(class(2, "pass", "x"), Class::DifferentAndPassed);
+        assert_eq!(class(2, "broken", "h"), Class::Caught);
+        assert_eq!(class(2, "unknown", "x"), Class::DifferentAndPassed);
+        let masked = |_: &Plan, _| Ok(result("pass", "h", json!({ "mutant masked": 4 })));
         assert_eq!(test(2, &clean, 9, masked).unwrap().class, Class::NeverDifferent);
     }
 
     #[test]
     fn a_run_without_a_verdict_has_failed() {
-        assert_eq!(parse(&Value::Null).failure.unwrap(), "the run aborted");
+        assert_eq!(parse(&Value::Null).failure.unwrap(), "an abort or a hang");
         assert_eq!(parse(&json!({ "harness": { "reason": "stuck" } })).failure.unwrap(), "stuck");
     }
 }

@@ -1,11 +1,21 @@
-//! The module `mutant` of the rewritten server. `METTLE_MUTANT` selects the mutant of a run.
+//! The module `mutant` of each rewritten crate. `METTLE_MUTANT` selects the mutant of a run.
 //!
-//! Each site also reports, as a probe, the first time that it is reached and the first time that its mutant differs.
+//! Each site also reports the first time that it is reached and the first time that its mutant differs.
 
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
-use crate::probe::mutation;
+#[cfg(planted)]
+use mettle_platform::hook::mutation;
+
+/// In a unit test a mutant always acts. Reports go to stderr, past the test harness's capture.
+#[cfg(not(planted))]
+fn mutation(report: Option<&'static str>) -> bool {
+    if let Some(report) = report.filter(|_| CHOSEN.is_none()) {
+        let _ = std::io::Write::write_all(&mut std::io::stderr(), format!("\n{report}\n").as_bytes());
+    }
+    true
+}
 
 static CHOSEN: LazyLock<Option<usize>> =
     LazyLock::new(|| std::env::var("METTLE_MUTANT").ok()?.parse().ok());

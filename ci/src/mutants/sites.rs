@@ -1,10 +1,11 @@
 //! Finds the mutation sites in a source file.
 //!
-//! Constants, tests, invariant checks, formatting code, planted bugs and reports to the simulator have no sites.
+//! Constants, tests, invariant checks, planted bugs and reports to the simulator have no sites.
 //! Neither do macro arguments, which covers assertions and logs, but also the arms of `select!`.
 
 use std::ops::Range;
 
+use serde::{Deserialize, Serialize};
 use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
 use syn::{Attribute, BinOp, Expr, Stmt};
@@ -12,14 +13,37 @@ use syn::{Attribute, BinOp, Expr, Stmt};
 /// Stands for the mutant's number in the text of an edit.
 pub(super) const ID: &str = "MUTANT_ID";
 
+/// Code that starts with one of these only reports to the simulator.
+const REPORTS: [&str; 5] = ["probe::", "sim_report::", "fact(", "talk(", "trace_message("];
+
+/// Code or a function's name that contains one of these has no effect in production.
+const FOR_SIMULATOR: [&str; 8] = [
+    "planted!",
+    "cfg!(",
+    "probe::",
+    "invariants",
+    "check_after_",
+    "tell_standing",
+    "report_digest",
+    "_for_simulator",
+];
+
+/// Names a site in a way that survives edits to other code.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(super) struct Key {
+    /// The path in the workspace.
+    pub(super) file: String,
+    pub(super) function: String,
+    pub(super) change: String,
+    /// The number of earlier sites with the same function and change, if there are any.
+    repeat: Option<usize>,
+}
+
 /// One possible mutant.
 #[derive(Clone, Debug)]
 pub(super) struct Site {
-    /// The path under the server's source directory.
-    pub(super) path: String,
+    pub(super) key: Key,
     pub(super) lines: Range<usize>,
-    /// What the mutant changes.
-    pub(super) change: String,
     /// The bytes of the mutated expression or statement, and the texts to put before and after them.
     pub(super) bytes: Range<usize>,
     pub(super) around: [String; 2],
@@ -29,7 +53,7 @@ pub(super) struct Site {
 
 pub(super) fn find(path: &str, text: &str) -> Result<Vec<Site>, String> {
     let file = syn::parse_file(text).map_err(|cause| format!("cannot parse {path}: {cause}"))?;
-    let mut finder = Finder { path, text, sites: Vec::new() };
+    let mut finder = Finder { path, text, scope: Vec::new(), sites: Vec::new() };
     finder.visit_file(&file);
     Ok(finder.sites)
 }
@@ -37,6 +61,8 @@ pub(super) fn find(path: &str, text: &str) -> Result<Vec<Site>, String> {
 struct Finder<'a> {
     path: &'a str,
     text: &'a str,
+    /// The names of the enclosing modules, types and functions.
+    scope: Vec<String>,
     sites: Vec<Site>,
 }
 
@@ -64,6 +90,12 @@ fn only_reports(block: &syn::Block) -> bool {
     })
 }
 
+/// Returns whether code starts with an attribute that keeps it out of production builds.
+fn is_not_in_production(code: &str) -> bool {
+    let condition = code.strip_prefix("#[cfg(").unwrap_or_default().trim_start_matches("all(");
+    ["test", "madsim", "planted", "doc"].iter().any(|it| condition.starts_with(it))
+}
+
 impl Finder<'_> {
     fn source(&self, node: &impl Spanned) -> &str {
         &self.text[bytes(node)]
@@ -76,26 +108,40 @@ impl Finder<'_> {
     }
 
     fn is_for_simulator(&self, node: &impl Spanned) -> bool {
-        ["planted!", "probe::", "invariants"].iter().any(|word| self.source(node).contains(word))
+        FOR_SIMULATOR.iter().any(|word| self.source(node).contains(word))
     }
 
-    /// Returns whether an item is missing from the simulated build, or from production.
-    fn is_conditional(&self, attributes: &[Attribute]) -> bool {
-        attributes.iter().any(|it| self.source(it).starts_with("#[cfg("))
+    /// Returns the name of a function that can have sites.
+    fn function(&self, attributes: &[Attribute], signature: &syn::Signature) -> Option<String> {
+        let is_searched = signature.constness.is_none()
+            && !self.is_for_simulator(&signature.ident)
+            && !attributes.iter().any(|it| self.source(it).contains("planted bug"));
+        self.name(attributes, &signature.ident).filter(|_| is_searched)
     }
 
-    fn is_skipped(&self, attributes: &[Attribute], signature: &syn::Signature) -> bool {
-        let name = signature.ident.to_string();
-        self.is_conditional(attributes)
-            || signature.constness.is_some()
-            || name == "fmt"
-            || name.contains("invariants")
+    /// Returns an item's name without its generic arguments, if production builds have the item.
+    fn name(&self, attributes: &[Attribute], name: &impl Spanned) -> Option<String> {
+        let is_built = !attributes.iter().any(|it| is_not_in_production(self.source(it)));
+        self.source(name).split('<').next().filter(|_| is_built).map(str::to_owned)
+    }
+
+    /// Searches an item, if it has a name.
+    fn enter(&mut self, name: Option<String>, search: impl FnOnce(&mut Self)) {
+        if let Some(name) = name {
+            self.scope.push(name);
+            search(self);
+            self.scope.pop();
+        }
     }
 
     fn add(&mut self, node: &impl Spanned, change: String, around: [String; 2]) -> &mut Site {
         let lines = node.span().start().line..node.span().end().line + 1;
-        let path = self.path.to_owned();
-        self.sites.push(Site { path, lines, change, bytes: bytes(node), around, between: None });
+        let function = self.scope.join("::");
+        let same =
+            self.sites.iter().filter(|it| it.key.function == function && it.key.change == change);
+        let repeat = Some(same.count()).filter(|count| *count > 0);
+        let key = Key { file: self.path.to_owned(), function, change, repeat };
+        self.sites.push(Site { key, lines, bytes: bytes(node), around, between: None });
         self.sites.last_mut().expect("a site was just added")
     }
 
@@ -189,35 +235,39 @@ struct Operands {
 
 impl Visit<'_> for Finder<'_> {
     fn visit_item(&mut self, item: &syn::Item) {
-        let is_searched = match item {
-            syn::Item::Fn(it) => !self.is_skipped(&it.attrs, &it.sig),
-            syn::Item::Impl(it) => !self.is_conditional(&it.attrs),
-            syn::Item::Mod(it) => !self.is_conditional(&it.attrs),
-            _ => false,
+        let name = match item {
+            syn::Item::Fn(it) => self.function(&it.attrs, &it.sig),
+            syn::Item::Impl(it) => self.name(&it.attrs, &it.self_ty),
+            syn::Item::Trait(it) => self.name(&it.attrs, &it.ident),
+            syn::Item::Mod(it) => self.name(&it.attrs, &it.ident),
+            _ => None,
         };
-        if is_searched {
-            visit::visit_item(self, item);
-        }
+        self.enter(name, |finder| visit::visit_item(finder, item));
     }
 
     fn visit_impl_item(&mut self, item: &syn::ImplItem) {
-        if matches!(item, syn::ImplItem::Fn(it) if !self.is_skipped(&it.attrs, &it.sig)) {
-            visit::visit_impl_item(self, item);
+        if let syn::ImplItem::Fn(it) = item {
+            self.enter(self.function(&it.attrs, &it.sig), |finder| finder.visit_block(&it.block));
+        }
+    }
+
+    fn visit_trait_item(&mut self, item: &syn::TraitItem) {
+        if let syn::TraitItem::Fn(it) = item {
+            self.enter(self.function(&it.attrs, &it.sig), |finder| finder.visit_trait_item_fn(it));
         }
     }
 
     fn visit_type(&mut self, _: &syn::Type) {}
 
     fn visit_stmt(&mut self, statement: &Stmt) {
-        if self.source(statement).starts_with("#[cfg(") {
+        let code = self.source(statement).trim_start_matches("crate::");
+        if is_not_in_production(code) || REPORTS.iter().any(|it| code.starts_with(it)) {
             return;
         }
         if let Stmt::Expr(expr, Some(_)) = statement
             && self.is_skippable(expr)
+            && !self.is_for_simulator(expr)
         {
-            if self.is_for_simulator(expr) {
-                return;
-            }
             let around = [format!("if !crate::mutant::is_on({ID}, true) {{ "), " }".to_owned()];
             self.add(statement, format!("skips {}", self.quote(expr)), around);
         }
@@ -291,7 +341,7 @@ mod tests { fn t() { g(); } }
     fn only_production_code_has_sites() {
         let sites = find("a.rs", TEXT).unwrap();
         let lines: Vec<_> =
-            sites.iter().map(|it| format!("{} {}\n", it.lines.start, it.change)).collect();
+            sites.iter().map(|it| format!("{} {}\n", it.lines.start, it.key.change)).collect();
         expect_test::expect![[r"
             4 drops `é < self.last.min(9) - 1`
             4 `<` becomes `<=` in `é < self.last.min(9) - 1`
@@ -305,6 +355,15 @@ mod tests { fn t() { g(); } }
             8 drops `b`
         "]]
         .assert_eq(&lines.concat());
+    }
+
+    #[test]
+    fn a_key_does_not_depend_on_other_code() {
+        let text = "#[cfg(not(madsim))] impl<T> Log<T> { fn cut() { a(); fact(b); a(); } }";
+        let last = |text: &str| find("a.rs", text).unwrap().pop().unwrap().key;
+        assert_eq!(find("a.rs", text).unwrap().len(), 2);
+        assert_eq!((&*last(text).function, last(text).repeat), ("Log::cut", Some(1)));
+        assert_eq!(last(text), last(&format!("fn cut() {{ a(); }}\n{text}")));
     }
 
     #[test]

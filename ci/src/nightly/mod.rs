@@ -1,6 +1,6 @@
 //! `cargo ci nightly`: runs saved plans, real processes and planted bugs, then fresh seeds until the time limit.
 //!
-//! The fixed-length parts run first, so that the sweep can fill the remaining time. A long run also scores a fresh sample
+//! The fixed-length parts run first, so that the sweep can fill the remaining time. A long run also tests the fixed sample
 //! of mutants, which does not affect the verdict. All binaries are built before the clock starts. If there are failures, shrinking them takes
 //! the run past the time limit.
 //!
@@ -34,9 +34,6 @@ const OUTPUT_DIR: &str = "target/nightly";
 
 /// A run of at least this many hours starts with `cargo ci all`, outside its time limit and on shard 1 only.
 const SLOW_TIER_HOURS: f64 = 2.0;
-
-/// A run of at least [`SLOW_TIER_HOURS`] tests up to this many mutants per shard.
-const MUTANTS_PER_SHARD: u64 = 200;
 
 /// No mutant is started after this fraction of the time limit.
 const MUTANTS_UNTIL: f64 = 0.4;
@@ -117,17 +114,10 @@ fn make(root: &Path, args: &NightlyArgs) -> Result<NightlyRun, String> {
 /// Builds the binaries and runs the parts in order.
 fn parts(root: &Path, runs_slow_tier: bool, nightly: &mut NightlyRun) -> Result<(), String> {
     let (sweeper, with_processes) = steps::build(root, nightly.hours)?;
-    let (number, shards) = nightly.shard_of();
-    let sample = MutantsArgs {
-        sample: (MUTANTS_PER_SHARD * shards.min(50)) as u16,
-        seed: nightly.seed_base.clone(),
-        runs: mutants::RUNS,
-        pool: mutants::POOL,
-        shard: nightly.shard_of(),
-    };
+    let (number, _) = nightly.shard_of();
+    let sample = MutantsArgs::fixed(nightly.shard_of());
     let is_long = nightly.hours >= SLOW_TIER_HOURS;
-    let built =
-        is_long.then(|| mutants::build(root, sample.sample.into(), &sample.seed)).transpose()?;
+    let built = is_long.then(|| mutants::build(root, &sample)).transpose()?;
     if runs_slow_tier {
         nightly.slow_tier = steps::slow_tier(root);
     }

@@ -79,9 +79,12 @@ fn trends(nightlies: &[NightlyRun]) -> String {
     let failures = trend("failures", nightlies, |nightly| nightly.sweep.failed as f64);
     let speed =
         trend("runs per core-hour", nightlies, |nightly| nightly.sweep.runs_per_core_hour());
-    let scored: Vec<_> = nightlies.iter().filter(|it| it.mutants.is_some()).cloned().collect();
-    let caught = |nightly: &NightlyRun| nightly.mutants.as_ref().map_or(0.0, Score::percent_caught);
-    let mutants = (!scored.is_empty()).then(|| trend("% of mutants caught", &scored, caught));
+    let is_scored =
+        |nightly: &&NightlyRun| nightly.mutants.as_ref().is_some_and(|it| it.tested > 0);
+    let scored: Vec<_> = nightlies.iter().filter(is_scored).cloned().collect();
+    let harmful =
+        |nightly: &NightlyRun| nightly.mutants.as_ref().map_or(0, |it| it.harmful.len()) as f64;
+    let mutants = (!scored.is_empty()).then(|| trend("harmful mutants missed", &scored, harmful));
     let count = nightlies.len();
     let nightlies =
         if count == 1 { "1 nightly run".to_owned() } else { format!("{count} nightly runs") };
@@ -116,9 +119,9 @@ fn trend(name: &str, nightlies: &[NightlyRun], value: impl Fn(&NightlyRun) -> f6
 }
 
 fn mutants(score: &Score) -> String {
-    let lists = score.survivors.iter().map(|(class, it)| list(class.name(), it));
+    let lists = score.lists().map(|(title, mutants)| list(title, mutants));
     format!(
-        "<section><h2>Mutants <span class=\"quiet\">mechanical changes to the server</span></h2>\
+        "<section><h2>Mutants <span class=\"quiet\">mechanical changes to the server and client</span></h2>\
          <p>{}</p>{}</section>\n",
         score.summary(),
         lists.collect::<String>(),
@@ -217,8 +220,8 @@ mod tests {
         today.canaries.push(Canary { bug: "R2".into(), ..Canary::default() });
         let name = "real processes".into();
         today.processes = Part { name, outcome: Outcome::Fail, ..Part::default() };
-        let survivors = [(crate::mutants::Class::NeverReached, vec!["a < b".to_owned()])].into();
-        today.mutants = Some(Score { caught: 3, survivors });
+        let score = serde_json::json!({ "tested": 4, "caught": 3, "harmful": ["a < b"] });
+        today.mutants = Some(serde_json::from_value(score).unwrap());
         let page = text(&today, &[nightly("2026-12-17", "green"), today.clone()]);
         for wanted in [
             "<span class=\"verdict red\">red</span>",
@@ -229,8 +232,8 @@ mod tests {
             "<a href=\"reports/x-7-small/index.html\">0 faults, 0 operations",
             "MISSED",
             "Missed: the planted bug R2</p><p class=\"bad\">Failed: real processes</p></div></header>",
-            "<b>75</b> <span class=\"quiet\">% of mutants caught",
-            "never reached: 1</summary><ul><li>a &lt; b",
+            "<b>1</b> <span class=\"quiet\">harmful mutants missed",
+            "harmful: 1</summary><ul><li>a &lt; b",
         ] {
             assert!(page.contains(wanted), "{wanted} is not in {page}");
         }

@@ -37,7 +37,7 @@ pub(super) struct NightlyRun {
     pub(super) groups: Vec<Failure>,
     pub(super) coverage: Coverage,
     pub(super) canaries: Vec<Canary>,
-    /// The score of a fresh sample of mutants. A short run has none.
+    /// The score of the fixed sample of mutants. A short run has none.
     pub(super) mutants: Option<Score>,
     pub(super) plans: Vec<Part>,
     pub(super) processes: Part,
