@@ -218,9 +218,15 @@ impl Cluster {
 
     /// Waits until member `n` exits on its own, and returns its log output.
     pub(crate) fn wait_for_exit(&mut self, n: usize) -> String {
+        self.exit_code(n);
+        self.log(n)
+    }
+
+    /// Waits for member `n` to exit. Returns `None` if a signal killed it.
+    pub(crate) fn exit_code(&mut self, n: usize) -> Option<i32> {
         let mut process = self.members[n].process.take().expect("the member is not running");
         wait_until(|| process.try_wait().unwrap().is_some()).expect("the member did not exit");
-        self.log(n)
+        process.wait().unwrap().code()
     }
 
     /// Returns the log output of member `n` so far, across all restarts.

@@ -1,4 +1,4 @@
-//! Tests basic operational features: health probes, file permissions, auto-compaction and watch progress notifications.
+//! Tests basic operational features, such as health probes, file permissions, auto-compaction and exit codes.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
@@ -100,4 +100,27 @@ async fn an_idle_watcher_gets_progress_at_the_configured_interval() {
     let progress = timeout(&*platform.clock, Duration::from_secs(30), responses.message()).await;
     let progress = progress.expect("no progress notification within 30 s").unwrap().unwrap();
     assert_eq!((progress.events.len(), progress.header.unwrap().revision), (0, 2));
+}
+
+#[test(needs(ETCDCTL))]
+fn the_exit_code_is_0_after_a_signal_and_4_after_an_error() {
+    for signal in ["-TERM", "-INT"] {
+        let mut cluster = alone(&[]);
+        cluster.signal(0, signal);
+        assert_eq!(cluster.exit_code(0), Some(0), "{signal}: {}", cluster.log(0));
+        cluster.start_member_with(0, &["--bound-values-bytes=many"]);
+        assert_eq!(cluster.exit_code(0), Some(4), "{}", cluster.log(0));
+    }
+}
+
+#[test(needs(ETCDCTL))]
+fn logs_are_json_unless_the_format_is_console() {
+    let is_json = |flags: &[&str]| {
+        let cluster = alone(flags);
+        wait_until(|| cluster.log(0).contains('\n')).expect("the member must log its start");
+        let log = cluster.log(0);
+        serde_json::from_str::<serde_json::Value>(log.lines().next().unwrap()).is_ok()
+    };
+    assert!(is_json(&[]));
+    assert!(!is_json(&["--log-format=console"]));
 }

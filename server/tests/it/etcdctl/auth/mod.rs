@@ -3,6 +3,7 @@
 mod backups;
 mod certificates;
 mod differential;
+mod downgrade;
 mod http;
 mod locks;
 mod permissions;
