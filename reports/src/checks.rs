@@ -5,6 +5,8 @@
 
 #[cfg(test)]
 mod page;
+#[cfg(test)]
+mod promises;
 
 use mettle_checker::{GUARANTEES, access, epochs, service};
 use mettle_scenarios::checks::{self, Anomaly};

@@ -16,7 +16,7 @@ A failing run names one of these checks. The third column is the
 resource use are Mettle's own promises. The last column is a [planted bug](reference/planted-bugs.md) that the check catches.
 
 A *case* is an occasion on which a check could have failed. `examined` in `verdict.json` counts the cases of each check, and
-a pass says nothing about a check without one.
+a pass says nothing about a check without one. The [last table](#promises-of-the-manual) leads from the manual to the checks.
 ";
 
 const HISTORY: &str = "\
@@ -44,6 +44,16 @@ const RUN_TIME: &str = "\
 These also see the members' Raft messages and the durable bytes of their disks, so they often report a bug before a client can
 see it. Commands and the `check` field of `verdict.json` use the id. The fields `checker` and `examined` use a
 [long name](reference/check-names.md), which commands accept too.";
+
+const PROMISES: &str = "
+## Promises of the manual
+
+Each promise of the server, the proxy and the client names what fails if it is broken. A test stands in where no simulated
+check decides all of it; those in `server/tests/` run real members. The pairing is model-labelled.
+
+| section | promise | checked by | planted bug |
+|---|---|---|---|
+";
 
 /// Returns the API guarantee that a check covers.
 fn guarantee(name: &str) -> &'static str {
@@ -91,6 +101,8 @@ fn the_page_of_guarantees_is_current() {
     let of_run = OF_RUN.map(|(name, ..)| name).into_iter().chain(OF_ACTIVITY.map(|(name, _)| name));
     section(&mut page, "## Checks of a whole run", of_run);
     section(&mut page, RUN_TIME, checks::all().map(|check| check.id));
+    page += PROMISES;
+    page += &promises::rows(promises::TABLE).unwrap_or_else(|it| panic!("promises.txt:\n{it}"));
     expect_test::expect_file!["../../../docs/guarantees.md"].assert_eq(&page);
 }
 

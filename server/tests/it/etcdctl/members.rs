@@ -72,7 +72,8 @@ fn a_cluster_grows_from_one_to_three_and_removes_its_leader() {
     let own = format!("endpoints={}", cluster.client_addr(leader));
     let output = change(&cluster, &["remove", &gone, &own]);
     assert!(output.contains("removed from cluster"), "{output}");
-    let last = cluster.wait_for_exit(leader);
+    assert_eq!(cluster.exit_code(leader), Some(0), "{}", cluster.log(leader));
+    let last = cluster.log(leader);
     assert!(last.contains("permanently removed from the cluster"), "{last}");
     assert_eq!(cluster.etcdctl(&[&endpoint, "put", "k", "late"], ""), "OK\n");
     assert_eq!(cluster.etcdctl(&[&endpoint, "get", "k", "--print-value-only"], ""), "late\n");
