@@ -67,7 +67,8 @@ impl Drill {
         let winner = (0..3).find(|it| self.situation.has_leader(*it) == Some(true));
         let kept = winner.unwrap_or(1);
         let losers = self.situation.select(|it| it.history != kept);
-        self.stop(&losers).await;
+        // A running member remembers the directories that it has met, and rejects a second restore.
+        self.stop(&if winner.is_some() { losers.clone() } else { self.all() }).await;
         if kept > 0 {
             (self.founding, self.origin) =
                 (flags.clone(), Some(backups[usize::from(kept) - 1].clone()));
@@ -130,6 +131,8 @@ impl Drill {
         }
         let stopped = if self.one_in(2) { self.all() } else { self.some_of(self.others(member)) };
         self.stop(&stopped).await;
+        // Let a leader without a quorum step down.
+        self.pause(5 * self.election_ns).await;
         self.verify().await?;
         self.start(member).await;
         self.verify().await?;

@@ -27,13 +27,13 @@ impl Drill {
         let is_hot = self.can_spare(&group) && self.one_in(2);
         let mut images = self.copy(&with(OldCopy), is_hot).await?;
         self.stop(&group).await;
-        if with(OldCopy).is_empty() && with(Wiped).len() < self.situation.quorum() && self.one_in(3)
-        {
+        let empty = with(Wiped).len() + with(WalLost).len();
+        let needs_witness = !with(OldCopy).is_empty() || empty >= self.situation.quorum();
+        if !needs_witness && self.one_in(3) {
             self.stop(&[survivor]).await;
         }
         if self.has_leader() && self.one_in(2) {
-            self.verify().await?;
-            self.write().await?;
+            self.leave_behind().await?;
         }
         for (&member, &kind) in &struck {
             let image = images.entry(member).or_insert_with(|| self.disks().copy(member));

@@ -1,5 +1,6 @@
 //! Incidents with `--force-new-cluster`.
 
+use super::process::Stop;
 use super::{Drill, Outcome};
 use crate::disk::FileClass;
 use crate::member::Member;
@@ -12,11 +13,15 @@ impl Drill {
         let member = self.pick_node(|it| it.role == Role::Data);
         self.rearm(member).await?;
         let before = self.contents[&0].clone();
+        let loses_wal = self.one_in(4);
+        if loses_wal {
+            // With a state that was never flushed, the directory would count as empty.
+            self.stop_by(member, Stop::Graceful).await;
+        }
         self.stop(&[member]).await;
         let mut others = self.shuffled(self.others(member));
         while self.has_leader() {
-            self.verify().await?;
-            self.write().await?;
+            self.leave_behind().await?;
             self.start_forced(member).await?;
             if self.one_in(3) {
                 self.set_force(member, false);
@@ -26,7 +31,7 @@ impl Drill {
         }
         let stopped = self.some_of(others.clone());
         self.stop(&stopped).await;
-        if self.one_in(3) {
+        if loses_wal {
             let whole = self.disks().copy(member);
             self.disks().lose(self.fault, member, FileClass::Wal);
             self.node(member).directory = Directory::WalLost;
@@ -63,6 +68,7 @@ impl Drill {
         self.stop(&[member]).await;
         self.set_force(member, false);
         self.start(member).await;
+        self.pause(self.election_ns).await;
         self.verify().await
     }
 

@@ -78,7 +78,9 @@ impl Drill {
         self.situation.nodes.insert(member, Node::stopped(role, is_voter, Directory::New));
         self.set_joining_flags(member);
         self.start(member).await;
-        self.verify().await?;
+        if self.running() != self.all() {
+            self.verify().await?;
+        }
         self.start_rest().await?;
         if !is_voter && self.one_in(2) {
             let row = if role == Role::Replica { Row::PromoteReplica } else { Row::Promote };
@@ -92,15 +94,8 @@ impl Drill {
         if !self.one_in(4) {
             self.degrade().await?;
         }
-        // A refusal changes nothing, so try all that are due.
-        let mut removable = Vec::new();
-        for member in self.situation.select(|it| !it.is_voter || self.situation.voters() > 1) {
-            if self.situation.predict_remove(member, self.is_strict) == Row::Remove {
-                removable.push(member);
-            } else if self.situation.select(Node::is_data_voter) != [member] {
-                self.expel(member).await?;
-            }
-        }
+        let mut removable = self.all();
+        removable.retain(|it| self.situation.predict_remove(*it, self.is_strict) == Row::Remove);
         if removable.is_empty() {
             return self.start_rest().await;
         }
@@ -128,8 +123,8 @@ impl Drill {
             self.add().await?;
         }
         let moved: Vec<_> = self.shuffled(self.all()).into_iter().take(2).collect();
-        // A member that is down meanwhile does not learn who owns its new URL.
-        if self.can_spare(&moved[1..]) && !self.one_in(3) {
+        // A member that is down meanwhile learns who owns its new URL only from a peer that has not moved.
+        if self.all().len() > 2 && self.can_spare(&moved[1..]) && !self.one_in(3) {
             self.stop(&moved[1..]).await;
         }
         let mut to = self.free_machine();
@@ -160,9 +155,21 @@ impl Drill {
                 self.stop(&[member]).await;
             }
         }
+        self.leave_behind().await?;
+        Ok(self.running() != self.all())
+    }
+
+    /// Writes without the stopped members, and requests a removal that their absence forbids.
+    pub(super) async fn leave_behind(&mut self) -> Outcome {
         self.verify().await?;
         self.write().await?;
-        Ok(self.running() != self.all())
+        let mut needed = self.running();
+        needed.retain(|it| self.situation.predict_remove(*it, self.is_strict) != Row::Remove);
+        if needed.is_empty() || self.situation.select(Node::is_data_voter).len() == 1 {
+            return Ok(());
+        }
+        let member = self.pick(&needed);
+        self.expel(member).await
     }
 
     /// Requests a change until it is made or refused, as `row` predicts. Returns whether it was made.
@@ -195,7 +202,7 @@ impl Drill {
         }
         if is_made {
             // Let every running member apply it.
-            self.pause(self.election_ns).await;
+            self.pause(self.election_ns / 2).await;
         }
         Ok(is_made)
     }

@@ -92,12 +92,13 @@ pub(crate) async fn run_all(run: &RunContext) {
 impl Drill {
     fn new(run: &RunContext, id: u32) -> Drill {
         let mut stream = run.environment.streams_now().open(NAME, id.into(), 0);
+        let slowest_ns = run.plan.disk.sync.tail_ns.max(2 * run.plan.network.latency.base_ns);
         Drill {
             run: run.clone(),
             fault: FaultId(id),
             client: run.client_env(ClientNumber::OPERATOR),
-            election_ns: run.election_ns().clamp(SECOND / 2, SECOND),
-            is_strict: stream.below(2) == 0,
+            election_ns: (SECOND / 2).max(10 * slowest_ns),
+            is_strict: stream.below(5) < 2,
             stream,
             situation: Situation::default(),
             contents: [(0, Contents::empty())].into(),

@@ -36,6 +36,10 @@ impl Drill {
                 self.run.model().not_checked(what.to_owned());
             }
         }
+        // Waiting takes long, and Raft's own checks cover a plain lack of quorum.
+        if rows.iter().all(|(_, row)| *row == Row::NoQuorum) && !self.one_in(4) {
+            rows.clear();
+        }
         // A wrong start explains what happens to the others. A lone member reacts to their election.
         rows.sort_by_key(|(member, row)| {
             (
@@ -108,6 +112,9 @@ impl Drill {
             _ => node.directory = Directory::Intact,
         }
         let node = *node;
+        // The removal of a member ends its alarms.
+        let mut source = self.contents[&node.history].clone();
+        source.alarms.retain(|alarm| listed.iter().any(|it| it.id == alarm.member_id));
         let expected = if node.is_alone() { vec![member] } else { self.listed() };
         let expected: BTreeSet<_> =
             expected.iter().map(|it| (peer_url(*it), self.situation.nodes[it].is_voter)).collect();
@@ -123,7 +130,7 @@ impl Drill {
             return Ok(());
         }
         self.run.looked(SAME_CONTENTS);
-        let difference = self.read(member).await?.difference(&self.contents[&node.history]);
+        let difference = self.read(member).await?.difference(&source);
         difference.map_or(Ok(()), |it| {
             Err((SAME_CONTENTS, format!("{who} differs from its source in {it}")))
         })

@@ -65,7 +65,7 @@ impl Drill {
             header = changed.ok().flatten().unwrap_or(header);
         }
         // Let every running member sync the writes.
-        self.pause(self.election_ns).await;
+        self.pause(2 * self.election_ns / 5).await;
         let contents = self.read(at).await?;
         self.contents.insert(history, contents);
         Ok(())
