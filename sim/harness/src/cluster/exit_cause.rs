@@ -1,4 +1,4 @@
-//! Decides whether a disk fault explains a member's exit. A fault explains only the kinds of exit that it can cause.
+//! Decides whether a disk fault or the operator explains an exit. Each explains only the kinds of exit that it can cause.
 
 use crate::disk::{DiskEffect, FileClass};
 use crate::system::Cause;
@@ -48,6 +48,19 @@ impl DiskImpact {
     }
 }
 
+/// Returns whether the manual gives this exit for a member that the operator has removed, misconfigured or left in
+/// another history. `is_displaced` means that the operator has also replaced its files.
+pub(super) fn follows_from_operator(cause: Cause, reason: &str, is_displaced: bool) -> bool {
+    const REFUSALS: [&str; 4] = ["--force-new-cluster", "has no member at", "replica", "arbiter"];
+    match cause {
+        Cause::Lost(_) => true,
+        // A copy or a restore may be incomplete.
+        Cause::Damaged(_) => is_displaced,
+        Cause::Own => REFUSALS.iter().any(|it| reason.contains(it)),
+        Cause::Error(_) | Cause::Hung => false,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -69,6 +82,13 @@ mod tests {
 
     fn explained(impact: &DiskImpact) -> Vec<Cause> {
         ENDS.into_iter().filter(|end| impact.explains(*end)).collect()
+    }
+
+    #[test]
+    fn the_operator_explains_no_failure_of_the_member_itself() {
+        let explains = |end: &Cause| follows_from_operator(*end, "a task ended", false);
+        assert_eq!(ENDS.into_iter().filter(explains).collect::<Vec<_>>(), ENDS[4..6]);
+        assert!(follows_from_operator(Cause::Own, "cannot apply --force-new-cluster", false));
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use mettle_reports::timeline::Stop;
 use tokio::sync::mpsc;
 
-use super::exit_cause::DiskImpact;
+use super::exit_cause::{DiskImpact, follows_from_operator};
 use super::{Cluster, Condition, STARTS_PER_MINUTE_MAX};
 use crate::disk::FileClass;
 use crate::member::Member;
@@ -55,6 +55,8 @@ impl Cluster {
         let is = |what| self.model().is_impaired(number, &[what], now_ns);
         let always = self.model().epoch().is_none()
             || !by_disk && (is(Impairment::Displaced) || is(Impairment::ChangingMembership));
+        let by_operator =
+            always && follows_from_operator(cause, &reason, is(Impairment::Displaced));
         let mut member = self.member(number);
         if member.life != life || member.condition != Condition::Up {
             return;
@@ -77,7 +79,7 @@ impl Cluster {
         }
         drop(member);
         self.note(number, format_args!("exited: {reason}"));
-        let explained = always || by_disk;
+        let explained = by_operator || by_disk;
         let exit =
             Stop { member: number.into(), at_ns: now_ns, back_ns: None, reason, last, explained };
         self.0.exits.lock().expect("no holder panics").push(exit);

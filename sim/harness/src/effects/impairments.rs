@@ -1,7 +1,7 @@
 //! Maps each action to the impairments that it records in the cluster model.
 
 use mettle_scenarios::fault::{
-    ClockFault, DiskFault, Fault, Maintenance, OperatorAction, ProcessFault, Task, Way,
+    ClockFault, DiskFault, Fault, ImageFault, Maintenance, OperatorAction, ProcessFault, Task, Way,
 };
 use mettle_scenarios::plan::PlannedFault;
 
@@ -48,6 +48,7 @@ fn of(fault: &Fault) -> &'static [Impairment] {
         }
         Fault::Disk(_) if fault.fills_disk() => &[I::FaultyDisk, I::NoSpace],
         Fault::Disk(_) => &[I::FaultyDisk],
+        Fault::Image(ImageFault::Swap) => &[I::ForeignDisk],
         Fault::Operator(OperatorAction::AlarmNospace) => &[I::NoSpace],
         Fault::Operator(OperatorAction::AlarmCorrupt) => &[I::CorruptAlarm],
         Fault::Operator(OperatorAction::MoveMember) => &[I::Moving],

@@ -21,6 +21,8 @@ pub(crate) enum Impairment {
     FaultyDisk,
     /// A fault is damaging its files. The damage may be found at any later time.
     Damaged,
+    /// It is getting another member's disk, which it must refuse from then on.
+    ForeignDisk,
     /// Its disk may be full, or it may have a NOSPACE alarm.
     NoSpace,
     /// It may have a CORRUPT alarm.

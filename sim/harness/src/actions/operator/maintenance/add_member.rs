@@ -4,12 +4,13 @@ use super::site::Site;
 use crate::actions::operator::membership::{Change, Goal};
 use crate::member::Member;
 use crate::model::Listed;
+use crate::oracle::Directory;
 use crate::system::CommandLine;
 
 pub(super) async fn run(site: &mut Site, member: Member, as_learner: bool, absent: bool) -> bool {
     site.kill(&[member]);
     site.copies.remove(&member);
-    site.discard(&[member]);
+    site.discard(&[member], Directory::New);
     site.model().update(member, |it| {
         it.flags = CommandLine { token: site.token.clone(), ..CommandLine::initial(member, 0) }
     });

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::site::Site;
+use super::site::{DataCopy, Site};
 use crate::disk::FileClass;
 use crate::member::Member;
 
@@ -23,7 +23,9 @@ pub(super) async fn run(site: &mut Site, group: &[Member], hot: bool) -> bool {
             image
         };
         if site.run.atlas.is_whole(member) {
-            site.copies.insert(member, (image, site.fewest_voters(member)));
+            let resets = (!site.has_lost_data()).then(|| site.markers.state().exposures.len());
+            site.copies
+                .insert(member, DataCopy { image, voters: site.fewest_voters(member), resets });
         }
     }
     true

@@ -14,7 +14,8 @@ use super::copies::committed;
 use super::markers::{Markers, key};
 use super::site::Site;
 use crate::member::Member;
-use crate::model::{Machine, Role};
+use crate::model::Machine;
+use crate::oracle::Directory;
 use crate::run_context::RunContext;
 
 /// Window before an action in which a witness must have acknowledged a write, and no fault may be active (ns).
@@ -23,11 +24,18 @@ const BEFORE_NS: u64 = 3 * SECOND_NS;
 const AFTER_NS: u64 = 6 * SECOND_NS;
 
 /// Records that a member has lost durable state, because its directory is new or was replaced.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Amnesia {
     since_ns: u64,
     /// A lower bound on the number of voters in the directory's member list. `None` for a new directory.
     voters: Option<usize>,
+    /// The worst that the directory can be. An old copy may lack a WAL.
+    pub(super) directory: Directory,
+}
+
+impl Amnesia {
+    pub(super) const FOUNDER: Amnesia =
+        Amnesia { since_ns: 0, voters: None, directory: Directory::New };
 }
 
 #[derive(Clone)]
@@ -47,8 +55,8 @@ struct Witnessed {
 }
 
 impl Site {
-    pub(super) fn forget(&mut self, member: Member, voters: Option<usize>) {
-        self.amnesia.insert(member, Amnesia { since_ns: self.now_ns(), voters });
+    pub(super) fn forget(&mut self, member: Member, directory: Directory, voters: Option<usize>) {
+        self.amnesia.insert(member, Amnesia { since_ns: self.now_ns(), voters, directory });
         // If this member was forced into a new cluster but has not served yet, its writes need not survive.
         let pending = |reset: &&mut Reset| {
             reset.member == Some(member.into())
@@ -70,8 +78,9 @@ impl Site {
         self.model().listed_voters().len()
     }
 
-    fn has_lost_data(&self) -> bool {
-        !self.markers.state().exposures.is_empty()
+    /// Returns whether an action may have lost data, and the cluster has not been whole since.
+    pub(super) fn has_lost_data(&self) -> bool {
+        self.markers.has_doubts() && !self.markers.state().exposures.is_empty()
     }
 
     /// Returns a lower bound on the number of voters in a member's configuration: the smallest size of the cluster
@@ -94,10 +103,10 @@ impl Site {
         witnessed: Option<Witnessed>,
     ) {
         super::epochs::end(&self.run);
-        let overlaps = overlaps || self.has_lost_data() || !self.is_sound;
+        let overlaps = overlaps || self.markers.has_doubts();
         let reset = Reset { at_ns: self.now_ns(), start, member: member.map(u64::from), overlaps };
         self.markers.state().exposures.push(Exposure { reset, witnessed });
-        self.is_sound = false;
+        self.markers.doubt(&self.run);
     }
 
     pub(super) fn expose_forced(&mut self, member: Member) {
@@ -121,9 +130,6 @@ impl Site {
             self.amnesia.keys().filter_map(|it| Some((*it, self.amnesia(*it)?))).collect();
         let is_amnesiac = |member: &Member| amnesiacs.contains_key(member);
         let (model, voters) = (self.model().clone(), self.model().listed_voters());
-        let healthy = voters.iter().filter(|it| !is_amnesiac(it) && model.machine(**it).is_enabled);
-        let has_keys = healthy.clone().any(|it| model.machine(*it).role == Role::Data);
-        self.is_sound &= group.is_empty() || has_keys && healthy.count() > voters.len() / 2;
         let forced: Vec<_> = group.iter().copied().filter(|it| self.flags(*it).force).collect();
         for member in forced {
             self.expose_forced(member);

@@ -48,17 +48,30 @@ pub(super) async fn advance(run: RunContext, client: Client, markers: Arc<Marker
         let from_ns = run.environment.now_ns();
         let is_idle =
             || !model.is_any_impaired(&[Impairment::Maintained], from_ns) && !markers.is_stopped();
-        if model.epoch().is_some() {
+        if let Ok(Some(site)) = super::site(&run).try_read().as_deref() {
+            site.check_displaced();
+        }
+        // A fault can hold back a change that has timed out.
+        let is_settled = || {
+            let since_ns = from_ns.saturating_sub(2 * run.election_ns());
+            markers.state().changing.is_empty()
+                || !model.is_any_impaired(&[Impairment::Targeted], since_ns)
+        };
+        let has_epoch = model.epoch().is_some();
+        if has_epoch {
             open(&run, &client, &markers, at).await;
-        } else if is_idle() {
+        }
+        if is_idle() && (!has_epoch || markers.has_doubts() && is_settled()) {
             if let Some((listed, outsiders)) = survey(&run, &client, &markers, at).await
                 && outsiders.is_empty()
                 && is_idle()
             {
                 set_list(&run, &listed);
-                begin(&run, None);
-                if let Ok(Some(site)) = super::site(&run).try_write().as_deref_mut() {
-                    site.is_sound = true;
+                if !has_epoch {
+                    begin(&run, None);
+                }
+                if is_settled() {
+                    markers.make_whole(&run);
                 }
             } else {
                 run.sleep(5 * POLL).await;

@@ -7,14 +7,13 @@ use futures_util::future::join_all;
 use mettle_scenarios::checks;
 
 use super::site::{Site, list_at, set_list};
-use super::{SECOND_NS, epochs, force_new_cluster, restore_backup};
+use super::{epochs, force_new_cluster, restore_backup};
 use crate::backup_file;
 use crate::member::Member;
 use crate::model::Role;
+use crate::oracle::REMINDER_NS;
 use crate::outcome::Convergence;
 
-/// A waiting member repeats its log message at least this often (ns).
-const REMINDER_NS: u64 = 15 * SECOND_NS;
 /// Time allowed for separated members to reconnect.
 const RECONNECT_TIME: Duration = Duration::from_secs(4);
 
@@ -31,6 +30,7 @@ impl Site {
             let serving = self.probe(&silent).await;
             // The converge phase decides whether damage excuses a member that stays down.
             silent.retain(|it| !serving.contains_key(it) && !gone.contains(it));
+            self.check_displaced();
             let waited_ns = self.now_ns() - began_ns;
             match silent.iter().find(|it| self.must_serve(**it)) {
                 Some(member) if waited_ns > run.plan.converge_ns => {
@@ -70,13 +70,17 @@ impl Site {
                 }
                 epochs::open(run, client, markers, at).await;
                 if run.model().open_epoch().is_some() {
+                    if outsiders.is_empty() {
+                        markers.make_whole(run);
+                    }
                     return Ok(());
                 }
             }
             run.sleep(Duration::from_secs(1)).await;
         }
         let reason = "the operator's actions left no cluster that serves".to_owned();
-        let is_owed = self.is_sound && candidates.first().is_some_and(|it| self.must_serve(*it));
+        let is_owed =
+            !markers.has_doubts() && candidates.first().is_some_and(|it| self.must_serve(*it));
         Err(self.failure(is_owed, reason))
     }
 
@@ -102,15 +106,6 @@ impl Site {
     async fn probe(&self, members: &[Member]) -> BTreeMap<Member, u64> {
         let writes = members.iter().map(|it| self.markers.write(&self.run, &self.client, *it));
         join_all(writes).await.into_iter().flatten().map(|ack| (ack.member, ack.cluster)).collect()
-    }
-
-    /// Returns whether a member must serve without the operator's help.
-    fn must_serve(&self, member: Member) -> bool {
-        // A joining member waits for enough of its peers, so a voter that never starts can block it.
-        let members = self.model().members();
-        let is_complete = self.model().listed_voters().iter().all(|it| members.contains(it));
-        self.is_sound && is_complete && members.contains(&member)
-            || self.restored_quorum.contains(&member)
     }
 
     fn check_explained(&self, silent: &[Member]) {

@@ -2,9 +2,10 @@
 
 use mettle_scenarios::checks;
 
-use super::epochs;
 use super::site::{POLL, RETRY_NS, Site, list_at};
+use super::{SECOND_NS, epochs};
 use crate::member::Member;
+use crate::oracle::Row;
 
 pub(super) async fn run(
     site: &mut Site,
@@ -12,6 +13,8 @@ pub(super) async fn run(
     keep_flag: bool,
     stop_others: bool,
 ) -> bool {
+    let calm_ns = site.now_ns().saturating_sub(SECOND_NS);
+    let has_quorum = !stop_others && site.must_refuse_force(member, calm_ns);
     site.stop(&if stop_others { site.in_service() } else { vec![member] }).await;
     site.run.sleep_until(site.now_ns() + site.action.duration_ns).await;
     let (is_first, has_data) = (site.forced.insert(member), !site.held_by(member).is_empty());
@@ -35,6 +38,16 @@ pub(super) async fn run(
     }
     let listed = if is_served { list_at(&site.run, &site.client, member).await } else { None };
     let size = listed.map_or(0, |it| it.len());
+    if is_certain && has_quorum && site.is_undisturbed(member, calm_ns) {
+        site.run.ledger.count(Row::ForcedBesideQuorum.counter(), 1);
+        let reason =
+            format!("{member} applied --force-new-cluster, although the others have a quorum");
+        site.run.verify(checks::MUST_REFUSE, !is_served, reason);
+        if !is_served && !keep_flag && !site.run.cluster.running().contains(&member) {
+            // No process has the flag any more, so it permits no loss.
+            site.markers.state().exposures.pop();
+        }
+    }
     if is_certain && size > 0 {
         let reason = format!("{member} lists {size} members after --force-new-cluster");
         site.run.verify(checks::FORCED_ALONE, size == 1, reason);
@@ -42,9 +55,10 @@ pub(super) async fn run(
     if (is_served || stop_others) && size <= 1 {
         site.declare(&alone);
     }
-    site.is_sound = is_served && site.model().epoch().is_some();
     if !is_served {
         epochs::end(&site.run);
+    } else if site.model().epoch().is_some() {
+        site.markers.make_whole(&site.run);
     }
     // This affects only the next start. The running process keeps its arguments.
     site.model().update(member, |it| it.flags.force = keep_flag);

@@ -1,7 +1,7 @@
 //! Markers: keys that are written once and never deleted. Each response lists them all, and so shows which history a
 //! member serves, even while there are two.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use mettle_checker::history::{Blob, RangeRequest, Request, RequestOp, Response};
@@ -49,7 +49,11 @@ pub(super) struct State {
     /// The call and return times of the requests that show a member to be in a working cluster (ns).
     served: BTreeMap<Member, Vec<(u64, u64)>>,
     /// When the operator last displaced each member that has not served since (ns).
-    displaced: BTreeMap<Member, u64>,
+    pub(super) displaced: BTreeMap<Member, u64>,
+    /// The machines that may have another history or member list than the operator assumes.
+    pub(super) doubtful: BTreeSet<Member>,
+    /// The members to which a change has timed out, and may still apply.
+    pub(super) changing: Vec<Member>,
     pub(super) exposures: Vec<Exposure>,
 }
 
@@ -96,6 +100,24 @@ impl Markers {
         let now_ns = run.environment.now_ns();
         self.state().displaced.insert(member, now_ns);
         run.model().set_impaired(member, Impairment::Displaced, true, now_ns);
+    }
+
+    /// Suspends the predictions until the cluster is whole again.
+    pub(super) fn doubt(&self, run: &RunContext) {
+        self.state().doubtful = Member::all(run.plan.members).collect();
+    }
+
+    pub(super) fn has_doubts(&self) -> bool {
+        !self.state().doubtful.is_empty()
+    }
+
+    /// Records that the machines in service share one history and the operator's member list.
+    pub(super) fn make_whole(&self, run: &RunContext) {
+        let mut state = self.state();
+        state.doubtful.clear();
+        for member in state.changing.drain(..) {
+            run.model().restore(member, Impairment::ChangingMembership, run.now_ns());
+        }
     }
 
     fn served(&self, run: &RunContext, member: Member, call_ns: u64) {

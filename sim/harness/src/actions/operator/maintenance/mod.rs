@@ -10,6 +10,7 @@ mod final_checks;
 mod force_new_cluster;
 mod markers;
 mod mount_late;
+mod prediction;
 mod put_back;
 mod remove_member;
 mod restore_backup;
@@ -75,7 +76,10 @@ pub(in crate::actions) async fn run(run: RunContext, planned: PlannedFault, acti
     };
     let span = run.fault_begins(&planned, &resolved);
     site.action = planned.clone();
-    site.restored_quorum.clear();
+    if site.markers.has_doubts() {
+        // The action may reach either history.
+        site.markers.doubt(&run);
+    }
     if perform(site, action, &resolved.group).await {
         run.ledger.effect(planned.id, Effect::Seen);
     }

@@ -3,6 +3,7 @@
 use super::site::Site;
 use crate::disk::{FileClass, Image};
 use crate::member::Member;
+use crate::oracle::Directory;
 
 pub(super) async fn run(site: &mut Site, group: &[Member]) -> bool {
     let disks = site.run.environment.disk.clone();
@@ -24,7 +25,7 @@ pub(super) async fn run(site: &mut Site, group: &[Member]) -> bool {
     });
     for &member in &repaired {
         super::epochs::end(&site.run);
-        site.forget(member, Some(site.fewest_voters(member)));
+        site.forget(member, Directory::WalLost, Some(site.fewest_voters(member)));
     }
     for (&member, log) in group.iter().zip(&logs) {
         site.replace(member, &disks.copy(member).with_files_of(FileClass::Wal, log));

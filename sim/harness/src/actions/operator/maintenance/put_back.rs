@@ -2,14 +2,19 @@
 
 use super::site::Site;
 use crate::member::Member;
+use crate::oracle::Directory;
 
 pub(super) async fn run(site: &mut Site, group: &[Member]) -> bool {
     site.kill(group);
     // An old copy has forgotten its votes, which only a peer that kept running can detect.
     super::epochs::end(&site.run);
-    site.removing(|site| group.iter().for_each(|it| site.replace(*it, &site.copies[it].0)));
+    site.removing(|site| group.iter().for_each(|it| site.replace(*it, &site.copies[it].image)));
     for member in group {
-        site.forget(*member, Some(site.copies[member].1));
+        site.forget(*member, Directory::WalLost, Some(site.copies[member].voters));
+        let resets = site.markers.state().exposures.len();
+        if site.copies[member].resets != Some(resets) {
+            site.markers.doubt(&site.run);
+        }
     }
     site.assess(group);
     site.start_later(group).await

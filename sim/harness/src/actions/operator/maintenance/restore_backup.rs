@@ -6,6 +6,7 @@ use super::{add_member, epochs, save_backup};
 use crate::backup_file::{RestoreOptions, read, restore};
 use crate::member::Member;
 use crate::model::Role;
+use crate::oracle::Directory;
 use crate::system::CommandLine;
 
 pub(super) async fn run(site: &mut Site, group: &[Member], new_token: bool, alone: bool) -> bool {
@@ -31,7 +32,7 @@ pub(super) async fn run(site: &mut Site, group: &[Member], new_token: bool, alon
     if new_token {
         site.token = Some(format!("restored-{}", site.action.id));
     }
-    site.discard(group);
+    site.discard(group, Directory::Intact);
     let mut failed = Vec::new();
     for &member in group {
         let (cluster, token, file) = (cluster.clone(), site.token.clone(), file.clone());
@@ -53,10 +54,9 @@ pub(super) async fn run(site: &mut Site, group: &[Member], new_token: bool, alon
     if failed.is_empty() && group.len() > cluster.len() / 2 {
         if site.in_service().is_empty() {
             epochs::begin(&site.run, parent.map(|epoch| (epoch, revision)));
-            site.is_sound = true;
-        }
-        if cluster.len() > 1 {
-            site.restored_quorum.clone_from(group);
+            site.markers.make_whole(&site.run);
+        } else if cluster.len() > 1 {
+            site.markers.state().doubtful.retain(|it| !group.contains(it));
         }
     }
     site.start_later(group).await;

@@ -19,6 +19,7 @@ use crate::host::ClientNumber;
 use crate::member::Member;
 use crate::model::{Impairment, Listed, Model};
 use crate::observe::Damage;
+use crate::oracle::Directory;
 use crate::run_context::RunContext;
 use crate::stream::FaultId;
 use crate::system::{CommandLine, config};
@@ -32,14 +33,22 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) const RETRY_NS: u64 = 5 * SECOND_NS;
 pub(super) const POLL: Duration = Duration::from_millis(50);
 
+pub(super) struct DataCopy {
+    pub(super) image: Image,
+    /// A lower bound on the number of voters in it.
+    pub(super) voters: usize,
+    /// How many actions may have begun another history before it, unless its own history is in doubt.
+    pub(super) resets: Option<usize>,
+}
+
 pub(super) struct Site {
     pub(super) run: RunContext,
     pub(super) client: Client,
     pub(super) markers: Arc<Markers>,
     /// The current action.
     pub(super) action: PlannedFault,
-    /// The latest copy of each data directory, and a lower bound on the number of voters in it.
-    pub(super) copies: BTreeMap<Member, (Image, usize)>,
+    /// The latest copy of each data directory.
+    pub(super) copies: BTreeMap<Member, DataCopy>,
     /// The latest snapshot, and the epoch that it belongs to.
     pub(super) backup: Option<(Vec<u8>, Option<usize>)>,
     pub(super) token: Option<String>,
@@ -48,30 +57,24 @@ pub(super) struct Site {
     pub(super) removed: BTreeSet<u32>,
     /// When the operator deleted files.
     pub(super) removals_ns: BTreeSet<u64>,
-    /// Whether every member must serve without the operator's help.
-    pub(super) is_sound: bool,
-    /// The members that the last action restored, if they are a quorum of several. They must serve.
-    pub(super) restored_quorum: Vec<Member>,
     /// The machines that have been started with `--force-new-cluster`.
     pub(super) forced: BTreeSet<Member>,
 }
 
 impl Site {
     pub(super) fn new(run: &RunContext, first: &PlannedFault) -> Site {
-        let (copies, backup, removed, removals_ns, restored_quorum, forced) = Default::default();
+        let (copies, backup, removed, removals_ns, forced) = Default::default();
         Site {
             run: run.clone(),
             client: run.client_beside(ClientNumber::OPERATOR),
             markers: Markers::start(run),
             action: first.clone(),
             token: run.model().machine(Member::first()).flags.token,
-            amnesia: run.model().members().into_iter().map(|it| (it, Amnesia::default())).collect(),
-            is_sound: true,
+            amnesia: run.model().members().into_iter().map(|it| (it, Amnesia::FOUNDER)).collect(),
             copies,
             backup,
             removed,
             removals_ns,
-            restored_quorum,
             forced,
         }
     }
@@ -120,9 +123,10 @@ impl Site {
         }
         if change.is_uncertain {
             let what =
-                format!("the availability of {}, once a change to it timed out", change.member);
+                format!("the availability of {}, while a change to it was in doubt", change.member);
             self.model().not_checked(what);
-            self.is_sound = false;
+            self.markers.doubt(&self.run);
+            self.markers.state().changing.push(change.member);
             self.model().impair(change.member, Impairment::ChangingMembership, self.now_ns());
         }
         None
@@ -178,11 +182,11 @@ impl Site {
         self.run.environment.disk.roll_back(FaultId(self.action.id), member, image);
     }
 
-    /// Deletes the data directories of stopped machines.
-    pub(super) fn discard(&mut self, group: &[Member]) {
+    /// Deletes the data directories of stopped machines, which will start on `next`.
+    pub(super) fn discard(&mut self, group: &[Member], next: Directory) {
         self.removing(|site| group.iter().for_each(|it| site.replace(*it, &Image::default())));
         for member in group {
-            self.forget(*member, None);
+            self.forget(*member, next, None);
         }
     }
 

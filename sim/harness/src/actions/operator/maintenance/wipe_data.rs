@@ -2,10 +2,11 @@
 
 use super::site::Site;
 use crate::member::Member;
+use crate::oracle::Directory;
 
 pub(super) async fn run(site: &mut Site, group: &[Member]) -> bool {
     site.kill(group);
-    site.discard(group);
+    site.discard(group, Directory::Wiped);
     site.assess(group);
     site.start_later(group).await
 }
