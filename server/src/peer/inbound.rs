@@ -223,6 +223,16 @@ impl<I: Inbox> PeerService<I> {
         Ok(message)
     }
 
+    /// Ends the idle stream of a removed member, which learns why when it reconnects. A learner sends no message unasked.
+    fn check_not_removed(&self, from: RemotePeer) -> Result<(), Status> {
+        if planted!("removed_learner_keeps_idle_stream") {
+            return Ok(());
+        }
+        self.register
+            .admits(from.member)
+            .map_err(|why| Status::failed_precondition(why.to_string()))
+    }
+
     async fn give(&self, received: Received) -> Result<(), Status> {
         let given = self.inbox.give(received).await;
         given.map_err(|Closed| Status::unavailable("the member is stopping"))
@@ -275,6 +285,7 @@ impl<I: Inbox> Peer for PeerService<I> {
                 None => return Ok(Response::new(StreamEnd {})),
                 // A keep-alive, or an update of the sender's history.
                 Some(frame) if frame.payload.is_empty() => {
+                    self.check_not_removed(from)?;
                     if let Some(update) = Greeting::in_frame(&frame)? {
                         greeting = Some(update);
                         counts.set_copies(copies_in(&frame));

@@ -173,11 +173,27 @@ impl Known {
         if !members.is_empty() {
             self.members = members;
         }
-        if !cluster.membership.voters.is_empty() || config.joins {
+        if !cluster.membership.voters.is_empty() {
             return Ok(cluster.membership.clone());
+        }
+        if config.joins {
+            // An initial member that lost its `members` file looks like an added one, but no entry will name its voters.
+            let lists: [Option<Vec<MemberRecord>>; 2] =
+                [Some(cluster.members.known.values().cloned().collect()), founders];
+            let own = lists.into_iter().flatten().find(|it| self.is_founder_among(it));
+            return Ok(own.map_or_else(|| cluster.membership.clone(), |it| membership(&it)));
         }
         let founders = founders.ok_or_else(|| self.is_another(config))?;
         Ok(membership(&founders))
+    }
+
+    /// Returns whether `members` are the cluster's initial members, and include this one.
+    fn is_founder_among(&self, members: &[MemberRecord]) -> bool {
+        if planted!("moved_founder_has_no_voters") {
+            return false;
+        }
+        members.iter().any(|it| it.id == self.identity.member_id)
+            && !Known::of_cluster(self.identity, members.to_vec()).joins
     }
 
     fn is_another(&self, config: &Config) -> Fatal {
@@ -249,6 +265,16 @@ pub(super) fn has_urls(member: &MemberRecord, urls: &[String]) -> bool {
         urls.iter().map(|url| url.trim_end_matches('/')).collect()
     }
     set(&member.peer_urls) == set(urls)
+}
+
+/// Returns whether `caller` is one of `members`, but advertises a peer URL that they do not show.
+pub(super) fn has_moved(caller: &Caller, own: Identity, members: &[MemberRecord]) -> bool {
+    if planted!("wiped_founder_ignores_moved_peers") {
+        return false;
+    }
+    let Identity { cluster_id, member_id } = caller.identity;
+    cluster_id == own.cluster_id
+        && members.iter().any(|it| it.id == member_id && !it.peer_urls.contains(&caller.url))
 }
 
 /// Returns the cluster's members according to the most up-to-date peer.

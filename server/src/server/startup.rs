@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 
 use super::data_dir::{DataDir, Marker};
 use super::decision::{Decision, Enrollment, Local, PeerResponses, Stored, decide};
-use super::identity_lookup::{self, Known};
+use super::identity_lookup::{self, Known, has_moved};
 use super::kind_check;
 use super::listeners::PeerPort;
 use super::repair::{Rejoining, Repair};
@@ -328,9 +328,12 @@ impl<'a> Startup<'a> {
         let should_refresh =
             if planted!("wiped_member_asks_known_only") { false } else { should_refresh };
         if should_refresh {
-            // For an initial member without data, `find_rival` examines the peers that have connected.
+            // For an initial member without data, `find_rival` examines the unknown peers that have connected.
             let is_founder = local.stored == Stored::Empty && !found.known.joins;
-            let callers = if is_founder { Vec::new() } else { self.port.callers().take() };
+            let callers = self
+                .port
+                .callers()
+                .take_if(|it| !is_founder || has_moved(it, identity, &local.members));
             if let Some(members) =
                 identity_lookup::current(self.platform, identity, &peers, &responses, callers).await
                 && members != local.members
