@@ -159,10 +159,14 @@ impl Drill {
         Ok(self.running() != self.all())
     }
 
-    /// Writes without the stopped members, and requests a removal that their absence forbids.
+    /// Writes without the stopped members, and requests changes that their absence forbids.
     pub(super) async fn leave_behind(&mut self) -> Outcome {
         self.verify().await?;
         self.write().await?;
+        if self.situation.predict_add(self.is_strict) == Row::AddCostsQuorum {
+            let add = Change::Add { is_learner: self.one_in(2) };
+            self.change(self.free_machine(), add, Row::AddCostsQuorum).await?;
+        }
         let mut needed = self.running();
         needed.retain(|it| self.situation.predict_remove(*it, self.is_strict) != Row::Remove);
         if needed.is_empty() || self.situation.select(Node::is_data_voter).len() == 1 {

@@ -117,21 +117,27 @@ impl Drill {
         self.found().await?;
         for _ in 0..INCIDENTS {
             self.write().await?;
+            if !self.repairing.is_empty() {
+                // An old copy may serve until a peer has rejected it.
+                self.verify().await?;
+            }
             while self.situation.voters() < 3 && self.all().len() < MEMBERS_MAX && !self.one_in(4) {
                 self.begin_incident();
                 self.add().await?;
             }
             self.begin_incident();
-            match self.stream.below(20) {
+            // Only a sole founder can be restored alone with its cluster's id.
+            let has_grown = self.founding.cluster.len() == 1 && self.situation.voters() > 2;
+            match self.stream.below(if has_grown { 25 } else { 20 }) {
                 0..5 => self.damage().await,
                 5..8 => self.restore().await,
                 8..10 => self.force().await,
                 10..12 => self.add().await,
                 12..14 => self.remove().await,
                 14..16 => self.relocate().await,
-                16..18 => self.separate().await,
+                16..18 | 20.. => self.separate().await,
                 18 => self.roll_back().await,
-                _ => self.misplace().await,
+                19 => self.misplace().await,
             }?;
         }
         self.write().await

@@ -11,7 +11,7 @@ use mettle_server::api::{method_probes, refusal_probes};
 use mettle_server::probe::{NAMES, covering_test};
 use serde::Serialize;
 
-use crate::response_coverage::{ANSWERS, refusal};
+use crate::response_coverage::{ANSWERS, recovery_rows, refusal};
 
 /// Authentication errors. They occur only in access control runs, whose calls are not in the history.
 const NOT_SERVED: [&str; 4] = [
@@ -58,6 +58,8 @@ pub(super) struct Unreached {
     refusals: Vec<String>,
     /// Limits that no member was seen to reach.
     limits: Vec<String>,
+    /// Rows of the manual's recovery tables that no run decided.
+    recovery_rows: Vec<String>,
     /// gRPC methods never called.
     methods: Vec<String>,
     /// Descriptions of the gaps in the basic coverage that a long sweep requires.
@@ -89,6 +91,10 @@ impl Unreached {
             probes: NAMES.iter().copied().chain(refusal_probes()).filter_map(missed).collect(),
             refusals: refusal_probes().filter_map(missed).collect(),
             limits: mettle_harness::limits::unreached(|name| has(probes, name)),
+            recovery_rows: recovery_rows()
+                .filter(|it| !has(seen, &it.1))
+                .map(|it| it.0.to_owned())
+                .collect(),
             methods: method_probes().filter_map(missed).collect(),
         }
     }
@@ -113,9 +119,10 @@ impl Unreached {
     /// Renders the refusals and limits as a section of the sweep's page.
     pub(super) fn section(&self) -> String {
         format!(
-            "<section><h2>Refusals and limits</h2>{}{}</section>\n",
+            "<section><h2>Refusals and limits</h2>{}{}{}</section>\n",
             list("Refusals never returned", &self.refusals),
-            list("Limits never reached", &self.limits)
+            list("Limits never reached", &self.limits),
+            list("Recovery rows never decided", &self.recovery_rows)
         )
     }
 
@@ -132,6 +139,7 @@ impl Unreached {
             ("probes left to unit tests", &tested),
             ("refusals never returned", &self.refusals),
             ("limits never reached", &self.limits),
+            ("recovery rows never decided", &self.recovery_rows),
             ("methods never called", &self.methods),
         ];
         let shown = if runs < NAMED_FROM { &all[..1] } else { &all[..] };
