@@ -13,7 +13,7 @@ pub(super) const ACTION: Action =
     Action { name: "write_burst", run: |run, planned, group| Box::pin(send(run, planned, group)) };
 
 /// The possible numbers of writes: from fewer than the workload sends during a partition, to more.
-const WRITES: [usize; 4] = [16, 128, 256, 256];
+const WRITES: [usize; 6] = [16, 128, 256, 256, 256, 256];
 
 async fn send(run: &RunContext, planned: &PlannedFault, group: &[Member]) {
     let mut stream = run.environment.streams.open("write_burst", planned.id.into(), 0);
