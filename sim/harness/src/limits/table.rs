@@ -7,6 +7,9 @@ use Drawn::{Key, Never, Threshold, Within};
 
 const KIB: u64 = 1 << 10;
 
+/// With authentication, each keep-alive of a batch may wait for a read index.
+const BATCH: u64 = mettle_server::limits::PILE_MAX as u64;
+
 /// Where a limit gets its value.
 pub(super) enum Drawn {
     /// From this key of `[limits]`.
@@ -43,7 +46,10 @@ pub(super) const LIMITS: &[(&str, Drawn)] = &[
             })
         }),
     ),
-    ("bound-waiting-reads", Within(|plan| concurrent_calls(plan).map(|it| (it, it + 16)))),
+    (
+        "bound-waiting-reads",
+        Within(|plan| concurrent_calls(plan).map(|it| (it + BATCH, it + BATCH + 16))),
+    ),
     (
         "bound-inbox-bytes",
         Within(|plan| (longest_value(plan) <= 8 * KIB).then_some((1536 * KIB, 2048 * KIB))),

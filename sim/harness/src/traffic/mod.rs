@@ -5,6 +5,8 @@
 //! place writes with an unknown outcome. A client's choices also depend on the compact revision and on the revisions
 //! and values that it has seen, for example in compare-and-swap and historical reads.
 //!
+//! With edge cases, `edge_cases` and `follow_up` extend the requests to the whole domain of the API.
+//!
 //! A generated workload can be recorded, and replayed instead of generated; see `record_replay`.
 
 pub(crate) mod access;

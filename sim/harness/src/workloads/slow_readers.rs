@@ -50,7 +50,11 @@ async fn read(run: RunContext) {
         // The two reads may have come from different data.
         let member = reading.member;
         let is_replaced = run.model().is_impaired(member, &[Impairment::Displaced], began_ns);
-        if let Some(result) = compared.filter(|_| !is_replaced) {
+        if is_replaced && compared.is_some() {
+            run.model().not_checked(format!(
+                "a slowly read {what} from {member}, whose data was being replaced"
+            ));
+        } else if let Some(result) = compared {
             run.looked(checks::SLOW_READER);
             if let Err(why) = result {
                 run.broken(
