@@ -191,7 +191,7 @@ pub const NAMES: &[&str] = &[
 
 pub use mettle_platform::hook::is_one_of;
 
-/// Returns the unit test that covers a probe which sweeps seldom or never reach.
+/// Returns the unit test, or the path of the scenario, that covers a probe which sweeps seldom or never reach.
 pub fn covering_test(probe: &str) -> Option<&'static str> {
     COVERED.lines().find_map(|row| row.strip_prefix(probe)?.strip_prefix(": "))
 }

@@ -45,7 +45,12 @@ pub fn reached(name: &'static str) {
 #[test]
 fn each_covering_test_reaches_its_probe() {
     let is_false = |row: &&str| {
-        let (probe, _) = row.split_once(": ").unwrap();
+        let (probe, name) = row.split_once(": ").unwrap();
+        // This binary can run only unit tests.
+        if name.contains('/') {
+            let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(name);
+            return !is_known(probe) || !path.exists();
+        }
         let mut test = Command::new(std::env::current_exe().unwrap());
         test.args([covering_test(probe).unwrap(), "--nocapture"]).env(AWAITED, probe);
         !String::from_utf8_lossy(&test.output().unwrap().stdout).contains(AWAITED)

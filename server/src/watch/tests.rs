@@ -1,6 +1,7 @@
 //! Tests of the watch hub: scripted scenarios, invariant checks and property tests.
 
 mod invariants;
+mod lagging;
 mod metrics;
 mod prev_kv;
 mod property;

@@ -136,7 +136,7 @@ impl Unreached {
             ("run-time checks without a case", &self.rules),
             ("responses never seen", &self.answers),
             ("probes never reached", &probes),
-            ("probes left to unit tests", &tested),
+            ("probes left to other tests", &tested),
             ("refusals never returned", &self.refusals),
             ("limits never reached", &self.limits),
             ("recovery rows never decided", &self.recovery_rows),
