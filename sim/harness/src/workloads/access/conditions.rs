@@ -49,8 +49,20 @@ impl Actor {
         2 * self.run.election_ns() + 500 * MILLISECOND
     }
 
-    /// Returns whether the whole cluster has been without faults, and has had time to recover, since `since_ns`.
+    /// Returns whether the cluster has had no fault, recovery or election since `since_ns`.
     pub(super) fn is_calm_since(&self, since_ns: u64) -> bool {
+        #[cfg(madsim)]
+        if self
+            .run
+            .observer
+            .in_office()
+            .values()
+            .map(|it| it.1)
+            .max()
+            .is_none_or(|ns| ns >= since_ns)
+        {
+            return false;
+        }
         let since_ns = since_ns.saturating_sub(self.run.election_ns());
         self.is_undisturbed(self.member, since_ns)
             && !self.run.model().is_any_impaired(&[Impairment::Targeted], since_ns)

@@ -225,9 +225,7 @@ impl Contest {
         }
         self.expect("a read", &self.keys.clone()).await?;
         self.rule_out_expiry().await?;
-        let reason = format!(
-            "a lock or an election gave a wrong response: {what} returned {actual:?}; expected {expected:?}"
-        );
+        let reason = format!("{what} returned {actual:?}; expected {expected:?}");
         Err(self.fail(checks::LOCK_RESPONSE, reason))
     }
 

@@ -43,9 +43,7 @@ pub(super) fn compare<T: Debug + PartialEq>(
         result => result.map_err(|_| &*message),
     };
     let what = root.describe(what);
-    let reason = format!(
-        "the Auth service gave a wrong response: {what} returned {actual:?}; expected {expected:?}"
-    );
+    let reason = format!("{what} returned {actual:?}; expected {expected:?}");
     root.run.verify(checks::AUTH_RESPONSE, actual == *expected, reason);
     Ok(())
 }

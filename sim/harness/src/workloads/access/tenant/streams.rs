@@ -45,8 +45,9 @@ impl Streams {
 impl Tenant {
     /// Watches a random range and two permitted ones on one stream, and observes an election.
     pub(super) async fn open_streams(&mut self) -> Result<Streams, Status> {
-        self.catch_up().await?;
+        // In this order, so that the member knows the token.
         self.ensure_token().await?;
+        self.catch_up().await?;
         let mut actor = self.actor.beside();
         actor.client = actor.client.direct();
         let drawn =
