@@ -13,6 +13,16 @@ use crate::{Error, Event, EventType, KeyRange, KeyValue, Listing};
 /// A batch ends with the revision that reaches this size, in bytes.
 const BATCH_BYTES: usize = 1 << 20;
 
+/// A simulated run is too small to reach [`BATCH_BYTES`], so it may lower it.
+fn batch_bytes() -> usize {
+    static DRAWN: std::sync::OnceLock<Option<u64>> = std::sync::OnceLock::new();
+    if cfg!(madsim) {
+        mettle_platform::hook::threshold(&DRAWN, "BATCH_BYTES", 64, BATCH_BYTES)
+    } else {
+        BATCH_BYTES
+    }
+}
+
 /// What the cache receives from the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Link {
@@ -168,7 +178,7 @@ impl Store {
                     events.push(event.clone());
                 }
             }
-            if bytes >= BATCH_BYTES {
+            if bytes >= batch_bytes() {
                 return Ok(Batch { events, revision: revision.number });
             }
         }

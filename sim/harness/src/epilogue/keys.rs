@@ -1,8 +1,9 @@
-//! The keys of a trial. Their state is read from the member after each write, and their events follow from that.
+//! The keys of a session. Their state is read from the member after each write, and their events follow from that.
 
 use bytes::Bytes;
 use mettle_api::etcdserverpb as pb;
 use mettle_client::{Event, EventType, KeyRange, KeyValue};
+use mettle_scenarios::Plan;
 
 use super::rig::{Checked, Rig};
 
@@ -15,6 +16,10 @@ const NAMES: [&[u8]; 10] =
 
 /// The prefixes that a cache may hold, each with its end.
 pub(super) const PREFIXES: [(&str, &str); 3] = [("", "\0"), ("b", "c"), ("b/", "b0")];
+
+pub(super) fn allows_large(plan: &Plan) -> bool {
+    crate::limits::lowered(plan, "max-request-bytes").is_none()
+}
 
 pub(super) fn name(rig: &Rig) -> Bytes {
     rig.pick(&NAMES).into()
@@ -68,7 +73,7 @@ pub(super) fn revision_of(event: &Event) -> i64 {
 pub(super) struct Keys {
     pub(super) prefix: Bytes,
     pub(super) end: Bytes,
-    /// The length of the namespace, which the trial's client does not see.
+    /// The length of the namespace, which the session's client does not see.
     hidden: usize,
     kvs: Vec<KeyValue>,
     events: Vec<Event>,

@@ -1,7 +1,7 @@
 //! The epilogue: what is checked after the history has ended.
 //!
-//! All clients vanish, and the members and the proxy must free what they used. Then the run draws *trials*: short random
-//! sessions of a single client. With no other writer, a trial knows the exact result of each call, and through a `tap`
+//! All clients vanish, and the members and the proxy must free what they used. Then the run draws short random
+//! sessions of a single client. With no other writer, a session knows the exact result of each call, and through a `tap`
 //! it sees, delays and fails the requests that the proxy or the library makes. Its calls are not in the history.
 
 mod baseline;
@@ -25,23 +25,29 @@ use crate::member::Member;
 use crate::model::Role;
 use crate::net::Reset;
 use crate::run_context::RunContext;
+use crate::stream::Stream;
 use crate::system::METTLE;
 use rig::{Checked, Rig};
 use tap::FAULT;
 
-type Session = for<'r> fn(&'r Rig) -> BoxFuture<'r, Checked>;
+type Script = for<'r> fn(&'r Rig) -> BoxFuture<'r, Checked>;
 
-/// The check that a trial reports by default, the plans that have it, its chance in percent, and its session.
-type Trial = (&'static str, fn(&Plan) -> bool, u64, Session);
+/// The check that a session reports by default, the plans that have it, its chance in percent, and its steps.
+type Session = (&'static str, fn(&Plan) -> bool, u64, Script);
 
-/// The election is last, because the leases that it leaves would expire during another trial.
-const TRIALS: &[Trial] = &[
-    (checks::MEMBER_BASELINE, |_| true, 20, |it| visitors::of_member(it).boxed()),
-    (checks::SEND_TIMEOUT, |_| true, 5, |it| visitors::stop_reading(it).boxed()),
-    (checks::PROXY_TRANSPARENT, has_proxy, 70, |it| proxy::traffic::run(it).boxed()),
+/// The election is last, because the leases that it leaves would expire during another session.
+const SESSIONS: &[Session] = &[
+    (checks::MEMBER_BASELINE, |_| true, 15, |it| visitors::of_member(it).boxed()),
+    (checks::SEND_TIMEOUT, keys::allows_large, 6, |it| visitors::stop_reading(it).boxed()),
+    (checks::PROXY_TRANSPARENT, has_proxy, 50, |it| proxy::traffic::run(it).boxed()),
     (checks::PROXY_FORWARDS, has_proxy, 30, |it| proxy::failures::forward(it).boxed()),
     (checks::PROXY_OUTAGE, has_proxy, 15, |it| proxy::failures::outage(it).boxed()),
-    (checks::PROXY_BUDGET, has_proxy, 25, |it| proxy::slow_clients::run(it).boxed()),
+    (
+        checks::PROXY_BUDGET,
+        |it| has_proxy(it) && keys::allows_large(it),
+        35,
+        |it| proxy::slow_clients::run(it).boxed(),
+    ),
     (checks::PROXY_BASELINE, has_proxy, 30, |it| visitors::of_proxy(it).boxed()),
     (
         checks::PROXY_PERMISSIONS,
@@ -52,13 +58,13 @@ const TRIALS: &[Trial] = &[
     (
         checks::CLIENT_LOGIN,
         |it| has_library(it) && it.traffic.access,
-        60,
+        40,
         |it| library::requests::log_in(it).boxed(),
     ),
-    (checks::CLIENT_RETRIES, has_library, 40, |it| library::requests::retry(it).boxed()),
-    (checks::CLIENT_CACHE, has_library, 60, |it| library::cache::run(it).boxed()),
+    (checks::CLIENT_RETRIES, has_library, 30, |it| library::requests::retry(it).boxed()),
+    (checks::CLIENT_CACHE, has_library, 40, |it| library::cache::run(it).boxed()),
     (checks::WORK_QUEUE, has_library, 40, |it| library::work_queue::run(it).boxed()),
-    (checks::CLIENT_SUCCESSION, has_library, 40, |it| library::election::run(it).boxed()),
+    (checks::CLIENT_SUCCESSION, has_library, 35, |it| library::election::run(it).boxed()),
 ];
 
 fn has_proxy(plan: &Plan) -> bool {
@@ -67,6 +73,11 @@ fn has_proxy(plan: &Plan) -> bool {
 
 fn has_library(plan: &Plan) -> bool {
     plan.traffic.cache_clients > 0
+}
+
+/// Swarms share their seeds. A setting that each draws from a wide range gives them different sessions.
+fn stream(run: &RunContext, check: &str, ordinal: u64) -> Stream {
+    run.environment.streams.open(check, run.plan.disk.event_ns, ordinal)
 }
 
 /// Runs the epilogue on a cluster that has converged. `clients` is the node of the workloads.
@@ -82,24 +93,22 @@ pub(crate) async fn run(run: &RunContext, clients: &NodeHandle) {
         .await;
     }
     conduct(run, checks::MEMBER_BASELINE, |it| baseline::of_members(it).boxed()).await;
-    for (check, is_requested, percent, session) in TRIALS {
-        if is_requested(&run.plan)
-            && run.environment.streams.open(check, 0, 0).below(100) < *percent
-        {
+    for (check, is_requested, percent, session) in SESSIONS {
+        if is_requested(&run.plan) && stream(run, check, 0).below(100) < *percent {
             conduct(run, check, *session).await;
         }
     }
 }
 
 /// Runs one session. Its failure counts only if the cluster has served without interruption.
-async fn conduct(run: &RunContext, check: &'static str, session: Session) {
+async fn conduct(run: &RunContext, check: &'static str, session: Script) {
     let mut members = run.model().machines(|it| it.is_member() && it.role == Role::Data);
     members.retain(|it| run.cluster.running().contains(it));
-    let mut stream = run.environment.streams.open(check, 1, 0);
+    let mut stream = stream(run, check, 1);
     let Some(&member) = members.get(stream.below(members.len().max(1) as u64) as usize) else {
         return;
     };
-    let (node, own) = (Handle::current().create_node().name("trial").build(), run.clone());
+    let (node, own) = (Handle::current().create_node().name("session").build(), run.clone());
     let incidents = || (run.observer.leader_changes(), run.cluster.exits().len());
     let before = incidents();
     let task = node.spawn(async move {
@@ -107,7 +116,7 @@ async fn conduct(run: &RunContext, check: &'static str, session: Session) {
         let result = rig.within(120, "the end of a call", session(&rig)).await;
         (result.and_then(|it| it), rig.direct.is_disturbed())
     });
-    if let (Err(failure), is_disturbed) = task.await.expect("a trial is not cancelled") {
+    if let (Err(failure), is_disturbed) = task.await.expect("a session is not cancelled") {
         let check = failure.check.unwrap_or(check);
         if is_disturbed || incidents() != before {
             let id = checks::all().find(|it| it.rule == check).map_or(check, |it| it.id);

@@ -1,4 +1,4 @@
-//! What every trial has: one member, a tap in front of it, random choices, time limits, and a way to fail.
+//! What every session has: one member, a tap in front of it, random choices, time limits, and a way to fail.
 
 use std::fmt::Debug;
 use std::sync::Mutex;
@@ -25,7 +25,7 @@ pub(super) type Checked<T = ()> = Result<T, Failure>;
 
 #[derive(Debug)]
 pub(super) struct Failure {
-    /// `None` for the trial's own check.
+    /// `None` for the session's own check.
     pub(super) check: Option<&'static str>,
     pub(super) reason: String,
 }
@@ -59,7 +59,7 @@ impl From<Error> for Failure {
     }
 }
 
-/// Counts a case of the trial's check, and ends the trial with the formatted reason unless the condition holds.
+/// Counts a case of the session's check, and ends the session with the formatted reason unless the condition holds.
 macro_rules! ensure {
     ($rig:expr, $holds:expr, $($reason:tt)+) => {{
         let holds: bool = $holds;

@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use tonic::body::Body;
 
 use super::baseline::{self, RESERVED, metric, metrics_of};
-use super::keys::{LARGE_BYTES, get};
+use super::keys::{LARGE_BYTES, allows_large, get};
 use super::line::{Line, framed};
 use super::proxy::{self, PROXY};
 use super::rig::{Checked, Rig, ensure};
@@ -38,7 +38,8 @@ pub(super) async fn of_proxy(rig: &Rig) -> Checked {
 
 /// Returns the connection if the client has only cancelled its calls.
 async fn visit(rig: &Rig, server: Host) -> Checked<Option<Line>> {
-    rig.put(HOLDER, vec![b'v'; rig.pick(&[1, 1, 1, LARGE_BYTES])]).await?;
+    let bytes = if allows_large(&rig.run.plan) && rig.one_in(3) { LARGE_BYTES } else { 1 };
+    rig.put(HOLDER, vec![b'v'; bytes]).await?;
     let line = Line::new(&rig.run.client_env(VISITOR), server, CLIENT_PORT);
     let (mut calls, mut open_requests) = (Vec::new(), Vec::new());
     for (path, message, streams) in requests(rig.lease().await?) {

@@ -139,6 +139,9 @@ async fn stages(run: RunContext, collected: &Collected) {
     let housekeeping = tokio::spawn(housekeeping(run.clone()));
     let convergence = with_traffic(&run, &node).await;
     drop(collected.end.set((convergence, run.now_ns())));
+    if let Some((Convergence::Converged { .. }, _)) = collected.end.get() {
+        crate::epilogue::run(&run, &node).await;
+    }
     run.cluster.end_all();
     Handle::current().kill(node.id());
     Box::pin(crate::drill::run_all(&run)).await;
@@ -191,9 +194,6 @@ async fn converged(run: &RunContext, node: &NodeHandle) -> Convergence {
     {
         let forgotten = node.spawn(retention::forgets(run.clone(), kept_ns));
         forgotten.await.expect("the converge phase is not cancelled");
-    }
-    if let Convergence::Converged { .. } = convergence {
-        crate::epilogue::run(run, node).await;
     }
     convergence
 }

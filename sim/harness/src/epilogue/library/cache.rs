@@ -36,7 +36,7 @@ struct Session<'r> {
 pub(in crate::epilogue) async fn run(rig: &Rig) -> Checked {
     let (keys, client) = (Keys::new(b"~c/", b"~c0", false), rig.library());
     let history_bytes = rig.pick(&[0, 600, 1 << 20, 1 << 20]);
-    // Without probes, the tap sees only the requests that the trial causes.
+    // Without probes, the tap sees only the requests that the session causes.
     let options = CacheOptions {
         bytes_max: BYTES_MAX,
         history_bytes,
@@ -218,9 +218,10 @@ impl Session<'_> {
         for (mut watcher, range, from) in
             self.watchers.extract_if(.., |_| rig.one_in(2)).collect::<Vec<_>>()
         {
-            let events = match watcher.next().now_or_never().transpose() {
+            let batches = std::iter::from_fn(|| watcher.next().now_or_never()).take(10 * STEPS);
+            let events: Vec<_> = match batches.collect::<Result<Vec<_>, _>>() {
                 Err(Error::Compacted) if from < self.kept_from => continue,
-                batch => batch?.map(|it| it.events).unwrap_or_default(),
+                batches => batches?.into_iter().flat_map(|it| it.events).collect(),
             };
             rig.same("events of a cache's watcher", &events, &self.keys.events(&range, from))?;
             self.watchers.push((watcher, range, from.max(next)));

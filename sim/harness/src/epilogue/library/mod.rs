@@ -1,4 +1,4 @@
-//! The trials of `mettle-client`.
+//! The sessions of `mettle-client`.
 
 pub(super) mod cache;
 pub(super) mod election;

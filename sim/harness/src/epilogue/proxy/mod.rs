@@ -1,4 +1,4 @@
-//! The trials of `mettled proxy`. Each starts a proxy of its own in front of the tap.
+//! The sessions of `mettled proxy`. Each starts a proxy of its own in front of the tap.
 
 pub(super) mod failures;
 pub(super) mod permissions;
