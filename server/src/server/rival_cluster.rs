@@ -61,16 +61,19 @@ impl RivalSearch<'_> {
     fn place_in(&self, Roster { cluster_id, members }: &Roster) -> Option<Identity> {
         let is_same_cluster = *cluster_id == self.identity.cluster_id;
         let urls = self.config.own_peer_urls();
-        let is_own = |member: &&MemberRecord| {
-            has_urls(member, &urls) || is_same_cluster && member.id == self.identity.member_id
-        };
+        let by_url = members.iter().find(|it| has_urls(it, &urls));
+        // An id that the flags yield may belong to a former owner of the URLs.
+        let by_id = members.iter().find(|it| is_same_cluster && it.id == self.identity.member_id);
+        let own = by_url.or(by_id);
+        let own =
+            if planted!("empty_member_takes_moved_founders_id") { by_id.or(own) } else { own };
         // A different token means a deliberately separate cluster. The token shows only in initial members' ids.
         let has_token =
             |member: &MemberRecord| member.id == self.config.founder_id(&member.peer_urls);
         let is_related = is_same_cluster
             || self.config.initial_cluster_token == DEFAULT_TOKEN
             || members.iter().any(has_token);
-        let own = members.iter().find(is_own).filter(|_| is_related && members.len() > 1)?;
+        let own = own.filter(|_| is_related && members.len() > 1)?;
         Some(Identity { cluster_id: *cluster_id, member_id: own.id })
     }
 
