@@ -84,7 +84,7 @@ pub struct EventHash {
     pub members: BTreeMap<Member, u128>,
 }
 
-/// A member that restarted after a fault replaced its files.
+/// A member that restarted after a fault replaced its files or destroyed its WAL.
 #[derive(Clone, Copy, Debug)]
 pub struct RejoiningMember {
     /// The member.

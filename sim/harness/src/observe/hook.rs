@@ -84,6 +84,10 @@ struct History {
     read: Vec<u64>,
     /// The times at which it recovered a non-empty WAL or started a new one (ns).
     began: Vec<u64>,
+    /// The times at which its process started (ns).
+    started: Vec<u64>,
+    /// The starts at which it found its WAL damaged by a fault, and had to get a new one (ns).
+    lost_wal: Vec<u64>,
     /// When it last logged why it waits (ns).
     waiting: Option<u64>,
     /// When all damage to its disk was last found repaired (ns).
@@ -237,6 +241,9 @@ impl Hook for Observer {
         if let Fact::Voted { term, candidate } = fact {
             let candidate = self.state().standings.called(candidate);
             self.trace(member, Topic::Raft, format_args!("votes for {candidate} in term {term}"));
+        }
+        if matches!(fact, Fact::BeginsNewLog) {
+            self.note_lost_wal(member);
         }
         let mut state = self.state();
         if let Some(facts) = &mut state.facts {

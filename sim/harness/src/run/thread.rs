@@ -267,7 +267,10 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
         let disks = &run.environment.disk;
         outcome.faults = run.ledger.counts(&plan.faults, &run.recorder, disks, &started);
         run.ledger.stalled(disks, plan.members);
-        for (member, at_ns) in run.ledger.started() {
+        let damaged = Member::all(plan.members).flat_map(|member| {
+            run.observer.starts_without_wal(member).into_iter().map(move |at_ns| (member, at_ns))
+        });
+        for (member, at_ns) in run.ledger.started().into_iter().chain(damaged) {
             let began_ns = run.observer.began_since(member, at_ns);
             outcome.newcomers.push(RejoiningMember { member, at_ns, began_ns });
         }

@@ -159,6 +159,7 @@ impl Observer {
         let mut state = self.state();
         state.rules.starts(member, &self.0.environment.disk);
         state.standings.starts(member);
+        state.of(member).started.push(self.0.environment.now_ns());
         state.of(member).replacements.starts(self.0.environment.now_ns());
         let entered = state.of(member).states.starts();
         wake(state, Some(member), |waited| enters(waited, entered));

@@ -65,6 +65,20 @@ impl Observer {
             )
     }
 
+    /// Records since which start a member that begins a new WAL has had none, if damage explains the loss.
+    pub(super) fn note_lost_wal(&self, member: Member) {
+        if self.has_damage(member) {
+            let mut state = self.state();
+            let of = state.of(member);
+            of.lost_wal.extend(of.started.iter().find(|it| Some(*it) > of.began.last()));
+        }
+    }
+
+    /// Returns the starts at which a member found its WAL lost to damage (ns). It then rejoins without exiting.
+    pub(crate) fn starts_without_wal(&self, member: Member) -> Vec<u64> {
+        self.state().of(member).lost_wal.clone()
+    }
+
     /// Adds the numbers of opened and skipped copies to the verdict.
     pub(super) fn count_copies(&self, rules: &mut Rules) {
         // A copy that panicked twice never releases the lock.
