@@ -39,7 +39,7 @@ pub(super) struct Stall {
     applied: Index,
     /// Consecutive ticks during which the state machine had entries to apply but made no progress.
     pub(super) idle_ticks: u32,
-    /// Target of the last leadership transfer that `step_aside` started.
+    /// Target of the last leadership transfer that timed out, or that this member started unasked.
     pub(super) last_target: NodeId,
     /// Ticks until `step_aside` may start another leadership transfer.
     cooldown_ticks: u32,

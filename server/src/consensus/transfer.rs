@@ -89,6 +89,7 @@ impl Core {
         transfer.ticks += 1;
         if transfer.ticks >= self.config.election_timeout_ticks {
             probe!("consensus transfer given up");
+            self.stall.last_target = transfer.to;
             leader.transfer = None;
         }
     }

@@ -115,6 +115,18 @@ fn an_arbiter_leaves_the_election_to_a_data_member_that_is_up_to_date() {
 }
 
 #[test]
+fn a_failed_transfer_is_retried_with_another_target() {
+    let mut cluster = led(3, None);
+    let first = cluster.core(1).successor().unwrap();
+    // Only the target takes itself for an arbiter, so it answers heartbeats but ignores `TimeoutNow`.
+    cluster.core(first).set_kind(first, Some(crate::consensus::types::MemberKind::Arbiter));
+    cluster.core(1).transfer(first).unwrap();
+    cluster.pass(ELECTION_TIMEOUT_TICKS * 3 / 2);
+    assert!(!cluster.core(1).hands_over());
+    assert_ne!(cluster.core(1).successor().unwrap(), first);
+}
+
+#[test]
 fn an_arbiter_is_no_transfer_target() {
     let mut cluster = with_lagging_member();
     assert_eq!(cluster.core(1).transfer(3), Err(TransferError::NotVoter));
