@@ -30,7 +30,7 @@ pub(super) async fn run(cache: Arc<Shared>) {
         let Err(error) = Box::pin(follow(&cache, &mut needs_list)).await;
         let was_connected =
             cache.update(|store| std::mem::replace(&mut store.link, Link::Down)) != Link::Down;
-        failures = if was_connected { 1 } else { failures + 1 };
+        failures = if was_connected { 1 } else { count_failure(failures, needs_list, &error) };
         let can_log_in = cache.client.options.login.is_some();
         // `None` if the cached keys stay valid, though stale.
         let discard_for = match &error {
@@ -51,6 +51,12 @@ pub(super) async fn run(cache: Arc<Shared>) {
         }
         cache.client.clock.sleep(discard_for.unwrap_or(retry_delay(failures))).await;
     }
+}
+
+/// Returns the new number of consecutive failures. A member that refuses to resume has answered, so the list that
+/// follows need not wait out the backoff of an outage.
+fn count_failure(failures: u32, needs_list: bool, error: &Error) -> u32 {
+    if !needs_list && matches!(error, Error::Compacted) { 1 } else { failures + 1 }
 }
 
 /// Follows one member until something fails. [`Error::Compacted`] means that the keys must be listed again.
@@ -217,5 +223,17 @@ async fn receive(
                 store.progress_count += 1;
             });
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_to_resume_resets_the_backoff() {
+        assert_eq!(count_failure(6, false, &Error::Compacted), 1);
+        assert_eq!(count_failure(6, true, &Error::Compacted), 7);
+        assert_eq!(count_failure(6, false, &Status::unavailable("down").into()), 7);
     }
 }
