@@ -34,7 +34,7 @@ pub(crate) fn count(
             return;
         }
         (Request::Range(request), Response::Range(response)) => {
-            add(Skip::TieAtLimit, may_cut_tie(request, response))
+            add(Skip::TieAtLimit, may_cut_tie(request, response));
         }
         (Request::Txn(txn), Response::Txn(response)) => {
             for (op, answer) in txn.answered_ops(response) {

@@ -134,7 +134,6 @@ impl Context {
             max_txn_ops: self.max_txn_ops.unwrap_or(options.cluster.max_txn_ops),
             max_request_bytes: self.max_request_bytes.unwrap_or(options.cluster.max_request_bytes),
             election_timeout_ms: self.election_timeout_ms,
-            ..given
         }
     }
 }

@@ -96,7 +96,7 @@ pub(super) fn of_record(record: &Record, tolerance_ns: u64, mut found: impl FnMu
             add(lease.id, Kind::Absent, ANYWHERE);
         }
         (Request::Put(put), Some(Response::Put(_))) => {
-            add(put.lease, Kind::Present, (write, write))
+            add(put.lease, Kind::Present, (write, write));
         }
         (Request::Txn(txn), Some(Response::Txn(response))) => {
             for (op, _) in txn.answered_ops(response) {

@@ -18,7 +18,7 @@ pub async fn run(
     clock: Arc<dyn Clock>,
     listener: Box<dyn Listener>,
 ) {
-    let setup = Setup { budget_bytes, response_bytes, ..Setup::new(config) };
+    let setup = Setup { response_bytes, budget_bytes, ..Setup::new(config) };
     let state = Arc::new(State::new(setup, client, clock));
     Box::pin(super::serve_all(state, (listener, Settings::client_api()), None)).await;
 }

@@ -38,6 +38,7 @@ pub mod response_coverage;
 pub mod run;
 pub mod run_context;
 pub mod sabotage;
+mod salt;
 pub mod system;
 pub mod traffic;
 pub mod workload;

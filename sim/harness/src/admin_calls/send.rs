@@ -40,7 +40,7 @@ impl Caller<'_> {
             Call::UpdateMalformed => drop(cluster.member_update(update(malformed())).await?),
             Call::AddAgain => drop(cluster.member_add(add(own, true)).await?),
             Call::AddTaken { is_learner } => {
-                drop(cluster.member_add(add(all(), is_learner)).await?)
+                drop(cluster.member_add(add(all(), is_learner)).await?);
             }
             Call::AddMalformed => drop(cluster.member_add(add(malformed(), true)).await?),
             Call::List { linearizable } => {
@@ -73,10 +73,10 @@ impl Caller<'_> {
             Call::Defragment => client.defragment(at, self.run.plan.converge_ns).await?,
             Call::Snapshot => drop(client.first(&mut client.snapshot(at, ns).await?, ns).await?),
             Call::ValidateDowngrade(to) => {
-                drop(client.downgrade(at, DowngradeAction::Validate, to, ns).await?)
+                drop(client.downgrade(at, DowngradeAction::Validate, to, ns).await?);
             }
             Call::CancelDowngrade => {
-                drop(client.downgrade(at, DowngradeAction::Cancel, "", ns).await?)
+                drop(client.downgrade(at, DowngradeAction::Cancel, "", ns).await?);
             }
         }
         Ok(())

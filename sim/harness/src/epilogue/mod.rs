@@ -75,9 +75,8 @@ fn has_library(plan: &Plan) -> bool {
     plan.traffic.cache_clients > 0
 }
 
-/// Swarms share their seeds. A setting that each draws from a wide range gives them different sessions.
 fn stream(run: &RunContext, check: &str, ordinal: u64) -> Stream {
-    run.environment.streams.open(check, run.plan.disk.event_ns, ordinal)
+    run.environment.streams.open(check, crate::salt::of(&run.plan), ordinal)
 }
 
 /// Runs the epilogue on a cluster that has converged. `clients` is the node of the workloads.

@@ -17,7 +17,8 @@ const PROBE_PREFIX: &str = "limit ";
 /// Returns the value of the limit `name`, if the run lowers it. All members have the same one.
 pub(crate) fn lowered(plan: &Plan, name: &str) -> Option<usize> {
     let (_, Drawn::Within(range)) = LIMITS.iter().find(|(it, _)| *it == name)? else { return None };
-    let mut stream = Streams::new(plan.seed).open(&format!("limit {name}"), 0, 0);
+    let mut stream =
+        Streams::new(plan.seed).open(&format!("limit {name}"), crate::salt::of(plan), 0);
     let is_lowered = cfg!(madsim)
         && plan.traffic.weights.has_edge_cases()
         && stream.below(1000) < plan.limits.thresholds_permille;

@@ -52,6 +52,7 @@ struct Inner {
     /// Whether a stall or an alteration was ever armed.
     has_internal: AtomicBool,
     thresholds_permille: u64,
+    salt: u64,
     state: Mutex<State>,
     /// Locked apart from `state`, because the server's code calls the hook while it opens a copy.
     copies: Mutex<Copies>,
@@ -145,6 +146,7 @@ impl Observer {
             has_faults: !plan.faults.is_empty(),
             has_internal: AtomicBool::new(false),
             thresholds_permille: plan.limits.thresholds_permille,
+            salt: crate::salt::of(plan),
             state,
             copies: Mutex::new(Copies::new(plan)),
         }));
@@ -323,7 +325,8 @@ impl Hook for Observer {
     }
 
     fn threshold_factor(&self, name: &'static str) -> Option<u64> {
-        let mut stream = self.0.environment.streams.open(&format!("threshold {name}"), 0, 0);
+        let mut stream =
+            self.0.environment.streams.open(&format!("threshold {name}"), self.0.salt, 0);
         (stream.below(1000) < self.0.thresholds_permille).then(|| 1 << stream.below(5))
     }
 

@@ -209,7 +209,7 @@ const LANES: [Lane; 11] = [
     (|_| Action::Reconnect { ms: 4000 }, 1),
 ];
 
-/// Further clients of a simulated run, each with the number of runs in four that have it.
+/// Further clients of a simulated run with edge cases, each with the number of runs in four that have it.
 const OPTIONAL_LANES: [(Lane, u64); 5] = [
     ((tenant::action, 300), 3),
     ((contest::action, 300), 3),
@@ -241,14 +241,14 @@ pub(crate) fn draw(plan: &Plan, streams: Streams) -> Vec<Step> {
         begin_ns += stream.below(plan.duration_ns * 2 / 5 + 1);
         steps.push(step(Step::ACCESS_CLIENTS.start, 1, begin_ns, &mut stream, Action::SetUp));
     }
-    let (own, mut stream) = (purpose(plan, "access"), streams.open(&purpose(plan, "lanes"), 0, 0));
+    let (salt, has_more) =
+        (crate::salt::of(plan), cfg!(madsim) && plan.traffic.weights.has_edge_cases());
+    let mut stream = streams.open("access lanes", salt, 0);
     let optional =
-        OPTIONAL_LANES.map(|(lane, runs)| (cfg!(madsim) && stream.below(4) < runs).then_some(lane));
+        OPTIONAL_LANES.map(|(lane, runs)| (has_more && stream.below(4) < runs).then_some(lane));
     for (client, lane) in Step::ACCESS_CLIENTS.zip(LANES.map(Some).into_iter().chain(optional)) {
         let Some((draw, pause_ms)) = lane else { continue };
-        let is_optional = usize::from(client - Step::ACCESS_CLIENTS.start) >= LANES.len();
-        let purpose = if is_optional { own.as_str() } else { "access" };
-        let (mut stream, mut at_ns) = (streams.open(purpose, client.into(), 0), begin_ns);
+        let (mut stream, mut at_ns) = (streams.open("access", client.into(), salt), begin_ns);
         for ordinal in 2.. {
             at_ns += stream.below(pause_ms * MILLISECOND);
             if at_ns >= plan.duration_ns {
@@ -267,11 +267,6 @@ pub(crate) fn draw(plan: &Plan, streams: Streams) -> Vec<Step> {
         }
     }
     steps
-}
-
-/// Names a random stream after the scenario, so that swarms with the same seed do not repeat each other's operations.
-pub(crate) fn purpose(plan: &Plan, what: &str) -> String {
-    format!("{what} of {}", plan.scenario)
 }
 
 fn below(stream: &mut Stream, limit: u8) -> u8 {

@@ -50,7 +50,7 @@ impl Draw<'_> {
             Request::Range(range) => self.vary_range(range),
             Request::Put(put) => self.vary_put(put),
             Request::LeaseGrant(grant) if self.percent(50) => {
-                grant.ttl = self.one_of([0, -1, i64::MIN])
+                grant.ttl = self.one_of([0, -1, i64::MIN]);
             }
             Request::LeaseGrant(grant) => grant.id = self.one_of(SHARED_LEASES),
             Request::LeaseRevoke(LeaseRequest { id }) => *id = self.one_of([0, NO_SUCH_LEASE]),
@@ -105,7 +105,7 @@ impl Draw<'_> {
         if self.percent(30) {
             match &mut compare.operand {
                 Operand::Value(value) => {
-                    *value = value[..value.len().min(self.stream.below(3) as usize)].into()
+                    *value = value[..value.len().min(self.stream.below(3) as usize)].into();
                 }
                 Operand::Version(number)
                 | Operand::CreateRevision(number)

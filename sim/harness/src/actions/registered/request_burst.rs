@@ -33,8 +33,10 @@ struct Written {
     revision: i64,
 }
 
+type Template = fn(&Written) -> Request;
+
 /// The requests, in groups that share a key. Those of a group are concurrent.
-const REQUESTS: [&[fn(&Written) -> Request]; 3] = [
+const REQUESTS: [&[Template]; 3] = [
     &[
         |it| Request::Range(it.get()),
         |it| Request::Range(RangeRequest { serializable: true, ..it.get() }),

@@ -158,12 +158,12 @@ impl<'r> Writer<'r> {
         match (leader, self.rig.below(6)) {
             (None, 0..3) => drop(locks.lock(lock::LockRequest { name, lease }).await?),
             (None, _) => {
-                drop(elections.campaign(election::CampaignRequest { name, lease, value }).await?)
+                drop(elections.campaign(election::CampaignRequest { name, lease, value }).await?);
             }
             (Some(it), 0 | 1) => drop(locks.unlock(lock::UnlockRequest { key: it.key }).await?),
             (leader, 2 | 3) => drop(elections.resign(election::ResignRequest { leader }).await?),
             (leader, _) => {
-                drop(elections.proclaim(election::ProclaimRequest { leader, value }).await?)
+                drop(elections.proclaim(election::ProclaimRequest { leader, value }).await?);
             }
         }
         keys.refresh(self.rig).await

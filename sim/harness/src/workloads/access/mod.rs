@@ -106,7 +106,7 @@ async fn operate(mut actor: Actor, queue: &Queue) {
                 Action::LetExpire => drop(Box::pin(actor.let_expire()).await),
                 Action::GatewayCertificate => Box::pin(actor.use_certificate_at_gateway()).await,
                 Action::Contest(step) => {
-                    Box::pin(contest::perform(&mut contest, &actor, step)).await
+                    Box::pin(contest::perform(&mut contest, &actor, step)).await;
                 }
                 action => Box::pin(tenant::perform(&mut tenant, &actor, action)).await,
             }

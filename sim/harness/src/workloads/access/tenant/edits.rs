@@ -12,7 +12,6 @@ use tonic::{Code, Status};
 use super::Tenant;
 use super::policy::{NO_ROLE, NO_USER, span};
 use crate::accounts::password;
-use crate::traffic::access::purpose;
 use crate::traffic::access::tenant::{Edit, Mode, ROOT_ROLE, grant};
 use crate::workloads::access::actor::{Actor, call};
 
@@ -54,7 +53,7 @@ impl Tenant {
         self.catch_up().await?;
         let streams = self.actor.run.environment.streams;
         let mut stream =
-            streams.open(&purpose(&self.actor.run.plan, "tenant"), self.actor.next_tenant(), 0);
+            streams.open("tenant", self.actor.next_tenant(), crate::salt::of(&self.actor.run.plan));
         let added = (0..2).flat_map(|it| [(Edit::AddUser, it, 0), (Edit::AddRole, 0, it)]);
         let held = [(0, 0), (0, 1), (1, 1)].map(|(user, role)| (Edit::GrantRole, user, role));
         // The changes of a batch are concurrent, so no two may concern the same permission.

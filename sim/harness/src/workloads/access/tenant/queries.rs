@@ -149,7 +149,7 @@ impl Tenant {
             }
             match op {
                 RequestOp::Txn(inner) if !inner.compare.is_empty() => {
-                    txn.compare.extend(inner.compare)
+                    txn.compare.extend(inner.compare);
                 }
                 op if path % 2 == 0 => txn.success.push(op),
                 op => txn.failure.push(op),

@@ -130,9 +130,9 @@ impl Tenant {
                 }
             }
             let next = streams.next().await.inspect_err(|status| {
-                due.iter().for_each(|it| {
-                    verify(!is_overdue(status), "a watcher outlived its permission", it)
-                });
+                if let Some(it) = &due {
+                    verify(!is_overdue(status), "a watcher outlived its permission", it);
+                }
             })?;
             if let Some(range) = streams.watchers.remove(&next.watch_id) {
                 let is_right = may_end || is_denial(&next.cancel_reason) == must_end(&range);
@@ -148,7 +148,7 @@ impl Tenant {
         let limit_ns = if must_end(&range) { actor.patience_ns() } else { 1 };
         match actor.client.first(&mut responses, limit_ns).await {
             Err(status) if must_end(&range) => {
-                verify(!is_overdue(&status), "an observer outlived its permission", &range)
+                verify(!is_overdue(&status), "an observer outlived its permission", &range);
             }
             Err(status) => verify(
                 may_end || !is_denial(status.message()),
