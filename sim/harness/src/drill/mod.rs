@@ -31,7 +31,7 @@ use crate::model::Role;
 use crate::oracle::{Directory, Node, Situation};
 use crate::run_context::RunContext;
 use crate::stream::{FaultId, Stream};
-use crate::system::{CommandLine, METTLE};
+use crate::system::CommandLine;
 use crate::trace::Kind;
 use contents::Contents;
 use process::{Process, Stop};
@@ -75,7 +75,11 @@ struct Drill {
 /// Runs the drills that actions have requested. The run's own members must have stopped.
 pub(crate) async fn run_all(run: &RunContext) {
     let spans = run.ledger.spans().into_iter();
-    for span in spans.filter(|it| it.name == NAME && run.custom.system.name() == METTLE) {
+    for span in spans.filter(|it| it.name == NAME) {
+        if !run.custom.is_mettle() {
+            run.model().not_checked(format!("`{NAME}`, which needs Mettle's server"));
+            return;
+        }
         let clients = ClientProcesses::of(run.model());
         for number in clients.numbers() {
             clients.add_faults(&run.environment.net, number, 1, 0);

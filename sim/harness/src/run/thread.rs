@@ -249,7 +249,8 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
     outcome.timeline.end_ns = outcome.panic.as_ref().map_or(end_ns, |it| it.at_ns.max(end_ns));
     if let Some(run) = collected.run.get().filter(|_| trace.is_cut_short()) {
         outcome.convergence = Convergence::CutShort;
-        outcome.timeline.end_ns = run.now_ns();
+        // The history ends before the epilogue and the drills, which have no recorded client.
+        outcome.timeline.end_ns = collected.end.get().map_or_else(|| run.now_ns(), |it| it.1);
     }
     outcome.hash = EventHash {
         global: trace.hash(),
