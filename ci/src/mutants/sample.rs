@@ -88,7 +88,7 @@ impl Sample {
         for site in sites {
             match self.mutants.iter_mut().find(|it| it.key == site.key) {
                 Some(known) if is_fresh => {
-                    self.spares.push(Mutant { site: Some(site), ..known.clone() })
+                    self.spares.push(Mutant { site: Some(site), ..known.clone() });
                 }
                 Some(known) => known.site = Some(site),
                 None if is_fresh || args.renew => {

@@ -229,11 +229,12 @@ fn behind_arbiter(plan: &Plan, outcome: &Outcome, records: &[Record]) -> Vec<Exe
     };
     let leaders = &outcome.timeline.leaders;
     let led = leaders.iter().filter(|it| plan.arbiter() == Some(it.member));
-    let is_lowered = crate::limits::lowered(plan, "bound-arbiter-log-bytes").is_some();
+    // `arbiter.retains_log` checks that it had to.
+    let has_overflowed = crate::limits::lowered(plan, "bound-arbiter-log-bytes").is_some()
+        && outcome.probes.contains_key("arbiter discards entries that a data member lacks");
     let stuck = led.filter(|led| {
         outcome.exemptions.iter().any(|it| {
-            // A few entries of any kind fill a lowered log.
-            is_lowered && it.interval.start < led.at_ns
+            has_overflowed && it.interval.start < led.at_ns
                 || bytes(it.interval.start..it.interval.end.min(led.at_ns)) > ARBITER_LOG_BYTES / 2
         })
     });

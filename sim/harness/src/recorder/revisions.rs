@@ -121,6 +121,7 @@ impl Recorder {
     }
 
     /// Returns the highest compact revision that a rejected read or a cancelled watch implies.
+    #[cfg(madsim)]
     pub(crate) fn reported_compaction(&self) -> i64 {
         self.state().revisions.reported_compaction
     }

@@ -35,7 +35,7 @@ pub(super) fn episodes(
 ) -> Vec<(u64, Stream)> {
     let gap_ns = (run.plan.duration_ns / most).max(2 * run.plan.traffic.pace_ns).max(1);
     let episode = |number| {
-        let mut stream = run.environment.streams.open(name, 0, number);
+        let mut stream = run.environment.streams.open(name, crate::salt::of(&run.plan), number);
         (number * gap_ns + stream.below(gap_ns), stream)
     };
     let time = run.now_ns().max(2 * run.election_ns())..run.plan.duration_ns;

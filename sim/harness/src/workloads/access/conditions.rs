@@ -17,6 +17,11 @@ impl Actor {
     /// Returns whether authentication has definitely been enabled ever since `since_ns`.
     pub(super) fn is_enforced_since(&self, since_ns: u64) -> bool {
         let is_done = |it: &Change, by_ns| it.return_ns.is_some_and(|ns| ns <= by_ns);
+        if self.switches(0).iter().any(|it| it.return_ns.is_none()) {
+            self.run
+                .model()
+                .not_checked("invalid tokens while `AuthDisable` had no known outcome".to_owned());
+        }
         let last = self.switches(1).into_iter().rfind(|it| is_done(it, since_ns));
         last.is_some_and(|last| self.switches(0).iter().all(|it| is_done(it, last.call_ns)))
     }
