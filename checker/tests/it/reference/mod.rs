@@ -80,7 +80,7 @@ fn fits(server: &mut Server, record: &Record) -> bool {
     // The server may grant more than was requested.
     match (&mut request, &record.response) {
         (Request::LeaseGrant(grant), Some(Response::LeaseGrant(got))) => {
-            grant.ttl = grant.ttl.max(got.ttl)
+            grant.ttl = grant.ttl.max(got.ttl);
         }
         (Request::LeaseKeepAlive(it), Some(Response::LeaseKeepAlive(got))) => {
             if let Some(lease) = server.leases.get_mut(&it.id).filter(|it| it.may_be_longer) {
@@ -103,7 +103,7 @@ fn fits(server: &mut Server, record: &Record) -> bool {
             let stale = revision(record).clamp(1, server.revision());
             match (&request, &mut expected) {
                 (Request::Range(range), Response::Range(it)) if range.serializable => {
-                    *it = server.range(range, stale)
+                    *it = server.range(range, stale);
                 }
                 (_, Response::LeaseKeepAlive(it)) => it.header = Some(header(stale)),
                 _ => {}

@@ -7,7 +7,6 @@ use mettle_scenarios::Plan;
 use mettle_server::config::Config;
 use mettle_server::flags::visit_bounds;
 
-use crate::custom::Custom;
 use crate::stream::Streams;
 use table::{Drawn, LIMITS, PROBES};
 
@@ -34,14 +33,14 @@ pub(crate) fn lower(plan: &Plan, config: &mut Config) {
             *field = value.clamp(*accepted.start(), *accepted.end());
         }
     });
-    let requests = of_requests(plan, &Custom::default());
+    let requests = of_requests(plan);
     config.max_txn_ops = requests.max_txn_ops;
     config.max_request_bytes = requests.max_request_bytes as usize;
 }
 
-/// Returns settings with the limits that the system under test puts on a request.
-pub(crate) fn of_requests(plan: &Plan, custom: &Custom) -> ClusterSettings {
-    let lowered = |name| lowered(plan, name).filter(|_| custom.is_mettle());
+/// Returns settings with the limits that Mettle puts on a request.
+pub(crate) fn of_requests(plan: &Plan) -> ClusterSettings {
+    let lowered = |name| lowered(plan, name);
     let defaults = ClusterSettings::default();
     ClusterSettings {
         max_txn_ops: lowered("max-txn-ops").unwrap_or(defaults.max_txn_ops),

@@ -104,7 +104,11 @@ impl Lanes {
                 Source::Own(Own::new(own(self.number.get()), streams, name, traffic))
             }
             (None, None) => {
-                let limits = crate::limits::of_requests(plan, &self.run.custom);
+                let limits = if self.run.custom.is_mettle() {
+                    crate::limits::of_requests(plan)
+                } else {
+                    mettle_checker::ClusterSettings::default()
+                };
                 Source::Drawn(Box::new(Generator::new(streams, name, traffic).with_limits(limits)))
             }
         };
