@@ -2,7 +2,7 @@
 //! startup. Independent faults seldom meet in these ways.
 
 use super::fault_rules::rule;
-use super::{Swarm, draw};
+use super::{Feature, Swarm, draw};
 use crate::fault::{self, FaultRule, Group, Target, Trigger};
 use crate::settings::{Random as _, Sources};
 use crate::time::{Draw, SECOND};
@@ -18,7 +18,7 @@ const DISK_ERRORS: [&str; 5] = ["write_error", "sync_error", "read_error", "disk
 const STARTS: u64 = 4;
 
 impl Swarm {
-    /// Draws the faults that disturb a member's recovery. Only a swarm with `aimed` faults has them.
+    /// Draws the faults that disturb a member's recovery. Only a swarm with `aimed` faults and held states has them.
     pub fn recovery_faults(
         &self,
         members: u32,
@@ -32,7 +32,8 @@ impl Swarm {
             Some(FaultRule { target: Target::Group(target), after: None, ..rule })
         };
         let mut random = sources.source("swarm recoveries", 0);
-        let mut has = |word| random.between(1, ONE_IN) == 1 && self.aimed > 0 && self.draws(word);
+        let is_wanted = self.aimed > 0 && self.permille(Feature::HeldStates) > 0;
+        let mut has = |word| random.between(1, ONE_IN) == 1 && is_wanted && self.draws(word);
         let (diverges, restarts) = (has("partition") && members > 2, has("power_loss"));
         let (mut rules, at) = (Vec::new(), Draw::exactly(0));
         if diverges && !self.without.iter().any(|word| word == "write_burst") {

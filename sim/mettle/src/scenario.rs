@@ -115,6 +115,8 @@ fn reject_server_features(scenario: &Scenario) -> Result<(), String> {
         "maintenance actions"
     } else if scenario.swarm.as_ref().is_some_and(|it| it.permille(Feature::HeldStates) > 0) {
         "held states"
+    } else if scenario.swarm.as_ref().is_some_and(|it| it.permille(Feature::Drill) > 0) {
+        "recovery drills"
     } else if steps.flat_map(|rule| rule.target.groups()).any(fault::Group::is_client) {
         "the targets `proxy` and `cache`"
     } else {

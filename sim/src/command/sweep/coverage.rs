@@ -276,7 +276,7 @@ mod tests {
         let met = REFUSALS.len() - NOT_SERVED.len() - NOT_RECORDED.len() + ANSWERS.len();
         assert_eq!(unreached.answers.len(), met - 2);
         let [few, many] = [5, 500].map(|runs| unreached.lines(runs));
-        assert_eq!((few.len(), many.len()), (1, 8));
+        assert_eq!((few.len(), many.len()), (1, 9));
         assert_eq!(few[0], "guarantees without a case (1): lease");
         assert_eq!(many[0], few[0]);
     }
