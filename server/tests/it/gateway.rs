@@ -194,6 +194,35 @@ async fn a_request_with_too_many_json_values_is_refused() {
     serve("json-values", |_| (), requests).await;
 }
 
+#[test]
+#[tokio::main(flavor = "current_thread")]
+async fn a_json_transaction_may_have_42_levels() {
+    let requests = |to| {
+        for (levels, code) in [(42_usize, "200"), (43, "400")] {
+            let open = r#"{"success":[{"request_txn":"#.repeat(levels - 1);
+            let put = r#"{"success":[{"request_put":{"key":"aw=="}}]}"#;
+            let close = "}]}".repeat(levels - 1);
+            let response = ask(to, "/v3/kv/txn", &format!("{open}{put}{close}"));
+            assert!(response.starts_with(code), "{levels} levels: {response}");
+        }
+    };
+    serve("json-levels", |_| (), requests).await;
+}
+
+#[test]
+#[tokio::main(flavor = "current_thread")]
+async fn the_lease_list_is_sorted_by_id() {
+    let requests = |to| {
+        for (id, ttl) in [(2, 100), (3, 200), (1, 300)] {
+            let response = ask(to, "/v3/lease/grant", &format!(r#"{{"ID":{id},"TTL":{ttl}}}"#));
+            assert!(response.starts_with("200"), "{response}");
+        }
+        let list = ask(to, "/v3/lease/leases", "{}");
+        assert!(list.contains(r#"[{"ID":"1"},{"ID":"2"},{"ID":"3"}]"#), "{list}");
+    };
+    serve("lease-order", |_| (), requests).await;
+}
+
 /// Starts an in-process member configured by `set`, and runs `ask` against it on a blocking thread.
 pub(crate) async fn serve(name: &str, set: impl FnOnce(&mut Config), ask: fn(SocketAddr)) {
     let mut config = config(free_addr(), free_addr());

@@ -1,5 +1,5 @@
-//! Tests the corruption checks. One member has a state file from a different snapshot than the others. Its checksums
-//! are valid and no client writes, so only a corruption check can find the difference.
+//! Tests the corruption checks and the repairs that follow. In most tests, one member has a state file from a different
+//! snapshot than the others. Its checksums are valid and no client writes, so only a check can find the difference.
 
 use std::path::Path;
 
@@ -87,4 +87,39 @@ fn a_member_from_another_snapshot_is_refused_and_keeps_its_data() {
     (0..3).for_each(|n| cluster.kill(n));
     cluster.start_member_with(2, &["--force-new-cluster"]);
     assert_eq!(has(&cluster, 2, "other"), Ok(()), "{}", cluster.log(2));
+}
+
+#[test(needs(ETCDCTL))]
+fn a_state_that_is_intact_on_a_second_check_is_kept() {
+    let mut cluster = Cluster::start_some(Binary::Mettled, 1, 0);
+    // After a restore, the WAL cannot rebuild the state.
+    restore(&cluster, 0, "right");
+    let marker = cluster.data_dir(0).join("state.lost");
+    std::fs::write(&marker, "").unwrap();
+    cluster.start_member(0);
+    assert_eq!(has(&cluster, 0, "right"), Ok(()), "{}", cluster.log(0));
+    let is_logged = || cluster.log(0).contains("intact on a second check");
+    assert_eq!(wait_until(is_logged), Ok(()), "{}", cluster.log(0));
+    assert!(!marker.exists());
+}
+
+#[test(needs(ETCDCTL))]
+fn a_repair_fails_once_16_directories_are_set_aside() {
+    let mut cluster = Cluster::start(Binary::Mettled, 1);
+    let dir = cluster.data_dir(0);
+    for number in 1..16 {
+        std::fs::create_dir_all(dir.join(format!("set-aside/{number}"))).unwrap();
+    }
+    let repair = |cluster: &mut Cluster| {
+        cluster.stop(0);
+        std::fs::write(dir.join("state.differs"), "").unwrap();
+        cluster.start_member(0);
+    };
+    repair(&mut cluster);
+    cluster.wait_until_serving();
+    assert!(dir.join("set-aside/16/state.redb").exists());
+    repair(&mut cluster);
+    let log = cluster.wait_for_exit(0);
+    assert!(log.contains("already has 16 subdirectories"), "{log}");
+    assert!(dir.join("state.redb").exists(), "the state file must be kept");
 }

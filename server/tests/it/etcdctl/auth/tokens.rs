@@ -22,6 +22,29 @@ fn a_simple_token_ends_with_its_password_its_user_and_authentication() {
     assert_eq!(root.get("r"), INVALID);
 }
 
+#[test]
+fn no_login_succeeds_with_an_empty_token_flag() {
+    let cluster = start(Binary::Mettled, 1, &["--auth-token="]);
+    let admin = User::anonymous(&cluster, 0);
+    let login = json!({ "name": "root", "password": PASSWORD });
+    admin.ok("auth/user/add", login.clone());
+    admin.ok("auth/user/grant", json!({ "user": "root", "role": "root" }));
+    admin.ok("auth/enable", json!({}));
+    let result = admin.result("auth/authenticate", login);
+    assert!(result.contains("authentication failed"), "{result}");
+}
+
+#[test]
+fn a_new_password_is_hashed_at_the_configured_cost() {
+    let mut cluster = start(Binary::Mettled, 1, &["--bcrypt-cost=5"]);
+    let admin = User::anonymous(&cluster, 0);
+    admin.ok("auth/user/add", json!({ "name": "alice", "password": PASSWORD }));
+    cluster.stop(0);
+    let wal = std::fs::read_dir(cluster.data_dir(0).join("wal")).unwrap();
+    let mut segments = wal.map(|it| std::fs::read(it.unwrap().path()).unwrap());
+    assert!(segments.any(|it| String::from_utf8_lossy(&it).contains("$2a$05$")));
+}
+
 /// etcd#12385: the client must learn from the cancellation that it has to log in again.
 #[test]
 fn an_unused_simple_token_expires() {
