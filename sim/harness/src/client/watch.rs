@@ -218,12 +218,13 @@ impl OpenStream<'_> {
             Act::StopReading(for_ns) => {
                 self.client.recorder.count(Count::StoppedReading);
                 let left_ns = until_ns.saturating_sub(self.now_ns());
-                let pause_ns = for_ns.min(left_ns);
+                // The client's clock may drift, so the length of the pause is known only afterwards.
+                let from_ns = self.now_ns();
+                self.client.pause(for_ns.min(left_ns)).await;
                 if let Some(model) = &self.client.model {
-                    model.impair(self.on.member, Impairment::Unread, self.now_ns());
-                    model.restore(self.on.member, Impairment::Unread, self.now_ns() + pause_ns);
+                    model.impair(self.on.member, Impairment::Unread, from_ns);
+                    model.restore(self.on.member, Impairment::Unread, self.now_ns());
                 }
-                self.client.pause(pause_ns).await;
             }
             #[cfg(madsim)]
             Act::Nonsense => {

@@ -98,7 +98,7 @@ impl Model {
         }
     }
 
-    /// Returns every period of an impairment, in order of their starts.
+    /// Returns every period of an impairment, in the order in which they were recorded.
     pub(crate) fn periods(&self, what: Impairment) -> Vec<(Member, Range<u64>)> {
         let state = self.state();
         let periods = state.impairments.iter().filter(|it| it.what == what);
