@@ -10,8 +10,8 @@ use super::site::{Site, list_at, set_list};
 use super::{epochs, force_new_cluster, restore_backup};
 use crate::backup_file;
 use crate::member::Member;
-use crate::model::Role;
-use crate::oracle::REMINDER_NS;
+use crate::model::{Machine, Role};
+use crate::oracle::{Directory, REMINDER_NS};
 use crate::outcome::Convergence;
 
 /// Time allowed for separated members to reconnect.
@@ -164,7 +164,7 @@ impl Site {
                 return;
             }
         }
-        let Some(&member) = members.first() else { return };
+        let Some(&member) = members.first() else { return self.found_empty_cluster().await };
         self.kill(&self.in_service());
         let salvaged = self.command(member, async |config, platform| {
             backup_file::salvage(&config, platform).await?.file.ok()
@@ -179,5 +179,25 @@ impl Site {
                 format!("no member serves, and neither --force-new-cluster nor --salvage recovers {member}"),
             );
         }
+    }
+
+    /// Starts over after the operator has discarded every copy, so that the final checks still have a cluster.
+    async fn found_empty_cluster(&mut self) {
+        let members = self.model().machines(|it| it.is_enabled && it.role == Role::Data);
+        let is_intact = members.iter().all(|it| self.run.atlas.is_whole(*it));
+        let Some(&member) = members.first().filter(|_| is_intact) else { return };
+        self.abandon(&self.in_service());
+        epochs::end(&self.run);
+        self.discard(&[member], Directory::Intact);
+        let alone = vec![(member, self.flags(member).peer_url)];
+        self.expose_restored(&[member], Vec::new(), true);
+        self.declare(&alone);
+        self.model().update(member, |Machine { flags, .. }| {
+            (flags.cluster, flags.token) = (alone, Some("empty".to_owned()));
+            (flags.existing, flags.force) = (false, false);
+        });
+        epochs::begin(&self.run, None);
+        self.start(&[member]);
+        self.run.sleep(RECONNECT_TIME).await;
     }
 }
