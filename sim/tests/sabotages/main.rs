@@ -162,8 +162,10 @@ fn changes_no_event(sabotage: &str, check: &str) -> Result<(), Failed> {
     for scenario in ["swarm/everything", "swarm/damage", "swarm/leases", "swarm/versions"] {
         let verdict = |sabotage: &str| -> Result<serde_json::Value, Failed> {
             let mut run = Command::new(simulator()?);
-            run.args(["run", scenario, "--seed", "1", "--json"]).env(VARIABLE, sabotage);
-            Ok(serde_json::from_slice(&output(&mut run)?.stdout)?)
+            let report = simulated::target().join("tmp/passive-check");
+            run.args(["run", scenario, "--seed", "1", "--report-dir"]).arg(&report);
+            simulated::succeeds(run.env(VARIABLE, sabotage))?;
+            Ok(serde_json::from_slice(&std::fs::read(report.join("verdict.json"))?)?)
         };
         let (with, without) = (verdict("")?, verdict(sabotage)?);
         if with["examined"][check].is_null() || !without["examined"][check].is_null() {
