@@ -30,6 +30,8 @@ pub(in crate::epilogue) async fn run(rig: &Rig) -> Checked {
     rig.tap.fail("Txn", mishap);
     let written = leader.write(Write::put("~fenced", "", 0)).await;
     is_truthful(rig, mishap, &written).map_err(|it| it.of(checks::CLIENT_RETRIES))?;
+    // A reset also breaks the idle connections, and the library needs a moment to notice.
+    rig.pause(10).await;
     let repeated = leader.write(Write::put("~fenced", "", 0)).await?;
     ensure!(
         rig,
