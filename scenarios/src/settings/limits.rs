@@ -84,7 +84,7 @@ settings! {
         /// Interval in seconds between two scrub passes over the store and the WAL.
         scrub_s: T::Number = choice(1..=3600, 10, Spread::Wide),
         /// Chance in 1000 that the run lowers a size constant of the server that selects a code path. Each constant
-        /// is drawn separately. With a weight of 10 or more for `odd`, so is each limit that has no key here.
+        /// is drawn separately. With `edge_cases`, so is each limit that has no key here.
         thresholds_permille: T::Number = chance(0),
         /// 1: members issue signed tokens, as with `--auth-token jwt`.
         signed_tokens: T::Number = choice(0..=1, 0, Spread::Wide),

@@ -15,6 +15,7 @@ impl Swarm {
     /// Randomly omits operation types, and draws `evidence`, `compact_ahead` and `together`.
     pub fn mix(&self, traffic: &mut Traffic, sources: &impl Sources) {
         let weights = &mut traffic.weights;
+        // `odd` stores `edge_cases` too, so the two are left out together.
         let edge_cases = weights.has_edge_cases().then_some(weights.odd);
         for (weight, ordinal) in weights.each().into_iter().zip(0..) {
             if self.leaves_out(&mut sources.source("swarm operation", ordinal)) {

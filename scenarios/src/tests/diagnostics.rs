@@ -104,7 +104,7 @@ fn an_unknown_key_is_refused_with_the_allowed_words() {
             scenarios/x.toml:5:13: unknown key `puts` in [traffic.weights]
               5 | weights = { puts = 3 }
                 |             ^^^^
-              allowed: put, get, range, history, serializable, delete, delete_range, txn, cas, large_txn, delete_prefix, delete_all, paged, odd, malformed, lease
+              allowed: put, get, range, history, serializable, delete, delete_range, txn, cas, large_txn, delete_prefix, delete_all, paged, odd, malformed, lease, edge_cases
               remedy: did you mean `put`?
         "#]],
     );

@@ -6,14 +6,44 @@ use crate::error::LoadError;
 use crate::reader::Keys;
 use crate::settings::{Drawn, Keyed, Random, settings};
 
+/// The bit of `odd` that stores the key `edge_cases`, because `OpWeights` is released and cannot gain a field. No valid
+/// weight has it. Scenarios and plans show only the key.
+const EDGE_CASES: u32 = 1 << 31;
+
 macro_rules! weights {
     ($(#[doc = $doc:literal] $operation:ident = $default:literal,)*) => {
         settings! {
             /// The relative frequency of each operation; 0 for those that a plan does not name.
             #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-            #[serde(default, deny_unknown_fields)]
+            #[serde(from = "Stored", into = "Stored")]
             pub struct OpWeights {
                 $(#[doc = $doc] $operation: u32 = weight($default),)*
+            }
+        }
+
+        /// The form of the weights in a plan.
+        #[derive(Default, Serialize, Deserialize)]
+        #[serde(default, deny_unknown_fields)]
+        struct Stored {
+            $($operation: u32,)*
+            #[serde(skip_serializing_if = "std::ops::Not::not")]
+            edge_cases: bool,
+        }
+
+        impl From<Stored> for OpWeights {
+            fn from(stored: Stored) -> OpWeights {
+                let mut weights = OpWeights { $($operation: stored.$operation),* };
+                // An invalid weight must stay invalid, instead of setting the bit.
+                weights.odd = weights.odd.min(!EDGE_CASES);
+                weights.with_edge_cases(stored.edge_cases)
+            }
+        }
+
+        impl From<OpWeights> for Stored {
+            fn from(weights: OpWeights) -> Stored {
+                let edge_cases = weights.has_edge_cases();
+                let weights = weights.with_edge_cases(false);
+                Stored { $($operation: weights.$operation,)* edge_cases }
             }
         }
 
@@ -53,7 +83,7 @@ weights! {
     delete_all = 0,
     /// Paginated list, with all pages at the revision of the first.
     paged = 0,
-    /// Unusual request, such as an inverted range. From 10 on, all clients add edge cases, such as reused ids.
+    /// Unusual request, such as an inverted range.
     odd = 0,
     /// Request that validation must reject.
     malformed = 0,
@@ -77,7 +107,8 @@ impl OpWeights {
     }
 
     pub(super) fn read(keys: &mut Keys<'_>) -> Result<OpWeights, LoadError> {
-        let weights = OpWeights::read_keys(keys)?;
+        let weights = OpWeights::read_keys(keys)?.with_edge_cases(keys.flag("edge_cases", false)?);
+        keys.describe("edge_cases", "Whether clients add edge cases, such as reused ids, and `odd` draws more kinds of request.");
         match keys.written() {
             Some(section) if weights.total() == 0 => Err(section
                 .complain("weights", "all weights are zero")
@@ -92,10 +123,15 @@ impl OpWeights {
         Keys::defaults(OpWeights::read)
     }
 
-    /// Returns whether clients draw from the API's whole domain. Plans that were stored with a lower weight for `odd`
-    /// keep their exact schedule.
+    /// Returns whether clients draw from the API's whole domain. The top bit of `odd` stores this, so read that weight
+    /// through [`OpWeights::in_order`].
     pub fn has_edge_cases(&self) -> bool {
-        self.odd >= 10
+        self.odd & EDGE_CASES != 0
+    }
+
+    fn with_edge_cases(mut self, is_on: bool) -> OpWeights {
+        self.odd = if is_on { self.odd | EDGE_CASES } else { self.odd & !EDGE_CASES };
+        self
     }
 
     /// Returns the sum of all weights.
@@ -105,7 +141,7 @@ impl OpWeights {
 
     /// Returns all weights, in field order.
     pub fn in_order(&self) -> [u32; 16] {
-        self.clone().each().map(|weight| *weight)
+        self.clone().with_edge_cases(false).each().map(|weight| *weight)
     }
 }
 
