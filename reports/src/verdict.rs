@@ -19,6 +19,9 @@ pub const VERSION: u32 = 1;
 /// The `checker` of a [note](Verdict::notes) that says what the run did not check.
 pub const NOT_CHECKED: &str = "not_checked";
 
+/// Begins the [`NOT_CHECKED`] note with the history checker's skip counts, which almost every run has.
+pub const HISTORY_SKIPS: &str = "in the history: ";
+
 /// The overall result of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -8,7 +8,7 @@ use mettle_scenarios::{checks, fault};
 use serde::{Deserialize, Serialize};
 
 use super::dimensions::{self, ANY, FEATURES, RUNS, SINGLE_MEMBER};
-use crate::verdict::{Operations, Verdict};
+use crate::verdict::{HISTORY_SKIPS, Operations, Verdict};
 
 /// The number of gaps that the terminal names.
 const GAPS_SHOWN: usize = 4;
@@ -23,7 +23,7 @@ static IDS: LazyLock<BTreeMap<String, &str>> =
 pub struct Coverage {
     pub(super) runs: u64,
     pub(super) runs_with_several_members: u64,
-    /// The runs with a "not checked" note.
+    /// The runs with a "not checked" note other than the history checker's skip counts.
     pub(super) runs_not_fully_checked: u64,
     /// Client operations of any outcome.
     pub(super) operations: u64,
@@ -48,7 +48,8 @@ impl Coverage {
         let Operations { ok, fail, unknown } = verdict.operations;
         self.runs += 1;
         self.runs_with_several_members += several;
-        self.runs_not_fully_checked += u64::from(verdict.not_checked().next().is_some());
+        self.runs_not_fully_checked +=
+            u64::from(verdict.not_checked().any(|it| !it.starts_with(HISTORY_SKIPS)));
         self.operations += ok + fail + unknown;
         let mut columns = BTreeMap::from([(RUNS, 1)]);
         for (name, &cases) in &verdict.examined {

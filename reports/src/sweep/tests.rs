@@ -69,6 +69,9 @@ fn merged_shards_count_like_one_sweep() {
     let check = "observe.one_leader_per_term";
     let mut runs = [run(&["single_member"], check), run(&["auth"], check), run(&["auth"], "lease")];
     runs[1].notes.push(fixture::not_checked());
+    let mut routine = fixture::not_checked();
+    routine.reason.insert_str(0, crate::verdict::HISTORY_SKIPS);
+    runs[2].notes.push(routine);
     let mut all = coverage(&runs[..1]);
     all.merge(&coverage(&runs[1..]));
     assert_eq!(all, coverage(&runs));

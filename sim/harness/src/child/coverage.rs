@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use mettle_checker::display::time;
 use mettle_plans::planner::{rule_of, step_of, unmet_need};
 use mettle_reports::timeline::Topic;
-use mettle_reports::verdict::{NOT_CHECKED, Status, Verdict};
+use mettle_reports::verdict::{HISTORY_SKIPS, NOT_CHECKED, Status, Verdict};
 use mettle_scenarios::settings::Floor;
 
 use super::Finished;
@@ -68,7 +68,7 @@ fn skipped_tests(run: Finished<'_>) -> impl Iterator<Item = String> {
 pub(super) fn note_skipped(run: Finished<'_>, skipped: &mettle_checker::Skipped) {
     let lines: Vec<String> = skipped.lines().collect();
     if !lines.is_empty() {
-        run.ledger.model().not_checked(format!("in the history: {}", lines.join("; ")));
+        run.ledger.model().not_checked(format!("{HISTORY_SKIPS}{}", lines.join("; ")));
     }
 }
 
