@@ -193,7 +193,7 @@ impl Caller<'_> {
             is_arbiter: self.role(at) == Role::Arbiter,
             may_downgrade: model.is_any_impaired(&[Impairment::Downgrading], 0),
             leads: Some(run.observer.in_office().contains_key(&at)),
-            has_users: (has_users || !run.plan.traffic.access).then_some(has_users),
+            has_users: (has_users || !model.may_have_users()).then_some(has_users),
         }
     }
 }

@@ -29,7 +29,7 @@ pub(crate) use impairments::Impairment;
 pub(crate) use machines::Listed;
 pub(crate) use machines::{Machine, Role};
 
-/// The keys of workloads whose checks depend on nobody else deleting them. Random deletes avoid this range.
+/// The keys of workloads whose checks depend on no other client deleting them. Random deletes avoid this range.
 pub(crate) const RESERVED_KEYS: Range<&str> = "!".."\"";
 
 /// The model of one run. Clones share the same state.
@@ -47,6 +47,7 @@ struct State {
     epochs: Vec<Epoch>,
     impairments: Vec<impairments::Period>,
     has_reserved_keys: bool,
+    may_have_users: bool,
     /// The target of the latest burst of requests, and the burst's end (ns).
     aimed: Option<(Member, u64)>,
     marker_prefix: Option<&'static str>,
@@ -113,6 +114,15 @@ impl Model {
 
     pub(crate) fn has_reserved_keys(&self) -> bool {
         self.state().has_reserved_keys
+    }
+
+    /// Announces that a workload may add users from now on.
+    pub(crate) fn expect_users(&self) {
+        self.state().may_have_users = true;
+    }
+
+    pub(crate) fn may_have_users(&self) -> bool {
+        self.state().may_have_users
     }
 
     pub(crate) fn set_marker_prefix(&self, prefix: &'static str) {

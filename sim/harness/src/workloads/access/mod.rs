@@ -42,6 +42,7 @@ type Queue = Mutex<VecDeque<(Step, Operation)>>;
 
 fn start(run: &RunContext, tasks: &mut Tasks<'_>) {
     run.model().reserve_keys();
+    run.model().expect_users();
     // A script for the other clients leaves these to draw their own steps.
     let steps = match run.plan.tape.as_ref().filter(|it| it.steps.iter().any(Step::is_access)) {
         Some(tape) => tape.steps.iter().filter(|step| step.is_access()).cloned().collect(),
