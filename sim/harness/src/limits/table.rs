@@ -63,7 +63,8 @@ pub(super) const LIMITS: &[(&str, Drawn)] = &[
         }),
     ),
     ("bound-waiting-proposals", Key("waiting_proposals")),
-    // An entry that the arbiter discards may be left on a single disk.
+    // An entry that the arbiter discards may be left on a single disk, whose loss would lose acknowledged writes.
+    // `docs/reference/exclusions.md` declares this.
     ("bound-arbiter-log-bytes", Within(|plan| keeps_disks(plan).then_some((KIB, 16 * KIB)))),
     ("bound-unapplied-bytes", Key("unapplied_bytes")),
     ("bound-inbox-events", Key("inbox_events")),
