@@ -72,6 +72,8 @@ fn may_interfere(faults: &[PlannedFault], this: u32, time: Range<u64>) -> bool {
         );
         other.id != this
             && !is_harmless
+            // A drill follows the run.
+            && other.fault.word() != "recovery_drill"
             && other.at_ns < time.end
             && time.start <= latest_ns + other.duration_ns
     })

@@ -67,7 +67,9 @@ fn with_witnesses(mut drawn: Vec<FaultRule>) -> (Vec<FaultRule>, Vec<FaultRule>)
         )
     };
     let (mut kept, left_out) = if drawn.first().is_some_and(sets_back) {
-        let others = drawn.split_off(1);
+        // A drill follows the run, so it disturbs no peer.
+        let others: Vec<_> =
+            drawn.extract_if(1.., |it| it.fault.word() != "recovery_drill").collect();
         (drawn, others)
     } else {
         drawn.into_iter().partition(|rule| !sets_back(rule))
