@@ -26,14 +26,17 @@ pub(super) fn endpoint(run: &crate::run_context::RunContext, stream: &mut Stream
     known[stream.below(known.len() as u64) as usize]
 }
 
-/// Returns the start times of up to `most` episodes, spread over the traffic. A quiet workload gets fewer.
+/// Returns the start times of up to `most` episodes, spread over the usual length of a swarm's traffic. A quiet
+/// workload gets fewer. The times do not depend on the run's duration, so `shrink` can cut it without moving them.
 #[cfg(madsim)]
 pub(super) fn episodes(
     run: &crate::run_context::RunContext,
     name: &str,
     most: u64,
 ) -> Vec<(u64, Stream)> {
-    let gap_ns = (run.plan.duration_ns / most).max(2 * run.plan.traffic.pace_ns).max(1);
+    const SPAN_ELECTIONS: u64 = 32;
+    let gap_ns =
+        (SPAN_ELECTIONS * run.election_ns() / most).max(2 * run.plan.traffic.pace_ns).max(1);
     let episode = |number| {
         let mut stream = run.environment.streams.open(name, crate::salt::of(&run.plan), number);
         (number * gap_ns + stream.below(gap_ns), stream)
