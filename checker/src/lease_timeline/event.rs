@@ -176,7 +176,7 @@ pub(super) fn of_order(
     events
 }
 
-/// When each revision after `base` can have been made. The last entry is for the first revision that nobody saw.
+/// When each revision after `base` can have been made. The last entry is for the first unobserved revision.
 #[derive(Debug)]
 pub(crate) struct Clock {
     pub(crate) base: i64,
@@ -203,7 +203,7 @@ impl Clock {
         }
     }
 
-    /// Returns an event that lets a lease lose its keys in a revision that nobody saw.
+    /// Returns an event that lets a lease lose its keys in an unobserved revision.
     pub(super) fn unseen(&self) -> Event {
         Event::at(self.base + self.from_ns.len() as i64, Kind::Detach, 0)
     }

@@ -117,7 +117,7 @@ impl Operator<'_> {
             }
             (Some(old), _) => {
                 let committed = self.run.observer.last_committed();
-                // Sent once: the member that is removed reports success whoever removed it.
+                // Sent once: the removed member reports success even if another call removed it.
                 let aimed = self.run.model().aimed(self.run.now_ns());
                 let asked = aimed.map_or(asked, |it| [it; 2]);
                 let calls = asked.map(|at| self.client.member_remove(at, old.id, CALL_TIMEOUT_NS));

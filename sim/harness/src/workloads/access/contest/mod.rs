@@ -25,7 +25,7 @@ use queue::Keys;
 
 /// The second name queues within the first. The keys of the others lie right after and right before that queue.
 const NAMES: [&str; 4] = ["a", "a/b", "a0", "a."];
-/// The TTL of the leases (s). Nobody renews them, so a contest ends after half of it.
+/// The TTL of the leases (s). They are never renewed, so a contest ends after half of it.
 const TTL: u64 = 8;
 const NO_LEASE: &str = "etcdserver: requested lease not found";
 
