@@ -20,6 +20,9 @@ use super::scanner::Scanner;
 use crate::api::ProtocolError;
 use crate::platform::Disk;
 
+/// Maximum levels of a transaction. The JSON parser's own limit would admit one more if it is empty.
+const TXN_LEVELS_MAX: usize = 42;
+
 /// A gRPC request body that yields one message for each JSON value in the HTTP body.
 pub(super) struct Requests {
     body: Body,
@@ -100,7 +103,7 @@ impl Requests {
 /// Converts JSON to an uncompressed, length-prefixed gRPC message.
 fn convert(json: &[u8], input: MessageDescriptor, bytes_max: usize) -> Result<Bytes, Status> {
     let mut value: Value = serde_json::from_slice(json).map_err(invalid)?;
-    prepare(&mut value, &input)?;
+    prepare(&mut value, &input, 0)?;
     // The library's error quotes the offending value.
     let is_secret = input.get_field_by_name("password").is_some();
     let options = DeserializeOptions::new().deny_unknown_fields(false);
@@ -123,8 +126,13 @@ fn convert(json: &[u8], input: MessageDescriptor, bytes_max: usize) -> Result<By
 
 /// Adjusts a JSON value where prost-reflect differs from etcd. Removes line breaks from base64, as Go does. Rejects
 /// unknown enum names, which prost-reflect would drop like unknown fields, leaving the enum's default value.
-fn prepare(value: &mut Value, of: &MessageDescriptor) -> Result<(), Status> {
+/// `outer` is the number of transactions around the value.
+fn prepare(value: &mut Value, of: &MessageDescriptor, outer: usize) -> Result<(), Status> {
     let Value::Object(fields) = value else { return Ok(()) };
+    let levels = outer + usize::from(of.name() == "TxnRequest");
+    if levels > TXN_LEVELS_MAX {
+        return Err(invalid(format!("a transaction has more than {TXN_LEVELS_MAX} levels")));
+    }
     for (name, value) in fields {
         let field = of.get_field_by_json_name(name).or_else(|| of.get_field_by_name(name));
         let Some(field) = field else { continue };
@@ -134,7 +142,7 @@ fn prepare(value: &mut Value, of: &MessageDescriptor) -> Result<(), Status> {
         };
         for value in values {
             match (field.kind(), value) {
-                (Kind::Message(inner), value) => prepare(value, &inner)?,
+                (Kind::Message(inner), value) => prepare(value, &inner, levels)?,
                 (Kind::Bytes, Value::String(text)) => {
                     text.retain(|char| !matches!(char, '\r' | '\n'));
                 }
@@ -194,5 +202,22 @@ impl http_body::Body for Requests {
                 None => this.is_over = true,
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::gateway::descriptors;
+
+    #[test]
+    fn an_empty_transaction_counts_as_a_level() {
+        let txn = descriptors().get_message_by_name("etcdserverpb.TxnRequest").unwrap();
+        let is_accepted = |levels: usize| {
+            let open = r#"{"success":[{"request_txn":"#.repeat(levels - 1);
+            let json = format!("{open}{{}}{}", "}]}".repeat(levels - 1));
+            convert(json.as_bytes(), txn.clone(), usize::MAX).is_ok()
+        };
+        assert_eq!([42, 43].map(is_accepted), [true, false]);
     }
 }
