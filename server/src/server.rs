@@ -251,6 +251,7 @@ async fn begin(
         tasks,
         inbox: sender,
         members,
+        founders: known.founders,
         others,
     };
     let member = Running::start(components, storage);

@@ -40,9 +40,16 @@ pub(super) struct Known {
     members: Vec<MemberRecord>,
     /// Whether the member was added to a running cluster instead of being an initial member.
     pub(super) joins: bool,
+    /// The initial members, if this member is known to be one. Unlike `members`, they are never updated.
+    pub(super) founders: Vec<MemberRecord>,
 }
 
 impl Known {
+    fn new(identity: Identity, members: Vec<MemberRecord>, joins: bool) -> Known {
+        let founders = if joins { Vec::new() } else { members.clone() };
+        Known { identity, members, joins, founders }
+    }
+
     /// Determines the identity from the WAL header, the `members` file and the flags, without opening the store.
     ///
     /// On a restart the flags may list other members than at first, or none, so the `members` file takes precedence.
@@ -56,7 +63,7 @@ impl Known {
         let ids = members.iter().map(|member| member.id).collect();
         let joins = identity.cluster_id != config::cluster_id(ids);
         let joins = if planted!("initial_member_taken_for_joiner") { true } else { joins };
-        Known { identity, members, joins }
+        Known::new(identity, members, joins)
     }
 
     /// Like [`Known::find`], but a joining member also queries the peers that connect to `port`.
@@ -70,7 +77,8 @@ impl Known {
             MembersFile::read(&*platform.disk).await
             && let Some(identity) = owner.or(kept)
         {
-            return Ok(Known { identity, joins: founders.is_empty(), members: founders });
+            let joins = founders.is_empty();
+            return Ok(Known::new(identity, founders, joins));
         }
         // Many deployments pass `--initial-cluster-state existing` to initial members too.
         let is_founder = owner.is_some() && config.identity().ok() == owner;
@@ -78,7 +86,7 @@ impl Known {
             if planted!("initial_member_taken_for_joiner") { false } else { is_founder };
         if config.joins && !is_founder {
             if let Some(identity) = owner {
-                return Ok(Known { identity, members: Vec::new(), joins: true });
+                return Ok(Known::new(identity, Vec::new(), true));
             }
             config.validate()?;
             let known = ask(config, platform, None, port).await?;
@@ -88,8 +96,8 @@ impl Known {
         }
         let declared = config.identity()?;
         match owner.filter(|owner| owner.member_id == declared.member_id && *owner != declared) {
-            Some(identity) => Ok(Known { identity, members: Vec::new(), joins: false }),
-            None => Ok(Known { identity: declared, members: founders(config), joins: false }),
+            Some(identity) => Ok(Known::new(identity, Vec::new(), false)),
+            None => Ok(Known::new(declared, founders(config), false)),
         }
     }
 
@@ -387,4 +395,25 @@ async fn ask(
         platform.clock.sleep(RETRY_DELAY).await;
     }
     Err(Fatal::NotAMember { urls: urls.join(",") })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_founders_outlast_a_change_of_the_members() {
+        let record = |id| MemberRecord {
+            id,
+            name: String::new(),
+            peer_urls: Vec::new(),
+            peer_addr: ([127, 0, 0, 1], 2380).into(),
+            is_learner: false,
+        };
+        let identity = Identity { cluster_id: config::cluster_id(vec![1, 2]), member_id: 1 };
+        let mut known = Known::of_cluster(identity, vec![record(1), record(2)]);
+        known.stand_alone();
+        assert_eq!((known.members.len(), known.founders.len()), (1, 2));
+        assert!(Known::of_cluster(identity, vec![record(1), record(3)]).founders.is_empty());
+    }
 }

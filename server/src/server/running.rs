@@ -50,6 +50,7 @@ pub(super) struct Components {
     pub(super) tasks: Tasks,
     pub(super) inbox: mpsc::Sender<Event>,
     pub(super) members: Vec<MemberRecord>,
+    pub(super) founders: Vec<MemberRecord>,
     pub(super) others: BTreeMap<u64, SocketAddr>,
 }
 
@@ -65,7 +66,6 @@ impl Running {
     pub(super) fn start(components: Components, storage: Storage) -> Running {
         let Components {
             config,
-            auth,
             platform,
             ballast,
             identity,
@@ -75,8 +75,8 @@ impl Running {
             metrics,
             tasks,
             inbox,
-            members,
             others,
+            ..
         } = components;
         let Storage { mut wal, mut store, core, beginning, markers, policy_age } = storage;
         let meters = Meters::new(platform.clock.clone());
@@ -85,7 +85,7 @@ impl Running {
         let spawn = move |work: BoxFuture<'static, ()>| owner.spawn("peer connection", ok(work));
         let own =
             LocalPeer { speaker: PeerHello { identity, beginning }, shown: register.own().clone() };
-        let listed = members.iter().find(|it| it.id == identity.member_id);
+        let listed = components.members.iter().find(|it| it.id == identity.member_id);
         let settings = connection_settings(&config, &traffic, listed);
         let peers = Peers::greeting(own, &platform, &others, settings, &inbox, Arc::new(spawn));
         let (writer, writer_jobs) = mpsc::unbounded_channel();
@@ -103,7 +103,8 @@ impl Running {
             identity,
             beginning,
             register,
-            members,
+            members: components.members,
+            founders: components.founders,
             hub: Arc::new(Mutex::new(Hub::with_limits(store.revision(), config.limits.watch))),
             hub_work: Notify::new(),
             reads: ByteBudget::new(config.limits.reads_bytes),
@@ -121,7 +122,7 @@ impl Running {
             meters,
             traffic,
             peers: peers.clone(),
-            authenticator: Authenticator::new(auth, platform.clone()),
+            authenticator: Authenticator::new(components.auth, platform.clone()),
             policy_age,
             config,
             platform,

@@ -58,6 +58,8 @@ pub(crate) struct Shared {
     pub(crate) serves: watch::Sender<bool>,
     /// The cluster's members when this process started, with the changes in its WAL.
     pub(crate) members: Vec<MemberRecord>,
+    /// The initial members, for rewriting a `members` file that has become unreadable.
+    pub(crate) founders: Vec<MemberRecord>,
 }
 
 impl Shared {

@@ -172,8 +172,11 @@ async fn apply_entries(shared: &Arc<Shared>, entries: Vec<Entry>) -> Result<(), 
 /// Updates the `members` file. After a failure, the next membership change or restart retries.
 async fn write_members_file(shared: &Shared) {
     let disk = &*shared.platform.disk;
-    let (kept, cluster) =
-        (MembersFile::read(disk).await.unwrap_or_default(), shared.store().cluster());
+    let kept = MembersFile::read(disk).await.unwrap_or_else(|| MembersFile {
+        founders: shared.founders.clone(),
+        ..MembersFile::default()
+    });
+    let cluster = shared.store().cluster();
     let members: Vec<_> = cluster.members.known.values().cloned().collect();
     let identity = Some(shared.identity);
     // A new member replays lists from before its addition, in which another member may have its peer URL.
