@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use madsim::runtime::Handle;
+use mettle_api::etcdserverpb::{PutRequest, RangeRequest};
 
 use super::line::Line;
 use super::rig::{CALLER, Checked, Rig, ensure};
@@ -69,6 +70,29 @@ pub(super) async fn of_member(
             ensure!(rig, found == expected, "a member keeps resources of departed clients: {name} is {found} at {member}, expected {expected}");
         }
         of_process(rig, Host::Member(member), &member.to_string(), idle)
+    })
+    .await
+}
+
+/// Waits until the member no longer refuses a small read or write as overload. Other errors, such as a full quota,
+/// can last without clients.
+pub(super) async fn admits_requests(rig: &Rig) -> Checked {
+    const KEY: &str = "~other";
+    rig.eventually(UNITS, || async move {
+        let mut kv = rig.direct.kv();
+        let mut refusal =
+            kv.range(RangeRequest { key: KEY.into(), ..Default::default() }).await.err();
+        // The read shows that there is a leader, without which proposals may queue up.
+        if refusal.is_none() {
+            refusal = kv.put(PutRequest { key: KEY.into(), ..Default::default() }).await.err();
+        }
+        ensure!(
+            rig,
+            refusal.is_none_or(|it| !it.message().contains("too many requests")),
+            "a member without clients stays overloaded: {} refuses a small request",
+            rig.member
+        );
+        Ok(())
     })
     .await
 }

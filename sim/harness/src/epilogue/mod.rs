@@ -27,7 +27,7 @@ use crate::net::Reset;
 use crate::run_context::RunContext;
 use crate::stream::Stream;
 use crate::system::METTLE;
-use rig::{Checked, Rig};
+use rig::{Checked, Failure, Rig};
 use tap::FAULT;
 
 type Script = for<'r> fn(&'r Rig) -> BoxFuture<'r, Checked>;
@@ -115,7 +115,9 @@ async fn conduct(run: &RunContext, check: &'static str, session: Script) {
         let result = rig.within(120, "the end of a call", session(&rig)).await;
         (result.and_then(|it| it), rig.direct.is_disturbed())
     });
-    if let (Err(failure), is_disturbed) = task.await.expect("a session is not cancelled") {
+    let (result, is_disturbed) = task.await.expect("a session is not cancelled");
+    let may_hide_leak = result.is_err() && is_disturbed;
+    if let Err(failure) = result {
         let check = failure.check.unwrap_or(check);
         if is_disturbed || incidents() != before {
             let id = checks::all().find(|it| it.rule == check).map_or(check, |it| it.id);
@@ -127,6 +129,28 @@ async fn conduct(run: &RunContext, check: &'static str, session: Script) {
         }
     }
     vanish(run, &node, None);
+    if may_hide_leak
+        && incidents() == before
+        && let Some(failure) = lasting_overload(run, member).await
+        && incidents() == before
+    {
+        run.broken(checks::MEMBER_BASELINE, failure.reason);
+    }
+}
+
+/// Returns a failure if a member without clients stays overloaded. A leaked budget would otherwise excuse every session.
+async fn lasting_overload(run: &RunContext, member: Member) -> Option<Failure> {
+    let (node, own) = (Handle::current().create_node().name("session").build(), run.clone());
+    let stream = stream(run, checks::MEMBER_BASELINE, 2);
+    let script: Script = |it| baseline::admits_requests(it).boxed();
+    let task = node.spawn(async move {
+        let rig = Rig::new(own, checks::MEMBER_BASELINE, member, stream).await;
+        let result = rig.within(120, "the end of a call", script(&rig)).await;
+        result.ok().and_then(Result::err)
+    });
+    let failure = task.await.expect("a session is not cancelled");
+    vanish(run, &node, None);
+    failure
 }
 
 /// Kills all clients but `spared`. A reset stands for the pings that would find their half-open connections after hours.
