@@ -48,7 +48,7 @@ impl Contents {
         Contents { revision: 1, ..Contents::default() }
     }
 
-    /// Reads a member to which nobody writes.
+    /// Reads a member that receives no writes.
     pub(super) async fn read(channel: Channel, read_ns: u64) -> Result<Contents, Status> {
         let range = async |revision| {
             let all = pb::RangeRequest { key: ALL, range_end: ALL, revision, ..Default::default() };

@@ -10,7 +10,7 @@ use super::space::Extent;
 /// The extents that must stay allocated, tracked apart from the lists that decide when to free them.
 #[derive(Default)]
 pub(super) struct Pins {
-    /// The written segments that somebody still held at the last check.
+    /// The written segments that were still pinned at the last check.
     held: BTreeMap<Extent, Weak<Segment>>,
     /// The segments in the manifest on disk.
     pub(super) committed: Vec<Extent>,
