@@ -14,6 +14,7 @@ mod humanize;
 mod inspect;
 mod line;
 mod listing;
+mod packed;
 #[cfg(test)]
 mod tests;
 
@@ -28,6 +29,7 @@ use crate::member::Member;
 pub use inspect::{Columns, InspectOptions, Stop, Topic, Window};
 pub use line::{Detail, Event, Kind, Line};
 use listing::Listing;
+use packed::Packed;
 
 /// The number of most recent events that are always retained.
 pub const RECENT: usize = 50;
@@ -76,6 +78,8 @@ struct State {
     members: BTreeMap<Member, Rolling>,
     events: u64,
     lines: Vec<Line>,
+    /// If present, it retains the events instead of `lines`.
+    packed: Option<Packed>,
     lines_dropped: u64,
     recent: VecDeque<Line>,
     listing: Option<Listing>,
@@ -109,6 +113,7 @@ impl Trace {
             members: BTreeMap::new(),
             events: 0,
             lines: Vec::new(),
+            packed: None,
             lines_dropped: 0,
             recent: VecDeque::with_capacity(RECENT),
             listing: list.map(Listing::new),
@@ -117,6 +122,12 @@ impl Trace {
             has_stopped: false,
         };
         Trace { state: Arc::new(Mutex::new(state)), is_watched, is_listed, cuts }
+    }
+
+    /// Retains later events in `buffer`, so that the heap is the same whichever are kept. Those that do not fit count as
+    /// dropped. Only the first call has an effect.
+    pub fn retain_in(&self, buffer: &'static mut [u8]) {
+        self.state().packed.get_or_insert_with(|| Packed::new(buffer));
     }
 
     /// Returns whether the run is being inspected: events are retained or listed, or it stops for inspection.
@@ -219,7 +230,10 @@ impl Trace {
             stop();
         }
         if state.keep.wants(line.kind) {
-            if state.lines.len() < LINES_MAX {
+            if let Some(packed) = &mut state.packed {
+                let is_kept = packed.count < LINES_MAX && packed.push(&line);
+                state.lines_dropped += u64::from(!is_kept);
+            } else if state.lines.len() < LINES_MAX {
                 state.lines.push(line.clone());
             } else {
                 state.lines_dropped += 1;
@@ -253,7 +267,10 @@ impl Trace {
 
     /// Takes the events retained so far.
     pub fn take_lines(&self) -> Vec<Line> {
-        std::mem::take(&mut self.state().lines)
+        let mut state = self.state();
+        let mut lines = std::mem::take(&mut state.lines);
+        lines.extend(state.packed.iter_mut().flat_map(Packed::take));
+        lines
     }
 
     /// Returns the number of events that were not retained because the limit was reached.
