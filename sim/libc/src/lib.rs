@@ -11,6 +11,7 @@
 //! | `kernel` | the scheduler, and the meaning of each system call |
 //! | `world` | the harness's interface: starts, kills and pauses processes |
 //! | `ordinary_threads` | waits for the process's other threads to sleep |
+//! | `stack` | trims backtraces to the frames of the system |
 //! | `tasks` | the executor for the harness's tasks |
 //!
 //! Requires Linux with glibc, on x86-64 or aarch64.
@@ -21,11 +22,13 @@ mod kernel;
 mod ordinary_threads;
 mod outcome;
 mod raw;
+mod stack;
 mod tasks;
 mod world;
 
 pub use config::Config;
 pub use kernel::{CPUS, DATA_DIR};
-pub use outcome::{Escape, Event, Exit, LogLine, Totals};
+pub use outcome::{Escape, Event, Exit, ExitStatus, LogLine, Totals};
 pub use raw::{exit_now, fix_addresses};
-pub use world::World;
+pub use stack::{ThreadStack, frames};
+pub use world::{World, current_host, scheduling_point};

@@ -31,8 +31,22 @@ pub enum Event {
 pub enum Exit {
     /// It exited, or its main function returned. The text says how.
     Ended(String),
-    /// A thread panicked or aborted.
+    /// A thread panicked, aborted or crashed.
     Panicked(String, Arc<Backtrace>),
+}
+
+/// How a process ended, as its parent would see it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ExitStatus {
+    /// Its main function returned.
+    Returned,
+    /// It called `exit`. These are the low eight bits of the code.
+    Code(i32),
+    /// The default action of this signal ended it.
+    Signal(i32),
+    /// A thread panicked, aborted or crashed.
+    Panicked,
 }
 
 /// What a process wrote to its standard output or error in one call.
@@ -87,15 +101,7 @@ impl fmt::Display for Escape {
         }
         f.write_str(&self.reason)?;
         let Some(backtrace) = &self.backtrace else { return Ok(()) };
-        // The frames of the signal handler come first, and those that started the thread last.
-        let backtrace = backtrace.to_string();
-        let lines: Vec<&str> = backtrace.lines().collect();
-        let handler = lines
-            .iter()
-            .rposition(|line| line.contains("raw/trap.rs") || line.contains("raw::trap::"));
-        let own = lines[handler.map_or(0, |at| at + 1)..].iter();
-        own.take_while(|line| !line.contains("__rust_begin_short_backtrace"))
-            .try_for_each(|line| write!(f, "\n{line}"))
+        crate::stack::frames(backtrace).iter().try_for_each(|frame| write!(f, "\n    {frame}"))
     }
 }
 

@@ -1,7 +1,5 @@
 //! The harness's interface to a simulated world: it starts, kills and pauses processes, and waits.
 
-use std::backtrace::Backtrace;
-use std::panic::PanicHookInfo;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::task::Waker;
 use std::time::Duration;
@@ -16,11 +14,16 @@ use mettle_world::trace::Trace;
 
 use crate::config::Config;
 use crate::kernel::{self, Kernel, Sys};
-use crate::outcome::{Escape, Event, Exit, LogLine, Totals};
+use crate::outcome::{Escape, Event, Exit, ExitStatus, LogLine, Totals};
+use crate::stack::ThreadStack;
 use crate::{ordinary_threads, raw, tasks};
 
 /// The stack size of a process's main thread, as on Linux.
 const MAIN_STACK_BYTES: usize = 8 << 20;
+/// Maximum size of the events that the trace retains, in bytes.
+const TRACE_BYTES: usize = 256 << 20;
+/// How often a stuck thread is asked for its stack.
+const SAMPLES: u32 = 2000;
 
 /// The simulated machines of one run. Clones refer to the same world.
 ///
@@ -61,9 +64,15 @@ impl World {
                 trace: trace.clone(),
             }
         };
+        // In the heap, the retained events would move the system's allocations.
+        world.trace.retain_in(
+            raw::reserve(TRACE_BYTES).map_err(|error| {
+                Escape::new(format!("cannot map memory for the trace: {error}"))
+            })?,
+        );
         let ordinary = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |panic| {
-            if raw::is_in_world() { on_panic(panic) } else { ordinary(panic) }
+            if raw::is_in_world() { kernel::on_panic(panic) } else { ordinary(panic) }
         }));
         let harness = std::thread::Builder::new().stack_size(MAIN_STACK_BYTES).spawn(move || {
             let entered = ordinary_threads::await_sleep(stall_timeout).and_then(|()| {
@@ -79,6 +88,7 @@ impl World {
         );
         supervise(&ended, stall_timeout)?;
         let mut kernel = kernel::lock();
+        kernel.check_before_end(None)?;
         Ok((kernel.totals, std::mem::take(&mut kernel.log)))
     }
 
@@ -88,7 +98,7 @@ impl World {
     }
 
     /// Sets the function that is told of each event, and of each process that ends by itself. It must not call the
-    /// world, except for [`World::now_ns`] and [`World::notify`].
+    /// world, except for [`World::now_ns`], [`World::exit_status`] and [`World::notify`].
     pub fn observe(&self, observer: impl FnMut(Host, Result<Event, Exit>) + Send + 'static) {
         kernel::lock().observer = Some(Box::new(observer));
     }
@@ -114,7 +124,12 @@ impl World {
         kernel::lock().boot(host);
         let builder =
             std::thread::Builder::new().name(host.to_string()).stack_size(MAIN_STACK_BYTES);
-        builder.spawn(move || exit(Exit::Ended(main()))).expect("a simulated process starts");
+        builder
+            .spawn(move || {
+                let reason = main();
+                in_kernel(|sys| sys.exit_process(reason, ExitStatus::Returned));
+            })
+            .expect("a simulated process starts");
     }
 
     /// Returns whether `host` has a process, even a paused one.
@@ -124,11 +139,47 @@ impl World {
 
     /// Kills the process on `host`. Its page cache survives, and its connections are reset.
     pub fn kill(&self, host: Host) {
+        check_before_end(host);
         raw::forwarding(|| kernel::lock().kill(host));
+    }
+
+    /// Sends SIGTERM to the process on `host`; see [`World::signal`].
+    pub fn terminate(&self, host: Host) -> bool {
+        self.signal(host, libc::SIGTERM)
+    }
+
+    /// Sends a signal to the process on `host`, and returns whether there is one. The process acts on it when it next
+    /// runs. If shared statics could carry the signal to another node, the run ends with an escape.
+    pub fn signal(&self, host: Host, signal: i32) -> bool {
+        assert!((1..=64).contains(&signal), "{signal} is not the number of a signal");
+        in_kernel(|sys| sys.signal_host(host, signal)).unwrap_or_else(|reason| {
+            kernel::end(Err(Escape { host: Some(host), ..Escape::new(reason) }))
+        })
+    }
+
+    /// Returns how the latest process on `host` ended. Returns `None` while it runs, and after a kill or a power loss.
+    pub fn exit_status(&self, host: Host) -> Option<ExitStatus> {
+        kernel::exit_statuses().get(&host).copied()
+    }
+
+    /// Lets a panic unwind if the system catches it. One that would end its thread still ends its process.
+    pub fn unwind_panics(&self) {
+        kernel::lock().unwinds_panics = true;
+    }
+
+    /// Returns the number of panics that the system has caught after [`World::unwind_panics`].
+    pub fn caught_panics(&self) -> u64 {
+        kernel::lock().caught_panics
+    }
+
+    /// Returns where each thread on `host` waits. This adds no event and takes no simulated time, but it allocates.
+    pub fn stacks(&self, host: Host) -> Vec<ThreadStack> {
+        in_kernel(|sys| sys.stacks(host))
     }
 
     /// Cuts the power of `member`. It stops responding, and `policy` decides which unsynced data survives.
     pub fn power_loss(&self, id: FaultId, member: Member, policy: PowerLoss) -> PowerLossEffect {
+        check_before_end(Host::Member(member));
         self.net.power_off(Host::Member(member));
         let effect = self
             .disk
@@ -150,35 +201,50 @@ fn supervise(ended: &Receiver<Result<(), Escape>>, stall_timeout: Duration) -> R
         match ended.recv_timeout(stall_timeout) {
             Ok(result) => return result,
             Err(RecvTimeoutError::Timeout) if kernel::now_ns() > before_ns => {}
-            Err(_) => {
-                // The stuck thread may hold the allocator's lock, and then even this error cannot be reported.
-                raw::kill_process_after(10);
-                return Err(Escape::new(format!(
-                    "a thread made no system call for {stall_timeout:?}: it may spin on memory, which no other thread \
-                     can change meanwhile"
-                )));
-            }
+            Err(_) => return Err(stalled(ended, stall_timeout)),
         }
     }
 }
 
-fn exit(exit: Exit) -> ! {
-    let me = raw::simulated().expect("a simulated thread exits");
-    raw::forwarding(|| Sys::enter(me).exit_process(exit))
+/// Returns the escape of a run whose time stands still, with the stack of the running thread if that can be had.
+fn stalled(ended: &Receiver<Result<(), Escape>>, stall_timeout: Duration) -> Escape {
+    // The stuck thread may hold the allocator's lock, and then even this error cannot be reported.
+    raw::kill_process_after(60);
+    let sampled = (0..SAMPLES).find_map(|attempt| {
+        raw::sample_running_thread(attempt > SAMPLES / 2);
+        ended.recv_timeout(Duration::from_millis(2)).ok()?.err()
+    });
+    let reason = format!(
+        "a thread made no system call for {stall_timeout:?}: it may spin on memory, which no other thread can change \
+         meanwhile"
+    );
+    match sampled {
+        Some(sampled) => Escape { reason, ..sampled },
+        None => Escape::new(reason),
+    }
 }
 
-/// A panic ends its process, as with `panic = "abort"`. Otherwise a runtime could swallow it.
-fn on_panic(panic: &PanicHookInfo<'_>) {
-    let place =
-        panic.location().map_or_else(String::new, |at| format!("; at {}:{}", at.file(), at.line()));
-    let message =
-        format!("{}{place}", panic.payload_as_str().unwrap_or("a panic without a message"));
-    let backtrace = raw::forwarding(Backtrace::force_capture);
-    match raw::simulated() {
-        Some(1..) => exit(Exit::Panicked(message, backtrace.into())),
-        _ => kernel::end(Err(Escape {
-            backtrace: Some(backtrace),
-            ..Escape::new(format!("the simulator panicked: {message}"))
-        })),
+fn check_before_end(host: Host) {
+    let checked = kernel::lock().check_before_end(Some(host));
+    if checked.is_err() {
+        kernel::end(checked);
+    }
+}
+
+fn in_kernel<T>(work: impl FnOnce(&mut Sys) -> T) -> T {
+    let me = raw::simulated().expect("only a simulated thread calls the world");
+    raw::forwarding(|| work(&mut Sys::enter(me)))
+}
+
+/// Returns the host of the calling thread. Returns `None` outside a world, and in its harness and its observer.
+pub fn current_host() -> Option<Host> {
+    matches!(raw::simulated(), Some(1..)).then(|| in_kernel(|sys| sys.host()))
+}
+
+/// Lets the harness's tasks run now if [`World::notify`] was called, so that a fault can start at this very place.
+/// Otherwise, and on a thread without a host, it does nothing.
+pub fn scheduling_point() {
+    if let Some(1..) = raw::simulated() {
+        in_kernel(Sys::scheduling_point);
     }
 }

@@ -7,12 +7,15 @@ use super::scheduler::Wakeup;
 use super::{Kernel, Outcome, Sys, directory, errno, escape, file, pipe, poll, tcp, udp};
 use crate::raw::Arg;
 
-/// The first simulated descriptor. Lower ones are real.
+/// The first simulated descriptor. Lower ones are real, except for the standard streams.
 pub(super) const FIRST: i32 = 1024;
 /// Maximum number of open descriptors, over all processes.
-const OPEN_MAX: usize = 65_536;
+pub(super) const OPEN_MAX: usize = 65_536;
 
 pub(super) type ObjectId = u64;
+
+/// The standard output and error of all processes.
+pub(super) const OUTPUT: ObjectId = 1;
 
 pub(super) struct Descriptor {
     object: ObjectId,
@@ -57,6 +60,35 @@ impl Object {
 }
 
 impl Kernel {
+    /// Opens descriptors 0 to 2. They look like `/dev/null`, but the output is captured.
+    pub(super) fn add_standard_streams(&mut self) {
+        let [output, input] =
+            [libc::O_WRONLY, libc::O_RDONLY].map(|flags| self.add_object(Kind::Null, 0, flags));
+        assert_eq!(output, OUTPUT);
+        for (fd, object) in [(0, input), (1, output), (2, output)] {
+            self.descriptors.insert(fd, Descriptor { object, owner: None });
+            self.objects.entry(object).and_modify(|object| object.references += 1);
+        }
+    }
+
+    fn add_object(&mut self, kind: Kind, process: ProcessId, flags: i32) -> ObjectId {
+        self.last_object += 1;
+        let id = self.last_object;
+        let object = Object {
+            kind,
+            process,
+            flags,
+            ready: 0,
+            watchers: Vec::new(),
+            timeouts_ns: [0; 2],
+            waker: Wakeup::Object(id).waker(),
+            references: 0,
+        };
+        self.objects.insert(id, object);
+        self.refresh(id);
+        id
+    }
+
     pub(super) fn get(&mut self, id: ObjectId) -> Outcome<&mut Object> {
         self.objects.get_mut(&id).map_or_else(|| errno(libc::EBADF), Ok)
     }
@@ -95,27 +127,32 @@ impl Kernel {
 impl Sys {
     /// Creates an object, and returns a descriptor for it.
     pub(super) fn add(&mut self, kind: Kind, flags: i32) -> Outcome {
-        if self.descriptors.len() >= OPEN_MAX {
-            return errno(libc::EMFILE);
-        }
-        self.last_object += 1;
-        let (id, process) = (self.last_object, self.process_id());
+        self.check_descriptor_limit()?;
+        let process = self.process_id();
         // Libraries keep these in statics: tokio a socket pair for signals, and others the entropy device.
         let owner = (!matches!(kind, Kind::Pipe(_) | Kind::Random | Kind::Null)).then_some(process);
-        let waker = Wakeup::Object(id).waker();
-        let object = Object {
-            kind,
-            process,
-            flags,
-            ready: 0,
-            watchers: Vec::new(),
-            timeouts_ns: [0; 2],
-            waker,
-            references: 0,
-        };
-        self.objects.insert(id, object);
-        self.refresh(id);
+        let id = self.add_object(kind, process, flags);
         self.describe(id, owner)
+    }
+
+    fn check_descriptor_limit(&self) -> Outcome<()> {
+        let process = self.process_id();
+        let is_own = |(fd, it): &(&i32, &Descriptor)| {
+            **fd < FIRST || it.owner.unwrap_or(self.objects[&it.object].process) == process
+        };
+        let limit = self
+            .process()
+            .attributes
+            .limits
+            .get(&libc::RLIMIT_NOFILE)
+            .map_or(OPEN_MAX, |[soft, _]| *soft as usize);
+        let open = self.descriptors.len();
+        if open >= OPEN_MAX
+            || open >= limit && self.descriptors.iter().filter(is_own).count() >= limit
+        {
+            return errno(libc::EMFILE);
+        }
+        Ok(())
     }
 
     fn describe(&mut self, object: ObjectId, owner: Option<ProcessId>) -> Outcome {
@@ -128,8 +165,10 @@ impl Sys {
 
     /// Returns the object that a descriptor of the calling process refers to.
     pub(super) fn object(&self, fd: i32) -> Outcome<ObjectId> {
+        let process = self.process_id();
+        let fd = self.processes[process].aliases.get(&fd).copied().unwrap_or(fd);
         match self.descriptors.get(&fd) {
-            Some(it) if it.owner.is_none_or(|owner| owner == self.process_id()) => Ok(it.object),
+            Some(it) if it.owner.is_none_or(|owner| owner == process) => Ok(it.object),
             Some(_) => escape(format!(
                 "descriptor {fd} belongs to another simulated process: a static shares it"
             )),
@@ -147,24 +186,31 @@ impl Sys {
 
     pub(super) fn close(&mut self, fd: i32) -> Outcome {
         let object = self.object(fd)?;
-        self.descriptors.remove(&fd);
-        self.release(object);
+        let aliases = &mut self.process_mut().aliases;
+        // A shared descriptor stays open for the other processes.
+        let own =
+            if fd < FIRST || aliases.contains_key(&fd) { aliases.insert(fd, -1) } else { Some(fd) };
+        if let Some(fd) = own {
+            self.descriptors.remove(&fd);
+            self.release(object);
+        }
         Ok(0)
     }
 
     pub(super) fn duplicate(&mut self, fd: i32) -> Outcome {
-        if self.descriptors.len() >= OPEN_MAX {
-            return errno(libc::EMFILE);
-        }
+        self.check_descriptor_limit()?;
+        self.unshare_pair(fd)?;
         let (object, owner) = (self.object(fd)?, self.process_id());
         self.describe(object, Some(owner))
     }
 
     pub(super) fn fcntl(&mut self, fd: i32, command: i32, argument: Arg) -> Outcome {
+        if matches!(command, libc::F_DUPFD | libc::F_DUPFD_CLOEXEC) {
+            return self.duplicate(fd);
+        }
         let id = self.object(fd)?;
         let flags = &mut self.get(id)?.flags;
         match command {
-            libc::F_DUPFD | libc::F_DUPFD_CLOEXEC => return self.duplicate(fd),
             libc::F_GETFD => return Ok(libc::FD_CLOEXEC as usize),
             libc::F_GETFL => return Ok(*flags as usize),
             libc::F_SETFL => {
@@ -186,9 +232,6 @@ impl Sys {
     }
 
     pub(super) fn ioctl(&mut self, fd: i32, request: Arg, argument: Arg) -> Outcome {
-        if matches!(fd, 1 | 2) {
-            return errno(libc::ENOTTY);
-        }
         let id = self.object(fd)?;
         let flags = &mut self.get(id)?.flags;
         match request.int() as libc::Ioctl {

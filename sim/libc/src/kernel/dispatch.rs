@@ -10,96 +10,121 @@ use std::ffi::c_long;
 use libc::{AT_FDCWD, AT_REMOVEDIR};
 
 use super::io::Buffers;
-use super::{Failure, Outcome, Sys, end, errno, escape};
+use super::{Failure, Outcome, Sys, end, errno, now_ns, unsupported};
 use crate::outcome::Escape;
 use crate::raw::{Arg, Call};
 
-/// Calls that are known not to be simulated, each with its name and the reason.
-const UNSUPPORTED: [(c_long, &str, &str); 12] = [
-    (libc::SYS_io_uring_setup, "io_uring_setup", "io_uring would use the real disk and network"),
-    (libc::SYS_io_uring_enter, "io_uring_enter", "io_uring would use the real disk and network"),
-    (libc::SYS_io_setup, "io_setup", "asynchronous I/O would use the real disk"),
-    (libc::SYS_clone, "clone", "a child process would run outside the simulation"),
-    (libc::SYS_execve, "execve", "another program would run outside the simulation"),
-    (libc::SYS_linkat, "linkat", "the simulated disk has no hard links"),
-    (libc::SYS_symlinkat, "symlinkat", "the simulated disk has no symbolic links"),
-    (libc::SYS_chdir, "chdir", "the working directory is fixed"),
-    (libc::SYS_pselect6, "pselect6", "use poll or epoll"),
-    (libc::SYS_timerfd_create, "timerfd_create", "use the timeout of poll or epoll"),
-    (libc::SYS_inotify_init1, "inotify_init1", "file notifications are not simulated"),
-    (libc::SYS_signalfd4, "signalfd4", "signals are not simulated"),
-];
-
 /// Serves a system call of `thread`. Returns its result, or a negated errno.
 pub(super) fn call(thread: Option<usize>, call: Call) -> isize {
-    let backtrace = || Some(Backtrace::force_capture());
     let Some(thread) = thread else {
         let reason = "a thread that `pthread_create` did not start runs outside the simulation";
-        end(Err(Escape { backtrace: backtrace(), ..Escape::new(reason) }));
+        let reason = unsupported::with_name(call.number, reason);
+        end(Err(Escape { backtrace: Some(Backtrace::force_capture()), ..Escape::new(reason) }));
     };
-    let mut sys = Sys::enter(thread);
-    match sys.serve(call) {
-        Ok(result) => result as isize,
-        Err(Failure::Errno(errno)) => -errno as isize,
-        Err(Failure::Escape(reason)) => {
-            let host = Some(sys.host());
-            drop(sys);
-            end(Err(Escape { reason, host, backtrace: backtrace() }))
-        }
+    let (mut sys, mut is_repeated) = (Sys::enter(thread), false);
+    loop {
+        sys.begin_call(call.number);
+        sys.track_panic(call);
+        let result = match sys.serve(call) {
+            Ok(result) => result as isize,
+            // The connection was established while the handler ran.
+            Err(Failure::Errno(libc::EISCONN)) if is_repeated => 0,
+            Err(Failure::Errno(errno)) => -errno as isize,
+            Err(Failure::Escape(reason)) => {
+                sys.end_with_escape(unsupported::with_name(call.number, &reason))
+            }
+            Err(Failure::Restart) if sys.deliver_signals() => {
+                is_repeated = true;
+                continue;
+            }
+            Err(Failure::Restart) => -libc::EINTR as isize,
+        };
+        sys.deliver_signals();
+        return result;
     }
 }
 
 impl Sys {
+    pub(super) fn begin_call(&mut self, number: c_long) {
+        let thread = self.thread();
+        (thread.call, thread.call_ns) = (number, now_ns());
+        if !std::thread::panicking() {
+            thread.panic = None;
+        }
+    }
+
     fn serve(&mut self, call: Call) -> Outcome {
-        let [a, b, c, ..] = call.args;
-        // These calls take no time and preempt nothing, so logging does not change a run.
-        match call.number {
-            libc::SYS_clock_gettime => return self.clock_gettime(a, b),
-            libc::SYS_gettimeofday => return self.gettimeofday(a),
-            libc::SYS_write if matches!(a.int(), 1 | 2) => return self.print(&Buffers::one(b, c)),
-            libc::SYS_writev if matches!(a.int(), 1 | 2) => {
-                return self.print(&Buffers::many(b, c)?);
+        let outcome = if let Some(outcome) = self.free(call) {
+            self.is_free = true;
+            outcome
+        } else {
+            let outcome = self
+                .threads_and_polls(call)
+                .or_else(|| self.files(call))
+                .or_else(|| self.sockets(call));
+            outcome
+                .or_else(|| self.legacy(call))
+                .unwrap_or_else(|| unsupported::reject(call.number))
+        };
+        match outcome {
+            Err(Failure::Escape(_)) => return outcome,
+            Err(Failure::Errno(libc::EPIPE)) if raises_sigpipe(call) => {
+                self.raise(Some(self.me), libc::SIGPIPE)?;
             }
-            // Libraries make these calls under their global locks, which a killed thread would never release.
-            libc::SYS_close => return self.close(a.int()),
-            libc::SYS_fcntl => return self.fcntl(a.int(), b.int(), c),
-            libc::SYS_ioctl => return self.ioctl(a.int(), b, c),
             _ => {}
         }
-        if let Some(outcome) = self.machine(call).or_else(|| self.metadata(call)) {
-            return outcome;
-        }
-        let outcome = self
-            .threads_and_polls(call)
-            .or_else(|| self.files(call))
-            .or_else(|| self.sockets(call));
-        let outcome =
-            outcome.or_else(|| self.legacy(call)).unwrap_or_else(|| unsupported(call.number));
-        if !matches!(outcome, Err(Failure::Escape(_))) {
+        if self.is_free {
+            self.count_free_call();
+        } else {
             self.account();
         }
         outcome
     }
 
+    /// Serves the calls that take no time and preempt nothing.
+    fn free(&mut self, call: Call) -> Option<Outcome> {
+        let [a, b, c, ..] = call.args;
+        Some(match call.number {
+            // Logging must not change a run.
+            libc::SYS_clock_gettime => self.clock_gettime(a, b),
+            libc::SYS_gettimeofday => self.gettimeofday(a),
+            // Libraries make these calls under their global locks, which a killed thread would never release.
+            libc::SYS_close => self.close(a.int()),
+            libc::SYS_fcntl => self.fcntl(a.int(), b.int(), c),
+            libc::SYS_ioctl => self.ioctl(a.int(), b, c),
+            _ => {
+                return self
+                    .machine(call)
+                    .or_else(|| self.metadata(call))
+                    .or_else(|| self.signals(call))
+                    .or_else(|| self.attributes(call));
+            }
+        })
+    }
+
     fn threads_and_polls(&mut self, call: Call) -> Option<Outcome> {
-        let [a, b, c, d, ..] = call.args;
+        let [a, b, c, d, e, _] = call.args;
         Some(match call.number {
             libc::SYS_futex => self.futex(call.args),
             libc::SYS_sched_yield => Ok(self.spin()),
-            libc::SYS_nanosleep => self.clock_nanosleep(Arg::NULL, Arg::NULL, a),
-            libc::SYS_clock_nanosleep => self.clock_nanosleep(a, b, c),
-            libc::SYS_exit => self.exit_thread(),
+            libc::SYS_nanosleep => self.clock_nanosleep(Arg::NULL, Arg::NULL, a, b),
+            libc::SYS_clock_nanosleep => self.clock_nanosleep(a, b, c, d),
+            libc::SYS_exit => self.exit_thread(a.int()),
             libc::SYS_exit_group => self.exit(a.int()),
-            libc::SYS_ppoll if [a, b, c] == [Arg::NULL; 3] => self.pause(),
+            libc::SYS_ppoll if [a, b, c, d] == [Arg::NULL; 4] => self.pause(),
+            libc::SYS_rt_sigsuspend => self.mask_during_call(a).and_then(Sys::pause),
+            libc::SYS_rt_sigtimedwait => self.sigtimedwait(a, b, c),
             libc::SYS_epoll_create1 => self.epoll_create(),
             libc::SYS_epoll_ctl => self.epoll_ctl(a.int(), b.int(), c.int(), d),
-            libc::SYS_epoll_pwait => self.epoll_wait(a.int(), b, c.int(), self.after_ms(d.int())),
-            libc::SYS_epoll_pwait2 => {
-                self.after_timespec(d).and_then(|until| self.epoll_wait(a.int(), b, c.int(), until))
-            }
-            libc::SYS_ppoll => {
-                self.after_timespec(c).and_then(|until| self.poll(a, b.size(), until))
-            }
+            libc::SYS_epoll_pwait => self
+                .mask_during_call(e)
+                .and_then(|sys| sys.epoll_wait(a.int(), b, c.int(), sys.after_ms(d.int()))),
+            libc::SYS_epoll_pwait2 => self
+                .after_timespec(d)
+                .and_then(|until| self.mask_during_call(e)?.epoll_wait(a.int(), b, c.int(), until)),
+            libc::SYS_ppoll => self
+                .after_timespec(c)
+                .and_then(|until| self.mask_during_call(d)?.poll(a, b.size(), until)),
             libc::SYS_eventfd2 => self.eventfd(a.int(), b.int()),
             libc::SYS_pipe2 => self.pipe(a, b.int()),
             libc::SYS_socketpair => self.pipe(d, b.int()),
@@ -122,6 +147,9 @@ impl Sys {
             libc::SYS_getcwd => super::path::getcwd(a, b.size()),
             libc::SYS_lseek => self.lseek(a.int(), b.size() as i64, c.int()),
             libc::SYS_flock => self.flock(a.int(), b.int()),
+            libc::SYS_fchmod | libc::SYS_fchown | libc::SYS_readahead => {
+                self.object(a.int()).map(|_| 0)
+            }
             libc::SYS_fadvise64 => self.fadvise(a.int(), d.int()),
             _ => return None,
         })
@@ -210,10 +238,7 @@ impl Sys {
             libc::SYS_poll => self.poll(a, b.size(), self.after_ms(c.int())),
             libc::SYS_epoll_create => self.epoll_create(),
             libc::SYS_epoll_wait => self.epoll_wait(a.int(), b, c.int(), self.after_ms(d.int())),
-            libc::SYS_link => unsupported(libc::SYS_linkat),
-            libc::SYS_symlink => unsupported(libc::SYS_symlinkat),
-            libc::SYS_select => unsupported(libc::SYS_pselect6),
-            libc::SYS_fork | libc::SYS_vfork => unsupported(libc::SYS_clone),
+
             _ => return None,
         })
     }
@@ -224,9 +249,11 @@ impl Sys {
     }
 }
 
-fn unsupported(number: c_long) -> Outcome {
-    escape(match UNSUPPORTED.iter().find(|(known, ..)| *known == number) {
-        Some((_, name, reason)) => format!("{name} is not simulated: {reason}"),
-        None => format!("system call {number} is not simulated"),
-    })
+/// Returns whether a call that fails with EPIPE also raises SIGPIPE.
+fn raises_sigpipe(Call { number, args: [_, _, c, d, ..] }: Call) -> bool {
+    match number {
+        libc::SYS_sendto | libc::SYS_sendmmsg => d.int() & libc::MSG_NOSIGNAL == 0,
+        libc::SYS_sendmsg => c.int() & libc::MSG_NOSIGNAL == 0,
+        _ => true,
+    }
 }

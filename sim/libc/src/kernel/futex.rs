@@ -13,6 +13,10 @@ impl Sys {
         let is_wall = operation.int() & libc::FUTEX_CLOCK_REALTIME != 0;
         let timeout_ns = (timeout != Arg::NULL).then_some(timeout);
         let (mask, deadline) = match operation.int() & libc::FUTEX_CMD_MASK {
+            _ if !address.size().is_multiple_of(4) => return errno(libc::EINVAL),
+            libc::FUTEX_WAIT_BITSET | libc::FUTEX_WAKE_BITSET if mask.int() == 0 => {
+                return errno(libc::EINVAL);
+            }
             libc::FUTEX_WAKE => return Ok(self.wake_futex(address, u32::MAX, value.int())),
             libc::FUTEX_WAKE_BITSET => {
                 return Ok(self.wake_futex(address, mask.int() as u32, value.int()));
@@ -29,8 +33,10 @@ impl Sys {
         if address.read::<i32>()? != value.int() {
             return errno(libc::EAGAIN);
         }
-        let is_woken =
-            self.wait(Wait::Futex(address.size(), mask), deadline.unwrap_or(Deadline::Never));
+        let is_woken = self.wait_or_restart(
+            Wait::Futex(address.size(), mask),
+            deadline.unwrap_or(Deadline::Never),
+        )?;
         if is_woken { Ok(0) } else { errno(libc::ETIMEDOUT) }
     }
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::descriptor::{Kind, ObjectId};
+use super::descriptor::{Kind, OUTPUT, ObjectId};
 use super::poll::READABLE;
 use super::scheduler::{Deadline, Wait};
 use super::{Failure, Outcome, Sys, errno, now_ns};
@@ -79,7 +79,11 @@ impl Sys {
     }
 
     pub(super) fn write(&mut self, fd: i32, buffers: &Buffers, offset: Option<u64>) -> Outcome {
-        let id = self.object(fd)?;
+        let id = match self.object(fd) {
+            Ok(OUTPUT) => return self.print(buffers),
+            Err(_) if self.wakes_ended_listener(fd, buffers.len()) => return Ok(buffers.len()),
+            id => id?,
+        };
         match (&self.get(id)?.kind, offset) {
             (Kind::File(_), _) => self.write_file(id, buffers.gather()?, offset),
             (Kind::Directory(_), _) => errno(libc::EBADF),
@@ -112,17 +116,22 @@ impl Sys {
             }
             self.refresh(id);
             let would_block = matches!(outcome, Err(Failure::Errno(libc::EAGAIN)));
-            if !(would_block && blocks && self.wait(Wait::Object(id), deadline)) {
+            if !(would_block && blocks && self.wait_or_restart(Wait::Object(id), deadline)?) {
                 return outcome;
             }
         }
     }
 
-    /// Captures a write to standard output or error.
-    pub(super) fn print(&mut self, buffers: &Buffers) -> Outcome {
-        let text = String::from_utf8_lossy(&buffers.gather()?).into_owned();
+    /// Captures a write to standard output or error. It takes no time, so that logging does not change a run.
+    fn print(&mut self, buffers: &Buffers) -> Outcome {
+        self.add_to_log(String::from_utf8_lossy(&buffers.gather()?).into_owned());
+        self.thread().free_calls = 0;
+        self.is_free = true;
+        Ok(buffers.len())
+    }
+
+    pub(super) fn add_to_log(&mut self, text: String) {
         let line = LogLine { at_ns: now_ns(), host: self.host(), text };
-        self.thread().clock_reads = 0;
         let size = |line: &LogLine| line.text.len() + size_of::<LogLine>();
         self.log_bytes += size(&line);
         self.log.push(line);
@@ -130,6 +139,5 @@ impl Sys {
             let half = self.log.len().div_ceil(2);
             self.log_bytes -= self.log.drain(..half).map(|line| size(&line)).sum::<usize>();
         }
-        Ok(buffers.len())
     }
 }

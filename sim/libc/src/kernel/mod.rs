@@ -4,30 +4,40 @@
 //! |---|---|
 //! | `scheduler` | decides which thread runs next, and advances time |
 //! | `process`, `futex` | the start and end of threads and processes, and their locks |
-//! | `dispatch` | routes each system call, and rejects the others |
+//! | `panic`, `inspect` | panics and crashes, and the stacks of threads |
+//! | `signal`, `shared_statics` | signals, and their limits while processes share statics |
+//! | `dispatch`, `unsupported` | route each system call, and reject the others |
+//! | `attributes` | limits, names, priorities and affinities |
 //! | `machine`, `time` | what a process can learn about its machine: ids, entropy and clocks |
 //! | `descriptor`, `io`, `poll` | descriptors, the calls that work on all of them, and readiness |
 //! | `path`, `directory`, `file`, `mapping` | the file system |
 //! | `socket`, `tcp`, `udp`, `pipe` | communication |
 
+mod attributes;
 mod descriptor;
 mod directory;
 mod dispatch;
 mod file;
 mod futex;
+mod inspect;
 mod io;
 mod machine;
 mod mapping;
+mod panic;
 mod path;
 mod pipe;
 mod poll;
 mod process;
 mod scheduler;
+mod shared_statics;
+mod signal;
 mod socket;
 mod tcp;
 mod time;
 mod udp;
+mod unsupported;
 
+use std::backtrace::Backtrace;
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -43,9 +53,12 @@ use mettle_world::trace::Trace;
 use crate::config::Config;
 use crate::outcome::{Escape, Event, Exit, LogLine, Totals};
 use crate::raw::{self, Handlers};
+use crate::stack::ThreadStack;
 use descriptor::{Descriptor, Object, ObjectId};
 pub use machine::CPUS;
+pub(crate) use panic::on_panic;
 pub use path::DATA_DIR;
+pub(crate) use process::exit_statuses;
 use process::{Process, ProcessId, Thread, ThreadId};
 pub(crate) use scheduler::wake_harness;
 
@@ -63,6 +76,12 @@ pub(crate) const HANDLERS: Handlers = Handlers {
     create: |thread, start| Sys::enter(thread).create_thread(start),
     join: |thread, handle| Sys::enter(thread).join(handle),
     resolve: socket::resolve,
+    started: |thread| Sys::enter(thread).start_thread(),
+    id_of: |handle| lock().thread_with(handle).map(|id| process::FIRST_ID + id),
+    may_unwind: panic::may_unwind,
+    panicked: panic::panicked,
+    crashed: panic::crashed,
+    sampled: inspect::sampled,
 };
 
 /// Is told of each event and exit at once. It runs inside the kernel, and so must not call the world.
@@ -78,8 +97,13 @@ pub(crate) struct Kernel {
     pub(crate) log: Vec<LogLine>,
     pub(crate) totals: Totals,
     log_bytes: usize,
-    /// Whether any process has called `exit`.
-    has_exited: bool,
+    pub(crate) unwinds_panics: bool,
+    pub(crate) caught_panics: u64,
+    /// Whether a signal was ever sent, or masked for a call. Until then, no call looks for one.
+    uses_signals: bool,
+    shared: shared_statics::SharedStatics,
+    /// The stacks so far, while the harness collects them.
+    stacks: Option<Vec<ThreadStack>>,
     readable: Vec<String>,
     schedule: TimeKeyedRng,
     processes: Vec<Process>,
@@ -120,7 +144,11 @@ pub(crate) fn create(config: Config) -> Option<mpsc::Receiver<Result<(), Escape>
         log: Vec::new(),
         totals: Totals::default(),
         log_bytes: 0,
-        has_exited: false,
+        unwinds_panics: false,
+        caught_panics: 0,
+        uses_signals: false,
+        shared: shared_statics::SharedStatics::default(),
+        stacks: None,
         readable: readable.iter().map(|path| path::normal(&path.to_string_lossy())).collect(),
         schedule: streams.dice("schedule", 0, 0),
         processes: Vec::new(),
@@ -135,6 +163,7 @@ pub(crate) fn create(config: Config) -> Option<mpsc::Receiver<Result<(), Escape>
         mirrors: mapping::Mirrors::new(),
     };
     kernel.add_harness();
+    kernel.add_standard_streams();
     KERNEL.set(Mutex::new(kernel)).ok()?;
     Some(ended)
 }
@@ -155,6 +184,8 @@ pub(crate) fn end(result: Result<(), Escape>) -> ! {
 /// Why a system call has no result.
 enum Failure {
     Errno(i32),
+    /// A signal has interrupted the call. It is repeated if the handler has SA_RESTART, and otherwise gives EINTR.
+    Restart,
     /// The call cannot be simulated. The text says why.
     Escape(String),
 }
@@ -195,11 +226,13 @@ fn escape<T>(reason: impl Into<String>) -> Outcome<T> {
 pub(crate) struct Sys {
     kernel: Option<MutexGuard<'static, Kernel>>,
     me: ThreadId,
+    /// Whether the current call takes no time and preempts nothing.
+    is_free: bool,
 }
 
 impl Sys {
     pub(crate) fn enter(me: ThreadId) -> Sys {
-        Sys { kernel: Some(lock()), me }
+        Sys { kernel: Some(lock()), me, is_free: false }
     }
 
     fn thread(&mut self) -> &mut Thread {
@@ -215,7 +248,19 @@ impl Sys {
         &self.processes[self.process_id()]
     }
 
-    fn host(&self) -> Host {
+    fn process_mut(&mut self) -> &mut Process {
+        let id = self.process_id();
+        &mut self.processes[id]
+    }
+
+    fn end_with_escape(&mut self, reason: String) -> ! {
+        self.finish_fatal_panic();
+        let host = Some(self.host());
+        self.kernel = None;
+        end(Err(Escape { reason, host, backtrace: Some(Backtrace::force_capture()) }))
+    }
+
+    pub(crate) fn host(&self) -> Host {
         self.process().socket_owner.host
     }
 

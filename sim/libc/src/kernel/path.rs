@@ -12,8 +12,17 @@ use crate::raw::{Arg, zeroed};
 pub const DATA_DIR: &str = "/data";
 
 /// Paths that describe the real machine. They do not exist in the simulation, and libraries then use their defaults.
-const HIDDEN: [&str; 6] =
-    ["/proc", "/sys", "/etc", "/usr/share/zoneinfo", "/usr/share/locale", "/usr/lib/locale"];
+const HIDDEN: [&str; 7] = [
+    "/proc",
+    "/sys",
+    "/etc",
+    "/usr/share/zoneinfo",
+    "/usr/share/locale",
+    "/usr/lib/locale",
+    "/usr/lib/debug",
+];
+/// The libraries whose symbols a program reads to print a backtrace. They are hidden too.
+const LIBRARIES: [&str; 3] = ["/libc.so.6", "/libgcc_s.so.1", "/libstdc++.so.6"];
 
 const BLOCK_BYTES: u64 = 4096;
 /// The capacity that every disk reports, in blocks.
@@ -61,6 +70,11 @@ fn within<'p>(path: &'p str, directory: &str) -> Option<&'p str> {
     if rest.is_empty() { Some(rest) } else { rest.strip_prefix('/') }
 }
 
+fn is_hidden(path: &str) -> bool {
+    HIDDEN.iter().any(|hidden| within(path, hidden).is_some())
+        || LIBRARIES.iter().any(|name| path.ends_with(name))
+}
+
 pub(super) fn getcwd(buffer: Arg, len: usize) -> Outcome {
     if len <= DATA_DIR.len() {
         return errno(libc::ERANGE);
@@ -73,7 +87,11 @@ impl Sys {
     /// Resolves the path argument of `call`, which is relative to the descriptor `directory`.
     pub(super) fn place(&mut self, call: &str, directory: i32, path: Arg) -> Outcome<Place> {
         let path = match path.string()? {
-            path if path.is_empty() => return errno(libc::ENOENT),
+            path if path.is_empty() => {
+                // A backtrace tries this path if /proc does not name the program.
+                self.is_free = true;
+                return errno(libc::ENOENT);
+            }
             path if path.starts_with('/') => normal(&path),
             path if directory == libc::AT_FDCWD => normal(&format!("{DATA_DIR}/{path}")),
             path => match self.kind(directory)? {
@@ -94,7 +112,11 @@ impl Sys {
             ("", _) => Ok(Place::Root),
             ("/dev/null", _) => Ok(Place::Null),
             ("/dev/urandom" | "/dev/random", _) => Ok(Place::Random),
-            _ if HIDDEN.iter().any(|hidden| within(&path, hidden).is_some()) => errno(libc::ENOENT),
+            _ if is_hidden(&path) => {
+                // A thread that prints a backtrace holds a lock that the simulator needs for its own.
+                self.is_free = true;
+                errno(libc::ENOENT)
+            }
             _ => escape(format!(
                 "{call}: {path} is a real file: use a path in {DATA_DIR}, or allow the test to read this one"
             )),
@@ -132,9 +154,6 @@ impl Sys {
     }
 
     fn metadata_of(&mut self, fd: i32) -> Outcome<Metadata> {
-        if matches!(fd, 1 | 2) {
-            return Ok(DEVICE);
-        }
         match self.kind(fd)? {
             Kind::File(file) => {
                 let content = file.content.clone();

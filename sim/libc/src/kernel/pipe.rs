@@ -39,6 +39,10 @@ impl Kernel {
         }
     }
 
+    pub(super) fn pipe_peer(&mut self, id: ObjectId) -> Option<ObjectId> {
+        self.pipe_end(id).map(|end| end.peer)
+    }
+
     pub(super) fn pipe_ready(&self, end: &End) -> u32 {
         let peer = self.objects.get(&end.peer).map(|peer| &peer.kind);
         let is_full = matches!(peer, Some(Kind::Pipe(peer)) if peer.unread.len() >= CAPACITY);
@@ -52,7 +56,7 @@ impl Kernel {
     }
 
     pub(super) fn shut_pipe(&mut self, id: ObjectId) {
-        if let Some(peer) = self.pipe_end(id).map(|end| end.peer) {
+        if let Some(peer) = self.pipe_peer(id) {
             self.end_input(peer);
         }
     }
@@ -76,7 +80,7 @@ impl Kernel {
     }
 
     pub(super) fn write_pipe(&mut self, id: ObjectId, bytes: &[u8]) -> Outcome {
-        let Some(peer) = self.pipe_end(id).map(|end| end.peer) else { return errno(libc::EBADF) };
+        let Some(peer) = self.pipe_peer(id) else { return errno(libc::EBADF) };
         let Some(end) = self.pipe_end(peer).filter(|end| !end.has_ended) else {
             return errno(libc::EPIPE);
         };
@@ -129,12 +133,16 @@ impl Sys {
 
     /// Creates a pipe or a socket pair. Both are byte streams in both directions.
     pub(super) fn pipe(&mut self, descriptors: Arg, flags: i32) -> Outcome {
+        descriptors.write(self.add_pair(flags)?)?;
+        Ok(0)
+    }
+
+    pub(super) fn add_pair(&mut self, flags: i32) -> Outcome<[i32; 2]> {
         let first = self.last_object + 1;
         let mut add = |peer| {
             let end = End { peer, unread: VecDeque::new(), has_ended: false };
             self.add(Kind::Pipe(end), libc::O_RDWR | flags & libc::O_NONBLOCK).map(|fd| fd as i32)
         };
-        descriptors.write([add(first + 1)?, add(first)?])?;
-        Ok(0)
+        Ok([add(first + 1)?, add(first)?])
     }
 }

@@ -162,7 +162,7 @@ impl Sys {
             for (index, event) in events.iter().enumerate() {
                 array.at::<libc::epoll_event>(index).write(*event)?;
             }
-            if !events.is_empty() || !self.wait(Wait::Object(id), deadline) {
+            if !events.is_empty() || !self.wait_or_interrupt(Wait::Object(id), deadline)? {
                 return Ok(events.len());
             }
         }
@@ -180,7 +180,7 @@ impl Sys {
                 reported += usize::from(revents != 0);
                 slot.write(libc::pollfd { revents, ..entry })?;
             }
-            if reported > 0 || !self.wait(Wait::AnyObject, deadline) {
+            if reported > 0 || !self.wait_or_interrupt(Wait::AnyObject, deadline)? {
                 return Ok(reported);
             }
         }

@@ -160,6 +160,7 @@ impl Kernel {
 impl Sys {
     /// Lets other threads run until `wait` is over. Returns false if the deadline came first.
     pub(super) fn wait(&mut self, wait: Wait, deadline: Deadline) -> bool {
+        self.finish_fatal_panic();
         let due_ns = match deadline {
             Deadline::Never => u64::MAX,
             Deadline::At(at_ns) => at_ns,
@@ -167,22 +168,44 @@ impl Sys {
         };
         let thread = self.thread();
         (thread.wait, thread.deadline, thread.due_ns) = (wait, deadline, due_ns);
-        let own = thread.baton;
+
         let next = self.choose();
         if next != self.me {
             let other = self.switch_to(next);
-            self.kernel = None;
-            other.pass();
-            own.wait();
-            self.kernel = Some(lock());
+            self.hand_over(other);
+            self.supply_stacks();
         }
-        // Until a thread is really gone, libc may or may not reuse its stack, and addresses would differ between runs.
-        for ended in std::mem::take(&mut self.ending) {
-            while raw::is_alive(ended) {}
-        }
+        self.resume();
         let thread = self.thread();
         thread.deadline = Deadline::Never;
         std::mem::replace(&mut thread.wait, Wait::Nothing) == Wait::Nothing
+    }
+
+    /// Lets the owner of `other` run, and returns when this thread is given its turn again.
+    pub(super) fn hand_over(&mut self, other: &raw::Baton) {
+        let own = self.thread().baton;
+        self.kernel = None;
+        other.pass();
+        own.wait();
+        raw::set_running();
+        self.kernel = Some(lock());
+    }
+
+    /// Prepares a thread that was chosen to run.
+    pub(super) fn resume(&mut self) {
+        // Until a thread is really gone, libc may or may not reuse its stack, and addresses would differ between runs.
+        while let Some(ended) = self.ending.pop() {
+            while raw::is_alive(ended) {}
+        }
+        self.obey_fatal_signal();
+    }
+
+    pub(crate) fn scheduling_point(&mut self) {
+        if HARNESS_HAS_WORK.load(Ordering::Relaxed) && !self.has_fatal_panic() {
+            self.begin_call(libc::SYS_sched_yield);
+            self.wait(Wait::Nothing, Deadline::Never);
+            self.deliver_signals();
+        }
     }
 
     /// Blocks the harness until `at_ns`, or until it has work.
@@ -194,8 +217,12 @@ impl Sys {
     /// Charges the thread for a system call. Then lets the harness run if it has work, and sometimes another thread.
     pub(super) fn account(&mut self) {
         self.totals.calls += 1;
-        self.thread().clock_reads = 0;
+        let thread = self.thread();
+        (thread.free_calls, thread.cpu_ns) = (0, thread.cpu_ns + CALL_NS);
         spend(CALL_NS);
+        if self.has_fatal_panic() {
+            return;
+        }
         let now_ns = now_ns();
         let is_urgent =
             HARNESS_HAS_WORK.load(Ordering::Relaxed) || self.threads[&HARNESS].can_run(now_ns);

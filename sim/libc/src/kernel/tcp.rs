@@ -304,9 +304,11 @@ impl Sys {
     }
 
     pub(super) fn connect_tcp(&mut self, id: ObjectId, to: (Host, u16)) -> Outcome {
+        let blocks = self.get(id)?.blocks();
         self.tcp(id, |socket, net, _, _| {
             match socket.state {
                 State::New => {}
+                State::Connecting(_) if blocks => return Ok(()),
                 State::Connecting(_) => return errno(libc::EALREADY),
                 _ => return errno(libc::EISCONN),
             }

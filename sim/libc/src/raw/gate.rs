@@ -173,3 +173,34 @@ pub(crate) fn memory_file() -> std::io::Result<std::fs::File> {
         }
     }
 }
+
+/// Maps zeroed memory outside the heap, for the rest of the process. Only the pages that are used cost anything.
+pub(crate) fn reserve(len: usize) -> std::io::Result<&'static mut [u8]> {
+    let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_NORESERVE;
+    // SAFETY: a new mapping has no other owner, and is never unmapped.
+    unsafe {
+        match libc::mmap(
+            std::ptr::null_mut(),
+            len,
+            libc::PROT_READ | libc::PROT_WRITE,
+            flags,
+            -1,
+            0,
+        ) {
+            libc::MAP_FAILED => Err(std::io::Error::last_os_error()),
+            start => Ok(std::slice::from_raw_parts_mut(start.cast(), len)),
+        }
+    }
+}
+
+/// Returns whether a real descriptor is an end of a non-blocking socket pair.
+pub(crate) fn is_nonblocking_pair(fd: i32) -> bool {
+    // Only the peer of a pair has an address that consists of the family alone.
+    let (mut family, mut len) = (0u16, 2);
+    // SAFETY: the kernel writes at most `len` bytes, and neither call changes the descriptor.
+    unsafe {
+        libc::getpeername(fd, (&raw mut family).cast(), &raw mut len) == 0
+            && (i32::from(family), len) == (libc::AF_UNIX, 2)
+            && libc::fcntl(fd, libc::F_GETFL) & libc::O_NONBLOCK != 0
+    }
+}

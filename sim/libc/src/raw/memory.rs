@@ -2,7 +2,8 @@
 //!
 //! **Safety.** Only `Call::new` and the pointers within such memory yield an [`Arg`]. The caller of a system call
 //! promises that its pointers are valid for what that call does, until it returns. The simulated kernel uses each
-//! argument as Linux would, and keeps none beyond the call. Unlike Linux, it detects only null among invalid pointers.
+//! argument as Linux would, and keeps only signal handlers beyond the call. Unlike Linux, it detects only null among
+//! invalid pointers.
 
 use std::ffi::{CStr, c_long};
 use std::io;
@@ -40,6 +41,7 @@ macro_rules! plain {
     ($($type:ty),*) => { $(unsafe impl Plain for $type {})* };
 }
 plain!(u8, u16, i32, u32, i64, u64, [i32; 2], [u64; 2], Arg, [Arg; 2], [Arg; 7]);
+plain!([i32; 32], [u64; 4], [Arg; 4]);
 plain!(
     libc::timespec,
     libc::timeval,
@@ -67,10 +69,11 @@ pub(crate) fn zeroed<T: Plain>() -> T {
 /// One argument: a number or a pointer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(transparent)]
-pub(crate) struct Arg(usize);
+pub(crate) struct Arg(pub(super) usize);
 
 impl Arg {
     pub(crate) const NULL: Arg = Arg(0);
+    pub(crate) const SIG_IGN: Arg = Arg(libc::SIG_IGN);
 
     pub(crate) fn int(self) -> i32 {
         self.0 as i32

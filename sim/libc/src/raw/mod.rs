@@ -9,19 +9,29 @@
 //! allocator. The filter therefore passes the calls that an allocator makes.
 #![allow(unsafe_code, reason = "this module exists to contain it")]
 
+mod fault;
 mod filter;
 mod gate;
+mod image;
 mod memory;
+mod signal;
+mod stack;
 mod symbols;
 mod trap;
+mod unwind;
 
 use std::cell::Cell;
 
+pub(crate) use fault::{CRASHES, sample_running_thread, set_running};
 pub(crate) use gate::{
-    Baton, die, forward, is_alive, kill_process_after, memory_file, real_thread_id,
+    Baton, die, forward, is_alive, is_nonblocking_pair, kill_process_after, memory_file,
+    real_thread_id, reserve,
 };
 pub use gate::{exit_now, fix_addresses};
+pub(crate) use image::Changes;
 pub(crate) use memory::{Arg, Call, zeroed};
+pub(crate) use signal::{SignalInfo, real_handler, run_handler};
+pub(crate) use unwind::is_called_from;
 
 thread_local! {
     // Neither has a destructor, so both are valid during the last system call of a thread.
@@ -33,16 +43,29 @@ thread_local! {
 pub(crate) struct Handlers {
     /// Serves a system call. Returns its result, or a negated errno.
     pub(crate) call: fn(thread: Option<usize>, call: Call) -> isize,
-    /// Registers a new thread. `start` creates it, and returns its `pthread_t`.
+    /// Registers a new thread. `start` creates it.
     pub(crate) create: fn(thread: usize, start: &mut Start<'_>) -> Result<(), i32>,
     /// Waits until the thread with this `pthread_t` has ended.
     pub(crate) join: fn(thread: usize, handle: libc::pthread_t),
     /// Returns the numeric address for a host name, or for an address.
     pub(crate) resolve: fn(name: &str) -> Option<String>,
+    /// Called when a new thread first runs.
+    pub(crate) started: fn(thread: usize),
+    /// Returns the `gettid` of the thread with this `pthread_t`, unless it has ended.
+    pub(crate) id_of: fn(handle: libc::pthread_t) -> Option<usize>,
+    /// Returns whether the caller's panic may unwind.
+    pub(crate) may_unwind: fn(is_caught: bool) -> bool,
+    /// Ends the caller's process after a panic.
+    pub(crate) panicked: fn(message: Option<&str>) -> !,
+    /// Ends the caller's process after a crash.
+    pub(crate) crashed: fn(cause: &str) -> !,
+    /// Ends the run with the stack of a thread that spins.
+    pub(crate) sampled: fn(thread: usize) -> !,
 }
 
-/// Creates a real thread with the given id, which waits for its baton.
-pub(crate) type Start<'a> = dyn FnMut(usize, &'static Baton) -> Result<libc::pthread_t, i32> + 'a;
+/// Creates a real thread with the given id, which waits for its baton. Returns its handle and its real id.
+pub(crate) type Start<'a> =
+    dyn FnMut(usize, &'static Baton) -> Result<(libc::pthread_t, usize), i32> + 'a;
 
 static HANDLERS: std::sync::OnceLock<Handlers> = std::sync::OnceLock::new();
 
@@ -56,6 +79,8 @@ pub(crate) fn enter(handlers: Handlers) -> std::io::Result<()> {
     symbols::keep();
     gate::prepare();
     trap::install()?;
+    fault::install()?;
+    set_running();
     THREAD.set(Some(0));
     filter::install().inspect_err(|_| THREAD.set(None))
 }

@@ -13,11 +13,16 @@ use std::sync::atomic::{AtomicPtr, Ordering};
 
 use libc::{addrinfo, pthread_attr_t, pthread_t};
 
-use super::{Baton, Call, THREAD, forwarding, handlers, simulated, trap};
+use super::{
+    Baton, Call, THREAD, fault, forwarding, handlers, image, simulated, stack, trap, unwind,
+};
 
 /// Makes the linker keep this module's symbols.
 pub(super) fn keep() {
-    std::hint::black_box(pthread_create as *const ());
+    std::hint::black_box([
+        pthread_create as *const (),
+        unwind::_Unwind_RaiseException as *const (),
+    ]);
 }
 
 /// Returns libc's function of this name, which must have the type of the replacement.
@@ -97,12 +102,27 @@ unsafe extern "C" fn getrandom(bytes: *mut c_void, len: usize, flags: c_uint) ->
     // SAFETY: see the module's comment.
     unsafe {
         match simulated() {
-            Some(_) => call(libc::SYS_getrandom, [bytes as usize, len]),
+            Some(_) => call(libc::SYS_getrandom, [bytes as usize, len, flags as usize]),
             None => {
                 real!(c"getrandom" as fn(*mut c_void, usize, c_uint) -> isize)(bytes, len, flags)
             }
         }
     }
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn sched_getcpu() -> c_int {
+    let mut cpu = 0;
+    // SAFETY: see the module's comment. `cpu` is a live local.
+    unsafe {
+        if !super::is_in_world() {
+            return real!(c"sched_getcpu" as fn() -> c_int)();
+        }
+        if on_a_host().is_some() {
+            call(libc::SYS_getcpu, [&raw mut cpu as usize]);
+        }
+    }
+    cpu
 }
 
 /// Replaces functions that are exactly one system call, if `$is_served`. That only saves the cost of the signal.
@@ -141,6 +161,7 @@ unsafe extern "C" fn exit(code: c_int) -> ! {
     // SAFETY: see the module's comment.
     unsafe {
         if simulated().is_some() {
+            image::release_exit_guard();
             call(libc::SYS_exit_group, [code as usize]);
         }
         real!(c"exit" as fn(c_int) -> !)(code)
@@ -155,15 +176,27 @@ struct NewThread {
     baton: &'static Baton,
     main: Main,
     argument: *mut c_void,
+    has_reserve: bool,
 }
 
 unsafe extern "C-unwind" fn adopt(new: *mut c_void) -> *mut c_void {
     // SAFETY: `pthread_create` passes a leaked `NewThread`, and its caller vouches for `main` and `argument`.
     unsafe {
-        let NewThread { id, baton, main, argument } = *new.cast::<NewThread>();
+        let NewThread { id, baton, main, argument, has_reserve } = *new.cast::<NewThread>();
         baton.wait();
         THREAD.set(Some(id));
-        drop(Box::from_raw(new.cast::<NewThread>()));
+        fault::use_signal_stack();
+        unwind::set_thread_main(main as usize);
+        forwarding(|| {
+            (handlers().started)(id);
+            drop(Box::from_raw(new.cast::<NewThread>()));
+            if has_reserve {
+                stack::measure();
+            }
+        });
+        if has_reserve {
+            stack::wipe();
+        }
         main(argument)
     }
 }
@@ -183,23 +216,50 @@ unsafe extern "C" fn pthread_create(
         );
         let Some(thread) = simulated() else { return create(handle, attributes, main, argument) };
         let mut start = |id, baton| {
-            let new = Box::into_raw(Box::new(NewThread { id, baton, main, argument }));
-            match create(handle, attributes, adopt, new.cast()) {
-                0 => Ok(*handle),
+            let enlarged = stack::enlarged(attributes);
+            let has_reserve = enlarged.is_some();
+            let new = Box::into_raw(Box::new(NewThread { id, baton, main, argument, has_reserve }));
+            match create(
+                handle,
+                enlarged.as_ref().map_or(attributes, std::ptr::from_ref),
+                adopt,
+                new.cast(),
+            ) {
+                0 => Ok((*handle, real_id(*handle))),
                 errno => Err(errno),
             }
         };
-        forwarding(|| (handlers().create)(thread, &mut start)).err().unwrap_or(0)
+        trap::in_kernel(|| (handlers().create)(thread, &mut start)).err().unwrap_or(0)
+    }
+}
+
+/// Returns the real id of a live thread. glibc reveals it only within the id of the thread's CPU clock.
+unsafe fn real_id(handle: pthread_t) -> usize {
+    let mut clock = 0;
+    // SAFETY: the caller passes a live thread.
+    unsafe { libc::pthread_getcpuclockid(handle, &raw mut clock) };
+    !(clock >> 3) as usize
+}
+
+/// libc's function would pass the real id of the thread.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn pthread_kill(handle: pthread_t, signal: c_int) -> c_int {
+    // SAFETY: see the module's comment.
+    unsafe {
+        if simulated().is_none() {
+            return real!(c"pthread_kill" as fn(pthread_t, c_int) -> c_int)(handle, signal);
+        }
+        let Some(id) = (handlers().id_of)(handle) else { return 0 };
+        -trap::serve(Call::new(libc::SYS_tkill, [id, signal as usize, 0, 0, 0, 0])) as c_int
     }
 }
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn pthread_join(handle: pthread_t, value: *mut *mut c_void) -> c_int {
-    let thread = simulated();
+    if let Some(thread) = simulated() {
+        trap::in_kernel(|| (handlers().join)(thread, handle));
+    }
     forwarding(|| {
-        if let Some(thread) = thread {
-            (handlers().join)(thread, handle);
-        }
         // SAFETY: see the module's comment.
         unsafe { real!(c"pthread_join" as fn(pthread_t, *mut *mut c_void) -> c_int)(handle, value) }
     })

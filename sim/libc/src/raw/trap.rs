@@ -3,16 +3,22 @@
 use std::ffi::{c_int, c_long, c_void};
 use std::io;
 
-use super::{Call, IS_FORWARDING, THREAD, forward, forwarding, handlers};
+use super::{Call, IS_FORWARDING, THREAD, fault, forward, forwarding, handlers, signal, stack};
+
+pub(super) type Handler = unsafe extern "C" fn(c_int, *mut libc::siginfo_t, *mut c_void);
 
 pub(super) fn install() -> io::Result<()> {
-    // SAFETY: an all-zero `sigaction` is valid, and `handle` has the signature that SA_SIGINFO requires.
+    // The handler's own calls trap too, and a trap while SIGSYS is blocked kills the process.
+    set_handler(libc::SIGSYS, handle, libc::SA_NODEFER)
+}
+
+pub(super) fn set_handler(signal: c_int, handler: Handler, flags: c_int) -> io::Result<()> {
+    // SAFETY: an all-zero `sigaction` is valid, and `handler` has the signature that SA_SIGINFO requires.
     let result = unsafe {
         let mut action: libc::sigaction = std::mem::zeroed();
-        action.sa_sigaction = handle as *const () as usize;
-        // The handler's own calls trap too, and a trap while SIGSYS is blocked kills the process.
-        action.sa_flags = libc::SA_SIGINFO | libc::SA_NODEFER;
-        libc::sigaction(libc::SIGSYS, &raw const action, std::ptr::null_mut())
+        action.sa_sigaction = handler as usize;
+        action.sa_flags = libc::SA_SIGINFO | flags;
+        libc::sigaction(signal, &raw const action, std::ptr::null_mut())
     };
     if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
@@ -31,15 +37,32 @@ unsafe extern "C" fn handle(_: c_int, _: *mut libc::siginfo_t, context: *mut c_v
 
 /// Serves a call of a thread that has the filter.
 pub(super) fn serve(call: Call) -> isize {
-    if call.number == libc::SYS_rt_sigprocmask {
-        // SIGSYS must never be blocked, and no other signal is sent to a simulated thread. So the mask stays empty.
+    let (thread, is_forwarding) = (THREAD.get(), IS_FORWARDING.get());
+    if call.number == libc::SYS_rt_sigprocmask && (is_forwarding || thread.is_none()) {
+        // SIGSYS must never be blocked, so the real mask stays empty.
         let _ = call.args[2].write(0u64);
-        0
-    } else if IS_FORWARDING.get() {
-        forward(call)
-    } else {
-        forwarding(|| (handlers().call)(THREAD.get(), call))
+        return 0;
     }
+    if is_forwarding {
+        return forward(call);
+    }
+    in_kernel(|| (handlers().call)(thread, call))
+}
+
+/// Runs the simulated kernel on the stack of a simulated thread.
+pub(super) fn in_kernel<T>(work: impl FnOnce() -> T) -> T {
+    let has_room = stack::has_room();
+    // An overflow within the kernel would leave it locked.
+    if let Some(false) = has_room {
+        fault::overflow();
+    }
+    let watch = signal::suspend_watch();
+    let result = forwarding(work);
+    signal::resume_watch(watch);
+    if has_room.is_some() {
+        stack::wipe();
+    }
+    result
 }
 
 #[cfg(target_arch = "x86_64")]

@@ -134,7 +134,7 @@ fn an_unknown_call_that_bypasses_libc() {
         raw(libc::SYS_getppid);
         Ok(())
     });
-    error(sim, &format!("system call {} is not simulated", libc::SYS_getppid));
+    error(sim, &format!("getppid: system call {} is not simulated", libc::SYS_getppid));
 }
 
 #[test]

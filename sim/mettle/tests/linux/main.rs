@@ -1,0 +1,11 @@
+//! Tests of the simulated kernel without the harness. Most compare it with the real kernel.
+#![allow(clippy::unwrap_used, reason = "the helpers are test code too")]
+#![allow(unsafe_code, reason = "calls libc as a C program would")]
+
+mod crashes;
+mod driver;
+mod machine;
+mod observation;
+mod signals;
+mod stops;
+mod world;
