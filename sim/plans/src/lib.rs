@@ -5,6 +5,7 @@
 //! | [`planner`] | draws a plan from a scenario and a seed |
 //! | [`target`], [`fault_budget`] | select the members that a fault affects |
 //! | [`inject`] | applies a plan's settings and faults to the simulated world |
+//! | [`impairment`] | records what the faults have done to each member, and when |
 //! | [`crashes`] | derives one plan for each crash point |
 //! | [`shrink`] | reduces a failing plan |
 //! | [`why`] | finds when a failure became inevitable, and which faults caused it |
@@ -13,6 +14,7 @@
 
 pub mod crashes;
 pub mod fault_budget;
+pub mod impairment;
 pub mod inject;
 pub mod planner;
 pub mod shrink;

@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-use mettle_scenarios::fault::{Group, Link, Target};
+use mettle_scenarios::fault::{Fault, Group, ImageFault, Link, Target};
+use mettle_scenarios::plan::PlannedFault;
 
 use crate::member::Member;
 use crate::stream::{Stream, Streams};
@@ -58,6 +59,19 @@ impl ClusterView {
             }
         };
         (!resolved.group.is_empty()).then_some(resolved)
+    }
+
+    /// Resolves a fault's target. A swap of disks takes its second member from `candidates`.
+    pub fn resolve_fault(
+        &self,
+        planned: &PlannedFault,
+        candidates: &[Member],
+    ) -> Option<ResolvedTarget> {
+        let resolved = self.resolve(planned.id, planned.target)?;
+        if planned.fault == Fault::Image(ImageFault::Swap) {
+            return self.with_partner(planned.id, resolved, candidates);
+        }
+        Some(resolved)
     }
 
     /// Returns the target that separates `group` from all other members.

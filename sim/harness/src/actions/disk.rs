@@ -1,6 +1,6 @@
 //! Disk faults that affect individual operations: I/O errors, ignored fsyncs, corruption and latency.
 
-use mettle_plans::inject::disk::{files, has_effect, inject, is_at_rest};
+use mettle_plans::inject::disk::{files, has_effect, hold, inject};
 use mettle_scenarios::fault::DiskFault;
 use mettle_scenarios::plan::PlannedFault;
 
@@ -26,12 +26,7 @@ pub(super) async fn run(
         inject(&run.environment.disk, id, *member, fault);
         run.cluster.disk_fault(*member, id, files(fault));
     }
-    let span = run.fault_begins(planned, resolved);
-    if !is_at_rest(fault) {
-        run.sleep_until(planned.at_ns + planned.duration_ns).await;
-        run.environment.disk.heal(id);
-    }
-    run.fault_ends(planned, span);
+    hold(run, &run.environment.disk, planned, resolved, fault).await;
     run.ledger.effect(planned.id, Effect::OnDisk { seen: has_effect(fault) });
 }
 

@@ -3,7 +3,7 @@
 use mettle_scenarios::fault::ImageFault;
 use mettle_scenarios::plan::PlannedFault;
 
-use crate::disk::{FileClass, Image};
+use crate::disk::FileClass;
 use crate::effects::Effect;
 use crate::member::Member;
 use crate::observe::Damage;
@@ -11,6 +11,8 @@ use crate::run_context::RunContext;
 use crate::stream::FaultId;
 use crate::target::ResolvedTarget;
 use mettle_plans::inject::disk::class;
+use mettle_plans::inject::image::{aged_copies, replace};
+use mettle_plans::inject::process::{end_ns, hold};
 
 /// Stops the members, replaces the contents of their disks, and restarts them after the fault's duration.
 pub(super) async fn run(
@@ -26,8 +28,7 @@ pub(super) async fn run(
         ImageFault::Wipe => {}
         ImageFault::Lose { files: lost } => files = class(*lost),
         ImageFault::Rollback { age_ns } => {
-            images.extend(resolved.group.iter().map(|member| disks.image(*member)));
-            run.sleep_until(run.environment.now_ns() + age_ns).await;
+            images = aged_copies(run, disks, &resolved.group, *age_ns).await;
             planned.at_ns = run.environment.now_ns();
         }
         ImageFault::Swap if resolved.group.len() < 2 => return,
@@ -48,42 +49,33 @@ pub(super) async fn run(
         }
         run.cluster.disk_fault(*member, id, files);
     }
-    replace(run, id, fault, &down, &images);
-    let span = run.fault_begins(&planned, &resolved);
-    run.sleep_until(planned.at_ns + planned.duration_ns).await;
-    for member in &down {
-        if disks.effect_on(*member, id).disks_replaced > 0 {
+    replace(disks, id, fault, &down, &images, |member| replaced(run, id, fault, member));
+    let restart = |member: Member| {
+        if disks.effect_on(member, id).disks_replaced > 0 {
             let since_ns = run.environment.now_ns();
-            run.ledger.effect(planned.id, Effect::Started { member: *member, since_ns });
+            run.ledger.effect(planned.id, Effect::Started { member, since_ns });
         }
-        run.cluster.release(*member, id);
-    }
-    run.fault_ends(&planned, span);
+        run.cluster.release(member, id);
+    };
+    hold(run, &planned, &resolved, end_ns(run, &planned), down, restart).await;
 }
 
-/// Replaces the disk contents of the stopped members. A rollback has one of `images` for each.
-fn replace(run: &RunContext, id: FaultId, fault: &ImageFault, down: &[Member], images: &[Image]) {
+/// Updates the cluster after a member's disk was replaced.
+fn replaced(run: &RunContext, id: FaultId, fault: &ImageFault, member: Member) {
     let disks = &run.environment.disk;
-    if *fault == ImageFault::Swap {
-        disks.swap(id, down[0], down[1]);
-    }
-    for (index, &member) in down.iter().enumerate() {
-        match fault {
-            ImageFault::Wipe => {
-                disks.wipe(id, member);
-                // Many deployments pass `--initial-cluster-state existing` on every start.
-                if run.environment.streams.open("wiped", id.0.into(), 0).below(2) == 0 {
-                    run.cluster.joins(member);
-                }
+    match fault {
+        ImageFault::Wipe => {
+            // Many deployments pass `--initial-cluster-state existing` on every start.
+            if run.environment.streams.open("wiped", id.0.into(), 0).below(2) == 0 {
+                run.cluster.joins(member);
             }
-            ImageFault::Lose { files } => disks.lose(id, member, class(*files)),
-            ImageFault::Rollback { .. } => disks.roll_back(id, member, &images[index]),
-            // Corrupt sectors move with their disk, and so does the fault that explains them.
-            ImageFault::Swap => {
-                let earlier = run.ledger.spans().into_iter().map(|span| FaultId(span.id));
-                for damage in earlier.filter(|it| disks.is_damaged(member, *it)) {
-                    run.cluster.disk_fault(member, damage, FileClass::Any);
-                }
+        }
+        ImageFault::Lose { .. } | ImageFault::Rollback { .. } => {}
+        // Corrupt sectors move with their disk, and so does the fault that explains them.
+        ImageFault::Swap => {
+            let earlier = run.ledger.spans().into_iter().map(|span| FaultId(span.id));
+            for damage in earlier.filter(|it| disks.is_damaged(member, *it)) {
+                run.cluster.disk_fault(member, damage, FileClass::Any);
             }
         }
     }

@@ -28,12 +28,12 @@ mod witness;
 
 #[cfg(madsim)]
 use mettle_plans::inject::clock;
+pub(crate) use mettle_plans::inject::start::involved as struck;
 use mettle_plans::inject::{cut, link, network};
-use mettle_scenarios::fault::{Fault, ImageFault, Trigger};
+use mettle_scenarios::fault::Fault;
 use mettle_scenarios::plan::PlannedFault;
 
 use crate::machine;
-use crate::member::Member;
 use crate::model::Machine;
 use crate::run_context::RunContext;
 use crate::target::ResolvedTarget;
@@ -125,36 +125,11 @@ fn resolve(run: &RunContext, planned: &PlannedFault) -> Result<ResolvedTarget, S
             format!("{}: no member matches the target", planned.target)
         }
     };
-    let mut resolved = view.resolve(planned.id, planned.target).ok_or_else(no_target)?;
-    if planned.fault == Fault::Image(ImageFault::Swap) {
-        resolved = view.with_partner(planned.id, resolved, &candidates).ok_or_else(no_target)?;
-    }
+    let resolved = view.resolve_fault(planned, &candidates).ok_or_else(no_target)?;
     needs::check(run, planned, &resolved.group)?;
     if planned.fault.damages() {
         let empty = needs::without_data(run);
         run.atlas.damage(&resolved.group, &empty).map_err(|too_many| too_many.to_string())?;
     }
     Ok(resolved)
-}
-
-/// Returns the members affected by the fault's earlier steps and by the fault that triggered it. For a fault that is
-/// no step, that includes the member that raised its trigger.
-pub(crate) fn struck(run: &RunContext, planned: &PlannedFault) -> Vec<Member> {
-    let mut struck = Vec::new();
-    let mut follows = planned.start.as_ref().and_then(|start| start.follows);
-    if follows.is_none() {
-        struck.extend(run.observer.raised_by(planned.id));
-    }
-    while let Some(id) = follows {
-        struck.extend(run.ledger.struck(id));
-        let before = run.plan.faults.iter().find(|other| other.id == id);
-        follows = before.and_then(|before| before.start.as_ref()?.follows);
-    }
-    if let Some(Trigger::Fault(name)) = planned.trigger() {
-        let named = run.plan.faults.iter().filter(|other| other.name.as_ref() == Some(name));
-        struck.extend(named.flat_map(|other| run.ledger.struck(other.id)));
-    }
-    struck.sort_unstable();
-    struck.dedup();
-    struck
 }

@@ -98,16 +98,14 @@ async fn stop(run: &RunContext, planned: &PlannedFault, resolved: &ResolvedTarge
     if stopping.is_empty() {
         return;
     }
-    let span = run.fault_begins(planned, resolved);
-    run.sleep_until(planned.at_ns + planned.duration_ns).await;
-    for member in stopping {
+    let restart = |member: Member| {
         let stopped = !run.cluster.kill(member, id);
         run.cluster.release(member, id);
         if stopped {
             expect_service(run, planned, member);
         }
-    }
-    run.fault_ends(planned, span);
+    };
+    process::hold(run, planned, resolved, process::end_ns(run, planned), stopping, restart).await;
 }
 
 /// Counts the fault as effective once the restarted member responds to a client.

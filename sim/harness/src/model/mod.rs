@@ -15,6 +15,7 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use mettle_checker::context::Epoch;
+use mettle_plans::impairment::Impairments;
 use mettle_reports::timeline::{Annotation, Topic};
 use mettle_scenarios::fault::{Fault, Maintenance};
 use mettle_scenarios::plan::Plan;
@@ -24,10 +25,10 @@ use tokio::sync::Notify;
 use crate::member::Member;
 use mettle_checker::access::AccessHistory;
 
-pub(crate) use impairments::Impairment;
 #[cfg(madsim)]
 pub(crate) use machines::Listed;
 pub(crate) use machines::{Machine, Role};
+pub(crate) use mettle_plans::impairment::Impairment;
 
 /// The keys of workloads whose checks depend on no other client deleting them. Random deletes avoid this range.
 pub(crate) const RESERVED_KEYS: Range<&str> = "!".."\"";
@@ -45,7 +46,7 @@ struct State {
     /// Each committed set of voters, with the time at which a leader first used it (ns).
     voters: Vec<(u64, Vec<Member>)>,
     epochs: Vec<Epoch>,
-    impairments: Vec<impairments::Period>,
+    impairments: Impairments,
     has_reserved_keys: bool,
     may_have_users: bool,
     /// The target of the latest burst of requests, and the burst's end (ns).

@@ -1,7 +1,6 @@
 //! Lets tasks wait for an event of the run: an election, a probe, a revision, or the start or end of a fault.
 
-use std::collections::BTreeMap;
-
+use mettle_plans::inject::waiters::Waiters;
 use mettle_scenarios::fault::Trigger;
 #[cfg(madsim)]
 use mettle_server::probe::Fact;
@@ -28,20 +27,7 @@ pub enum RunEvent {
 
 /// The pending waiters.
 #[derive(Debug, Default)]
-pub(crate) struct Waits {
-    waiters: Vec<Waiter>,
-    /// The member that raised each fault's trigger, by the fault's id.
-    raised_by: BTreeMap<u32, Member>,
-}
-
-#[derive(Debug)]
-struct Waiter {
-    event: RunEvent,
-    /// The number of occurrences still to let pass.
-    skip: u64,
-    fault: Option<u32>,
-    tell: oneshot::Sender<()>,
-}
+pub(crate) struct Waits(Waiters<RunEvent, oneshot::Sender<()>>);
 
 impl Waits {
     /// Returns a receiver that completes at the next occurrence of the event.
@@ -61,15 +47,15 @@ impl Waits {
 
     fn push(&mut self, event: RunEvent, skip: u64, fault: Option<u32>) -> oneshot::Receiver<()> {
         // Every event scans the waiters, so drop those that have timed out.
-        self.waiters.retain(|waiter| !waiter.tell.is_closed());
+        self.0.cancel(oneshot::Sender::is_closed);
         let (tell, receiver) = oneshot::channel();
-        self.waiters.push(Waiter { event, skip, fault, tell });
+        self.0.push(event, skip, fault, tell);
         receiver
     }
 
     /// Returns the member that raised a fault's trigger, if one did.
     pub(crate) fn raised_by(&self, fault: u32) -> Option<Member> {
-        self.raised_by.get(&fault).copied()
+        self.0.raised_by(fault)
     }
 
     /// Removes and returns the waiters that an event of the member `by` completes. The caller wakes them after
@@ -79,15 +65,7 @@ impl Waits {
         by: Option<Member>,
         happens: impl Fn(&RunEvent) -> bool,
     ) -> Vec<oneshot::Sender<()>> {
-        let is_due = |waiter: &mut Waiter| {
-            happens(&waiter.event)
-                && waiter.skip.checked_sub(1).map(|left| waiter.skip = left).is_none()
-        };
-        let due = self.waiters.extract_if(.., is_due).map(|waiter| {
-            self.raised_by.extend(waiter.fault.zip(by));
-            waiter.tell
-        });
-        due.collect()
+        self.0.due(by, happens)
     }
 }
 

@@ -1,10 +1,13 @@
 //! Disk faults that affect individual operations: I/O errors, ignored fsyncs, corruption and latency.
 
 use mettle_scenarios::fault::{Allocation, DiskFault, FailedSync, FileClass};
+use mettle_scenarios::plan::PlannedFault;
 
+use super::Run;
 use crate::disk::{self, DiskEffect, DiskHandle};
 use crate::member::Member;
 use crate::stream::FaultId;
+use crate::target::ResolvedTarget;
 
 /// Injects `fault` into the disk of `member`.
 pub fn inject(disks: &DiskHandle, id: FaultId, member: Member, fault: &DiskFault) {
@@ -22,6 +25,22 @@ pub fn inject(disks: &DiskHandle, id: FaultId, member: Member, fault: &DiskFault
     if let Some(fault) = simulated(fault, used_bytes) {
         disks.inject(id, member, fault);
     }
+}
+
+/// Records a fault that has been injected, and heals it after its duration.
+pub async fn hold(
+    run: &impl Run,
+    disks: &DiskHandle,
+    planned: &PlannedFault,
+    resolved: &ResolvedTarget,
+    fault: &DiskFault,
+) {
+    let span = run.fault_begins(planned, resolved);
+    if !is_at_rest(fault) {
+        run.sleep_until(planned.at_ns + planned.duration_ns).await;
+        disks.heal(FaultId(planned.id));
+    }
+    run.fault_ends(planned, span);
 }
 
 /// Returns whether the fault corrupts stored data once, and so needs no healing.

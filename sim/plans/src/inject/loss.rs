@@ -38,6 +38,22 @@ impl Loss {
         }
     }
 
+    /// Waits briefly until a member of `group` has data to lose, but not beyond `until_ns`.
+    pub async fn await_data<F: Future<Output = ()>>(
+        &self,
+        run: &impl Run,
+        disks: &DiskHandle,
+        group: &[Member],
+        until_ns: u64,
+        sleep_until: impl Fn(u64) -> F,
+    ) {
+        let until_ns = until_ns.min(run.now_ns() + WAIT_MAX_NS);
+        let has_data = || group.iter().any(|member| (self.has_data_to_lose)(disks, *member));
+        while !has_data() && run.now_ns() < until_ns {
+            sleep_until(run.now_ns() + POLL_NS).await;
+        }
+    }
+
     /// Returns a power loss with the settings from the scenario.
     pub fn any(unsynced: Unsynced) -> Loss {
         Loss {

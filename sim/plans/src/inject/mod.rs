@@ -1,17 +1,21 @@
 //! Applies a plan to the simulated world: its latencies, and its faults of the network, disks, clocks and processes.
 //!
-//! Each module implements the fault family of the same name in `scenarios/src/fault/`. A harness adds the process faults
-//! that depend on how it observes a process, such as a crash at a probe.
+//! [`start`] and [`waiters`] decide when a fault begins. The other modules implement the fault families of
+//! `scenarios/src/fault/`. A harness adds the process faults that depend on how it observes a process, such as a crash
+//! at a probe.
 
 pub mod clock;
 pub mod config;
 pub mod cut;
 pub mod disk;
+pub mod image;
 pub mod link;
 pub mod links;
 pub mod loss;
 pub mod network;
 pub mod process;
+pub mod start;
+pub mod waiters;
 
 use mettle_scenarios::Plan;
 use mettle_scenarios::plan::PlannedFault;

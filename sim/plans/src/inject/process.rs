@@ -40,12 +40,25 @@ pub async fn kill(
     if dead.is_empty() {
         return;
     }
-    let span = run.fault_begins(planned, resolved);
-    run.sleep_until(end_ns(run, planned)).await;
-    for member in dead {
+    let restart = |member| {
         run.release(member, id);
         restarted(member);
-    }
+    };
+    hold(run, planned, resolved, end_ns(run, planned), dead, restart).await;
+}
+
+/// Records a fault that has stopped or paused `members`, and calls `heal` for each of them at `until_ns`.
+pub async fn hold(
+    run: &impl Run,
+    planned: &PlannedFault,
+    resolved: &ResolvedTarget,
+    until_ns: u64,
+    members: Vec<Member>,
+    heal: impl FnMut(Member),
+) {
+    let span = run.fault_begins(planned, resolved);
+    run.sleep_until(until_ns).await;
+    members.into_iter().for_each(heal);
     run.fault_ends(planned, span);
 }
 

@@ -14,7 +14,8 @@ use crate::observe::{RunEvent, Trap, TrapTarget};
 use crate::run_context::RunContext;
 use crate::stream::FaultId;
 use crate::target::ResolvedTarget;
-use mettle_plans::inject::loss::{Loss, POLL_NS, WAIT_MAX_NS};
+use mettle_plans::inject::loss::Loss;
+use mettle_plans::inject::process::{end_ns, hold};
 
 pub(super) async fn power_loss(
     run: &RunContext,
@@ -22,11 +23,10 @@ pub(super) async fn power_loss(
     resolved: &ResolvedTarget,
     loss: Loss,
 ) {
-    let deadline_ns = run.environment.now_ns() + WAIT_MAX_NS;
-    let has_unsynced = |member: &Member| (loss.has_data_to_lose)(&run.environment.disk, *member);
-    while !resolved.group.iter().any(has_unsynced) && run.environment.now_ns() < deadline_ns {
-        clock::until(&TimeHandle::current(), run.environment.now_ns() + POLL_NS).await;
-    }
+    let sleep_until = |at_ns: u64| async move {
+        clock::until(&TimeHandle::current(), at_ns).await;
+    };
+    loss.await_data(run, &run.environment.disk, &resolved.group, u64::MAX, sleep_until).await;
     if skip_unwitnessed(run, planned, &resolved.group, planned.duration_ns) {
         return;
     }
@@ -43,12 +43,10 @@ pub(super) async fn power_loss(
     if dead.is_empty() {
         return;
     }
-    let span = run.fault_begins(planned, resolved);
-    run.sleep_until(planned.at_ns + planned.duration_ns).await;
-    for member in &dead {
-        run.cluster.release(*member, FaultId(planned.id));
-    }
-    run.fault_ends(planned, span);
+    let restart = |member: Member| {
+        run.cluster.release(member, FaultId(planned.id));
+    };
+    hold(run, planned, resolved, end_ns(run, planned), dead, restart).await;
 }
 
 pub(super) fn crash_at(
