@@ -7,6 +7,7 @@ mod schema;
 mod scripted_workload;
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::directed::Selection;
@@ -139,6 +140,11 @@ pub fn name_of(path: &Path) -> String {
 /// Parses a scenario from its text. `file` is the name to show in errors.
 pub fn parse(file: &str, name: &str, text: &str, probes: &[&str]) -> Result<Scenario, LoadError> {
     read(&Layers::load(file, text, &crate::file::read_text)?, probes, name, None, |_| Ok(()))
+}
+
+/// Returns the keys that a scenario's text sets or inherits, down to the second level, such as `traffic.pace`.
+pub fn written_keys(file: &str, text: &str) -> Result<BTreeSet<String>, LoadError> {
+    Layers::load(file, text, &crate::file::read_text)?.keys()
 }
 
 pub(crate) fn read(

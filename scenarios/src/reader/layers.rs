@@ -1,5 +1,6 @@
 //! `extends`: loads the files that a scenario builds on, and overlays their tables.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -45,6 +46,24 @@ impl Layers {
             inherit(&mut table, layer.parse()?);
         }
         Ok(table)
+    }
+
+    /// Returns the keys of all files, down to the second level.
+    pub(crate) fn keys(&self) -> Result<BTreeSet<String>, LoadError> {
+        let mut keys = BTreeSet::new();
+        for (name, value) in self.merged()? {
+            let name = name.get_ref();
+            let items =
+                value.get_ref().as_array().map_or(std::slice::from_ref(&value), |it| &it[..]);
+            for item in items {
+                if let DeValue::Table(table) = item.get_ref() {
+                    keys.extend(table.keys().map(|key| format!("{name}.{}", key.get_ref())));
+                } else {
+                    keys.insert(name.to_string());
+                }
+            }
+        }
+        Ok(keys)
     }
 
     /// Returns the text of all files.

@@ -6,6 +6,7 @@ use mettle_reports::verdict::{Finding, Status};
 use mettle_search::{Call, Limits, Model as _, Outcome, Stuck, search};
 
 use crate::history::{Record, text};
+use crate::models::Crashes;
 use crate::{Answer, Model};
 
 pub(crate) const LINEARIZABILITY: &str = "linearizability";
@@ -22,7 +23,7 @@ struct Partition<M: Model> {
 }
 
 /// Returns the earliest violation, or else an inconclusive result if there is one.
-pub(crate) fn linearizability<M: Model>(history: &[Record]) -> Option<Finding> {
+pub(crate) fn linearizability<M: Model>(history: &[Record], crashes: &Crashes) -> Option<Finding> {
     let mut partitions: BTreeMap<u64, Partition<M>> = BTreeMap::new();
     for (id, record) in history.iter().enumerate() {
         let op = operation::<M>(record);
@@ -56,6 +57,9 @@ pub(crate) fn linearizability<M: Model>(history: &[Record]) -> Option<Finding> {
             }
         }
     }
+    for partition in partitions.values_mut() {
+        M::prepare(&mut partition.calls, crashes);
+    }
     let findings = partitions.values().filter_map(|partition| partition.check(history));
     findings.min_by_key(|finding| (finding.verdict, finding.at_ns))
 }
@@ -67,7 +71,7 @@ fn operation<M: Model>(record: &Record) -> M::Op {
 impl<M: Model> Partition<M> {
     fn check(&self, history: &[Record]) -> Option<Finding> {
         let spec = M::Spec::default();
-        let Stuck { order, rejected, among } =
+        let Stuck { mut order, mut rejected, among } =
             match search(&spec, &self.calls, &Limits::default()).outcome {
                 Outcome::Linearizable(_) => return None,
                 Outcome::Unknown(_) => {
@@ -78,6 +82,9 @@ impl<M: Model> Partition<M> {
                 }
                 Outcome::Illegal(stuck) => stuck,
             };
+        // The calls that the model has added are not in the history.
+        order.retain(|index| *index < self.ids.len());
+        rejected.retain(|(index, _)| *index < self.ids.len());
         let writes = order.into_iter().rev().filter(|index| !spec.is_pure(&self.calls[*index].op));
         let failing = rejected.iter().map(|(index, _)| *index).take(EVIDENCE_EACH);
         let evidence = among.unwrap_or_else(|| failing.chain(writes.take(EVIDENCE_EACH)).collect());
@@ -85,7 +92,7 @@ impl<M: Model> Partition<M> {
             let id = self.ids[*index];
             format!(": #{id} {} fits nowhere: {why}", text(&operation::<M>(&history[id])))
         });
-        let ids = evidence.into_iter().map(|index| self.ids[index]).collect();
+        let ids = evidence.into_iter().filter_map(|index| self.ids.get(index).copied()).collect();
         Some(finding(
             Status::Broken,
             format!("the history is not linearizable{first}"),
@@ -122,7 +129,7 @@ mod tests {
             }
         };
         let history: Vec<Record> = operations.into_iter().zip(0..).map(record).collect();
-        linearizability::<M>(&history).map(|finding| finding.reason)
+        linearizability::<M>(&history, &Crashes::default()).map(|finding| finding.reason)
     }
 
     #[test]

@@ -44,8 +44,8 @@ pub trait Client: Sized + 'static {
     /// The operations and their meaning.
     type Model: Model;
 
-    /// Connects to the cluster. After an unknown outcome, the client is dropped and connects again. `nodes` lists all
-    /// nodes, and starts with another one each time.
+    /// Connects to the cluster. After an unknown outcome or several refusals, the client is dropped and connects
+    /// again. `nodes` lists all nodes, and starts with another one each time.
     fn connect(nodes: &[Node]) -> impl Future<Output = Result<Self, Error>>;
 
     /// Performs one operation. The future is dropped at the scenario's `deadline`, and the outcome is then unknown.
@@ -63,6 +63,7 @@ pub trait Engine: Sized + Send + Sync + 'static {
     /// Opens or creates the engine's files in [`Node::data_dir`]. It is called at each start of the process.
     fn open(node: &Node) -> Result<Self, Error>;
 
-    /// Performs one operation. After an unknown outcome, the process exits and starts again.
+    /// Performs one operation. After an unknown outcome, the process exits and starts again. The run fails
+    /// unless a disk fault explains the error, or [`Sim::allow_errors`](crate::Sim::allow_errors) allows it.
     fn call(&self, op: <Self::Model as Model>::Op) -> Answer<<Self::Model as Model>::Reply>;
 }

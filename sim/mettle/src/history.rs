@@ -28,6 +28,11 @@ pub(crate) fn text(value: &impl std::fmt::Debug) -> String {
     cut(&format!("{value:?}"), TEXT_CHARS)
 }
 
+/// Shortens an error of the system for a finding.
+pub(crate) fn quote(error: &str) -> String {
+    cut(error, 5 * TEXT_CHARS)
+}
+
 /// A call or a return. Simulated time alone does not order those, because code between system calls takes none.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Moment {

@@ -1,5 +1,6 @@
 //! The protocol between a test and the child process that performs one run.
 
+use std::io::{self, Read};
 use std::path::PathBuf;
 
 use mettle_plans::shrink::FaultActivation;
@@ -7,7 +8,10 @@ use mettle_reports::program::Program;
 use mettle_reports::verdict::Verdict;
 use mettle_scenarios::Plan;
 use mettle_world::stream::Fork;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+
+use crate::rules::Rules;
 
 /// The argument that makes a test a child.
 pub(crate) const CHILD: &str = "child";
@@ -15,17 +19,49 @@ pub(crate) const CHILD: &str = "child";
 /// Precedes the result on the child's standard output, which libtest writes to as well.
 pub(crate) const MARKER: &str = "\nmettle-result ";
 
-/// What the child reads from its standard input.
+/// What the child reads from its standard input: first the run, and the [`Output`] only once that has ended. So the
+/// heap is the same during the run, whatever is wanted of it.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Job {
     /// Where in the test's source the system was defined.
     pub(crate) site: String,
     pub(crate) plan: Plan,
+    /// The child sees only the test's first simulation, whose options may differ from this one's.
+    pub(crate) rules: Rules,
     pub(crate) fork: Option<Fork>,
+    /// Whether the trace keeps even the thread switches, to compare two runs.
+    pub(crate) keeps_all_events: bool,
+    #[serde(skip)]
+    pub(crate) output: Output,
+}
+
+/// What is wanted of a run, besides its verdict.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Output {
     /// The directory to write a report to, and the program that it names.
     pub(crate) report: Option<(PathBuf, Program)>,
     /// A time whose surrounding events are wanted (ns).
     pub(crate) around_ns: Option<u64>,
+}
+
+impl Job {
+    /// Returns the child's input. Each part has its length in front.
+    pub(crate) fn encode(&self) -> io::Result<Vec<u8>> {
+        let (run, output) = (serde_json::to_vec(self)?, serde_json::to_vec(&self.output)?);
+        Ok([&run.len().to_le_bytes()[..], &run, &output.len().to_le_bytes(), &output].concat())
+    }
+}
+
+/// Reads one part of a job. Its allocations do not depend on how the pipe splits the bytes.
+pub(crate) fn read_part<T: DeserializeOwned>(input: &mut impl Read) -> Result<T, String> {
+    let mut read = || -> io::Result<T> {
+        let mut len = [0; size_of::<usize>()];
+        input.read_exact(&mut len)?;
+        let mut bytes = vec![0; usize::from_le_bytes(len)];
+        input.read_exact(&mut bytes)?;
+        Ok(serde_json::from_slice(&bytes)?)
+    };
+    read().map_err(|error| format!("cannot read the job: {error}"))
 }
 
 /// The result of a run that has a verdict.
@@ -33,6 +69,6 @@ pub(crate) struct Job {
 pub(crate) struct Judged {
     pub(crate) verdict: Verdict,
     pub(crate) strikes: Vec<FaultActivation>,
-    /// The events just before and just after [`Job::around_ns`].
+    /// The events just before and just after [`Output::around_ns`].
     pub(crate) events: [Vec<String>; 2],
 }

@@ -1,9 +1,9 @@
 //! Tests any Rust system, unchanged, in a deterministic simulation of its network, disks, clocks and threads.
 //!
 //! You bring a function that starts a node, a [`Client`], and a [`Model`] of the system's operations. [`Sim`] runs them
-//! under faults with many seeds, and checks linearizability, that nothing panics, and that the system makes progress
-//! once the faults are healed. A failure is shrunk, and gets a report that `cargo mettle` can replay. For a storage
-//! engine that lives in one process, implement [`Engine`] instead.
+//! under faults with many seeds, and checks linearizability, that nothing panics, that a fault explains each error,
+//! exit and hang, and that the system makes progress once the faults are healed. A failure is shrunk, and gets a report
+//! that `cargo mettle` can replay. For a storage engine that lives in one process, implement [`Engine`] instead.
 //!
 //! ```no_run
 //! # mod my_kv {
@@ -52,11 +52,13 @@ mod job;
 pub mod models;
 mod node;
 mod report;
+mod rules;
 mod run;
 mod scenario;
 mod sim;
 mod system;
 mod tools;
+mod verdict;
 
 pub use client::{Answer, Client, Engine, Error};
 pub use mettle_search as search;

@@ -5,7 +5,10 @@ use std::path::Path;
 use mettle_libc::Event;
 use mettle_scenarios::directed::Selection;
 use mettle_scenarios::fault::{self, Fault, Kind, ProcessFault, Trigger};
+use mettle_scenarios::file::read_text;
 use mettle_scenarios::number::Number;
+use mettle_scenarios::plan::PlannedFault;
+use mettle_scenarios::scenario::written_keys;
 use mettle_scenarios::settings::{Floor, MEMBERS_MAX};
 use mettle_scenarios::swarm::Feature;
 use mettle_scenarios::tape::{Step, StepName, StepPurpose, Tape};
@@ -183,6 +186,34 @@ pub(crate) fn load(
     Ok(scenario)
 }
 
+/// Returns the keys that a scenario sets, but that apply only to Mettle's own server.
+pub(crate) fn ignored_keys(source: &Source) -> Result<Vec<String>, String> {
+    let keys = match source {
+        Source::Faults(_) => return Ok(Vec::new()),
+        Source::Scenario(text) if text.contains('\n') => {
+            written_keys("the scenario of this test", text)
+        }
+        Source::Scenario(path) => written_keys(
+            path,
+            &read_text(Path::new(path)).map_err(|error| format!("{path}: {error}"))?,
+        ),
+    };
+    Ok(keys.map_err(|error| error.to_string())?.into_iter().filter(|key| !applies(key)).collect())
+}
+
+fn applies(key: &str) -> bool {
+    match key.split_once('.').unwrap_or(("", key)) {
+        ("", key) => ["title", "why", "extends", "unrestricted"].contains(&key),
+        ("cluster", key) => ["members", "converge_within"].contains(&key),
+        ("traffic", key) => ["duration", "pace", "keys", "deadline"].contains(&key),
+        ("floor", key) => ["ok_operations", "faults_fired"].contains(&key),
+        ("swarm", key) => !["short_permille", "access_permille"].contains(&key),
+        ("disk", key) => !["per_record", "per_event"].contains(&key),
+        ("fault", key) => key != "files",
+        (table, _) => table == "network",
+    }
+}
+
 /// Draws the plan of one seed, with all its operations.
 pub(crate) fn plan(scenario: &Scenario, seed: u64, workload: &dyn Workload) -> Plan {
     let mut plan = mettle_plans::planner::without_quiet_period(scenario, seed, &[], &PROBES);
@@ -201,6 +232,7 @@ pub(crate) fn plan(scenario: &Scenario, seed: u64, workload: &dyn Workload) -> P
             fault => on_all_files(fault),
         };
     }
+    plan.faults.retain(|planned| is_named(scenario, planned));
     // Under heavy faults, one seed may achieve little. The summary checks the activity of all seeds together.
     let floor = &scenario.floor;
     let (ok_operations, faults_fired) =
@@ -208,6 +240,15 @@ pub(crate) fn plan(scenario: &Scenario, seed: u64, workload: &dyn Workload) -> P
     plan.floor = Floor { ok_operations, faults_fired, ..Floor::default() };
     plan.tape = Some(tape(&plan, workload));
     plan
+}
+
+/// Returns whether the scenario asks for a fault. A swarm adds restarts to the faults that it draws.
+fn is_named(scenario: &Scenario, planned: &PlannedFault) -> bool {
+    let lists = |words: &[String]| words.iter().any(|word| word == planned.fault.word());
+    let mut written = scenario.faults.iter().flat_map(fault::FaultRule::steps);
+    scenario.swarm.as_ref().is_none_or(|swarm| lists(&swarm.only) && !lists(&swarm.without))
+        || mettle_plans::planner::rule_of(planned.id) as usize <= scenario.faults.len()
+        || written.any(|rule| rule.id == Some(planned.id))
 }
 
 fn on_all_files(fault: &Fault) -> Fault {
@@ -318,6 +359,19 @@ mod tests {
                         .all(|fault| !matches!(fault.trigger(), Some(Trigger::State(_))))
                 );
             }
+        }
+    }
+
+    #[test]
+    fn a_swarm_draws_only_the_named_faults() {
+        for word in ["pause", "partition", "power_loss", "bit_rot"] {
+            let scenario = load(&Source::Faults(word.to_owned()), "test", 3, 1).unwrap();
+            let faults: Vec<_> =
+                (0..10).flat_map(|seed| plan(&scenario, seed, workload::<Map>()).faults).collect();
+            assert!(
+                !faults.is_empty() && faults.iter().all(|it| it.fault.word() == word),
+                "{faults:?}"
+            );
         }
     }
 

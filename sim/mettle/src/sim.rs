@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::rules::{NO_ERROR, NO_EXIT, NO_HANG, NO_PANIC, Rules};
 use crate::scenario::Source;
 use crate::system::{self, Main, Shape, System};
 use crate::tools::{self, Search, Test};
@@ -38,7 +39,8 @@ pub struct Sim(Test);
 impl Sim {
     /// Creates a cluster of 1 to 7 nodes. Each process runs `start` on a multi-threaded tokio runtime.
     ///
-    /// The future should not end. If it does, the process exits, and starts again half a second later.
+    /// The future should not end. If it does, the process exits, and starts again half a second later. See
+    /// [`Sim::allow_exits`].
     #[track_caller]
     pub fn cluster<F>(nodes: u32, start: impl Fn(Node) -> F + Send + Sync + 'static) -> Cluster
     where
@@ -79,7 +81,7 @@ impl Sim {
             shape,
             workload,
             readable: Vec::new(),
-            allows_panics: false,
+            rules: Rules::default(),
             has_powersafe_overwrite: false,
         };
         Sim(Test {
@@ -138,8 +140,42 @@ impl Sim {
     }
 
     /// Treats a panic of a node as a crash instead of a failure, for a system that panics on I/O errors by design.
-    pub fn allow_panics(mut self) -> Sim {
-        self.0.system.allows_panics = true;
+    pub fn allow_panics(self) -> Sim {
+        self.waive(NO_PANIC)
+    }
+
+    /// Counts the errors and the series of refusals that no fault explains, instead of failing `no_error`.
+    pub fn allow_errors(self) -> Sim {
+        self.waive(NO_ERROR)
+    }
+
+    /// Counts the exits of a node that no fault explains, instead of failing `no_exit`.
+    pub fn allow_exits(self) -> Sim {
+        self.waive(NO_EXIT)
+    }
+
+    /// Counts the overdue calls that no fault explains, instead of failing `no_hang`.
+    pub fn allow_hangs(self) -> Sim {
+        self.waive(NO_HANG)
+    }
+
+    fn waive(mut self, check: &str) -> Sim {
+        self.0.system.rules.waived.insert(check.to_owned());
+        self
+    }
+
+    /// Sets the time within which an engine must open, and a cluster must serve again after a fault. The default is
+    /// 5 s.
+    ///
+    /// # Panics
+    /// If the time is zero, or more than an hour.
+    #[track_caller]
+    pub fn recover_within(mut self, limit: Duration) -> Sim {
+        assert!(
+            !limit.is_zero() && limit <= Duration::from_hours(1),
+            "`recover_within` must be above zero and at most an hour, not {limit:?}"
+        );
+        self.0.system.rules.recovery_ns = limit.as_nanos() as u64;
         self
     }
 

@@ -6,10 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mettle_reports::verdict::Finding;
+use mettle_world::member::Member;
 use serde_json::Value;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::history::{Record, Reply, text};
+use crate::models::Crashes;
+use crate::rules::Rules;
 use crate::{Answer, Client, Draw, Engine, Error, Model, Node, check};
 
 /// The main function of a node's process.
@@ -18,22 +21,32 @@ pub(crate) type Main = Arc<dyn Fn(Node) -> Result<(), Error> + Send + Sync>;
 /// Performs an operation within a node's process.
 pub(crate) type Call = Arc<dyn Fn(&Value) -> Answer<Reply> + Send + Sync>;
 
+pub(crate) type Open = fn(&Node) -> Result<Call, Error>;
+
+/// The error of a client's call that reached its deadline.
+pub(crate) const TIMED_OUT: &str = "timed out";
+
 #[derive(Clone)]
 pub(crate) struct System {
     pub(crate) shape: Shape,
     pub(crate) workload: &'static dyn Workload,
     /// The real paths that simulated code may read.
     pub(crate) readable: Vec<PathBuf>,
-    /// Whether a panic of a node is only a crash.
-    pub(crate) allows_panics: bool,
+    pub(crate) rules: Rules,
     /// Whether a power loss leaves each byte either old or new.
     pub(crate) has_powersafe_overwrite: bool,
+}
+
+impl System {
+    pub(crate) fn is_engine(&self) -> bool {
+        matches!(self.shape, Shape::Engine { .. })
+    }
 }
 
 #[derive(Clone)]
 pub(crate) enum Shape {
     Cluster { main: Main, client: fn(Vec<Node>) -> Box<dyn Caller> },
-    Engine { open: fn(&Node) -> Result<Call, Error> },
+    Engine { open: Open },
 }
 
 /// A [`Model`], with its operations as JSON.
@@ -42,7 +55,9 @@ pub(crate) trait Workload: Send + Sync {
     fn final_ops(&self, draw: &mut Draw) -> Vec<Value>;
     /// Returns an operation's text, and whether it can change the state. Fails if it is not one of the model's.
     fn describe(&self, op: &Value) -> serde_json::Result<(String, bool)>;
-    fn check(&self, history: &[Record]) -> Option<Finding>;
+    /// Returns whether an operation can change the state, and its partition.
+    fn access(&self, op: &Value) -> (bool, u64);
+    fn check(&self, history: &[Record], crashes: &Crashes) -> Option<Finding>;
 }
 
 struct Erased<M>(PhantomData<fn() -> M>);
@@ -73,8 +88,13 @@ impl<M: Model> Workload for Erased<M> {
         Ok((text(&op), M::record(&op, None).is_some()))
     }
 
-    fn check(&self, history: &[Record]) -> Option<Finding> {
-        check::linearizability::<M>(history)
+    fn access(&self, op: &Value) -> (bool, u64) {
+        let op = typed::<M>(op);
+        (M::record(&op, None).is_some(), M::partition(&op))
+    }
+
+    fn check(&self, history: &[Record], crashes: &Crashes) -> Option<Finding> {
+        check::linearizability::<M>(history, crashes)
     }
 }
 
@@ -83,6 +103,8 @@ pub(crate) trait Caller {
     fn sleep(&mut self, duration: Duration);
     /// Connects, unless it is connected.
     fn connect(&mut self, deadline: Duration) -> Result<(), String>;
+    /// Drops the connection. The next one begins with the node `next`, or else with another node.
+    fn disconnect(&mut self, _next: Option<Member>) {}
     fn call(&mut self, op: &Value, deadline: Duration) -> Answer<Reply>;
 }
 
@@ -116,11 +138,22 @@ impl<C: Client> Caller for Remote<C> {
         Ok(())
     }
 
+    fn disconnect(&mut self, next: Option<Member>) {
+        if let Some(client) = self.client.take() {
+            self.runtime.block_on(async { drop(client) });
+        }
+        if let Some(place) = self.nodes.iter().position(|node| Some(node.member) == next) {
+            self.nodes.rotate_left(place);
+            // `connect` advances by one.
+            self.nodes.rotate_right(1);
+        }
+    }
+
     fn call(&mut self, op: &Value, deadline: Duration) -> Answer<Reply> {
         self.runtime.block_on(async {
             let Some(client) = &mut self.client else { return Answer::DidNotHappen };
             let answer = tokio::time::timeout(deadline, client.call(typed::<C::Model>(op))).await;
-            let answer = answer.unwrap_or_else(|_| Answer::unknown("timed out"));
+            let answer = answer.unwrap_or_else(|_| Answer::unknown(TIMED_OUT));
             if matches!(answer, Answer::Unknown(_)) {
                 self.client = None;
             }

@@ -3,9 +3,11 @@
 pub mod log;
 pub mod map;
 pub mod register;
+pub mod store;
 
 use std::fmt::Debug;
 
+use mettle_search::Call;
 use mettle_world::stream::Stream;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -23,7 +25,7 @@ pub trait Model: 'static {
     fn draw(draw: &mut Draw) -> Self::Op;
 
     /// Returns the operations that must succeed after the faults are healed. They should read everything, so that a
-    /// lost write shows, and then write.
+    /// lost write shows, and then write. Those that only read are also issued after each restart.
     fn final_ops(draw: &mut Draw) -> Vec<Self::Op>;
 
     /// Returns the operation as the specification sees it. `reply` is `None` if the outcome is unknown. The result is
@@ -37,6 +39,31 @@ pub trait Model: 'static {
     fn partition(op: &Self::Op) -> u64 {
         let _ = op;
         0
+    }
+
+    /// Adapts a partition's calls before the search, for a model in which crashes have a meaning. It may change and
+    /// append calls, but must not remove or reorder any.
+    fn prepare(calls: &mut Vec<Call<<Self::Spec as mettle_search::Model>::Op>>, crashes: &Crashes) {
+        let _ = (calls, crashes);
+    }
+}
+
+/// The exits, kills and power losses of a run's nodes.
+#[derive(Debug, Default)]
+pub struct Crashes {
+    pub(crate) times: Vec<u64>,
+    pub(crate) end_calls: bool,
+}
+
+impl Crashes {
+    /// Returns their times, ascending, on the scale of [`Call`]. No call or return has such a time, or the next one.
+    pub fn times(&self) -> &[u64] {
+        &self.times
+    }
+
+    /// Returns whether a crash ends all calls in progress, as it does in an engine.
+    pub fn end_calls(&self) -> bool {
+        self.end_calls
     }
 }
 

@@ -1,8 +1,11 @@
 //! The faults that end or pause a process: kills, power losses, pauses, and replaced disks.
 
-use mettle_plans::inject::Run as _;
-use mettle_plans::inject::loss::{Loss, POLL_NS, WAIT_MAX_NS};
+use std::collections::BTreeMap;
+
+use mettle_plans::inject::loss::Loss;
 use mettle_plans::inject::process::{self, Processes as _, end_ns};
+use mettle_plans::inject::start::Events as _;
+use mettle_plans::inject::{Run as _, image};
 use mettle_plans::target::ResolvedTarget;
 use mettle_scenarios::fault::{
     Crash, Group, ImageFault, OPERATIONS_COUNTER, ProcessFault, RECOVERY_COUNTER, Target, Trigger,
@@ -10,13 +13,12 @@ use mettle_scenarios::fault::{
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::settings::Unsynced;
 use mettle_scenarios::time::SECOND;
-use mettle_world::disk::FileClass;
 use mettle_world::host::Host;
 use mettle_world::member::Member;
 use mettle_world::stream::FaultId;
 
 use super::Run;
-use super::state::Trap;
+use super::triggers::Trap;
 
 /// A node's recovery is taken to last this long after its start (ns).
 const RECOVERY_NS: u64 = SECOND / 10;
@@ -33,7 +35,10 @@ impl Run {
         fault: &ProcessFault,
     ) {
         if let Some(loss) = Loss::of(self, planned, fault) {
-            self.await_unsynced(planned, resolved, &loss).await;
+            // A fault with a trigger is already at the moment that it aims at.
+            let until_ns = if planned.trigger().is_some() { 0 } else { self.plan.duration_ns };
+            let sleep_until = |at_ns| self.sleep_until(at_ns);
+            loss.await_data(self, &self.world.disk, &resolved.group, until_ns, sleep_until).await;
             return self.crash(planned, resolved, Some(&loss), planned.duration_ns).await;
         }
         match *fault {
@@ -68,16 +73,6 @@ impl Run {
         }
     }
 
-    async fn await_unsynced(&self, planned: &PlannedFault, resolved: &ResolvedTarget, loss: &Loss) {
-        // A fault with a trigger is already at the moment that it aims at.
-        let wait_ns = if planned.trigger().is_some() { 0 } else { WAIT_MAX_NS };
-        let until_ns = (self.now_ns() + wait_ns).min(self.plan.duration_ns);
-        let has_data = |member: &Member| (loss.has_data_to_lose)(&self.world.disk, *member);
-        while self.now_ns() < until_ns && !resolved.group.iter().any(has_data) {
-            self.sleep_until(self.now_ns() + POLL_NS).await;
-        }
-    }
-
     /// Kills the target or cuts its power, and restarts it after `down_ns`.
     async fn crash(
         &self,
@@ -99,12 +94,9 @@ impl Run {
     }
 
     async fn keep_down(&self, planned: &PlannedFault, resolved: &ResolvedTarget, down_ns: u64) {
-        let span = self.fault_begins(planned, resolved);
-        self.sleep_until(self.now_ns() + down_ns).await;
-        for member in &resolved.group {
-            self.release(*member, FaultId(planned.id));
-        }
-        self.fault_ends(planned, span);
+        let (until_ns, group) = (self.now_ns() + down_ns, resolved.group.clone());
+        let restart = |member| self.release(member, FaultId(planned.id));
+        process::hold(self, planned, resolved, until_ns, group, restart).await;
     }
 
     async fn crash_at(
@@ -120,14 +112,13 @@ impl Run {
         } else {
             resolved.group.clone()
         };
-        let trap = Trap { trigger: Trigger::Probe(probe.to_owned()), among, skip: 0, sprung: None };
-        let Some(members) = self.await_trap(planned.id, trap, end_ns(self, planned)).await else {
-            return;
-        };
+        let trap = Trap { trigger: Trigger::Probe(probe.to_owned()), among };
+        let reached = self.await_trap(planned.id, trap, 0, end_ns(self, planned)).await;
+        let Some(member) = reached.and(self.raised_by(planned.id)) else { return };
         if !self.world.streams.has_forked(self.now_ns()) {
             let loss = (by == Crash::PowerLoss).then(|| Loss::any(self.plan.disk.unsynced));
             self.had_effect(planned);
-            self.crash(planned, &alone(members[0]), loss.as_ref(), down_ns).await;
+            self.crash(planned, &alone(member), loss.as_ref(), down_ns).await;
         }
     }
 
@@ -163,21 +154,27 @@ impl Run {
     /// Pauses the target for the fault's duration. A suspension also stops its monotonic clock.
     async fn freeze(&self, planned: &PlannedFault, resolved: &ResolvedTarget, is_suspension: bool) {
         let (id, clocks) = (FaultId(planned.id), &self.world.clocks);
-        let span = self.fault_begins(planned, resolved);
         self.had_effect(planned);
-        let mut readings = Vec::new();
+        let mut readings = BTreeMap::new();
         for &member in &resolved.group {
-            readings.push((member, clocks.monotonic(Host::Member(member))));
+            readings.insert(member, clocks.monotonic(Host::Member(member)));
             self.pause(member, id);
         }
-        self.sleep_until(end_ns(self, planned)).await;
-        for (member, reading_ns) in readings {
+        let resume = |member| {
             if is_suspension && self.is_paused_only_by(member, planned.id) {
-                clocks.rewind(Host::Member(member), reading_ns);
+                clocks.rewind(Host::Member(member), readings[&member]);
             }
             self.resume(member, id);
-        }
-        self.fault_ends(planned, span);
+        };
+        process::hold(
+            self,
+            planned,
+            resolved,
+            end_ns(self, planned),
+            resolved.group.clone(),
+            resume,
+        )
+        .await;
     }
 
     /// Stops the target, replaces the contents of its disks, and restarts it after the fault's duration.
@@ -190,25 +187,12 @@ impl Run {
         let (disk, id, group) = (&self.world.disk, FaultId(planned.id), &resolved.group);
         let mut images = Vec::new();
         if let ImageFault::Rollback { age_ns } = fault {
-            images.extend(group.iter().map(|member| disk.image(*member)));
-            self.sleep_until(self.now_ns() + age_ns).await;
+            images = image::aged_copies(self, disk, group, *age_ns).await;
         }
         for member in group {
             self.take_down(*member, planned.id);
         }
-        match fault {
-            ImageFault::Wipe => group.iter().for_each(|member| disk.wipe(id, *member)),
-            ImageFault::Lose { .. } => {
-                for member in group {
-                    disk.lose(id, *member, FileClass::Any);
-                }
-            }
-            ImageFault::Rollback { .. } => group
-                .iter()
-                .zip(&images)
-                .for_each(|(member, image)| disk.roll_back(id, *member, image)),
-            ImageFault::Swap => disk.swap(id, group[0], group[1]),
-        }
+        image::replace(disk, id, fault, group, &images, |member| self.disk_replaced(member, fault));
         if disk.effect(id).disks_replaced > 0 {
             self.had_effect(planned);
         }

@@ -4,16 +4,25 @@
 //! |---|---|
 //! | `state` | what the harness's tasks and the simulated threads share |
 //! | `nodes` | starts, stops and restarts the nodes' processes |
-//! | `traffic` | issues the plan's operations, and the final ones |
-//! | `faults`, `crashes` | start each fault, and implement those that end a process |
+//! | `lanes`, `read_back`, `traffic` | hold and issue the operations: planned, after each restart, and final |
+//! | `triggers`, `faults`, `crashes` | connect the faults of `mettle-plans` to the kernel |
+//! | `impairments` | records what the faults have done to each node |
+//! | `errors`, `exits`, `hangs` | check that an impairment explains each of those |
 //! | `progress` | checks the system after the faults are healed |
 
 mod crashes;
+mod errors;
+mod exits;
 mod faults;
+mod hangs;
+mod impairments;
+mod lanes;
 mod nodes;
 mod progress;
+mod read_back;
 mod state;
 mod traffic;
+mod triggers;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -26,8 +35,7 @@ use mettle_world::stream::{Fork, Streams};
 use mettle_world::trace::Trace;
 
 use crate::system::System;
-pub(crate) use progress::CONVERGE;
-pub(crate) use state::{NO_PANIC, State};
+pub(crate) use state::State;
 
 /// The real time for which simulated time may stand still.
 const STALL_TIMEOUT: Duration = Duration::from_secs(20);
@@ -83,6 +91,8 @@ impl Run {
             self.world.spawn(self.clone().fault(planned));
         }
         self.world.spawn(self.clone().supervise());
+        self.world.spawn(self.clone().check_exits());
+        self.world.spawn(self.clone().check_hangs());
         self.start_clients();
         self.until(self.plan.duration_ns, |_| false).await;
         self.await_progress().await;

@@ -4,13 +4,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use mettle_plans::inject::process::Processes;
+use mettle_reports::verdict::Finding;
 use mettle_scenarios::time::SECOND;
 use mettle_world::disk::{FileClass, PowerLoss, PowerLossEffect};
 use mettle_world::host::Host;
 use mettle_world::member::Member;
 use mettle_world::stream::FaultId;
 
-use super::Run;
+use super::hangs::Pending;
+use super::impairments::DiskFaults;
+use super::{Run, State};
 use crate::Node;
 use crate::scenario::STARTED;
 use crate::system::Shape;
@@ -22,6 +25,17 @@ const RESTART_NS: u64 = SECOND / 2;
 pub(super) struct NodeState {
     /// When its process started (ns), if it has one.
     pub(super) started_ns: Option<u64>,
+    /// When its latest process started (ns), even if that has ended.
+    pub(super) last_start_ns: u64,
+    starts: u64,
+    /// When the first of the calls of `open` began, if none of them has returned (ns).
+    pub(super) opening_since_ns: Option<u64>,
+    /// Whether its latest process returned an error as an engine. The harness then ends it.
+    pub(super) has_failed_open: bool,
+    pub(super) has_failed_call: bool,
+    pub(super) disk: DiskFaults,
+    /// Its first exit that nothing explains. The run continues, to show whether it stays up at all.
+    pub(super) unexplained_exit: Option<Finding>,
     /// What the process has reported.
     pub(super) is_leader: bool,
     pub(super) applied: u64,
@@ -33,18 +47,6 @@ pub(super) struct NodeState {
 }
 
 impl NodeState {
-    pub(super) fn exited(&mut self, at_ns: u64, reason: String) {
-        self.stopped();
-        self.exit = Some((at_ns, reason));
-    }
-
-    /// Returns whether it was running.
-    fn stopped(&mut self) -> bool {
-        (self.is_leader, self.applied) = (false, 0);
-        self.paused_by.clear();
-        self.started_ns.take().is_some()
-    }
-
     /// Returns when its next process may start (ns).
     fn due_ns(&self) -> u64 {
         let is_wanted = self.started_ns.is_none() && self.held_by.is_empty();
@@ -73,18 +75,48 @@ impl Run {
     }
 
     fn start(&self, member: Member) {
-        self.state().node(member).started_ns = Some(self.world.now_ns());
-        let (run, node) = (self.clone(), self.node(member));
+        self.process_starts(&mut self.state(), member);
+        let run = self.clone();
         self.world.start(Host::Member(member), move || {
             run.reach(STARTED, member);
-            let ended = match &run.system.shape {
-                Shape::Cluster { main, .. } => {
-                    main(node).map(|()| "its main function returned".to_owned())
-                }
-                Shape::Engine { open } => open(&node).map(|call| run.drive_engine(&call)),
-            };
-            ended.unwrap_or_else(|error| error.to_string())
+            match &run.system.shape {
+                Shape::Cluster { main, .. } => match main(run.node(member)) {
+                    Ok(()) => "its main function returned".to_owned(),
+                    Err(error) => error.to_string(),
+                },
+                Shape::Engine { open } => run.drive_engine(member, *open),
+            }
         });
+    }
+
+    fn process_starts(&self, state: &mut State, member: Member) {
+        self.forget_process(state, member);
+        let (node, now_ns) = (state.node(member), self.world.now_ns());
+        let has_exited = node.exit.as_ref().is_some_and(|(at_ns, _)| node.last_start_ns <= *at_ns);
+        (node.started_ns, node.last_start_ns) = (Some(now_ns), now_ns);
+        (node.has_failed_open, node.has_failed_call) = (false, false);
+        node.starts += 1;
+        if node.starts == 1 {
+            return;
+        }
+        state.restarts += 1;
+        // A process that exits during the reads continues them. Otherwise they might never end.
+        let is_reading = state.traffic.is_final || !state.traffic.read_back.is_done();
+        if !(has_exited && is_reading) {
+            state.not_checked.extend(state.traffic.read_back.begin(member).err());
+        }
+    }
+
+    /// Records an exit, a kill or a power loss. Returns whether the node was running.
+    pub(super) fn process_ended(&self, state: &mut State, member: Member) -> bool {
+        state.traffic.crash();
+        if self.system.is_engine() {
+            state.pending = Pending::default();
+        }
+        let node = state.node(member);
+        (node.is_leader, node.applied) = (false, 0);
+        node.paused_by.clear();
+        node.started_ns.take().is_some()
     }
 
     /// Kills a node if it is running, and keeps it down until it is released. Returns whether it was running.
@@ -109,13 +141,14 @@ impl Run {
             policy.tear_ppm += std::mem::take(&mut policy.garbage_ppm);
         }
         self.hold(member, id);
+        self.expose_ignored_syncs(member);
         self.world.power_loss(FaultId(id), member, policy)
     }
 
     fn hold(&self, member: Member, id: u32) -> bool {
         let mut state = self.state();
         state.node(member).held_by.insert(id);
-        state.node(member).stopped()
+        self.process_ended(&mut state, member)
     }
 
     /// Pauses or resumes a node. It runs again once no fault pauses it.

@@ -3,10 +3,12 @@
 use mettle_checker::display::duration;
 use mettle_reports::verdict::{Finding, Status};
 use mettle_scenarios::time::SECOND;
+use mettle_world::member::Member;
 
+use super::impairments::DAMAGE;
+use super::nodes::NodeState;
 use super::{Run, State};
-
-pub(crate) const CONVERGE: &str = "converge";
+use crate::rules::{CONVERGE, violation};
 
 /// How long each node must have been up (ns). A node that fails on its own files exits sooner.
 const STABLE_NS: u64 = SECOND;
@@ -28,30 +30,58 @@ impl Run {
                 self.await_nodes(deadline_ns + STABLE_NS).await
             };
         }
-        // With a quorum of the copies damaged, a system may stop. It only must not return wrong data.
-        let is_excused = self.budget.is_short(self.plan.members);
-        let mut state = self.state();
-        if let Some(obstacle) = obstacle.filter(|_| state.findings.is_empty() && !is_excused) {
-            let reason = format!(
-                "{obstacle}; the faults were healed {} ago",
-                duration(self.plan.converge_ns)
-            );
-            let (verdict, checker) = (Status::NoConvergence, CONVERGE.to_owned());
-            state.findings.push(Finding {
-                verdict,
-                checker,
-                reason,
-                at_ns: Some(deadline_ns),
-                records: Vec::new(),
-            });
+        self.await_calls().await;
+        let state = &mut *self.state();
+        if state.findings.is_empty() {
+            self.check_progress(state, obstacle, deadline_ns);
         }
+        state
+            .findings
+            .extend(state.nodes.values_mut().filter_map(|node| node.unexplained_exit.take()));
+    }
+
+    fn check_progress(&self, state: &mut State, obstacle: Option<String>, deadline_ns: u64) {
+        let now_ns = self.world.now_ns();
+        match obstacle {
+            Some(obstacle) if !self.may_stop(state) => {
+                let reason = format!(
+                    "{obstacle}; the faults were healed {} ago",
+                    duration(self.plan.converge_ns)
+                );
+                state.findings.push(Finding {
+                    verdict: Status::NoConvergence,
+                    ..violation(CONVERGE, deadline_ns, None, reason)
+                });
+                // That finding covers the exits of a node that never stays up.
+                for node in state.nodes.values_mut().filter(|node| !is_stable(node, now_ns)) {
+                    node.unexplained_exit = None;
+                }
+            }
+            None if !state.nodes.keys().any(|member| self.is_exempt(*member))
+                || unsettled(state, now_ns, |_| false).is_none() => {}
+            _ => *state.waived.entry(CONVERGE.to_owned()).or_default() += 1,
+        }
+    }
+
+    /// With a quorum of the copies damaged, a system may stop. It only must not return wrong data.
+    fn may_stop(&self, state: &mut State) -> bool {
+        if self.plan.members > 1 {
+            return self.budget.is_short(self.plan.members);
+        }
+        self.poll_disk(state, Member::first());
+        state.impairments.is_any_impaired(DAMAGE, self.plan.duration_ns)
+    }
+
+    /// The others must make progress without a node that refuses its damaged disk.
+    fn is_exempt(&self, member: Member) -> bool {
+        self.plan.members > 1 && self.budget.was_damaged(member)
     }
 
     /// Waits until all nodes are stable and have caught up. Otherwise returns what is wrong at the deadline.
     async fn await_nodes(&self, deadline_ns: u64) -> Option<String> {
         loop {
             let now_ns = self.world.now_ns();
-            let obstacle = self.unsettled(&self.state(), now_ns)?;
+            let obstacle = unsettled(&self.state(), now_ns, |member| self.is_exempt(member))?;
             if now_ns >= deadline_ns || !self.state().findings.is_empty() {
                 return Some(obstacle);
             }
@@ -59,31 +89,29 @@ impl Run {
         }
     }
 
-    fn unsettled(&self, state: &State, now_ns: u64) -> Option<String> {
-        // A node may refuse to run on a damaged disk.
-        let intact = state
-            .nodes
-            .iter()
-            .filter(|(member, _)| !self.budget.was_damaged(**member) || self.plan.members == 1);
-        let is_stable = |started_ns: u64| started_ns + STABLE_NS <= now_ns;
-        if let Some((member, node)) =
-            intact.clone().find(|(_, node)| !node.started_ns.is_some_and(is_stable))
-        {
-            let reason = node.exit.as_ref().map_or("it has just started", |(_, reason)| reason);
-            return Some(format!("{member} does not stay up: {reason}"));
-        }
-        let (first, behind) = intact.clone().min_by_key(|(_, node)| node.applied)?;
-        let (last, ahead) = intact.max_by_key(|(_, node)| node.applied)?;
-        let (least, most) = (behind.applied, ahead.applied);
-        (least < most).then(|| {
-            format!("{first} does not catch up: it has applied {least}, and {last} {most}")
-        })
-    }
-
     fn unfinished(&self, state: &State) -> Option<String> {
-        let (op, _) =
-            self.system.workload.describe(state.traffic.unfinished()?).unwrap_or_default();
+        let op = self.describe(state.traffic.unfinished()?);
+        if state.nodes.values().any(|node| node.opening_since_ns.is_some()) {
+            return Some("`open` does not return".to_owned());
+        }
         let error = state.traffic.last_error.as_deref().unwrap_or("no reply");
         Some(format!("a final operation does not succeed: {op}: {error}"))
     }
+}
+
+fn is_stable(node: &NodeState, now_ns: u64) -> bool {
+    node.started_ns.is_some_and(|started_ns| started_ns + STABLE_NS <= now_ns)
+}
+
+fn unsettled(state: &State, now_ns: u64, is_exempt: impl Fn(Member) -> bool) -> Option<String> {
+    let intact = state.nodes.iter().filter(|(member, _)| !is_exempt(**member));
+    if let Some((member, node)) = intact.clone().find(|(_, node)| !is_stable(node, now_ns)) {
+        let reason = node.exit.as_ref().map_or("it has just started", |(_, reason)| reason);
+        return Some(format!("{member} does not stay up: {reason}"));
+    }
+    let (first, behind) = intact.clone().min_by_key(|(_, node)| node.applied)?;
+    let (last, ahead) = intact.max_by_key(|(_, node)| node.applied)?;
+    let (least, most) = (behind.applied, ahead.applied);
+    (least < most)
+        .then(|| format!("{first} does not catch up: it has applied {least}, and {last} {most}"))
 }

@@ -1,107 +1,38 @@
-//! Issues the plan's operations, and the model's final ones, and records the history.
-//!
-//! Each client works through one *lane*. The lanes are kept outside the simulated processes, because an engine's
-//! clients die with its process.
+//! The clients: they issue the plan's operations, the reads after each restart, and the model's final operations.
 
-use std::collections::{BTreeMap, VecDeque};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use mettle_scenarios::Plan;
 use mettle_scenarios::time::SECOND;
 use mettle_world::host::{ClientNumber, Host};
 use mettle_world::member::Member;
-use mettle_world::stream::Streams;
 use mettle_world::trace::Kind;
-use serde_json::Value;
 
-use super::Run;
-use crate::history::{Moment, Record};
-use crate::system::{Call, Caller, Shape, Workload};
-use crate::{Answer, Draw};
+use super::errors::{Attempt, Failed};
+use super::lanes::{FINAL, Purpose, Step};
+use super::{Run, State};
+use crate::Answer;
+use crate::rules::{NO_ERROR, NO_HANG};
+use crate::system::{Call, Caller, Open, Shape, TIMED_OUT};
 
-/// The lane of the final operations. The clients' lanes have their numbers.
-const FINAL: u16 = 0;
-/// The values of the final operations lie above this one, and those of a plan below.
-const FINAL_VALUES: u64 = 1_000_000_000;
-/// The pause before another attempt to connect, or at a final operation (ns).
-const RETRY_NS: u64 = SECOND / 10;
+/// The pause before another attempt to connect, or at an operation that must succeed.
+const RETRY: Duration = Duration::from_millis(100);
+/// The interval at which a write checks whether its data has been read back.
+const HOLD: Duration = Duration::from_millis(40);
+/// For this long after a node's restart, the reads try that node again instead of the next (ns).
+const LISTEN_NS: u64 = SECOND / 2;
 
-#[derive(Default)]
-pub(crate) struct Traffic {
-    pub(crate) history: Vec<Record>,
-    /// Whether the final operations may start.
-    pub(super) is_final: bool,
-    /// Why the last attempt at a final operation failed.
-    pub(super) last_error: Option<String>,
-    lanes: BTreeMap<u16, Lane>,
-    last_process: u64,
-    last_order: u64,
-}
-
-#[derive(Default)]
-struct Lane {
-    /// Each operation with its start time and its timeout (ns).
-    steps: VecDeque<(u64, u64, Value)>,
-    /// The lane's process number, unless its last call has no known outcome.
-    process: Option<u64>,
-}
-
-impl Traffic {
-    pub(super) fn new(plan: &Plan, workload: &dyn Workload) -> Traffic {
-        let mut lanes: BTreeMap<u16, Lane> = BTreeMap::new();
-        for step in plan.tape.iter().flat_map(|tape| &tape.steps) {
-            let lane = lanes.entry(step.name.client).or_default();
-            lane.process = Some(step.name.client.into());
-            lane.steps.push_back((step.at_ns, step.deadline_ns, step.request.clone()));
-        }
-        let stream = Streams::new(plan.seed).open("final operations", 0, 0);
-        let ops = workload.final_ops(&mut Draw {
-            stream,
-            keys: plan.traffic.keys,
-            last_value: FINAL_VALUES,
-        });
-        let steps =
-            ops.into_iter().map(|op| (plan.duration_ns, plan.traffic.deadline_ns, op)).collect();
-        let last_process = lanes.keys().max().map_or(0, |last| u64::from(*last));
-        lanes.insert(FINAL, Lane { steps, process: None });
-        Traffic { lanes, last_process, ..Traffic::default() }
-    }
-
-    /// Returns the first final operation that has not succeeded yet.
-    pub(super) fn unfinished(&self) -> Option<&Value> {
-        self.lanes[&FINAL].steps.front().map(|(.., op)| op)
-    }
-
-    fn lane(&mut self, number: u16) -> &mut Lane {
-        self.lanes.entry(number).or_default()
-    }
-
-    fn moment(&mut self, at_ns: u64) -> Moment {
-        self.last_order += 1;
-        Moment { at_ns, order: self.last_order }
-    }
-
-    /// Records the call of a lane's next operation, and returns the record's id. A final operation stays in its lane.
-    fn begin(&mut self, number: u16, op: Value, now_ns: u64) -> usize {
-        if number != FINAL {
-            self.lane(number).steps.pop_front();
-        }
-        let process = self.lane(number).process.take().unwrap_or_else(|| {
-            self.last_process += 1;
-            self.last_process
-        });
-        let (call, answer) = (self.moment(now_ns), Answer::unknown("no reply"));
-        self.history.push(Record { process, op, call, returned: None, answer });
-        self.history.len() - 1
-    }
+enum Next {
+    Call(Step),
+    Sleep(Duration),
 }
 
 impl Run {
     /// Starts a process for each client of a cluster.
     pub(super) fn start_clients(&self) {
         let Shape::Cluster { client, .. } = self.system.shape else { return };
-        for lane in self.lanes() {
+        let lanes = self.state().traffic.lanes();
+        for lane in lanes {
             let number =
                 if lane == FINAL { ClientNumber::CONVERGER } else { ClientNumber::traffic(lane) };
             let (run, mut nodes) = (self.clone(), self.node(Member::first()).cluster());
@@ -116,62 +47,148 @@ impl Run {
         }
     }
 
-    /// Runs a thread for each client of an engine. Returns the error of the first unknown outcome.
-    pub(super) fn drive_engine(&self, call: &Call) -> String {
-        let (failed, errors) = mpsc::channel();
-        for lane in self.lanes() {
-            let (run, mut call, failed) = (self.clone(), Call::clone(call), failed.clone());
+    /// Opens an engine, reads it back, and runs a thread for each client. Returns the first error.
+    pub(super) fn drive_engine(&self, member: Member, open: Open) -> String {
+        let now_ns = self.world.now_ns();
+        self.state().pending.begin(FINAL, None, now_ns);
+        self.state().node(member).opening_since_ns.get_or_insert(now_ns);
+        let opened = open(&self.node(member)).map_err(|error| error.to_string());
+        self.state().pending.end(FINAL, self.world.now_ns());
+        self.state().node(member).opening_since_ns = None;
+        self.spread_damage(&mut self.state(), member);
+        let mut call = match opened {
+            // The process exits as in a crash, without closing the engine.
+            Ok(call) => std::mem::ManuallyDrop::new(call),
+            Err(error) => {
+                self.open_failed(member, &error);
+                return error;
+            }
+        };
+        let next_read = || self.state().traffic.read_back.next();
+        while let Some(step) = next_read() {
+            match self.perform(FINAL, &mut *call, &step) {
+                Answer::Ok(()) => {}
+                Answer::DidNotHappen => call.sleep(RETRY),
+                Answer::Unknown(error) => return error,
+            }
+        }
+        let ((failed, errors), lanes) = (mpsc::channel(), self.state().traffic.lanes());
+        for lane in lanes {
+            let (run, mut call, failed) = (self.clone(), Call::clone(&call), failed.clone());
             std::thread::spawn(move || run.drive(lane, &mut call).map(|error| failed.send(error)));
         }
         errors.recv().expect("this thread holds a sender")
     }
 
-    fn lanes(&self) -> Vec<u16> {
-        self.state().traffic.lanes.keys().copied().collect()
+    /// Returns the number of refusals after which a client connects to another node. It may try each by itself first.
+    pub(super) fn refusals_max(&self) -> u32 {
+        self.plan.members + 1
+    }
+
+    pub(super) fn describe(&self, step: &Step) -> String {
+        self.system.workload.describe(&step.op).unwrap_or_default().0
+    }
+
+    /// Returns `None` at the end of the lane.
+    fn next(&self, lane: u16) -> Option<Next> {
+        let (traffic, now_ns) = (&mut self.state().traffic, self.world.now_ns());
+        // After the traffic, the nodes must catch up without the help of reads. The final operations follow.
+        if lane == FINAL && !self.system.is_engine() && now_ns < self.plan.duration_ns {
+            return Some(traffic.read_back.next().map_or(Next::Sleep(RETRY), Next::Call));
+        }
+        let step = traffic.next(lane)?.clone();
+        Some(match step.purpose {
+            Purpose::Planned if step.at_ns.max(now_ns) >= self.plan.duration_ns => return None,
+            _ if now_ns < step.at_ns => Next::Sleep(Duration::from_nanos(step.at_ns - now_ns)),
+            Purpose::Planned if step.is_write && traffic.read_back.holds_back(step.partition) => {
+                Next::Sleep(HOLD)
+            }
+            Purpose::Final if !traffic.is_final => Next::Sleep(RETRY),
+            _ => Next::Call(step),
+        })
+    }
+
+    /// Returns the round of reads and its node, if that node has only just started.
+    fn just_restarted(&self) -> Option<(u32, Member)> {
+        let state = self.state();
+        let is_recent = |started_ns| self.world.now_ns() < started_ns + LISTEN_NS;
+        state
+            .traffic
+            .read_back
+            .round
+            .filter(|(_, member)| state.nodes[member].started_ns.is_some_and(is_recent))
     }
 
     /// Works through a lane. Returns at its end, or with the error of an unknown outcome.
     fn drive(&self, lane: u16, caller: &mut dyn Caller) -> Option<String> {
-        let is_final = lane == FINAL;
+        let (mut refusals, mut connected_for) = (0, None);
         loop {
-            let (at_ns, deadline_ns, op) = self.state().traffic.lane(lane).steps.front()?.clone();
-            let (now_ns, deadline) = (self.world.now_ns(), Duration::from_nanos(deadline_ns));
-            if !is_final && at_ns.max(now_ns) >= self.plan.duration_ns {
-                return None;
-            }
-            let pause_ns = if now_ns < at_ns {
-                at_ns - now_ns
-            } else if is_final && !self.state().traffic.is_final {
-                RETRY_NS
-            } else if let Err(error) = caller.connect(deadline) {
-                self.state().traffic.last_error = Some(format!("cannot connect: {error}"));
-                RETRY_NS
-            } else {
-                match self.perform(lane, caller, op, deadline) {
-                    Answer::Ok(()) => continue,
-                    Answer::DidNotHappen => RETRY_NS * u64::from(is_final),
-                    Answer::Unknown(error) if is_final => {
-                        caller.sleep(Duration::from_nanos(RETRY_NS));
-                        return Some(error);
+            let step = match self.next(lane)? {
+                Next::Call(step) => step,
+                Next::Sleep(pause) => {
+                    if lane == FINAL {
+                        caller.disconnect(None);
                     }
-                    Answer::Unknown(error) => return Some(error),
+                    caller.sleep(pause);
+                    continue;
                 }
             };
-            caller.sleep(Duration::from_nanos(pause_ns));
+            if matches!(step.purpose, Purpose::ReadBack { .. })
+                && let Some((round, member)) = self.just_restarted()
+                && connected_for.replace(round) != Some(round)
+            {
+                caller.disconnect(Some(member));
+            }
+            if !self.connect(lane, caller, &step) {
+                connected_for = None;
+                caller.sleep(RETRY);
+                continue;
+            }
+            let pause = if lane == FINAL { RETRY } else { Duration::ZERO };
+            match self.perform(lane, caller, &step) {
+                Answer::Ok(()) if step.is_write => refusals = 0,
+                Answer::Ok(()) => {}
+                Answer::DidNotHappen => {
+                    refusals += 1;
+                    if self.plan.members > 1 && refusals % self.refusals_max() == 0 {
+                        caller.disconnect(None);
+                    }
+                    caller.sleep(pause);
+                }
+                Answer::Unknown(error) => {
+                    if lane == FINAL {
+                        caller.sleep(pause);
+                    }
+                    return Some(error);
+                }
+            }
         }
     }
 
-    fn perform(
-        &self,
-        lane: u16,
-        caller: &mut dyn Caller,
-        op: Value,
-        deadline: Duration,
-    ) -> Answer<()> {
-        let trace = &self.world.trace;
-        let id = self.state().traffic.begin(lane, op.clone(), self.world.now_ns());
-        trace.record(self.world.now_ns(), None, Kind::Client, format_args!("#{id} calls {op}"));
-        let answer = caller.call(&op, deadline);
+    /// Returns whether the step can be called now.
+    fn connect(&self, lane: u16, caller: &mut dyn Caller, step: &Step) -> bool {
+        let began_ns = self.world.now_ns();
+        let connected = caller.connect(Duration::from_nanos(step.deadline_ns));
+        let state = &mut *self.state();
+        if let Err(error) = connected {
+            state.traffic.last_error = Some(format!("cannot connect: {error}"));
+            self.call_failed(
+                state,
+                Attempt { lane, step, began_ns, record: None },
+                Failed::Unreachable(&error),
+            );
+            return false;
+        }
+        // A node may have restarted meanwhile.
+        !(lane != FINAL && step.is_write && state.traffic.read_back.holds_back(step.partition))
+    }
+
+    fn perform(&self, lane: u16, caller: &mut dyn Caller, step: &Step) -> Answer<()> {
+        let (trace, op, began_ns) = (&self.world.trace, &*step.op, self.world.now_ns());
+        let id = self.state().traffic.begin(lane, op.clone(), began_ns);
+        self.state().pending.begin(lane, Some((step.clone(), id)), began_ns);
+        trace.record(began_ns, None, Kind::Client, format_args!("#{id} calls {op}"));
+        let answer = caller.call(op, Duration::from_nanos(step.deadline_ns));
         let (outcome, text) = match &answer {
             Answer::Ok(reply) => (Answer::Ok(()), reply.text.as_str()),
             Answer::DidNotHappen => (Answer::DidNotHappen, "did not happen"),
@@ -179,24 +196,36 @@ impl Run {
             Answer::Unknown(error) => (Answer::Unknown(error.clone()), "unknown"),
         };
         trace.record(self.world.now_ns(), None, Kind::Client, format_args!("#{id} returns {text}"));
-        let traffic = &mut self.state().traffic;
-        match &outcome {
-            Answer::Ok(()) if lane == FINAL => {
-                traffic.lane(lane).steps.pop_front();
-                traffic.last_error = None;
-                self.world.notify();
-            }
-            Answer::Unknown(error) if lane == FINAL => traffic.last_error = Some(error.clone()),
-            Answer::DidNotHappen if lane == FINAL => {
-                traffic.last_error = Some("it is rejected".to_owned());
-            }
-            _ => {}
+        let (state, now_ns) = (&mut *self.state(), self.world.now_ns());
+        state.pending.end(lane, now_ns);
+        state.traffic.end(lane, id, step.purpose, answer, now_ns);
+        self.check_outcome(state, Attempt { lane, step, began_ns, record: Some(id) }, &outcome);
+        if step.purpose == Purpose::Final {
+            self.world.notify();
         }
-        if !matches!(outcome, Answer::Unknown(_)) {
-            traffic.history[id].returned = Some(traffic.moment(self.world.now_ns()));
-            traffic.lane(lane).process = Some(traffic.history[id].process);
-        }
-        traffic.history[id].answer = answer;
         outcome
+    }
+
+    fn check_outcome(&self, state: &mut State, attempt: Attempt<'_>, outcome: &Answer<()>) {
+        let (failed, check) = match outcome {
+            Answer::Ok(()) => return self.call_succeeded(state, attempt),
+            Answer::DidNotHappen => (Failed::Refused, NO_ERROR),
+            Answer::Unknown(error) if self.system.is_engine() => {
+                state.node(Member::first()).has_failed_call = true;
+                (Failed::Error(error), NO_ERROR)
+            }
+            Answer::Unknown(error) if error == TIMED_OUT => (Failed::Timeout, NO_HANG),
+            Answer::Unknown(error) => (Failed::Error(error), NO_ERROR),
+        };
+        self.call_failed(state, attempt, failed);
+        let Purpose::ReadBack { round, index } = attempt.step.purpose else { return };
+        let may_persist = self.system.rules.waived.contains(check) || self.has_any_bad_disk(state);
+        if may_persist
+            && self.is_steady(state, attempt.began_ns)
+            && state.traffic.read_back.gives_up()
+        {
+            state.traffic.read_back.complete(round, index);
+            state.not_checked.insert("some data after a restart, because its read failed");
+        }
     }
 }

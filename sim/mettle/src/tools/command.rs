@@ -13,7 +13,7 @@ use mettle_scenarios::file::read_text;
 use super::failure::{EXIT_ERROR, describe, wanted};
 use super::runner::Runner;
 use super::{Problem, Test, printable_lines, say};
-use crate::job::{Job, Judged};
+use crate::job::Judged;
 use crate::scenario::{PROBES, validate};
 
 /// Investigates the report of a simulation test, by starting the test program that it names
@@ -194,7 +194,7 @@ impl Runner {
         let around_ns =
             if before_violation { wanted(&recorded, check.as_deref())?.at_ns } else { None };
         let Judged { verdict, events: [events, _], .. } =
-            self.run(&Job { around_ns, ..self.job(plan) })?;
+            self.run(&self.job_around(plan, around_ns))?;
         let run = if verdict.trace_hash == recorded.trace_hash {
             format!("the same as recorded, with hash {}", verdict.trace_hash)
         } else {

@@ -29,7 +29,7 @@ pub struct Failure {
     pub seed: u64,
     /// The number of runs that passed before it.
     pub runs_before: u64,
-    /// The check that failed: `linearizability`, `no_panic`, `converge` or `floor`.
+    /// The check that failed: `linearizability`, `no_panic`, `no_error`, `no_exit`, `no_hang`, `converge` or `floor`.
     pub check: String,
     /// What the check found in the smallest run.
     pub reason: String,
@@ -108,6 +108,9 @@ pub(super) fn describe(
         ("replay", commands.again),
         ("why", commands.why),
     ];
+    for what in verdict.not_checked() {
+        let _ = write!(text, "\n  not checked: {what}");
+    }
     for (label, value) in rows.iter().chain(&last) {
         let _ = write!(text, "\n  {label:<9}{value}");
     }

@@ -6,9 +6,11 @@
 //! | `sweep` | runs seeds and crash points until one fails |
 //! | `summary`, `failure` | describe the runs that passed, and the one that failed |
 //! | `shrink`, `why` | drive the searches of `mettle-plans` |
+//! | `divergence` | finds where two runs of one plan differ |
 //! | `command` | the commands of `cargo mettle` |
 
 mod command;
+mod divergence;
 mod failure;
 mod runner;
 mod shrink;
@@ -24,7 +26,7 @@ use std::time::Duration;
 use mettle_checker::display::printable;
 use mettle_reports::program;
 
-use crate::job::{CHILD, Job, MARKER};
+use crate::job::{CHILD, Job, MARKER, read_part};
 use crate::scenario::Source;
 use crate::system::System;
 pub use command::cargo_mettle;
@@ -81,16 +83,17 @@ impl Test {
     fn child(&self) -> ! {
         // A killed thread may hold the lock of the standard output.
         let output = std::io::stdout().as_fd().try_clone_to_owned().map(std::fs::File::from);
-        let job = std::io::read_to_string(std::io::stdin())
-            .and_then(|text| Ok(serde_json::from_str::<Job>(&text)?));
-        let result = job.map_err(|error| format!("cannot read the job: {error}")).and_then(|job| {
+        let input = std::io::stdin().as_fd().try_clone_to_owned().map(std::fs::File::from);
+        let result = input.map_err(|error| error.to_string()).and_then(|mut input| {
+            let job: Job = read_part(&mut input)?;
             if job.site != self.site {
                 return Err(format!(
                     "a test can have only one system, and this one has one at {} and at {}",
                     self.site, job.site
                 ));
             }
-            crate::report::perform(&job, &self.system)
+            let system = System { rules: job.rules.clone(), ..self.system.clone() };
+            crate::report::perform(&job, &system, &mut input)
         });
         let line =
             format!("{MARKER}{}\n", serde_json::to_string(&result).expect("a result serializes"));

@@ -12,10 +12,14 @@ use mettle_reports::program::Program;
 use mettle_scenarios::Plan;
 
 use super::{Problem, Test};
-use crate::job::{CHILD, Job, Judged, MARKER};
+use crate::job::{self, CHILD, Job, Judged, MARKER};
 
 /// How much of a crashed child's standard error is shown, in characters.
 const STDERR_CHARS: usize = 4000;
+
+const TUNABLES: &str = "GLIBC_TUNABLES";
+/// Makes `malloc` fill each block, so that a system that writes uninitialized bytes always writes the same ones.
+const FILLED_HEAP: &str = "glibc.malloc.tcache_count=0:glibc.malloc.perturb=1";
 
 pub(super) struct Runner {
     pub(super) test: Test,
@@ -56,15 +60,29 @@ impl Runner {
     }
 
     pub(super) fn job(&self, plan: Plan) -> Job {
-        Job { site: self.test.site.clone(), plan, fork: None, report: None, around_ns: None }
+        Job {
+            site: self.test.site.clone(),
+            plan,
+            rules: self.test.system.rules.clone(),
+            fork: None,
+            keeps_all_events: false,
+            output: job::Output::default(),
+        }
+    }
+
+    /// Returns a job that also lists the events around a time (ns).
+    pub(super) fn job_around(&self, plan: Plan, around_ns: Option<u64>) -> Job {
+        Job { output: job::Output { report: None, around_ns }, ..self.job(plan) }
+    }
+
+    pub(super) fn report_job(&self, plan: Plan, directory: &Path) -> Job {
+        let report = Some((directory.to_owned(), self.program.clone()));
+        Job { output: job::Output { report, around_ns: None }, ..self.job(plan) }
     }
 
     /// Runs a plan, and writes its report to `directory`.
     pub(super) fn report(&self, plan: Plan, directory: &Path) -> Result<Judged, Problem> {
-        self.run(&Job {
-            report: Some((directory.to_owned(), self.program.clone())),
-            ..self.job(plan)
-        })
+        self.run(&self.report_job(plan, directory))
     }
 
     pub(super) fn run(&self, job: &Job) -> Result<Judged, Problem> {
@@ -88,10 +106,11 @@ impl Runner {
         let mut command = self.program.command(&[CHILD.into()]);
         // Otherwise libtest's main thread wakes up after a minute to print a warning, and allocates during the run.
         command.arg("--test-threads=1");
+        let inherited = std::env::var(TUNABLES).map_or_else(|_| String::new(), |it| it + ":");
+        command.env(TUNABLES, inherited + FILLED_HEAP);
         let mut child =
             command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
-        let (mut input, job) =
-            (child.stdin.take().expect("the input is piped"), serde_json::to_vec(job)?);
+        let (mut input, job) = (child.stdin.take().expect("the input is piped"), job.encode()?);
         std::thread::scope(|scope| {
             // A child that fails before it reads its job is reported by its exit status.
             scope.spawn(move || input.write_all(&job).is_ok());

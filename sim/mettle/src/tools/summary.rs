@@ -1,13 +1,13 @@
 //! What the runs of a passing test exercised.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fmt;
 
 use mettle_checker::display::count;
-use mettle_reports::verdict::Verdict;
+use mettle_reports::verdict::{NOT_CHECKED, Verdict};
 
 use super::Problem;
-use crate::report::{BYTES_SENT, SYNCS, THREAD_SWITCHES};
+use crate::verdict::{BYTES_SENT, ERRORS, RESTARTS, SYNCS, THREAD_SWITCHES, WAIVED};
 
 /// The totals of a test's runs, all of which passed. It displays as one line.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -19,6 +19,16 @@ pub struct Summary {
     pub seconds: f64,
     /// The operations that succeeded.
     pub operations: u64,
+    /// The calls, and the opens of an engine, that ended with an error or a timeout.
+    pub errors: u64,
+    /// The operations whose outcome is unknown, after an error, a timeout or a crash.
+    pub unknown: u64,
+    /// The operations that did not happen.
+    pub refused: u64,
+    /// The starts of a node after its first.
+    pub restarts: u64,
+    /// The violations that the test's options or a damaged disk allowed.
+    pub waived: u64,
     /// The faults that fired.
     pub faults: u64,
     /// Those of them that had an effect, such as a power loss that lost data.
@@ -33,12 +43,14 @@ pub struct Summary {
     pub hash: u128,
     test: String,
     planned_faults: u64,
-    notes: BTreeSet<String>,
+    ignored_keys: Vec<String>,
+    /// The number of runs with each note, by whether it names something that was not checked.
+    notes: BTreeMap<(bool, String), usize>,
 }
 
 impl Summary {
-    pub(super) fn new(test: &str) -> Summary {
-        Summary { test: test.to_owned(), ..Summary::default() }
+    pub(super) fn new(test: &str, ignored_keys: Vec<String>) -> Summary {
+        Summary { test: test.to_owned(), ignored_keys, ..Summary::default() }
     }
 
     pub(super) fn add(&mut self, verdict: &Verdict) {
@@ -51,7 +63,15 @@ impl Summary {
         self.switches += seen(THREAD_SWITCHES);
         self.hash =
             self.hash.rotate_left(1) ^ u128::from_str_radix(&verdict.trace_hash, 16).unwrap_or(0);
-        self.notes.extend(verdict.notes.iter().map(|note| note.reason.clone()));
+        self.errors += seen(ERRORS);
+        self.unknown += verdict.operations.unknown;
+        self.refused += verdict.operations.fail;
+        self.restarts += seen(RESTARTS);
+        let waived = verdict.seen.iter().filter(|(name, _)| name.starts_with(WAIVED));
+        self.waived += waived.map(|(_, count)| count).sum::<u64>();
+        for note in &verdict.notes {
+            *self.notes.entry((note.checker == NOT_CHECKED, note.reason.clone())).or_default() += 1;
+        }
         for fault in &verdict.faults {
             self.planned_faults += fault.armed;
             self.faults += fault.fired;
@@ -82,6 +102,14 @@ impl fmt::Display for Summary {
             some(self.operations, "operation"),
             some(self.faults, "fault")
         )?;
+        let counts = [
+            (self.errors, "error"),
+            (self.unknown, "unknown outcome"),
+            (self.refused, "refusal"),
+            (self.restarts, "restart"),
+            (self.waived, "waived check"),
+        ];
+        counts.into_iter().try_for_each(|(number, noun)| write!(f, "{}, ", some(number, noun)))?;
         write!(
             f,
             "{}, {} KiB sent, hash {:016x}",
@@ -89,6 +117,15 @@ impl fmt::Display for Summary {
             self.bytes_sent.div_ceil(1024),
             self.hash as u64
         )?;
-        self.notes.iter().try_for_each(|note| write!(f, "; {note}"))
+        if !self.ignored_keys.is_empty() {
+            write!(f, "; ignored scenario keys: {}", self.ignored_keys.join(", "))?;
+        }
+        self.notes.iter().try_for_each(|((is_unchecked, note), runs)| {
+            if *is_unchecked {
+                write!(f, "; not checked in {}: {note}", count(*runs, "run"))
+            } else {
+                write!(f, "; {note}")
+            }
+        })
     }
 }

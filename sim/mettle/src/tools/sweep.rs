@@ -16,6 +16,8 @@ use crate::scenario;
 enum Stop {
     /// A run failed. The text names it, and is its report directory.
     Failed(String, Box<(Plan, Verdict)>),
+    /// A run passed, but its repetition was different.
+    Diverged(String, Box<(Plan, Verdict)>),
     Error(Problem),
 }
 
@@ -30,7 +32,8 @@ impl Runner {
         scenario.warnings.iter().for_each(|warning| say(&format!("warning: {warning}")));
         write_program(&self.directory, &self.program)
             .map_err(|error| Problem::error(format!("{}: {error}", self.directory.display())))?;
-        let (begun, mut summary) = (Instant::now(), Summary::new(&self.program.test));
+        let ignored = scenario::ignored_keys(&test.source).map_err(Problem::Error)?;
+        let (begun, mut summary) = (Instant::now(), Summary::new(&self.program.test, ignored));
         let mut seeds = search
             .seeds
             .clone()
@@ -44,6 +47,9 @@ impl Runner {
         match swept {
             Ok(()) => summary.require_activity(),
             Err(Stop::Error(problem)) => Err(problem),
+            Err(Stop::Diverged(name, run)) => {
+                Err(self.divergence(&run.0, &run.1, &self.directory.join(name)))
+            }
             Err(Stop::Failed(name, run)) => {
                 Err(Problem::Failed(Box::new(self.failure(&name, run.0, &run.1, summary)?)))
             }
@@ -65,10 +71,10 @@ impl Runner {
             if verdict.verdict != Status::Pass {
                 return Err(Stop::Failed(name, Box::new((job.plan, verdict))));
             }
-            if self.test.search.twice {
-                self.run(&job)
-                    .and_then(|again| require_same(&verdict, &again.verdict))
-                    .map_err(Stop::Error)?;
+            if self.test.search.twice
+                && self.run(&job).map_err(Stop::Error)?.verdict.trace_hash != verdict.trace_hash
+            {
+                return Err(Stop::Diverged(name, Box::new((job.plan, verdict))));
             }
             Ok((item, verdict))
         };
@@ -119,25 +125,12 @@ impl Runner {
     ) -> Result<Failure, Problem> {
         let directory = self.directory.join(name);
         let judged = self.report(plan.clone(), &directory)?;
-        require_same(first, &judged.verdict)?;
+        if judged.verdict.trace_hash != first.trace_hash {
+            return Err(self.divergence(&plan, first, &directory));
+        }
         let mut failure =
             self.shrink(plan, judged, None, &directory, self.test.search.shrink_for)?;
         failure.runs_before = before.runs;
         Ok(failure)
     }
-}
-
-fn require_same(first: &Verdict, second: &Verdict) -> Result<(), Problem> {
-    if first.trace_hash == second.trace_hash {
-        return Ok(());
-    }
-    let result = first
-        .reason
-        .as_ref()
-        .map_or_else(String::new, |reason| format!("\nthe first run failed: {reason}"));
-    Err(Problem::Error(format!(
-        "seed {} gave two different runs: the program depends on something that is not simulated, such as the CPU's \
-         clock or random numbers, or the order of addresses{result}",
-        first.seed
-    )))
 }

@@ -78,10 +78,7 @@ impl Runner {
             Futures { runner: self, bucket: found.bucket(), begun: Instant::now(), limit };
         let cause = analyze(plan, &judged.strikes, end_ns, &mut futures)?;
         let events = self
-            .run(&Job {
-                around_ns: Some(cause.certain_ns.unwrap_or(end_ns)),
-                ..self.job(plan.clone())
-            })?
+            .run(&self.job_around(plan.clone(), Some(cause.certain_ns.unwrap_or(end_ns))))?
             .events;
         let mut data = serde_json::json!(cause);
         (data["checker"], data["shown_ns"], data["events"]) =

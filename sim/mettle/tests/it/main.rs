@@ -2,10 +2,13 @@
 #![allow(clippy::unwrap_used, reason = "the helpers are test code too")]
 
 mod cluster;
+mod cluster_checks;
 mod commands;
 mod durability;
+mod engine_checks;
 mod escapes;
 mod files;
 mod program;
 mod sockets;
+mod store;
 mod threads;

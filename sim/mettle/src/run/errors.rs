@@ -1,0 +1,197 @@
+//! Checks that an impairment explains each call that fails.
+//!
+//! Only its disk explains an engine's error. A cluster may also fail while it starts, during and after any fault, and
+//! on the connections that a fault has left stale. A single refusal is always valid, but a long series is not.
+
+use std::collections::BTreeMap;
+
+use mettle_checker::display::duration;
+use mettle_plans::impairment::Impairment::{self, Recovering, Targeted, Unsettled};
+use mettle_world::host::Host;
+use mettle_world::member::Member;
+
+use super::lanes::{Purpose, Step};
+use super::{Run, State};
+use crate::history::quote;
+use crate::rules::{NO_ERROR, NO_HANG, violation};
+
+pub(super) const HEALTHY_DISK: &str =
+    "the process has had no I/O error, and has read no damaged data";
+const DISTURBED: &[Impairment] = &[Recovering, Unsettled];
+
+/// How a call failed.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Failed<'a> {
+    Error(&'a str),
+    Timeout,
+    Refused,
+    Unreachable(&'a str),
+}
+
+/// One attempt at a step. It has no record if the client could not connect.
+#[derive(Clone, Copy)]
+pub(super) struct Attempt<'a> {
+    pub(super) lane: u16,
+    pub(super) step: &'a Step,
+    pub(super) began_ns: u64,
+    pub(super) record: Option<usize>,
+}
+
+/// What the clients have seen of the system's availability.
+#[derive(Default)]
+pub(crate) struct Service {
+    /// The calls and opens that ended with an error or a timeout.
+    pub(crate) errors: u64,
+    /// The calls of the traffic that succeeded, and those of them that no fault or start would have excused.
+    pub(crate) succeeded: u64,
+    pub(crate) examined: u64,
+    first_success_ns: Option<u64>,
+    /// For each lane, the errors that were put down to a stale connection or to its search for the leader.
+    excused: BTreeMap<u16, u32>,
+    /// For reads and for writes, the start (ns) and the length of the current series of refusals.
+    refusals: [Option<(u64, u32)>; 2],
+}
+
+impl Service {
+    pub(super) fn expect_stale_connections(&mut self) {
+        self.excused.clear();
+    }
+}
+
+impl Run {
+    pub(super) fn call_succeeded(&self, state: &mut State, attempt: Attempt<'_>) {
+        let Attempt { lane, step, began_ns, .. } = attempt;
+        state.service.first_success_ns.get_or_insert(self.world.now_ns());
+        state.service.refusals[usize::from(step.is_write)] = None;
+        if step.purpose == Purpose::Planned {
+            state.service.succeeded += 1;
+            state.service.examined += u64::from(self.is_steady(state, began_ns));
+        }
+        if self.system.is_engine() {
+            self.spread_damage(state, Member::first());
+        } else if step.is_write
+            && self.is_steady(state, began_ns)
+            && !state.impairments.is_any_impaired(DISTURBED, 0)
+        {
+            // This client has found the leader.
+            state.service.excused.insert(lane, self.plan.members);
+        }
+    }
+
+    /// Returns whether the system has had the time to start and to recover before `at_ns`, and no fault since.
+    pub(super) fn is_steady(&self, state: &State, at_ns: u64) -> bool {
+        // One node may serve before the others are ready.
+        let start_ns = if self.plan.members > 1 { self.system.rules.recovery_ns } else { 0 };
+        self.system.is_engine()
+            || state.service.first_success_ns.is_some_and(|first_ns| first_ns + start_ns <= at_ns)
+                && !state.impairments.is_any_impaired(DISTURBED, at_ns)
+    }
+
+    pub(super) fn call_failed(&self, state: &mut State, attempt: Attempt<'_>, failed: Failed<'_>) {
+        let is_error = matches!(failed, Failed::Error(_) | Failed::Timeout);
+        state.service.errors += u64::from(is_error);
+        // `converge` checks the final operations, which are repeated until they succeed.
+        let is_repeated =
+            attempt.step.purpose == Purpose::Final && !(is_error && self.system.is_engine());
+        if is_repeated || self.has_any_bad_disk(state) {
+            state.service.refusals = [None; 2];
+        } else if !is_error || !self.is_steady(state, attempt.began_ns) {
+            self.count_refusal(state, attempt, failed);
+        } else if self.system.is_engine() || !self.excuse(state, attempt.lane, failed) {
+            self.report_error(state, attempt, failed);
+        }
+    }
+
+    /// A client may try each follower before the leader. After a fault, each node may also have a stale connection.
+    fn excuse(&self, state: &mut State, lane: u16, failed: Failed<'_>) -> bool {
+        let most = match state.impairments.is_any_impaired(DISTURBED, 0) {
+            true => 2 * self.plan.members - 1,
+            false if failed == Failed::Timeout => 0,
+            false => self.plan.members - 1,
+        };
+        let excused = state.service.excused.entry(lane).or_default();
+        *excused += 1;
+        *excused <= most
+    }
+
+    fn report_error(&self, state: &mut State, attempt: Attempt<'_>, failed: Failed<'_>) {
+        let (op, why) = (self.describe(attempt.step), self.why_unexplained(state));
+        if let Failed::Error(error) = failed {
+            let reason = format!(
+                "a call failed: {op}: {}; {why}; `.allow_errors()` allows this",
+                quote(error)
+            );
+            self.report(state, violation(NO_ERROR, self.world.now_ns(), attempt.record, reason));
+        } else {
+            let limit = duration(attempt.step.deadline_ns);
+            let reason = format!(
+                "a call got no reply: {op} timed out after {limit}; {why}; raise the scenario's `deadline`, or use \
+                 `.allow_hangs()`"
+            );
+            if self.report(state, violation(NO_HANG, attempt.began_ns, attempt.record, reason)) {
+                state.hung = state.running().into_iter().map(Host::Member).collect();
+            }
+        }
+    }
+
+    fn count_refusal(&self, state: &mut State, attempt: Attempt<'_>, failed: Failed<'_>) {
+        let (Attempt { step, began_ns, record, .. }, limit_ns) =
+            (attempt, self.system.rules.recovery_ns);
+        if state.service.first_success_ns.is_none() && (record.is_none() || began_ns < limit_ns) {
+            return;
+        }
+        let kinds = if self.system.is_engine() { &[Targeted] } else { DISTURBED };
+        let series = &mut state.service.refusals[usize::from(step.is_write)];
+        let current = series.take().filter(|it| !state.impairments.is_any_impaired(kinds, it.0));
+        let (since_ns, count) =
+            current.map_or((began_ns, 1), |(since_ns, count)| (since_ns, count + 1));
+        // A client needs this many attempts to get past all followers.
+        if began_ns < since_ns + limit_ns || count <= self.refusals_max() * (self.plan.members + 1)
+        {
+            *series = Some((since_ns, count));
+            return;
+        }
+        let last = match failed {
+            Failed::Error(error) => quote(error),
+            Failed::Timeout => "timed out".to_owned(),
+            Failed::Refused => "did not happen".to_owned(),
+            Failed::Unreachable(error) => format!("cannot connect: {}", quote(error)),
+        };
+        let reason = format!(
+            "no {} succeeds: {count} attempts failed in {}, and the last was {}: {last}; {}; `.allow_errors()` allows this",
+            if step.is_write { "write" } else { "read" },
+            duration(began_ns - since_ns),
+            self.describe(step),
+            self.why_unexplained(state)
+        );
+        self.report(state, violation(NO_ERROR, self.world.now_ns(), record, reason));
+    }
+
+    pub(super) fn open_failed(&self, member: Member, error: &str) {
+        let state = &mut *self.state();
+        state.service.errors += 1;
+        state.node(member).has_failed_open = true;
+        if !self.has_bad_disk(state, member) {
+            let reason = format!(
+                "`open` failed: {}; {}; `.allow_errors()` allows this",
+                quote(error),
+                self.why_unexplained(state)
+            );
+            self.report(state, violation(NO_ERROR, self.world.now_ns(), None, reason));
+        }
+    }
+
+    pub(super) fn why_unexplained(&self, state: &State) -> String {
+        match state.timeline.faults.iter().max_by_key(|span| span.end_ns) {
+            None => "no fault was injected".to_owned(),
+            Some(_) if self.system.is_engine() => HEALTHY_DISK.to_owned(),
+            Some(last) => {
+                let ago = duration(last.end_ns.map_or(0, |end_ns| self.world.now_ns() - end_ns));
+                format!(
+                    "the last fault ({}) ended {ago} earlier, which is beyond `.recover_within()`",
+                    last.name
+                )
+            }
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! Checks that each call, and each `open` of an engine, returns in time.
+
+use std::collections::BTreeMap;
+
+use mettle_checker::display::{duration, time};
+use mettle_plans::impairment::Impairment::{
+    ClockDrift, FaultyDisk, IoError, NoSpace, SlowDisk, Stalled,
+};
+use mettle_scenarios::time::SECOND;
+use mettle_world::host::Host;
+use mettle_world::member::Member;
+
+use super::errors::{Attempt, Failed};
+use super::lanes::Step;
+use super::{Run, State};
+use crate::rules::{NO_HANG, violation};
+
+/// The interval at which the pending calls are checked (ns).
+const POLL_NS: u64 = SECOND / 4;
+
+/// The calls that have not returned, and are not yet overdue.
+#[derive(Default)]
+pub(super) struct Pending {
+    by_lane: BTreeMap<u16, Call>,
+    last_return_ns: u64,
+}
+
+struct Call {
+    /// The step and its record, or `None` for `open`.
+    step: Option<(Step, usize)>,
+    began_ns: u64,
+    /// The time that the system has spent on other calls meanwhile (ns). A busy engine need not be fair.
+    queued_ns: u64,
+}
+
+impl Pending {
+    pub(super) fn begin(&mut self, lane: u16, step: Option<(Step, usize)>, began_ns: u64) {
+        self.by_lane.insert(lane, Call { step, began_ns, queued_ns: 0 });
+    }
+
+    pub(super) fn end(&mut self, lane: u16, now_ns: u64) {
+        let Some(ended) = self.by_lane.remove(&lane) else { return };
+        let from_ns = ended.began_ns.max(std::mem::replace(&mut self.last_return_ns, now_ns));
+        for other in self.by_lane.values_mut() {
+            other.queued_ns += now_ns - from_ns.max(other.began_ns);
+        }
+    }
+}
+
+impl Run {
+    pub(super) async fn check_hangs(self) {
+        while self.state().findings.is_empty() {
+            self.until(self.world.now_ns() + POLL_NS, |_| false).await;
+            let state = &mut *self.state();
+            let mut calls = std::mem::take(&mut state.pending.by_lane);
+            let mut overdue: Vec<_> =
+                calls.extract_if(.., |_, call| self.is_overdue(state, call)).collect();
+            state.pending.by_lane = calls;
+            overdue.sort_by_key(|(_, call)| call.began_ns);
+            for (lane, call) in overdue {
+                self.report_hang(state, lane, &call);
+            }
+        }
+    }
+
+    /// Waits until the calls that are pending now have returned or are overdue.
+    pub(super) async fn await_calls(&self) {
+        let now_ns = self.world.now_ns();
+        self.until(u64::MAX, |state| state.pending.by_lane.values().all(|it| now_ns < it.began_ns))
+            .await;
+    }
+
+    fn limit_ns(&self, call: &Call) -> u64 {
+        call.step.as_ref().map_or(self.system.rules.recovery_ns, |(step, _)| step.deadline_ns)
+    }
+
+    fn is_overdue(&self, state: &mut State, call: &Call) -> bool {
+        let (now_ns, limit_ns, member) =
+            (self.world.now_ns(), self.limit_ns(call), Member::first());
+        if !self.system.is_engine() {
+            // A client times out by itself, unless it blocks its runtime.
+            return limit_ns.saturating_add(POLL_NS) < now_ns - call.began_ns;
+        }
+        self.poll_disk(state, member);
+        let mut delays = vec![Stalled, ClockDrift, SlowDisk, NoSpace];
+        // An engine may retry for as long as its disk fails.
+        delays.extend(
+            state.impairments.is_impaired(member, &[IoError], now_ns).then_some(FaultyDisk),
+        );
+        let unimpaired_ns = state.impairments.unimpaired_ns(member, &delays, call.began_ns..now_ns);
+        // The time in the queue is capped, so that the run ends.
+        limit_ns
+            < unimpaired_ns
+                .saturating_sub(call.queued_ns.min(self.plan.duration_ns + self.plan.converge_ns))
+    }
+
+    fn report_hang(&self, state: &mut State, lane: u16, call: &Call) {
+        let (member, began_ns) = (Member::first(), call.began_ns);
+        let overdue = format!(
+            "has not returned after {}, not counting pauses and disk delays",
+            duration(self.limit_ns(call))
+        );
+        let finding = match &call.step {
+            Some((step, id)) if !self.system.is_engine() => {
+                return self.call_failed(
+                    state,
+                    Attempt { lane, step, began_ns, record: Some(*id) },
+                    Failed::Timeout,
+                );
+            }
+            Some((step, id)) => {
+                let op = self.describe(step);
+                violation(
+                    NO_HANG,
+                    began_ns,
+                    Some(*id),
+                    format!(
+                        "a call hangs: {op} {overdue}; raise the scenario's `deadline`, or use `.allow_hangs()`"
+                    ),
+                )
+            }
+            None => {
+                let since_ns = state.node(member).opening_since_ns.unwrap_or(began_ns);
+                let reason = format!(
+                    "`open` hangs: it {overdue}, and {member} has tried to open since {}; raise \
+                     `.recover_within()`, or use `.allow_hangs()`",
+                    time(since_ns)
+                );
+                violation(NO_HANG, since_ns, None, reason)
+            }
+        };
+        if self.report(state, finding) {
+            state.hung = vec![Host::Member(member)];
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! Builds a run's verdict: its findings, its totals, and what it did not check.
+
+use std::collections::BTreeMap;
+
+use mettle_checker::display::row::Row;
+use mettle_checker::history::Outcome;
+use mettle_reports::summary::course;
+use mettle_reports::verdict::{
+    self, FaultCount, Finding, NOT_CHECKED, Operations, Status, TimelineEvent, Verdict,
+};
+use mettle_scenarios::Plan;
+use mettle_world::trace::{Keep, Kind, Trace};
+
+use crate::check::LINEARIZABILITY;
+use crate::history::line;
+use crate::rules::{CONVERGE, NO_ERROR, NO_EXIT, NO_HANG, NO_PANIC};
+use crate::run::{Ended, State};
+
+/// The names of a run's totals in its verdict.
+pub(crate) const THREAD_SWITCHES: &str = "thread switches";
+pub(crate) const SYNCS: &str = "syncs";
+pub(crate) const BYTES_SENT: &str = "bytes sent";
+pub(crate) const ERRORS: &str = "errors";
+pub(crate) const RESTARTS: &str = "restarts";
+/// Precedes the name of a check, for the number of its violations that were allowed.
+pub(crate) const WAIVED: &str = "waived ";
+
+pub(crate) fn verdict(plan: &Plan, ended: &Ended, rows: &[Row], trace: &Trace) -> Verdict {
+    let Ended { state, totals, .. } = ended;
+    let count = |outcome| rows.iter().filter(|row| row.outcome == outcome).count() as u64;
+    let operations = Operations {
+        ok: count(Outcome::Ok),
+        fail: count(Outcome::Fail),
+        unknown: count(Outcome::Unknown),
+    };
+    let mut findings = state.findings.clone();
+    findings.extend(shortfall(plan, operations.ok, state.timeline.faults.len() as u64));
+    if findings.is_empty() && operations.ok == 0 {
+        findings.push(inconclusive(
+            "floor",
+            "no operation succeeded, so nothing was checked".to_owned(),
+        ));
+    }
+    findings.sort_by_key(|finding| (finding.verdict, finding.at_ns));
+    let first = findings.first();
+    let examined = [
+        (LINEARIZABILITY, operations.ok),
+        (NO_PANIC, totals.threads),
+        (NO_ERROR, state.service.examined),
+        (NO_HANG, state.service.examined),
+        (NO_EXIT, u64::from(plan.members) + state.restarts),
+        (CONVERGE, u64::from(!state.waived.contains_key(CONVERGE))),
+    ];
+    let plan_hash = Trace::new(Keep::Nothing);
+    plan_hash.record(
+        0,
+        None,
+        Kind::Note,
+        format_args!("{}", Plan { tape: None, ..plan.clone() }.print()),
+    );
+    Verdict {
+        version: verdict::VERSION,
+        scenario: plan.scenario.clone(),
+        seed: plan.seed,
+        plants: Vec::new(),
+        verdict: first.map_or(Status::Pass, |finding| finding.verdict),
+        checker: first.map(|finding| finding.checker.clone()),
+        check: first.map(|finding| finding.checker.clone()),
+        reason: first.map(|finding| finding.reason.clone()),
+        course: first.map_or_else(Vec::new, |finding| lead_up(finding, state, rows)),
+        sim_seconds: state.timeline.end_ns as f64 / 1e9,
+        operations,
+        traffic: BTreeMap::new(),
+        faults: fault_counts(plan, state),
+        probes: state.probes.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect(),
+        examined: examined.into_iter().map(|(name, count)| (name.to_owned(), count)).collect(),
+        seen: counters(ended),
+        leaders: state.timeline.leaders.len() as u64,
+        trace_hash: format!("{:032x}", trace.hash()),
+        plan_hash: format!("{:032x}", plan_hash.hash()),
+        system: Some("a test program".to_owned()),
+        build: None,
+        notes: notes(state),
+        directed_tests: Vec::new(),
+        exempt_permille: None,
+        findings,
+    }
+}
+
+fn counters(Ended { state, totals, .. }: &Ended) -> BTreeMap<String, u64> {
+    let named = [
+        (THREAD_SWITCHES, totals.switches),
+        (SYNCS, totals.syncs),
+        (BYTES_SENT, totals.bytes_sent),
+        ("system calls", totals.calls),
+        ("bytes written", totals.bytes_written),
+        (ERRORS, state.service.errors),
+        (RESTARTS, state.restarts),
+    ];
+    let mut counters = state.counters.clone();
+    counters.extend(named.map(|(name, count)| (name.to_owned(), count)));
+    counters.extend(state.waived.iter().map(|(check, count)| (format!("{WAIVED}{check}"), *count)));
+    counters.extend(state.hung.iter().map(|host| (format!("hung {host}"), 1)));
+    counters
+}
+
+/// The texts have no numbers, so that the summary can count the runs that share one.
+fn notes(state: &State) -> Vec<Finding> {
+    let waived = state.waived.keys().map(|check| match check.as_str() {
+        CONVERGE => format!("`{check}`, because a node with a damaged disk may stop"),
+        _ => format!("`{check}`, because the test allows its violations"),
+    });
+    let traffic = match (state.service.succeeded, state.service.examined) {
+        _ if !state.findings.is_empty() => None,
+        (0, _) => Some("the traffic, because none of its operations succeeded"),
+        (_, 0) => {
+            Some("errors and timeouts, because the cluster was always starting or recovering")
+        }
+        _ => None,
+    };
+    let others = state.not_checked.iter().copied().chain(traffic).map(str::to_owned);
+    let guess = "no node has called `set_leader`, so the target `leader` meant any node";
+    let guess = state.has_guessed_leader.then(|| inconclusive("faults", guess.to_owned()));
+    guess
+        .into_iter()
+        .chain(waived.chain(others).map(|what| inconclusive(NOT_CHECKED, what)))
+        .collect()
+}
+
+fn inconclusive(checker: &str, reason: String) -> Finding {
+    Finding {
+        verdict: Status::Unknown,
+        checker: checker.to_owned(),
+        reason,
+        at_ns: None,
+        records: Vec::new(),
+    }
+}
+
+/// Returns a finding if the run did less than the scenario's `[floor]` asks for.
+fn shortfall(plan: &Plan, ok: u64, fired: u64) -> Option<Finding> {
+    let counts = [
+        (ok, plan.floor.ok_operations, "operations succeeded"),
+        (fired, plan.floor.faults_fired, "faults fired"),
+    ];
+    let (count, least, what) = counts.into_iter().find(|(count, least, _)| count < least)?;
+    Some(inconclusive("floor", format!("{count} {what}, and the scenario asks for {least}")))
+}
+
+/// Returns the faults, exits and operations that led to a finding.
+fn lead_up(finding: &Finding, state: &State, rows: &[Row]) -> Vec<TimelineEvent> {
+    let evidence = finding.records.iter().map(|id| &rows[*id as usize]);
+    let mut events = course(finding, &state.timeline, &[]);
+    events.extend(evidence.map(|row| TimelineEvent {
+        at_ns: row.call,
+        words: line(row),
+        record: Some(row.id),
+    }));
+    events.sort_by_key(|event| event.at_ns);
+    events
+}
+
+fn fault_counts(plan: &Plan, state: &State) -> Vec<FaultCount> {
+    let mut counts: BTreeMap<&str, FaultCount> = BTreeMap::new();
+    for planned in &plan.faults {
+        let name = planned.fault.word();
+        let count = counts.entry(name).or_insert_with(|| FaultCount {
+            name: name.to_owned(),
+            armed: 0,
+            fired: 0,
+            effect: 0,
+            skipped: 0,
+        });
+        count.armed += 1;
+        count.fired +=
+            state.timeline.faults.iter().filter(|span| span.id == planned.id).count() as u64;
+        count.effect += u64::from(state.effective.contains(&planned.id));
+        count.skipped += u64::from(state.skipped.contains(&planned.id));
+    }
+    counts.into_values().collect()
+}
