@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use crate::error::{LoadError, nearest};
 use crate::reader::Layers;
 use crate::scenario::{CheckScript, Scenario, name_of, read, text_of};
+use crate::settings::MEMBERS_MAX;
 
 /// The directory of the shipped scenarios, relative to the workspace root.
 pub const FOLDER: &str = crate::file::FOLDER;
@@ -115,7 +116,14 @@ impl<'a> Catalog<'a> {
         guarantees: &[&str],
         check_script: CheckScript,
     ) -> Result<Scenario, LoadError> {
-        read(&self.layers(path)?, probes, &name_of(path), Some(guarantees), check_script)
+        read(
+            &self.layers(path)?,
+            probes,
+            MEMBERS_MAX,
+            &name_of(path),
+            Some(guarantees),
+            check_script,
+        )
     }
 
     /// Like [`Catalog::read`], but a valid scenario is followed by the text of the files that it extends.

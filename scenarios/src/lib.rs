@@ -14,17 +14,20 @@ pub mod number;
 pub mod plan;
 pub mod planted;
 pub mod scenario;
+pub mod seeds;
 pub mod settings;
 pub mod swarm;
 pub mod tape;
 pub mod time;
 
 mod error;
+mod loader;
 mod reader;
 mod retired;
 mod template;
 
 pub use error::{Diagnostic, LoadError, nearest};
+pub use loader::Loader;
 pub use plan::Plan;
 pub use scenario::{FIXED_SEEDS, Scenario, load, load_judged, name_of, parse, schema};
 pub use template::template;

@@ -176,6 +176,15 @@ impl Plan {
         text: &str,
         probes: &[&str],
     ) -> Result<(Plan, Vec<String>), LoadError> {
+        Plan::read(file, text, probes, MEMBERS_MAX)
+    }
+
+    pub(crate) fn read(
+        file: &str,
+        text: &str,
+        probes: &[&str],
+        members_max: u32,
+    ) -> Result<(Plan, Vec<String>), LoadError> {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         let refuse = |line, column, reason: String, remedy: &str| LoadError::Plan {
             file: file.to_owned(),
@@ -223,6 +232,10 @@ impl Plan {
                 return Err(refuse(1, 1, reason, "run it with the simulator that wrote it"));
             }
         };
+        if !(1..=members_max).contains(&plan.members) {
+            let reason = format!("unsupported cluster size {}", plan.members);
+            return Err(refuse(1, 1, reason, &format!("write 1 to {members_max}")));
+        }
         plan.check().map_err(|(reason, remedy)| refuse(1, 1, reason, remedy))?;
         limits::check(&plan).map_err(|(key, reason)| {
             let (line, column) = saved::position_of(text, &key);
@@ -260,11 +273,8 @@ impl Plan {
             .into())
     }
 
-    /// Rejects an unsupported cluster size, and references to members that do not exist.
+    /// Rejects references to members that do not exist.
     fn check(&self) -> Result<(), (String, &'static str)> {
-        if !(1..=MEMBERS_MAX).contains(&self.members) {
-            return Err((format!("unsupported cluster size {}", self.members), "write 1 to 7"));
-        }
         for PlannedFault { fault, target, .. } in &self.faults {
             target.check_client(fault.word(), |group| self.has_target(group))?;
         }

@@ -16,8 +16,8 @@ use crate::fault::ScenarioContext;
 use crate::number::Number;
 use crate::reader::{Keys, Layers, Section, Source};
 use crate::settings::{
-    Cluster, ClusterSettings, DiskSettings, LimitSettings, NetworkSettings, ServiceSettings,
-    Traffic, TrafficTable,
+    Cluster, ClusterSettings, DiskSettings, LimitSettings, MEMBERS_MAX, NetworkSettings,
+    ServiceSettings, Traffic, TrafficTable,
 };
 use crate::swarm::Swarm;
 use crate::tape::Tape;
@@ -109,7 +109,7 @@ fn read_file(
 ) -> Result<Scenario, LoadError> {
     let layers =
         Layers::load(&path.display().to_string(), &text_of(path)?, &crate::file::read_text)?;
-    read(&layers, probes, &name_of(path), guarantees, |_| Ok(()))
+    read(&layers, probes, MEMBERS_MAX, &name_of(path), guarantees, |_| Ok(()))
 }
 
 /// Returns the text of a scenario file.
@@ -139,7 +139,14 @@ pub fn name_of(path: &Path) -> String {
 
 /// Parses a scenario from its text. `file` is the name to show in errors.
 pub fn parse(file: &str, name: &str, text: &str, probes: &[&str]) -> Result<Scenario, LoadError> {
-    read(&Layers::load(file, text, &crate::file::read_text)?, probes, name, None, |_| Ok(()))
+    read(
+        &Layers::load(file, text, &crate::file::read_text)?,
+        probes,
+        MEMBERS_MAX,
+        name,
+        None,
+        |_| Ok(()),
+    )
 }
 
 /// Returns the keys that a scenario's text sets or inherits, down to the second level, such as `traffic.pace`.
@@ -150,6 +157,7 @@ pub fn written_keys(file: &str, text: &str) -> Result<BTreeSet<String>, LoadErro
 pub(crate) fn read(
     layers: &Layers,
     probes: &[&str],
+    members_max: u32,
     name: &str,
     guarantees: Option<&[&str]>,
     check_script: CheckScript,
@@ -162,7 +170,7 @@ pub(crate) fn read(
     root.only(&allowed)?;
     let title = root.required("title")?;
     let why = root.required("why")?;
-    let Cluster { members, settings: cluster, converge_ns } = Cluster::load(&root)?;
+    let Cluster { members, settings: cluster, converge_ns } = Cluster::load(&root, members_max)?;
     let network =
         Keys::read(root.section("network", "[network]")?.as_ref(), NetworkSettings::read_keys)?;
     let TrafficTable { duration_ns, drawn, traffic } =

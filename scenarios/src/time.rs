@@ -15,7 +15,7 @@ const UNITS: [(&str, u64); 5] =
     [("m", 60_000_000_000), ("s", 1_000_000_000), ("ms", 1_000_000), ("us", 1_000), ("ns", 1)];
 
 /// The longest valid time: one day.
-pub(crate) const LONGEST_NS: u64 = 86_400_000_000_000;
+pub const LONGEST_NS: u64 = 86_400_000_000_000;
 
 /// An inclusive range of times, from which each seed draws one value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -25,13 +25,20 @@ struct Layer {
     /// The text after `offset` spaces. The spans of all layers are thus disjoint, and a span identifies its file.
     padded: String,
     offset: usize,
+    /// Whether its keys replace those of the earlier layers.
+    overrides: bool,
 }
 
 impl Layers {
     /// Follows `extends` from the given file.
     pub(crate) fn load(file: &str, text: &str, read: ReadFile<'_>) -> Result<Layers, LoadError> {
         let mut layers = Vec::new();
-        let mut next = Some(Layer { file: file.to_owned(), padded: text.to_owned(), offset: 0 });
+        let mut next = Some(Layer {
+            file: file.to_owned(),
+            padded: text.to_owned(),
+            offset: 0,
+            overrides: false,
+        });
         while let Some(layer) = next {
             next = layer.base(layers.len() + 1, read)?;
             layers.push(layer);
@@ -39,11 +46,22 @@ impl Layers {
         Ok(Layers(layers))
     }
 
+    /// Adds keys that replace those of all files.
+    pub(crate) fn add_overrides(&mut self, file: &str, text: &str) {
+        let offset = self.0.last().map_or(0, |last| last.padded.len() + 1);
+        let padded = " ".repeat(offset) + text;
+        self.0.push(Layer { file: file.to_owned(), padded, offset, overrides: true });
+    }
+
     /// Returns the top-level table, in which each file overrides those that it extends.
     pub(crate) fn merged(&self) -> Result<DeTable<'_>, LoadError> {
         let mut table = self.0[0].parse()?;
         for layer in &self.0[1..] {
-            inherit(&mut table, layer.parse()?);
+            let mut base = layer.parse()?;
+            if layer.overrides {
+                std::mem::swap(&mut table, &mut base);
+            }
+            inherit(&mut table, base);
         }
         Ok(table)
     }
@@ -116,7 +134,12 @@ impl Layer {
             Ok(text) => {
                 let offset = self.padded.len() + 1;
                 let padded = " ".repeat(offset) + text.trim_start_matches('\u{feff}');
-                Ok(Some(Layer { file: path.display().to_string(), padded, offset }))
+                Ok(Some(Layer {
+                    file: path.display().to_string(),
+                    padded,
+                    offset,
+                    overrides: false,
+                }))
             }
             Err(cause) => reject(format!("cannot read {}: {cause}", path.display()), remedy),
         }

@@ -72,14 +72,15 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     /// Reads the table, and rejects a configuration with which a member would not start.
-    pub(crate) fn load(root: &Section<'_>) -> Result<Cluster, LoadError> {
+    pub(crate) fn load(root: &Section<'_>, members_max: u32) -> Result<Cluster, LoadError> {
         let Some(section) = root.section("cluster", "[cluster]")? else {
             return Err(root
                 .complain("cluster", "`[cluster]` is missing")
                 .remedy("add `[cluster]` with `members = 3`")
                 .into());
         };
-        let mut cluster = Keys::read(Some(&section), Cluster::read)?;
+        let mut cluster =
+            Keys::read(Some(&section), |keys| Cluster::read_up_to(keys, members_max))?;
         if section.is_inherited("members") {
             // Keep the inherited sizes that have room for the roles.
             let needed =
@@ -91,8 +92,12 @@ impl Cluster {
     }
 
     pub(crate) fn read(keys: &mut Keys<'_>) -> Result<Cluster, LoadError> {
+        Cluster::read_up_to(keys, MEMBERS_MAX)
+    }
+
+    fn read_up_to(keys: &mut Keys<'_>, members_max: u32) -> Result<Cluster, LoadError> {
         let cluster = Cluster {
-            members: keys.choice("members", 1..=MEMBERS_MAX.into(), 3, Spread::Even)?,
+            members: keys.choice("members", 1..=members_max.into(), 3, Spread::Even)?,
             settings: ClusterSettings::read_keys(keys)?,
             converge_ns: keys.time_above_zero("converge_within", 60 * SECOND)?,
         };

@@ -56,6 +56,8 @@ pub enum Impairment {
     Recovering,
     /// It has recently exited, or gained or lost the leadership.
     Unsettled,
+    /// A `buggify!` in its code has recently returned true.
+    Buggified,
 }
 
 impl Impairment {

@@ -32,6 +32,7 @@ use crate::stream::Streams;
 use mettle_scenarios::settings::Floor;
 
 pub use directed::{can_run, directed_tests, meets, unmet_need};
+pub use quiet::heal_by;
 
 /// Number of fault ids reserved for the repetitions of one rule.
 const IDS_PER_RULE: u32 = 1000;
@@ -48,7 +49,7 @@ pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant], probes: &[&str]) -
     plan
 }
 
-/// Like [`plan`], but a swarm's faults last until the traffic ends. For a harness without timed availability checks.
+/// Like [`plan`], but a swarm's faults last until the traffic ends. For a harness with its own quiet period.
 pub fn without_quiet_period(
     scenario: &Scenario,
     seed: u64,

@@ -14,9 +14,7 @@ pub(super) fn append(plan: &mut Plan) {
     let faults_ns = plan.duration_ns.max(1);
     // The margin lets a fault that starts late have an effect.
     let healed_ns = faults_ns + faults_ns / 20;
-    for fault in &mut plan.faults {
-        end_by(fault, healed_ns);
-    }
+    heal_by(plan, healed_ns);
     let recovered_ns = healed_ns + plan.service.recovery * plan.cluster.election_ms * MILLISECOND;
     plan.duration_ns = recovered_ns
         .div_ceil(100 - CHECKED_PERCENT)
@@ -25,6 +23,13 @@ pub(super) fn append(plan: &mut Plan) {
     let percent = plan.duration_ns.saturating_mul(100) / faults_ns;
     plan.traffic.pace_ns = plan.traffic.pace_ns.saturating_mul(percent) / 100;
     plan.traffic.rate = (plan.traffic.rate * 100).div_ceil(percent);
+}
+
+/// Shortens the faults of a plan, so that all are over at `end_ns`.
+pub fn heal_by(plan: &mut Plan, end_ns: u64) {
+    for fault in &mut plan.faults {
+        end_by(fault, end_ns);
+    }
 }
 
 /// Shortens a fault, and the time for which it waits, so that it is over at `end_ns` however late its trigger comes.

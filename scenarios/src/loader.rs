@@ -1,0 +1,48 @@
+//! Loads scenarios and plans for a system whose limits differ from those of Mettle's server.
+
+use std::path::Path;
+
+use crate::error::LoadError;
+use crate::plan::Plan;
+use crate::reader::Layers;
+use crate::scenario::{Scenario, name_of, read, text_of};
+
+/// The options for loading a scenario or a plan.
+#[derive(Clone, Copy, Debug)]
+pub struct Loader<'a> {
+    probes: &'a [&'a str],
+    members_max: u32,
+    overrides: Option<(&'a str, &'a str)>,
+}
+
+impl<'a> Loader<'a> {
+    /// Creates a loader for a system with these probes, and up to this many members.
+    pub fn new(probes: &'a [&'a str], members_max: u32) -> Loader<'a> {
+        Loader { probes, members_max, overrides: None }
+    }
+
+    /// Lets the keys in the TOML `text` replace those of a scenario. `file` is the name to show in errors.
+    #[must_use]
+    pub fn with_overrides(self, file: &'a str, text: &'a str) -> Loader<'a> {
+        Loader { overrides: Some((file, text)), ..self }
+    }
+
+    /// Loads a scenario file.
+    pub fn load(&self, path: &Path) -> Result<Scenario, LoadError> {
+        self.parse(&path.display().to_string(), &name_of(path), &text_of(path)?)
+    }
+
+    /// Parses a scenario from its text. `file` is the name to show in errors.
+    pub fn parse(&self, file: &str, name: &str, text: &str) -> Result<Scenario, LoadError> {
+        let mut layers = Layers::load(file, text, &crate::file::read_text)?;
+        if let Some((file, text)) = self.overrides {
+            layers.add_overrides(file, text);
+        }
+        read(&layers, self.probes, self.members_max, name, None, |_| Ok(()))
+    }
+
+    /// Parses a plan, as [`Plan::parse`] does.
+    pub fn parse_plan(&self, file: &str, text: &str) -> Result<Plan, LoadError> {
+        Plan::read(file, text, self.probes, self.members_max).map(|(plan, _)| plan)
+    }
+}
