@@ -45,7 +45,7 @@ pub trait Client: Sized + 'static {
     type Model: Model;
 
     /// Connects to the cluster. After an unknown outcome or several refusals, the client is dropped and connects
-    /// again. `nodes` lists all nodes, and starts with another one each time.
+    /// again. `nodes` lists all nodes that have joined, and starts with another one each time.
     fn connect(nodes: &[Node]) -> impl Future<Output = Result<Self, Error>>;
 
     /// Performs one operation. The future is dropped at the scenario's `deadline`, and the outcome is then unknown.
@@ -66,4 +66,9 @@ pub trait Engine: Sized + Send + Sync + 'static {
     /// Performs one operation. After an unknown outcome, the process exits and starts again. The run fails
     /// unless a disk fault explains the error, or [`Sim::allow_errors`](crate::Sim::allow_errors) allows it.
     fn call(&self, op: <Self::Model as Model>::Op) -> Answer<<Self::Model as Model>::Reply>;
+
+    /// Closes the engine at a `stop` fault, once no call is under way. The default drops it.
+    fn close(self) -> Result<(), Error> {
+        Ok(())
+    }
 }

@@ -42,6 +42,8 @@ pub(crate) struct Output {
     pub(crate) report: Option<(PathBuf, Program)>,
     /// A time whose surrounding events are wanted (ns).
     pub(crate) around_ns: Option<u64>,
+    /// Whether the stacks of a hang or a panic are wanted even without a report.
+    pub(crate) has_stacks: bool,
 }
 
 impl Job {
@@ -71,4 +73,8 @@ pub(crate) struct Judged {
     pub(crate) strikes: Vec<FaultActivation>,
     /// The events just before and just after [`Output::around_ns`].
     pub(crate) events: [Vec<String>; 2],
+    /// The abridged stacks of a hang or a panic, if they were wanted.
+    pub(crate) stacks: Vec<String>,
+    /// The end of the setup, from which the plan's times count (ns).
+    pub(crate) origin_ns: u64,
 }

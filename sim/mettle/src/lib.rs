@@ -43,27 +43,41 @@
 //!     .run();
 //! ```
 //!
+//! A system without a linearizable model has [scripts](Sim::script), [invariants](Sim::invariant) and
+//! [final checks](Sim::final_check) instead. Its own code may use [`always!`], [`sometimes!`], [`probe!`] and
+//! [`buggify!`], from the crate `mettle-probes`.
+//!
 //! Requires Linux with glibc. `docs/any-system.md` in Mettle's repository is the manual.
 
 mod check;
 mod client;
+mod condition;
+mod engine;
 mod history;
 mod job;
 pub mod models;
 mod node;
+mod planner;
 mod report;
+mod role;
 mod rules;
 mod run;
 mod scenario;
+mod schedule;
+mod script;
 mod sim;
+mod stacks;
 mod system;
 mod tools;
 mod verdict;
 
 pub use client::{Answer, Client, Engine, Error};
+pub use mettle_probes::{always, buggify, probe, sometimes};
 pub use mettle_search as search;
 pub use models::{Draw, Model};
 pub use node::Node;
+pub use role::Role;
+pub use script::Context;
 pub use sim::{Cluster, Sim};
 #[doc(hidden)]
 pub use tools::cargo_mettle;

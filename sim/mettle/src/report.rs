@@ -1,7 +1,6 @@
 //! The child's side of a job: runs it, checks the history, and writes the verdict and the report.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::fs::File;
 use std::path::Path;
 
@@ -21,6 +20,7 @@ use crate::models::Crashes;
 use crate::run::{self, Ended};
 use crate::system::System;
 use crate::verdict::verdict;
+use crate::{schedule, stacks};
 
 /// The events that a report lists. Thread switches are only hashed.
 const LISTED: [Kind; 5] = [Kind::Net, Kind::Disk, Kind::Client, Kind::Fault, Kind::Process];
@@ -36,6 +36,9 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
     });
     let mut ended = run::simulate(&job.plan, job.fork, system, trace.clone())
         .map_err(|escape| escape.to_string())?;
+    if let Some(problem) = ended.state.misuse.take() {
+        return Err(problem);
+    }
     let output: Output = read_part(input)?;
     let crashes =
         Crashes { times: ended.state.traffic.crashes.clone(), end_calls: system.is_engine() };
@@ -46,7 +49,7 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
     });
     let rows: Vec<Row> = rows.collect();
     ended.state.findings.extend(system.workload.check(history, &crashes));
-    let verdict = verdict(&job.plan, &ended, &rows, &trace);
+    let verdict = verdict(&job.plan, system, &ended, &rows, &trace);
     let lines = trace.take_lines();
     let events = output.around_ns.map(|at_ns| around(&lines, at_ns)).unwrap_or_default();
     let spans = ended.state.timeline.faults.iter();
@@ -55,11 +58,14 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
         target: span.target.clone(),
         start_ns: span.start_ns,
     });
-    let judged = Judged { verdict, strikes: strikes.collect(), events };
+    let wants_stacks = output.has_stacks || output.report.is_some();
+    let groups = if wants_stacks { ended.state.stacks.groups() } else { Vec::new() };
+    let (stacks, origin_ns) = (stacks::abridged(&groups), ended.state.origin_ns.unwrap_or(0));
+    let judged = Judged { verdict, strikes: strikes.collect(), events, stacks, origin_ns };
     if let Some((directory, program)) = &output.report {
         let report = Report { directory, program, plan: &job.plan, verdict: &judged.verdict };
         report
-            .write(ended, rows, &lines)
+            .write(ended, rows, &lines, stacks::all(&groups))
             .map_err(|error| format!("cannot write {}: {error}", directory.display()))?;
     }
     Ok(judged)
@@ -104,6 +110,7 @@ impl Report<'_> {
         Ended { mut state, log, .. }: Ended,
         rows: Vec<Row>,
         lines: &[Line],
+        stacks: Vec<String>,
     ) -> std::io::Result<()> {
         let Report { directory, program, plan, verdict } = *self;
         write_program(directory, program)?;
@@ -112,14 +119,13 @@ impl Report<'_> {
             lines.map(|it| printable(&it).into_owned() + "\n").collect::<String>()
         };
         state.timeline.log = log_text(&log);
-        if let Some(backtrace) = &state.backtrace {
-            let _ = write!(
-                state.timeline.log,
-                "{}",
-                log_line(state.timeline.end_ns, "-", "ERROR", "the stack of the panic:")
-            );
-            state.timeline.log += &listing(&mut backtrace.to_string().lines().map(str::to_owned));
+        for line in &stacks {
+            state.timeline.log += &log_line(state.timeline.end_ns, "-", "ERROR", line);
         }
+        // The page shows the times of the run.
+        let mut shown = plan.clone();
+        schedule::delay(&mut shown, state.origin_ns.unwrap_or(0));
+        write(stacks::FILE, &listing(&mut stacks.into_iter()))?;
         write("plan.json", &plan.print())?;
         write("verdict.json", &verdict.print())?;
         write("log.txt", &state.timeline.log)?;
@@ -128,7 +134,7 @@ impl Report<'_> {
         write(
             "index.html",
             &mettle_reports::html::page_of_rows(
-                plan,
+                &shown,
                 rows,
                 verdict,
                 &state.timeline,

@@ -1,6 +1,7 @@
 //! The names of the checks, and what a test allows.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 
 use mettle_reports::verdict::{Finding, Status};
 use mettle_scenarios::time::SECOND;
@@ -11,6 +12,17 @@ pub(crate) const NO_ERROR: &str = "no_error";
 pub(crate) const NO_EXIT: &str = "no_exit";
 pub(crate) const NO_HANG: &str = "no_hang";
 pub(crate) const CONVERGE: &str = "converge";
+pub(crate) const GRACEFUL_STOP: &str = "graceful_stop";
+pub(crate) const SETUP: &str = "setup";
+pub(crate) const SCRIPT: &str = "script";
+pub(crate) const FINAL_CHECK: &str = "final_check";
+pub(crate) const INVARIANT: &str = "invariant";
+pub(crate) const ALWAYS: &str = "always";
+/// Counts the `eventually` conditions and the agreements of `set_applied`. Their violations belong to `converge`.
+pub(crate) const EVENTUALLY: &str = "eventually";
+
+/// The checks that a test or its system supplies.
+pub(crate) const OWN_CHECKS: [&str; 5] = [SCRIPT, FINAL_CHECK, INVARIANT, EVENTUALLY, ALWAYS];
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Rules {
@@ -18,11 +30,26 @@ pub(crate) struct Rules {
     pub(crate) waived: BTreeSet<String>,
     /// The time that the system may need to open, or to serve again after a fault (ns).
     pub(crate) recovery_ns: u64,
+    /// The grace period of a `stop` fault (ns).
+    pub(crate) stop_ns: u64,
+    /// For how long `buggify!` may return true, once the traffic has begun (ns).
+    pub(crate) buggify_ns: u64,
+    /// The real paths that simulated code may read.
+    pub(crate) readable: Vec<PathBuf>,
+    /// Whether a power loss leaves each byte either old or new.
+    pub(crate) has_powersafe_overwrite: bool,
 }
 
 impl Default for Rules {
     fn default() -> Rules {
-        Rules { waived: BTreeSet::new(), recovery_ns: 5 * SECOND }
+        Rules {
+            waived: BTreeSet::new(),
+            recovery_ns: 5 * SECOND,
+            stop_ns: 10 * SECOND,
+            buggify_ns: u64::MAX,
+            readable: Vec::new(),
+            has_powersafe_overwrite: false,
+        }
     }
 }
 

@@ -1,23 +1,27 @@
-//! Loads a test's scenario, and draws plans from it that any system can run.
+//! Loads a test's scenario, and rejects what its system cannot run.
 
+use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::Duration;
 
 use mettle_libc::Event;
+use mettle_probes::hook;
 use mettle_scenarios::directed::Selection;
-use mettle_scenarios::fault::{self, Fault, Kind, ProcessFault, Trigger};
+use mettle_scenarios::fault::{self, Kind, Trigger};
 use mettle_scenarios::file::read_text;
 use mettle_scenarios::number::Number;
-use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::scenario::written_keys;
-use mettle_scenarios::settings::{Floor, MEMBERS_MAX};
 use mettle_scenarios::swarm::Feature;
-use mettle_scenarios::tape::{Step, StepName, StepPurpose, Tape};
-use mettle_scenarios::{Plan, Scenario, nearest};
-use mettle_world::stream::Streams;
-use serde_json::Value;
+use mettle_scenarios::{Loader, Scenario, nearest};
 
-use crate::Draw;
-use crate::system::Workload;
+use crate::Role;
+use crate::script::SCRIPTS_MAX;
+use crate::system::System;
+
+pub(crate) const NODES_MAX: u32 = 128;
+
+/// The scenario keys that a test's methods set, with their values as TOML.
+pub(crate) type Options = BTreeMap<&'static str, String>;
 
 /// The probe of a node's start.
 pub(crate) const STARTED: &str = "process started";
@@ -39,15 +43,28 @@ pub(crate) fn probe(event: Event) -> &'static str {
     PROBES[event as usize]
 }
 
+/// Returns the names of the program's sites of one macro.
+pub(crate) fn names_of(kind: hook::Kind) -> Vec<&'static str> {
+    let mut names: Vec<_> =
+        hook::sites().iter().filter(|site| site.kind == kind).map(|site| site.name).collect();
+    names.dedup();
+    names
+}
+
+/// Returns the probes of the world and of the program.
+pub(crate) fn probes() -> Vec<&'static str> {
+    [&PROBES[..], &names_of(hook::Kind::Probe)].concat()
+}
+
 /// The families of faults that need nothing from the system, and their kinds that do.
 const FAMILIES: [&str; 4] = ["network", "process", "disk", "clock"];
-const ONLY_METTLE: [&str; 3] = ["stop", "stall_task", "alter_state"];
+const ONLY_METTLE: [&str; 2] = ["stall_task", "alter_state"];
 
 /// The faults of a swarm that names none. Any system that promises to survive crashes and partitions survives these.
 const DEFAULT_FAULTS: &str = "partition, partition_one_way, isolate, slow_link, reset, partition_bridge, flap, clog, loss, \
                               kill, power_loss, power_loss_many, lost_unsynced, lost_rename, crash_loop, pause, slow_disk, slow_sync";
 
-/// Maximum number of operations in a plan.
+/// Maximum number of operations in a plan, without its quiet period.
 const STEPS_MAX: u64 = 200_000;
 
 /// Where a test's scenario comes from.
@@ -65,14 +82,14 @@ impl Default for Source {
     }
 }
 
-fn supported() -> Vec<&'static str> {
+pub(crate) fn supported() -> Vec<&'static str> {
     let is_supported = |(family, kind): &(&fault::Family, &Kind)| {
         FAMILIES.contains(&family.name) && !ONLY_METTLE.contains(&kind.word)
     };
     fault::all().filter(is_supported).map(|(_, kind)| kind.word).collect()
 }
 
-fn require_supported(word: &str) -> Result<(), String> {
+pub(crate) fn require_supported(word: &str) -> Result<(), String> {
     let supported = supported();
     if supported.contains(&word) {
         return Ok(());
@@ -128,24 +145,65 @@ fn reject_server_features(scenario: &Scenario) -> Result<(), String> {
     Err(format!("{what} apply only to Mettle's own server"))
 }
 
+fn require_limits(system: &System) -> Result<(), String> {
+    let (nodes, clients, scripts) =
+        (system.nodes(), system.clients.unwrap_or(1), system.scripts.len());
+    Err(if !(1..=NODES_MAX).contains(&nodes) {
+        format!("a simulation has 1 to {NODES_MAX} nodes, not {nodes}")
+    } else if !(1..100).contains(&clients) {
+        format!("a model has 1 to 99 clients, not {clients}")
+    } else if scripts > SCRIPTS_MAX.into() {
+        format!(
+            "a simulation has at most {SCRIPTS_MAX} setups, scripts and final checks, not {scripts}"
+        )
+    } else if let Some(role) = system.roles().iter().find(|role| role.nodes == 0) {
+        format!("the role `{}` has no nodes", role.name)
+    } else if !system.is_engine() && system.roles().iter().all(Role::joins_later) {
+        "all nodes join later: let at least one start at once".to_owned()
+    } else {
+        return Ok(());
+    })
+}
+
+/// Fails unless a run of this size and length has each role in full. A single role may have any size.
+pub(crate) fn require_topology(
+    system: &System,
+    members: u32,
+    duration_ns: u64,
+) -> Result<(), String> {
+    let (nodes, duration) = (system.nodes(), Duration::from_nanos(duration_ns));
+    if members != nodes && system.roles().len() != 1 {
+        return Err(format!("the test has {nodes} nodes, and a run would have {members}"));
+    }
+    match system.roles().iter().find(|role| role.joins_after >= duration) {
+        Some(Role { name, joins_after, .. }) => Err(format!(
+            "the role `{name}` joins after {joins_after:?}, but the traffic lasts only {duration:?}: raise `duration`"
+        )),
+        None => Ok(()),
+    }
+}
+
 /// Loads the scenario of the test `name`, and rejects what only Mettle's own server can run.
 pub(crate) fn load(
     source: &Source,
+    options: &Options,
     name: &str,
-    members: u32,
-    clients: u16,
+    system: &System,
 ) -> Result<Scenario, String> {
-    if !(1..=MEMBERS_MAX).contains(&members) || !(1..100).contains(&clients) {
-        return Err(format!(
-            "a simulation has 1 to {MEMBERS_MAX} nodes and 1 to 99 clients, not {members} and {clients}"
-        ));
-    }
-    let parse =
-        |text: &str| mettle_scenarios::parse("the scenario of this test", name, text, &PROBES);
+    require_limits(system)?;
+    let (members, clients, probes) = (system.nodes(), system.clients.unwrap_or(0), probes());
+    let options = options
+        .iter()
+        .map(|(key, value)| format!("{key} = {value}"))
+        .collect::<Vec<_>>()
+        .join("\n");
+    let loader =
+        Loader::new(&probes, NODES_MAX).with_overrides("the methods of this test", &options);
+    let parse = |text: &str| loader.parse("the scenario of this test", name, text);
     let loaded = match source {
         Source::Faults(list) => parse(&swarm_text(list, members)?),
         Source::Scenario(text) if text.contains('\n') => parse(text),
-        Source::Scenario(path) => mettle_scenarios::load(Path::new(path), &PROBES),
+        Source::Scenario(path) => loader.load(Path::new(path)),
     };
     let mut scenario = loaded.map_err(|error| error.to_string())?;
     if scenario.members.most() != u64::from(members) {
@@ -153,13 +211,14 @@ pub(crate) fn load(
             "the test has {members} nodes: write `members = {members}` in the scenario's [cluster]"
         ));
     }
+    require_topology(system, scenario.members.least() as u32, scenario.duration_ns)?;
     reject_server_features(&scenario)?;
     for rule in scenario.faults.iter().flat_map(fault::FaultRule::steps) {
         require_supported(rule.fault.word())?;
         if let Some(trigger @ (Trigger::State(_) | Trigger::Revision(_))) = &rule.after {
             return Err(format!(
                 "the trigger `{trigger}` applies only to Mettle's own server; the probes are: {}",
-                PROBES.join(", ")
+                probes.join(", ")
             ));
         }
     }
@@ -173,7 +232,7 @@ pub(crate) fn load(
     }
     // Other systems have their own timeouts.
     scenario.warnings.retain(|warning| !warning.to_string().contains("`election`"));
-    scenario.traffic.clients = Number::One(clients.into());
+    scenario.traffic.clients = Number::One(clients.max(1).into());
     // Other systems have neither process, so a swarm must draw no fault for them.
     (scenario.traffic.calls.proxy_permille, scenario.traffic.cache_clients) =
         (Number::One(0), Number::One(0));
@@ -214,108 +273,22 @@ fn applies(key: &str) -> bool {
     }
 }
 
-/// Draws the plan of one seed, with all its operations.
-pub(crate) fn plan(scenario: &Scenario, seed: u64, workload: &dyn Workload) -> Plan {
-    let mut plan = mettle_plans::planner::without_quiet_period(scenario, seed, &[], &PROBES);
-    // The planner thins out a swarm's traffic to suit Mettle's own server.
-    let mut stream = Streams::new(seed).open("plan pace", 0, 0);
-    plan.traffic.pace_ns = scenario.traffic.pace_ns.draw(&mut stream);
-    // A swarm draws states of Mettle's own server as triggers, classes of its files, and its graceful stop.
-    for planned in &mut plan.faults {
-        if let Some(after) = planned.start.as_mut().and_then(|start| start.after.as_mut())
-            && let Trigger::State(state) = *after
-        {
-            *after = Trigger::Probe(PROBES[state as usize % PROBES.len()].to_owned());
-        }
-        planned.fault = match &planned.fault {
-            Fault::Process(ProcessFault::Stop) => ProcessFault::Kill.into(),
-            fault => on_all_files(fault),
-        };
-    }
-    plan.faults.retain(|planned| is_named(scenario, planned));
-    // Under heavy faults, one seed may achieve little. The summary checks the activity of all seeds together.
-    let floor = &scenario.floor;
-    let (ok_operations, faults_fired) =
-        (floor.ok_operations.unwrap_or(0), floor.faults_fired.unwrap_or(0));
-    plan.floor = Floor { ok_operations, faults_fired, ..Floor::default() };
-    plan.tape = Some(tape(&plan, workload));
-    plan
-}
-
-/// Returns whether the scenario asks for a fault. A swarm adds restarts to the faults that it draws.
-fn is_named(scenario: &Scenario, planned: &PlannedFault) -> bool {
-    let lists = |words: &[String]| words.iter().any(|word| word == planned.fault.word());
-    let mut written = scenario.faults.iter().flat_map(fault::FaultRule::steps);
-    scenario.swarm.as_ref().is_none_or(|swarm| lists(&swarm.only) && !lists(&swarm.without))
-        || mettle_plans::planner::rule_of(planned.id) as usize <= scenario.faults.len()
-        || written.any(|rule| rule.id == Some(planned.id))
-}
-
-fn on_all_files(fault: &Fault) -> Fault {
-    let mut fields = serde_json::to_value(fault).expect("a fault serializes");
-    if let Some(files) = fields.get_mut("files") {
-        *files = Value::from("any");
-    }
-    serde_json::from_value(fields).expect("`any` is a class of files")
-}
-
-fn tape(plan: &Plan, workload: &dyn Workload) -> Tape {
-    let streams = Streams::new(plan.seed);
-    let mut starts = Vec::new();
-    for client in 1..=plan.traffic.clients as u16 {
-        let (mut pauses, mut at_ns) = (streams.open("pauses", client.into(), 0), 0);
-        for ordinal in 1.. {
-            at_ns += 1 + pauses.below(2 * plan.traffic.pace_ns);
-            if at_ns >= plan.duration_ns {
-                break;
-            }
-            starts.push((at_ns, StepName { client, lane: 0, ordinal }));
-        }
-    }
-    starts.sort_unstable();
-    let mut draw =
-        Draw { stream: streams.open("operations", 0, 0), keys: plan.traffic.keys, last_value: 0 };
-    let step = |(at_ns, name)| Step {
-        name,
-        member: 1,
-        at_ns,
-        deadline_ns: plan.traffic.deadline_ns,
-        hurried: false,
-        abandoned_ns: None,
-        aim: StepPurpose::Answer,
-        op: "call".to_owned(),
-        request: workload.draw(&mut draw),
-    };
-    Tape { steps: starts.into_iter().map(step).collect(), ..Tape::default() }
-}
-
-/// Rejects a plan from a file if this system cannot run it.
-pub(crate) fn validate(plan: &Plan, workload: &dyn Workload) -> Result<(), String> {
-    plan.faults.iter().try_for_each(|planned| require_supported(planned.fault.word()))?;
-    for step in plan.tape.iter().flat_map(|tape| &tape.steps) {
-        if !(1..100).contains(&step.name.client) {
-            return Err(format!("operation {}: clients are numbered from 1 to 99", step.name));
-        }
-        workload.describe(&step.request).map_err(|error| {
-            format!("operation {} is not one of this model: {error}", step.name)
-        })?;
-    }
-    Ok(())
-}
-
-/// Returns whether the plan enumerates a crash point itself.
-pub(crate) fn has_crash_point(plan: &Plan) -> bool {
-    plan.faults.iter().any(|it| matches!(it.fault, Fault::Process(ProcessFault::CrashPoint { .. })))
-}
-
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
     use crate::models::map::Map;
-    use crate::system::workload;
+    use crate::rules::Rules;
+    use crate::system::{Shape, workload};
+
+    pub(crate) fn system(nodes: u32) -> System {
+        let shape =
+            Shape::Cluster { roles: vec![Role::blocking("node", nodes, |_| Ok(()))], client: None };
+        let (scripts, conditions, rules) = (Vec::new(), Vec::new(), Rules::default());
+        System { shape, workload: workload::<Map>(), clients: Some(1), scripts, conditions, rules }
+    }
 
     fn error(source: Source, members: u32) -> String {
-        load(&source, "test", members, 4).unwrap_err()
+        load(&source, &Options::new(), "test", &system(members)).unwrap_err()
     }
 
     #[test]
@@ -329,7 +302,7 @@ mod tests {
             faults("stall_task"),
             "the fault `stall_task` applies only to Mettle's own server"
         );
-        assert!(error(Source::default(), 8).starts_with("a simulation has 1 to 7 nodes"));
+        assert!(error(Source::default(), 129).starts_with("a simulation has 1 to 128 nodes"));
         let text =
             |rest: &str| Source::Scenario(format!("title = 't'\nwhy = 'w'\n[cluster]\n{rest}"));
         assert!(error(text(""), 5).contains("write `members = 5`"));
@@ -342,37 +315,6 @@ mod tests {
             error(text("[[fault]]\nkind = 'kill'\nafter = 'probe:wal synced'"), 3)
                 .contains("unknown probe")
         );
-    }
-
-    #[test]
-    fn every_drawn_plan_loads_back_and_waits_only_for_world_events() {
-        for members in [1, 3, 5] {
-            let scenario =
-                load(&Source::Faults(supported().join(",")), "test", members, 2).unwrap();
-            for seed in 0..30 {
-                let plan = plan(&scenario, seed, workload::<Map>());
-                assert_eq!(Plan::parse("plan.json", &plan.print(), &PROBES).unwrap(), plan);
-                assert_eq!(validate(&plan, workload::<Map>()), Ok(()));
-                assert!(
-                    plan.faults
-                        .iter()
-                        .all(|fault| !matches!(fault.trigger(), Some(Trigger::State(_))))
-                );
-            }
-        }
-    }
-
-    #[test]
-    fn a_swarm_draws_only_the_named_faults() {
-        for word in ["pause", "partition", "power_loss", "bit_rot"] {
-            let scenario = load(&Source::Faults(word.to_owned()), "test", 3, 1).unwrap();
-            let faults: Vec<_> =
-                (0..10).flat_map(|seed| plan(&scenario, seed, workload::<Map>()).faults).collect();
-            assert!(
-                !faults.is_empty() && faults.iter().all(|it| it.fault.word() == word),
-                "{faults:?}"
-            );
-        }
     }
 
     #[test]

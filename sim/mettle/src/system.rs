@@ -1,8 +1,7 @@
 //! The system under test with its types erased, so that the rest of the crate is compiled only once.
 
 use std::marker::PhantomData;
-use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::Weak;
 use std::time::Duration;
 
 use mettle_reports::verdict::Finding;
@@ -10,18 +9,15 @@ use mettle_world::member::Member;
 use serde_json::Value;
 use tokio::runtime::{Builder, Runtime};
 
+use crate::condition::Condition;
+use crate::engine::{Open, Opened};
 use crate::history::{Record, Reply, text};
 use crate::models::Crashes;
 use crate::rules::Rules;
-use crate::{Answer, Client, Draw, Engine, Error, Model, Node, check};
+use crate::script::{Phase, Script};
+use crate::{Answer, Client, Draw, Model, Node, Role, check};
 
-/// The main function of a node's process.
-pub(crate) type Main = Arc<dyn Fn(Node) -> Result<(), Error> + Send + Sync>;
-
-/// Performs an operation within a node's process.
-pub(crate) type Call = Arc<dyn Fn(&Value) -> Answer<Reply> + Send + Sync>;
-
-pub(crate) type Open = fn(&Node) -> Result<Call, Error>;
+pub(crate) type NewClient = fn(Vec<Node>) -> Box<dyn Caller>;
 
 /// The error of a client's call that reached its deadline.
 pub(crate) const TIMED_OUT: &str = "timed out";
@@ -30,14 +26,51 @@ pub(crate) const TIMED_OUT: &str = "timed out";
 pub(crate) struct System {
     pub(crate) shape: Shape,
     pub(crate) workload: &'static dyn Workload,
-    /// The real paths that simulated code may read.
-    pub(crate) readable: Vec<PathBuf>,
+    /// The number of the model's clients, or `None` without a model.
+    pub(crate) clients: Option<u16>,
+    pub(crate) scripts: Vec<Script>,
+    pub(crate) conditions: Vec<Condition>,
     pub(crate) rules: Rules,
-    /// Whether a power loss leaves each byte either old or new.
-    pub(crate) has_powersafe_overwrite: bool,
 }
 
 impl System {
+    pub(crate) fn has_model(&self) -> bool {
+        self.clients.is_some()
+    }
+
+    /// An engine has none.
+    pub(crate) fn roles(&self) -> &[Role] {
+        match &self.shape {
+            Shape::Cluster { roles, .. } => roles,
+            Shape::Engine { .. } => &[],
+        }
+    }
+
+    pub(crate) fn role_of(&self, member: Member) -> Option<&Role> {
+        self.roles()
+            .iter()
+            .flat_map(|role| std::iter::repeat_n(role, role.nodes as usize))
+            .nth(member.index())
+            // A test may run its only role at several sizes, and a child sees the first.
+            .or(self.roles().last())
+    }
+
+    pub(crate) fn nodes(&self) -> u32 {
+        self.roles()
+            .iter()
+            .map(|role| role.nodes)
+            .fold(self.is_engine().into(), u32::saturating_add)
+    }
+
+    /// Returns the indexes of the scripts of one phase.
+    pub(crate) fn scripts_of(&self, phase: Phase) -> impl Iterator<Item = usize> {
+        (0..self.scripts.len()).filter(move |index| self.scripts[*index].phase == phase)
+    }
+
+    pub(crate) fn has_own_checks(&self) -> bool {
+        !self.scripts.is_empty() || !self.conditions.is_empty()
+    }
+
     pub(crate) fn is_engine(&self) -> bool {
         matches!(self.shape, Shape::Engine { .. })
     }
@@ -45,7 +78,7 @@ impl System {
 
 #[derive(Clone)]
 pub(crate) enum Shape {
-    Cluster { main: Main, client: fn(Vec<Node>) -> Box<dyn Caller> },
+    Cluster { roles: Vec<Role>, client: Option<NewClient> },
     Engine { open: Open },
 }
 
@@ -58,6 +91,31 @@ pub(crate) trait Workload: Send + Sync {
     /// Returns whether an operation can change the state, and its partition.
     fn access(&self, op: &Value) -> (bool, u64);
     fn check(&self, history: &[Record], crashes: &Crashes) -> Option<Finding>;
+}
+
+/// The workload of a test without a model.
+pub(crate) struct NoModel;
+
+impl Workload for NoModel {
+    fn draw(&self, _: &mut Draw) -> Value {
+        unreachable!("a test without a model has no clients")
+    }
+
+    fn final_ops(&self, _: &mut Draw) -> Vec<Value> {
+        Vec::new()
+    }
+
+    fn describe(&self, _: &Value) -> serde_json::Result<(String, bool)> {
+        Err(serde::de::Error::custom("the test has no model"))
+    }
+
+    fn access(&self, _: &Value) -> (bool, u64) {
+        unreachable!("a test without a model has no operations")
+    }
+
+    fn check(&self, _: &[Record], _: &Crashes) -> Option<Finding> {
+        None
+    }
 }
 
 struct Erased<M>(PhantomData<fn() -> M>);
@@ -129,9 +187,14 @@ impl<C: Client> Caller for Remote<C> {
     fn connect(&mut self, deadline: Duration) -> Result<(), String> {
         if self.client.is_none() {
             self.nodes.rotate_left(1);
+            while !self.nodes[0].has_joined() {
+                self.nodes.rotate_left(1);
+            }
+            let nodes: Vec<Node> =
+                self.nodes.iter().filter(|node| node.has_joined()).cloned().collect();
             let connected = self
                 .runtime
-                .block_on(async { tokio::time::timeout(deadline, C::connect(&self.nodes)).await });
+                .block_on(async { tokio::time::timeout(deadline, C::connect(&nodes)).await });
             self.client =
                 Some(connected.map_err(|_| "timed out")?.map_err(|error| error.to_string())?);
         }
@@ -162,13 +225,8 @@ impl<C: Client> Caller for Remote<C> {
     }
 }
 
-pub(crate) fn open<E: Engine>(node: &Node) -> Result<Call, Error> {
-    let engine = E::open(node)?;
-    Ok(Arc::new(move |op| engine.call(typed::<E::Model>(op)).map(Reply::new)))
-}
-
 /// A client within an engine's process. It cannot give up on a call.
-impl Caller for Call {
+impl Caller for Weak<Opened> {
     fn sleep(&mut self, duration: Duration) {
         std::thread::sleep(duration);
     }
@@ -178,6 +236,6 @@ impl Caller for Call {
     }
 
     fn call(&mut self, op: &Value, _: Duration) -> Answer<Reply> {
-        self(op)
+        self.upgrade().expect("no call begins during a stop").call(op)
     }
 }

@@ -1,6 +1,6 @@
 //! Builds a run's verdict: its findings, its totals, and what it did not check.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use mettle_checker::display::row::Row;
 use mettle_checker::history::Outcome;
@@ -13,8 +13,9 @@ use mettle_world::trace::{Keep, Kind, Trace};
 
 use crate::check::LINEARIZABILITY;
 use crate::history::line;
-use crate::rules::{CONVERGE, NO_ERROR, NO_EXIT, NO_HANG, NO_PANIC};
+use crate::rules::{CONVERGE, NO_ERROR, NO_EXIT, NO_HANG, NO_PANIC, OWN_CHECKS};
 use crate::run::{Ended, State};
+use crate::system::System;
 
 /// The names of a run's totals in its verdict.
 pub(crate) const THREAD_SWITCHES: &str = "thread switches";
@@ -22,10 +23,23 @@ pub(crate) const SYNCS: &str = "syncs";
 pub(crate) const BYTES_SENT: &str = "bytes sent";
 pub(crate) const ERRORS: &str = "errors";
 pub(crate) const RESTARTS: &str = "restarts";
+pub(crate) const CAUGHT_PANICS: &str = "caught panics";
+pub(crate) const BUGGIFIED: &str = "buggified";
+/// Precedes a key that a node has published.
+pub(crate) const PUBLISHED: &str = "published ";
 /// Precedes the name of a check, for the number of its violations that were allowed.
 pub(crate) const WAIVED: &str = "waived ";
 
-pub(crate) fn verdict(plan: &Plan, ended: &Ended, rows: &[Row], trace: &Trace) -> Verdict {
+/// Maximum number of `buggify!` sites among the events that led to a finding.
+const SHOWN_SITES: usize = 3;
+
+pub(crate) fn verdict(
+    plan: &Plan,
+    system: &System,
+    ended: &Ended,
+    rows: &[Row],
+    trace: &Trace,
+) -> Verdict {
     let Ended { state, totals, .. } = ended;
     let count = |outcome| rows.iter().filter(|row| row.outcome == outcome).count() as u64;
     let operations = Operations {
@@ -35,11 +49,8 @@ pub(crate) fn verdict(plan: &Plan, ended: &Ended, rows: &[Row], trace: &Trace) -
     };
     let mut findings = state.findings.clone();
     findings.extend(shortfall(plan, operations.ok, state.timeline.faults.len() as u64));
-    if findings.is_empty() && operations.ok == 0 {
-        findings.push(inconclusive(
-            "floor",
-            "no operation succeeded, so nothing was checked".to_owned(),
-        ));
+    if findings.is_empty() {
+        findings.extend(vacuity(system, state, operations.ok));
     }
     findings.sort_by_key(|finding| (finding.verdict, finding.at_ns));
     let first = findings.first();
@@ -73,21 +84,39 @@ pub(crate) fn verdict(plan: &Plan, ended: &Ended, rows: &[Row], trace: &Trace) -
         traffic: BTreeMap::new(),
         faults: fault_counts(plan, state),
         probes: state.probes.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect(),
-        examined: examined.into_iter().map(|(name, count)| (name.to_owned(), count)).collect(),
+        examined: examined
+            .into_iter()
+            .chain(state.checks.clone())
+            .map(|(name, count)| (name.to_owned(), count))
+            .collect(),
         seen: counters(ended),
         leaders: state.timeline.leaders.len() as u64,
         trace_hash: format!("{:032x}", trace.hash()),
         plan_hash: format!("{:032x}", plan_hash.hash()),
         system: Some("a test program".to_owned()),
         build: None,
-        notes: notes(state),
+        notes: notes(system, state),
         directed_tests: Vec::new(),
         exempt_permille: None,
         findings,
     }
 }
 
+/// Returns a finding if the run would pass only because it checked nothing.
+fn vacuity(system: &System, state: &State, ok: u64) -> Option<Finding> {
+    let reason = if system.has_model() {
+        (ok == 0).then_some("no operation succeeded, so nothing was checked")
+    } else {
+        let has_checked = OWN_CHECKS.iter().any(|check| state.checks.contains_key(check));
+        (!has_checked).then_some(
+            "nothing was checked: no script or final check ended, and no condition was evaluated",
+        )
+    };
+    Some(inconclusive("floor", reason?.to_owned()))
+}
+
 fn counters(Ended { state, totals, .. }: &Ended) -> BTreeMap<String, u64> {
+    let sites = &state.sites;
     let named = [
         (THREAD_SWITCHES, totals.switches),
         (SYNCS, totals.syncs),
@@ -96,22 +125,26 @@ fn counters(Ended { state, totals, .. }: &Ended) -> BTreeMap<String, u64> {
         ("bytes written", totals.bytes_written),
         (ERRORS, state.service.errors),
         (RESTARTS, state.restarts),
+        (CAUGHT_PANICS, state.caught_panics),
+        (BUGGIFIED, sites.buggified.keys().map(|site| sites.counts[site]).sum()),
     ];
     let mut counters = state.counters.clone();
     counters.extend(named.map(|(name, count)| (name.to_owned(), count)));
     counters.extend(state.waived.iter().map(|(check, count)| (format!("{WAIVED}{check}"), *count)));
+    counters.extend(sites.counts.iter().map(|(site, count)| (site.to_string(), *count)));
+    counters.extend(state.published.roles.keys().map(|key| (format!("{PUBLISHED}{key}"), 1)));
     counters.extend(state.hung.iter().map(|host| (format!("hung {host}"), 1)));
     counters
 }
 
 /// The texts have no numbers, so that the summary can count the runs that share one.
-fn notes(state: &State) -> Vec<Finding> {
+fn notes(system: &System, state: &State) -> Vec<Finding> {
     let waived = state.waived.keys().map(|check| match check.as_str() {
         CONVERGE => format!("`{check}`, because a node with a damaged disk may stop"),
         _ => format!("`{check}`, because the test allows its violations"),
     });
     let traffic = match (state.service.succeeded, state.service.examined) {
-        _ if !state.findings.is_empty() => None,
+        _ if !state.findings.is_empty() || !system.has_model() => None,
         (0, _) => Some("the traffic, because none of its operations succeeded"),
         (_, 0) => {
             Some("errors and timeouts, because the cluster was always starting or recovering")
@@ -119,11 +152,19 @@ fn notes(state: &State) -> Vec<Finding> {
         _ => None,
     };
     let others = state.not_checked.iter().copied().chain(traffic).map(str::to_owned);
+    let keys = system
+        .conditions
+        .iter()
+        .map(|it| it.key)
+        .filter(|key| !state.published.roles.contains_key(key));
+    let unpublished: BTreeSet<_> = keys
+        .map(|key| format!("the conditions on {key:?}, because no node published it"))
+        .collect();
     let guess = "no node has called `set_leader`, so the target `leader` meant any node";
     let guess = state.has_guessed_leader.then(|| inconclusive("faults", guess.to_owned()));
     guess
         .into_iter()
-        .chain(waived.chain(others).map(|what| inconclusive(NOT_CHECKED, what)))
+        .chain(waived.chain(others).chain(unpublished).map(|what| inconclusive(NOT_CHECKED, what)))
         .collect()
 }
 
@@ -155,6 +196,12 @@ fn lead_up(finding: &Finding, state: &State, rows: &[Row]) -> Vec<TimelineEvent>
         at_ns: row.call,
         words: line(row),
         record: Some(row.id),
+    }));
+    let mut buggified = Vec::from_iter(&state.sites.buggified);
+    buggified.sort_by_key(|(_, last)| *last);
+    events.extend(buggified.into_iter().rev().take(SHOWN_SITES).map(|(site, &(at_ns, host))| {
+        let words = format!("{site} is true on {host}, the last of {}", state.sites.counts[site]);
+        TimelineEvent { at_ns, words, record: None }
     }));
     events.sort_by_key(|event| event.at_ns);
     events

@@ -67,9 +67,10 @@ impl Run {
             | ProcessFault::LostUnsynced
             | ProcessFault::TornWrite
             | ProcessFault::LostRename => unreachable!("a power loss was injected above"),
-            ProcessFault::Stop
-            | ProcessFault::StallTask { .. }
-            | ProcessFault::AlterState { .. } => unreachable!("the plan was validated"),
+            ProcessFault::Stop => self.stop(planned, resolved).await,
+            ProcessFault::StallTask { .. } | ProcessFault::AlterState { .. } => {
+                unreachable!("the plan was validated")
+            }
         }
     }
 
@@ -108,7 +109,7 @@ impl Run {
         down_ns: u64,
     ) {
         let among = if planned.target == Target::Group(Group::Any) {
-            Vec::new()
+            Member::all(self.plan.members).collect()
         } else {
             resolved.group.clone()
         };

@@ -7,10 +7,9 @@ use std::collections::BTreeMap;
 
 use mettle_checker::display::duration;
 use mettle_plans::impairment::Impairment::{self, Recovering, Targeted, Unsettled};
-use mettle_world::host::Host;
 use mettle_world::member::Member;
 
-use super::lanes::{Purpose, Step};
+use super::lanes::{Purpose, Step, client_host};
 use super::{Run, State};
 use crate::history::quote;
 use crate::rules::{NO_ERROR, NO_HANG, violation};
@@ -93,7 +92,7 @@ impl Run {
         // `converge` checks the final operations, which are repeated until they succeed.
         let is_repeated =
             attempt.step.purpose == Purpose::Final && !(is_error && self.system.is_engine());
-        if is_repeated || self.has_any_bad_disk(state) {
+        if is_repeated || self.any_explains_errors(state) {
             state.service.refusals = [None; 2];
         } else if !is_error || !self.is_steady(state, attempt.began_ns) {
             self.count_refusal(state, attempt, failed);
@@ -129,7 +128,7 @@ impl Run {
                  `.allow_hangs()`"
             );
             if self.report(state, violation(NO_HANG, attempt.began_ns, attempt.record, reason)) {
-                state.hung = state.running().into_iter().map(Host::Member).collect();
+                state.suspect_all(Some(client_host(attempt.lane)));
             }
         }
     }
@@ -171,7 +170,7 @@ impl Run {
         let state = &mut *self.state();
         state.service.errors += 1;
         state.node(member).has_failed_open = true;
-        if !self.has_bad_disk(state, member) {
+        if !self.explains_errors(state, member) {
             let reason = format!(
                 "`open` failed: {}; {}; `.allow_errors()` allows this",
                 quote(error),

@@ -1,10 +1,12 @@
 //! Runs each planned fault: waits for its start, resolves its target, and injects it.
 
+use std::collections::BTreeMap;
+
 use mettle_plans::inject::{self, Run as _, clock, cut, disk, link, network, start};
 use mettle_plans::target::{ClusterView, ResolvedTarget};
 use mettle_reports::timeline::FaultSpan;
 use mettle_scenarios::Plan;
-use mettle_scenarios::fault::{DiskFault, Fault, Group, Trigger};
+use mettle_scenarios::fault::{DiskFault, Fault, Group, ProcessFault, Trigger};
 use mettle_scenarios::plan::PlannedFault;
 use mettle_world::member::Member;
 use mettle_world::net::NetHandle;
@@ -12,6 +14,7 @@ use mettle_world::stream::{FaultId, Streams};
 use mettle_world::trace::Kind;
 
 use super::Run;
+use crate::node::Harness as _;
 
 impl Run {
     pub(super) async fn fault(self, planned: PlannedFault) {
@@ -44,9 +47,13 @@ impl Run {
     /// Returns `None` if no member matches the target, or the fault budget forbids the damage.
     fn resolve(&self, planned: &PlannedFault) -> Option<ResolvedTarget> {
         let struck = start::involved(self, planned);
-        let (mut state, members) =
-            (self.state(), Member::all(self.plan.members).collect::<Vec<_>>());
-        let candidates = if planned.fault.kind().targets.strikes_stopped {
+        let (mut state, named) = (self.state(), planned.target.groups());
+        // Only a fault that names a node affects it before it has joined.
+        let (members, absent): (Vec<_>, Vec<_>) = Member::all(self.plan.members).partition(|it| {
+            state.nodes[it].has_joined() || named.contains(&Group::Member((*it).into()))
+        });
+        let waits = matches!(planned.fault, Fault::Process(ProcessFault::CrashAt { .. }));
+        let candidates = if planned.fault.kind().targets.strikes_stopped || waits {
             members.clone()
         } else {
             state.running()
@@ -61,17 +68,39 @@ impl Run {
             leader = candidates.get(drawn as usize).copied();
             state.has_guessed_leader |= self.plan.members > 1;
         }
+        let is_allowed =
+            |group: &[Member]| self.plan.unrestricted || self.keeps_quorums(&members, group);
         let running = if planned.fault.damages() {
-            self.budget.open_to(&candidates)
+            self.budget.open_to(&candidates).into_iter().filter(|it| is_allowed(&[*it])).collect()
         } else {
             candidates.clone()
         };
-        let view = ClusterView { streams: self.world.streams, members, running, leader, struck };
-        let resolved = view.resolve_fault(planned, &candidates)?;
+        let view = ClusterView {
+            streams: self.world.streams,
+            members: members.clone(),
+            running,
+            leader,
+            struck,
+        };
+        let mut resolved = view.resolve_fault(planned, &candidates)?;
         if planned.fault.damages() {
+            is_allowed(&resolved.group).then_some(())?;
             self.budget.damage(&resolved.group, &[]).ok()?;
         }
+        if !resolved.link {
+            resolved.rest.extend(absent);
+        }
         Some(resolved)
+    }
+
+    /// Returns whether a majority of each role among `members` stays intact if `group` is damaged too.
+    pub(super) fn keeps_quorums(&self, members: &[Member], group: &[Member]) -> bool {
+        let mut margins = BTreeMap::new();
+        for member in members {
+            let is_intact = self.budget.is_whole(*member) && !group.contains(member);
+            *margins.entry(self.role(*member)).or_insert(0) += if is_intact { 1 } else { -1 };
+        }
+        margins.values().all(|margin| *margin > 0)
     }
 
     async fn disk_fault(

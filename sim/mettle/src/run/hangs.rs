@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use mettle_checker::display::{duration, time};
 use mettle_plans::impairment::Impairment::{
-    ClockDrift, FaultyDisk, IoError, NoSpace, SlowDisk, Stalled,
+    Buggified, ClockDrift, FaultyDisk, IoError, NoSpace, SlowDisk, Stalled,
 };
 use mettle_scenarios::time::SECOND;
 use mettle_world::host::Host;
@@ -17,6 +17,8 @@ use crate::rules::{NO_HANG, violation};
 
 /// The interval at which the pending calls are checked (ns).
 const POLL_NS: u64 = SECOND / 4;
+/// The calls of an engine's scripts have the lanes from this one on.
+const FIRST_SCRIPT: u16 = 100;
 
 /// The calls that have not returned, and are not yet overdue.
 #[derive(Default)]
@@ -26,8 +28,9 @@ pub(super) struct Pending {
 }
 
 struct Call {
-    /// The step and its record, or `None` for `open`.
+    /// The step and its record, or `None` for `open` and for the call of a script.
     step: Option<(Step, usize)>,
+    script: Option<usize>,
     began_ns: u64,
     /// The time that the system has spent on other calls meanwhile (ns). A busy engine need not be fair.
     queued_ns: u64,
@@ -35,7 +38,16 @@ struct Call {
 
 impl Pending {
     pub(super) fn begin(&mut self, lane: u16, step: Option<(Step, usize)>, began_ns: u64) {
-        self.by_lane.insert(lane, Call { step, began_ns, queued_ns: 0 });
+        self.by_lane.insert(lane, Call { step, script: None, began_ns, queued_ns: 0 });
+    }
+
+    pub(super) fn begin_in_script(&mut self, script: usize, began_ns: u64) {
+        let call = Call { step: None, script: Some(script), began_ns, queued_ns: 0 };
+        self.by_lane.insert(FIRST_SCRIPT + script as u16, call);
+    }
+
+    pub(super) fn end_in_script(&mut self, script: usize, now_ns: u64) {
+        self.end(FIRST_SCRIPT + script as u16, now_ns);
     }
 
     pub(super) fn end(&mut self, lane: u16, now_ns: u64) {
@@ -70,8 +82,23 @@ impl Run {
             .await;
     }
 
+    /// Records the stacks of the hosts that may be responsible for a hang.
+    pub(super) fn collect_stacks(&self) {
+        let hosts = self.state().hung.clone();
+        for host in hosts {
+            let script = self.script_on(host).map(|index| &self.system.scripts[index]);
+            let name = script.map_or(host.to_string(), |script| format!("{host} ({script})"));
+            let threads = self.world.stacks(host).into_iter().map(|thread| (name.clone(), thread));
+            self.state().stacks.threads.extend(threads);
+        }
+    }
+
     fn limit_ns(&self, call: &Call) -> u64 {
-        call.step.as_ref().map_or(self.system.rules.recovery_ns, |(step, _)| step.deadline_ns)
+        match (&call.step, call.script) {
+            (Some((step, _)), _) => step.deadline_ns,
+            (None, Some(_)) => self.plan.traffic.deadline_ns,
+            (None, None) => self.system.rules.recovery_ns,
+        }
     }
 
     fn is_overdue(&self, state: &mut State, call: &Call) -> bool {
@@ -82,7 +109,7 @@ impl Run {
             return limit_ns.saturating_add(POLL_NS) < now_ns - call.began_ns;
         }
         self.poll_disk(state, member);
-        let mut delays = vec![Stalled, ClockDrift, SlowDisk, NoSpace];
+        let mut delays = vec![Stalled, ClockDrift, SlowDisk, NoSpace, Buggified];
         // An engine may retry for as long as its disk fails.
         delays.extend(
             state.impairments.is_impaired(member, &[IoError], now_ns).then_some(FaultyDisk),
@@ -118,6 +145,13 @@ impl Run {
                         "a call hangs: {op} {overdue}; raise the scenario's `deadline`, or use `.allow_hangs()`"
                     ),
                 )
+            }
+            None if let Some(script) = call.script => {
+                let script = &self.system.scripts[script];
+                let reason = format!(
+                    "a call hangs: `with_engine` in {script} {overdue}; raise `deadline`, or use `.allow_hangs()`"
+                );
+                violation(NO_HANG, began_ns, None, reason)
             }
             None => {
                 let since_ns = state.node(member).opening_since_ns.unwrap_or(began_ns);

@@ -127,20 +127,21 @@ impl Run {
         state.impairments.set_impaired(member, Wiped, is_wiped, now_ns);
     }
 
-    /// Returns whether a node's disk explains an error or an exit of its latest process.
-    pub(super) fn has_bad_disk(&self, state: &mut State, member: Member) -> bool {
+    /// Returns whether a node's disk, or a `buggify!` in an engine, explains an error or an exit of its latest process.
+    pub(super) fn explains_errors(&self, state: &mut State, member: Member) -> bool {
         self.poll_disk(state, member);
         let since_ns = state.node(member).last_start_ns;
-        state.impairments.is_impaired(
-            member,
-            &[IoError, NoSpace, ReadDamage, Inconsistent],
-            since_ns,
-        )
+        state.node(member).is_buggified
+            || state.impairments.is_impaired(
+                member,
+                &[IoError, NoSpace, ReadDamage, Inconsistent],
+                since_ns,
+            )
     }
 
-    /// Returns whether any disk explains that calls keep failing. A wiped node may be unable to rejoin its peers.
-    pub(super) fn has_any_bad_disk(&self, state: &mut State) -> bool {
-        Member::all(self.plan.members).any(|member| self.has_bad_disk(state, member))
+    /// Returns whether any node explains that calls keep failing. A wiped node may be unable to rejoin its peers.
+    pub(super) fn any_explains_errors(&self, state: &mut State) -> bool {
+        Member::all(self.plan.members).any(|member| self.explains_errors(state, member))
             || self.plan.members > 1 && state.impairments.is_any_impaired(&[Wiped], 0)
     }
 }

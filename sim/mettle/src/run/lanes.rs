@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use mettle_scenarios::Plan;
+use mettle_world::host::{ClientNumber, Host};
 use mettle_world::stream::Streams;
 use serde_json::Value;
 
@@ -19,6 +20,11 @@ use crate::{Answer, Draw};
 pub(super) const FINAL: u16 = 0;
 /// The values of the final operations lie above this one, and those of a plan below.
 const FINAL_VALUES: u64 = 1_000_000_000;
+
+/// Returns the host of a lane in a cluster.
+pub(super) fn client_host(lane: u16) -> Host {
+    Host::Client(if lane == FINAL { ClientNumber::CONVERGER } else { ClientNumber::traffic(lane) })
+}
 
 #[derive(Clone)]
 pub(super) struct Step {

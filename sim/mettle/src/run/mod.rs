@@ -4,13 +4,16 @@
 //! |---|---|
 //! | `state` | what the harness's tasks and the simulated threads share |
 //! | `nodes` | starts, stops and restarts the nodes' processes |
+//! | `engine` | the process of an engine |
+//! | `setup`, `scripts`, `published`, `sites` | run the test's own code, its conditions, and the system's macros |
 //! | `lanes`, `read_back`, `traffic` | hold and issue the operations: planned, after each restart, and final |
-//! | `triggers`, `faults`, `crashes` | connect the faults of `mettle-plans` to the kernel |
+//! | `triggers`, `faults`, `crashes`, `stops` | connect the faults of `mettle-plans` to the kernel |
 //! | `impairments` | records what the faults have done to each node |
 //! | `errors`, `exits`, `hangs` | check that an impairment explains each of those |
 //! | `progress` | checks the system after the faults are healed |
 
 mod crashes;
+mod engine;
 mod errors;
 mod exits;
 mod faults;
@@ -19,8 +22,13 @@ mod impairments;
 mod lanes;
 mod nodes;
 mod progress;
+mod published;
 mod read_back;
+mod scripts;
+mod setup;
+mod sites;
 mod state;
+mod stops;
 mod traffic;
 mod triggers;
 
@@ -34,7 +42,10 @@ use mettle_scenarios::Plan;
 use mettle_world::stream::{Fork, Streams};
 use mettle_world::trace::Trace;
 
+use crate::rules::NO_PANIC;
+use crate::script::Phase;
 use crate::system::System;
+use setup::Timetable;
 pub(crate) use state::State;
 
 /// The real time for which simulated time may stand still.
@@ -44,8 +55,8 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(20);
 #[derive(Clone)]
 struct Run {
     world: World,
-    plan: Arc<Plan>,
-    system: System,
+    plan: Arc<Timetable>,
+    system: Arc<System>,
     budget: FaultBudget,
     state: Arc<Mutex<State>>,
 }
@@ -70,10 +81,11 @@ pub(crate) fn simulate(
         net: net_config(plan),
         disk: disk_config(plan),
         trace,
-        readable: system.readable.clone(),
+        readable: system.rules.readable.clone(),
     };
-    let state = Arc::new(Mutex::new(State::new(plan, system.workload)));
-    let (plan, system, shared) = (Arc::new(plan.clone()), system.clone(), Arc::clone(&state));
+    let state = Arc::new(Mutex::new(State::new(plan, system)));
+    let (plan, system, shared) =
+        (Arc::new(Timetable::new(plan.clone())), Arc::new(system.clone()), Arc::clone(&state));
     let budget = FaultBudget::new(plan.members, plan.unrestricted);
     let main = move |world| Run { world, plan, system, budget, state: shared }.main();
     let (totals, log) = World::run(config, STALL_TIMEOUT, main)?;
@@ -86,18 +98,47 @@ impl Run {
         place_in_regions(&self.plan, &self.world.net);
         let run = self.clone();
         self.world.observe(move |host, happened| run.observe(host, happened));
-        // The faults come first, so that those that wait from time zero see the first start.
-        for planned in self.plan.faults.clone() {
-            self.world.spawn(self.clone().fault(planned));
+        mettle_probes::hook::install(Box::new(self.clone()));
+        if self.system.rules.waived.contains(NO_PANIC) {
+            self.world.unwind_panics();
         }
-        self.world.spawn(self.clone().supervise());
-        self.world.spawn(self.clone().check_exits());
-        self.world.spawn(self.clone().check_hangs());
-        self.start_clients();
+        if self.system.scripts_of(Phase::Setup).next().is_none() {
+            // The faults come first, so that those that wait from time zero see the first start.
+            self.start_traffic(0);
+            self.start_nodes();
+        } else {
+            self.start_nodes();
+            if let Some(origin_ns) = self.set_up().await {
+                self.start_traffic(origin_ns);
+            }
+        }
         self.until(self.plan.duration_ns, |_| false).await;
         self.await_progress().await;
         self.count_disk_effects();
-        self.state().timeline.end_ns = self.world.now_ns();
+        self.collect_stacks();
+        let caught_panics = self.world.caught_panics();
+        let mut state = self.state();
+        (state.caught_panics, state.timeline.end_ns) = (caught_panics, self.world.now_ns());
+    }
+
+    fn start_nodes(&self) {
+        self.world.spawn(self.clone().supervise());
+        self.world.spawn(self.clone().check_exits());
+        self.world.spawn(self.clone().check_hangs());
+        self.start_checker();
+    }
+
+    fn start_traffic(&self, origin_ns: u64) {
+        self.state().origin_ns = Some(origin_ns);
+        for planned in self.plan.faults.clone() {
+            self.world.spawn(self.clone().fault(planned));
+        }
+        self.start_clients();
+        self.system.scripts_of(Phase::Traffic).for_each(|script| self.start_script(script));
+    }
+
+    fn is_healed(&self, state: &State) -> bool {
+        state.origin_ns.is_some() && self.plan.duration_ns <= self.world.now_ns()
     }
 
     /// No system call may be made while the guard is held: the kernel's observer locks the state too.

@@ -13,10 +13,11 @@ use mettle_world::stream::FaultId;
 
 use super::hangs::Pending;
 use super::impairments::DiskFaults;
+use super::stops::Stopping;
 use super::{Run, State};
-use crate::Node;
 use crate::scenario::STARTED;
 use crate::system::Shape;
+use crate::{Node, Role};
 
 /// The time after which a process that exited by itself is started again (ns).
 const RESTART_NS: u64 = SECOND / 2;
@@ -28,6 +29,11 @@ pub(super) struct NodeState {
     /// When its latest process started (ns), even if that has ended.
     pub(super) last_start_ns: u64,
     starts: u64,
+    /// How long after the start of the traffic it joins (ns), unless it is an initial node.
+    joins_after_ns: Option<u64>,
+    pub(super) stop: Stopping,
+    /// Whether a `buggify!` has returned true in its latest process, as an engine.
+    pub(super) is_buggified: bool,
     /// When the first of the calls of `open` began, if none of them has returned (ns).
     pub(super) opening_since_ns: Option<u64>,
     /// Whether its latest process returned an error as an engine. The harness then ends it.
@@ -42,16 +48,31 @@ pub(super) struct NodeState {
     /// Why its process last exited by itself, and when (ns).
     pub(super) exit: Option<(u64, String)>,
     /// The faults that keep it down, and those that pause it.
-    held_by: BTreeSet<u32>,
+    pub(super) held_by: BTreeSet<u32>,
     paused_by: BTreeSet<u32>,
 }
 
 impl NodeState {
+    pub(super) fn new(role: Option<&Role>) -> NodeState {
+        let late = role.filter(|role| role.joins_later());
+        NodeState {
+            joins_after_ns: late.map(|role| role.joins_after.as_nanos() as u64),
+            ..NodeState::default()
+        }
+    }
+
+    pub(super) fn has_joined(&self) -> bool {
+        self.joins_after_ns.is_none() || self.starts > 0
+    }
+
     /// Returns when its next process may start (ns).
-    fn due_ns(&self) -> u64 {
+    fn due_ns(&self, origin_ns: Option<u64>) -> u64 {
+        let joins_ns = self
+            .joins_after_ns
+            .map_or(0, |ns| origin_ns.map_or(u64::MAX, |origin_ns| origin_ns + ns));
         let is_wanted = self.started_ns.is_none() && self.held_by.is_empty();
         if is_wanted {
-            self.exit.as_ref().map_or(0, |(at_ns, _)| at_ns + RESTART_NS)
+            self.exit.as_ref().map_or(joins_ns, |(at_ns, _)| at_ns + RESTART_NS)
         } else {
             u64::MAX
         }
@@ -60,13 +81,15 @@ impl NodeState {
 
 impl Run {
     pub(super) fn node(&self, member: Member) -> Node {
-        Node { member, members: self.plan.members, listener: Arc::new(self.clone()) }
+        Node { member, members: self.plan.members, harness: Arc::new(self.clone()) }
     }
 
     /// Starts each node that is due, for as long as the run lasts.
     pub(super) async fn supervise(self) {
-        let next =
-            || self.state().nodes.iter().map(|(member, node)| (node.due_ns(), *member)).min();
+        let next = || {
+            let state = self.state();
+            state.nodes.iter().map(|(member, node)| (node.due_ns(state.origin_ns), *member)).min()
+        };
         while let Some((due_ns, member)) = next() {
             if !self.world.wait(due_ns, |_| next() != Some((due_ns, member))).await {
                 self.start(member);
@@ -78,14 +101,15 @@ impl Run {
         self.process_starts(&mut self.state(), member);
         let run = self.clone();
         self.world.start(Host::Member(member), move || {
-            run.reach(STARTED, member);
-            match &run.system.shape {
-                Shape::Cluster { main, .. } => match main(run.node(member)) {
-                    Ok(()) => "its main function returned".to_owned(),
-                    Err(error) => error.to_string(),
-                },
-                Shape::Engine { open } => run.drive_engine(member, *open),
-            }
+            run.reach(STARTED, Some(member));
+            let result = if let Shape::Engine { open } = &run.system.shape {
+                run.drive_engine(member, open)
+            } else {
+                let role = run.system.role_of(member).expect("the plan fits the roles");
+                (role.main)(run.node(member)).map_err(|error| error.to_string())
+            };
+            run.state().node(member).stop.has_returned = result.is_ok();
+            result.err().unwrap_or_else(|| "its main function returned".to_owned())
         });
     }
 
@@ -95,27 +119,32 @@ impl Run {
         let has_exited = node.exit.as_ref().is_some_and(|(at_ns, _)| node.last_start_ns <= *at_ns);
         (node.started_ns, node.last_start_ns) = (Some(now_ns), now_ns);
         (node.has_failed_open, node.has_failed_call) = (false, false);
+        (node.stop, node.is_buggified) = (Stopping::default(), false);
         node.starts += 1;
         if node.starts == 1 {
+            if node.joins_after_ns.is_some() {
+                self.unsettle(state, member);
+            }
             return;
         }
         state.restarts += 1;
         // A process that exits during the reads continues them. Otherwise they might never end.
         let is_reading = state.traffic.is_final || !state.traffic.read_back.is_done();
-        if !(has_exited && is_reading) {
+        if self.system.has_model() && state.origin_ns.is_some() && !(has_exited && is_reading) {
             state.not_checked.extend(state.traffic.read_back.begin(member).err());
         }
     }
 
-    /// Records an exit, a kill or a power loss. Returns whether the node was running.
+    /// Records an exit, a stop, a kill or a power loss. Returns whether the node was running.
     pub(super) fn process_ended(&self, state: &mut State, member: Member) -> bool {
-        state.traffic.crash();
+        state.published.withdraw(member, self.world.now_ns());
         if self.system.is_engine() {
             state.pending = Pending::default();
         }
         let node = state.node(member);
         (node.is_leader, node.applied) = (false, 0);
         node.paused_by.clear();
+        node.stop.is_requested = false;
         node.started_ns.take().is_some()
     }
 
@@ -137,7 +166,7 @@ impl Run {
         if policy.damage != FileClass::Any {
             (policy.tear_ppm, policy.garbage_ppm) = (0, 0);
         }
-        if self.system.has_powersafe_overwrite {
+        if self.system.rules.has_powersafe_overwrite {
             policy.tear_ppm += std::mem::take(&mut policy.garbage_ppm);
         }
         self.hold(member, id);
@@ -148,6 +177,7 @@ impl Run {
     fn hold(&self, member: Member, id: u32) -> bool {
         let mut state = self.state();
         state.node(member).held_by.insert(id);
+        state.traffic.crash();
         self.process_ended(&mut state, member)
     }
 

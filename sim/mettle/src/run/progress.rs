@@ -8,7 +8,9 @@ use mettle_world::member::Member;
 use super::impairments::DAMAGE;
 use super::nodes::NodeState;
 use super::{Run, State};
-use crate::rules::{CONVERGE, violation};
+use crate::node::Harness as _;
+use crate::rules::{CONVERGE, EVENTUALLY, violation};
+use crate::script::Phase;
 
 /// How long each node must have been up (ns). A node that fails on its own files exits sooner.
 const STABLE_NS: u64 = SECOND;
@@ -16,9 +18,31 @@ const STABLE_NS: u64 = SECOND;
 const POLL_NS: u64 = SECOND / 20;
 
 impl Run {
-    /// Waits for the nodes to settle, for the final operations, and for the nodes to settle again.
+    /// Waits for the stops and scripts that are under way, for convergence, and for the final checks.
     pub(super) async fn await_progress(&self) {
-        let deadline_ns = self.plan.duration_ns + self.plan.converge_ns;
+        self.until(u64::MAX, |state| state.nodes.values().all(|node| !node.stop.is_requested))
+            .await;
+        self.await_scripts("the faults were healed").await;
+        if self.converge().await {
+            self.run_in_order(Phase::Final).await;
+        } else if self.system.scripts_of(Phase::Final).next().is_some()
+            && self.state().findings.is_empty()
+        {
+            self.state()
+                .not_checked
+                .insert("the final check, because a node with a damaged disk may stop");
+        }
+        self.await_conditions().await;
+        let state = &mut *self.state();
+        state
+            .findings
+            .extend(state.nodes.values_mut().filter_map(|node| node.unexplained_exit.take()));
+    }
+
+    /// Waits for the nodes to settle, for the final operations, and for the nodes to settle again. Returns whether all
+    /// that has happened.
+    async fn converge(&self) -> bool {
+        let deadline_ns = self.world.now_ns() + self.plan.converge_ns;
         let mut obstacle = self.await_nodes(deadline_ns).await;
         if obstacle.is_none() {
             self.state().traffic.is_final = true;
@@ -32,12 +56,16 @@ impl Run {
         }
         self.await_calls().await;
         let state = &mut *self.state();
+        let has_converged = obstacle.is_none() && state.findings.is_empty();
         if state.findings.is_empty() {
             self.check_progress(state, obstacle, deadline_ns);
         }
-        state
-            .findings
-            .extend(state.nodes.values_mut().filter_map(|node| node.unexplained_exit.take()));
+        let has_agreed = state.nodes.values().filter(|node| node.applied > 0).count() > 1;
+        if has_converged && (has_agreed || self.system.conditions.iter().any(|it| !it.is_invariant))
+        {
+            state.count_check(EVENTUALLY);
+        }
+        has_converged
     }
 
     fn check_progress(&self, state: &mut State, obstacle: Option<String>, deadline_ns: u64) {
@@ -46,47 +74,70 @@ impl Run {
             Some(obstacle) if !self.may_stop(state) => {
                 let reason = format!(
                     "{obstacle}; the faults were healed {} ago",
-                    duration(self.plan.converge_ns)
+                    duration(deadline_ns - self.plan.duration_ns)
                 );
                 state.findings.push(Finding {
                     verdict: Status::NoConvergence,
                     ..violation(CONVERGE, deadline_ns, None, reason)
                 });
+                state.suspect_all(None);
                 // That finding covers the exits of a node that never stays up.
                 for node in state.nodes.values_mut().filter(|node| !is_stable(node, now_ns)) {
                     node.unexplained_exit = None;
                 }
             }
             None if !state.nodes.keys().any(|member| self.is_exempt(*member))
-                || unsettled(state, now_ns, |_| false).is_none() => {}
+                || self.unsettled(state, now_ns, |_| false).is_none() => {}
             _ => *state.waived.entry(CONVERGE.to_owned()).or_default() += 1,
         }
     }
 
     /// With a quorum of the copies damaged, a system may stop. It only must not return wrong data.
-    fn may_stop(&self, state: &mut State) -> bool {
+    pub(super) fn may_stop(&self, state: &mut State) -> bool {
         if self.plan.members > 1 {
-            return self.budget.is_short(self.plan.members);
+            return !self.keeps_quorums(&Member::all(self.plan.members).collect::<Vec<_>>(), &[]);
         }
         self.poll_disk(state, Member::first());
         state.impairments.is_any_impaired(DAMAGE, self.plan.duration_ns)
     }
 
     /// The others must make progress without a node that refuses its damaged disk.
-    fn is_exempt(&self, member: Member) -> bool {
+    pub(super) fn is_exempt(&self, member: Member) -> bool {
         self.plan.members > 1 && self.budget.was_damaged(member)
     }
 
     /// Waits until all nodes are stable and have caught up. Otherwise returns what is wrong at the deadline.
     async fn await_nodes(&self, deadline_ns: u64) -> Option<String> {
         loop {
+            self.await_conditions().await;
             let now_ns = self.world.now_ns();
-            let obstacle = unsettled(&self.state(), now_ns, |member| self.is_exempt(member))?;
+            let obstacle =
+                self.unsettled(&self.state(), now_ns, |member| self.is_exempt(member))?;
             if now_ns >= deadline_ns || !self.state().findings.is_empty() {
                 return Some(obstacle);
             }
             self.until((now_ns + POLL_NS).min(deadline_ns), |_| false).await;
         }
+    }
+
+    fn unsettled(
+        &self,
+        state: &State,
+        now_ns: u64,
+        is_exempt: impl Fn(Member) -> bool,
+    ) -> Option<String> {
+        let intact = state.nodes.iter().filter(|(member, _)| !is_exempt(**member));
+        if let Some((member, node)) = intact.clone().find(|(_, node)| !is_stable(node, now_ns)) {
+            let reason = node.exit.as_ref().map_or("it has just started", |(_, reason)| reason);
+            return Some(format!("{member} does not stay up: {reason}"));
+        }
+        if !self.system.has_model()
+            && intact.clone().any(|(_, node)| node.opening_since_ns.is_some())
+        {
+            return Some("`open` does not return".to_owned());
+        }
+        let replicas = intact.filter(|(member, _)| state.applying.contains(self.role(**member)));
+        lagging(replicas).or_else(|| state.published.unmet.clone())
     }
 
     fn unfinished(&self, state: &State) -> Option<String> {
@@ -103,14 +154,9 @@ fn is_stable(node: &NodeState, now_ns: u64) -> bool {
     node.started_ns.is_some_and(|started_ns| started_ns + STABLE_NS <= now_ns)
 }
 
-fn unsettled(state: &State, now_ns: u64, is_exempt: impl Fn(Member) -> bool) -> Option<String> {
-    let intact = state.nodes.iter().filter(|(member, _)| !is_exempt(**member));
-    if let Some((member, node)) = intact.clone().find(|(_, node)| !is_stable(node, now_ns)) {
-        let reason = node.exit.as_ref().map_or("it has just started", |(_, reason)| reason);
-        return Some(format!("{member} does not stay up: {reason}"));
-    }
-    let (first, behind) = intact.clone().min_by_key(|(_, node)| node.applied)?;
-    let (last, ahead) = intact.max_by_key(|(_, node)| node.applied)?;
+fn lagging<'a>(nodes: impl Iterator<Item = (&'a Member, &'a NodeState)> + Clone) -> Option<String> {
+    let (first, behind) = nodes.clone().min_by_key(|(_, node)| node.applied)?;
+    let (last, ahead) = nodes.max_by_key(|(_, node)| node.applied)?;
     let (least, most) = (behind.applied, ahead.applied);
     (least < most)
         .then(|| format!("{first} does not catch up: it has applied {least}, and {last} {most}"))

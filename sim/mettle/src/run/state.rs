@@ -1,8 +1,7 @@
 //! The state that the harness's tasks and the simulated threads share.
 
-use std::backtrace::Backtrace;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::Weak;
 
 use mettle_plans::impairment::Impairments;
 use mettle_plans::inject::waiters::Waiters;
@@ -18,9 +17,15 @@ use super::errors::Service;
 use super::hangs::Pending;
 use super::lanes::Traffic;
 use super::nodes::NodeState;
+use super::published::Published;
+use super::sites::Sites;
 use super::triggers::Trap;
-use crate::node::Listener;
-use crate::system::Workload;
+use crate::engine::Opened;
+use crate::node::Harness;
+use crate::role::{self, Role};
+use crate::rules::violation;
+use crate::stacks::Stacks;
+use crate::system::System;
 
 #[derive(Default)]
 pub(crate) struct State {
@@ -29,8 +34,22 @@ pub(crate) struct State {
     pub(crate) timeline: Timeline,
     /// The first finding ends the run.
     pub(crate) findings: Vec<Finding>,
-    /// The stack of the panic that is a finding.
-    pub(crate) backtrace: Option<Arc<Backtrace>>,
+    /// How the test has used the API wrongly. The run then has no verdict.
+    pub(crate) misuse: Option<String>,
+    /// When the traffic began (ns), or `None` during the setup.
+    pub(crate) origin_ns: Option<u64>,
+    /// The engine, once it is open. Its process holds one strong reference, and each call another.
+    pub(super) engine: Weak<Opened>,
+    /// The indexes of the scripts that should run now.
+    pub(super) scripts: BTreeSet<usize>,
+    pub(crate) published: Published,
+    /// The roles in which a node has called `set_applied`.
+    pub(super) applying: BTreeSet<&'static str>,
+    pub(crate) sites: Sites,
+    /// How many cases each optional check has examined.
+    pub(crate) checks: BTreeMap<&'static str, u64>,
+    pub(crate) caught_panics: u64,
+    pub(crate) stacks: Stacks,
     /// The hosts that may be responsible for the hang that is a finding. Their threads are still blocked.
     pub(crate) hung: Vec<Host>,
     /// For each check, the number of violations that were allowed.
@@ -61,14 +80,25 @@ pub(crate) struct State {
 }
 
 impl State {
-    pub(super) fn new(plan: &Plan, workload: &dyn Workload) -> State {
-        let nodes =
-            Member::all(plan.members).map(|member| (member, NodeState::default())).collect();
-        State { nodes, traffic: Traffic::new(plan, workload), ..State::default() }
+    pub(super) fn new(plan: &Plan, system: &System) -> State {
+        let nodes = Member::all(plan.members)
+            .map(|member| (member, NodeState::new(system.role_of(member))))
+            .collect();
+        State { nodes, traffic: Traffic::new(plan, system.workload), ..State::default() }
     }
 
     pub(super) fn node(&mut self, member: Member) -> &mut NodeState {
         self.nodes.get_mut(&member).expect("the plan has this member")
+    }
+
+    pub(super) fn count_check(&mut self, check: &'static str) {
+        *self.checks.entry(check).or_default() += 1;
+    }
+
+    /// Asks for the stacks of all nodes, and of the client that waits for them.
+    pub(super) fn suspect_all(&mut self, client: Option<Host>) {
+        self.hung =
+            client.into_iter().chain(self.running().into_iter().map(Host::Member)).collect();
     }
 
     pub(super) fn running(&self) -> Vec<Member> {
@@ -107,7 +137,42 @@ impl Run {
     }
 }
 
-impl Listener for Run {
+impl Harness for Run {
+    fn role(&self, member: Member) -> &'static str {
+        self.system.role_of(member).map_or(role::DEFAULT, |role| role.name)
+    }
+
+    fn joins_later(&self, member: Member) -> bool {
+        self.system.role_of(member).is_some_and(Role::joins_later)
+    }
+
+    fn has_joined(&self, member: Member) -> bool {
+        self.state().node(member).has_joined()
+    }
+
+    fn is_stopping(&self, member: Member) -> bool {
+        let is_own = mettle_libc::current_host() == Some(Host::Member(member));
+        let mut state = self.state();
+        let stop = &mut state.node(member).stop;
+        stop.is_awaited |= is_own;
+        stop.is_requested
+    }
+
+    fn publish(&self, member: Member, key: &'static str, json: String) {
+        self.record_state(member, key, json.into());
+    }
+
+    fn misuse(&self, problem: String) -> ! {
+        let mut state = self.state();
+        if self.report(&mut state, violation("misuse", self.world.now_ns(), None, String::new())) {
+            state.misuse = Some(problem);
+        }
+        drop(state);
+        loop {
+            std::thread::park();
+        }
+    }
+
     fn set_leader(&self, member: Member, is_leader: bool) {
         let mut state = self.state();
         if std::mem::replace(&mut state.node(member).is_leader, is_leader) == is_leader {
@@ -129,6 +194,8 @@ impl Listener for Run {
     }
 
     fn set_applied(&self, member: Member, applied: u64) {
-        self.state().node(member).applied = applied;
+        let mut state = self.state();
+        state.applying.insert(self.role(member));
+        state.node(member).applied = applied;
     }
 }

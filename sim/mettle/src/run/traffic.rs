@@ -1,22 +1,20 @@
 //! The clients: they issue the plan's operations, the reads after each restart, and the model's final operations.
 
-use std::sync::mpsc;
 use std::time::Duration;
 
 use mettle_scenarios::time::SECOND;
-use mettle_world::host::{ClientNumber, Host};
 use mettle_world::member::Member;
 use mettle_world::trace::Kind;
 
 use super::errors::{Attempt, Failed};
-use super::lanes::{FINAL, Purpose, Step};
+use super::lanes::{FINAL, Purpose, Step, client_host};
 use super::{Run, State};
 use crate::Answer;
 use crate::rules::{NO_ERROR, NO_HANG};
-use crate::system::{Call, Caller, Open, Shape, TIMED_OUT};
+use crate::system::{Caller, Shape, TIMED_OUT};
 
 /// The pause before another attempt to connect, or at an operation that must succeed.
-const RETRY: Duration = Duration::from_millis(100);
+pub(super) const RETRY: Duration = Duration::from_millis(100);
 /// The interval at which a write checks whether its data has been read back.
 const HOLD: Duration = Duration::from_millis(40);
 /// For this long after a node's restart, the reads try that node again instead of the next (ns).
@@ -30,14 +28,12 @@ enum Next {
 impl Run {
     /// Starts a process for each client of a cluster.
     pub(super) fn start_clients(&self) {
-        let Shape::Cluster { client, .. } = self.system.shape else { return };
+        let Shape::Cluster { client: Some(client), .. } = self.system.shape else { return };
         let lanes = self.state().traffic.lanes();
         for lane in lanes {
-            let number =
-                if lane == FINAL { ClientNumber::CONVERGER } else { ClientNumber::traffic(lane) };
             let (run, mut nodes) = (self.clone(), self.node(Member::first()).cluster());
             nodes.rotate_left(usize::from(lane) % self.plan.members as usize);
-            self.world.start(Host::Client(number), move || {
+            self.world.start(client_host(lane), move || {
                 let mut caller = client(nodes);
                 while run.drive(lane, &mut *caller).is_some() {}
                 // Dropping a runtime can wait for ever, and the process ends anyway.
@@ -45,39 +41,6 @@ impl Run {
                 String::new()
             });
         }
-    }
-
-    /// Opens an engine, reads it back, and runs a thread for each client. Returns the first error.
-    pub(super) fn drive_engine(&self, member: Member, open: Open) -> String {
-        let now_ns = self.world.now_ns();
-        self.state().pending.begin(FINAL, None, now_ns);
-        self.state().node(member).opening_since_ns.get_or_insert(now_ns);
-        let opened = open(&self.node(member)).map_err(|error| error.to_string());
-        self.state().pending.end(FINAL, self.world.now_ns());
-        self.state().node(member).opening_since_ns = None;
-        self.spread_damage(&mut self.state(), member);
-        let mut call = match opened {
-            // The process exits as in a crash, without closing the engine.
-            Ok(call) => std::mem::ManuallyDrop::new(call),
-            Err(error) => {
-                self.open_failed(member, &error);
-                return error;
-            }
-        };
-        let next_read = || self.state().traffic.read_back.next();
-        while let Some(step) = next_read() {
-            match self.perform(FINAL, &mut *call, &step) {
-                Answer::Ok(()) => {}
-                Answer::DidNotHappen => call.sleep(RETRY),
-                Answer::Unknown(error) => return error,
-            }
-        }
-        let ((failed, errors), lanes) = (mpsc::channel(), self.state().traffic.lanes());
-        for lane in lanes {
-            let (run, mut call, failed) = (self.clone(), Call::clone(&call), failed.clone());
-            std::thread::spawn(move || run.drive(lane, &mut call).map(|error| failed.send(error)));
-        }
-        errors.recv().expect("this thread holds a sender")
     }
 
     /// Returns the number of refusals after which a client connects to another node. It may try each by itself first.
@@ -91,6 +54,9 @@ impl Run {
 
     /// Returns `None` at the end of the lane.
     fn next(&self, lane: u16) -> Option<Next> {
+        if self.is_engine_stopping() {
+            return None;
+        }
         let (traffic, now_ns) = (&mut self.state().traffic, self.world.now_ns());
         // After the traffic, the nodes must catch up without the help of reads. The final operations follow.
         if lane == FINAL && !self.system.is_engine() && now_ns < self.plan.duration_ns {
@@ -120,7 +86,7 @@ impl Run {
     }
 
     /// Works through a lane. Returns at its end, or with the error of an unknown outcome.
-    fn drive(&self, lane: u16, caller: &mut dyn Caller) -> Option<String> {
+    pub(super) fn drive(&self, lane: u16, caller: &mut dyn Caller) -> Option<String> {
         let (mut refusals, mut connected_for) = (0, None);
         loop {
             let step = match self.next(lane)? {
@@ -183,7 +149,7 @@ impl Run {
         !(lane != FINAL && step.is_write && state.traffic.read_back.holds_back(step.partition))
     }
 
-    fn perform(&self, lane: u16, caller: &mut dyn Caller, step: &Step) -> Answer<()> {
+    pub(super) fn perform(&self, lane: u16, caller: &mut dyn Caller, step: &Step) -> Answer<()> {
         let (trace, op, began_ns) = (&self.world.trace, &*step.op, self.world.now_ns());
         let id = self.state().traffic.begin(lane, op.clone(), began_ns);
         self.state().pending.begin(lane, Some((step.clone(), id)), began_ns);
@@ -219,7 +185,8 @@ impl Run {
         };
         self.call_failed(state, attempt, failed);
         let Purpose::ReadBack { round, index } = attempt.step.purpose else { return };
-        let may_persist = self.system.rules.waived.contains(check) || self.has_any_bad_disk(state);
+        let may_persist =
+            self.system.rules.waived.contains(check) || self.any_explains_errors(state);
         if may_persist
             && self.is_steady(state, attempt.began_ns)
             && state.traffic.read_back.gives_up()

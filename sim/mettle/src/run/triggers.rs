@@ -24,10 +24,10 @@ impl State {
 }
 
 impl Run {
-    pub(super) fn reach(&self, name: &'static str, member: Member) {
+    pub(super) fn reach(&self, name: &'static str, member: Option<Member>) {
         let mut state = self.state();
         *state.probes.entry(name).or_default() += 1;
-        if state.raise(|it| matches!(it, Trigger::Probe(probe) if probe == name), Some(member)) {
+        if state.raise(|it| matches!(it, Trigger::Probe(probe) if probe == name), member) {
             self.world.notify();
         }
     }

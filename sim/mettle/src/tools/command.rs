@@ -14,7 +14,7 @@ use super::failure::{EXIT_ERROR, describe, wanted};
 use super::runner::Runner;
 use super::{Problem, Test, printable_lines, say};
 use crate::job::Judged;
-use crate::scenario::{PROBES, validate};
+use crate::planner;
 
 /// Investigates the report of a simulation test, by starting the test program that it names
 #[derive(Parser)]
@@ -164,9 +164,8 @@ impl Runner {
             Problem::Error(format!("{}: {error}", path.display()))
         };
         let text = |path: &Path| read_text(path).map_err(|error| in_file(path, &error));
-        let parsed = Plan::parse(&plan.display().to_string(), &text(&plan)?, &PROBES)
-            .map_err(Problem::error)?;
-        validate(&parsed, self.test.system.workload).map_err(|error| in_file(&plan, &error))?;
+        let parsed = planner::parse(&plan.display().to_string(), &text(&plan)?, &self.test.system)
+            .map_err(Problem::Error)?;
         Ok((
             parsed,
             serde_json::from_str(&text(&verdict)?).map_err(|error| in_file(&verdict, &error))?,
@@ -193,7 +192,7 @@ impl Runner {
         let (plan, recorded) = self.read(report)?;
         let around_ns =
             if before_violation { wanted(&recorded, check.as_deref())?.at_ns } else { None };
-        let Judged { verdict, events: [events, _], .. } =
+        let Judged { verdict, events: [events, _], stacks, .. } =
             self.run(&self.job_around(plan, around_ns))?;
         let run = if verdict.trace_hash == recorded.trace_hash {
             format!("the same as recorded, with hash {}", verdict.trace_hash)
@@ -204,7 +203,7 @@ impl Runner {
             Ok(finding) => format!(
                 "seed {} fails: {}",
                 verdict.seed,
-                describe(&verdict, finding, &[("run", run)], report)
+                describe(&verdict, finding, &stacks, &[("run", run)], report)
             ),
             Err(_) => format!("seed {} passes; the run is {run}", verdict.seed),
         };

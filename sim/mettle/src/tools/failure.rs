@@ -7,6 +7,7 @@ use mettle_checker::display::time;
 use mettle_reports::verdict::{Finding, Status, Verdict};
 
 use super::printable_lines;
+use crate::check::LINEARIZABILITY;
 use crate::report::commands;
 
 /// The exit code of a command that has no verdict, as with `cargo sim`.
@@ -29,7 +30,7 @@ pub struct Failure {
     pub seed: u64,
     /// The number of runs that passed before it.
     pub runs_before: u64,
-    /// The check that failed: `linearizability`, `no_panic`, `no_error`, `no_exit`, `no_hang`, `converge` or `floor`.
+    /// The check that failed, such as `linearizability`, `no_panic`, `script` or `converge`.
     pub check: String,
     /// What the check found in the smallest run.
     pub reason: String,
@@ -92,6 +93,7 @@ pub(super) fn wanted<'v>(
 pub(super) fn describe(
     verdict: &Verdict,
     finding: &Finding,
+    stacks: &[String],
     rows: &[(&str, String)],
     report: &Path,
 ) -> String {
@@ -102,6 +104,9 @@ pub(super) fn describe(
     }
     text.truncate(text.trim_end().len());
     text.push('\n');
+    if !stacks.is_empty() && finding.checker != LINEARIZABILITY {
+        let _ = writeln!(text, "\n  {}", stacks.join("\n  "));
+    }
     let commands = commands(report);
     let last = [
         ("report", report.join("index.html").display().to_string()),

@@ -21,13 +21,14 @@ mod why;
 use std::io::Write as _;
 use std::ops::Range;
 use std::os::fd::AsFd as _;
+use std::panic::Location;
 use std::time::Duration;
 
 use mettle_checker::display::printable;
 use mettle_reports::program;
 
 use crate::job::{CHILD, Job, MARKER, read_part};
-use crate::scenario::Source;
+use crate::scenario::{Options, Source};
 use crate::system::System;
 pub use command::cargo_mettle;
 pub use failure::{Failure, Problem};
@@ -38,11 +39,10 @@ pub use summary::Summary;
 #[derive(Clone)]
 pub(crate) struct Test {
     pub(crate) system: System,
-    pub(crate) nodes: u32,
-    pub(crate) clients: u16,
     /// Where in the test's source the system was defined.
-    pub(crate) site: String,
+    pub(crate) site: &'static Location<'static>,
     pub(crate) source: Source,
+    pub(crate) options: Options,
     pub(crate) search: Search,
 }
 
@@ -50,6 +50,9 @@ pub(crate) struct Test {
 #[derive(Clone, Debug)]
 pub(crate) struct Search {
     pub(crate) seeds: Range<u64>,
+    /// Whether `METTLE_SEEDS` replaces them.
+    pub(crate) reads_environment: bool,
+    pub(crate) requires_sometimes: bool,
     /// Maximum number of runs in each round of crash points; 0 for none.
     pub(crate) crash_points: usize,
     pub(crate) twice: bool,
@@ -62,6 +65,8 @@ impl Default for Search {
     fn default() -> Search {
         Search {
             seeds: 0..10,
+            reads_environment: false,
+            requires_sometimes: false,
             crash_points: 0,
             twice: false,
             shrink_for: Duration::from_mins(1),
@@ -74,10 +79,24 @@ impl Test {
     /// Does what this process was started for. Only an ordinary test returns.
     pub(crate) fn run(self) -> Result<Summary, Problem> {
         match program::arguments() {
-            None => Runner::new(self)?.sweep(),
+            None => Runner::new(self)?.with_seeds_from_environment()?.sweep(),
             Some(arguments) if arguments == [CHILD] => self.child(),
             Some(arguments) => std::process::exit(command::main(self, arguments).into()),
         }
+    }
+
+    /// Names all code of the simulation. A child has only that of the test's first one.
+    fn site(&self) -> String {
+        let System { scripts, conditions, .. } = &self.system;
+        let roles = self
+            .system
+            .roles()
+            .iter()
+            .filter(|_| self.system.roles().len() > 1)
+            .map(|it| format!("{} {:?} from {:?}", it.nodes, it.name, it.joins_after));
+        let sites = scripts.iter().map(|it| it.site).chain(conditions.iter().map(|it| it.site));
+        let parts = [self.site].into_iter().chain(sites).map(ToString::to_string).chain(roles);
+        parts.collect::<Vec<_>>().join(", ")
     }
 
     fn child(&self) -> ! {
@@ -86,10 +105,11 @@ impl Test {
         let input = std::io::stdin().as_fd().try_clone_to_owned().map(std::fs::File::from);
         let result = input.map_err(|error| error.to_string()).and_then(|mut input| {
             let job: Job = read_part(&mut input)?;
-            if job.site != self.site {
+            if job.site != self.site() {
                 return Err(format!(
                     "a test can have only one system, and this one has one at {} and at {}",
-                    self.site, job.site
+                    self.site(),
+                    job.site
                 ));
             }
             let system = System { rules: job.rules.clone(), ..self.system.clone() };

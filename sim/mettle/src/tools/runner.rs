@@ -9,10 +9,11 @@ use std::sync::{Mutex, PoisonError, mpsc};
 
 use mettle_checker::display::abridged;
 use mettle_reports::program::Program;
-use mettle_scenarios::Plan;
+use mettle_scenarios::{Plan, Scenario, seeds};
 
-use super::{Problem, Test};
+use super::{Problem, Test, say};
 use crate::job::{self, CHILD, Job, Judged, MARKER};
+use crate::scenario;
 
 /// How much of a crashed child's standard error is shown, in characters.
 const STDERR_CHARS: usize = 4000;
@@ -23,6 +24,7 @@ const FILLED_HEAP: &str = "glibc.malloc.tcache_count=0:glibc.malloc.perturb=1";
 
 pub(super) struct Runner {
     pub(super) test: Test,
+    pub(super) scenario: Scenario,
     pub(super) program: Program,
     /// Where the test's reports go.
     pub(super) directory: PathBuf,
@@ -31,7 +33,7 @@ pub(super) struct Runner {
 }
 
 impl Runner {
-    pub(super) fn new(test: Test) -> Result<Runner, Problem> {
+    pub(super) fn new(mut test: Test) -> Result<Runner, Problem> {
         // libtest names a test's thread after the test.
         let name = std::thread::current().name().filter(|name| *name != "main").map(str::to_owned);
         let name = name.ok_or_else(|| {
@@ -51,17 +53,32 @@ impl Runner {
         let reports =
             path.ancestors().nth(3).unwrap_or(Path::new("target")).join("simulations").join(label);
         let jobs = std::thread::available_parallelism().map_or(1, usize::from);
+        let scenario = scenario::load(&test.source, &test.options, &name, &test.system)
+            .map_err(Problem::Error)?;
+        // A plan's own duration includes its quiet period.
+        test.system.rules.buggify_ns = test.system.rules.buggify_ns.min(scenario.duration_ns);
         Ok(Runner {
             test,
+            scenario,
             program: Program { path, test: name, directory },
             directory: reports,
             jobs,
         })
     }
 
+    pub(super) fn with_seeds_from_environment(mut self) -> Result<Runner, Problem> {
+        if self.test.search.reads_environment
+            && let Some(seeds) = seeds::from_env().map_err(Problem::Error)?
+        {
+            say(&format!("mettle: {}: {}={seeds:?}", self.program.test, seeds::VARIABLE));
+            self.test.search.seeds = seeds;
+        }
+        Ok(self)
+    }
+
     pub(super) fn job(&self, plan: Plan) -> Job {
         Job {
-            site: self.test.site.clone(),
+            site: self.test.site(),
             plan,
             rules: self.test.system.rules.clone(),
             fork: None,
@@ -70,14 +87,14 @@ impl Runner {
         }
     }
 
-    /// Returns a job that also lists the events around a time (ns).
+    /// Returns a job that also lists the stacks, and the events around a time (ns).
     pub(super) fn job_around(&self, plan: Plan, around_ns: Option<u64>) -> Job {
-        Job { output: job::Output { report: None, around_ns }, ..self.job(plan) }
+        Job { output: job::Output { report: None, around_ns, has_stacks: true }, ..self.job(plan) }
     }
 
     pub(super) fn report_job(&self, plan: Plan, directory: &Path) -> Job {
         let report = Some((directory.to_owned(), self.program.clone()));
-        Job { output: job::Output { report, around_ns: None }, ..self.job(plan) }
+        Job { output: job::Output { report, ..job::Output::default() }, ..self.job(plan) }
     }
 
     /// Runs a plan, and writes its report to `directory`.
@@ -107,7 +124,7 @@ impl Runner {
         // Otherwise libtest's main thread wakes up after a minute to print a warning, and allocates during the run.
         command.arg("--test-threads=1");
         let inherited = std::env::var(TUNABLES).map_or_else(|_| String::new(), |it| it + ":");
-        command.env(TUNABLES, inherited + FILLED_HEAP);
+        command.env(TUNABLES, inherited + FILLED_HEAP).env_remove(seeds::VARIABLE);
         let mut child =
             command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
         let (mut input, job) = (child.stdin.take().expect("the input is piped"), job.encode()?);

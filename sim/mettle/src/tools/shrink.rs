@@ -13,7 +13,10 @@ use mettle_scenarios::settings::Floor;
 use super::failure::{describe, wanted};
 use super::runner::Runner;
 use super::{Failure, Problem};
+use crate::check::LINEARIZABILITY;
 use crate::job::Judged;
+use crate::rules::{ALWAYS, NO_HANG, NO_PANIC};
+use crate::scenario::require_topology;
 
 /// The directory of the smallest run, within the report of the original.
 const SMALLEST: &str = "smallest";
@@ -21,8 +24,48 @@ const SMALLEST: &str = "smallest";
 struct Runs<'a> {
     runner: &'a Runner,
     bucket: &'a Bucket,
+    original: &'a Plan,
+    /// Whether a candidate must pass without its faults, as the original does. A test's own check may also fail only
+    /// because the run has become too short for it.
+    needs_faults: bool,
     begun: Instant,
     limit: Duration,
+}
+
+/// Returns the details of a failure, with the times of its plan.
+fn found(judged: &Judged, bucket: &Bucket) -> Option<Found> {
+    let mut found = Found::of(&judged.verdict, judged.strikes.clone(), bucket)?;
+    let starts = found.strikes.iter_mut().map(|it| &mut it.start_ns);
+    for ns in starts.chain(&mut found.at_ns).chain([&mut found.end_ns]) {
+        *ns = ns.saturating_sub(judged.origin_ns);
+    }
+    Some(found)
+}
+
+impl Runs<'_> {
+    /// A candidate without a verdict does not fail in the same way.
+    fn run(&self, plan: Plan) -> Option<Found> {
+        found(&self.runner.run(&self.runner.job(plan)).ok()?, self.bucket)
+    }
+
+    fn fails_without_faults(&self, plan: &Plan) -> bool {
+        plan.faults.is_empty() || self.run(Plan { faults: Vec::new(), ..plan.clone() }).is_some()
+    }
+
+    /// Returns false for a reduction that could make a correct system fail in the same way.
+    fn is_fair(&self, plan: &Plan) -> bool {
+        let (system, original, check) =
+            (&self.runner.test.system, self.original, self.bucket.checker.as_str());
+        // Fewer nodes may lack a quorum, a copy or a peer that the test names.
+        let may_lose_nodes =
+            !system.has_own_checks() && [LINEARIZABILITY, NO_PANIC, ALWAYS].contains(&check);
+        let leaves_time = plan.converge_ns == original.converge_ns
+            && (check != NO_HANG || plan.duration_ns == original.duration_ns);
+        require_topology(system, plan.members, plan.duration_ns).is_ok()
+            && (plan.members == original.members || may_lose_nodes && plan.members >= 3)
+            && plan.traffic.deadline_ns >= original.traffic.deadline_ns
+            && (leaves_time || !system.has_own_checks())
+    }
 }
 
 impl Evaluator for Runs<'_> {
@@ -37,12 +80,10 @@ impl Evaluator for Runs<'_> {
             if self.begun.elapsed() >= self.limit {
                 return Err(Stop::Time);
             }
-            // A candidate without a verdict does not fail in the same way.
-            Ok(plan(place).and_then(|plan| {
-                let job = self.runner.job(plan);
-                let judged = self.runner.run(&job).ok()?;
-                let found = Found::of(&judged.verdict, judged.strikes, self.bucket)?;
-                Some(Hit { place, smallest: Smallest { plan: job.plan, found } })
+            Ok(plan(place).filter(|plan| self.is_fair(plan)).and_then(|plan| {
+                let found = self.run(plan.clone())?;
+                let is_spurious = self.needs_faults && self.fails_without_faults(&plan);
+                (!is_spurious).then_some(Hit { place, smallest: Smallest { plan, found } })
             }))
         };
         let mut first = Ok(None);
@@ -79,12 +120,20 @@ impl Runner {
     ) -> Result<Failure, Problem> {
         let bucket = wanted(&judged.verdict, check)?.bucket();
         let (seed, before, mut report) = (plan.seed, size(&plan), directory.to_owned());
-        let (mut plan, mut verdict, mut rows) = (plan, judged.verdict, Vec::new());
+        let (mut plan, mut judged, mut rows) = (plan, judged, Vec::new());
         // An inconclusive run is not shrunk.
-        if let Some(found) =
-            Found::of(&verdict, judged.strikes, &bucket).filter(|_| !limit.is_zero())
-        {
-            let mut runs = Runs { runner: self, bucket: &bucket, begun: Instant::now(), limit };
+        if let Some(found) = found(&judged, &bucket).filter(|_| !limit.is_zero()) {
+            let original = &plan.clone();
+            let mut runs = Runs {
+                runner: self,
+                bucket: &bucket,
+                original,
+                needs_faults: false,
+                begun: Instant::now(),
+                limit,
+            };
+            runs.needs_faults =
+                self.test.system.has_own_checks() && !runs.fails_without_faults(original);
             let begin = Smallest {
                 plan: Plan { floor: Floor::default(), dropped: Vec::new(), ..plan },
                 found,
@@ -92,7 +141,7 @@ impl Runner {
             let mut search = Search::new(begin, &mut runs);
             let is_complete = shrink::shrink(&mut search, &bucket).is_ok();
             (plan, report) = (search.smallest.plan, directory.join(SMALLEST));
-            verdict = self.report(plan.clone(), &report)?.verdict;
+            judged = self.report(plan.clone(), &report)?;
             let data = serde_json::json!({
                 "checker": bucket.checker, "complete": is_complete, "before": before, "left": size(&plan),
                 "faults": shrink::fault_ids(&plan), "page": format!("{SMALLEST}/index.html"),
@@ -103,7 +152,7 @@ impl Runner {
                 (!is_complete).then(|| ("further", crate::report::commands(&report).shrink)),
             );
         }
-        let finding = wanted(&verdict, Some(&bucket.checker))?;
+        let finding = wanted(&judged.verdict, Some(&bucket.checker))?;
         Ok(Failure {
             seed,
             runs_before: 0,
@@ -112,7 +161,7 @@ impl Runner {
             faults: plan.faults.len(),
             operations: operations(&plan),
             status: finding.verdict,
-            text: describe(&verdict, finding, &rows, &report),
+            text: describe(&judged.verdict, finding, &judged.stacks, &rows, &report),
             report,
         })
     }

@@ -1,13 +1,21 @@
 //! What the runs of a passing test exercised.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use mettle_checker::display::count;
+use mettle_probes::hook::{Kind, Site, sites};
 use mettle_reports::verdict::{NOT_CHECKED, Verdict};
 
-use super::Problem;
-use crate::verdict::{BYTES_SENT, ERRORS, RESTARTS, SYNCS, THREAD_SWITCHES, WAIVED};
+use super::{Problem, Test};
+use crate::rules::{GRACEFUL_STOP, OWN_CHECKS};
+use crate::verdict::{
+    BUGGIFIED, BYTES_SENT, CAUGHT_PANICS, ERRORS, PUBLISHED, RESTARTS, SYNCS, THREAD_SWITCHES,
+    WAIVED,
+};
+
+/// Maximum number of sites other than `sometimes!` that are listed as never reached.
+const SHOWN_SITES: usize = 5;
 
 /// The totals of a test's runs, all of which passed. It displays as one line.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -29,6 +37,14 @@ pub struct Summary {
     pub restarts: u64,
     /// The violations that the test's options or a damaged disk allowed.
     pub waived: u64,
+    /// The scripts and final checks that succeeded, and the times that a condition or an `always!` held.
+    pub checks: u64,
+    /// The processes that ended cleanly at a `stop` fault.
+    pub stops: u64,
+    /// The panics that the system caught, with [`Sim::allow_panics`](crate::Sim::allow_panics).
+    pub caught_panics: u64,
+    /// The times that a `buggify!` returned true.
+    pub buggified: u64,
     /// The faults that fired.
     pub faults: u64,
     /// Those of them that had an effect, such as a power loss that lost data.
@@ -43,6 +59,8 @@ pub struct Summary {
     pub hash: u128,
     test: String,
     planned_faults: u64,
+    unreached: BTreeSet<Site>,
+    published: BTreeSet<String>,
     ignored_keys: Vec<String>,
     /// The number of runs with each note, by whether it names something that was not checked.
     notes: BTreeMap<(bool, String), usize>,
@@ -50,7 +68,18 @@ pub struct Summary {
 
 impl Summary {
     pub(super) fn new(test: &str, ignored_keys: Vec<String>) -> Summary {
-        Summary { test: test.to_owned(), ignored_keys, ..Summary::default() }
+        Summary { test: test.to_owned(), ignored_keys, unreached: sites(), ..Summary::default() }
+    }
+
+    /// Describes each `sometimes!` and `buggify!` of the program that was true in no run, and each `always!` and
+    /// `probe!` that never ran.
+    pub fn unreached(&self) -> Vec<String> {
+        self.unreached.iter().map(Site::to_string).collect()
+    }
+
+    /// Returns how many of those are a `sometimes!`. They come first.
+    fn never_true(&self) -> usize {
+        self.unreached.iter().filter(|site| site.kind == Kind::Sometimes).count()
     }
 
     pub(super) fn add(&mut self, verdict: &Verdict) {
@@ -67,6 +96,15 @@ impl Summary {
         self.unknown += verdict.operations.unknown;
         self.refused += verdict.operations.fail;
         self.restarts += seen(RESTARTS);
+        self.caught_panics += seen(CAUGHT_PANICS);
+        self.buggified += seen(BUGGIFIED);
+        let examined = |name| verdict.examined.get(name).copied().unwrap_or(0);
+        self.checks += OWN_CHECKS.into_iter().map(examined).sum::<u64>();
+        self.stops += examined(GRACEFUL_STOP);
+        self.unreached.retain(|site| !verdict.seen.contains_key(&site.to_string()));
+        self.published.extend(
+            verdict.seen.keys().filter_map(|name| name.strip_prefix(PUBLISHED)).map(str::to_owned),
+        );
         let waived = verdict.seen.iter().filter(|(name, _)| name.starts_with(WAIVED));
         self.waived += waived.map(|(_, count)| count).sum::<u64>();
         for note in &verdict.notes {
@@ -79,12 +117,26 @@ impl Summary {
         }
     }
 
-    /// Fails if the runs passed only because their faults never happened.
-    pub(super) fn require_activity(self) -> Result<Summary, Problem> {
+    /// Fails if the runs passed only because their faults or their checks never happened.
+    pub(super) fn require_activity(self, test: &Test) -> Result<Summary, Problem> {
         if self.planned_faults > 0 && self.faults == 0 {
             return Err(Problem::Error(format!(
                 "nothing was tested: none of {} fired, because no trigger occurred or no node matched",
                 count(self.planned_faults as usize, "planned fault")
+            )));
+        }
+        if let Some(unused) =
+            test.system.conditions.iter().find(|it| !self.published.contains(it.key))
+        {
+            return Err(Problem::Error(format!(
+                "the condition at {} was never checked: no node published {:?}; the published keys are {:?}",
+                unused.site, unused.key, self.published
+            )));
+        }
+        if test.search.requires_sometimes && self.never_true() > 0 {
+            return Err(Problem::Error(format!(
+                "never reached: {}",
+                self.unreached()[..self.never_true()].join(", ")
             )));
         }
         Ok(self)
@@ -109,7 +161,15 @@ impl fmt::Display for Summary {
             (self.restarts, "restart"),
             (self.waived, "waived check"),
         ];
-        counts.into_iter().try_for_each(|(number, noun)| write!(f, "{}, ", some(number, noun)))?;
+        let optional = [
+            (self.checks, "own check"),
+            (self.stops, "graceful stop"),
+            (self.caught_panics, "caught panic"),
+            (self.buggified, "buggified call"),
+        ];
+        let mut counts =
+            counts.into_iter().chain(optional.into_iter().filter(|(number, _)| *number > 0));
+        counts.try_for_each(|(number, noun)| write!(f, "{}, ", some(number, noun)))?;
         write!(
             f,
             "{}, {} KiB sent, hash {:016x}",
@@ -119,6 +179,13 @@ impl fmt::Display for Summary {
         )?;
         if !self.ignored_keys.is_empty() {
             write!(f, "; ignored scenario keys: {}", self.ignored_keys.join(", "))?;
+        }
+        if !self.unreached.is_empty() {
+            let shown = self.unreached.len().min(self.never_true() + SHOWN_SITES);
+            write!(f, "; never reached: {}", self.unreached()[..shown].join(", "))?;
+            if let more @ 1.. = self.unreached.len() - shown {
+                write!(f, " and {more} more")?;
+            }
         }
         self.notes.iter().try_for_each(|((is_unchecked, note), runs)| {
             if *is_unchecked {

@@ -10,7 +10,7 @@ use mettle_scenarios::fault::{OPERATIONS_COUNTER, RECOVERY_COUNTER};
 use super::runner::Runner;
 use super::{Failure, Problem, Summary, say};
 use crate::report::write_program;
-use crate::scenario;
+use crate::{planner, scenario};
 
 /// The reason why a sweep ends early.
 enum Stop {
@@ -23,9 +23,7 @@ enum Stop {
 
 impl Runner {
     pub(super) fn sweep(&self) -> Result<Summary, Problem> {
-        let (test, search) = (&self.test, &self.test.search);
-        let scenario = scenario::load(&test.source, &self.program.test, test.nodes, test.clients)
-            .map_err(Problem::Error)?;
+        let (test, search, scenario) = (&self.test, &self.test.search, &self.scenario);
         if search.seeds.is_empty() {
             return Err(Problem::error("the range of seeds is empty"));
         }
@@ -38,14 +36,14 @@ impl Runner {
             .seeds
             .clone()
             .take_while(|_| search.time_limit.is_none_or(|limit| begun.elapsed() < limit));
-        let plan = |seed| scenario::plan(&scenario, seed, test.system.workload);
+        let plan = |seed| planner::plan(scenario, seed, &test.system);
         let swept = if search.crash_points == 0 {
             self.each(seeds, |seed| (format!("seed-{seed}"), plan(*seed)), &mut summary, |_, _| {})
         } else {
             seeds.try_for_each(|seed| self.crash_points(&plan(seed), &mut summary))
         };
         match swept {
-            Ok(()) => summary.require_activity(),
+            Ok(()) => summary.require_activity(test),
             Err(Stop::Error(problem)) => Err(problem),
             Err(Stop::Diverged(name, run)) => {
                 Err(self.divergence(&run.0, &run.1, &self.directory.join(name)))
@@ -90,7 +88,7 @@ impl Runner {
     }
 
     fn crash_points(&self, base: &Plan, summary: &mut Summary) -> Result<(), Stop> {
-        if scenario::has_crash_point(base) {
+        if planner::has_crash_point(base) {
             return Err(Stop::Error(Problem::error(
                 "the scenario has a `crash_point` of its own: remove it",
             )));

@@ -71,6 +71,7 @@ impl Client for Connection {
 fn network_and_clock_faults_are_survived_and_repeat_exactly() {
     let faults = "partition, slow_link, reset, isolate_client, flap, swizzle, loss, bandwidth, connect_hang, pause, suspend, slow_cpu, clock_drift";
     let sim = Sim::cluster(3, |node| serve(node, false)).clients::<Connection>(3);
+    let sim = sim.pace(std::time::Duration::from_millis(250));
     let summary = sim.faults(faults).seeds(0..4).twice().try_run().unwrap();
     assert!(summary.operations > 500 && summary.effective_faults > 4, "{summary}");
 }

@@ -1,0 +1,188 @@
+//! Draws plans that any system can run, and validates those from files.
+
+use std::ops::Range;
+
+use mettle_probes::hook::Kind;
+use mettle_scenarios::fault::{self, Fault, ProcessFault, Trigger};
+use mettle_scenarios::plan::PlannedFault;
+use mettle_scenarios::settings::Floor;
+use mettle_scenarios::tape::{Step, StepName, StepPurpose, Tape};
+use mettle_scenarios::{Loader, Plan, Scenario};
+use mettle_world::stream::Streams;
+use serde_json::Value;
+
+use crate::scenario::{NODES_MAX, PROBES, names_of, probes, require_supported, require_topology};
+use crate::schedule::{append_quiet, prepend_quiet};
+use crate::system::System;
+use crate::{Draw, Role};
+
+/// The clients slow down so that a quiet period has at most about this many operations.
+const QUIET_STEPS: u64 = 1000;
+
+/// Draws the plan of one seed, with all its operations.
+pub(crate) fn plan(scenario: &Scenario, seed: u64, system: &System) -> Plan {
+    let mut plan = mettle_plans::planner::without_quiet_period(scenario, seed, &[], &probes());
+    // The planner thins out a swarm's traffic to suit Mettle's own server.
+    let mut stream = Streams::new(seed).open("plan pace", 0, 0);
+    plan.traffic.pace_ns = scenario.traffic.pace_ns.draw(&mut stream);
+    let own = names_of(Kind::Probe);
+    let aims = if own.is_empty() { &PROBES[..] } else { &own };
+    // A swarm draws states of Mettle's own server as triggers, classes of its files, and its graceful stop.
+    for planned in &mut plan.faults {
+        if let Some(after) = planned.start.as_mut().and_then(|start| start.after.as_mut())
+            && let Trigger::State(state) = *after
+        {
+            *after = Trigger::Probe(aims[state as usize % aims.len()].to_owned());
+        }
+        planned.fault = match &planned.fault {
+            Fault::Process(ProcessFault::Stop) if !is_named(scenario, planned) => {
+                ProcessFault::Kill.into()
+            }
+            fault => on_all_files(fault),
+        };
+    }
+    plan.faults.retain(|planned| is_named(scenario, planned));
+    // Under heavy faults, one seed may achieve little. The summary checks the activity of all seeds together.
+    let floor = &scenario.floor;
+    let (ok_operations, faults_fired) =
+        (floor.ok_operations.unwrap_or(0), floor.faults_fired.unwrap_or(0));
+    plan.floor = Floor { ok_operations, faults_fired, ..Floor::default() };
+    let quiet = add_quiet_period(&mut plan, scenario, system);
+    plan.tape = Some(tape(&plan, system, quiet));
+    plan
+}
+
+/// A swarm's faults would excuse all errors of a cluster, so its traffic also gets a period without them.
+fn add_quiet_period(plan: &mut Plan, scenario: &Scenario, system: &System) -> Range<u64> {
+    if scenario.swarm.is_none() || system.is_engine() || !system.has_model() {
+        return 0..0;
+    }
+    let has_fixed_times = !scenario.faults.is_empty()
+        || system.roles().iter().any(Role::joins_later)
+        || system.rules.buggify_ns > 0 && !names_of(Kind::Buggify).is_empty();
+    // Some runs still end with their faults, to show that a node catches up without further writes.
+    if plan.seed % 4 == 3 && !has_fixed_times {
+        prepend_quiet(plan, system.rules.recovery_ns)
+    } else {
+        append_quiet(plan, system.rules.recovery_ns)
+    }
+}
+
+/// Returns whether the scenario asks for a fault. A swarm adds restarts to the faults that it draws.
+fn is_named(scenario: &Scenario, planned: &PlannedFault) -> bool {
+    let lists = |words: &[String]| words.iter().any(|word| word == planned.fault.word());
+    let mut written = scenario.faults.iter().flat_map(fault::FaultRule::steps);
+    scenario.swarm.as_ref().is_none_or(|swarm| lists(&swarm.only) && !lists(&swarm.without))
+        || mettle_plans::planner::rule_of(planned.id) as usize <= scenario.faults.len()
+        || written.any(|rule| rule.id == Some(planned.id))
+}
+
+fn on_all_files(fault: &Fault) -> Fault {
+    let mut fields = serde_json::to_value(fault).expect("a fault serializes");
+    if let Some(files) = fields.get_mut("files") {
+        *files = Value::from("any");
+    }
+    serde_json::from_value(fields).expect("`any` is a class of files")
+}
+
+fn tape(plan: &Plan, system: &System, quiet: Range<u64>) -> Tape {
+    let streams = Streams::new(plan.seed);
+    let mut starts = Vec::new();
+    let quiet_pace_ns =
+        plan.traffic.pace_ns.max((quiet.end - quiet.start) * plan.traffic.clients / QUIET_STEPS);
+    for client in 1..=system.clients.unwrap_or(0) {
+        let (mut pauses, mut at_ns) = (streams.open("pauses", client.into(), 0), 0);
+        for ordinal in 1.. {
+            let pace_ns = if quiet.contains(&at_ns) { quiet_pace_ns } else { plan.traffic.pace_ns };
+            at_ns += 1 + pauses.below(2 * pace_ns);
+            if at_ns >= plan.duration_ns {
+                break;
+            }
+            starts.push((at_ns, StepName { client, lane: 0, ordinal }));
+        }
+    }
+    starts.sort_unstable();
+    let mut draw =
+        Draw { stream: streams.open("operations", 0, 0), keys: plan.traffic.keys, last_value: 0 };
+    let step = |(at_ns, name)| Step {
+        name,
+        member: 1,
+        at_ns,
+        deadline_ns: plan.traffic.deadline_ns,
+        hurried: false,
+        abandoned_ns: None,
+        aim: StepPurpose::Answer,
+        op: "call".to_owned(),
+        request: system.workload.draw(&mut draw),
+    };
+    Tape { steps: starts.into_iter().map(step).collect(), ..Tape::default() }
+}
+
+/// Parses a plan from a file, and rejects it if this system cannot run it.
+pub(crate) fn parse(file: &str, text: &str, system: &System) -> Result<Plan, String> {
+    let plan = Loader::new(&probes(), NODES_MAX)
+        .parse_plan(file, text)
+        .map_err(|error| error.to_string())?;
+    validate(&plan, system).map_err(|error| format!("{file}: {error}"))?;
+    Ok(plan)
+}
+
+fn validate(plan: &Plan, system: &System) -> Result<(), String> {
+    require_topology(system, plan.members, plan.duration_ns)?;
+    plan.faults.iter().try_for_each(|planned| require_supported(planned.fault.word()))?;
+    for step in plan.tape.iter().flat_map(|tape| &tape.steps) {
+        if !(1..100).contains(&step.name.client) {
+            return Err(format!("operation {}: clients are numbered from 1 to 99", step.name));
+        }
+        system.workload.describe(&step.request).map_err(|error| {
+            format!("operation {} is not one of this model: {error}", step.name)
+        })?;
+    }
+    Ok(())
+}
+
+/// Returns whether the plan enumerates a crash point itself.
+pub(crate) fn has_crash_point(plan: &Plan) -> bool {
+    plan.faults.iter().any(|it| matches!(it.fault, Fault::Process(ProcessFault::CrashPoint { .. })))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::tests::system;
+    use crate::scenario::{Options, Source, load, supported};
+
+    #[test]
+    fn every_drawn_plan_loads_back_and_waits_only_for_world_events() {
+        for members in [1, 2, 5, 128] {
+            let system = system(members);
+            let scenario =
+                load(&Source::Faults(supported().join(",")), &Options::new(), "test", &system)
+                    .unwrap();
+            for seed in 0..12 {
+                let plan = plan(&scenario, seed, &system);
+                assert_eq!(parse("plan.json", &plan.print(), &system).unwrap(), plan);
+                assert!(
+                    plan.faults
+                        .iter()
+                        .all(|fault| !matches!(fault.trigger(), Some(Trigger::State(_))))
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn a_swarm_draws_only_the_named_faults() {
+        let system = system(3);
+        for word in ["pause", "partition", "power_loss", "bit_rot"] {
+            let scenario =
+                load(&Source::Faults(word.to_owned()), &Options::new(), "test", &system).unwrap();
+            let faults: Vec<_> =
+                (0..10).flat_map(|seed| plan(&scenario, seed, &system).faults).collect();
+            assert!(
+                !faults.is_empty() && faults.iter().all(|it| it.fault.word() == word),
+                "{faults:?}"
+            );
+        }
+    }
+}

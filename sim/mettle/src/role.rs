@@ -1,0 +1,62 @@
+//! The roles of a cluster's nodes.
+
+use std::mem::ManuallyDrop;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::{Error, Node};
+
+/// The role of a node whose test names none.
+pub(crate) const DEFAULT: &str = "node";
+
+/// A group of nodes that run the same function. [`Sim::roles`](crate::Sim::roles) makes a cluster of several.
+#[must_use = "a role does nothing until it is part of a simulation"]
+#[derive(Clone)]
+pub struct Role {
+    pub(crate) name: &'static str,
+    pub(crate) nodes: u32,
+    pub(crate) joins_after: Duration,
+    pub(crate) main: Arc<dyn Fn(Node) -> Result<(), Error> + Send + Sync>,
+}
+
+impl Role {
+    /// Creates `nodes` nodes that run `start` on a multi-threaded tokio runtime. Several groups may share a name.
+    pub fn new<F>(
+        name: &'static str,
+        nodes: u32,
+        start: impl Fn(Node) -> F + Send + Sync + 'static,
+    ) -> Role
+    where
+        F: Future<Output = Result<(), Error>>,
+    {
+        Role::blocking(name, nodes, move |node| {
+            let mut builder = tokio::runtime::Builder::new_multi_thread();
+            let runtime =
+                ManuallyDrop::new(builder.worker_threads(mettle_libc::CPUS).enable_all().build()?);
+            let result = runtime.block_on(start(node.clone()));
+            // Only a graceful stop runs the destructors of the tasks.
+            if node.is_stopping() {
+                drop(ManuallyDrop::into_inner(runtime));
+            }
+            result
+        })
+    }
+
+    /// Like [`Role::new`], for a system that has only threads, or starts its own runtime.
+    pub fn blocking(
+        name: &'static str,
+        nodes: u32,
+        main: impl Fn(Node) -> Result<(), Error> + Send + Sync + 'static,
+    ) -> Role {
+        Role { name, nodes, joins_after: Duration::ZERO, main: Arc::new(main) }
+    }
+
+    /// Starts these nodes only this long after the traffic has begun. That must be within its duration.
+    pub fn joins_after(self, joins_after: Duration) -> Role {
+        Role { joins_after, ..self }
+    }
+
+    pub(crate) fn joins_later(&self) -> bool {
+        !self.joins_after.is_zero()
+    }
+}

@@ -1,0 +1,91 @@
+//! The setup phase, which has no faults and ends with all disks synced.
+
+use std::io;
+use std::ops::Deref;
+use std::sync::OnceLock;
+
+use mettle_scenarios::Plan;
+use mettle_scenarios::time::{MILLISECOND, SECOND};
+use mettle_world::disk::{Caller, Entry, IoMode, Volume};
+use mettle_world::member::Member;
+
+use super::Run;
+use super::lanes::Traffic;
+use crate::schedule::delay;
+use crate::script::Phase;
+
+/// The time that the nodes get to start, before the setup calls them (ns).
+const START_NS: u64 = SECOND;
+
+/// The plan of a run. Its times move to the end of the setup, once that is known.
+pub(super) struct Timetable {
+    written: Plan,
+    delayed: OnceLock<Plan>,
+}
+
+impl Timetable {
+    pub(super) fn new(written: Plan) -> Timetable {
+        Timetable { written, delayed: OnceLock::new() }
+    }
+}
+
+impl Deref for Timetable {
+    type Target = Plan;
+
+    fn deref(&self) -> &Plan {
+        self.delayed.get().unwrap_or(&self.written)
+    }
+}
+
+impl Run {
+    /// Returns the time at which the traffic begins (ns), unless the setup fails.
+    pub(super) async fn set_up(&self) -> Option<u64> {
+        self.until(START_NS, |_| false).await;
+        self.run_in_order(Phase::Setup).await;
+        if !self.state().findings.is_empty() {
+            return None;
+        }
+        let synced = Member::all(self.plan.members).map(|member| self.sync_disk(member));
+        let origin_ns = synced.max()?.next_multiple_of(MILLISECOND);
+        self.until(origin_ns, |_| false).await;
+        let plan = self.plan.delayed.get_or_init(|| {
+            let mut plan = self.plan.written.clone();
+            delay(&mut plan, origin_ns);
+            plan
+        });
+        let traffic = Traffic::new(plan, self.system.workload);
+        self.state().traffic = traffic;
+        Some(origin_ns)
+    }
+
+    /// Returns when everything that is on the disk now will be durable (ns).
+    fn sync_disk(&self, member: Member) -> u64 {
+        let disks = &self.world.disk;
+        if !disks.is_running(member) {
+            let image = disks.copy(member);
+            disks.with(member, |volume, now_ns| volume.roll_back(now_ns, &image));
+            return self.world.now_ns();
+        }
+        let synced = disks.with(member, |volume, now_ns| {
+            let incarnation = (0..u64::MAX).find(|it| volume.admits(*it)).expect("a process runs");
+            sync_tree(volume, Caller { now_ns, incarnation, mode: IoMode::Waiting }, "")
+        });
+        synced.expect("no fault precedes the setup")
+    }
+}
+
+fn sync_tree(volume: &mut Volume, caller: Caller, path: &str) -> io::Result<u64> {
+    let mut due_ns = caller.now_ns;
+    let synced = match volume.entry(path) {
+        Some(Entry::File(file)) => volume.sync(caller, file),
+        Some(Entry::Directory) => {
+            for name in volume.list(caller, path).result? {
+                let inner = format!("{path}/{name}");
+                due_ns = due_ns.max(sync_tree(volume, caller, inner.trim_start_matches('/'))?);
+            }
+            volume.sync_dir(caller, path)
+        }
+        None => return Ok(due_ns),
+    };
+    synced.result.map(|()| due_ns.max(synced.due_ns))
+}

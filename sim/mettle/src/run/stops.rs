@@ -1,0 +1,143 @@
+//! The `stop` fault: asks a process to end, and checks that it does so in time and without an error.
+
+use mettle_checker::display::duration;
+use mettle_libc::ExitStatus;
+use mettle_plans::impairment::Impairment::{Buggified, ClockDrift, FaultyDisk, SlowDisk, Stalled};
+use mettle_plans::inject::Run as _;
+use mettle_plans::inject::process::{Processes as _, end_ns};
+use mettle_plans::target::ResolvedTarget;
+use mettle_reports::timeline::FaultSpan;
+use mettle_scenarios::plan::PlannedFault;
+use mettle_world::host::Host;
+use mettle_world::member::Member;
+use mettle_world::stream::FaultId;
+
+use super::{Run, State};
+use crate::history::quote;
+use crate::rules::{GRACEFUL_STOP, NO_EXIT, NO_HANG, violation};
+
+const SIGTERM: i32 = 15;
+/// By convention, a process that has handled SIGTERM may exit with this code.
+const TERMINATED: i32 = 128 + SIGTERM;
+
+/// The graceful stop of one process.
+#[derive(Default)]
+pub(super) struct Stopping {
+    /// Whether the process has asked its `Node` about a stop, and so needs no signal.
+    pub(super) is_awaited: bool,
+    pub(super) is_requested: bool,
+    /// Whether its main function has returned `Ok`.
+    pub(super) has_returned: bool,
+    error: Option<String>,
+}
+
+impl Run {
+    /// Keeps the target down for the fault's duration, or until it has stopped if that takes longer.
+    pub(super) async fn stop(&self, planned: &PlannedFault, resolved: &ResolvedTarget) {
+        let members: Vec<Member> = resolved
+            .group
+            .iter()
+            .copied()
+            .filter(|it| self.request_stop(*it, planned.id))
+            .collect();
+        if members.is_empty() {
+            self.state().skipped.insert(planned.id);
+            return;
+        }
+        let (span, began_ns) = (self.fault_begins(planned, resolved), self.now_ns());
+        self.had_effect(planned);
+        let has_stopped =
+            |state: &State| members.iter().all(|it| !state.nodes[it].stop.is_requested);
+        self.until(began_ns + self.system.rules.stop_ns, has_stopped).await;
+        for &member in &members {
+            self.check_stop(&mut self.state(), member, planned.id, began_ns);
+            if !self.state().findings.is_empty() {
+                // The threads stay, for their stacks.
+                return;
+            }
+            self.kill(member, FaultId(planned.id));
+        }
+        self.sleep_until(end_ns(self, planned)).await;
+        for member in members {
+            self.release(member, FaultId(planned.id));
+        }
+        self.fault_ends(planned, span);
+    }
+
+    /// Returns false if the process is already stopping.
+    fn request_stop(&self, member: Member, id: u32) -> bool {
+        let mut state = self.state();
+        let node = state.node(member);
+        if std::mem::replace(&mut node.stop.is_requested, true) {
+            return false;
+        }
+        node.held_by.insert(id);
+        let needs_signal = !node.stop.is_awaited && !self.system.is_engine();
+        drop(state);
+        if needs_signal {
+            self.world.terminate(Host::Member(member));
+        }
+        true
+    }
+
+    /// Records the exit of a process that was asked to stop. Only a clean one may lose no data.
+    pub(super) fn stopped(&self, state: &mut State, member: Member, reason: String) {
+        let has_returned = state.node(member).stop.has_returned;
+        match self.world.exit_status(Host::Member(member)) {
+            Some(ExitStatus::Code(0 | TERMINATED)) => state.count_check(GRACEFUL_STOP),
+            Some(ExitStatus::Returned) if has_returned => state.count_check(GRACEFUL_STOP),
+            Some(ExitStatus::Signal(SIGTERM)) => {
+                state.traffic.crash();
+                state.not_checked.insert(
+                    "a graceful stop, because the process handled neither SIGTERM nor `Node::stopping`",
+                );
+            }
+            _ => {
+                state.traffic.crash();
+                state.node(member).stop.error = Some(reason);
+            }
+        }
+        self.process_ended(state, member);
+    }
+
+    fn check_stop(&self, state: &mut State, member: Member, id: u32, began_ns: u64) {
+        let is_overdue = state.node(member).stop.is_requested;
+        let (waiver, is_explained, reason) = match state.node(member).stop.error.take() {
+            _ if !state.findings.is_empty() => return,
+            Some(error) => (
+                NO_EXIT,
+                self.explains_exit(state, member, began_ns),
+                format!(
+                    "{member} stopped with an error: {}; `.allow_exits()` allows this",
+                    quote(&error)
+                ),
+            ),
+            None if is_overdue => (
+                NO_HANG,
+                state.impairments.is_impaired(
+                    member,
+                    &[Stalled, ClockDrift, FaultyDisk, SlowDisk, Buggified],
+                    began_ns,
+                ),
+                format!(
+                    "{member} does not stop: it still runs after {}; raise `.stop_within()`, or use `.allow_hangs()`",
+                    duration(self.system.rules.stop_ns)
+                ),
+            ),
+            None => return,
+        };
+        // A node may wait for its peers or its clients, to hand over its work.
+        let recovery_ns = if self.plan.members > 1 { self.system.rules.recovery_ns } else { 0 };
+        let overlaps = |it: &FaultSpan| {
+            it.id != id && it.end_ns.is_none_or(|end_ns| began_ns < end_ns + recovery_ns)
+        };
+        if is_explained || !self.system.is_engine() && state.timeline.faults.iter().any(overlaps) {
+            state
+                .not_checked
+                .insert("a graceful stop that failed, because another fault disturbed it");
+        } else if !self.waives(state, waiver) {
+            self.report(state, violation(GRACEFUL_STOP, self.now_ns(), None, reason));
+            state.hung.extend(is_overdue.then_some(Host::Member(member)));
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! Moves a plan's faults in time, to make room for a setup or a quiet period.
+
+use std::ops::Range;
+
+use mettle_scenarios::Plan;
+use mettle_scenarios::plan::PlannedFault;
+use mettle_scenarios::time::{LONGEST_NS, MILLISECOND, SECOND};
+
+/// Maximum length of a quiet period (ns).
+const QUIET_MAX_NS: u64 = 120 * SECOND;
+
+/// Makes everything in the plan happen `by_ns` later.
+pub(crate) fn delay(plan: &mut Plan, by_ns: u64) {
+    plan.duration_ns += by_ns;
+    for planned in &mut plan.faults {
+        planned.at_ns += by_ns;
+        if let Some(start) = &mut planned.start {
+            start.until_ns += by_ns;
+        }
+    }
+    for step in plan.tape.iter_mut().flat_map(|tape| &mut tape.steps) {
+        step.at_ns += by_ns;
+    }
+}
+
+/// Returns the time that a cluster needs to become steady, and then to show a series of refusals or a timeout (ns).
+fn check_ns(plan: &Plan, recovery_ns: u64) -> u64 {
+    SECOND + 2 * recovery_ns + plan.traffic.deadline_ns
+}
+
+/// Adds a period without faults before the others, and returns it.
+pub(crate) fn prepend_quiet(plan: &mut Plan, recovery_ns: u64) -> Range<u64> {
+    let quiet_ns = check_ns(plan, recovery_ns).min(QUIET_MAX_NS).min(LONGEST_NS - plan.duration_ns);
+    delay(plan, quiet_ns);
+    0..quiet_ns
+}
+
+/// Adds a period without faults after the others, and returns it.
+pub(crate) fn append_quiet(plan: &mut Plan, recovery_ns: u64) -> Range<u64> {
+    let start_ns = plan.duration_ns;
+    mettle_plans::planner::heal_by(plan, start_ns);
+    // A fault explains errors for as long again as it has lasted.
+    let explains_until = |it: &PlannedFault| {
+        it.start.as_ref().map_or(it.at_ns, |start| start.until_ns + start.delay_ns)
+            + 2 * it.duration_ns
+    };
+    let end_ns = plan.faults.iter().map(explains_until).fold(start_ns, u64::max)
+        + check_ns(plan, recovery_ns);
+    plan.duration_ns =
+        end_ns.min(start_ns + QUIET_MAX_NS).next_multiple_of(MILLISECOND).min(LONGEST_NS);
+    start_ns..plan.duration_ns
+}

@@ -1,0 +1,286 @@
+//! The builder of a simulation test.
+
+mod checks;
+
+use std::ops::Range;
+use std::panic::Location;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use mettle_scenarios::time::written;
+
+use crate::engine::Opened;
+use crate::rules::{NO_ERROR, NO_EXIT, NO_HANG, NO_PANIC, Rules};
+use crate::scenario::{Options, Source};
+use crate::system::{self, NoModel, Shape, System};
+use crate::tools::{self, Search, Test};
+use crate::{Client, Engine, Error, Node, Problem, Role, Summary, role};
+
+/// A cluster that has no clients yet. Continue with [`Cluster::clients`] or [`Cluster::without_model`].
+#[must_use = "a simulation does nothing until it is run"]
+pub struct Cluster {
+    roles: Vec<Role>,
+    site: &'static Location<'static>,
+}
+
+impl Cluster {
+    /// Adds this many clients, from 1 to 99.
+    pub fn clients<C: Client>(self, clients: u16) -> Sim {
+        let shape = Shape::Cluster { roles: self.roles, client: Some(system::remote::<C>) };
+        Sim::new(shape, system::workload::<C::Model>(), Some(clients), self.site)
+    }
+
+    /// Adds no clients. The test needs a [script](Sim::script), a [condition](Sim::eventually) or a
+    /// [final check](Sim::final_check) instead, because a run that checks nothing does not pass.
+    pub fn without_model(self) -> Sim {
+        Sim::new(Shape::Cluster { roles: self.roles, client: None }, &NoModel, None, self.site)
+    }
+}
+
+/// A simulation test: a system, its faults and its seeds.
+///
+/// Each run is a process of its own. The test program starts itself again, and that child runs the test up to its first
+/// [`Sim::run`]. So the code before that call runs in every child, and a test can have only one system.
+#[must_use = "a simulation does nothing until it is run"]
+#[derive(Clone)]
+pub struct Sim(Test);
+
+impl Sim {
+    /// Creates a cluster of 1 to 128 nodes. Each process runs `start` on a multi-threaded tokio runtime.
+    ///
+    /// The future should not end. If it does, the process exits, and starts again half a second later. See
+    /// [`Sim::allow_exits`].
+    #[track_caller]
+    pub fn cluster<F>(nodes: u32, start: impl Fn(Node) -> F + Send + Sync + 'static) -> Cluster
+    where
+        F: Future<Output = Result<(), Error>>,
+    {
+        Sim::roles([Role::new(role::DEFAULT, nodes, start)])
+    }
+
+    /// Like [`Sim::cluster`], for a system that has only threads, or starts its own runtime.
+    #[track_caller]
+    pub fn processes(
+        nodes: u32,
+        main: impl Fn(Node) -> Result<(), Error> + Send + Sync + 'static,
+    ) -> Cluster {
+        Sim::roles([Role::blocking(role::DEFAULT, nodes, main)])
+    }
+
+    /// Creates a cluster whose nodes have different roles, or join at different times. They are numbered in this order.
+    #[track_caller]
+    pub fn roles(roles: impl IntoIterator<Item = Role>) -> Cluster {
+        Cluster { roles: roles.into_iter().collect(), site: Location::caller() }
+    }
+
+    /// Creates a single process in which `threads` threads, from 1 to 99, call a storage engine.
+    #[track_caller]
+    pub fn engine<E: Engine>(threads: u16) -> Sim {
+        let shape = Shape::Engine { open: Arc::new(|node| E::open(node).map(Opened::new)) };
+        Sim::new(shape, system::workload::<E::Model>(), Some(threads), Location::caller())
+    }
+
+    /// Creates a single process that calls `open` at each start. Only [scripts](Sim::script) call the result.
+    #[track_caller]
+    pub fn engine_without_model<E: Send + Sync + 'static>(
+        open: impl Fn(&Node) -> Result<E, Error> + Send + Sync + 'static,
+    ) -> Sim {
+        let shape =
+            Shape::Engine { open: Arc::new(move |node| open(node).map(Opened::without_model)) };
+        Sim::new(shape, &NoModel, None, Location::caller())
+    }
+
+    fn new(
+        shape: Shape,
+        workload: &'static dyn system::Workload,
+        clients: Option<u16>,
+        site: &'static Location<'static>,
+    ) -> Sim {
+        let (scripts, conditions) = (Vec::new(), Vec::new());
+        let system =
+            System { shape, workload, clients, scripts, conditions, rules: Rules::default() };
+        Sim(Test {
+            system,
+            site,
+            source: Source::default(),
+            options: Options::new(),
+            search: Search::default(),
+        })
+    }
+
+    /// Lets each seed draw its own mix of these kinds of faults, separated by commas. An empty list means no faults.
+    /// The default has partitions, slow links and disks, pauses, kills and power losses.
+    pub fn faults(mut self, kinds: &str) -> Sim {
+        self.0.source = Source::Faults(kinds.to_owned());
+        self
+    }
+
+    /// Takes the faults and the traffic from a scenario file instead. An argument with a newline is the file's text.
+    pub fn scenario(mut self, path_or_text: &str) -> Sim {
+        self.0.source = Source::Scenario(path_or_text.to_owned());
+        self
+    }
+
+    /// Sets how long the faults and the traffic last. It replaces the scenario's value, or else 20 s.
+    pub fn duration(self, duration: Duration) -> Sim {
+        self.time("traffic.duration", duration)
+    }
+
+    /// Sets the mean time between two operations of a client. It replaces the scenario's value, or else 80 ms.
+    pub fn pace(self, pace: Duration) -> Sim {
+        self.time("traffic.pace", pace)
+    }
+
+    /// Sets the time within which a call must return. It replaces the scenario's value, or else 2 s.
+    pub fn deadline(self, deadline: Duration) -> Sim {
+        self.time("traffic.deadline", deadline)
+    }
+
+    /// Sets the time within which the scripts must end and the nodes must converge after healing, and within which a
+    /// setup or a final check must end. It replaces the scenario's value, or else 60 s.
+    pub fn converge_within(self, limit: Duration) -> Sim {
+        self.time("cluster.converge_within", limit)
+    }
+
+    fn time(mut self, key: &'static str, time: Duration) -> Sim {
+        let ns = time.as_nanos().try_into().unwrap_or(u64::MAX);
+        self.0.options.insert(key, format!("{:?}", written(ns)));
+        self
+    }
+
+    /// Sets the number of the model's keys, up to 10,000. It replaces the scenario's value, or else 8.
+    pub fn keys(mut self, keys: u64) -> Sim {
+        self.0.options.insert("traffic.keys", keys.to_string());
+        self
+    }
+
+    /// Makes every [`buggify!`](crate::buggify) return false.
+    pub fn without_buggify(mut self) -> Sim {
+        self.0.system.rules.buggify_ns = 0;
+        self
+    }
+
+    /// Fails the test if a [`sometimes!`](crate::sometimes) was true in no run. By default, the summary only lists it.
+    pub fn require_sometimes(mut self) -> Sim {
+        self.0.search.requires_sometimes = true;
+        self
+    }
+
+    /// Runs these seeds instead of the first ten.
+    pub fn seeds(mut self, seeds: Range<u64>) -> Sim {
+        self.0.search.seeds = seeds;
+        self
+    }
+
+    /// For each seed, also cuts each node's power at each of its disk operations in turn, and again at each operation
+    /// of the recovery. Either round has at most `most` runs, spread evenly.
+    pub fn crash_points(mut self, most: usize) -> Sim {
+        self.0.search.crash_points = most;
+        self
+    }
+
+    /// Runs each seed twice, and fails if the two runs differ in any event.
+    pub fn twice(mut self) -> Sim {
+        self.0.search.twice = true;
+        self
+    }
+
+    /// Sets the time limit for shrinking a failure. The default is one minute.
+    pub fn shrink_for(mut self, limit: Duration) -> Sim {
+        self.0.search.shrink_for = limit;
+        self
+    }
+
+    /// Allows simulated code to read this real file, or the files in this directory. It must use the absolute path.
+    pub fn allow_reading(mut self, path: impl Into<PathBuf>) -> Sim {
+        let path = path.into();
+        self.0.system.rules.readable.push(std::path::absolute(&path).unwrap_or(path));
+        self
+    }
+
+    /// Counts the panics of a node, instead of failing `no_panic`. One that the system catches unwinds as usual, and any
+    /// other is a crash. The panic of a script still fails the run.
+    pub fn allow_panics(self) -> Sim {
+        self.waive(NO_PANIC)
+    }
+
+    /// Counts the errors and the series of refusals that no fault explains, instead of failing `no_error`.
+    pub fn allow_errors(self) -> Sim {
+        self.waive(NO_ERROR)
+    }
+
+    /// Counts the exits of a node that no fault explains, instead of failing `no_exit`.
+    pub fn allow_exits(self) -> Sim {
+        self.waive(NO_EXIT)
+    }
+
+    /// Counts the overdue calls that no fault explains, instead of failing `no_hang`.
+    pub fn allow_hangs(self) -> Sim {
+        self.waive(NO_HANG)
+    }
+
+    fn waive(mut self, check: &str) -> Sim {
+        self.0.system.rules.waived.insert(check.to_owned());
+        self
+    }
+
+    /// Sets the time within which an engine must open, and a cluster must serve again after a fault. The default is
+    /// 5 s.
+    ///
+    /// # Panics
+    /// If the time is zero, or more than an hour.
+    #[track_caller]
+    pub fn recover_within(mut self, limit: Duration) -> Sim {
+        self.0.system.rules.recovery_ns = limit_ns("recover_within", limit);
+        self
+    }
+
+    /// Sets the time within which a process must end at a `stop` fault. The default is 10 s.
+    ///
+    /// # Panics
+    /// If the time is zero, or more than an hour.
+    #[track_caller]
+    pub fn stop_within(mut self, limit: Duration) -> Sim {
+        self.0.system.rules.stop_ns = limit_ns("stop_within", limit);
+        self
+    }
+
+    /// Assumes that a torn write leaves each byte either old or new, as SQLite and redb do. By default it may also
+    /// fill a whole sector with garbage, including bytes that were already synced.
+    pub fn powersafe_overwrite(mut self) -> Sim {
+        self.0.system.rules.has_powersafe_overwrite = true;
+        self
+    }
+
+    /// Runs the seeds, and prints one line that says what they exercised.
+    ///
+    /// The environment variable `METTLE_SEEDS` replaces the seeds, with a number of fresh ones or a range.
+    ///
+    /// # Panics
+    /// With the [`Problem`], if there is one.
+    #[track_caller]
+    pub fn run(mut self) {
+        self.0.search.reads_environment = true;
+        match self.try_run() {
+            Ok(summary) => tools::say(&summary.to_string()),
+            Err(problem) => panic!("{problem}"),
+        }
+    }
+
+    /// Runs the seeds. Stops at the first one that fails, and shrinks its run.
+    ///
+    /// It ignores `METTLE_SEEDS`, because its caller may expect the result of particular seeds.
+    pub fn try_run(self) -> Result<Summary, Problem> {
+        self.0.run()
+    }
+}
+
+#[track_caller]
+fn limit_ns(method: &str, limit: Duration) -> u64 {
+    assert!(
+        !limit.is_zero() && limit <= Duration::from_hours(1),
+        "`{method}` must be above zero and at most an hour, not {limit:?}"
+    );
+    limit.as_nanos() as u64
+}
