@@ -1,34 +1,49 @@
 //! The contents of one file: cached bytes, durable bytes, and the unsynced operations between them.
 
 use std::collections::{BTreeMap, VecDeque};
-
-use bytes::Bytes;
+use std::ops::Range;
 
 use super::SECTOR;
+use super::data::{Change, Data};
 use super::file::FileClass;
+use super::inode::Inode;
+use super::sparse::{pieces, shift_keys};
 use crate::stream::FaultId;
 
-/// A write or length change that has not been synced yet.
+/// A change to a file that has not been synced yet.
 #[derive(Clone, Debug)]
 pub(super) struct Unsynced {
     pub(super) ordinal: u64,
     /// Device time at which the operation was issued (ns).
     pub(super) issued_ns: u64,
     pub(super) change: Change,
+    /// When it was handed to the device without a sync.
+    pub(super) writeback: Option<Moment>,
 }
 
-#[derive(Clone, Debug)]
-pub(super) enum Change {
-    Write { offset: u64, bytes: Bytes },
-    SetLen(u64),
+/// A place in the order of operations, and its time.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Moment {
+    pub(super) ordinal: u64,
+    pub(super) at_ns: u64,
+}
+
+/// How a power loss has damaged a sector.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Tear {
+    Partial,
+    Garbage,
 }
 
 /// A file's contents.
 #[derive(Debug)]
 pub(super) struct FileContents {
     pub(super) class: FileClass,
-    pub(super) cached: Vec<u8>,
-    pub(super) durable: Vec<u8>,
+    pub(super) inode: Inode,
+    /// Its latest path, for the trace.
+    pub(super) label: String,
+    pub(super) cached: Data,
+    pub(super) durable: Data,
     pub(super) unsynced: VecDeque<Unsynced>,
     /// Whether a failed sync left bytes in the cache that no later sync will write.
     pub(super) diverged: bool,
@@ -38,52 +53,109 @@ pub(super) struct FileContents {
     pub(super) forgotten: bool,
     /// Corrupted sectors, each with the fault that corrupted it.
     pub(super) damaged: BTreeMap<u64, FaultId>,
+    /// Corrupted sectors that only unsynced operations have replaced.
+    pub(super) overwritten: BTreeMap<u64, FaultId>,
+    /// The sectors that the power loss in progress has damaged.
+    pub(super) tears: BTreeMap<u64, Tear>,
+    /// Whether it was truncated to nothing since it was last closed.
+    pub(super) was_emptied: bool,
 }
 
 impl FileContents {
-    pub(super) fn new(class: FileClass) -> FileContents {
+    pub(super) fn new(class: FileClass, data: Data) -> FileContents {
         FileContents {
             class,
-            cached: Vec::new(),
-            durable: Vec::new(),
+            inode: Inode::default(),
+            label: String::new(),
+            cached: data.clone(),
+            durable: data,
             unsynced: VecDeque::new(),
             diverged: false,
             rotted: false,
             forgotten: false,
             damaged: BTreeMap::new(),
+            overwritten: BTreeMap::new(),
+            tears: BTreeMap::new(),
+            was_emptied: false,
         }
     }
 
     /// Returns a copy of what a power loss needs. It is marked as diverged, so its cache is not rebuilt.
     pub(super) fn without_cache(&self) -> FileContents {
         let (durable, unsynced) = (self.durable.clone(), self.unsynced.clone());
-        FileContents { durable, unsynced, diverged: true, ..FileContents::new(self.class) }
+        FileContents {
+            durable,
+            unsynced,
+            diverged: true,
+            ..FileContents::new(self.class, Data::default())
+        }
     }
 
     pub(super) fn len(&self) -> u64 {
-        self.cached.len() as u64
+        self.cached.len()
     }
 
     pub(super) fn change(&mut self, ordinal: u64, issued_ns: u64, change: Change) {
-        apply(&mut self.cached, &change);
+        self.cached.apply(&change);
         self.forgotten = false;
-        if let (Change::Write { offset, bytes }, false) = (&change, self.damaged.is_empty()) {
-            let end = offset + bytes.len() as u64;
-            self.damaged
-                .retain(|sector, _| sector * SECTOR + SECTOR <= *offset || sector * SECTOR >= end);
+        self.was_emptied |= matches!(change, Change::SetLen(0));
+        if !self.damaged.is_empty() {
+            self.replace_damage(&change);
         }
         // Keep times ordered: a reader that closes an old state file may write while the writer's job is in flight.
         let before_ns = self.unsynced.back().map_or(0, |last| last.issued_ns);
         let issued_ns = issued_ns.max(before_ns);
-        self.unsynced.push_back(Unsynced { ordinal, issued_ns, change });
+        self.unsynced.push_back(Unsynced { ordinal, issued_ns, change, writeback: None });
+    }
+
+    fn replace_damage(&mut self, change: &Change) {
+        let Range { start, end } = change.replaced();
+        match (&self.cached, change) {
+            (Data::Dense(_), Change::Write { .. }) => self
+                .damaged
+                .retain(|sector, _| sector * SECTOR + SECTOR <= start || sector * SECTOR >= end),
+            (Data::Dense(_), _) => {}
+            (_, Change::Shift { from, to }) => {
+                self.overwritten.extend(&self.damaged);
+                shift_keys(&mut self.damaged, from / SECTOR, to / SECTOR);
+            }
+            (data, _) => {
+                let is_replaced =
+                    |sector: &u64, _: &mut FaultId| data.len().min((sector + 1) * SECTOR) <= end;
+                self.overwritten.extend(
+                    self.damaged
+                        .extract_if(start.div_ceil(SECTOR)..end.div_ceil(SECTOR), is_replaced),
+                );
+            }
+        }
+    }
+
+    /// Marks the unsynced writes that overlap `range` as handed to the device.
+    pub(super) fn start_writeback(&mut self, range: Range<u64>, now: Moment) {
+        for op in self.unsynced.iter_mut().rev() {
+            let replaced = op.change.replaced();
+            if replaced.start < range.end && range.start < replaced.end {
+                op.writeback.get_or_insert(now);
+            }
+            // Nothing is left of earlier writes to the range.
+            if replaced.start <= range.start
+                && range.end <= replaced.end
+                && !matches!(op.change, Change::Shift { .. })
+            {
+                break;
+            }
+        }
     }
 
     /// Makes all operations with an ordinal below `up_to` durable.
     pub(super) fn sync(&mut self, up_to: u64) {
         while self.unsynced.front().is_some_and(|first| first.ordinal < up_to) {
             if let Some(first) = self.unsynced.pop_front() {
-                apply(&mut self.durable, &first.change);
+                self.durable.apply(&first.change);
             }
+        }
+        if self.unsynced.is_empty() && !self.diverged {
+            self.overwritten.clear();
         }
     }
 
@@ -105,6 +177,7 @@ impl FileContents {
 
     /// Resets the cached bytes to the durable bytes.
     pub(super) fn drop_cache(&mut self) {
+        self.tears.clear();
         self.forget_unsynced(0);
         self.reload();
     }
@@ -125,41 +198,21 @@ impl FileContents {
 
     /// Sets the cached bytes to the durable bytes with the unsynced operations applied.
     fn rebuild_cache(&mut self) {
+        for (&sector, &id) in &self.overwritten {
+            let [durable, cached] =
+                [&self.durable, &self.cached].map(|data| data.stored(sector * SECTOR, SECTOR));
+            if !durable.is_empty() && durable != cached {
+                self.damaged.insert(sector, id);
+            }
+        }
         self.cached.clone_from(&self.durable);
         for op in &self.unsynced {
-            apply(&mut self.cached, &op.change);
+            self.cached.apply(&op.change);
         }
     }
 }
 
-/// Applies `change` to a file's bytes.
-pub(super) fn apply(image: &mut Vec<u8>, change: &Change) {
-    match change {
-        Change::Write { offset, bytes } => write(image, *offset as usize, bytes),
-        Change::SetLen(len) => image.resize(*len as usize, 0),
-    }
-}
-
-/// Writes `bytes` at `offset`, zero-extending `image` if needed.
-pub(super) fn write(image: &mut Vec<u8>, offset: usize, bytes: &[u8]) {
-    let end = offset + bytes.len();
-    if offset == image.len() {
-        image.extend_from_slice(bytes);
-        return;
-    }
-    if image.len() < end {
-        image.resize(end, 0);
-    }
-    image[offset..end].copy_from_slice(bytes);
-}
-
 /// Splits a byte range at sector boundaries.
-pub(super) fn sectors(offset: u64, len: u64) -> impl Iterator<Item = std::ops::Range<u64>> {
-    let end = offset + len;
-    let mut at = offset;
-    std::iter::from_fn(move || {
-        let start = at;
-        at = ((start / SECTOR + 1) * SECTOR).min(end);
-        (start < end).then_some(start..at)
-    })
+pub(super) fn sectors(offset: u64, len: u64) -> impl Iterator<Item = Range<u64>> {
+    pieces(offset..offset + len, SECTOR)
 }

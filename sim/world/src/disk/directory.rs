@@ -1,15 +1,17 @@
-//! Directory operations: list, create, open, rename, remove, fsync and lock.
+//! Directory operations by path: list, create, open, rename, remove, fsync and lock.
 
 use std::io::{ErrorKind, Result};
 
 #[cfg(feature = "platform")]
 use super::Open;
-use super::contents::{Change, FileContents};
+use super::data::Change;
 use super::file::{FileClass, FileId};
+use super::inode::Access;
+use super::name::Name;
 use super::operation::{Caller, Completion, Operation};
 use super::space::Allocation;
-use super::tree::{NameChange, normal, parent};
-use super::volume::{Barrier, Target, UnsyncedName, Volume};
+use super::tree::{NameChange, normal};
+use super::volume::{Barrier, Flavor, Target, Volume};
 
 /// How to open a file. With the feature `platform`, the platform's equal type takes its place.
 #[cfg(not(feature = "platform"))]
@@ -32,22 +34,16 @@ pub enum Entry {
     Directory,
 }
 
-/// Returns the class of the files in `directory`.
-fn class_of(directory: &str) -> FileClass {
-    FileClass::of(&format!("{directory}/"))
-}
-
 impl Volume {
     /// Looks up `path` in the cached directory tree, which takes no time and cannot fail.
     pub fn entry(&self, path: &str) -> Option<Entry> {
-        let path = normal(path);
-        let file = self.names.files.get(path).map(|file| Entry::File(*file));
-        file.or_else(|| self.names.has_directory(path).then_some(Entry::Directory))
+        let file = self.names.find(normal(path))?;
+        Some(if file.is_directory() { Entry::Directory } else { Entry::File(file) })
     }
 
     /// Returns the bytes of `file` that are in the page cache, as a memory mapping sees them.
     pub fn cached(&self, file: FileId) -> &[u8] {
-        self.files.get(&file).map_or(&[], |contents| &contents.cached)
+        self.files.get(&file).map_or(&[], |contents| contents.cached.as_slice())
     }
 
     /// Returns the sorted entry names of `directory`.
@@ -55,8 +51,9 @@ impl Volume {
         let directory = normal(directory);
         let result = self
             .check(caller.incarnation)
-            .and_then(|()| self.check_faults(class_of(directory), Operation::Open))
-            .and_then(|()| self.names.list(directory));
+            .and_then(|()| self.check_faults(FileClass::within(directory), Operation::Open))
+            .and_then(|()| self.names.require_directory(directory))
+            .map(|id| self.names.children(id).map(|(name, _)| name.to_owned()).collect());
         Completion { result, due_ns: self.spend(caller, Operation::Open, 0) }
     }
 
@@ -65,17 +62,27 @@ impl Volume {
         let directory = normal(directory);
         let permitted = self
             .check(caller.incarnation)
-            .and_then(|()| self.check_faults(class_of(directory), Operation::ChangeName));
-        let result = permitted.map(|()| {
-            let ends = directory.match_indices('/').map(|(at, _)| at).chain([directory.len()]);
-            for path in ends.map(|end| &directory[..end]) {
-                if !self.names.has_directory(path) {
-                    self.change_name(NameChange::Directory { path: path.to_owned() });
-                }
-            }
-        });
+            .and_then(|()| self.check_faults(FileClass::within(directory), Operation::ChangeName));
+        let result =
+            permitted.and_then(|()| self.make_directories(caller.now_ns, directory)).map(drop);
         self.note_name(caller.now_ns, "create_dir", directory);
         Completion { result, due_ns: self.spend(caller, Operation::Write { growth: 0 }, 0) }
+    }
+
+    pub(super) fn make_directories(&mut self, now_ns: u64, path: &str) -> Result<FileId> {
+        path.split_terminator('/').try_fold(FileId::ROOT, |directory, text| {
+            let to = Name { directory, text: text.to_owned() };
+            match self.names.get(&to) {
+                Some(file) if file.is_directory() => Ok(file),
+                Some(_) => Err(ErrorKind::NotADirectory.into()),
+                None => {
+                    let file = self.next_id(true);
+                    self.add_file(file, FileClass::State, Access::usual(file));
+                    self.change_name(now_ns, NameChange::Link { to, file });
+                    Ok(file)
+                }
+            }
+        })
     }
 
     /// Opens a file.
@@ -84,16 +91,17 @@ impl Volume {
         let permitted = self
             .check(caller.incarnation)
             .and_then(|()| self.check_faults(FileClass::of(path), Operation::Open));
-        let result = permitted.and_then(|()| match self.names.files.get(path) {
-            Some(&file) => Ok(file),
+        let result = permitted.and_then(|()| match self.names.find(path) {
+            Some(file) if !file.is_directory() => Ok(file),
+            Some(_) if how != Open::Existing => Err(ErrorKind::IsADirectory.into()),
             None if how != Open::Existing => self.create(caller, path),
-            None => Err(ErrorKind::NotFound.into()),
+            _ => Err(ErrorKind::NotFound.into()),
         });
         if let (Ok(file), Open::Truncate) = (&result, how) {
             self.change(*file, caller.now_ns, Change::SetLen(0));
         }
         if let Ok(file) = &result {
-            *self.opened.entry(*file).or_default() += 1;
+            self.hold(*file);
         }
         self.note_name(caller.now_ns, "open", path);
         Completion { result, due_ns: self.spend(caller, Operation::Read, 0) }
@@ -109,40 +117,57 @@ impl Volume {
         *times -= 1;
         if *times == 0 {
             self.opened.remove(&file);
-            self.drop_unnamed();
+            if self.flavor == Flavor::Server || !self.names.contains(file) {
+                self.drop_unnamed();
+            }
         }
     }
 
+    /// Like [`Volume::close`], but starts the writeback of a file that was emptied, as ext4's `auto_da_alloc` does.
+    pub fn release(&mut self, caller: Caller, file: FileId) {
+        if self
+            .files
+            .get_mut(&file)
+            .is_some_and(|contents| std::mem::take(&mut contents.was_emptied))
+        {
+            self.start_writeback(caller.now_ns, file, 0..u64::MAX);
+        }
+        self.close(caller.incarnation, file);
+    }
+
     fn create(&mut self, caller: Caller, path: &str) -> Result<FileId> {
-        self.names.require_directory(parent(path))?;
+        let to = self.names.name_at(path)?;
         self.check_faults(FileClass::of(path), Operation::ChangeName)?;
         self.allocate(caller.now_ns, Allocation::Name)?;
         self.count_operation(caller);
-        let file = FileId(self.next_file);
-        self.next_file += 1;
-        self.files.insert(file, FileContents::new(FileClass::of(path)));
-        self.change_name(NameChange::Create { path: path.to_owned(), file });
+        let file = self.next_id(false);
+        self.add_file(file, FileClass::of(path), Access::usual(file));
+        self.change_name(caller.now_ns, NameChange::Link { to, file });
         Ok(file)
     }
 
     /// Renames `from` to `to`, replacing any existing file.
     pub fn rename(&mut self, caller: Caller, from: &str, to: &str) -> Completion<()> {
         let (from, to) = (normal(from), normal(to));
-        let result = self
-            .check(caller.incarnation)
-            .and_then(|()| self.names.require_directory(parent(to)))
-            .and_then(|()| self.names.require_file(from))
-            .and_then(|file| {
-                self.check_faults(FileClass::of(from), Operation::ChangeName)?;
-                self.allocate(caller.now_ns, Allocation::Name).map(|()| file)
-            })
-            .map(|file| {
-                if let Some(contents) = self.files.get_mut(&file) {
-                    contents.class = FileClass::of(to);
-                }
-                let (from, to) = (from.to_owned(), to.to_owned());
-                self.change_name(NameChange::Rename { from, to, file });
-            });
+        let result = self.check(caller.incarnation).and_then(|()| {
+            let (file, replaced) = (self.names.require_file(from)?, self.names.find(to));
+            if replaced.is_some_and(FileId::is_directory) {
+                return Err(ErrorKind::IsADirectory.into());
+            }
+            let change = NameChange::Rename {
+                from: self.names.name_at(from)?,
+                to: self.names.name_at(to)?,
+                file,
+                replaced,
+            };
+            self.check_faults(FileClass::of(from), Operation::ChangeName)?;
+            self.allocate(caller.now_ns, Allocation::Name)?;
+            if let Some(contents) = self.files.get_mut(&file) {
+                contents.class = FileClass::of(to);
+            }
+            self.change_name(caller.now_ns, change);
+            Ok(())
+        });
         self.note_name(caller.now_ns, "rename", to);
         Completion { result, due_ns: self.spend(caller, Operation::Write { growth: 0 }, 0) }
     }
@@ -150,11 +175,12 @@ impl Volume {
     /// Removes a file.
     pub fn remove(&mut self, caller: Caller, path: &str) -> Completion<()> {
         let path = normal(path);
-        let result = self
-            .check(caller.incarnation)
-            .and_then(|()| self.names.require_file(path))
-            .and_then(|_| self.check_faults(FileClass::of(path), Operation::ChangeName))
-            .map(|()| self.change_name(NameChange::Remove { path: path.to_owned() }));
+        let result = self.check(caller.incarnation).and_then(|()| {
+            let (file, from) = (self.names.require_file(path)?, self.names.name_at(path)?);
+            self.check_faults(FileClass::of(path), Operation::ChangeName)?;
+            self.change_name(caller.now_ns, NameChange::Remove { from, file });
+            Ok(())
+        });
         self.note_name(caller.now_ns, "remove", path);
         Completion { result, due_ns: self.spend(caller, Operation::Write { growth: 0 }, 0) }
     }
@@ -163,40 +189,51 @@ impl Volume {
     pub fn remove_dir(&mut self, caller: Caller, path: &str) -> Completion<()> {
         let path = normal(path);
         let result = self.check(caller.incarnation).and_then(|()| {
-            if path.is_empty() || !self.names.list(path)?.is_empty() {
+            let (file, from) = (self.names.require_directory(path)?, self.names.name_at(path)?);
+            if path.is_empty() || self.names.children(file).next().is_some() {
                 return Err(ErrorKind::DirectoryNotEmpty.into());
             }
-            self.check_faults(class_of(path), Operation::ChangeName)?;
-            self.change_name(NameChange::Remove { path: path.to_owned() });
+            self.check_faults(FileClass::within(path), Operation::ChangeName)?;
+            self.change_name(caller.now_ns, NameChange::Remove { from, file });
             Ok(())
         });
         self.note_name(caller.now_ns, "remove_dir", path);
         Completion { result, due_ns: self.spend(caller, Operation::Write { growth: 0 }, 0) }
     }
 
-    fn change_name(&mut self, change: NameChange) {
-        self.names.apply(&change);
-        let ordinal = self.ordinal();
-        self.unsynced_names.push(UnsyncedName { ordinal, change });
-    }
-
     /// Fsyncs `directory`, making its entries durable.
     pub fn sync_dir(&mut self, caller: Caller, directory: &str) -> Completion<()> {
         let directory = normal(directory);
+        self.note_name(caller.now_ns, "sync_dir", directory);
+        self.sync_entries(
+            caller,
+            self.names.require_directory(directory),
+            FileClass::within(directory),
+        )
+    }
+
+    pub(super) fn sync_entries(
+        &mut self,
+        caller: Caller,
+        directory: Result<FileId>,
+        class: FileClass,
+    ) -> Completion<()> {
         self.settle(caller.now_ns);
         let due_ns = self.spend(caller, Operation::Sync, 0);
-        let class = class_of(directory);
-        let result = self
-            .check(caller.incarnation)
-            .and_then(|()| self.names.require_directory(directory))
-            .and_then(|()| self.check_faults(class, Operation::Sync))
-            .and_then(|()| self.allocate(caller.now_ns, Allocation::Sync));
-        if result.is_ok() && !self.sync_lies(class) {
-            let target = Target::Directory(directory.to_owned());
-            let up_to = self.ordinal();
-            self.barriers.push(Barrier { target, up_to, issued_ns: caller.now_ns, at_ns: due_ns });
-        }
-        self.note_name(caller.now_ns, "sync_dir", directory);
+        let result = self.check(caller.incarnation).and(directory).and_then(|directory| {
+            self.check_faults(class, Operation::Sync)?;
+            self.allocate(caller.now_ns, Allocation::Sync)?;
+            if !self.sync_lies(class) {
+                let (target, up_to) = (Target::Directory(directory), self.ordinal());
+                self.barriers.push(Barrier {
+                    target,
+                    up_to,
+                    issued_ns: caller.now_ns,
+                    at_ns: due_ns,
+                });
+            }
+            Ok(())
+        });
         Completion { result, due_ns }
     }
 

@@ -139,6 +139,16 @@ pub(super) struct Injected {
     pub(super) stream: Stream,
     /// Whether a one-shot fault has already fired.
     pub(super) spent: bool,
+    pub(super) shortened: Shortened,
+    pub(super) since_ns: u64,
+}
+
+/// A write error shortens at most one write, which succeeds. The next one fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Shortened {
+    Nothing,
+    ThisWrite,
+    EarlierWrite,
 }
 
 /// Where a write lands: at the right offset, nowhere (lost), or at the wrong offset.

@@ -6,6 +6,16 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FileId(pub u32);
 
+impl FileId {
+    /// The root directory. Other directories have higher ids, and all other files lower ones.
+    pub const ROOT: FileId = FileId(1 << 31);
+
+    /// Returns whether this is the id of a directory.
+    pub fn is_directory(self) -> bool {
+        self.0 >= FileId::ROOT.0
+    }
+}
+
 /// The set of files that a fault targets, selected by path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -30,6 +40,11 @@ impl FileClass {
         } else {
             FileClass::State
         }
+    }
+
+    /// Returns the class of the files in `directory`.
+    pub(super) fn within(directory: &str) -> FileClass {
+        FileClass::of(&format!("{directory}/"))
     }
 
     /// Returns whether a fault that targets `self` affects a file of `class`.

@@ -1,16 +1,18 @@
 //! File operations: read, write, truncate and sync.
 
 use std::io::{ErrorKind, Result};
+use std::ops::Range;
 
 use bytes::Bytes;
 
 use super::SECTOR;
-use super::contents::{Change, FileContents, sectors};
+use super::contents::{FileContents, sectors};
+use super::data::Change;
 use super::fault::{FailedSync, Landing};
 use super::file::{FileClass, FileId};
 use super::operation::{Caller, Completion, Operation};
 use super::space::Allocation;
-use super::volume::{Barrier, Target, Volume, eio};
+use super::volume::{Barrier, Flavor, Target, Volume, eio};
 use crate::sabotaged;
 use crate::stream::FaultId;
 
@@ -44,13 +46,11 @@ impl Volume {
         offset: u64,
         len: usize,
     ) -> Result<Bytes> {
-        self.check(caller.incarnation)?;
-        let class = self.files.get(&file).ok_or_else(eio)?.class;
-        self.check_faults(class, Operation::Read)?;
+        self.permit(caller, file, Operation::Read)?;
         let contents = self.files.get(&file).ok_or_else(eio)?;
-        let start = (offset as usize).min(contents.cached.len());
-        let end = start.saturating_add(len).min(contents.cached.len());
-        let touched = start as u64 / SECTOR..(end as u64).div_ceil(SECTOR);
+        let start = offset.min(contents.len());
+        let end = start.saturating_add(len as u64).min(contents.len());
+        let touched = start / SECTOR..end.div_ceil(SECTOR);
         let mut fails = false;
         for id in contents.damaged.range(touched).map(|(_, id)| *id) {
             let is_unreadable = self.unreadable.contains(&id);
@@ -62,7 +62,7 @@ impl Volume {
         if fails {
             return Err(eio());
         }
-        Ok(Bytes::copy_from_slice(&contents.cached[start..end]))
+        Ok(contents.cached.read(start..end).into())
     }
 
     /// Writes all bytes at `offset`.
@@ -77,8 +77,10 @@ impl Volume {
         self.note(caller.now_ns, "write", [u64::from(file.0), offset, bytes.len() as u64], &bytes);
         let size = bytes.len();
         let end = offset + size as u64;
-        let permitted = self.permit_write(caller, file, end);
-        if permitted.as_ref().is_err_and(|error| error.kind() == ErrorKind::StorageFull) {
+        let permitted = self.permit_write(caller, file, offset..end);
+        if self.flavor == Flavor::Server
+            && permitted.as_ref().is_err_and(|error| error.kind() == ErrorKind::StorageFull)
+        {
             self.fill(file, at_ns, offset, &bytes);
         }
         let permitted = permitted.and_then(|class| {
@@ -107,7 +109,7 @@ impl Volume {
         let at_ns = self.device_ns(caller);
         self.note(caller.now_ns, "set_len", [u64::from(file.0), len, 0], &[]);
         let result = self
-            .permit_write(caller, file, len)
+            .permit_write(caller, file, len..len)
             .map(|_| self.change(file, at_ns, Change::SetLen(len)));
         Completion { result, due_ns: self.spend(caller, Operation::Write { growth: 0 }, 0) }
     }
@@ -123,11 +125,17 @@ impl Volume {
         }
     }
 
-    /// Checks whether a write that ends at offset `end` may proceed, and returns the file's class.
-    fn permit_write(&mut self, caller: Caller, file: FileId, end: u64) -> Result<FileClass> {
+    /// Checks whether a write to `range` may proceed, and returns the file's class.
+    pub(super) fn permit_write(
+        &mut self,
+        caller: Caller,
+        file: FileId,
+        range: Range<u64>,
+    ) -> Result<FileClass> {
         self.check(caller.incarnation)?;
         let contents = self.files.get(&file).ok_or_else(eio)?;
-        let (class, growth) = (contents.class, end.saturating_sub(contents.len()));
+        let class = contents.class;
+        let growth = if self.faults.is_empty() { 0 } else { contents.cached.growth(range) };
         let checked = self.check_faults(class, Operation::Write { growth });
         if checked.as_ref().is_err_and(|error| error.kind() == ErrorKind::StorageFull) {
             self.note_full(caller.now_ns);
@@ -138,7 +146,15 @@ impl Volume {
     pub(super) fn change(&mut self, file: FileId, at_ns: u64, change: Change) {
         let ordinal = self.ordinal();
         if let Some(contents) = self.files.get_mut(&file) {
-            contents.change(ordinal, at_ns, change);
+            contents
+                .inode
+                .times
+                .record_change(self.wall_ns, !matches!(change, Change::SetAccess(_)));
+            if self.flavor == Flavor::Memory {
+                contents.cached.apply(&change);
+            } else {
+                contents.change(ordinal, at_ns, change);
+            }
         }
     }
 
@@ -149,8 +165,14 @@ impl Volume {
         }
     }
 
-    /// Simulates `fdatasync`.
+    /// Simulates `fdatasync` of a file or a directory.
     pub fn sync(&mut self, caller: Caller, file: FileId) -> Completion<()> {
+        if file.is_directory()
+            && let Some(contents) = self.files.get(&file)
+        {
+            self.note_name(caller.now_ns, "sync_dir", &contents.label);
+            return self.sync_entries(caller, Ok(file), contents.class);
+        }
         self.settle(caller.now_ns);
         let issued_ns = self.device_ns(caller);
         let due_ns = self.spend(caller, Operation::Sync, 0);
@@ -215,29 +237,24 @@ impl Volume {
     pub(super) fn sectors_of(&self, class: FileClass) -> Vec<(FileId, u64)> {
         let files = self.files.iter().filter(|(_, contents)| class.covers(contents.class));
         files
-            .flat_map(|(&id, contents)| {
-                (0..(contents.durable.len() as u64).div_ceil(SECTOR))
-                    .map(move |sector| (id, sector))
-            })
+            .flat_map(|(&id, contents)| contents.durable.sectors().map(move |sector| (id, sector)))
             .collect()
     }
 
     /// Returns whether the durable content of a sector has a non-zero byte.
     pub(super) fn holds_something(&self, file: FileId, sector: u64) -> bool {
         let Some(contents) = self.files.get(&file) else { return false };
-        let start = (sector * SECTOR) as usize;
-        let bytes = contents.durable.iter().skip(start).take(SECTOR as usize);
-        bytes.copied().any(|byte| byte != 0)
+        contents.durable.stored(sector * SECTOR, SECTOR).iter().any(|byte| *byte != 0)
     }
 
     /// Flips one bit of a sector, both on disk and in the page cache.
     pub(super) fn flip(&mut self, file: FileId, sector: u64, bit: u64, id: FaultId) {
         self.changes += 1;
         let Some(contents) = self.files.get_mut(&file) else { return };
-        let at = (sector * SECTOR + bit / 8) as usize;
+        let at = sector * SECTOR + bit / 8;
         for image in [&mut contents.durable, &mut contents.cached] {
-            if let Some(byte) = image.get_mut(at) {
-                *byte ^= 1 << (bit % 8);
+            if let [byte] = *image.stored(at, 1) {
+                image.write(at, &[byte ^ (1 << (bit % 8))]);
             }
         }
         contents.rotted |= !contents.unsynced.is_empty();

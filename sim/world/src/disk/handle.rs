@@ -16,13 +16,20 @@ pub struct DiskHandle {
     config: DiskConfig,
     trace: Trace,
     now: Now,
+    is_for_linux: bool,
     volumes: Arc<Mutex<BTreeMap<Member, Arc<Mutex<Volume>>>>>,
 }
 
 impl DiskHandle {
     /// Creates empty disks.
     pub fn new(streams: Streams, config: DiskConfig, now: Now, trace: Trace) -> DiskHandle {
-        DiskHandle { streams, config, trace, now, volumes: Arc::default() }
+        DiskHandle { streams, config, trace, now, is_for_linux: false, volumes: Arc::default() }
+    }
+
+    /// Makes a new handle create its disks with [`Volume::for_linux`].
+    #[must_use]
+    pub fn for_linux(self) -> DiskHandle {
+        DiskHandle { is_for_linux: true, ..self }
     }
 
     /// Returns the source of simulated time.
@@ -36,7 +43,8 @@ impl DiskHandle {
         let mut volumes = self.volumes.lock().expect("disk table mutex poisoned");
         let volume = volumes.entry(member).or_insert_with(|| {
             let (config, trace) = (self.config, self.trace.clone());
-            Arc::new(Mutex::new(Volume::new(member, self.streams, config, trace)))
+            let volume = Volume::new(member, self.streams, config, trace);
+            Arc::new(Mutex::new(if self.is_for_linux { volume.for_linux() } else { volume }))
         });
         Arc::clone(volume)
     }
@@ -104,6 +112,11 @@ impl DiskHandle {
             .into_iter()
             .flat_map(|member| self.with(member, |volume, _| of(volume)))
             .collect()
+    }
+
+    /// Returns what the latest power loss of `member` took. Only a disk for Linux records that.
+    pub fn last_loss(&self, member: Member) -> super::LossReport {
+        self.beside(member, |volume| volume.last_loss.clone())
     }
 
     /// Injects `fault` into the disk of `member`.
@@ -203,6 +216,11 @@ impl DiskHandle {
     /// Returns what `cp -a` would read from the member's disk now, including unsynced writes.
     pub fn copy(&self, member: Member) -> super::Image {
         self.with(member, Volume::flushed_image)
+    }
+
+    /// Like [`DiskHandle::copy`], but only observes: it applies no completed sync, and wakes no task.
+    pub fn snapshot(&self, member: Member) -> super::Image {
+        self.beside(member, |volume| volume.snapshot())
     }
 
     /// Restores the disk of `member` to `image`. The member's process must be stopped.

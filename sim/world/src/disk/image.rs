@@ -3,42 +3,58 @@
 use std::collections::BTreeMap;
 
 use super::contents::FileContents;
+use super::data::Data;
 use super::file::{FileClass, FileId};
-use super::tree::Tree;
-use super::volume::Volume;
+use super::inode::Inode;
+use super::name::Name;
+use super::tree::{Tree, split};
+use super::volume::{Flavor, Volume};
 use crate::stream::FaultId;
 use crate::trace::Kind;
 
 /// A point-in-time copy of a disk's contents.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Image {
-    names: Tree,
-    contents: BTreeMap<FileId, Vec<u8>>,
+    pub(super) files: BTreeMap<String, FileId>,
+    pub(super) directories: BTreeMap<String, Stored>,
+    pub(super) contents: BTreeMap<FileId, Stored>,
     /// Corrupted sectors, each with the fault that corrupted it.
     damaged: BTreeMap<FileId, BTreeMap<u64, FaultId>>,
 }
 
+/// A file or a directory in an image.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Stored {
+    pub(super) data: Data,
+    pub(super) inode: Inode,
+}
+
 impl Image {
-    /// Returns the path and contents of each file.
+    /// Returns the path and contents of each regular file. Holes take memory here.
     pub fn files(&self) -> impl Iterator<Item = (&str, &[u8])> {
-        let files = self.names.files.iter();
-        files.filter_map(|(path, id)| Some((path.as_str(), self.contents.get(id)?.as_slice())))
+        let files = self
+            .files
+            .iter()
+            .filter_map(|(path, id)| Some((path.as_str(), self.contents.get(id)?)));
+        files
+            .filter(|(_, it)| it.inode.target.is_none())
+            .map(|(path, it)| (path, it.data.as_slice()))
     }
 
     /// Replaces the files in `class` with those from `other`, another image of the same disk.
     #[must_use]
     pub fn with_files_of(mut self, class: FileClass, other: &Image) -> Image {
-        self.names.files.retain(|path, _| !class.covers(FileClass::of(path)));
-        self.names.directories.extend(other.names.directories.iter().cloned());
-        for (path, id) in
-            other.names.files.iter().filter(|(path, _)| class.covers(FileClass::of(path)))
-        {
+        self.files.retain(|path, _| !class.covers(FileClass::of(path)));
+        self.directories.extend(other.directories.clone());
+        let mut linked = BTreeMap::new();
+        for (path, id) in other.files.iter().filter(|(path, _)| class.covers(FileClass::of(path))) {
             // A file may have moved to another class between the two images.
-            let is_taken = self.names.files.values().any(|taken| taken == id);
+            let is_taken = self.files.values().any(|taken| taken == id);
             let ids = self.contents.keys().chain(other.contents.keys());
             let new =
                 if is_taken { FileId(ids.map(|id| id.0).max().unwrap_or(0) + 1) } else { *id };
-            self.names.files.insert(path.clone(), new);
+            let new = *linked.entry(id).or_insert(new);
+            self.files.insert(path.clone(), new);
             self.contents.insert(new, other.contents.get(id).cloned().unwrap_or_default());
         }
         self
@@ -46,7 +62,7 @@ impl Image {
 
     /// Returns the total size of all files, in bytes.
     pub fn bytes(&self) -> u64 {
-        self.contents.values().map(|bytes| bytes.len() as u64).sum()
+        self.contents.values().map(|stored| stored.data.len()).sum()
     }
 }
 
@@ -54,27 +70,53 @@ impl Volume {
     /// Returns the files with a durable entry in a directory, with their durable bytes, sorted by name.
     pub fn durable_files(&mut self, now_ns: u64, directory: &str) -> Vec<(&str, FileId, &[u8])> {
         self.settle(now_ns);
-        let files = self.durable_names.files_in(directory);
-        files.filter_map(|(name, id)| Some((name, id, &*self.files.get(&id)?.durable))).collect()
+        self.files_in(&self.durable_names, directory, |contents| &contents.durable)
     }
 
     /// Returns the files in a directory as a process would read them, sorted by name.
     pub fn readable_files(&mut self, now_ns: u64, directory: &str) -> Vec<(&str, FileId, &[u8])> {
         self.settle(now_ns);
-        let files = self.names.files_in(directory);
-        files.filter_map(|(name, id)| Some((name, id, &*self.files.get(&id)?.cached))).collect()
+        self.files_in(&self.names, directory, |contents| &contents.cached)
+    }
+
+    fn files_in<'a>(
+        &'a self,
+        tree: &'a Tree,
+        path: &str,
+        version: fn(&FileContents) -> &Data,
+    ) -> Vec<(&'a str, FileId, &'a [u8])> {
+        // The directory's own name need not be durable.
+        let Some(directory) = tree.find(path).or_else(|| self.names.find(path)) else {
+            return Vec::new();
+        };
+        let files = tree.children(directory).filter(|(_, id)| !id.is_directory());
+        files
+            .filter_map(|(name, id)| Some((name, id, version(self.files.get(&id)?).as_slice())))
+            .collect()
     }
 
     /// Returns the durable contents: what would remain after a power loss that drops all unsynced data.
     pub fn image(&mut self, now_ns: u64) -> Image {
         self.settle(now_ns);
-        let mut names = self.durable_names.clone();
-        names.prune();
-        let files = names.files.values();
-        let contents = files
-            .filter_map(|id| self.files.get(id).map(|contents| (*id, contents.durable.clone())))
-            .collect();
-        Image { names, contents, damaged: self.damaged() }
+        self.image_of(&self.durable_names, |contents| &contents.durable)
+    }
+
+    fn image_of(&self, tree: &Tree, version: fn(&FileContents) -> &Data) -> Image {
+        let mut image = Image { damaged: self.damaged(), ..Image::default() };
+        for (path, id) in tree.paths() {
+            let Some(contents) = self.files.get(&id) else { continue };
+            let stored = Stored { data: version(contents).clone(), inode: contents.inode.clone() };
+            if !contents.overwritten.is_empty() && stored.data != contents.cached {
+                image.damaged.entry(id).or_default().extend(&contents.overwritten);
+            }
+            if id.is_directory() {
+                image.directories.insert(path, stored);
+            } else {
+                image.files.insert(path, id);
+                image.contents.insert(id, stored);
+            }
+        }
+        image
     }
 
     /// Replaces the disk's contents with `image` and makes them durable.
@@ -85,19 +127,39 @@ impl Volume {
         self.trace.record(now_ns, Some(member), Kind::Fault, line);
         self.changes += 1;
         self.barriers.clear();
-        self.unsynced_names.clear();
-        self.names = image.names.clone();
-        self.durable_names = image.names.clone();
+        // Rebuilding the tree is no operation, and previews key their draws by the count of those.
+        let last_ordinal = self.last_ordinal;
+        self.names = Tree::default();
         self.files.clear();
-        for (path, id) in &image.names.files {
-            let mut contents = FileContents::new(FileClass::of(path));
-            contents.durable = image.contents.get(id).cloned().unwrap_or_default();
-            contents.cached.clone_from(&contents.durable);
+        self.add_root(0o755);
+        let restored = |path, Stored { data, inode }| FileContents {
+            inode,
+            ..FileContents::new(FileClass::of(path), data)
+        };
+        // Children come first, because creating them changes the timestamps of their parent.
+        for (path, stored) in image.directories.iter().rev() {
+            let id = self.make_directories(now_ns, path).expect("there is no file yet");
+            self.files.insert(id, restored(path, stored.clone()));
+        }
+        for (path, id) in
+            image.files.iter().filter(|(path, _)| !image.directories.contains_key(*path))
+        {
+            let (parent, text) = split(path);
+            let directory =
+                self.make_directories(now_ns, parent).expect("no file has the path of a directory");
+            let mut contents = restored(path, image.contents.get(id).cloned().unwrap_or_default());
             contents.damaged = image.damaged.get(id).cloned().unwrap_or_default();
+            self.names.insert(&Name { directory, text: text.to_owned() }, *id);
             self.files.insert(*id, contents);
         }
+        self.last_ordinal = last_ordinal;
+        self.unsynced_names.clear();
+        self.durable_names = self.names.clone();
+        if self.flavor != Flavor::Server {
+            self.relabel(FileId::ROOT);
+        }
         // An image of another disk may use file ids that this disk has not assigned yet.
-        let highest = self.files.keys().next_back().map_or(0, |id| id.0);
+        let highest = image.files.values().max().map_or(0, |id| id.0);
         self.next_file = self.next_file.max(highest + 1);
     }
 
@@ -108,11 +170,9 @@ impl Volume {
         let line = format_args!("{} disk loses {class:?}", self.member);
         self.trace.record(now_ns, Some(self.member), Kind::Fault, line);
         let mut image = self.flushed_image(now_ns);
-        image.names.files.retain(|path, _| !class.covers(FileClass::of(path)));
-        let directories = &mut image.names.directories;
-        directories.retain(|path| !class.covers(FileClass::of(&format!("{path}/"))));
-        let names = &image.names;
-        image.contents.retain(|id, _| names.files.values().any(|named| named == id));
+        image.files.retain(|path, _| !class.covers(FileClass::of(path)));
+        image.directories.retain(|path, _| !class.covers(FileClass::within(path)));
+        image.contents.retain(|id, _| image.files.values().any(|named| named == id));
         self.roll_back(now_ns, &image);
     }
 
@@ -141,12 +201,11 @@ impl Volume {
     /// Returns the contents that the disk would have after flushing all unsynced changes.
     pub(super) fn flushed_image(&mut self, now_ns: u64) -> Image {
         self.settle(now_ns);
-        let names = self.names.clone();
-        let files = names.files.values();
-        let contents = files
-            .filter_map(|id| self.files.get(id).map(|contents| (*id, contents.cached.clone())))
-            .collect();
-        Image { names, contents, damaged: self.damaged() }
+        self.snapshot()
+    }
+
+    pub(super) fn snapshot(&self) -> Image {
+        self.image_of(&self.names, |contents| &contents.cached)
     }
 
     fn damaged(&self) -> BTreeMap<FileId, BTreeMap<u64, FaultId>> {

@@ -3,7 +3,7 @@
 use std::io;
 
 use super::SECTOR;
-use super::fault::{DiskEffect, DiskFault, FailedSync, Injected, Landing};
+use super::fault::{DiskEffect, DiskFault, FailedSync, Injected, Landing, Shortened};
 use super::file::{FileClass, FileId};
 use super::operation::Operation;
 use super::volume::{Volume, eio};
@@ -22,7 +22,14 @@ impl Volume {
         let line = format_args!("inject {} {member} disk {fault:?}", id.0);
         self.trace.record(now_ns, Some(member), Kind::Fault, line);
         let stream = self.streams.open("disk fault", u64::from(member), u64::from(id.0));
-        self.faults.push(Injected { id, fault, stream, spent: false });
+        self.faults.push(Injected {
+            id,
+            fault,
+            stream,
+            spent: false,
+            shortened: Shortened::Nothing,
+            since_ns: now_ns,
+        });
         self.effects.entry(id).or_default();
     }
 
@@ -87,7 +94,9 @@ impl Volume {
                 }
                 _ => continue,
             };
-            if hit && !fault.spent {
+            if hit && fault.shortened == Shortened::ThisWrite {
+                fault.shortened = Shortened::EarlierWrite;
+            } else if hit && !fault.spent {
                 fault.spent = !sticky;
                 let effect = self.effects.entry(fault.id).or_default();
                 effect.errors += 1;
@@ -115,8 +124,8 @@ impl Volume {
         self.full.iter().map(|time| time.start).collect()
     }
 
-    /// Returns the free space, in bytes.
-    pub(super) fn free_bytes(&self) -> u64 {
+    /// Returns the free space in bytes, or `u64::MAX` if no fault limits it.
+    pub fn free_bytes(&self) -> u64 {
         let used = self.used_bytes();
         let limits = self.faults.iter().filter_map(|fault| match fault.fault {
             DiskFault::Full { quota_bytes } => Some(quota_bytes.saturating_sub(used)),
@@ -199,7 +208,8 @@ impl Volume {
     pub fn rot_at(&mut self, now_ns: u64, id: FaultId, file: FileId, at: u64) {
         let (member, sector) = (self.member, at / SECTOR);
         self.flip(file, sector, at % SECTOR * 8, id);
-        let line = format_args!("bit rot {} {member} file {} sector {sector}", id.0, file.0);
+        let line =
+            format_args!("bit rot {} {member} file {} sector {sector}", id.0, self.label(file));
         self.trace.record(now_ns, Some(member), Kind::Fault, line);
     }
 
@@ -219,7 +229,8 @@ impl Volume {
             let bit = stream.next_bit();
             let Some(&(file, sector)) = sectors.get(pick) else { return };
             self.flip(file, sector, bit, id);
-            let line = format_args!("bit rot {} {member} file {} sector {sector}", id.0, file.0);
+            let line =
+                format_args!("bit rot {} {member} file {} sector {sector}", id.0, self.label(file));
             self.trace.record(now_ns, Some(member), Kind::Fault, line);
         }
     }
@@ -240,7 +251,11 @@ impl Volume {
             let pick = stream.below(sectors.len() as u64) as usize;
             let (file, sector) = sectors.swap_remove(pick);
             self.damage(file, sector * SECTOR, SECTOR, id);
-            let line = format_args!("bad sector {} {member} file {} sector {sector}", id.0, file.0);
+            let line = format_args!(
+                "bad sector {} {member} file {} sector {sector}",
+                id.0,
+                self.label(file)
+            );
             self.trace.record(now_ns, Some(member), Kind::Fault, line);
         }
     }

@@ -4,15 +4,14 @@
 //!   failed sync or bit rot. The same holds for the directory tree.
 //! - Ordinals and times of unsynced operations are ascending, so killing a process undoes a suffix of them.
 //! - A sync completes after it is issued, and covers only earlier operations.
-//! - Every path refers to an existing file in an existing directory. No file has two paths.
+//! - Every path refers to an existing file in an existing directory. Only a hard link is a second path.
 //! - Only a running process holds the lock. Operations block only while the disk is stalled.
 
 use std::collections::BTreeSet;
 
-use super::contents::{FileContents, apply};
+use super::contents::FileContents;
 use super::file::FileId;
-use super::tree::parent;
-use super::volume::Volume;
+use super::volume::{Flavor, Volume};
 
 /// Minimum number of steps between full invariant checks. Larger disks are checked less often.
 const SCAN_EVERY: u64 = 1024;
@@ -37,7 +36,10 @@ impl Volume {
     }
 
     fn bytes_held(&self) -> u64 {
-        self.files.values().map(|file| (file.cached.len() + file.durable.len()) as u64).sum()
+        self.files
+            .values()
+            .map(|file| file.cached.memory_bytes() + file.durable.memory_bytes())
+            .sum()
     }
 
     /// Asserts all invariants listed in the module documentation.
@@ -46,7 +48,7 @@ impl Volume {
         self.check_names();
         for (id, contents) in &self.files {
             assert!(
-                id.0 < self.next_file,
+                id.is_directory() || id.0 < self.next_file,
                 "{id:?} is not below the next file id {}",
                 self.next_file
             );
@@ -89,15 +91,24 @@ impl Volume {
     fn check_names(&self) {
         let member = self.member;
         let mut named = BTreeSet::new();
-        for (path, file) in &self.names.files {
+        for (name, file) in self.names.all() {
+            let (text, may_link) =
+                (&name.text, self.flavor != Flavor::Server && !file.is_directory());
             assert!(
-                self.names.has_directory(parent(path)),
-                "{path} on {member} has no parent directory"
+                self.names.contains(name.directory),
+                "{text} on {member} has no parent directory"
             );
-            assert!(named.insert(*file), "{path} on {member} is a second path to {file:?}");
+            assert!(
+                named.insert(file) || may_link,
+                "{text} on {member} is a second path to {file:?}"
+            );
         }
-        for (path, file) in self.names.files.iter().chain(&self.durable_names.files) {
-            assert!(self.files.contains_key(file), "{path} on {member} refers to a missing file");
+        for (name, file) in self.names.all().chain(self.durable_names.all()) {
+            assert!(
+                self.files.contains_key(&file),
+                "{} on {member} refers to a missing file",
+                name.text
+            );
         }
         let mut replayed = self.durable_names.clone();
         let mut last = 0;
@@ -147,7 +158,7 @@ impl FileContents {
             self.durable == self.cached
         } else {
             let mut replayed = self.durable.clone();
-            self.unsynced.iter().for_each(|op| apply(&mut replayed, &op.change));
+            self.unsynced.iter().for_each(|op| replayed.apply(&op.change));
             replayed == self.cached
         };
         assert!(
@@ -162,10 +173,10 @@ impl FileContents {
 
 #[cfg(test)]
 mod tests {
-    use super::super::PowerLoss;
     use super::super::power::Keep;
     use super::super::tests::{FAULT, Fixture};
     use super::super::volume::{Barrier, Target};
+    use super::super::{Name, PowerLoss};
     use super::*;
 
     /// Returns a disk with a file that has one durable byte and one unsynced byte.
@@ -206,7 +217,7 @@ mod tests {
     #[should_panic(expected = "the 2 cached bytes differ from the 1 durable bytes plus 1 unsynced")]
     fn a_cache_mismatch_is_detected() {
         let (mut fixture, file) = fixture();
-        contents(&mut fixture, file).cached[0] = b'x';
+        contents(&mut fixture, file).cached.write(0, b"x");
         fixture.disk.check_invariants();
     }
 
@@ -223,7 +234,8 @@ mod tests {
     #[should_panic(expected = "the directory tree of m1 is")]
     fn a_directory_tree_mismatch_is_detected() {
         let (mut fixture, _) = fixture();
-        fixture.disk.names.directories.insert("ghost".to_owned());
+        fixture.open("ghost");
+        fixture.disk.unsynced_names.clear();
         fixture.disk.check_invariants();
     }
 
@@ -231,7 +243,7 @@ mod tests {
     #[should_panic(expected = "other on m1 is a second path to")]
     fn a_second_path_to_a_file_is_detected() {
         let (mut fixture, file) = fixture();
-        fixture.disk.names.files.insert("state.other".to_owned(), file);
+        fixture.disk.names.insert(&Name::new(FileId::ROOT, b"state.other"), file);
         fixture.disk.check_invariants();
     }
 

@@ -9,6 +9,9 @@
 //! the same way: a create, rename or remove is durable only after its directory is synced, which is all that POSIX
 //! guarantees.
 //!
+//! **Linux.** Mettle's server names files by path. The simulated kernel resolves paths itself, and uses [`FileId`] and
+//! [`Name`]. Its disks ([`Volume::for_linux`]) also have sparse files, timestamps and a [`LossReport`].
+//!
 //! **Sync.** A sync records a barrier that takes effect at its completion time. A power loss before then behaves as
 //! if the sync had never been called.
 //!
@@ -28,18 +31,31 @@
 mod adapter;
 mod contents;
 mod crash_point;
+mod data;
 mod directory;
+#[cfg(unix)]
+mod export;
 mod fault;
 mod file;
 mod file_io;
 mod handle;
 mod image;
 mod injection;
+mod inode;
 mod invariants;
+mod journal;
+mod loss_report;
+mod metadata;
+mod name;
+mod name_log;
+mod namespace;
+mod notes;
 mod operation;
+mod page_io;
 mod power;
 mod preview;
 mod space;
+mod sparse;
 mod speed;
 #[cfg(feature = "platform")]
 mod state_file;
@@ -59,9 +75,15 @@ pub use fault::{DiskEffect, DiskFault, FailedSync};
 pub use file::{FileClass, FileId};
 pub use handle::DiskHandle;
 pub use image::Image;
+pub use inode::{Access, Metadata, Times};
+pub use journal::Profile;
+pub use loss_report::LossReport;
 #[cfg(feature = "platform")]
 pub use mettle_platform::Open;
+pub use name::Name;
+pub use namespace::{Listed, NewFile};
 pub use operation::{Caller, Completion, DiskConfig, IoMode, Wait};
+pub use page_io::Fallocate;
 pub use power::{Keep, PowerLoss, PowerLossEffect};
 pub use space::Allocation;
 pub use speed::Due;
@@ -72,6 +94,10 @@ pub use volume::Volume;
 
 /// Sector size in bytes: the unit in which unsynced writes survive or are lost.
 pub const SECTOR: u64 = 512;
+/// Page size in bytes: the unit in which files have holes and take space.
+pub const PAGE: u64 = 4096;
+/// Where a simulated Linux machine mounts its disk.
+pub const MOUNT_POINT: &str = "/data";
 
 // Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]

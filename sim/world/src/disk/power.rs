@@ -4,9 +4,12 @@ use rand::RngCore;
 use serde::{Deserialize, Serialize};
 
 use super::SECTOR;
-use super::contents::{Change, FileContents, Unsynced, apply, sectors, write};
-use super::file::FileClass;
-use super::volume::{Target, Volume};
+use super::contents::{FileContents, Tear, Unsynced, sectors};
+use super::data::Change;
+use super::file::{FileClass, FileId};
+use super::journal::{Journal, OrderedLoss, Profile};
+use super::loss_report::LossReport;
+use super::volume::{Flavor, Target, Volume};
 use crate::sabotaged;
 use crate::stream::{FaultId, MILLION, Stream};
 use crate::trace::Kind;
@@ -74,15 +77,15 @@ pub struct PowerLossEffect {
 }
 
 /// Working state while a power loss is applied.
-struct Loss {
+pub(super) struct Loss {
     policy: PowerLoss,
-    stream: Stream,
+    pub(super) stream: Stream,
     /// For [`Keep::Prefix`]: ordinal of the operation that was in progress.
     cut: u64,
     /// For [`Keep::Subset`]: probability that a sector survives (parts per million).
     survive_ppm: u32,
     tears_from_either_end: bool,
-    effect: PowerLossEffect,
+    pub(super) effect: PowerLossEffect,
 }
 
 impl Volume {
@@ -135,11 +138,23 @@ impl Volume {
         ordinal: u64,
         tears_from_either_end: bool,
     ) -> PowerLossEffect {
+        let before = (self.flavor != Flavor::Server).then(|| self.names.clone());
+        let has_lied = self
+            .unsynced_names
+            .first()
+            .is_some_and(|op| self.lies.values().any(|lie| op.ordinal <= *lie));
         let effect = self.lose_unsynced(now_ns, id, policy, ordinal, tears_from_either_end);
+        if let Some(before) = before {
+            self.last_loss = LossReport::new(&before, &self.names, &self.files, has_lied);
+            self.relabel(FileId::ROOT);
+        }
         self.files.values_mut().for_each(FileContents::drop_cache);
         self.power_losses.push((id, effect));
         let line = format_args!("power loss {} {} {policy:?} {effect:?}", id.0, self.member);
         self.trace.record(now_ns, Some(self.member), Kind::Fault, line);
+        for change in self.last_loss.lines() {
+            self.trace.record(now_ns, Some(self.member), Kind::Fault, format_args!("{change}"));
+        }
         effect
     }
 
@@ -157,18 +172,27 @@ impl Volume {
         self.barriers.clear();
         let entity = u64::from(self.member) << 32 | u64::from(id.0);
         let mut stream = self.streams.at(now_ns).open("power loss", entity, ordinal);
+        let journal = (self.profile == Profile::Journalled).then(|| self.replay_journal(now_ns));
         let cut = self.draw_cut(&mut stream);
+        let journal = journal.map(|journal| journal.with_drawn_commit(policy.keep, cut));
         let survive_ppm = [100_000, 500_000, 900_000][stream.below(3) as usize];
         let effect = PowerLossEffect::default();
         let mut loss = Loss { policy, stream, cut, survive_ppm, tears_from_either_end, effect };
         for contents in self.files.values_mut() {
             let unsynced = std::mem::take(&mut contents.unsynced);
-            for op in &unsynced {
-                loss.apply_to(contents, op);
+            if let Some(journal) = journal {
+                OrderedLoss::apply(&mut loss, contents, &unsynced, journal);
+            } else {
+                for op in &unsynced {
+                    // After a lost shift, the offsets of later operations mean other bytes.
+                    if !loss.apply_to(contents, op) && matches!(op.change, Change::Shift { .. }) {
+                        break;
+                    }
+                }
             }
             contents.diverged |= !unsynced.is_empty();
         }
-        self.lose_names(&mut loss);
+        self.lose_names(&mut loss, journal);
         loss.effect
     }
 
@@ -184,7 +208,7 @@ impl Volume {
         ordinals.get(pick).copied().unwrap_or(u64::MAX)
     }
 
-    fn lose_names(&mut self, loss: &mut Loss) {
+    fn lose_names(&mut self, loss: &mut Loss, journal: Option<Journal>) {
         self.changes += 1;
         let ops = std::mem::take(&mut self.unsynced_names);
         let drawn = loss.stream.below(ops.len() as u64 + 1) as usize;
@@ -194,6 +218,7 @@ impl Volume {
             Keep::Prefix => ops.partition_point(|op| op.ordinal < loss.cut),
             Keep::Subset => drawn,
         };
+        let kept = journal.map_or(kept, |it| ops.partition_point(|op| op.ordinal < it.committed));
         for op in &ops[..kept] {
             self.durable_names.apply(&op.change);
         }
@@ -205,33 +230,33 @@ impl Volume {
 }
 
 impl Loss {
-    /// Decides which parts of one unsynced operation reach the disk.
-    fn apply_to(&mut self, contents: &mut FileContents, op: &Unsynced) {
-        match &op.change {
-            Change::SetLen(_) => {
-                let kept = self.stream.chance(self.survive_ppm);
-                if self.survives(op, kept) {
-                    apply(&mut contents.durable, &op.change);
-                }
+    /// Decides which parts of one unsynced operation reach the disk. Returns false if a metadata change is lost.
+    fn apply_to(&mut self, contents: &mut FileContents, op: &Unsynced) -> bool {
+        let Change::Write { offset, bytes } = &op.change else {
+            let drawn = self.stream.chance(self.survive_ppm);
+            let is_kept = self.survives(op, drawn);
+            if is_kept {
+                contents.durable.apply(&op.change);
             }
-            Change::Write { offset, bytes } => {
-                let parts = sectors(*offset, bytes.len() as u64);
-                let count = (offset + bytes.len() as u64).div_ceil(SECTOR) - offset / SECTOR;
-                let under_way = self.stream.below(count + 1);
-                for (number, part) in parts.enumerate() {
-                    let from = (part.start - offset) as usize;
-                    let new = &bytes[from..from + (part.end - part.start) as usize];
-                    let kept = match self.policy.keep {
-                        Keep::Prefix if op.ordinal == self.cut => (number as u64) < under_way,
-                        _ => {
-                            let kept = self.stream.chance(self.survive_ppm);
-                            self.survives(op, kept)
-                        }
-                    };
-                    self.sector(contents, part.start as usize, new, kept);
-                }
-            }
+            return is_kept;
+        };
+        let count = (offset + bytes.len() as u64).div_ceil(SECTOR) - offset / SECTOR;
+        let under_way = self.stream.below(count + 1);
+        for (number, part) in sectors(*offset, bytes.len() as u64).enumerate() {
+            let new = &bytes[(part.start - offset) as usize..(part.end - offset) as usize];
+            let kept = self.keeps(op, (number as u64) < under_way);
+            self.sector(contents, part.start as usize, new, kept);
         }
+        true
+    }
+
+    /// Draws whether a part of a write survives. If the write was in progress, `is_reached` decides.
+    pub(super) fn keeps(&mut self, op: &Unsynced, is_reached: bool) -> bool {
+        if self.policy.keep == Keep::Prefix && op.ordinal == self.cut {
+            return is_reached;
+        }
+        let drawn = self.stream.chance(self.survive_ppm);
+        self.survives(op, drawn)
     }
 
     fn survives(&self, op: &Unsynced, drawn: bool) -> bool {
@@ -244,7 +269,13 @@ impl Loss {
     }
 
     /// Applies the power loss to one sector: writes it intact, tears it, fills it with garbage or drops it.
-    fn sector(&mut self, contents: &mut FileContents, at: usize, new: &[u8], kept: bool) {
+    pub(super) fn sector(
+        &mut self,
+        contents: &mut FileContents,
+        at: usize,
+        new: &[u8],
+        kept: bool,
+    ) {
         self.effect.unsynced_sectors += 1;
         let region = self.policy.region.max(1) as usize;
         let spared = self.policy.spares_header && contents.class != FileClass::Wal && at < region;
@@ -255,25 +286,34 @@ impl Loss {
         let garbage = self.stream.chance(self.policy.garbage_ppm);
         let torn = self.stream.chance(self.policy.tear_ppm);
         let place = self.stream.below(u64::from(MILLION)) as usize;
-        if damage && garbage && at <= contents.durable.len() {
+        let len = contents.durable.len() as usize;
+        if damage && garbage && at <= len {
             let own = at..at + new.len();
             let start = at / region * region;
-            let end = own.end.max(own.end.next_multiple_of(region).min(contents.durable.len()));
+            let end = own.end.max(own.end.next_multiple_of(region).min(len));
             let mut bytes = vec![0; end - start];
             self.stream.fill_bytes(&mut bytes);
-            write(&mut contents.durable, start, &bytes);
+            contents.durable.write(start as u64, &bytes);
+            contents.tears.extend(
+                sectors(start as u64, bytes.len() as u64)
+                    .map(|it| (it.start / SECTOR, Tear::Garbage)),
+            );
             self.effect.sectors_garbage += 1;
             self.effect.neighbours_damaged += (bytes.len() - new.len()) as u64;
         } else if damage && torn && kept {
             let (start, end) = new.split_at(place % new.len());
             if self.tears_from_either_end && place >= MILLION as usize / 2 {
-                write(&mut contents.durable, at + start.len(), end);
+                contents.durable.write((at + start.len()) as u64, end);
             } else {
-                write(&mut contents.durable, at, start);
+                contents.durable.write(at as u64, start);
             }
+            contents.tears.entry(at as u64 / SECTOR).or_insert(Tear::Partial);
             self.effect.sectors_torn += 1;
         } else if kept {
-            write(&mut contents.durable, at, new);
+            contents.durable.write(at as u64, new);
+            if new.len() as u64 == SECTOR {
+                contents.tears.remove(&(at as u64 / SECTOR));
+            }
             self.effect.sectors_kept += 1;
         } else {
             self.effect.sectors_lost += 1;

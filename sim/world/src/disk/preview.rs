@@ -3,15 +3,21 @@
 use std::collections::BTreeMap;
 
 use super::contents::FileContents;
-use super::{DiskConfig, PowerLoss, Volume};
+use super::{DiskConfig, Name, PowerLoss, Volume};
 use crate::stream::{FaultId, Stream};
 use crate::trace::{Keep, Trace};
 
 impl Volume {
     /// Returns the total size of the files whose path is `wanted`, in bytes.
     pub fn bytes_of(&self, wanted: impl Fn(&str) -> bool) -> u64 {
-        let named = self.names.files.iter().filter(|(path, _)| wanted(path));
-        named.filter_map(|(_, id)| self.files.get(id)).map(FileContents::len).sum()
+        let named = self.names.paths().into_iter().filter(|(path, _)| wanted(path));
+        named.filter_map(|(_, id)| self.files.get(&id)).map(FileContents::len).sum()
+    }
+
+    /// Returns the path of a current, durable or unsynced name.
+    pub(super) fn known_path(&self, name: &Name) -> String {
+        let path = self.names.path_of(name).or_else(|| self.durable_names.path_of(name));
+        path.unwrap_or_else(|| name.text.clone())
     }
 
     /// Draws a time at which a pending sync is about to complete, or at which all have completed (ns). A storage job
@@ -34,14 +40,24 @@ impl Volume {
         copy.durable_names.clone_from(&self.durable_names);
         copy.unsynced_names.clone_from(&self.unsynced_names);
         copy.barriers.clone_from(&self.barriers);
-        let durable = self.durable_names.files.iter().map(|(path, id)| (path.as_str(), *id));
+        (copy.flavor, copy.profile, copy.last_synced) =
+            (self.flavor, self.profile, self.last_synced);
+        let durable = self.durable_names.all();
         let pending = self.unsynced_names.iter().filter_map(|op| op.change.named_file());
-        for (_, id) in durable.chain(pending).filter(|(path, _)| wanted(path)) {
+        for (_, id) in durable
+            .chain(pending)
+            .filter(|(name, id)| !id.is_directory() && wanted(&self.known_path(name)))
+        {
             copy.files.extend(self.files.get(&id).map(|file| (id, file.without_cache())));
         }
         copy.lose_unsynced(at_ns, FaultId(0), policy, self.last_ordinal, true);
-        let named = copy.names.files.into_iter().filter(|(path, _)| wanted(path));
-        named.filter_map(|(path, id)| Some((path, copy.files.remove(&id)?.durable))).collect()
+        let named =
+            copy.names.paths().into_iter().filter(|(path, id)| !id.is_directory() && wanted(path));
+        let mut take = |id| match copy.names.link_count(id) {
+            1 => Some(copy.files.remove(&id)?.durable),
+            _ => Some(copy.files.get(&id)?.durable.clone()),
+        };
+        named.filter_map(|(path, id)| Some((path, take(id)?.into_vec()))).collect()
     }
 }
 

@@ -50,7 +50,10 @@ impl Volume {
         if self.faults.is_empty() {
             return Ok(());
         }
-        let blocks = contents.cached.chunks(BLOCK).take((end as usize).div_ceil(BLOCK));
+        // The holes of a sparse file count as growth instead.
+        let bytes =
+            if contents.cached.sparse().is_none() { contents.cached.as_slice() } else { &[] };
+        let blocks = bytes.chunks(BLOCK).take((end as usize).div_ceil(BLOCK));
         if blocks.skip(offset as usize / BLOCK).any(|block| block.iter().all(|byte| *byte == 0)) {
             self.allocate(now_ns, Allocation::Hole)?;
         }

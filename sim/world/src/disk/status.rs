@@ -1,7 +1,8 @@
 //! Point-in-time disk status: data that a power loss could lose, and sectors that faults have corrupted.
 
 use super::Volume;
-use super::contents::{Change, FileContents};
+use super::contents::FileContents;
+use super::data::Change;
 
 /// A summary of a disk's unsynced and corrupted data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -22,7 +23,7 @@ impl Volume {
             let issued = contents.unsynced.iter().filter(|change| change.issued_ns <= now_ns);
             let bytes = issued.map(|unsynced| match &unsynced.change {
                 Change::Write { bytes, .. } => bytes.len() as u64,
-                Change::SetLen(_) => 0,
+                _ => 0,
             });
             bytes.sum::<u64>()
         };

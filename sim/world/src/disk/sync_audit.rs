@@ -1,7 +1,6 @@
 //! Observes a process's I/O to detect, without a power loss, that it skips a sync or does not read its WAL back.
 
 use super::file::{FileClass, FileId};
-use super::tree::NameChange;
 use super::volume::Volume;
 
 impl Volume {
@@ -37,14 +36,8 @@ impl Volume {
         if self.has_ever_lied() {
             return 0;
         }
-        let changes = self.unsynced_names.iter().map(|op| &op.change);
-        let is_removal = |change: &&NameChange| match change {
-            NameChange::Remove { path } | NameChange::Rename { from: path, .. } => {
-                path.ends_with(suffix)
-            }
-            NameChange::Create { .. } | NameChange::Directory { .. } => false,
-        };
-        changes.filter(is_removal).count()
+        let sources = self.unsynced_names.iter().filter_map(|op| op.change.source());
+        sources.filter(|name| self.known_path(name).ends_with(suffix)).count()
     }
 
     /// Returns whether a fault ever ignored a sync. If so, unsynced data is not the process's bug.

@@ -7,16 +7,21 @@ use std::task::Waker;
 
 use super::contents::FileContents;
 use super::crash_point::Counter;
+use super::data::Data;
 use super::fault::{DiskEffect, Injected};
 use super::file::FileClass;
 use super::file::FileId;
+use super::inode::{Access, Times};
+use super::journal::Profile;
+use super::loss_report::LossReport;
 use super::operation::{Caller, DiskConfig, IoMode, Operation, Wait};
 use super::power::PowerLossEffect;
+use super::sparse::Sparse;
 use super::speed::{Due, Speedup};
-use super::tree::{NameChange, Tree, parent};
+use super::tree::{NameChange, Tree};
 use crate::member::Member;
-use crate::stream::{FaultId, Streams, TimeKeyedRng};
-use crate::trace::{Event, Kind, Topic, Trace};
+use crate::stream::{FaultId, Latency, Streams, TimeKeyedRng};
+use crate::trace::{Keep, Trace};
 
 /// An operation that takes this long without a fault is recorded as a stall (ns). This is half the time that a write
 /// may wait after an election, and over five times the default disk latencies.
@@ -34,13 +39,26 @@ pub(super) struct Barrier {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Target {
     File(FileId),
-    Directory(String),
+    Directory(FileId),
+    Everything,
+}
+
+/// Who uses a disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Flavor {
+    /// Mettle's server, whose saved plans depend on every event and draw.
+    Server,
+    /// The simulated kernel.
+    Linux,
+    /// The simulated kernel, for temporary files. Only the cache exists.
+    Memory,
 }
 
 /// A directory change that has not been synced yet.
 #[derive(Clone, Debug)]
 pub(super) struct UnsyncedName {
     pub(super) ordinal: u64,
+    pub(super) issued_ns: u64,
     pub(super) change: NameChange,
 }
 
@@ -51,6 +69,11 @@ pub struct Volume {
     pub(super) streams: Streams,
     pub(super) trace: Trace,
     config: DiskConfig,
+    pub(super) flavor: Flavor,
+    pub(super) profile: Profile,
+    /// The time for timestamps, in nanoseconds since the Unix epoch.
+    pub(super) wall_ns: i128,
+    pub(super) last_loss: LossReport,
     pub(super) incarnation: u64,
     pub(super) running: bool,
     pub(super) locked: bool,
@@ -61,6 +84,9 @@ pub struct Volume {
     /// Open handle count per file. An unlinked file exists until its last handle is closed.
     pub(super) opened: BTreeMap<FileId, u32>,
     pub(super) next_file: u32,
+    next_directory: u32,
+    /// Ordinal of the latest sync that has completed.
+    pub(super) last_synced: u64,
     pub(super) last_ordinal: u64,
     /// Ordinal of the last operation that an ignored WAL sync reported as durable.
     pub(super) lied_up_to: u64,
@@ -99,11 +125,15 @@ pub struct Volume {
 impl Volume {
     /// Creates an empty disk.
     pub fn new(member: Member, streams: Streams, config: DiskConfig, trace: Trace) -> Volume {
-        Volume {
+        let mut volume = Volume {
             member,
             streams,
             trace,
             config,
+            flavor: Flavor::Server,
+            profile: Profile::Posix,
+            wall_ns: Times::default().created,
+            last_loss: LossReport::default(),
             incarnation: 0,
             running: false,
             locked: false,
@@ -113,6 +143,8 @@ impl Volume {
             files: BTreeMap::new(),
             opened: BTreeMap::new(),
             next_file: 1,
+            next_directory: FileId::ROOT.0 + 1,
+            last_synced: 0,
             last_ordinal: 0,
             lied_up_to: 0,
             lies: BTreeMap::new(),
@@ -134,7 +166,56 @@ impl Volume {
             full: Vec::new(),
             reads_back: 0,
             opened_ahead: BTreeMap::new(),
-        }
+        };
+        volume.add_root(0o755);
+        volume
+    }
+
+    /// Makes a new disk one for the simulated kernel: its files are sparse, and its trace names paths.
+    #[must_use]
+    pub fn for_linux(mut self) -> Volume {
+        self.flavor = Flavor::Linux;
+        self.add_root(0o755);
+        self
+    }
+
+    /// Creates a file system for temporary files. Its operations take no time, are not traced and are never durable.
+    pub fn in_memory(streams: Streams) -> Volume {
+        let [read, write, sync, cached] = [Latency::fixed(0); 4];
+        let config = DiskConfig { read, write, sync, cached, mib_ns: 0, record_ns: 0 };
+        let mut volume = Volume::new(Member::first(), streams, config, Trace::new(Keep::Nothing));
+        volume.flavor = Flavor::Memory;
+        volume.add_root(0o1777);
+        volume
+    }
+
+    pub(super) fn add_root(&mut self, mode: u32) {
+        self.add_file(FileId::ROOT, FileClass::State, Access { mode, user: 0, group: 0 })
+            .label
+            .push('.');
+    }
+
+    pub(super) fn next_id(&mut self, is_directory: bool) -> FileId {
+        let next = if is_directory { &mut self.next_directory } else { &mut self.next_file };
+        *next += 1;
+        FileId(*next - 1)
+    }
+
+    /// Adds an empty file that has no name yet.
+    pub(super) fn add_file(
+        &mut self,
+        file: FileId,
+        class: FileClass,
+        access: Access,
+    ) -> &mut FileContents {
+        let data = if self.flavor == Flavor::Server {
+            Data::default()
+        } else {
+            Data::Sparse(Box::new(Sparse::new(access)))
+        };
+        let mut contents = FileContents::new(class, data);
+        contents.inode.times = Times::all(self.wall_ns);
+        self.files.entry(file).insert_entry(contents).into_mut()
     }
 
     /// Attaches a new process to the disk and returns its incarnation.
@@ -232,54 +313,45 @@ impl Volume {
         while let Some(over) = self.barriers.iter().position(|barrier| barrier.at_ns <= now_ns) {
             let barrier = self.barriers.remove(over);
             self.changes += 1;
-            match &barrier.target {
-                Target::File(file) => {
-                    if let Some(contents) = self.files.get_mut(file) {
-                        contents.sync(barrier.up_to);
-                    }
+            let up_to = barrier.up_to;
+            self.last_synced = self.last_synced.max(up_to);
+            if let Target::File(file) | Target::Directory(file) = barrier.target
+                && let Some(contents) = self.files.get_mut(&file)
+            {
+                contents.sync(up_to);
+            }
+            match barrier.target {
+                Target::File(_) => {}
+                Target::Directory(directory) => self.sync_names(directory, up_to),
+                Target::Everything => {
+                    self.commit_names(|ordinal| ordinal < up_to);
+                    self.files.values_mut().for_each(|contents| contents.sync(up_to));
                 }
-                Target::Directory(directory) => self.sync_names(directory, barrier.up_to),
             }
         }
     }
 
-    /// Makes the changes to `directory` durable, along with earlier changes to the source directory of any rename
-    /// among them and to any directory that they remove, because the file system journal preserves their order.
-    fn sync_names(&mut self, directory: &str, up_to: u64) {
-        let mut directories = BTreeSet::from([directory.to_owned()]);
-        let mut covered = BTreeSet::new();
-        for op in self.unsynced_names.iter().rev().filter(|op| op.ordinal < up_to) {
-            if directories.contains(op.change.directory()) {
-                covered.insert(op.ordinal);
-                directories.extend(match &op.change {
-                    NameChange::Rename { from, .. } => Some(parent(from).to_owned()),
-                    NameChange::Remove { path } => Some(path.clone()),
-                    NameChange::Create { .. } | NameChange::Directory { .. } => None,
-                });
-            }
-        }
-        let (durable, unsynced): (Vec<_>, Vec<_>) = std::mem::take(&mut self.unsynced_names)
-            .into_iter()
-            .partition(|op| covered.contains(&op.ordinal));
-        self.unsynced_names = unsynced;
-        for op in &durable {
-            self.durable_names.apply(&op.change);
-        }
-        self.drop_unnamed();
-    }
-
-    /// Frees files that are not open and not referenced by the current tree, the durable tree or an unsynced change.
-    pub(super) fn drop_unnamed(&mut self) {
-        let Volume { files, opened, names, durable_names, unsynced_names, .. } = self;
-        let pending = unsynced_names.iter().filter_map(|op| Some(op.change.named_file()?.1));
-        let trees = names.files.values().chain(durable_names.files.values());
-        let kept: BTreeSet<FileId> = trees.chain(opened.keys()).copied().chain(pending).collect();
-        files.retain(|id, _| kept.contains(id));
-    }
-
-    /// Returns the total size of all files, in bytes.
+    /// Returns the space that all files take, in bytes.
     pub fn used_bytes(&self) -> u64 {
-        self.names.files.values().filter_map(|id| self.files.get(id)).map(FileContents::len).sum()
+        let counts = |id| {
+            if self.flavor == Flavor::Server { self.names.contains(id) } else { self.is_in_use(id) }
+        };
+        self.files
+            .range(..FileId::ROOT)
+            .filter(|(id, _)| counts(**id))
+            .map(|(_, it)| it.cached.used_bytes())
+            .sum()
+    }
+
+    /// Checks the caller, and applies the faults to an operation on `file`.
+    pub(super) fn permit(
+        &mut self,
+        caller: Caller,
+        file: FileId,
+        operation: Operation,
+    ) -> Result<()> {
+        self.check(caller.incarnation)?;
+        self.check_faults(self.files.get(&file).ok_or_else(eio)?.class, operation)
     }
 
     pub(super) fn check(&self, incarnation: u64) -> Result<()> {
@@ -334,37 +406,6 @@ impl Volume {
     /// Returns the intervals in which tail latency, not a fault, stalled the disk (ns).
     pub fn stalls(&self) -> &[Range<u64>] {
         &self.stalls
-    }
-
-    pub(super) fn note(&self, now_ns: u64, verb: &'static str, numbers: [u64; 3], bytes: &[u8]) {
-        self.trace.record_bytes(
-            now_ns,
-            Some(self.member),
-            Kind::Disk,
-            Event { verb, numbers },
-            bytes,
-        );
-        if self.trace.is_listed() {
-            self.tell(now_ns, verb, numbers);
-        }
-    }
-
-    /// Prints a file operation to the event listing, with the file's path instead of its id.
-    fn tell(&self, now_ns: u64, verb: &str, [file, first, second]: [u64; 3]) {
-        let mut names = self.names.files.iter();
-        let name = names.find(|(_, id)| u64::from(id.0) == file).map_or("?", |(path, _)| path);
-        let detail = match verb {
-            "sync" => format!("takes {:.1?}", std::time::Duration::from_nanos(first)),
-            "set_len" => format!("{first} B"),
-            _ => format!("{second} B at {first}"),
-        };
-        let words = format_args!("{verb} {name} {detail}");
-        self.trace.tell(now_ns, Some(self.member), Topic::Disk, words);
-    }
-
-    pub(super) fn note_name(&self, now_ns: u64, verb: &str, path: &str) {
-        let line = format_args!("{verb} {path}");
-        self.trace.record(now_ns, Some(self.member), Kind::Disk, line);
     }
 }
 
