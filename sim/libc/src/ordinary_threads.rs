@@ -6,6 +6,7 @@
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt as _;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use crate::outcome::Escape;
@@ -36,8 +37,11 @@ fn statuses() -> io::Result<Vec<File>> {
     for entry in fs::read_dir("/proc/self/task")? {
         let entry = entry?;
         if entry.file_name() != *own {
+            // The capacity is fixed, so that the number of digits in an id does not move later allocations.
+            let mut path = PathBuf::with_capacity(64);
+            path.extend(["/proc/self/task".as_ref(), &*entry.file_name(), "stat".as_ref()]);
             // The thread may have ended meanwhile.
-            files.extend(File::open(entry.path().join("stat")));
+            files.extend(File::open(path));
         }
     }
     Ok(files)
