@@ -5,7 +5,7 @@ use std::task::Waker;
 use std::time::Duration;
 
 use mettle_world::clock::Clocks;
-use mettle_world::disk::{DiskHandle, PowerLoss, PowerLossEffect};
+use mettle_world::disk::{DiskHandle, PowerLoss, PowerLossEffect, Profile};
 use mettle_world::host::Host;
 use mettle_world::member::Member;
 use mettle_world::net::NetHandle;
@@ -177,14 +177,26 @@ impl World {
         in_kernel(|sys| sys.stacks(host))
     }
 
+    /// Selects the file system of all disks. It affects only power losses, so runs are equal up to the first one.
+    pub fn set_file_system(&self, profile: Profile) {
+        kernel::lock().profile = profile;
+    }
+
     /// Cuts the power of `member`. It stops responding, and `policy` decides which unsynced data survives.
+    /// [`DiskHandle::last_loss`] then describes the rest.
     pub fn power_loss(&self, id: FaultId, member: Member, policy: PowerLoss) -> PowerLossEffect {
         check_before_end(Host::Member(member));
         self.net.power_off(Host::Member(member));
-        let effect = self
-            .disk
-            .with(member, |volume, now_ns| volume.independent_power_loss(now_ns, id, policy));
-        raw::forwarding(|| kernel::lock().end_process(Host::Member(member)));
+        let profile = kernel::lock().profile;
+        let effect = self.disk.with(member, |volume, now_ns| {
+            volume.set_profile(profile);
+            volume.independent_power_loss(now_ns, id, policy)
+        });
+        raw::forwarding(|| {
+            let mut kernel = kernel::lock();
+            kernel.end_process(Host::Member(member));
+            kernel.clear_temporary_files(Host::Member(member));
+        });
         effect
     }
 

@@ -4,7 +4,7 @@ use std::task::Waker;
 
 use super::process::ProcessId;
 use super::scheduler::Wakeup;
-use super::{Kernel, Outcome, Sys, directory, errno, escape, file, pipe, poll, tcp, udp};
+use super::{Kernel, Outcome, Sys, errno, escape, fs, pipe, poll, tcp, udp};
 use crate::raw::Arg;
 
 /// The first simulated descriptor. Lower ones are real, except for the standard streams.
@@ -40,8 +40,7 @@ pub(super) struct Object {
 }
 
 pub(super) enum Kind {
-    File(file::File),
-    Directory(directory::Directory),
+    File(fs::File),
     /// `/dev/null`.
     Null,
     /// `/dev/urandom`.
@@ -112,14 +111,14 @@ impl Kernel {
             self.unwatch(epoll, fd);
         }
         match kind {
-            Kind::File(file) => self.close_file(process, &file),
+            Kind::File(file) => self.close_file(process, id, &file),
             Kind::Tcp(socket) => self.close_tcp(process, &socket),
             Kind::Pipe(end) => self.close_pipe(&end),
             Kind::Epoll(_) => self
                 .objects
                 .values_mut()
                 .for_each(|it| it.watchers.retain(|(epoll, _)| *epoll != id)),
-            Kind::Directory(_) | Kind::Null | Kind::Random | Kind::Counter(_) | Kind::Udp(_) => {}
+            Kind::Null | Kind::Random | Kind::Counter(_) | Kind::Udp(_) => {}
         }
     }
 }
@@ -135,7 +134,7 @@ impl Sys {
         self.describe(id, owner)
     }
 
-    fn check_descriptor_limit(&self) -> Outcome<()> {
+    pub(super) fn check_descriptor_limit(&self) -> Outcome<()> {
         let process = self.process_id();
         let is_own = |(fd, it): &(&i32, &Descriptor)| {
             **fd < FIRST || it.owner.unwrap_or(self.objects[&it.object].process) == process
@@ -186,6 +185,7 @@ impl Sys {
 
     pub(super) fn close(&mut self, fd: i32) -> Outcome {
         let object = self.object(fd)?;
+        self.release_process_locks(fd);
         let aliases = &mut self.process_mut().aliases;
         // A shared descriptor stays open for the other processes.
         let own =
@@ -214,18 +214,16 @@ impl Sys {
             libc::F_GETFD => return Ok(libc::FD_CLOEXEC as usize),
             libc::F_GETFL => return Ok(*flags as usize),
             libc::F_SETFL => {
-                let settable = libc::O_NONBLOCK | libc::O_APPEND;
+                let settable = libc::O_NONBLOCK | libc::O_APPEND | libc::O_DIRECT | libc::O_NOATIME;
                 *flags = *flags & !settable | argument.int() & settable;
             }
-            // A disk has only one process, so no other can hold a record lock.
-            libc::F_SETFD
+            libc::F_SETFD => {}
+            libc::F_GETLK
             | libc::F_SETLK
             | libc::F_SETLKW
+            | libc::F_OFD_GETLK
             | libc::F_OFD_SETLK
-            | libc::F_OFD_SETLKW => {}
-            libc::F_GETLK | libc::F_OFD_GETLK => {
-                argument.write(libc::flock { l_type: libc::F_UNLCK as _, ..argument.read()? })?;
-            }
+            | libc::F_OFD_SETLKW => return self.record_lock(fd, command, argument),
             _ => return errno(libc::EINVAL),
         }
         Ok(0)
@@ -233,11 +231,14 @@ impl Sys {
 
     pub(super) fn ioctl(&mut self, fd: i32, request: Arg, argument: Arg) -> Outcome {
         let id = self.object(fd)?;
-        let flags = &mut self.get(id)?.flags;
+        let Object { flags, kind, .. } = self.get(id)?;
         match request.int() as libc::Ioctl {
             libc::FIONBIO if argument.read::<i32>()? == 0 => *flags &= !libc::O_NONBLOCK,
             libc::FIONBIO => *flags |= libc::O_NONBLOCK,
             libc::FIOCLEX => {}
+            request if matches!(kind, Kind::File(_)) => {
+                return self.file_ioctl(fd, request, argument);
+            }
             _ => return errno(libc::ENOTTY),
         }
         Ok(0)

@@ -7,9 +7,7 @@
 use std::backtrace::Backtrace;
 use std::ffi::c_long;
 
-use libc::{AT_FDCWD, AT_REMOVEDIR};
-
-use super::io::Buffers;
+use super::io::{Buffers, Direction};
 use super::{Failure, Outcome, Sys, end, errno, now_ns, unsupported};
 use crate::outcome::Escape;
 use crate::raw::{Arg, Call};
@@ -60,7 +58,8 @@ impl Sys {
         } else {
             let outcome = self
                 .threads_and_polls(call)
-                .or_else(|| self.files(call))
+                .or_else(|| self.transfers(call))
+                .or_else(|| self.file_call(call))
                 .or_else(|| self.sockets(call));
             outcome
                 .or_else(|| self.legacy(call))
@@ -95,7 +94,7 @@ impl Sys {
             _ => {
                 return self
                     .machine(call)
-                    .or_else(|| self.metadata(call))
+                    .or_else(|| self.cached_file_call(call))
                     .or_else(|| self.signals(call))
                     .or_else(|| self.attributes(call));
             }
@@ -133,30 +132,8 @@ impl Sys {
         })
     }
 
-    fn metadata(&mut self, Call { number, args: [a, b, c, d, e, _] }: Call) -> Option<Outcome> {
-        Some(match number {
-            libc::SYS_fstat => self.fstat(a.int(), b),
-            libc::SYS_newfstatat => self.fstatat(a.int(), b, c, d.int()),
-            libc::SYS_statx => self.statx(a.int(), b, c.int(), e),
-            libc::SYS_statfs => self.statfs(a, b),
-            libc::SYS_fstatfs => self.fstatfs(a.int(), b),
-            libc::SYS_faccessat | libc::SYS_faccessat2 | libc::SYS_fchmodat => {
-                self.access(a.int(), b)
-            }
-            libc::SYS_readlinkat => self.access(a.int(), b).and(errno(libc::EINVAL)),
-            libc::SYS_getcwd => super::path::getcwd(a, b.size()),
-            libc::SYS_lseek => self.lseek(a.int(), b.size() as i64, c.int()),
-            libc::SYS_flock => self.flock(a.int(), b.int()),
-            libc::SYS_fchmod | libc::SYS_fchown | libc::SYS_readahead => {
-                self.object(a.int()).map(|_| 0)
-            }
-            libc::SYS_fadvise64 => self.fadvise(a.int(), d.int()),
-            _ => return None,
-        })
-    }
-
-    fn files(&mut self, call: Call) -> Option<Outcome> {
-        let [a, b, c, d, e, _] = call.args;
+    fn transfers(&mut self, call: Call) -> Option<Outcome> {
+        let [a, b, c, d, ..] = call.args;
         let (fd, offset) = (a.int(), Some(d.size() as u64));
         Some(match call.number {
             libc::SYS_read => self.read(fd, &Buffers::one(b, c), None),
@@ -175,26 +152,10 @@ impl Sys {
             libc::SYS_pwritev => {
                 Buffers::many(b, c).and_then(|buffers| self.write(fd, &buffers, offset))
             }
-            libc::SYS_openat => self.open(fd, b, c.int()),
-            libc::SYS_fsync | libc::SYS_fdatasync => self.fsync(fd),
-            libc::SYS_ftruncate => self.ftruncate(fd, b.size() as u64),
-            libc::SYS_fallocate => {
-                self.fallocate(fd, b.int(), (c.size() as u64).saturating_add(d.size() as u64))
-            }
-            libc::SYS_mmap => self.mmap(call),
-            libc::SYS_mkdirat => self.mkdir(fd, b),
-            libc::SYS_unlinkat => self.unlink(fd, b, c.int() & AT_REMOVEDIR != 0),
-            libc::SYS_renameat => self.rename((fd, b), (c.int(), d), 0),
-            libc::SYS_renameat2 => self.rename((fd, b), (c.int(), d), e.int()),
-            libc::SYS_getdents64 => self.getdents(fd, b, c.size()),
-            // This only starts writeback, and promises nothing.
-            libc::SYS_sync_file_range => self.object(fd).map(|_| 0),
+            libc::SYS_preadv2 => self.transfer_with_flags(Direction::In, call.args),
+            libc::SYS_pwritev2 => self.transfer_with_flags(Direction::Out, call.args),
             // Callers fall back to `read` and `write`.
-            libc::SYS_copy_file_range
-            | libc::SYS_sendfile
-            | libc::SYS_splice
-            | libc::SYS_preadv2
-            | libc::SYS_pwritev2 => errno(libc::ENOSYS),
+            libc::SYS_splice => errno(libc::ENOSYS),
             _ => return None,
         })
     }
@@ -223,23 +184,15 @@ impl Sys {
 
     /// Serves the older calls that only x86-64 has.
     #[cfg(target_arch = "x86_64")]
-    fn legacy(&mut self, Call { number, args: [a, b, c, d, ..] }: Call) -> Option<Outcome> {
-        Some(match number {
-            libc::SYS_open => self.open(AT_FDCWD, a, b.int()),
-            libc::SYS_stat | libc::SYS_lstat => self.fstatat(AT_FDCWD, a, b, 0),
-            libc::SYS_access | libc::SYS_chmod => self.access(AT_FDCWD, a),
-            libc::SYS_readlink => self.access(AT_FDCWD, a).and(errno(libc::EINVAL)),
-            libc::SYS_mkdir => self.mkdir(AT_FDCWD, a),
-            libc::SYS_rmdir => self.unlink(AT_FDCWD, a, true),
-            libc::SYS_unlink => self.unlink(AT_FDCWD, a, false),
-            libc::SYS_rename => self.rename((AT_FDCWD, a), (AT_FDCWD, b), 0),
+    fn legacy(&mut self, call: Call) -> Option<Outcome> {
+        let [a, b, c, d, ..] = call.args;
+        Some(match call.number {
             libc::SYS_pause => self.pause(),
             libc::SYS_pipe => self.pipe(a, 0),
             libc::SYS_poll => self.poll(a, b.size(), self.after_ms(c.int())),
             libc::SYS_epoll_create => self.epoll_create(),
             libc::SYS_epoll_wait => self.epoll_wait(a.int(), b, c.int(), self.after_ms(d.int())),
-
-            _ => return None,
+            _ => return self.legacy_file_call(call),
         })
     }
 

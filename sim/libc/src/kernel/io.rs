@@ -14,12 +14,21 @@ const LOG_BYTES_MAX: usize = 8 << 20;
 /// Maximum number of buffers in one call, as on Linux.
 const BUFFERS_MAX: usize = 1024;
 
-/// The caller's buffers, each as its address and length.
-pub(super) struct Buffers(Vec<[Arg; 2]>);
+/// The memory that a call reads or fills.
+pub(super) struct Buffers {
+    /// The caller's buffers, each as its address and length.
+    parts: Vec<[Arg; 2]>,
+    /// Bytes that the kernel itself writes.
+    owned: Option<Bytes>,
+}
 
 impl Buffers {
     pub(super) fn one(address: Arg, len: Arg) -> Buffers {
-        Buffers(vec![[address, len]])
+        Buffers { parts: vec![[address, len]], owned: None }
+    }
+
+    pub(super) fn owned(bytes: Bytes) -> Buffers {
+        Buffers { parts: Vec::new(), owned: Some(bytes) }
     }
 
     /// Reads an array of `iovec`.
@@ -28,16 +37,25 @@ impl Buffers {
             return errno(libc::EINVAL);
         }
         let buffers = (0..count.size()).map(|index| array.at::<[Arg; 2]>(index).read());
-        Ok(Buffers(buffers.collect::<Result<_, _>>()?))
+        Ok(Buffers { parts: buffers.collect::<Result<_, _>>()?, owned: None })
     }
 
     pub(super) fn len(&self) -> usize {
-        self.0.iter().map(|[_, len]| len.size()).sum()
+        let owned = self.owned.as_ref().map_or(0, Bytes::len);
+        self.parts.iter().fold(owned, |sum, [_, len]| sum.saturating_add(len.size()))
+    }
+
+    pub(super) fn is_aligned(&self, unit: usize) -> bool {
+        let used = self.parts.iter().filter(|[_, len]| len.size() > 0);
+        self.len().is_multiple_of(unit) && used.flatten().all(|it| it.size().is_multiple_of(unit))
     }
 
     pub(super) fn gather(&self) -> Outcome<Bytes> {
+        if let Some(bytes) = &self.owned {
+            return Ok(bytes.clone());
+        }
         let mut bytes = Vec::with_capacity(self.len());
-        for [address, len] in &self.0 {
+        for [address, len] in &self.parts {
             address.read_into(len.size(), &mut bytes)?;
         }
         Ok(bytes.into())
@@ -46,7 +64,7 @@ impl Buffers {
     /// Copies as much of `bytes` as fits, and returns how much that is.
     pub(super) fn scatter(&self, bytes: &[u8]) -> Outcome {
         let mut rest = bytes;
-        for [address, len] in &self.0 {
+        for [address, len] in &self.parts {
             let part;
             (part, rest) = rest.split_at(len.size().min(rest.len()));
             address.write_bytes(part)?;
@@ -66,8 +84,7 @@ impl Sys {
     pub(super) fn read(&mut self, fd: i32, buffers: &Buffers, offset: Option<u64>) -> Outcome {
         let id = self.object(fd)?;
         match (&self.get(id)?.kind, offset) {
-            (Kind::File(_), _) => self.read_file(id, buffers, offset),
-            (Kind::Directory(_), _) => errno(libc::EISDIR),
+            (Kind::File(_), _) => self.read_file(fd, buffers, offset),
             (Kind::Null, _) => Ok(0),
             (Kind::Random, _) => buffers.scatter(&self.random(buffers.len())),
             (_, Some(_)) => errno(libc::ESPIPE),
@@ -85,12 +102,33 @@ impl Sys {
             id => id?,
         };
         match (&self.get(id)?.kind, offset) {
-            (Kind::File(_), _) => self.write_file(id, buffers.gather()?, offset),
-            (Kind::Directory(_), _) => errno(libc::EBADF),
+            (Kind::File(_), _) => self.write_file(fd, buffers, offset, 0),
             (Kind::Null | Kind::Random, _) => Ok(buffers.len()),
             (_, Some(_)) => errno(libc::ESPIPE),
             (Kind::Counter(_), None) => self.write_counter(id, &buffers.gather()?),
             (_, None) => self.send(fd, buffers, 0, Arg::NULL),
+        }
+    }
+
+    /// Serves `preadv2` and `pwritev2`.
+    pub(super) fn transfer_with_flags(
+        &mut self,
+        direction: Direction,
+        [fd, array, count, offset, _, flags]: [Arg; 6],
+    ) -> Outcome {
+        let (fd, buffers, flags) = (fd.int(), Buffers::many(array, count)?, flags.int());
+        let offset = (offset.long() != -1).then_some(offset.long() as u64);
+        // Callers expect this for RWF_NOWAIT and for newer flags.
+        if flags & !(libc::RWF_HIPRI | libc::RWF_DSYNC | libc::RWF_SYNC | libc::RWF_APPEND) != 0 {
+            return errno(libc::EOPNOTSUPP);
+        }
+        let as_if = |given, flag| if flags & given == 0 { 0 } else { flag };
+        let flags = as_if(libc::RWF_DSYNC | libc::RWF_SYNC, libc::O_DSYNC)
+            | as_if(libc::RWF_APPEND, libc::O_APPEND);
+        match (direction, self.kind(fd)?) {
+            (Direction::In, _) => self.read(fd, &buffers, offset),
+            (Direction::Out, Kind::File(_)) => self.write_file(fd, &buffers, offset, flags),
+            (Direction::Out, _) => self.write(fd, &buffers, offset),
         }
     }
 

@@ -38,7 +38,7 @@ impl Sys {
                 written(a.write(info))
             }
             libc::SYS_uname => written(a.write(self.uname())),
-            // The only user is root, there is no swap, and no mapping has changes to write back.
+            // The only user is root, and there is no swap.
             libc::SYS_getuid
             | libc::SYS_geteuid
             | libc::SYS_getgid
@@ -46,8 +46,7 @@ impl Sys {
             | libc::SYS_mlock
             | libc::SYS_munlock
             | libc::SYS_mlockall
-            | libc::SYS_munlockall
-            | libc::SYS_msync => Ok(0),
+            | libc::SYS_munlockall => Ok(0),
             _ => return None,
         })
     }

@@ -10,21 +10,18 @@
 //! | `attributes` | limits, names, priorities and affinities |
 //! | `machine`, `time` | what a process can learn about its machine: ids, entropy and clocks |
 //! | `descriptor`, `io`, `poll` | descriptors, the calls that work on all of them, and readiness |
-//! | `path`, `directory`, `file`, `mapping` | the file system |
+//! | `fs` | the file system |
 //! | `socket`, `tcp`, `udp`, `pipe` | communication |
 
 mod attributes;
 mod descriptor;
-mod directory;
 mod dispatch;
-mod file;
+mod fs;
 mod futex;
 mod inspect;
 mod io;
 mod machine;
-mod mapping;
 mod panic;
-mod path;
 mod pipe;
 mod poll;
 mod process;
@@ -44,7 +41,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError, mpsc};
 
 use mettle_world::clock::{Clocks, Now};
-use mettle_world::disk::DiskHandle;
+use mettle_world::disk::{DiskHandle, Profile};
 use mettle_world::host::Host;
 use mettle_world::net::NetHandle;
 use mettle_world::stream::{Streams, TimeKeyedRng};
@@ -55,9 +52,9 @@ use crate::outcome::{Escape, Event, Exit, LogLine, Totals};
 use crate::raw::{self, Handlers};
 use crate::stack::ThreadStack;
 use descriptor::{Descriptor, Object, ObjectId};
+pub use fs::DATA_DIR;
 pub use machine::CPUS;
 pub(crate) use panic::on_panic;
-pub use path::DATA_DIR;
 pub(crate) use process::exit_statuses;
 use process::{Process, ProcessId, Thread, ThreadId};
 pub(crate) use scheduler::wake_harness;
@@ -104,7 +101,8 @@ pub(crate) struct Kernel {
     shared: shared_statics::SharedStatics,
     /// The stacks so far, while the harness collects them.
     stacks: Option<Vec<ThreadStack>>,
-    readable: Vec<String>,
+    mounts: fs::Mounts,
+    pub(crate) profile: Profile,
     schedule: TimeKeyedRng,
     processes: Vec<Process>,
     /// The threads that have not ended.
@@ -120,7 +118,6 @@ pub(crate) struct Kernel {
     last_object: ObjectId,
     /// Objects whose readiness may change at a time (ns), in that order.
     alarms: std::collections::BTreeSet<(u64, ObjectId)>,
-    mirrors: mapping::Mirrors,
 }
 
 /// Returns the simulated time (ns).
@@ -137,7 +134,7 @@ pub(crate) fn create(config: Config) -> Option<mpsc::Receiver<Result<(), Escape>
     let mut kernel = Kernel {
         streams,
         net: NetHandle::new(streams, net, now.clone(), trace.clone()),
-        disk: DiskHandle::new(streams, disk, now.clone(), trace.clone()),
+        disk: DiskHandle::new(streams, disk, now.clone(), trace.clone()).for_linux(),
         clocks: Clocks::new(now, trace.clone()),
         trace,
         observer: None,
@@ -149,7 +146,8 @@ pub(crate) fn create(config: Config) -> Option<mpsc::Receiver<Result<(), Escape>
         uses_signals: false,
         shared: shared_statics::SharedStatics::default(),
         stacks: None,
-        readable: readable.iter().map(|path| path::normal(&path.to_string_lossy())).collect(),
+        mounts: fs::Mounts::new(&readable),
+        profile: Profile::default(),
         schedule: streams.dice("schedule", 0, 0),
         processes: Vec::new(),
         threads: BTreeMap::new(),
@@ -160,7 +158,6 @@ pub(crate) fn create(config: Config) -> Option<mpsc::Receiver<Result<(), Escape>
         last_descriptor: descriptor::FIRST - 1,
         last_object: 0,
         alarms: std::collections::BTreeSet::new(),
-        mirrors: mapping::Mirrors::new(),
     };
     kernel.add_harness();
     kernel.add_standard_streams();

@@ -36,7 +36,7 @@ impl Kernel {
     pub(super) fn refresh(&mut self, id: ObjectId) {
         let Some(object) = self.objects.get(&id) else { return };
         let ready = match &object.kind {
-            Kind::File(_) | Kind::Directory(_) | Kind::Null | Kind::Random => READABLE | WRITABLE,
+            Kind::File(_) | Kind::Null | Kind::Random => READABLE | WRITABLE,
             Kind::Epoll(epoll) => READABLE * u32::from(!epoll.pending.is_empty()),
             Kind::Counter(counter) => counter.ready(),
             Kind::Pipe(end) => self.pipe_ready(end),
@@ -125,7 +125,7 @@ impl Sys {
         event: Arg,
     ) -> Outcome {
         let (id, object) = (self.object(epoll_fd)?, self.object(fd)?);
-        if matches!(self.get(object)?.kind, Kind::File(_) | Kind::Directory(_)) {
+        if matches!(self.get(object)?.kind, Kind::File(_)) {
             return errno(libc::EPERM);
         }
         match (operation, self.epoll(id)?.interests.contains_key(&fd)) {

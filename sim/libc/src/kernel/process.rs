@@ -9,6 +9,7 @@ use mettle_world::stream::Stream;
 use mettle_world::trace::Kind;
 
 use super::attributes::{ProcessAttributes, ThreadAttributes};
+use super::fs::ProcessFiles;
 use super::panic::Panic;
 use super::scheduler::{Deadline, Wait};
 use super::signal::{ProcessSignals, ThreadSignals};
@@ -44,6 +45,7 @@ pub(super) struct Process {
     pub(super) started_ns: u64,
     pub(super) signals: ProcessSignals,
     pub(super) attributes: ProcessAttributes,
+    pub(super) files: ProcessFiles,
     /// Lower descriptors were opened before it started.
     pub(super) first_descriptor: i32,
     /// The descriptors that it uses in place of shared ones; -1 for one that it has closed.
@@ -101,6 +103,7 @@ impl Kernel {
             started_ns: now_ns(),
             signals: ProcessSignals::default(),
             attributes: ProcessAttributes::default(),
+            files: ProcessFiles::default(),
             first_descriptor: self.last_descriptor + 1,
             aliases: BTreeMap::new(),
             ended_cpu_ns: 0,
@@ -200,7 +203,7 @@ impl Kernel {
             thread.baton.kill();
         }
         self.close_all(process);
-        self.mirrors.retain(|(owner, _), _| *owner != process);
+        self.release_files(process);
     }
 }
 

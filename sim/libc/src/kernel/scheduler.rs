@@ -10,7 +10,7 @@ use std::task::{Wake, Waker};
 use mettle_world::trace::{Event, Kind};
 
 use super::descriptor::ObjectId;
-use super::process::ThreadId;
+use super::process::{ProcessId, ThreadId};
 use super::{HARNESS, Kernel, NOW_NS, Sys, lock, now_ns};
 use crate::raw;
 
@@ -34,6 +34,8 @@ pub(crate) enum Wait {
     AnyObject,
     /// The end of this thread.
     Join(ThreadId),
+    /// The end of any file lock of this process.
+    FileLock(ProcessId),
 }
 
 /// When a wait times out.

@@ -79,6 +79,10 @@ impl Arg {
         self.0 as i32
     }
 
+    pub(crate) fn long(self) -> i64 {
+        self.0 as i64
+    }
+
     pub(crate) fn size(self) -> usize {
         self.0
     }
@@ -121,10 +125,10 @@ impl Arg {
         Ok(())
     }
 
-    /// Reads a NUL-terminated string. One that is not UTF-8 is an invalid argument.
-    pub(crate) fn string(self) -> io::Result<String> {
+    /// Reads a NUL-terminated string.
+    pub(crate) fn string(self) -> io::Result<Vec<u8>> {
         // SAFETY: see the module's comment.
         let text = unsafe { CStr::from_ptr(self.pointer()?) };
-        text.to_str().map(str::to_owned).map_err(|_| io::Error::from_raw_os_error(libc::EINVAL))
+        Ok(text.to_bytes().to_vec())
     }
 }

@@ -19,9 +19,10 @@ fn files_and_directories_behave_as_on_linux() {
         File::options().append(true).open("/data/a/../a/b/one")?.write_all(b" world")?;
         fs::rename("a/b/one", "a/two")?;
         fs::copy("a/two", "a/three")?;
-        let names: Vec<_> = fs::read_dir("a")?
+        let mut names: Vec<_> = fs::read_dir("a")?
             .map(|entry| entry.map(|it| it.file_name()))
             .collect::<Result<_, _>>()?;
+        names.sort();
         assert_eq!(names, ["b", "three", "two"]);
         assert_eq!(fs::canonicalize("a/two")?, Path::new("/data/a/two"));
         let (mut file, mut text) =

@@ -142,6 +142,7 @@ fn a_node_that_exits_or_may_panic_is_restarted() {
         _ => Ok(()),
     })
     .allow_panics()
+    .allow_exits()
     .run();
 }
 

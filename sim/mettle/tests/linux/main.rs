@@ -3,9 +3,15 @@
 #![allow(unsafe_code, reason = "calls libc as a C program would")]
 
 mod crashes;
+mod disk_faults;
 mod driver;
+mod file_locks;
+mod file_sequences;
+mod files;
 mod machine;
 mod observation;
+mod power_loss;
+mod profiles;
 mod signals;
 mod stops;
 mod world;
