@@ -18,6 +18,8 @@ pub const FILE: &str = "program.json";
 pub const ARGUMENTS: &str = "METTLE_ARGUMENTS";
 /// Separates the arguments in that variable.
 const SEPARATOR: u8 = 0x1f;
+/// The environment variable that carries the directory in which the user typed a command.
+pub const CALLER_DIRECTORY: &str = "METTLE_CALLER_DIRECTORY";
 
 /// One test of a test program.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,6 +61,11 @@ pub fn arguments() -> Option<Vec<OsString>> {
     )
 }
 
+/// Resolves a path among the [`arguments`] against the directory in which the user typed it.
+pub fn resolve(path: &Path) -> PathBuf {
+    Path::new(&std::env::var_os(CALLER_DIRECTORY).unwrap_or_default()).join(path)
+}
+
 /// If an argument after the first is a directory with a `program.json`, lets that program carry out the command, and
 /// returns its exit code.
 pub fn delegate(arguments: &[OsString]) -> Option<Result<u8, String>> {
@@ -76,7 +83,8 @@ pub fn delegate(arguments: &[OsString]) -> Option<Result<u8, String>> {
         // The test has its own working directory.
         let mut arguments = arguments.to_vec();
         arguments[at] = std::fs::canonicalize(&arguments[at])?.into();
-        let status = program.command(&arguments).status()?;
+        let status =
+            program.command(&arguments).env(CALLER_DIRECTORY, std::env::current_dir()?).status()?;
         status
             .code()
             .map(|code| code as u8)

@@ -172,4 +172,6 @@ pub enum Topic {
     Stopped,
     /// The member was exempt from the timed availability checks.
     Exempt,
+    /// What a power loss took.
+    Disk,
 }

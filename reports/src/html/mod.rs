@@ -7,6 +7,8 @@ mod messages;
 #[cfg(test)]
 mod tests;
 
+use std::ops::Range;
+
 use mettle_checker::display::row::Row;
 use mettle_checker::history::History;
 use mettle_page::scene::Scene;
@@ -59,7 +61,34 @@ pub fn page_of_rows(
     timeline: &Timeline,
     commands: &Commands,
 ) -> String {
+    detailed_page_of_rows(plan, rows, verdict, timeline, commands, &Details::default())
+}
+
+/// The optional parts of [`detailed_page_of_rows`].
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Details {
+    /// Events that the rows do not show.
+    pub annotations: Vec<Annotation>,
+    /// The period on which the page opens (ns), instead of the violation.
+    pub focus_ns: Option<Range<u64>>,
+    /// The command that exports a crashed disk.
+    pub export: Option<String>,
+}
+
+/// Like [`page_of_rows`], with further details.
+pub fn detailed_page_of_rows(
+    plan: &Plan,
+    rows: Vec<Row>,
+    verdict: &Verdict,
+    timeline: &Timeline,
+    commands: &Commands,
+    details: &Details,
+) -> String {
     let mut page = data::collect(plan, &History::default(), verdict, timeline, commands);
+    page.run["annotations"] = serde_json::json!(details.annotations);
+    page.run["focus_ns"] = serde_json::json!(details.focus_ns);
+    page.run["commands"]["export"] = serde_json::json!(details.export);
     page.scene = Scene::new(rows, data::stage(plan, verdict, timeline));
     page.scene.members = u64::from(plan.members);
     if let Some(checker) = &verdict.checker {

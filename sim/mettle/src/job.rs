@@ -5,12 +5,13 @@ use std::path::PathBuf;
 
 use mettle_plans::shrink::FaultActivation;
 use mettle_reports::program::Program;
-use mettle_reports::verdict::Verdict;
+use mettle_reports::verdict::{Finding, Verdict};
 use mettle_scenarios::Plan;
 use mettle_world::stream::Fork;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::crash::Crash;
 use crate::rules::Rules;
 
 /// The argument that makes a test a child.
@@ -31,6 +32,9 @@ pub(crate) struct Job {
     pub(crate) fork: Option<Fork>,
     /// Whether the trace keeps even the thread switches, to compare two runs.
     pub(crate) keeps_all_events: bool,
+    /// The index of the crash whose disk is wanted. It is sent with a fixed width, so that it moves no allocation.
+    #[serde(skip)]
+    pub(crate) exported_crash: Option<usize>,
     #[serde(skip)]
     pub(crate) output: Output,
 }
@@ -44,22 +48,38 @@ pub(crate) struct Output {
     pub(crate) around_ns: Option<u64>,
     /// Whether the stacks of a hang or a panic are wanted even without a report.
     pub(crate) has_stacks: bool,
+    /// The directory to write the disk to, and the crash that the run must have repeated for that.
+    pub(crate) export: Option<(PathBuf, Crash)>,
+    /// A note for the verdict, from other runs.
+    pub(crate) note: Option<Finding>,
 }
 
 impl Job {
     /// Returns the child's input. Each part has its length in front.
     pub(crate) fn encode(&self) -> io::Result<Vec<u8>> {
         let (run, output) = (serde_json::to_vec(self)?, serde_json::to_vec(&self.output)?);
-        Ok([&run.len().to_le_bytes()[..], &run, &output.len().to_le_bytes(), &output].concat())
+        let crash = self.exported_crash.map_or(0, |index| index + 1).to_le_bytes();
+        Ok([&run.len().to_le_bytes()[..], &run, &crash, &output.len().to_le_bytes(), &output]
+            .concat())
     }
+
+    /// Reads all but the [`Output`].
+    pub(crate) fn read(input: &mut impl Read) -> Result<Job, String> {
+        let job = read_part(input)?;
+        let crash = read_number(input).map_err(|error| format!("cannot read the job: {error}"))?;
+        Ok(Job { exported_crash: crash.checked_sub(1), ..job })
+    }
+}
+
+fn read_number(input: &mut impl Read) -> io::Result<usize> {
+    let mut bytes = [0; size_of::<usize>()];
+    input.read_exact(&mut bytes).map(|()| usize::from_le_bytes(bytes))
 }
 
 /// Reads one part of a job. Its allocations do not depend on how the pipe splits the bytes.
 pub(crate) fn read_part<T: DeserializeOwned>(input: &mut impl Read) -> Result<T, String> {
     let mut read = || -> io::Result<T> {
-        let mut len = [0; size_of::<usize>()];
-        input.read_exact(&mut len)?;
-        let mut bytes = vec![0; usize::from_le_bytes(len)];
+        let mut bytes = vec![0; read_number(input)?];
         input.read_exact(&mut bytes)?;
         Ok(serde_json::from_slice(&bytes)?)
     };
@@ -71,6 +91,7 @@ pub(crate) fn read_part<T: DeserializeOwned>(input: &mut impl Read) -> Result<T,
 pub(crate) struct Judged {
     pub(crate) verdict: Verdict,
     pub(crate) strikes: Vec<FaultActivation>,
+    pub(crate) crashes: Vec<Crash>,
     /// The events just before and just after [`Output::around_ns`].
     pub(crate) events: [Vec<String>; 2],
     /// The abridged stacks of a hang or a panic, if they were wanted.

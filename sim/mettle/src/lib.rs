@@ -1,4 +1,4 @@
-//! Tests any Rust system, unchanged, in a deterministic simulation of its network, disks, clocks and threads.
+//! Tests a Rust system, unchanged, in a deterministic simulation of its network, disks, clocks and threads.
 //!
 //! You bring a function that starts a node, a [`Client`], and a [`Model`] of the system's operations. [`Sim`] runs them
 //! under faults with many seeds, and checks linearizability, that nothing panics, that a fault explains each error,
@@ -52,9 +52,11 @@
 mod check;
 mod client;
 mod condition;
+mod crash;
 mod engine;
 mod history;
 mod job;
+mod lead_up;
 pub mod models;
 mod node;
 mod planner;
@@ -62,6 +64,7 @@ mod report;
 mod role;
 mod rules;
 mod run;
+mod saved;
 mod scenario;
 mod schedule;
 mod script;
@@ -74,6 +77,7 @@ mod verdict;
 pub use client::{Answer, Client, Engine, Error};
 pub use mettle_probes::{always, buggify, probe, sometimes};
 pub use mettle_search as search;
+pub use mettle_world::disk::Profile as FileSystem;
 pub use models::{Draw, Model};
 pub use node::Node;
 pub use role::Role;

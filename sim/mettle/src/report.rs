@@ -9,18 +9,19 @@ use mettle_checker::display::row::Row;
 use mettle_libc::LogLine;
 use mettle_plans::shrink::FaultActivation;
 use mettle_reports::commands::Commands;
+use mettle_reports::html::{Details, detailed_page_of_rows};
 use mettle_reports::program::{self, Program};
+use mettle_reports::timeline::{self, Annotation};
 use mettle_reports::verdict::Verdict;
-use mettle_scenarios::Plan;
 use mettle_world::trace::{Columns, Keep, Kind, Line, Topic, Trace};
 
 use crate::history::line;
 use crate::job::{Job, Judged, Output, read_part};
 use crate::models::Crashes;
-use crate::run::{self, Ended};
+use crate::run::{self, Ended, State};
 use crate::system::System;
 use crate::verdict::verdict;
-use crate::{schedule, stacks};
+use crate::{crash, lead_up, rules, schedule, stacks};
 
 /// The events that a report lists. Thread switches are only hashed.
 const LISTED: [Kind; 5] = [Kind::Net, Kind::Disk, Kind::Client, Kind::Fault, Kind::Process];
@@ -34,12 +35,18 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
     } else {
         Keep::Kinds(LISTED.into())
     });
-    let mut ended = run::simulate(&job.plan, job.fork, system, trace.clone())
+    let mut ended = run::simulate(&job.plan, job.fork, system, trace.clone(), job.exported_crash)
         .map_err(|escape| escape.to_string())?;
     if let Some(problem) = ended.state.misuse.take() {
         return Err(problem);
     }
     let output: Output = read_part(input)?;
+    if let Some((directory, crash)) = &output.export {
+        let log = &ended.state.crashes;
+        let disk = log.disk.as_ref().filter(|_| log.all.contains(crash));
+        let disk = disk.ok_or("the run did not repeat itself up to the crash")?;
+        disk.export(directory).map_err(|error| error.to_string())?;
+    }
     let crashes =
         Crashes { times: ended.state.traffic.crashes.clone(), end_calls: system.is_engine() };
     let history = &ended.state.traffic.history;
@@ -49,7 +56,8 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
     });
     let rows: Vec<Row> = rows.collect();
     ended.state.findings.extend(system.workload.check(history, &crashes));
-    let verdict = verdict(&job.plan, system, &ended, &rows, &trace);
+    let mut verdict = verdict(&job.plan, system, &ended, &rows, &trace);
+    verdict.notes.extend(output.note);
     let lines = trace.take_lines();
     let events = output.around_ns.map(|at_ns| around(&lines, at_ns)).unwrap_or_default();
     let spans = ended.state.timeline.faults.iter();
@@ -61,9 +69,16 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
     let wants_stacks = output.has_stacks || output.report.is_some();
     let groups = if wants_stacks { ended.state.stacks.groups() } else { Vec::new() };
     let (stacks, origin_ns) = (stacks::abridged(&groups), ended.state.origin_ns.unwrap_or(0));
-    let judged = Judged { verdict, strikes: strikes.collect(), events, stacks, origin_ns };
+    let judged = Judged {
+        verdict,
+        strikes: strikes.collect(),
+        crashes: ended.state.crashes.all.clone(),
+        events,
+        stacks,
+        origin_ns,
+    };
     if let Some((directory, program)) = &output.report {
-        let report = Report { directory, program, plan: &job.plan, verdict: &judged.verdict };
+        let report = Report { directory, program, job, verdict: &judged.verdict };
         report
             .write(ended, rows, &lines, stacks::all(&groups))
             .map_err(|error| format!("cannot write {}: {error}", directory.display()))?;
@@ -78,12 +93,20 @@ fn around(lines: &[Line], at_ns: u64) -> [Vec<String>; 2] {
     shown.map(|lines| lines.iter().map(Line::to_string).collect())
 }
 
-/// Returns the commands for a report.
-pub(crate) fn commands(directory: &Path) -> Commands {
+pub(crate) fn command(verb: &str, directory: &Path) -> String {
     let path = directory.display().to_string();
     let is_plain = path.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it));
     let path = if is_plain { path } else { format!("'{}'", path.replace('\'', r"'\''")) };
-    let command = |verb| format!("cargo mettle {verb} {path}");
+    format!("cargo mettle {verb} {path}")
+}
+
+pub(crate) fn export_command(directory: &Path) -> String {
+    command("export", directory) + " crashed-disk"
+}
+
+/// Returns the commands for a report.
+pub(crate) fn commands(directory: &Path) -> Commands {
+    let command = |verb| command(verb, directory);
     Commands {
         again: command("replay"),
         shrink: command("shrink"),
@@ -100,11 +123,31 @@ pub(crate) fn write_program(directory: &Path, program: &Program) -> std::io::Res
 struct Report<'a> {
     directory: &'a Path,
     program: &'a Program,
-    plan: &'a Plan,
+    job: &'a Job,
     verdict: &'a Verdict,
 }
 
 impl Report<'_> {
+    fn details(&self, state: &State, rows: &[Row]) -> Details {
+        let mut details = Details::default();
+        for crash in &state.crashes.all {
+            details.annotations.extend(crash.lost.as_ref().map(|lines| {
+                Annotation::new(
+                    timeline::Topic::Disk,
+                    Some(crash.node),
+                    crash.at_ns..crash.at_ns,
+                    lines.join("; "),
+                )
+            }));
+        }
+        if let Some(finding) = self.verdict.findings.first() {
+            details.focus_ns = lead_up::focus_ns(finding, state, rows);
+            details.export = crash::last_before(&state.crashes.all, finding, None)
+                .map(|_| export_command(self.directory));
+        }
+        details
+    }
+
     fn write(
         &self,
         Ended { mut state, log, .. }: Ended,
@@ -112,7 +155,8 @@ impl Report<'_> {
         lines: &[Line],
         stacks: Vec<String>,
     ) -> std::io::Result<()> {
-        let Report { directory, program, plan, verdict } = *self;
+        let Report { directory, program, job: Job { plan, rules, .. }, verdict } = *self;
+        let details = self.details(&state, &rows);
         write_program(directory, program)?;
         let write = |name: &str, text: &str| std::fs::write(directory.join(name), text);
         let listing = |lines: &mut dyn Iterator<Item = String>| {
@@ -127,18 +171,20 @@ impl Report<'_> {
         schedule::delay(&mut shown, state.origin_ns.unwrap_or(0));
         write(stacks::FILE, &listing(&mut stacks.into_iter()))?;
         write("plan.json", &plan.print())?;
+        write(rules::FILE, &(serde_json::to_string_pretty(rules)? + "\n"))?;
         write("verdict.json", &verdict.print())?;
         write("log.txt", &state.timeline.log)?;
         write("trace.txt", &listing(&mut lines.iter().map(Line::to_string)))?;
         write("history.txt", &listing(&mut rows.iter().map(line)))?;
         write(
             "index.html",
-            &mettle_reports::html::page_of_rows(
+            &detailed_page_of_rows(
                 &shown,
                 rows,
                 verdict,
                 &state.timeline,
                 &commands(directory),
+                &details,
             ),
         )
     }

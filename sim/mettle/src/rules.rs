@@ -1,11 +1,18 @@
 //! The names of the checks, and what a test allows.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
 
 use mettle_reports::verdict::{Finding, Status};
+use mettle_scenarios::file::read_text;
 use mettle_scenarios::time::SECOND;
 use serde::{Deserialize, Serialize};
+
+use crate::FileSystem;
+
+/// The file of a report that has its [`Rules`].
+pub(crate) const FILE: &str = "options.json";
 
 pub(crate) const NO_PANIC: &str = "no_panic";
 pub(crate) const NO_ERROR: &str = "no_error";
@@ -25,6 +32,7 @@ pub(crate) const EVENTUALLY: &str = "eventually";
 pub(crate) const OWN_CHECKS: [&str; 5] = [SCRIPT, FINAL_CHECK, INVARIANT, EVENTUALLY, ALWAYS];
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
 pub(crate) struct Rules {
     /// The checks whose violations are only counted.
     pub(crate) waived: BTreeSet<String>,
@@ -38,6 +46,19 @@ pub(crate) struct Rules {
     pub(crate) readable: Vec<PathBuf>,
     /// Whether a power loss leaves each byte either old or new.
     pub(crate) has_powersafe_overwrite: bool,
+    pub(crate) file_system: FileSystem,
+}
+
+impl Rules {
+    /// Reads the rules of a report. An older report has none.
+    pub(crate) fn of_report(report: &Path) -> Result<Option<Rules>, String> {
+        let path = report.join(FILE);
+        match read_text(&path).and_then(|text| Ok(serde_json::from_str(&text)?)) {
+            Ok(rules) => Ok(Some(rules)),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(format!("{}: {error}", path.display())),
+        }
+    }
 }
 
 impl Default for Rules {
@@ -49,6 +70,7 @@ impl Default for Rules {
             buggify_ns: u64::MAX,
             readable: Vec::new(),
             has_powersafe_overwrite: false,
+            file_system: FileSystem::Posix,
         }
     }
 }

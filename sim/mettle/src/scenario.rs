@@ -145,7 +145,7 @@ fn reject_server_features(scenario: &Scenario) -> Result<(), String> {
     Err(format!("{what} apply only to Mettle's own server"))
 }
 
-fn require_limits(system: &System) -> Result<(), String> {
+pub(crate) fn require_limits(system: &System) -> Result<(), String> {
     let (nodes, clients, scripts) =
         (system.nodes(), system.clients.unwrap_or(1), system.scripts.len());
     Err(if !(1..=NODES_MAX).contains(&nodes) {

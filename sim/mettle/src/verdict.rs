@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use mettle_checker::display::row::Row;
 use mettle_checker::history::Outcome;
-use mettle_reports::summary::course;
 use mettle_reports::verdict::{
-    self, FaultCount, Finding, NOT_CHECKED, Operations, Status, TimelineEvent, Verdict,
+    self, FaultCount, Finding, NOT_CHECKED, Operations, Status, Verdict,
 };
 use mettle_scenarios::Plan;
 use mettle_world::trace::{Keep, Kind, Trace};
 
+use crate::FileSystem;
 use crate::check::LINEARIZABILITY;
-use crate::history::line;
+use crate::lead_up::lead_up;
 use crate::rules::{CONVERGE, NO_ERROR, NO_EXIT, NO_HANG, NO_PANIC, OWN_CHECKS};
 use crate::run::{Ended, State};
 use crate::system::System;
@@ -29,9 +29,6 @@ pub(crate) const BUGGIFIED: &str = "buggified";
 pub(crate) const PUBLISHED: &str = "published ";
 /// Precedes the name of a check, for the number of its violations that were allowed.
 pub(crate) const WAIVED: &str = "waived ";
-
-/// Maximum number of `buggify!` sites among the events that led to a finding.
-const SHOWN_SITES: usize = 3;
 
 pub(crate) fn verdict(
     plan: &Plan,
@@ -93,7 +90,10 @@ pub(crate) fn verdict(
         leaders: state.timeline.leaders.len() as u64,
         trace_hash: format!("{:032x}", trace.hash()),
         plan_hash: format!("{:032x}", plan_hash.hash()),
-        system: Some("a test program".to_owned()),
+        system: Some(match system.rules.file_system {
+            FileSystem::Posix => "a test program".to_owned(),
+            other => format!("a test program on a {other} file system"),
+        }),
         build: None,
         notes: notes(system, state),
         directed_tests: Vec::new(),
@@ -186,25 +186,6 @@ fn shortfall(plan: &Plan, ok: u64, fired: u64) -> Option<Finding> {
     ];
     let (count, least, what) = counts.into_iter().find(|(count, least, _)| count < least)?;
     Some(inconclusive("floor", format!("{count} {what}, and the scenario asks for {least}")))
-}
-
-/// Returns the faults, exits and operations that led to a finding.
-fn lead_up(finding: &Finding, state: &State, rows: &[Row]) -> Vec<TimelineEvent> {
-    let evidence = finding.records.iter().map(|id| &rows[*id as usize]);
-    let mut events = course(finding, &state.timeline, &[]);
-    events.extend(evidence.map(|row| TimelineEvent {
-        at_ns: row.call,
-        words: line(row),
-        record: Some(row.id),
-    }));
-    let mut buggified = Vec::from_iter(&state.sites.buggified);
-    buggified.sort_by_key(|(_, last)| *last);
-    events.extend(buggified.into_iter().rev().take(SHOWN_SITES).map(|(site, &(at_ns, host))| {
-        let words = format!("{site} is true on {host}, the last of {}", state.sites.counts[site]);
-        TimelineEvent { at_ns, words, record: None }
-    }));
-    events.sort_by_key(|event| event.at_ns);
-    events
 }
 
 fn fault_counts(plan: &Plan, state: &State) -> Vec<FaultCount> {

@@ -7,6 +7,7 @@ const TOPICS = {
   login: { name: "logins", colour: "client", recent: 1, checks: "auth." },
   request: { name: "requests", colour: "ok", recent: 2, checks: "auth." },
   lock: { name: "locks", colour: "watch", recent: 2, checks: "lock." },
+  disk: { name: "lost data", colour: "process", recent: 0 },
 };
 const TRACKS_MAX = 4, TRACK_HEIGHT = 18;
 const isDenied = (note) => note.topic === "request" && /\bdenied\b/.test(note.text);
@@ -31,7 +32,7 @@ const leadUp = (() => {
   const namesIn = (words) => new Set(words.match(/[a-z/][\w/-]*[\d/]/gi));
   const names = namesIn(RUN.findings[0].reason);
   const shared = (note) => [...namesIn(note.text)].filter((name) => names.has(name) && !/^m\d+$/.test(name)).length;
-  return topicRows.flatMap(({ notes, recent, checks = "" }) => {
+  return topicRows.filter(({ recent }) => recent).flatMap(({ notes, recent, checks = "" }) => {
     const before = notes.filter((note) => note.start <= RUN.violation);
     const best = before.filter(shared).sort((a, b) => shared(a) - shared(b)).slice(-1);
     // With a finding of another check, only what happened just before it is of interest.

@@ -1,5 +1,6 @@
 // Initializes the page and installs its event handlers.
 function toViolation() {
+  if (run.focus_ns && axis === "time") return show(run.focus_ns.start, run.focus_ns.end);
   if (!evidence.length) {
     if (RUN.violation !== null && axis === "time") show(RUN.violation - SECOND / 4, RUN.violation + SECOND / 4);
     return;
@@ -176,4 +177,4 @@ if (wishes.includes("revision")) rearrange(el("axis").value = "revision", groupi
 // By default, zoom to the violation, or to the convergence phase if the cluster did not converge. Show the whole
 // run for other verdicts.
 if (RUN.verdict === "no_convergence" && run.traffic_end_ns !== null && !wishes.includes("whole")) show(run.traffic_end_ns - SECOND, RUN.end);
-if (!followAddress() && (wishes.includes("violation") || (RUN.verdict === "broken" && !wishes.includes("whole")))) toViolation();
+if (!followAddress() && (wishes.includes("violation") || ((run.focus_ns || RUN.verdict === "broken") && !wishes.includes("whole")))) toViolation();

@@ -16,6 +16,7 @@ const wanted = new URLSearchParams(location.hash.slice(1)).get("finding") ?? WHY
     const [finding] = RUN.findings.splice(place, 1);
     RUN.findings.unshift(finding);
     Object.assign(RUN, { checker: wanted, violation: finding.at_ns });
+    run.focus_ns = null;
   }
 }
 run.course = run.courses[longName(RUN.findings[0]?.checker)] ?? [];

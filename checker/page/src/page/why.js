@@ -24,6 +24,7 @@ function fillWhy() {
   const isSmall = !commands.shrink || (SHRUNK?.complete && SHRUNK.checker === checker);
   const next = [["Reproduce this run", commands.again], ["Shrink to a minimal failing run", !isSmall && commands.shrink + about],
     ["Find when the failure became inevitable, and which faults caused it", WHY?.checker !== checker && commands.why + about],
+    ["Export the disk as it was after the crash", commands.export],
     ["Show all members and clients just before the violation", RUN.findings[0].at_ns !== null && `${commands.replay} --before-violation${about}`]];
   aside.append(make("div", { className: "next" }, ...next.filter(([, command]) => command).flatMap(([words, command]) => {
     const copy = make("button", { type: "button", textContent: "Copy" });

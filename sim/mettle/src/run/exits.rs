@@ -50,6 +50,7 @@ impl Run {
             state.stacks.panic = backtrace;
         }
         state.traffic.crash();
+        self.record_crash(state, member, None);
         self.process_ended(state, member);
         self.unsettle(state, member);
         state.node(member).exit = Some((at_ns, reason.clone()));

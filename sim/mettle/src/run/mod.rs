@@ -8,10 +8,12 @@
 //! | `setup`, `scripts`, `published`, `sites` | run the test's own code, its conditions, and the system's macros |
 //! | `lanes`, `read_back`, `traffic` | hold and issue the operations: planned, after each restart, and final |
 //! | `triggers`, `faults`, `crashes`, `stops` | connect the faults of `mettle-plans` to the kernel |
+//! | `crash_log` | records the crashes, for the report and for `export` |
 //! | `impairments` | records what the faults have done to each node |
 //! | `errors`, `exits`, `hangs` | check that an impairment explains each of those |
 //! | `progress` | checks the system after the faults are healed |
 
+mod crash_log;
 mod crashes;
 mod engine;
 mod errors;
@@ -39,6 +41,7 @@ use mettle_libc::{Config, Escape, LogLine, Totals, World};
 use mettle_plans::fault_budget::FaultBudget;
 use mettle_plans::inject::config::{disk_config, net_config, place_in_regions};
 use mettle_scenarios::Plan;
+use mettle_world::member::Member;
 use mettle_world::stream::{Fork, Streams};
 use mettle_world::trace::Trace;
 
@@ -74,6 +77,7 @@ pub(crate) fn simulate(
     fork: Option<Fork>,
     system: &System,
     trace: Trace,
+    exported_crash: Option<usize>,
 ) -> Result<Ended, Escape> {
     let streams = Streams::forked(plan.seed, fork);
     let config = Config {
@@ -83,7 +87,9 @@ pub(crate) fn simulate(
         trace,
         readable: system.rules.readable.clone(),
     };
-    let state = Arc::new(Mutex::new(State::new(plan, system)));
+    let mut state = State::new(plan, system);
+    state.crashes.wanted = exported_crash;
+    let state = Arc::new(Mutex::new(state));
     let (plan, system, shared) =
         (Arc::new(Timetable::new(plan.clone())), Arc::new(system.clone()), Arc::clone(&state));
     let budget = FaultBudget::new(plan.members, plan.unrestricted);
@@ -96,6 +102,7 @@ pub(crate) fn simulate(
 impl Run {
     async fn main(self) {
         place_in_regions(&self.plan, &self.world.net);
+        self.world.set_file_system(self.system.rules.file_system);
         let run = self.clone();
         self.world.observe(move |host, happened| run.observe(host, happened));
         mettle_probes::hook::install(Box::new(self.clone()));
@@ -116,6 +123,7 @@ impl Run {
         self.await_progress().await;
         self.count_disk_effects();
         self.collect_stacks();
+        Member::all(self.plan.members).for_each(|member| self.complete_crash(member));
         let caught_panics = self.world.caught_panics();
         let mut state = self.state();
         (state.caught_panics, state.timeline.end_ns) = (caught_panics, self.world.now_ns());

@@ -98,6 +98,7 @@ impl Run {
     }
 
     fn start(&self, member: Member) {
+        self.complete_crash(member);
         self.process_starts(&mut self.state(), member);
         let run = self.clone();
         self.world.start(Host::Member(member), move || {
@@ -171,11 +172,16 @@ impl Run {
         }
         self.hold(member, id);
         self.expose_ignored_syncs(member);
-        self.world.power_loss(FaultId(id), member, policy)
+        let effect = self.world.power_loss(FaultId(id), member, policy);
+        self.record_loss(member);
+        effect
     }
 
     fn hold(&self, member: Member, id: u32) -> bool {
+        self.complete_crash(member);
+        let fault = self.plan.faults.iter().find(|it| it.id == id).map(|it| it.fault.word());
         let mut state = self.state();
+        self.record_crash(&mut state, member, fault);
         state.node(member).held_by.insert(id);
         state.traffic.crash();
         self.process_ended(&mut state, member)

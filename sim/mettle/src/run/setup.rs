@@ -1,12 +1,11 @@
 //! The setup phase, which has no faults and ends with all disks synced.
 
-use std::io;
 use std::ops::Deref;
 use std::sync::OnceLock;
 
 use mettle_scenarios::Plan;
 use mettle_scenarios::time::{MILLISECOND, SECOND};
-use mettle_world::disk::{Caller, Entry, IoMode, Volume};
+use mettle_world::disk::{Caller, IoMode};
 use mettle_world::member::Member;
 
 use super::Run;
@@ -68,24 +67,9 @@ impl Run {
         }
         let synced = disks.with(member, |volume, now_ns| {
             let incarnation = (0..u64::MAX).find(|it| volume.admits(*it)).expect("a process runs");
-            sync_tree(volume, Caller { now_ns, incarnation, mode: IoMode::Waiting }, "")
+            volume.sync_all(Caller { now_ns, incarnation, mode: IoMode::Waiting }, false)
         });
-        synced.expect("no fault precedes the setup")
+        synced.result.expect("no fault precedes the setup");
+        synced.due_ns
     }
-}
-
-fn sync_tree(volume: &mut Volume, caller: Caller, path: &str) -> io::Result<u64> {
-    let mut due_ns = caller.now_ns;
-    let synced = match volume.entry(path) {
-        Some(Entry::File(file)) => volume.sync(caller, file),
-        Some(Entry::Directory) => {
-            for name in volume.list(caller, path).result? {
-                let inner = format!("{path}/{name}");
-                due_ns = due_ns.max(sync_tree(volume, caller, inner.trim_start_matches('/'))?);
-            }
-            volume.sync_dir(caller, path)
-        }
-        None => return Ok(due_ns),
-    };
-    synced.result.map(|()| due_ns.max(synced.due_ns))
 }

@@ -13,6 +13,7 @@ use mettle_world::host::Host;
 use mettle_world::member::Member;
 
 use super::Run;
+use super::crash_log::CrashLog;
 use super::errors::Service;
 use super::hangs::Pending;
 use super::lanes::Traffic;
@@ -32,6 +33,7 @@ pub(crate) struct State {
     pub(super) nodes: BTreeMap<Member, NodeState>,
     pub(crate) traffic: Traffic,
     pub(crate) timeline: Timeline,
+    pub(crate) crashes: CrashLog,
     /// The first finding ends the run.
     pub(crate) findings: Vec<Finding>,
     /// How the test has used the API wrongly. The run then has no verdict.

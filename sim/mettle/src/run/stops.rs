@@ -97,6 +97,7 @@ impl Run {
                 state.node(member).stop.error = Some(reason);
             }
         }
+        self.record_crash(state, member, Some("stop"));
         self.process_ended(state, member);
     }
 

@@ -15,7 +15,7 @@ use crate::rules::{NO_ERROR, NO_EXIT, NO_HANG, NO_PANIC, Rules};
 use crate::scenario::{Options, Source};
 use crate::system::{self, NoModel, Shape, System};
 use crate::tools::{self, Search, Test};
-use crate::{Client, Engine, Error, Node, Problem, Role, Summary, role};
+use crate::{Client, Engine, Error, FileSystem, Node, Problem, Role, Summary, role};
 
 /// A cluster that has no clients yet. Continue with [`Cluster::clients`] or [`Cluster::without_model`].
 #[must_use = "a simulation does nothing until it is run"]
@@ -104,6 +104,8 @@ impl Sim {
             system,
             site,
             source: Source::default(),
+            saved_plan: None,
+            file_system: None,
             options: Options::new(),
             search: Search::default(),
         })
@@ -119,6 +121,21 @@ impl Sim {
     /// Takes the faults and the traffic from a scenario file instead. An argument with a newline is the file's text.
     pub fn scenario(mut self, path_or_text: &str) -> Sim {
         self.0.source = Source::Scenario(path_or_text.to_owned());
+        self
+    }
+
+    /// Runs a plan from `cargo mettle save`, or a report's `plan.json`, in place of any faults, scenario and traffic.
+    ///
+    /// It runs with its own seed, and then with any [seeds](Sim::seeds) that the test names.
+    pub fn plan(mut self, path: impl Into<PathBuf>) -> Sim {
+        self.0.saved_plan = Some(path.into());
+        self
+    }
+
+    /// Selects what the file system keeps at a power loss. It replaces a [plan](Sim::plan)'s profile, or else
+    /// [`FileSystem::Posix`].
+    pub fn file_system(mut self, profile: FileSystem) -> Sim {
+        self.0.file_system = Some(profile);
         self
     }
 
@@ -169,7 +186,7 @@ impl Sim {
 
     /// Runs these seeds instead of the first ten.
     pub fn seeds(mut self, seeds: Range<u64>) -> Sim {
-        self.0.search.seeds = seeds;
+        self.0.search.seeds = Some(seeds);
         self
     }
 
@@ -177,6 +194,13 @@ impl Sim {
     /// of the recovery. Either round has at most `most` runs, spread evenly.
     pub fn crash_points(mut self, most: usize) -> Sim {
         self.0.search.crash_points = most;
+        self
+    }
+
+    /// Continues after a failure, groups the failures by their probable cause, and shrinks the first of each group. See
+    /// [`Failure::others`](crate::Failure::others).
+    pub fn keep_going(mut self) -> Sim {
+        self.0.search.keeps_going = true;
         self
     }
 
@@ -268,7 +292,7 @@ impl Sim {
         }
     }
 
-    /// Runs the seeds. Stops at the first one that fails, and shrinks its run.
+    /// Runs the seeds. Without [`Sim::keep_going`], stops at the first one that fails, and shrinks its run.
     ///
     /// It ignores `METTLE_SEEDS`, because its caller may expect the result of particular seeds.
     pub fn try_run(self) -> Result<Summary, Problem> {

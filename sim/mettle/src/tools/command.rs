@@ -1,20 +1,25 @@
 //! The commands of `cargo mettle`, which the test that a report names carries out.
 
 use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io::Write as _;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Parser};
+use mettle_reports::program;
 use mettle_reports::verdict::{Status, Verdict};
 use mettle_scenarios::Plan;
 use mettle_scenarios::file::read_text;
 
+use super::export::Export;
 use super::failure::{EXIT_ERROR, describe, wanted};
 use super::runner::Runner;
 use super::{Problem, Test, printable_lines, say};
 use crate::job::Judged;
-use crate::planner;
+use crate::rules::Rules;
+use crate::{FileSystem, planner, saved};
 
 /// Investigates the report of a simulation test, by starting the test program that it names
 #[derive(Parser)]
@@ -32,7 +37,16 @@ enum Command {
     Shrink(Limited),
     /// Find when the failure became inevitable, and which faults caused it
     Why(Limited),
-    /// Run the test with other seeds, until one fails
+    /// Write a node's disk as it was after the last crash before the failure
+    Export(Export),
+    /// Save a report's plan to a small file, which a test can run with `.plan(FILE)`
+    Save {
+        /// The report directory
+        report: PathBuf,
+        /// A new file, such as tests/plans/lost-write.json
+        file: PathBuf,
+    },
+    /// Run the test with other seeds
     Sweep {
         /// Any report directory of the test, or the directory that holds them
         report: PathBuf,
@@ -48,6 +62,12 @@ enum Command {
         /// Run each seed twice, and fail if the runs differ
         #[arg(long)]
         twice: bool,
+        /// Continue after a failure, group the failures, and shrink the first of each group
+        #[arg(long)]
+        keep_going: bool,
+        /// Replace the test's file-system profile: posix or journalled
+        #[arg(long, value_name = "PROFILE", value_parser = file_system)]
+        file_system: Option<FileSystem>,
     },
 }
 
@@ -75,6 +95,10 @@ fn seeds(text: &str) -> Result<Range<u64>, &'static str> {
     ends.ok_or("write a range, such as 0..1000")
 }
 
+fn file_system(text: &str) -> serde_json::Result<FileSystem> {
+    serde_json::from_value(text.into())
+}
+
 fn parse(arguments: Vec<OsString>) -> Result<Command, u8> {
     Command::try_parse_from([OsString::from("cargo mettle")].into_iter().chain(arguments)).map_err(
         |error| {
@@ -96,12 +120,16 @@ pub fn cargo_mettle() -> u8 {
             | Command::Shrink(Limited { report, .. })
             | Command::Why(Limited { report, .. }),
         ) => report.report,
-        Ok(Command::Sweep { report, .. }) => report,
+        Ok(
+            Command::Sweep { report, .. }
+            | Command::Save { report, .. }
+            | Command::Export(Export { report, .. }),
+        ) => report,
         Err(code) => return code,
     };
     let missing =
         || Err(format!("{} is not the report of a test: it has no program.json", report.display()));
-    let ended = mettle_reports::program::delegate(&arguments).unwrap_or_else(missing);
+    let ended = program::delegate(&arguments).unwrap_or_else(missing);
     ended.inspect_err(|error| say(&format!("error: {error}"))).unwrap_or(EXIT_ERROR)
 }
 
@@ -147,18 +175,56 @@ impl Runner {
                     found.verdict,
                 ))
             }
-            Command::Sweep { report: _, seeds, max_seconds, crash_points, twice } => {
+            Command::Export(request) => {
+                let destination = request.destination()?;
+                let (plan, judged) = self.reproduce(&request.report)?;
+                Ok((self.export(plan, &judged, &request, destination)?, Status::Pass))
+            }
+            Command::Save { report, file } => {
+                Ok((self.save(&report, &program::resolve(&file))?, Status::Pass))
+            }
+            Command::Sweep {
+                report: _,
+                seeds,
+                max_seconds,
+                crash_points,
+                twice,
+                keep_going,
+                file_system,
+            } => {
+                let rules = &mut self.test.system.rules;
+                rules.file_system = file_system.unwrap_or(rules.file_system);
                 let search = &mut self.test.search;
-                (search.seeds, search.time_limit) = (seeds, max_seconds.map(Duration::from_secs));
+                (search.seeds, search.time_limit) =
+                    (Some(seeds), max_seconds.map(Duration::from_secs));
                 search.crash_points = crash_points.unwrap_or(search.crash_points);
                 search.twice |= twice;
+                search.keeps_going |= keep_going;
                 Ok((self.sweep()?.to_string(), Status::Pass))
             }
         }
     }
 
-    /// Reads a report's plan and verdict.
-    fn read(&self, report: &Path) -> Result<(Plan, Verdict), Problem> {
+    /// It does not run the plan, so that it still works once the bug is fixed.
+    fn save(&mut self, report: &Path, path: &Path) -> Result<String, Problem> {
+        let (plan, _) = self.read(report)?;
+        let text = saved::print(&plan, &self.test.system);
+        path.parent()
+            .map_or(Ok(()), fs::create_dir_all)
+            .and_then(|()| File::create_new(path)?.write_all(text.as_bytes()))
+            .map_err(|error| {
+                Problem::Error(format!("cannot create {}: {error}", path.display()))
+            })?;
+        let argument = path.strip_prefix(&self.program.directory).unwrap_or(path).to_string_lossy();
+        Ok(format!("wrote {}; a test runs it with `.plan({argument:?})`", path.display()))
+    }
+
+    /// Reads a report's plan and verdict, and adopts its options.
+    fn read(&mut self, report: &Path) -> Result<(Plan, Verdict), Problem> {
+        match Rules::of_report(report).map_err(Problem::Error)? {
+            Some(rules) => self.test.system.rules = rules,
+            None => self.test.system.rules.file_system = FileSystem::Posix,
+        }
         let (plan, verdict) = (report.join("plan.json"), report.join("verdict.json"));
         let in_file = |path: &Path, error: &dyn std::fmt::Display| {
             Problem::Error(format!("{}: {error}", path.display()))
@@ -173,7 +239,7 @@ impl Runner {
     }
 
     /// Runs a report's plan. Fails if that is not the run that the report recorded.
-    fn reproduce(&self, report: &Path) -> Result<(Plan, Judged), Problem> {
+    fn reproduce(&mut self, report: &Path) -> Result<(Plan, Judged), Problem> {
         let (plan, recorded) = self.read(report)?;
         let judged = self.run(&self.job(plan.clone()))?;
         if judged.verdict.trace_hash != recorded.trace_hash {
@@ -185,25 +251,29 @@ impl Runner {
     }
 
     fn replay(
-        &self,
+        &mut self,
         Report { report, check }: &Report,
         before_violation: bool,
     ) -> Result<(String, Status), Problem> {
         let (plan, recorded) = self.read(report)?;
         let around_ns =
             if before_violation { wanted(&recorded, check.as_deref())?.at_ns } else { None };
-        let Judged { verdict, events: [events, _], stacks, .. } =
-            self.run(&self.job_around(plan, around_ns))?;
+        let mut judged = self.run(&self.job_around(plan, around_ns))?;
+        if judged.verdict.trace_hash == recorded.trace_hash {
+            // They include the result under the other profile.
+            judged.verdict.notes = recorded.notes;
+        }
+        let (events, verdict) = (std::mem::take(&mut judged.events[0]), &judged.verdict);
         let run = if verdict.trace_hash == recorded.trace_hash {
             format!("the same as recorded, with hash {}", verdict.trace_hash)
         } else {
             "not the recorded one: the test program or the plan has changed".to_owned()
         };
-        let text = match wanted(&verdict, check.as_deref()) {
+        let text = match wanted(verdict, check.as_deref()) {
             Ok(finding) => format!(
                 "seed {} fails: {}",
                 verdict.seed,
-                describe(&verdict, finding, &stacks, &[("run", run)], report)
+                describe(&judged, finding, &[("run", run)], report)
             ),
             Err(_) => format!("seed {} passes; the run is {run}", verdict.seed),
         };

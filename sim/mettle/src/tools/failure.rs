@@ -7,8 +7,11 @@ use mettle_checker::display::time;
 use mettle_reports::verdict::{Finding, Status, Verdict};
 
 use super::printable_lines;
+use super::profile::PROFILE;
 use crate::check::LINEARIZABILITY;
-use crate::report::commands;
+use crate::crash::last_before;
+use crate::job::Judged;
+use crate::report::{command, commands, export_command};
 
 /// The exit code of a command that has no verdict, as with `cargo sim`.
 pub(super) const EXIT_ERROR: u8 = 4;
@@ -40,6 +43,10 @@ pub struct Failure {
     pub operations: usize,
     /// The report directory of the smallest run.
     pub report: PathBuf,
+    /// The number of runs that failed in this way. It is 1 without [`Sim::keep_going`](crate::Sim::keep_going).
+    pub runs: u64,
+    /// The first failure of each further group, with [`Sim::keep_going`](crate::Sim::keep_going).
+    pub others: Vec<Failure>,
     pub(super) status: Status,
     pub(super) text: String,
 }
@@ -91,9 +98,8 @@ pub(super) fn wanted<'v>(
 
 /// Describes a finding. `rows` are further lines, each with its label.
 pub(super) fn describe(
-    verdict: &Verdict,
+    Judged { verdict, stacks, crashes, .. }: &Judged,
     finding: &Finding,
-    stacks: &[String],
     rows: &[(&str, String)],
     report: &Path,
 ) -> String {
@@ -108,15 +114,25 @@ pub(super) fn describe(
         let _ = writeln!(text, "\n  {}", stacks.join("\n  "));
     }
     let commands = commands(report);
-    let last = [
+    let profile = verdict
+        .notes
+        .iter()
+        .find(|it| it.checker == PROFILE)
+        .map(|it| (PROFILE, it.reason.clone()));
+    let mut last = vec![
         ("report", report.join("index.html").display().to_string()),
         ("replay", commands.again),
         ("why", commands.why),
     ];
+    last.extend(last_before(crashes, finding, None).map(|_| ("export", export_command(report))));
+    last.push((
+        "save",
+        format!("{} tests/plans/seed-{}.json", command("save", report), verdict.seed),
+    ));
     for what in verdict.not_checked() {
         let _ = write!(text, "\n  not checked: {what}");
     }
-    for (label, value) in rows.iter().chain(&last) {
+    for (label, value) in rows.iter().chain(&profile).chain(&last) {
         let _ = write!(text, "\n  {label:<9}{value}");
     }
     text

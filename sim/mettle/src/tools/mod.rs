@@ -3,15 +3,22 @@
 //! | module | purpose |
 //! |---|---|
 //! | `runner` | runs jobs in child processes |
-//! | `sweep` | runs seeds and crash points until one fails |
+//! | `sweep` | runs seeds and crash points |
+//! | `cause`, `groups` | tell failures apart, and report one of each group |
+//! | `profile` | tries a failure on the journalled file system |
+//! | `export` | writes a crashed node's disk |
 //! | `summary`, `failure` | describe the runs that passed, and the one that failed |
 //! | `shrink`, `why` | drive the searches of `mettle-plans` |
 //! | `divergence` | finds where two runs of one plan differ |
 //! | `command` | the commands of `cargo mettle` |
 
+mod cause;
 mod command;
 mod divergence;
+mod export;
 mod failure;
+mod groups;
+mod profile;
 mod runner;
 mod shrink;
 mod summary;
@@ -22,12 +29,14 @@ use std::io::Write as _;
 use std::ops::Range;
 use std::os::fd::AsFd as _;
 use std::panic::Location;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use mettle_checker::display::printable;
 use mettle_reports::program;
 
-use crate::job::{CHILD, Job, MARKER, read_part};
+use crate::FileSystem;
+use crate::job::{CHILD, Job, MARKER};
 use crate::scenario::{Options, Source};
 use crate::system::System;
 pub use command::cargo_mettle;
@@ -42,6 +51,10 @@ pub(crate) struct Test {
     /// Where in the test's source the system was defined.
     pub(crate) site: &'static Location<'static>,
     pub(crate) source: Source,
+    /// The plan that replaces the source.
+    pub(crate) saved_plan: Option<PathBuf>,
+    /// The profile, if the test names one.
+    pub(crate) file_system: Option<FileSystem>,
     pub(crate) options: Options,
     pub(crate) search: Search,
 }
@@ -49,13 +62,15 @@ pub(crate) struct Test {
 /// Which runs to make.
 #[derive(Clone, Debug)]
 pub(crate) struct Search {
-    pub(crate) seeds: Range<u64>,
+    /// The seeds, if the test names any.
+    pub(crate) seeds: Option<Range<u64>>,
     /// Whether `METTLE_SEEDS` replaces them.
     pub(crate) reads_environment: bool,
     pub(crate) requires_sometimes: bool,
     /// Maximum number of runs in each round of crash points; 0 for none.
     pub(crate) crash_points: usize,
     pub(crate) twice: bool,
+    pub(crate) keeps_going: bool,
     pub(crate) shrink_for: Duration,
     /// No further seed starts after this time.
     time_limit: Option<Duration>,
@@ -64,11 +79,12 @@ pub(crate) struct Search {
 impl Default for Search {
     fn default() -> Search {
         Search {
-            seeds: 0..10,
+            seeds: None,
             reads_environment: false,
             requires_sometimes: false,
             crash_points: 0,
             twice: false,
+            keeps_going: false,
             shrink_for: Duration::from_mins(1),
             time_limit: None,
         }
@@ -104,7 +120,7 @@ impl Test {
         let output = std::io::stdout().as_fd().try_clone_to_owned().map(std::fs::File::from);
         let input = std::io::stdin().as_fd().try_clone_to_owned().map(std::fs::File::from);
         let result = input.map_err(|error| error.to_string()).and_then(|mut input| {
-            let job: Job = read_part(&mut input)?;
+            let job = Job::read(&mut input)?;
             if job.site != self.site() {
                 return Err(format!(
                     "a test can have only one system, and this one has one at {} and at {}",

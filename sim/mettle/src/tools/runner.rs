@@ -8,12 +8,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError, mpsc};
 
 use mettle_checker::display::abridged;
-use mettle_reports::program::Program;
+use mettle_reports::program::{CALLER_DIRECTORY, Program};
 use mettle_scenarios::{Plan, Scenario, seeds};
 
 use super::{Problem, Test, say};
 use crate::job::{self, CHILD, Job, Judged, MARKER};
-use crate::scenario;
+use crate::{saved, scenario};
 
 /// How much of a crashed child's standard error is shown, in characters.
 const STDERR_CHARS: usize = 4000;
@@ -22,9 +22,15 @@ const TUNABLES: &str = "GLIBC_TUNABLES";
 /// Makes `malloc` fill each block, so that a system that writes uninitialized bytes always writes the same ones.
 const FILLED_HEAP: &str = "glibc.malloc.tcache_count=0:glibc.malloc.perturb=1";
 
+/// Where the plans of a sweep come from.
+pub(super) enum Plans {
+    Drawn(Box<Scenario>),
+    Saved(Box<Plan>),
+}
+
 pub(super) struct Runner {
     pub(super) test: Test,
-    pub(super) scenario: Scenario,
+    pub(super) plans: Plans,
     pub(super) program: Program,
     /// Where the test's reports go.
     pub(super) directory: PathBuf,
@@ -53,13 +59,19 @@ impl Runner {
         let reports =
             path.ancestors().nth(3).unwrap_or(Path::new("target")).join("simulations").join(label);
         let jobs = std::thread::available_parallelism().map_or(1, usize::from);
-        let scenario = scenario::load(&test.source, &test.options, &name, &test.system)
-            .map_err(Problem::Error)?;
-        // A plan's own duration includes its quiet period.
-        test.system.rules.buggify_ns = test.system.rules.buggify_ns.min(scenario.duration_ns);
+        let plans = if let Some(path) = &test.saved_plan {
+            Plans::Saved(Box::new(saved::load(path, &mut test.system).map_err(Problem::Error)?))
+        } else {
+            let scenario = scenario::load(&test.source, &test.options, &name, &test.system)
+                .map_err(Problem::Error)?;
+            // A plan's own duration includes its quiet period.
+            test.system.rules.buggify_ns = test.system.rules.buggify_ns.min(scenario.duration_ns);
+            Plans::Drawn(Box::new(scenario))
+        };
+        test.system.rules.file_system = test.file_system.unwrap_or(test.system.rules.file_system);
         Ok(Runner {
             test,
-            scenario,
+            plans,
             program: Program { path, test: name, directory },
             directory: reports,
             jobs,
@@ -71,7 +83,7 @@ impl Runner {
             && let Some(seeds) = seeds::from_env().map_err(Problem::Error)?
         {
             say(&format!("mettle: {}: {}={seeds:?}", self.program.test, seeds::VARIABLE));
-            self.test.search.seeds = seeds;
+            self.test.search.seeds = Some(seeds);
         }
         Ok(self)
     }
@@ -83,13 +95,17 @@ impl Runner {
             rules: self.test.system.rules.clone(),
             fork: None,
             keeps_all_events: false,
+            exported_crash: None,
             output: job::Output::default(),
         }
     }
 
     /// Returns a job that also lists the stacks, and the events around a time (ns).
     pub(super) fn job_around(&self, plan: Plan, around_ns: Option<u64>) -> Job {
-        Job { output: job::Output { report: None, around_ns, has_stacks: true }, ..self.job(plan) }
+        Job {
+            output: job::Output { around_ns, has_stacks: true, ..job::Output::default() },
+            ..self.job(plan)
+        }
     }
 
     pub(super) fn report_job(&self, plan: Plan, directory: &Path) -> Job {
@@ -124,7 +140,10 @@ impl Runner {
         // Otherwise libtest's main thread wakes up after a minute to print a warning, and allocates during the run.
         command.arg("--test-threads=1");
         let inherited = std::env::var(TUNABLES).map_or_else(|_| String::new(), |it| it + ":");
-        command.env(TUNABLES, inherited + FILLED_HEAP).env_remove(seeds::VARIABLE);
+        command
+            .env(TUNABLES, inherited + FILLED_HEAP)
+            .env_remove(seeds::VARIABLE)
+            .env_remove(CALLER_DIRECTORY);
         let mut child =
             command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
         let (mut input, job) = (child.stdin.take().expect("the input is piped"), job.encode()?);

@@ -10,6 +10,7 @@ use mettle_reports::verdict::Bucket;
 use mettle_scenarios::Plan;
 use mettle_scenarios::settings::Floor;
 
+use super::cause::signature;
 use super::failure::{describe, wanted};
 use super::runner::Runner;
 use super::{Failure, Problem};
@@ -24,6 +25,8 @@ const SMALLEST: &str = "smallest";
 struct Runs<'a> {
     runner: &'a Runner,
     bucket: &'a Bucket,
+    /// One error must not shrink into another of the same bucket.
+    signature: Bucket,
     original: &'a Plan,
     /// Whether a candidate must pass without its faults, as the original does. A test's own check may also fail only
     /// because the run has become too short for it.
@@ -45,7 +48,9 @@ fn found(judged: &Judged, bucket: &Bucket) -> Option<Found> {
 impl Runs<'_> {
     /// A candidate without a verdict does not fail in the same way.
     fn run(&self, plan: Plan) -> Option<Found> {
-        found(&self.runner.run(&self.runner.job(plan)).ok()?, self.bucket)
+        let judged = self.runner.run(&self.runner.job(plan)).ok()?;
+        let is_same = judged.verdict.findings.iter().any(|it| signature(it) == self.signature);
+        found(&judged, self.bucket).filter(|_| is_same)
     }
 
     fn fails_without_faults(&self, plan: &Plan) -> bool {
@@ -121,12 +126,13 @@ impl Runner {
         let bucket = wanted(&judged.verdict, check)?.bucket();
         let (seed, before, mut report) = (plan.seed, size(&plan), directory.to_owned());
         let (mut plan, mut judged, mut rows) = (plan, judged, Vec::new());
+        let original = &plan.clone();
         // An inconclusive run is not shrunk.
         if let Some(found) = found(&judged, &bucket).filter(|_| !limit.is_zero()) {
-            let original = &plan.clone();
             let mut runs = Runs {
                 runner: self,
                 bucket: &bucket,
+                signature: signature(wanted(&judged.verdict, check)?),
                 original,
                 needs_faults: false,
                 begun: Instant::now(),
@@ -141,7 +147,7 @@ impl Runner {
             let mut search = Search::new(begin, &mut runs);
             let is_complete = shrink::shrink(&mut search, &bucket).is_ok();
             (plan, report) = (search.smallest.plan, directory.join(SMALLEST));
-            judged = self.report(plan.clone(), &report)?;
+            judged = self.run(&self.job(plan.clone()))?;
             let data = serde_json::json!({
                 "checker": bucket.checker, "complete": is_complete, "before": before, "left": size(&plan),
                 "faults": shrink::fault_ids(&plan), "page": format!("{SMALLEST}/index.html"),
@@ -153,15 +159,23 @@ impl Runner {
             );
         }
         let finding = wanted(&judged.verdict, Some(&bucket.checker))?;
+        let mut job = self.report_job(plan.clone(), &report);
+        job.output.note = self.profile_note([&plan, original], &judged, finding, &report);
+        if job.output.note.is_some() || report != directory {
+            judged = self.run(&job)?;
+        }
+        let finding = wanted(&judged.verdict, Some(&bucket.checker))?;
         Ok(Failure {
             seed,
             runs_before: 0,
+            runs: 1,
+            others: Vec::new(),
             check: finding.checker.clone(),
             reason: finding.reason.clone(),
             faults: plan.faults.len(),
             operations: operations(&plan),
             status: finding.verdict,
-            text: describe(&judged.verdict, finding, &judged.stacks, &rows, &report),
+            text: describe(&judged, finding, &rows, &report),
             report,
         })
     }

@@ -1,4 +1,4 @@
-//! Runs a test's seeds, and their crash points, until one fails.
+//! Runs a test's seeds and their crash points.
 
 use std::time::Instant;
 
@@ -7,50 +7,91 @@ use mettle_reports::verdict::{Status, Verdict};
 use mettle_scenarios::Plan;
 use mettle_scenarios::fault::{OPERATIONS_COUNTER, RECOVERY_COUNTER};
 
-use super::runner::Runner;
-use super::{Failure, Problem, Summary, say};
+use super::groups::{Completed, Failures};
+use super::runner::{Plans, Runner};
+use super::{Problem, Summary, say};
 use crate::report::write_program;
 use crate::{planner, scenario};
 
 /// The reason why a sweep ends early.
 enum Stop {
-    /// A run failed. The text names it, and is its report directory.
-    Failed(String, Box<(Plan, Verdict)>),
+    Failed,
     /// A run passed, but its repetition was different.
-    Diverged(String, Box<(Plan, Verdict)>),
+    Diverged(Box<Completed>),
     Error(Problem),
+}
+
+struct Results {
+    passed: Summary,
+    failed: Failures,
 }
 
 impl Runner {
     pub(super) fn sweep(&self) -> Result<Summary, Problem> {
-        let (test, search, scenario) = (&self.test, &self.test.search, &self.scenario);
-        if search.seeds.is_empty() {
+        let search = &self.test.search;
+        if search.seeds.as_ref().is_some_and(std::ops::Range::is_empty) {
             return Err(Problem::error("the range of seeds is empty"));
         }
-        scenario.warnings.iter().for_each(|warning| say(&format!("warning: {warning}")));
+        self.warn();
         write_program(&self.directory, &self.program)
             .map_err(|error| Problem::error(format!("{}: {error}", self.directory.display())))?;
-        let ignored = scenario::ignored_keys(&test.source).map_err(Problem::Error)?;
-        let (begun, mut summary) = (Instant::now(), Summary::new(&self.program.test, ignored));
-        let mut seeds = search
-            .seeds
-            .clone()
-            .take_while(|_| search.time_limit.is_none_or(|limit| begun.elapsed() < limit));
-        let plan = |seed| planner::plan(scenario, seed, &test.system);
-        let swept = if search.crash_points == 0 {
-            self.each(seeds, |seed| (format!("seed-{seed}"), plan(*seed)), &mut summary, |_, _| {})
-        } else {
-            seeds.try_for_each(|seed| self.crash_points(&plan(seed), &mut summary))
+        let (own, default, ignored) = match &self.plans {
+            Plans::Drawn(_) => {
+                (None, 0..10, scenario::ignored_keys(&self.test.source).map_err(Problem::Error)?)
+            }
+            Plans::Saved(plan) => {
+                (Some(plan.seed), 0..0, self.test.options.keys().map(ToString::to_string).collect())
+            }
         };
-        match swept {
-            Ok(()) => summary.require_activity(test),
-            Err(Stop::Error(problem)) => Err(problem),
-            Err(Stop::Diverged(name, run)) => {
-                Err(self.divergence(&run.0, &run.1, &self.directory.join(name)))
+        let passed = Summary::new(&self.program.test, ignored);
+        let (begun, mut results) =
+            (Instant::now(), Results { passed, failed: Failures::default() });
+        let others = search.seeds.clone().unwrap_or(default).filter(|seed| own != Some(*seed));
+        let mut seeds = own
+            .into_iter()
+            .chain(others)
+            .take_while(|_| search.time_limit.is_none_or(|limit| begun.elapsed() < limit));
+        let swept = if search.crash_points == 0 {
+            self.each(seeds, |seed| self.plan(*seed), &mut results, |_, _| {})
+        } else {
+            seeds.try_for_each(|seed| self.crash_points(seed, &mut results))
+        };
+        let error = match swept {
+            Ok(()) | Err(Stop::Failed) => None,
+            Err(Stop::Error(problem)) => Some(problem),
+            Err(Stop::Diverged(run)) => {
+                Some(self.divergence(&run.plan, &run.verdict, &self.directory.join(&run.name)))
             }
-            Err(Stop::Failed(name, run)) => {
-                Err(Problem::Failed(Box::new(self.failure(&name, run.0, &run.1, summary)?)))
+        };
+        if !results.failed.is_empty() {
+            return Err(self.report_failures(&results.failed, results.passed.runs, error));
+        }
+        error.map_or_else(|| results.passed.require_activity(&self.test), Err)
+    }
+
+    fn warn(&self) {
+        let nodes = self.test.system.nodes();
+        match &self.plans {
+            Plans::Drawn(scenario) => {
+                scenario.warnings.iter().for_each(|warning| say(&format!("warning: {warning}")));
             }
+            Plans::Saved(plan) if plan.members < nodes => {
+                say(&format!(
+                    "warning: the plan uses only {} of the test's {nodes} nodes",
+                    plan.members
+                ));
+            }
+            Plans::Saved(_) => {}
+        }
+    }
+
+    /// Returns the name of a seed's report, and its plan.
+    fn plan(&self, seed: u64) -> (String, Plan) {
+        match &self.plans {
+            Plans::Drawn(scenario) => {
+                (format!("seed-{seed}"), planner::plan(scenario, seed, &self.test.system))
+            }
+            Plans::Saved(plan) => (format!("plan-seed-{seed}"), Plan { seed, ..Plan::clone(plan) }),
         }
     }
 
@@ -59,35 +100,37 @@ impl Runner {
         &self,
         items: impl Iterator<Item = T> + Send,
         plan: impl Fn(&T) -> (String, Plan) + Sync,
-        summary: &mut Summary,
+        results: &mut Results,
         mut passed: impl FnMut(T, &Verdict),
     ) -> Result<(), Stop> {
         let work = |item: T| {
             let (name, plan) = plan(&item);
             let job = self.job(plan);
             let verdict = self.run(&job).map_err(Stop::Error)?.verdict;
-            if verdict.verdict != Status::Pass {
-                return Err(Stop::Failed(name, Box::new((job.plan, verdict))));
-            }
-            if self.test.search.twice
-                && self.run(&job).map_err(Stop::Error)?.verdict.trace_hash != verdict.trace_hash
-            {
-                return Err(Stop::Diverged(name, Box::new((job.plan, verdict))));
-            }
-            Ok((item, verdict))
+            let differs = verdict.verdict == Status::Pass
+                && self.test.search.twice
+                && self.run(&job).map_err(Stop::Error)?.verdict.trace_hash != verdict.trace_hash;
+            let run = Completed { name, plan: job.plan, verdict };
+            if differs { Err(Stop::Diverged(Box::new(run))) } else { Ok((item, run)) }
         };
         let mut result = Ok(());
         self.in_order(items, work, |ran| {
-            result = ran.map(|(item, verdict)| {
-                summary.add(&verdict);
-                passed(item, &verdict);
+            result = ran.and_then(|(item, run)| {
+                if run.verdict.verdict == Status::Pass {
+                    results.passed.add(&run.verdict);
+                    passed(item, &run.verdict);
+                    return Ok(());
+                }
+                results.failed.add(run, results.passed.runs).map_err(Stop::Error)?;
+                if self.test.search.keeps_going { Ok(()) } else { Err(Stop::Failed) }
             });
             result.is_ok()
         });
         result
     }
 
-    fn crash_points(&self, base: &Plan, summary: &mut Summary) -> Result<(), Stop> {
+    fn crash_points(&self, seed: u64, results: &mut Results) -> Result<(), Stop> {
+        let (name, base) = &self.plan(seed);
         if planner::has_crash_point(base) {
             return Err(Stop::Error(Problem::error(
                 "the scenario has a `crash_point` of its own: remove it",
@@ -97,7 +140,7 @@ impl Runner {
             let plan = |point: &Point| {
                 let Point { member, operation, again, .. } = point;
                 (
-                    format!("seed-{}-m{member}-{operation}-{again}-{}", base.seed, point.policy()),
+                    format!("{name}-m{member}-{operation}-{again}-{}", point.policy()),
                     point.plan(base),
                 )
             };
@@ -105,30 +148,11 @@ impl Runner {
             let count = |point, verdict: &Verdict| {
                 counted.push((point, verdict.seen.get(&counter).copied().unwrap_or(0)));
             };
-            self.each(points.into_iter(), plan, summary, count).map(|()| counted)
+            self.each(points.into_iter(), plan, results, count).map(|()| counted)
         };
         let sample = |all: Vec<Point>| spread(&all, all.len().min(self.test.search.crash_points));
         let operations = round(counting_points(base), OPERATIONS_COUNTER)?;
         let recoveries = round(sample(first_points(&operations)), RECOVERY_COUNTER)?;
         round(sample(second_points(&recoveries)), RECOVERY_COUNTER).map(drop)
-    }
-
-    /// Writes the report of a failed run, and shrinks the run.
-    fn failure(
-        &self,
-        name: &str,
-        plan: Plan,
-        first: &Verdict,
-        before: Summary,
-    ) -> Result<Failure, Problem> {
-        let directory = self.directory.join(name);
-        let judged = self.report(plan.clone(), &directory)?;
-        if judged.verdict.trace_hash != first.trace_hash {
-            return Err(self.divergence(&plan, first, &directory));
-        }
-        let mut failure =
-            self.shrink(plan, judged, None, &directory, self.test.search.shrink_for)?;
-        failure.runs_before = before.runs;
-        Ok(failure)
     }
 }

@@ -1,9 +1,10 @@
-//! Tests of roles, scripts, stops and the macros. They are a program of their own, because its probes change its swarms.
+//! Tests of roles, scripts, stops, reports and macros. They are a program of their own, because its probes change its swarms.
 #![allow(clippy::unwrap_used, reason = "the helpers are test code too")]
 #![forbid(unsafe_code)]
 
 mod macros;
 mod options;
+mod reports;
 mod roles;
 mod scripts;
 mod stops;

@@ -1,0 +1,117 @@
+//! Selects the events that explain a finding: faults, lost data, operations, and the moment at which work stopped.
+
+use std::ops::Range;
+
+use mettle_checker::display::count;
+use mettle_checker::display::row::Row;
+use mettle_checker::history::Outcome;
+use mettle_reports::summary::course;
+use mettle_reports::verdict::{Finding, TimelineEvent};
+use mettle_scenarios::time::SECOND;
+use mettle_world::disk::LossReport;
+
+use crate::history::line;
+use crate::rules::{CONVERGE, NO_HANG};
+use crate::run::State;
+
+/// Maximum number of `buggify!` sites, of power losses, and of lines for each of those.
+const SHOWN_SITES: usize = 3;
+const SHOWN_LOSSES: usize = 3;
+const SHOWN_CHANGES: usize = 6;
+
+/// Returns the faults, exits and operations that led to a finding.
+pub(crate) fn lead_up(finding: &Finding, state: &State, rows: &[Row]) -> Vec<TimelineEvent> {
+    let evidence = finding.records.iter().map(|id| &rows[*id as usize]);
+    let stall = stall(finding, state, rows);
+    let finding =
+        &Finding { at_ns: stall.as_ref().map(|it| it.at_ns).or(finding.at_ns), ..finding.clone() };
+    let mut events = course(finding, &state.timeline, &[]);
+    events.extend(losses(finding, state));
+    events.extend(evidence.map(operation));
+    let mut buggified = Vec::from_iter(&state.sites.buggified);
+    buggified.sort_by_key(|(_, last)| *last);
+    events.extend(buggified.into_iter().rev().take(SHOWN_SITES).map(|(site, &(at_ns, host))| {
+        let words = format!("{site} is true on {host}, the last of {}", state.sites.counts[site]);
+        TimelineEvent { at_ns, words, record: None }
+    }));
+    if let Some(stall) = stall {
+        events.extend(last_success(rows, stall.at_ns).map(operation));
+        events.push(stall);
+    }
+    events.sort_by_key(|event| event.at_ns);
+    events
+}
+
+fn operation(row: &Row) -> TimelineEvent {
+    TimelineEvent { at_ns: row.call, words: line(row), record: Some(row.id) }
+}
+
+fn losses(finding: &Finding, state: &State) -> Vec<TimelineEvent> {
+    let earlier = state.crashes.all.iter().filter(|it| it.precedes(finding));
+    let mut losses: Vec<_> = earlier.filter_map(|it| Some((it, it.lost.as_ref()?))).collect();
+    // Harmless power losses must not displace the one that did the damage.
+    let nothing = [LossReport::default().to_string()];
+    while losses.len() > SHOWN_LOSSES
+        && let Some(at) = losses.iter().position(|(_, lines)| **lines == nothing)
+    {
+        losses.remove(at);
+    }
+    let mut events = Vec::new();
+    for (crash, lines) in &losses[losses.len().saturating_sub(SHOWN_LOSSES)..] {
+        let mut lines = (*lines).clone();
+        if lines.len() > SHOWN_CHANGES {
+            let more = lines.drain(SHOWN_CHANGES - 1..).count();
+            lines.push(format!(
+                "{} on the report's page and in trace.txt",
+                count(more, "more line")
+            ));
+        }
+        events.extend(lines.iter().map(|line| TimelineEvent {
+            at_ns: crash.at_ns,
+            words: format!("disk of m{}: {line}", crash.node),
+            record: None,
+        }));
+    }
+    events
+}
+
+fn last_success(rows: &[Row], until_ns: u64) -> Option<&Row> {
+    let earlier =
+        rows.iter().filter(|it| it.outcome == Outcome::Ok && it.returned <= Some(until_ns));
+    earlier.max_by_key(|it| it.returned)
+}
+
+/// Returns the moment at which work stopped, which may be long before a time limit expires.
+fn stall(finding: &Finding, state: &State, rows: &[Row]) -> Option<TimelineEvent> {
+    let (found_ns, reason) = (finding.at_ns?, &finding.reason);
+    let (at_ns, words) = match finding.checker.as_str() {
+        NO_HANG if reason.starts_with("`open`") => (found_ns, "no `open` returns from here on"),
+        NO_HANG if reason.starts_with("a call") => (found_ns, "the call that hangs begins"),
+        NO_HANG => {
+            let (first, _) = state.stacks.threads.first()?;
+            let threads = state.stacks.threads.iter().filter(|(host, _)| host == first);
+            let since_ns = threads.map(|(_, thread)| thread.since_ns).max()?;
+            (since_ns + SECOND < found_ns)
+                .then_some((since_ns, "the test's code waits from here on"))?
+        }
+        CONVERGE if reason.starts_with("`open`") || reason.starts_with("a final operation") => {
+            let last_ns = last_success(rows, u64::MAX)?.returned?;
+            let calls = rows.iter().filter(|it| it.outcome != Outcome::Ok).map(|it| it.call);
+            let call_ns = calls.filter(|ns| last_ns <= *ns).min();
+            // A call that a crash has cut short is not where the system stopped.
+            let until_ns = call_ns.map_or(found_ns, |ns| ns + SECOND);
+            let mut crashes = state.crashes.all.iter().map(|it| it.at_ns);
+            let crash_ns = crashes.find(|ns| (last_ns..until_ns).contains(ns));
+            (crash_ns.or(call_ns).unwrap_or(last_ns), "no operation succeeds from here on")
+        }
+        _ => return None,
+    };
+    Some(TimelineEvent { at_ns, words: words.to_owned(), record: None })
+}
+
+/// Returns the period around the moment at which work stopped (ns), if the finding is a hang.
+pub(crate) fn focus_ns(finding: &Finding, state: &State, rows: &[Row]) -> Option<Range<u64>> {
+    let at_ns = stall(finding, state, rows)?.at_ns;
+    let from_ns = last_success(rows, at_ns).map_or(at_ns, |it| it.call);
+    Some(from_ns.saturating_sub(SECOND / 2)..state.timeline.end_ns.min(at_ns + SECOND / 2))
+}

@@ -1,0 +1,106 @@
+//! `cargo mettle export`: writes a node's disk as it was after a crash.
+
+use std::io::ErrorKind;
+use std::path::PathBuf;
+
+use clap::Args;
+use mettle_reports::program;
+use mettle_scenarios::Plan;
+
+use super::Problem;
+use super::failure::wanted;
+use super::runner::Runner;
+use crate::crash::{Crash, last_before};
+use crate::job::{Job, Judged};
+
+/// Maximum number of crashes that are listed without `--list`.
+const SHOWN_CRASHES: usize = 10;
+
+#[derive(Args)]
+pub(super) struct Export {
+    /// The report directory
+    pub(super) report: PathBuf,
+    /// A new or empty directory, which gets the contents of the node's data directory
+    #[arg(required_unless_present = "list")]
+    dir: Option<PathBuf>,
+    /// Take this node's last crash before the failure, such as m2
+    #[arg(long, value_parser = node, conflicts_with = "crash")]
+    node: Option<u32>,
+    /// Take the crash with this number in the list
+    #[arg(long, value_name = "N")]
+    crash: Option<usize>,
+    /// Only list the crashes
+    #[arg(long, conflicts_with_all = ["dir", "node", "crash"])]
+    list: bool,
+}
+
+fn node(text: &str) -> Result<u32, &'static str> {
+    text.strip_prefix('m').unwrap_or(text).parse().map_err(|_| "write a node's name, such as m2")
+}
+
+impl Export {
+    /// Returns the directory to write to, unless only the list is wanted.
+    pub(super) fn destination(&self) -> Result<Option<PathBuf>, Problem> {
+        let Some(path) = self.dir.as_deref().map(program::resolve) else { return Ok(None) };
+        match std::fs::read_dir(&path).map(|mut entries| entries.next()) {
+            Ok(Some(_)) => Err(Problem::Error(format!("{} is not empty", path.display()))),
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                Err(Problem::Error(format!("{}: {error}", path.display())))
+            }
+            _ => Ok(Some(path)),
+        }
+    }
+
+    fn choose(&self, Judged { crashes, verdict, .. }: &Judged) -> Result<usize, String> {
+        if let Some(number) = self.crash {
+            let index = number.checked_sub(1).filter(|index| *index < crashes.len());
+            return index.ok_or_else(|| format!("there is no crash {number}"));
+        }
+        let finding = wanted(verdict, None).map_err(|_| "the run passes")?;
+        last_before(crashes, finding, self.node).ok_or_else(|| match self.node {
+            Some(node) => format!("m{node} did not crash before the failure"),
+            None => "no node crashed before the failure".to_owned(),
+        })
+    }
+}
+
+/// Lists up to `most` crashes around the chosen one.
+fn listing(crashes: &[Crash], chosen: Option<usize>, most: usize) -> String {
+    if crashes.is_empty() {
+        return "the run has no crash".to_owned();
+    }
+    let first =
+        chosen.unwrap_or(0).saturating_sub(most / 2).min(crashes.len().saturating_sub(most));
+    let mut lines = vec!["the crashes, for `--crash N`:".to_owned()];
+    for (index, crash) in crashes.iter().enumerate().skip(first).take(most) {
+        let mark = if chosen == Some(index) { '*' } else { ' ' };
+        lines.push(format!("{mark} {:>3}  {crash}", index + 1));
+    }
+    lines.extend((most < crashes.len()).then(|| format!("`--list` shows all {}", crashes.len())));
+    lines.join("\n")
+}
+
+impl Runner {
+    pub(super) fn export(
+        &self,
+        plan: Plan,
+        judged: &Judged,
+        request: &Export,
+        destination: Option<PathBuf>,
+    ) -> Result<String, Problem> {
+        let (crashes, chosen) = (&judged.crashes, request.choose(judged));
+        let Some(directory) = destination else {
+            return Ok(listing(crashes, chosen.ok(), usize::MAX));
+        };
+        let choices = listing(crashes, chosen.clone().ok(), SHOWN_CRASHES);
+        let index = chosen.map_err(|error| Problem::Error(format!("{error}; {choices}")))?;
+        let crash = &crashes[index];
+        let mut lines =
+            vec![format!("wrote the disk after the {crash} to {}", directory.display())];
+        lines.extend(crash.lost.iter().flatten().map(|line| format!("  {line}")));
+        let mut job = Job { exported_crash: Some(index), ..self.job(plan) };
+        job.output.export = Some((directory, crash.clone()));
+        self.run(&job)?;
+        Ok(format!("{}\n\n{choices}", lines.join("\n")))
+    }
+}
