@@ -10,7 +10,7 @@ use super::contents::{FileContents, sectors};
 use super::data::Change;
 use super::fault::{FailedSync, Landing};
 use super::file::{FileClass, FileId};
-use super::operation::{Caller, Completion, Operation};
+use super::operation::{Caller, Completion, IoMode, Operation};
 use super::space::Allocation;
 use super::volume::{Barrier, Flavor, Target, Volume, eio};
 use crate::sabotaged;
@@ -73,7 +73,7 @@ impl Volume {
         offset: u64,
         bytes: Bytes,
     ) -> Completion<()> {
-        let at_ns = self.device_ns(caller);
+        let at_ns = self.change_ns(caller, file);
         self.note(caller.now_ns, "write", [u64::from(file.0), offset, bytes.len() as u64], &bytes);
         let size = bytes.len();
         let end = offset + size as u64;
@@ -106,7 +106,7 @@ impl Volume {
 
     /// Truncates or extends `file` to `len` bytes.
     pub fn set_len(&mut self, caller: Caller, file: FileId, len: u64) -> Completion<()> {
-        let at_ns = self.device_ns(caller);
+        let at_ns = self.change_ns(caller, file);
         self.note(caller.now_ns, "set_len", [u64::from(file.0), len, 0], &[]);
         let result = self
             .permit_write(caller, file, len..len)
@@ -123,6 +123,14 @@ impl Volume {
             let bytes = bytes.slice(..fits as usize);
             self.change(file, at_ns, Change::Write { offset, bytes });
         }
+    }
+
+    /// Returns when a change reaches `file` (ns). A job sees at once what earlier jobs did in memory after their syncs,
+    /// such as reusing a page, so it must not write before those syncs complete.
+    fn change_ns(&self, caller: Caller, file: FileId) -> u64 {
+        let is_job = matches!(caller.mode, IoMode::Metered);
+        let syncs = self.barriers.iter().filter(|it| is_job && it.target == Target::File(file));
+        syncs.map(|it| it.at_ns).fold(self.device_ns(caller), u64::max)
     }
 
     /// Checks whether a write to `range` may proceed, and returns the file's class.

@@ -138,6 +138,22 @@ fn a_file_takes_the_operations_of_two_threads_in_the_order_of_their_calls() {
 }
 
 #[test]
+fn a_write_does_not_overtake_the_sync_of_an_earlier_job() {
+    let mut fixture = Fixture::new(1);
+    let file = fixture.open("state");
+    fixture.sync_dir("");
+    let metered = Caller { mode: IoMode::Metered, ..fixture.caller() };
+    for bytes in [b"commit", b"reused"] {
+        fixture.disk.begin_job();
+        fixture.disk.write(metered, file, 0, Bytes::from_static(bytes)).result.unwrap();
+        fixture.disk.sync(metered, file).result.unwrap();
+        fixture.disk.end_job();
+    }
+    fixture.lose_power(PowerLoss::clean(Keep::Everything));
+    assert_eq!(fixture.content("state").unwrap(), b"commit");
+}
+
+#[test]
 fn operations_after_the_crash_point_are_undone() {
     for (power, stalls) in [(false, false), (true, false), (false, true), (true, true)] {
         let mut fixture = Fixture::new(1);
