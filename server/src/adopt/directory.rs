@@ -148,3 +148,27 @@ fn guard(data_dir: &Path) -> io::Result<()> {
 fn sync(directory: &Path) -> io::Result<()> {
     File::open(directory)?.sync_all()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_guard_file_is_created_unless_it_would_replace_data() {
+        let dir = std::env::temp_dir().join(format!("mettle-guard-{}", std::process::id()));
+        // Each case: an existing directory and file, and the contents of `member` afterwards.
+        for (directory, file, expected) in [
+            ("other", "other/db", Some(GUARD)),
+            ("member", "other", Some(GUARD)),
+            ("other", "member", Some("kept")),
+            ("member", "member/db", None),
+        ] {
+            fs::create_dir_all(dir.join(directory)).unwrap();
+            fs::write(dir.join(file), "kept").unwrap();
+            assert_eq!(guard(&dir).is_ok(), expected.is_some(), "{file}");
+            assert_eq!(fs::read_to_string(dir.join(MEMBER)).ok().as_deref(), expected, "{file}");
+            assert_eq!(fs::read_to_string(dir.join(file)).unwrap(), "kept");
+            fs::remove_dir_all(&dir).unwrap();
+        }
+    }
+}

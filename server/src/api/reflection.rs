@@ -195,3 +195,30 @@ fn symbols(pool: &DescriptorPool) -> BTreeMap<String, FileDescriptor> {
     }
     symbols
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_kind_of_symbol_is_indexed_except_in_the_peer_protocol() {
+        let index = protos();
+        for (symbol, package) in [
+            ("etcdserverpb.KV", Some("etcdserverpb")),
+            ("etcdserverpb.KV.Range", Some("etcdserverpb")),
+            ("etcdserverpb.WatchRequest.request_union", Some("etcdserverpb")),
+            ("mvccpb.KeyValue", Some("mvccpb")),
+            ("mvccpb.KeyValue.key", Some("mvccpb")),
+            ("mvccpb.Event.EventType", Some("mvccpb")),
+            ("grpc.reflection.v1.ServerReflection", Some("grpc.reflection.v1")),
+            ("grpc.reflection.v1alpha.ServerReflection", Some("grpc.reflection.v1alpha")),
+            ("mettle.peer.v1.Peer", None),
+            ("KV", None),
+        ] {
+            let file = index.symbols.get(symbol);
+            assert_eq!(file.map(FileDescriptor::package_name), package, "{symbol}");
+        }
+        assert!(index.symbols.values().all(|file| index.files.contains_key(file.name())));
+        assert!(index.files.values().all(|file| file.package_name() != PEER_PACKAGE));
+    }
+}

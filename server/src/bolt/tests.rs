@@ -98,10 +98,15 @@ fn a_page_cycle_is_reported_as_corruption() {
 #[test]
 fn an_impossible_page_count_is_rejected() {
     let mut bytes = file(&items(3, 10));
-    for head in [NODE_HEAD, PAGE_BYTES + NODE_HEAD] {
-        bytes[head + 40..head + 48].copy_from_slice(&u64::MAX.to_le_bytes());
-        let sum = checksum(&bytes[head..head + META_BYTES]);
-        bytes[head + META_BYTES..head + META_BYTES + 8].copy_from_slice(&sum.to_le_bytes());
+    let max = i64::MAX as u64 / PAGE_BYTES as u64;
+    for (pages, is_rejected) in [(max, false), (max + 1, true), (u64::MAX, true)] {
+        for head in [NODE_HEAD, PAGE_BYTES + NODE_HEAD] {
+            bytes[head + 40..head + 48].copy_from_slice(&pages.to_le_bytes());
+            let sum = checksum(&bytes[head..head + META_BYTES]);
+            bytes[head + META_BYTES..head + META_BYTES + 8].copy_from_slice(&sum.to_le_bytes());
+        }
+        let error = File::open(bytes.clone()).err().map(|error| error.to_string());
+        let text = "is corrupt: page 0 declares more pages than a file can hold";
+        assert_eq!(error.as_deref(), is_rejected.then_some(text), "{pages} pages");
     }
-    assert!(matches!(File::open(bytes), Err(ReadError::Damaged { page: 0, .. })));
 }

@@ -136,3 +136,53 @@ fn a_short_name_is_completed_first() {
     assert_eq!(candidate_names("a.b.c", &config), ["a.b.c", "a.b.c.ns.svc.local", "a.b.c.local"]);
     assert_eq!(candidate_names("a.b.", &config), ["a.b"]);
 }
+
+#[cfg(test)]
+mod tests {
+    use simple_dns::ResourceRecord;
+    use simple_dns::rdata::SRV;
+
+    use super::*;
+
+    type Edit = fn(&mut Packet<'_>);
+
+    /// Queries a mock server on loopback, which applies `edit` to a response with one SRV record.
+    async fn query_mock(edit: Edit) -> io::Result<Vec<Target>> {
+        let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        let server = socket.local_addr().unwrap();
+        tokio::spawn(async move {
+            let mut query = [0; 512];
+            let (len, from) = socket.recv_from(&mut query).await.unwrap();
+            let mut reply = Packet::parse(&query[..len]).unwrap().into_reply();
+            let name = reply.questions[0].qname.clone();
+            let srv =
+                SRV { priority: 0, weight: 0, port: 2380, target: Name::new("m1.test").unwrap() };
+            reply.answers.push(ResourceRecord::new(name, CLASS::IN, 60, RData::SRV(srv)));
+            edit(&mut reply);
+            let bytes = reply.build_bytes_vec().unwrap();
+            socket.send_to(&bytes, from).await.unwrap();
+        });
+        query_server(server, 7, "cluster.test").await
+    }
+
+    #[tokio::test]
+    async fn only_a_successful_response_to_the_query_is_accepted() {
+        assert_eq!(query_mock(|_| {}).await.unwrap(), [("m1.test".to_owned(), 2380)]);
+        let unknown_name: Edit = |reply| {
+            reply.answers.clear();
+            *reply.rcode_mut() = RCODE::NameError;
+        };
+        assert!(query_mock(unknown_name).await.unwrap().is_empty());
+        let mismatch = "the response does not match the query";
+        let cases: [(Edit, &str); 5] = [
+            (|reply| *reply.rcode_mut() = RCODE::Refused, "the response code is Refused"),
+            (|reply| reply.set_id(8), mismatch),
+            (|reply| reply.remove_flags(PacketFlag::RESPONSE), mismatch),
+            (|reply| reply.questions.clear(), mismatch),
+            (|reply| reply.questions[0].qname = Name::new("other.test").unwrap(), mismatch),
+        ];
+        for (edit, expected) in cases {
+            assert_eq!(query_mock(edit).await.unwrap_err().to_string(), expected);
+        }
+    }
+}

@@ -286,6 +286,7 @@ fn refused(why: String) -> ReadError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::etcd_file::log::Record;
 
     const ADD: i32 = 0;
 
@@ -323,5 +324,71 @@ mod tests {
     fn members_that_only_the_bucket_has_do_not_count() {
         let stale = BTreeMap::from([(7, Member::default())]);
         assert_eq!(ids(history(&[(ADD, 1, "a")], 1), &stale), [1]);
+    }
+
+    /// Encodes a segment with one entry, whose index is also the term. Continues the checksum `crc`.
+    fn segment(crc: &mut u32, index: u64) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        for (kind, data) in [
+            (CRC, Vec::new()),
+            (METADATA, Metadata { member_id: 1, cluster_id: 9 }.encode_to_vec()),
+            (ENTRY, Entry { kind: NORMAL, index, data: Bytes::new() }.encode_to_vec()),
+            (HARD_STATE, HardState { term: index, commit: index }.encode_to_vec()),
+        ] {
+            *crc = crc32c::crc32c_append(*crc, &data);
+            let record = Record { kind, crc: *crc, data: data.into() }.encode_to_vec();
+            bytes.extend((record.len() as u64).to_le_bytes());
+            bytes.extend(record);
+        }
+        bytes
+    }
+
+    #[test]
+    fn the_checksum_chains_from_the_first_segment_that_remains() {
+        let mut crc = 0;
+        let [first, second, third] = [1, 2, 3].map(|index| segment(&mut crc, index));
+        let mut corrupt = second.clone();
+        *corrupt.last_mut().unwrap() ^= 1;
+        for (segments, expected) in [
+            ([&first, &second], Ok((2, 2))),
+            ([&second, &third], Ok((3, 3))),
+            ([&first, &third], Err("has a checksum mismatch after log entry 1")),
+            ([&first, &corrupt], Err("has a checksum mismatch after log entry 2")),
+        ] {
+            let mut history = History::new(0);
+            let added = segments.into_iter().try_for_each(|bytes| history.add_segment(bytes));
+            let found = added.map(|()| (history.last_index, history.hard_state.term));
+            assert_eq!(found.map_err(|error| error.to_string()), expected.map_err(str::to_owned));
+            assert_eq!(history.identity, Some(Identity { cluster_id: 9, member_id: 1 }));
+        }
+    }
+
+    #[test]
+    fn the_log_must_connect_to_the_snapshot_and_the_database() {
+        // The log has the entries 5 to 8. A success has the last index, and whether the files are freshly restored.
+        for (snapshot, applied, term, expected) in [
+            (4, 4, 2, Ok((8, false))),
+            (4, 8, 1, Ok((8, false))),
+            (8, 4, 2, Ok((8, false))),
+            (9, 9, 2, Ok((9, false))),
+            (8, 99, 1, Ok((8, true))),
+            (3, 8, 2, Err("lacks a snapshot file for log entries up to 4")),
+            (4, 3, 2, Err("has a database at entry 3, but a log from entry 4 to entry 8")),
+            (4, 9, 2, Err("has a database at entry 9, but a log from entry 4 to entry 8")),
+            (9, 8, 2, Err("has a database at entry 8, but a log from entry 9 to entry 9")),
+        ] {
+            let log = History {
+                consistent_index: applied,
+                hard_state: HardState { term, commit: 8 },
+                snapshot: SnapshotMetadata { conf_state: None, index: snapshot },
+                start: 4,
+                last_index: 8,
+                ..history(&[], 0)
+            };
+            let found = log.finish(&BTreeMap::new()).map(|it| (it.last_index, it.is_restored));
+            assert_eq!(found.map_err(|error| error.to_string()), expected.map_err(str::to_owned));
+        }
+        let error = History::new(0).finish(&BTreeMap::new()).unwrap_err();
+        assert_eq!(error.to_string(), "has a WAL without member and cluster ids");
     }
 }

@@ -374,4 +374,34 @@ mod tests {
         assert_eq!(warnings, ["ignoring unknown environment variable ETCD_PORT"]);
         assert_eq!(started(&["--name", "a"], &environment).unwrap().flags.name, "a");
     }
+
+    #[test]
+    fn a_variable_without_effect_warns_unless_a_flag_overrides_it() {
+        for (variable, value, expected) in [
+            ("ETCD_PRE_VOTE", "false", "--pre-vote false: pre-vote is always enabled"),
+            ("ETCD_EXPERIMENTAL_PRE_VOTE", "false", "--pre-vote false: pre-vote is always enabled"),
+            ("ETCD_PRE_VOTE", "true", ""),
+            ("ETCD_PRE_VOTE", "", ""),
+            ("ETCD_VERIFY", "all", ""),
+            ("PRE_VOTE", "false", ""),
+        ] {
+            let warnings = |args: &[&str]| started(args, &[(variable, value)]).unwrap().warnings;
+            assert_eq!(warnings(&[]).concat(), expected, "{variable}={value}");
+            assert!(warnings(&["--pre-vote"]).is_empty(), "{variable}={value}");
+        }
+    }
+
+    #[test]
+    fn a_boolean_flag_takes_a_value_only_after_an_equals_sign() {
+        for (args, expected) in [
+            (["--unsafe-no-fsync", "--name=a"], Some(true)),
+            (["--name=a", "-unsafe-no-fsync"], Some(true)),
+            (["--unsafe-no-fsync", "--unsafe-no-fsync=false"], Some(false)),
+            (["--unsafe-no-fsync=false", "--unsafe-no-fsync"], Some(true)),
+            (["--unsafe-no-fsync", "false"], None),
+        ] {
+            let parsed = started(&args, &[]).ok();
+            assert_eq!(parsed.map(|it| it.flags.unsafe_no_fsync), expected, "{args:?}");
+        }
+    }
 }

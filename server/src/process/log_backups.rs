@@ -101,3 +101,42 @@ fn compress(path: &Path) -> io::Result<()> {
     encoder.finish()?.sync_all()?;
     fs::remove_file(path)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn backups_expire_by_age_or_count_and_the_rest_are_compressed() {
+        let dir = std::env::temp_dir().join(format!("mettle-log-backups-{}", std::process::id()));
+        let others = ["m.log", "m-2000-01-01T00-00-00.000.txt", "n-2000-01-01T00-00-00.000.log"];
+        for (days_max, backups_max, compresses, expected) in [
+            (None, None, false, [true, false, true, true]),
+            (Some(3), Some(2), false, [true, false, true, true]),
+            (Some(2), None, false, [true, false, false, false]),
+            (None, Some(1), false, [true, false, false, false]),
+            (None, None, true, [false, true, false, true]),
+            (None, Some(1), true, [false, true, false, false]),
+        ] {
+            let rotation = Rotation { days_max, backups_max, compresses, ..Rotation::default() };
+            let backups = Backups { log: dir.join("m.log"), rotation };
+            let [new, old] =
+                [1, 49].map(|hours| backups.path_at(backups.now() - TimeDelta::hours(hours)));
+            let (new_gz, old_gz) = (compressed(&new), compressed(&old));
+            let others = others.map(|name| dir.join(name));
+            fs::create_dir_all(&dir).unwrap();
+            // The old backup has two files, as after an interrupted compression.
+            for path in others.iter().chain([&new, &old, &old_gz]) {
+                fs::write(path, "a line").unwrap();
+            }
+            backups.clean_up().unwrap();
+            assert_eq!(
+                [new, new_gz, old, old_gz].map(|path| path.exists()),
+                expected,
+                "{rotation:?}"
+            );
+            assert!(others.iter().all(|path| path.exists()), "{rotation:?}");
+            fs::remove_dir_all(&dir).unwrap();
+        }
+    }
+}

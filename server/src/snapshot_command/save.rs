@@ -164,7 +164,13 @@ fn write(mut writer: Writer, path: &str) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+
     use super::*;
+    use crate::limits::StoreLimits;
+    use crate::mvcc::tests::IDENTITY;
+    use crate::mvcc::tests::disk::Disk;
+    use crate::mvcc::{Revision, Store};
 
     #[test]
     fn only_the_owner_of_the_state_file_may_save() {
@@ -177,5 +183,44 @@ mod tests {
         let refused = check_user(&dir, owner + 1).unwrap_err();
         assert!(refused.starts_with(&format!("belongs to user {owner}:")), "{refused}");
         fs::remove_dir_all(&dir).unwrap();
+    }
+
+    /// Returns the report on `warnings` warnings and the damaged `keys`, of which the last `lost` have no current value.
+    fn report(warnings: usize, keys: &[String], lost: usize) -> String {
+        let keys = || keys.iter().cloned().map(Bytes::from);
+        losses(&Salvaged {
+            store: Store::open(Disk::default().file(), IDENTITY, StoreLimits::default()).unwrap(),
+            damaged: keys().map(|key| (key, Revision { main: 7, sub: 0 })).collect(),
+            lost_keys: keys().rev().take(lost).collect(),
+            writes_left: 0,
+            warnings: vec!["a warning".to_owned(); warnings],
+        })
+    }
+
+    #[test]
+    fn a_salvage_report_lists_lost_keys_first_and_counts_what_it_omits() {
+        for (warnings, damaged, lost, lines, end) in [
+            (0, 0, 0, 1, "no damage was found"),
+            (100, 0, 0, 100, "a warning"),
+            (101, 0, 0, 101, "and 1 more warnings"),
+            (1, 2, 1, 3, "its history up to that revision is left out"),
+            (0, 100, 100, 100, "its current value is lost, and the key is left out"),
+            (0, 101, 99, 101, "and 1 more damaged keys, of which 0 lost their current value"),
+            (0, 103, 102, 101, "and 3 more damaged keys, of which 2 lost their current value"),
+        ] {
+            let keys: Vec<String> = (0..damaged).map(|n| format!("k{n:03}")).collect();
+            let text = report(warnings, &keys, lost);
+            assert_eq!(text.lines().count(), lines, "{text}");
+            assert!(text.ends_with(end), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_salvage_report_escapes_and_truncates_keys() {
+        for (bytes, cut) in [(KEY_BYTES_MAX, ""), (KEY_BYTES_MAX + 1, "…")] {
+            let (text, shown) = (report(0, &["\n".repeat(bytes)], 0), "\\n".repeat(KEY_BYTES_MAX));
+            let start = format!("key \"{shown}{cut}\" is damaged at revision 7: ");
+            assert!(text.starts_with(&start), "{text}");
+        }
     }
 }

@@ -115,3 +115,28 @@ fn write_transfers(page: &mut Page, names: [&str; 4], label: &str, transfers: &T
         page.distribution(durations, &format!("{label}=\"{id:x}\""), &peer.durations);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_transfer_metric_has_a_type_and_a_sample_per_peer() {
+        let (mut page, transfers) = (Page::default(), Transfers::default());
+        transfers.begin(0xa).succeed(std::time::Duration::from_secs(2));
+        drop(transfers.begin(0xb));
+        let _in_flight = [transfers.begin(0xa), transfers.begin(0xa)];
+        write_transfers(&mut page, ["done", "failed", "active", "seconds"], "To", &transfers);
+        let text = page.text();
+        for expected in [
+            "# TYPE done counter\ndone{To=\"a\"} 1\ndone{To=\"b\"} 0\n",
+            "# TYPE failed counter\nfailed{To=\"a\"} 0\nfailed{To=\"b\"} 1\n",
+            "# TYPE active gauge\nactive{To=\"a\"} 2\nactive{To=\"b\"} 0\n",
+            "# TYPE seconds histogram\nseconds_bucket{To=\"a\",le=",
+            "seconds_sum{To=\"a\"} 2\nseconds_count{To=\"a\"} 1\n",
+            "seconds_count{To=\"b\"} 0\n",
+        ] {
+            assert!(text.contains(expected), "{expected} is missing from {text}");
+        }
+    }
+}
