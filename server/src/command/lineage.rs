@@ -125,6 +125,7 @@ impl Lineage {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::mvcc::tests::put;
 
     #[test]
     fn a_marker_carries_the_first_term_and_the_latest_ones() {
@@ -135,5 +136,24 @@ mod tests {
         assert_eq!((lineage.tenures.len(), lineage.tenures[0]), (TENURES_MAX, tenure(1)));
         assert!(!lineage.lacks(&tenure(2)) && !lineage.lacks(&tenure(40)));
         assert!(lineage.lacks(&LeaderTerm { nonce: 0, ..tenure(40) }));
+    }
+
+    #[test]
+    fn only_a_lineage_published_under_the_reserved_id_is_a_marker() {
+        let lineage = Lineage { origin: 99, ..Lineage::default() };
+        let named = |name: &str| Attributes { name: name.to_owned(), ..lineage.attributes(1) };
+        for (member, body, expected) in [
+            (Lineage::SLOT, Body::Publish(lineage.attributes(1)), Some(&lineage)),
+            // A member's name may happen to be a valid encoding.
+            (7, Body::Publish(Attributes { member: 7, ..lineage.attributes(1) }), None),
+            (Lineage::SLOT, Body::Publish(named("not hexadecimal")), None),
+            (Lineage::SLOT, Body::Publish(named("63")), None),
+            (Lineage::SLOT, Body::Put(put("k", "v")), None),
+        ] {
+            let header = Header::of(ProposalId { member, boot: 1, sequence: 1 });
+            let image = Command { header, body }.encode();
+            assert_eq!(Lineage::in_command(&image).as_ref(), expected, "{image:?}");
+        }
+        assert_eq!(Lineage::in_command(&[]), None);
     }
 }

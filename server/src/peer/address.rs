@@ -80,9 +80,59 @@ impl PeerAddress {
 
 #[cfg(test)]
 mod tests {
+    use std::io;
     use std::time::Instant;
 
     use super::*;
+    use crate::platform::{BoxFuture, Listener, Stream};
+
+    /// A network that only records what is registered with it.
+    #[derive(Default)]
+    struct Recorder(Mutex<Vec<(SocketAddr, String)>>);
+
+    impl Net for Recorder {
+        fn listen(&self, _: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {
+            unreachable!("registration opens no socket")
+        }
+
+        fn connect(&self, _: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Stream>>> {
+            unreachable!("registration opens no socket")
+        }
+
+        fn secure(&self, addr: SocketAddr, host: &str) {
+            self.0.lock().unwrap().push((addr, format!("secure {host}")));
+        }
+
+        fn plain(&self, addr: SocketAddr) {
+            self.0.lock().unwrap().push((addr, "plain".to_owned()));
+        }
+
+        fn named(&self, addr: SocketAddr, place: &str) {
+            self.0.lock().unwrap().push((addr, format!("named {place}")));
+        }
+    }
+
+    #[test]
+    fn the_first_url_is_registered_with_its_name_and_security() {
+        assert_eq!(reach(&Recorder::default(), &[]), None);
+        for (url, expected) in [
+            ("http://127.0.0.1:1", "plain"),
+            ("https://[::1]:1", "secure ::1"),
+            ("http://peer.test:1/", "named peer.test:1, plain"),
+            ("https://peer.test:1", "named peer.test:1, secure peer.test"),
+            ("unix://peer:1", "named unix://peer:1, plain"),
+            ("http://peer.test", ""),
+            ("no URL", ""),
+        ] {
+            let net = Recorder::default();
+            let addr = reach(&net, &[url.to_owned(), "http://second.test:2".to_owned()]);
+            assert_eq!(addr, peer_addr(url).ok(), "{url}");
+            let calls = net.0.into_inner().unwrap();
+            assert!(calls.iter().all(|(to, _)| Some(*to) == addr), "{url}");
+            let calls: Vec<String> = calls.into_iter().map(|(_, call)| call).collect();
+            assert_eq!(calls.join(", "), expected, "{url}");
+        }
+    }
 
     #[test]
     #[expect(clippy::disallowed_methods, reason = "only needs a reference instant")]

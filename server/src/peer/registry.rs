@@ -329,6 +329,7 @@ impl PeerState {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::peer::history::tests::history;
 
     const PEER: NodeId = 2;
 
@@ -454,5 +455,27 @@ mod tests {
         register.meet(PEER, beginning(1, 0, 0)).expect("an unknown peer is accepted");
         assert!(register.heard(&says(6, MessageBody::VoteResponse { granted: false }), life(1)));
         register.meet(PEER, beginning(2, 5, 0)).expect("a rejected vote need not be durable");
+    }
+
+    #[test]
+    fn only_a_commit_in_a_later_term_of_the_same_history_overrules_a_rejection() {
+        let (root, later) = ((1, 2, 11), (2, 11, 22));
+        let stale = Err(RejectReason::Boot { member: PEER, known: 4, found: 3 });
+        for (boot, theirs, expected) in [
+            (5, history(&[root], 10), Ok(())),
+            (3, history(&[root], 20), stale),
+            (3, history(&[root, later], 10), stale),
+            (3, history(&[root, later], 11), Ok(())),
+            (3, history(&[(1, 2, 99), later], 11), Err(RejectReason::Forked(PEER))),
+        ] {
+            let register = PeerRegistry::default();
+            register.own.report().history = history(&[root], 10);
+            register.publish([(PEER, life(4))]);
+            let (state, greeting) =
+                (beginning(boot, 1, 10), Greeting { process: 1, history: theirs });
+            assert_eq!(register.greet(PEER, state, Some(&greeting)), expected);
+            let snapshot_stream = register.meet(PEER, state);
+            assert_eq!(snapshot_stream.is_ok(), expected.is_ok(), "{:?}", greeting.history);
+        }
     }
 }

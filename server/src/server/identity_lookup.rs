@@ -397,23 +397,6 @@ async fn ask(
     Err(Fatal::NotAMember { urls: urls.join(",") })
 }
 
+#[cfg(not(madsim))]
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_founders_outlast_a_change_of_the_members() {
-        let record = |id| MemberRecord {
-            id,
-            name: String::new(),
-            peer_urls: Vec::new(),
-            peer_addr: ([127, 0, 0, 1], 2380).into(),
-            is_learner: false,
-        };
-        let identity = Identity { cluster_id: config::cluster_id(vec![1, 2]), member_id: 1 };
-        let mut known = Known::of_cluster(identity, vec![record(1), record(2)]);
-        known.stand_alone();
-        assert_eq!((known.members.len(), known.founders.len()), (1, 2));
-        assert!(Known::of_cluster(identity, vec![record(1), record(3)]).founders.is_empty());
-    }
-}
+mod tests;

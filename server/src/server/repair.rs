@@ -337,3 +337,58 @@ impl<'a> Repair<'a> {
         Ok(())
     }
 }
+
+#[cfg(not(madsim))]
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::flags;
+    use crate::mvcc::tests::IDENTITY;
+    use crate::peer::history::tests::history as history_with;
+    use crate::platform::real::{Security, Syncs, secure_platform};
+
+    #[tokio::test]
+    async fn replacing_the_log_sets_aside_data_that_the_snapshot_may_lack() {
+        let (root, later) = ((1, 2, 11), (3, 51, 33));
+        let new = history_with(&[root, later], 90);
+        let mut config =
+            flags::read(std::iter::empty::<String>(), []).unwrap().flags.config().unwrap();
+        config.wal_segment_bytes = 64 << 10;
+        let life = BootId { incarnation: 7, boot: 1 };
+        let rejoining = Rejoining { life, ..Rejoining::new() };
+        for (case, old, marker, is_kept) in [
+            ("unreadable", None, Marker::LogUnread, false),
+            ("behind", Some(history_with(&[root], 40)), Marker::LogLost, false),
+            ("equal", Some(new.clone()), Marker::LogLost, false),
+            ("ahead", Some(history_with(&[root, later], 91)), Marker::LogLost, true),
+            ("forked", Some(history_with(&[(1, 2, 99)], 40)), Marker::LogLost, true),
+            ("overruled", Some(history_with(&[root, (4, 45, 44)], 40)), Marker::LogLost, true),
+            ("divergent", Some(new.clone()), Marker::StateDiffers, true),
+        ] {
+            let name = format!("mettle-replace-log-{}-{case}", std::process::id());
+            let folder = std::env::temp_dir().join(name);
+            drop(fs::remove_dir_all(&folder));
+            let platform = secure_platform(&folder, Security::default(), Syncs::Skipped).unwrap();
+            fs::write(folder.join(snapshot::STATE_FILE), "old").unwrap();
+            fs::write(folder.join(snapshot::STATE_FILE_NEW), "new").unwrap();
+            let mut dir = DataDir::read(&platform.disk).await.unwrap();
+            dir.mark(&[marker]).await.unwrap();
+            let port = PeerPort::new(platform.clock.clone());
+            let mut repair = Repair::new(&config, &platform, &port, IDENTITY);
+
+            repair.replace_log(&mut dir, new.clone(), &rejoining, old).await.unwrap();
+
+            let state_in =
+                |path: &str| fs::read_to_string(folder.join(path).join(snapshot::STATE_FILE)).ok();
+            assert_eq!(state_in(".").as_deref(), Some("new"), "{case}");
+            assert_eq!(state_in("set-aside/1").as_deref(), is_kept.then_some("old"), "{case}");
+            assert!(!Marker::FINDINGS.iter().any(|it| folder.join(it.file()).exists()), "{case}");
+            let (_, log) = open_log(&config, &platform, IDENTITY).await.unwrap();
+            let voted = HardState { term: 3, vote: IDENTITY.member_id, commit: 90 };
+            assert_eq!((log.life, log.hard_state, log.snapshot.index), (life, voted, 90), "{case}");
+            fs::remove_dir_all(&folder).unwrap();
+        }
+    }
+}

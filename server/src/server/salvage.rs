@@ -238,3 +238,44 @@ fn reads_value(txn: &TxnRequest, key: &[u8]) -> bool {
             RequestOp::Range(_) | RequestOp::DeleteRange(_) => false,
         })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::{Compare, CompareResult, DeleteRangeRequest, KeyRange, RangeRequest};
+    use crate::mvcc::tests::put;
+
+    #[test]
+    fn a_transaction_depends_on_a_value_that_it_compares_or_keeps() {
+        let span = |key: &'static str, end: &'static str| KeyRange {
+            key: key.into(),
+            range_end: end.into(),
+        };
+        let txn = |compare, success, failure| TxnRequest { compare, success, failure };
+        let compares = |range, target| {
+            let compare = Compare { range, result: CompareResult::Equal, target };
+            RequestOp::Txn(txn(vec![compare], vec![], vec![]))
+        };
+        let value = || CompareTarget::Value(Bytes::new());
+        let keeps = |key: &str| RequestOp::Put(PutRequest { ignore_value: true, ..put(key, "") });
+        let read = RangeRequest { range: span("k", ""), ..RangeRequest::default() };
+        let delete = DeleteRangeRequest { range: span("k", ""), prev_kv: true };
+        for (op, expected) in [
+            (compares(span("k", ""), value()), true),
+            (compares(span("a", "l"), value()), true),
+            (compares(span("a", "k"), value()), false),
+            (compares(span("k", ""), CompareTarget::Version(1)), false),
+            (keeps("k"), true),
+            (keeps("other"), false),
+            (RequestOp::Txn(txn(vec![], vec![], vec![keeps("k")])), true),
+            (RequestOp::Put(put("k", "v")), false),
+            (RequestOp::Range(read), false),
+            (RequestOp::DeleteRange(delete), false),
+        ] {
+            let ops = vec![keeps("first"), op];
+            for request in [txn(vec![], ops.clone(), vec![]), txn(vec![], vec![], ops)] {
+                assert_eq!(reads_value(&request, b"k"), expected, "{request:?}");
+            }
+        }
+    }
+}

@@ -207,4 +207,47 @@ mod tests {
         assert!(after_a_lost_batch(1).is_committed(1));
         assert!(!after_a_lost_batch(2).is_committed(1));
     }
+
+    #[test]
+    fn intact_batches_are_read_and_each_damaged_part_gets_one_warning() {
+        let identity = Identity { cluster_id: 1, member_id: 2 };
+        let path = segment_path(DIR, 1);
+        for is_recycled in [false, true] {
+            let header = SegmentHeader {
+                identity,
+                segment: 1,
+                first_index: 1,
+                first_sequence: 1,
+                prev_crc: 7,
+                is_recycled,
+            };
+            let (mut intact, mut prev_crc) = (header.encode(), header.prev_crc);
+            // The second batch is a duplicate, and the third is left over from another segment.
+            let batches = [(1, 1), (1, 1), (9, 4), (1, 2), (1, 3)];
+            let [.., middle, end] = batches.map(|(segment, sequence)| {
+                let entries = [Entry { index: sequence, term: 1, payload: Payload::Empty }];
+                let body = RecordRef { entries: &entries, ..RecordRef::default() }.encode();
+                let batch = BatchHeader { segment, sequence, durable_to: 0, prev_crc };
+                prev_crc = encode_batch(&mut intact, header.stamp(), batch, &body);
+                intact.len()
+            });
+            let gap = format!("the WAL is corrupt before byte {middle} of {path}");
+            let torn = format!("{path} is torn or corrupt after byte {middle}");
+            for (member_id, flipped, indexes, warnings) in [
+                (2, None, vec![1, 2, 3], vec![]),
+                (2, Some(0), vec![1, 2, 3], vec![format!("{path} has a corrupt header")]),
+                (2, Some(middle - 1), vec![1, 3], vec![gap]),
+                (2, Some(end - 1), vec![1, 2], vec![torn]),
+                (3, None, vec![], vec![format!("{path} belongs to {identity}")]),
+            ] {
+                let (mut log, mut bytes) = (Log::default(), intact.clone());
+                if let Some(at) = flipped {
+                    bytes[at] ^= 1;
+                }
+                log.add_segment(Identity { member_id, ..identity }, 1, &bytes);
+                let salvaged: Vec<Index> = log.entries.keys().copied().collect();
+                assert_eq!((salvaged, log.warnings), (indexes, warnings), "{header:?}");
+            }
+        }
+    }
 }

@@ -31,6 +31,16 @@ fn a_follower_commits_what_is_durable_on_itself_and_the_leader() {
 }
 
 #[test]
+fn the_leaders_setting_decides_whether_followers_commit() {
+    for (is_allowed, expected) in [(true, [1, 2, 2]), (false, [1, 1, 1])] {
+        let mut cluster = led(3, None);
+        cluster.core(1).allow_follower_commit(is_allowed);
+        propose_unacknowledged(&mut cluster);
+        assert_eq!([1, 2, 3].map(|id| cluster.core(id).status().commit), expected);
+    }
+}
+
+#[test]
 fn nothing_is_announced_before_the_leaders_fsync() {
     let mut cluster = led(3, None);
     cluster.slow.insert(1);

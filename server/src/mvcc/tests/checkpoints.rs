@@ -6,8 +6,8 @@ use super::disk::Disk;
 use super::{IDENTITY, apply_one, backends, entry_that_adds, exported, put};
 use crate::apply::apply_batch;
 use crate::command::{
-    Alarm, Attributes, Body, CorruptAlarm, DigestReport, LeaseGrant, LeaseNote, LeaseRevoke,
-    LeaseVersion, PutRequest,
+    Alarm, Attributes, AuthChange, Body, CorruptAlarm, DigestReport, LeaseGrant, LeaseNote,
+    LeaseRevoke, LeaseVersion, Lineage, PutRequest,
 };
 use crate::identity::Identity;
 use crate::limits::StoreLimits;
@@ -103,4 +103,20 @@ fn a_restart_and_a_snapshot_keep_the_digest_in_both_backends() {
 fn the_digest_of_this_version_is_stable() {
     let said = DigestReport::after(1, 64, digest_after(vec![grant(7, 10), ALARM]));
     assert_eq!((said.index, said.digest), (65, 0x475b_f1f9_e41c_1f2f));
+}
+
+#[test]
+fn the_origin_identifies_the_keys_leases_and_roles_of_the_initial_store() {
+    let lineage = |bodies| store_after(StoreLimits::default(), bodies).0.lineage();
+    assert_eq!(lineage(vec![]).origin, Lineage::EMPTY);
+    assert_eq!(lineage(vec![ALARM]).origin, Lineage::EMPTY);
+    let role = |name: &str| Body::Auth(AuthChange::AddRole { role: name.to_owned() });
+    let key = |value: &str| Body::Put(put("k", value));
+    let mut origins = BTreeSet::new();
+    for body in [key("a"), key("b"), grant(7, 10), grant(8, 10), role("a"), role("b")] {
+        let found = lineage(vec![body.clone()]);
+        assert!(found.is_restored(), "{body:?}");
+        assert!(origins.insert(found.origin), "{body:?}");
+        assert_eq!(lineage(vec![body, ALARM]), found, "alarms are not part of the origin");
+    }
 }

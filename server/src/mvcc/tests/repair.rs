@@ -4,6 +4,7 @@ use super::disk::Disk;
 use super::{IDENTITY, UNCACHED, all, apply_one, put};
 use crate::command::{Body, RangeRequest};
 use crate::limits::StoreLimits;
+use crate::mvcc::record::{Record, crc_of};
 use crate::mvcc::{Damage, Revision, Store, StoreError};
 
 /// Returns a store with two segments of three records each, from revision 2 on. Values are `<word>-0`, `<word>-1`, ...
@@ -89,6 +90,40 @@ fn another_record_of_the_same_revision_and_length_is_not_taken() {
     assert_eq!(stranger.lend(&lacking(&damage), usize::MAX).unwrap().len(), 1);
     assert_eq!(borrow(&mut damage, &stranger), 0);
     assert!(!store.mend(&damage).unwrap());
+}
+
+/// Appends the four bytes that leave a record's checksum unchanged.
+fn lengthened(sealed: &[u8]) -> Vec<u8> {
+    const CRC32C_POLYNOMIAL: u32 = 0x82f6_3b78;
+    let register = !crc_of(sealed);
+    let rewound = (0..32).fold(register, |bits, _| {
+        let carry = bits >> 31;
+        ((bits ^ (carry * CRC32C_POLYNOMIAL)) << 1) | carry
+    });
+    sealed.iter().copied().chain((register ^ rewound).to_le_bytes()).collect()
+}
+
+#[test]
+fn a_replacement_is_taken_once_and_only_if_it_matches_the_outline() {
+    let (disk, store) = filled("value", UNCACHED);
+    let record = |main| store.lend(&[at(main)], usize::MAX).unwrap()[0].1.to_vec();
+    let (neighbour, original) = (record(2), record(3));
+    let (longer, mut corrupt) = (lengthened(&original), original.clone());
+    assert_eq!(Record::crc(at(3), &longer).unwrap(), crc_of(&original));
+    corrupt[5] ^= 1;
+    disk.flip_bit_of(b"value-1");
+    let mut damage = damage(&store);
+    for (case, main, sealed, is_taken, has_all) in [
+        ("not damaged", 2, neighbour.clone(), false, false),
+        ("another revision", 3, neighbour, false, false),
+        ("corrupt", 3, corrupt, false, false),
+        ("another length", 3, longer, false, false),
+        ("intact", 3, original.clone(), true, true),
+        ("repeated", 3, original, false, true),
+    ] {
+        assert_eq!(damage.take(at(main), sealed.into()), is_taken, "{case}");
+        assert_eq!(damage.has_all(), has_all, "{case}");
+    }
 }
 
 #[test]

@@ -212,3 +212,35 @@ pub async fn remove_if_there(disk: &Arc<dyn Disk>, path: &str) -> Result<(), Fat
         Err(error) => Err(Fatal::io(format!("remove {path}"))(error)),
     }
 }
+
+#[cfg(not(madsim))]
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::command::Body;
+    use crate::mvcc::tests::{IDENTITY, apply_one, put};
+    use crate::platform::real::{Security, Syncs, secure_platform};
+
+    #[tokio::test]
+    async fn startup_creates_or_reopens_the_store_and_deletes_a_leftover() {
+        let folder = std::env::temp_dir().join(format!("mettle-open-state-{}", std::process::id()));
+        drop(fs::remove_dir_all(&folder));
+        let platform = secure_platform(&folder, Security::default(), Syncs::Skipped).unwrap();
+        let (state, leftover) = (folder.join(STATE_FILE), folder.join(STATE_FILE_NEW));
+        for has_leftover in [false, true] {
+            for revision in [1, 2] {
+                if has_leftover {
+                    fs::write(&leftover, "an interrupted import").unwrap();
+                }
+                let store = open_state(&platform, IDENTITY, StoreLimits::default()).await.unwrap();
+                assert_eq!((store.revision(), leftover.exists()), (revision, false));
+                apply_one(&store, Body::Put(put("k", "v"))).unwrap();
+                store.flush().unwrap();
+            }
+            fs::remove_file(&state).unwrap();
+        }
+        fs::remove_dir_all(&folder).unwrap();
+    }
+}

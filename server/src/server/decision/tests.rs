@@ -130,3 +130,23 @@ fn a_forked_member_waits_only_while_it_can_have_no_quorum() {
     let waits = Decision::Wait(Wait::Forked { peers: vec![2, 3] });
     assert_eq!(decided(&forked, &[foreign.clone(), foreign], None), waits);
 }
+
+#[test]
+fn a_peer_is_foreign_by_its_history_or_else_by_the_incarnation_that_it_knows() {
+    let knows =
+        |incarnation| PeerStatus { life: BootId { incarnation, boot: 1 }, ..PeerStatus::default() };
+    let removed = PeerStatus { is_removed: true, ..knows(7) };
+    let established = local(Stored::Forked, 3);
+    let mut restored = Local { history: history(&[], 1), ..local(Stored::Forked, 3) };
+    restored.history.lineage.origin = 99;
+    let report = |history| peer(Condition::Serving, history).1;
+    for (case, own, report, expected) in [
+        ("forked", &established, report(history(&[(1, 2, 99)], 30)), [true; 4]),
+        ("same history", &established, report(history(&[ROOT], 30)), [false; 4]),
+        ("just restored", &restored, report(restored.history.clone()), [false, false, true, true]),
+        ("earlier release", &established, None, [false, false, true, true]),
+    ] {
+        let statuses = [knows(0), knows(7), knows(8), removed];
+        assert_eq!(statuses.map(|it| is_foreign(own, &(it, report.clone()))), expected, "{case}");
+    }
+}

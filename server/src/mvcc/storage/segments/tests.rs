@@ -9,8 +9,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use proptest::prelude::*;
 
-use super::Segments;
+use super::manifest::COPIES;
 use super::space::{BLOCK, Extent, Space};
+use super::{DamagedFile, Found, Segments};
 use crate::mvcc::StoreError;
 use crate::mvcc::record::{Record, Revision};
 use crate::mvcc::storage::{Batch, Parts as _, ReadView, ScanRange, Storage as _};
@@ -247,6 +248,64 @@ fn corrupt_metadata_is_detected_and_repaired() {
         assert!(!file.is_whole(ALL).unwrap());
         write(&file, [], &[], true);
         assert!(found(&disk.copy()).unwrap().into_iter().eq(1..20));
+    }
+}
+
+#[test]
+fn opening_repairs_either_superblock_from_the_other() {
+    let disk = Disk::default();
+    write(&begin(&disk), 1..4, &[], true);
+    let intact = disk.copy();
+    let [first, second] = COPIES.map(|at| 8 * at as usize);
+    for bit in [first, second] {
+        disk.flip_bit(bit);
+        assert!(found(&disk).unwrap().into_iter().eq(1..4));
+        assert!(disk.pages_changed_since(&intact).is_empty(), "bit {bit} is not repaired");
+    }
+    disk.flip_bit(first);
+    disk.flip_bit(second);
+    assert!(matches!(found(&disk), Err(StoreError::Corrupt(_))));
+}
+
+#[test]
+fn salvage_loses_a_key_only_if_its_record_and_the_outlines_are_damaged() {
+    let intact = Disk::default();
+    write(&begin(&intact), 2..5, &[], true);
+    let mut bytes = vec![0; intact.len_bytes()];
+    intact.file().read(0, &mut bytes).unwrap();
+    let bit_of = |part: &[u8]| 8 * bytes.windows(part.len()).position(|it| it == part).unwrap();
+    // In an outline, the key is followed by the create revision, the version, the lease and two bytes of length.
+    let outline = b"key-3.\x06\x02\x00";
+    let (value, key) = (bit_of(&[3; VALUE_BYTES]), bit_of(outline));
+    let top_of_length = key + 8 * (outline.len() + 1) + 6;
+    for (bits, expected) in [
+        (vec![], "2, 3, 4"),
+        (vec![key], "2, 3, 4"),
+        (vec![top_of_length], "2, 3, 4"),
+        (vec![value], "2, damaged 3, 4"),
+        (vec![value, key], "2, lost 3.0 to 3, 4"),
+        (vec![value, top_of_length], "2, lost 2.1 to 4"),
+    ] {
+        let disk = intact.copy();
+        for bit in bits {
+            disk.flip_bit(bit);
+        }
+        let (file, mut seen) = (DamagedFile::open(disk.file()).unwrap(), Vec::new());
+        file.records(&mut |found| {
+            seen.push(match found {
+                Found::Intact(at, record) => {
+                    assert_eq!(record, sealed(at.main));
+                    at.main.to_string()
+                }
+                Found::Damaged(outline) => format!("damaged {}", outline.revision.main),
+                Found::Lost { first, last } => {
+                    format!("lost {}.{} to {}", first.main, first.sub, last.main)
+                }
+            });
+            Ok(())
+        })
+        .unwrap();
+        assert_eq!(seen.join(", "), expected);
     }
 }
 
