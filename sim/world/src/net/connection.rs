@@ -85,6 +85,8 @@ pub(super) struct End {
     pub(super) held: VecDeque<Payload>,
     /// Time since which sent data has been unacknowledged (ns).
     pub(super) unacked_since_ns: Option<u64>,
+    /// How long sent data may stay unacknowledged (ns).
+    pub(super) user_timeout_ns: u64,
     /// The faults that blocked this end's data. A timeout is attributed to them.
     pub(super) held_by: Vec<FaultId>,
     pub(super) reader: Option<Waker>,
@@ -101,7 +103,7 @@ pub(super) struct End {
 }
 
 impl End {
-    fn new(host: Host) -> End {
+    fn new(host: Host, user_timeout_ns: u64) -> End {
         End {
             host,
             arrivals: VecDeque::new(),
@@ -109,6 +111,7 @@ impl End {
             in_flight: 0,
             held: VecDeque::new(),
             unacked_since_ns: None,
+            user_timeout_ns,
             held_by: Vec::new(),
             reader: None,
             writer: None,
@@ -120,9 +123,13 @@ impl End {
         }
     }
 
+    pub(super) fn timeout_at_ns(&self) -> Option<u64> {
+        self.unacked_since_ns.map(|since_ns| since_ns + self.user_timeout_ns)
+    }
+
     /// Returns the time of this end's next segment arrival or timeout.
-    fn next_event_ns(&self, user_timeout_ns: u64) -> Option<u64> {
-        let timeout_ns = self.unacked_since_ns.map(|since_ns| since_ns + user_timeout_ns);
+    fn next_event_ns(&self) -> Option<u64> {
+        let timeout_ns = self.timeout_at_ns();
         let arrival_ns = self.arrivals.front().map(|segment| segment.at_ns);
         [timeout_ns, arrival_ns].into_iter().flatten().min()
     }
@@ -130,7 +137,7 @@ impl End {
 
 impl Network {
     pub(super) fn open(&mut self, dialler: Host, acceptor: Host) -> EndId {
-        let ends = [End::new(dialler), End::new(acceptor)];
+        let ends = [dialler, acceptor].map(|host| End::new(host, self.config.user_timeout_ns));
         let connection = self.connections.add(Connection { ends, silenced: None });
         EndId { connection, side: 0 }
     }
@@ -178,7 +185,6 @@ impl Network {
     /// Reads up to `limit` bytes that have arrived.
     pub fn read(&mut self, now_ns: u64, id: EndId, limit: usize, waker: &Waker) -> Read {
         self.expire(now_ns, id);
-        let user_timeout_ns = self.config.user_timeout_ns;
         let Some((end, peer)) = self.pair(id) else {
             return Read::Failed(ErrorKind::ConnectionReset);
         };
@@ -235,7 +241,7 @@ impl Network {
             },
             _ => {
                 keep(&mut end.reader, waker);
-                Read::Wait(end.next_event_ns(user_timeout_ns))
+                Read::Wait(end.next_event_ns())
             }
         }
     }
@@ -250,7 +256,7 @@ impl Network {
     /// Writes as many bytes as fit in the send window and in one segment.
     pub fn write(&mut self, now_ns: u64, id: EndId, parts: &[IoSlice<'_>], waker: &Waker) -> Write {
         self.expire(now_ns, id);
-        let NetConfig { window, user_timeout_ns, segment, .. } = self.config;
+        let NetConfig { window, segment, .. } = self.config;
         let Some(end) = self.end(id) else { return Write::Failed(ErrorKind::BrokenPipe) };
         if let Some(kind) = end.error {
             return Write::Failed(kind);
@@ -272,7 +278,7 @@ impl Network {
         let room = len.min(window - end.in_flight).min(segment);
         if room == 0 && len > 0 {
             let reset_ns = reset.map(|last| last.at_ns);
-            let timeout_ns = end.unacked_since_ns.map(|since_ns| since_ns + user_timeout_ns);
+            let timeout_ns = end.timeout_at_ns();
             let until_ns = [reset_ns, timeout_ns].into_iter().flatten().min();
             keep(&mut end.writer, waker);
             return Write::Wait(until_ns);
@@ -341,7 +347,7 @@ fn first_bytes(parts: &[IoSlice<'_>], len: usize) -> Bytes {
 }
 
 /// Stores `waker` in `slot`.
-fn keep(slot: &mut Option<Waker>, waker: &Waker) {
+pub(super) fn keep(slot: &mut Option<Waker>, waker: &Waker) {
     match slot {
         Some(kept) => kept.clone_from(waker),
         None => *slot = Some(waker.clone()),

@@ -19,6 +19,8 @@ impl Network {
         let Some((end, peer)) = self.pair(id) else { return };
         let (from, to) = (end.host, peer.host);
         let peer_gone = peer.gone || peer.closed;
+        let (is_orderly, user_timeout_ns) =
+            (!peer.gone && matches!(payload, Payload::Fin), end.user_timeout_ns);
         let waits = !end.held.is_empty() && payload != Payload::Reset;
         if waits || self.is_blocked(id, from, to) {
             self.hold(now_ns, id, payload);
@@ -30,7 +32,7 @@ impl Network {
         for (fault, effect) in transit.effects {
             self.credit(fault, |sum| sum.add(&effect));
         }
-        if transit.delay_ns > config.user_timeout_ns {
+        if transit.delay_ns > user_timeout_ns {
             self.hold(now_ns, id, payload);
             return;
         }
@@ -41,7 +43,7 @@ impl Network {
         }
         if !peer_gone {
             self.arrive(at_ns, id.peer(), payload);
-        } else if !acks_lost && payload != Payload::Reset {
+        } else if !(acks_lost || payload == Payload::Reset || self.is_linux && is_orderly) {
             // The receiving kernel has no such connection and replies with a RST.
             let back_ns = self.link(to, from).transit(now_ns, &config, None).delay_ns;
             self.arrive(at_ns + back_ns, id, Payload::Reset);
@@ -56,7 +58,7 @@ impl Network {
     }
 
     /// Returns whether this connection's traffic from `from` to `to` is currently blocked.
-    fn is_blocked(&mut self, id: EndId, from: Host, to: Host) -> bool {
+    pub(super) fn is_blocked(&mut self, id: EndId, from: Host, to: Host) -> bool {
         let silenced = self.connections.get(id.connection).is_some_and(|c| c.silenced.is_some());
         silenced || !self.is_powered(to) || self.link(from, to).is_held()
     }
@@ -168,6 +170,7 @@ impl Network {
     pub(super) fn resume(&mut self, now_ns: u64, id: EndId, hold: Hold) {
         let Some((end, peer)) = self.pair(id) else { return };
         let (from, to) = (end.host, peer.host);
+        let is_forgotten = peer.gone || peer.closed && end.in_flight > 0;
         let Some(since_ns) = end.unacked_since_ns else { return };
         if self.is_blocked(id, from, to) {
             return;
@@ -183,6 +186,10 @@ impl Network {
             end.unacked_since_ns = None;
             end.held_by.clear();
         }
+        if self.is_linux && is_forgotten && !acks_lost && held.is_empty() {
+            // Data whose ACK or RST was lost is retransmitted too.
+            self.arrive(now_ns + extra_ns, id, Payload::Reset);
+        }
         for payload in held {
             self.send(now_ns, id, payload, extra_ns);
         }
@@ -195,7 +202,7 @@ impl Network {
         let (mut next_ns, mut timeout_ns) = (since_ns, self.config.retransmit_ns.max(1));
         while next_ns < now_ns {
             next_ns += timeout_ns;
-            timeout_ns *= 2;
+            timeout_ns = (timeout_ns * 2).min(self.backoff_max_ns);
         }
         next_ns - now_ns
     }
@@ -210,7 +217,7 @@ impl Network {
     }
 
     /// Schedules `payload` to arrive at this end at `at_ns`, but after all earlier segments.
-    fn arrive(&mut self, at_ns: u64, id: EndId, payload: Payload) {
+    pub(super) fn arrive(&mut self, at_ns: u64, id: EndId, payload: Payload) {
         let Some(end) = self.end(id) else { return };
         if end.gone {
             return;
@@ -256,9 +263,8 @@ impl Network {
 
     /// Aborts this end if its data has been unacknowledged for the user timeout.
     pub(super) fn expire(&mut self, now_ns: u64, id: EndId) {
-        let user_timeout_ns = self.config.user_timeout_ns;
         let Some(end) = self.end(id) else { return };
-        if end.unacked_since_ns.is_none_or(|since_ns| since_ns + user_timeout_ns > now_ns) {
+        if end.timeout_at_ns().is_none_or(|at_ns| at_ns > now_ns) {
             return;
         }
         let (member, faults) = (end.host.member(), std::mem::take(&mut end.held_by));

@@ -101,23 +101,10 @@ impl Network {
     pub fn answer(&mut self, now_ns: u64, by: Process, to: Host, port: u16) -> Result<Answer> {
         let from = by.host;
         self.running(by).ok_or(ErrorKind::NotConnected)?;
-        if self.is_lost(to, from) || !self.is_powered(to) {
-            return Ok(Answer::Vanishes);
-        }
-        let config = self.config;
-        let back_ns = self.link(to, from).transit(now_ns, &config, None).delay_ns;
-        let refusal = self.first_fault(from, to, |fault| *fault == LinkFault::RefuseConnect);
-        if let Some(id) = refusal {
-            self.credit(id, |effect| effect.dials_refused += 1);
-        }
         let listens =
             self.machines.get(&to).is_some_and(|machine| machine.listeners.contains_key(&port));
-        if refusal.is_some() || !listens {
-            let line = format_args!("refused {from}->{to}:{port}");
-            self.trace.record(now_ns, from.member(), Kind::Net, line);
-            return Ok(Answer::Refused(back_ns));
-        }
-        let end = self.open(from, to);
+        let answer = self.reply_to_syn(now_ns, from, (to, port), listens);
+        let Answer::Accepted(end, _) = answer else { return Ok(answer) };
         let machine = self.running(by).ok_or(ErrorKind::NotConnected)?;
         let from_port = machine.next_port;
         machine.next_port = from_port.checked_add(1).unwrap_or(FIRST_PORT);
@@ -131,7 +118,31 @@ impl Network {
         }
         let line = format_args!("connection {} {from}:{from_port}->{to}:{port}", end.connection);
         self.trace.record(now_ns, from.member(), Kind::Net, line);
-        Ok(Answer::Accepted(end, back_ns))
+        Ok(answer)
+    }
+
+    pub(super) fn reply_to_syn(
+        &mut self,
+        now_ns: u64,
+        from: Host,
+        (to, port): (Host, u16),
+        listens: bool,
+    ) -> Answer {
+        if self.is_lost(to, from) || !self.is_powered(to) {
+            return Answer::Vanishes;
+        }
+        let config = self.config;
+        let back_ns = self.link(to, from).transit(now_ns, &config, None).delay_ns;
+        let refusal = self.first_fault(from, to, |fault| *fault == LinkFault::RefuseConnect);
+        if let Some(id) = refusal {
+            self.credit(id, |effect| effect.dials_refused += 1);
+        }
+        if refusal.is_some() || !listens {
+            let line = format_args!("refused {from}->{to}:{port}");
+            self.trace.record(now_ns, from.member(), Kind::Net, line);
+            return Answer::Refused(back_ns);
+        }
+        Answer::Accepted(self.open(from, to), back_ns)
     }
 
     /// Returns whether a handshake segment from `from` to `to` is lost, and counts it for the responsible fault.

@@ -70,6 +70,7 @@ pub(super) struct Link {
     pub(super) heard_ns: u64,
     /// Time at which the bandwidth-limited queue becomes empty (ns).
     free_at_ns: u64,
+    backoff_max_ns: u64,
     /// A peer message waiting to be overtaken.
     pub(super) held_message: Option<(FaultId, Bytes)>,
 }
@@ -83,8 +84,16 @@ pub(super) struct Transit {
 }
 
 impl Link {
-    pub(super) fn new(latency: Latency, dice: TimeKeyedRng) -> Link {
-        Link { latency, dice, faults: Vec::new(), heard_ns: 0, free_at_ns: 0, held_message: None }
+    pub(super) fn new(latency: Latency, dice: TimeKeyedRng, backoff_max_ns: u64) -> Link {
+        Link {
+            latency,
+            dice,
+            faults: Vec::new(),
+            heard_ns: 0,
+            free_at_ns: 0,
+            backoff_max_ns,
+            held_message: None,
+        }
     }
 
     /// Empties the bandwidth queue if no bandwidth limit remains.
@@ -120,7 +129,7 @@ impl Link {
                     }
                 }
                 LinkFault::Loss { ppm } => {
-                    let (lost, more_ns) = retransmissions(stream, ppm, config);
+                    let (lost, more_ns) = retransmissions(stream, ppm, config, self.backoff_max_ns);
                     delay_ns += more_ns;
                     effect = NetEffect { segments_lost: lost, delay_ns: more_ns, ..effect };
                 }
@@ -154,12 +163,17 @@ impl Link {
 }
 
 /// Draws how many times a segment is lost before it arrives, and returns that count and the resulting delay (ns).
-fn retransmissions(stream: &mut Stream, ppm: u32, config: &NetConfig) -> (u64, u64) {
+fn retransmissions(
+    stream: &mut Stream,
+    ppm: u32,
+    config: &NetConfig,
+    backoff_max_ns: u64,
+) -> (u64, u64) {
     let (mut lost, mut waited_ns, mut timeout_ns) = (0, 0, config.retransmit_ns);
     while stream.chance(ppm) && waited_ns < config.user_timeout_ns {
         lost += 1;
         waited_ns += timeout_ns;
-        timeout_ns *= 2;
+        timeout_ns = (timeout_ns * 2).min(backoff_max_ns);
     }
     (lost, waited_ns)
 }

@@ -33,6 +33,7 @@ mod fault;
 mod handle;
 mod invariants;
 mod link;
+mod linux;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -76,6 +77,10 @@ pub struct Network {
     wakeups: Vec<Wakeup>,
     /// Step counter that schedules the periodic invariant check.
     steps: u64,
+    /// See [`Network::behave_as_linux`].
+    is_linux: bool,
+    /// The longest interval between two retransmissions (ns).
+    backoff_max_ns: u64,
 }
 
 /// A scheduled wakeup for a task that waits for a segment.
@@ -124,6 +129,8 @@ impl Network {
             wakes: Vec::new(),
             wakeups: Vec::new(),
             steps: 0,
+            is_linux: false,
+            backoff_max_ns: u64::MAX,
         }
     }
 
@@ -235,10 +242,10 @@ impl Network {
     }
 
     fn link(&mut self, from: Host, to: Host) -> &mut Link {
-        let Network { links, streams, config, .. } = self;
+        let Network { links, streams, config, backoff_max_ns, .. } = self;
         links.entry((from, to)).or_insert_with(|| {
             let latency = if from == to { config.loopback } else { config.latency };
-            Link::new(latency, streams.dice("latency", from.number(), to.number()))
+            Link::new(latency, streams.dice("latency", from.number(), to.number()), *backoff_max_ns)
         })
     }
 
