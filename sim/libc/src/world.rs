@@ -137,7 +137,7 @@ impl World {
         kernel::lock().running_on(host).is_some()
     }
 
-    /// Kills the process on `host`. Its page cache survives, and its connections are reset.
+    /// Kills the process on `host`. Its page cache survives, and its sockets are closed.
     pub fn kill(&self, host: Host) {
         check_before_end(host);
         raw::forwarding(|| kernel::lock().kill(host));
@@ -195,6 +195,7 @@ impl World {
         raw::forwarding(|| {
             let mut kernel = kernel::lock();
             kernel.end_process(Host::Member(member));
+            kernel.clear_time_wait(Host::Member(member));
             kernel.clear_temporary_files(Host::Member(member));
         });
         effect

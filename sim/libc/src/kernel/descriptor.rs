@@ -4,11 +4,15 @@ use std::task::Waker;
 
 use super::process::ProcessId;
 use super::scheduler::Wakeup;
-use super::{Kernel, Outcome, Sys, errno, escape, fs, pipe, poll, tcp, udp};
+use super::{Kernel, Outcome, Sys, epoll, errno, escape, eventfd, fs, net, pipe, timerfd};
 use crate::raw::Arg;
 
 /// The first simulated descriptor. Lower ones are real, except for the standard streams.
-pub(super) const FIRST: i32 = 1024;
+pub(super) const FIRST: i32 = 256;
+/// A number that a process chooses is an alias of a descriptor from here on, because another process may have it too.
+const FIRST_HIDDEN: i32 = 1 << 30;
+/// The flags that all calls which create a descriptor share.
+pub(super) const CREATION_FLAGS: i32 = libc::O_NONBLOCK | libc::O_CLOEXEC;
 /// Maximum number of open descriptors, over all processes.
 pub(super) const OPEN_MAX: usize = 65_536;
 
@@ -21,6 +25,7 @@ pub(super) struct Descriptor {
     object: ObjectId,
     /// `None` for a descriptor that every process may use, and that stays open when its creator is killed.
     owner: Option<ProcessId>,
+    closes_on_exec: bool,
 }
 
 /// What one or more descriptors refer to.
@@ -31,6 +36,8 @@ pub(super) struct Object {
     pub(super) flags: i32,
     /// The poll events that applied at the last refresh.
     pub(super) ready: u32,
+    /// The time of its entry in the alarms (ns).
+    pub(super) alarm_ns: Option<u64>,
     /// The epolls that it is registered with, and under which descriptor.
     pub(super) watchers: Vec<(ObjectId, i32)>,
     /// The timeouts of blocking receives and sends (ns), or 0 for none.
@@ -43,13 +50,15 @@ pub(super) enum Kind {
     File(fs::File),
     /// `/dev/null`.
     Null,
+    /// `/dev/zero`.
+    Zero,
     /// `/dev/urandom`.
     Random,
-    Epoll(poll::Epoll),
-    Counter(pipe::Counter),
+    Epoll(epoll::Epoll),
+    Counter(eventfd::Counter),
+    Timer(timerfd::Timer),
     Pipe(pipe::End),
-    Tcp(tcp::Socket),
-    Udp(udp::Socket),
+    Socket(Box<net::Socket>),
 }
 
 impl Object {
@@ -65,7 +74,7 @@ impl Kernel {
             [libc::O_WRONLY, libc::O_RDONLY].map(|flags| self.add_object(Kind::Null, 0, flags));
         assert_eq!(output, OUTPUT);
         for (fd, object) in [(0, input), (1, output), (2, output)] {
-            self.descriptors.insert(fd, Descriptor { object, owner: None });
+            self.descriptors.insert(fd, Descriptor { object, owner: None, closes_on_exec: false });
             self.objects.entry(object).and_modify(|object| object.references += 1);
         }
     }
@@ -78,6 +87,7 @@ impl Kernel {
             process,
             flags,
             ready: 0,
+            alarm_ns: None,
             watchers: Vec::new(),
             timeouts_ns: [0; 2],
             waker: Wakeup::Object(id).waker(),
@@ -106,19 +116,26 @@ impl Kernel {
         if object.references > 0 {
             return;
         }
-        let Some(Object { kind, process, watchers, .. }) = self.objects.remove(&id) else { return };
+        let Some(Object { kind, process, watchers, alarm_ns, .. }) = self.objects.remove(&id)
+        else {
+            return;
+        };
+        if let Some(at_ns) = alarm_ns {
+            self.alarms.remove(&(at_ns, id));
+        }
         for (epoll, fd) in watchers {
-            self.unwatch(epoll, fd);
+            self.unwatch(epoll, (id, fd));
         }
         match kind {
             Kind::File(file) => self.close_file(process, id, &file),
-            Kind::Tcp(socket) => self.close_tcp(process, &socket),
-            Kind::Pipe(end) => self.close_pipe(&end),
+            Kind::Socket(socket) => self.close_socket(id, *socket),
+            Kind::Pipe(end) => self.refresh(end.peer),
+            Kind::Timer(_) => _ = self.timers.remove(&id),
             Kind::Epoll(_) => self
                 .objects
                 .values_mut()
                 .for_each(|it| it.watchers.retain(|(epoll, _)| *epoll != id)),
-            Kind::Null | Kind::Random | Kind::Counter(_) | Kind::Udp(_) => {}
+            Kind::Null | Kind::Random | Kind::Counter(_) | Kind::Zero => {}
         }
     }
 }
@@ -129,9 +146,30 @@ impl Sys {
         self.check_descriptor_limit()?;
         let process = self.process_id();
         // Libraries keep these in statics: tokio a socket pair for signals, and others the entropy device.
-        let owner = (!matches!(kind, Kind::Pipe(_) | Kind::Random | Kind::Null)).then_some(process);
-        let id = self.add_object(kind, process, flags);
-        self.describe(id, owner)
+        let is_shared = match &kind {
+            Kind::Socket(socket) => socket.is_pair(),
+            other => matches!(other, Kind::Pipe(_) | Kind::Random | Kind::Null | Kind::Zero),
+        };
+        let (id, fd) =
+            (self.add_object(kind, process, flags & !libc::O_CLOEXEC), self.next_number());
+        self.describe(fd, id, (!is_shared).then_some(process), flags)
+    }
+
+    /// Creates two connected objects, or none. `add` gets the other object, and whether this is the first.
+    pub(super) fn add_two(
+        &mut self,
+        add: impl Fn(&mut Sys, ObjectId, bool) -> Outcome,
+    ) -> Outcome<[i32; 2]> {
+        let id = self.last_object + 1;
+        let first = add(self, id + 1, true)? as i32;
+        let second = add(self, id, false).or_else(|error| self.close(first).and(Err(error)))?;
+        self.refresh(id);
+        Ok([first, second as i32])
+    }
+
+    fn descriptor_limit(&self) -> usize {
+        let limits = &self.process().attributes.limits;
+        limits.get(&libc::RLIMIT_NOFILE).map_or(OPEN_MAX, |[soft, _]| *soft as usize)
     }
 
     pub(super) fn check_descriptor_limit(&self) -> Outcome<()> {
@@ -139,13 +177,7 @@ impl Sys {
         let is_own = |(fd, it): &(&i32, &Descriptor)| {
             **fd < FIRST || it.owner.unwrap_or(self.objects[&it.object].process) == process
         };
-        let limit = self
-            .process()
-            .attributes
-            .limits
-            .get(&libc::RLIMIT_NOFILE)
-            .map_or(OPEN_MAX, |[soft, _]| *soft as usize);
-        let open = self.descriptors.len();
+        let (limit, open) = (self.descriptor_limit(), self.descriptors.len());
         if open >= OPEN_MAX
             || open >= limit && self.descriptors.iter().filter(is_own).count() >= limit
         {
@@ -154,12 +186,39 @@ impl Sys {
         Ok(())
     }
 
-    fn describe(&mut self, object: ObjectId, owner: Option<ProcessId>) -> Outcome {
+    fn free_number(&self, mut fd: i32) -> i32 {
+        while self.descriptors.contains_key(&fd) || self.process().aliases.contains_key(&fd) {
+            fd += 1;
+        }
+        fd
+    }
+
+    fn next_number(&mut self) -> i32 {
+        let next = self.last_descriptor + 1;
+        let wraps = self.reuses_descriptors && next >= libc::FD_SETSIZE as i32;
+        let fd = self.free_number(if wraps { FIRST } else { next });
+        self.last_descriptor = self.last_descriptor.max(fd);
+        fd
+    }
+
+    fn describe(
+        &mut self,
+        fd: i32,
+        object: ObjectId,
+        owner: Option<ProcessId>,
+        flags: i32,
+    ) -> Outcome {
         self.get(object)?.references += 1;
-        self.last_descriptor += 1;
-        let fd = self.last_descriptor;
-        self.descriptors.insert(fd, Descriptor { object, owner });
+        self.descriptors
+            .insert(fd, Descriptor { object, owner, closes_on_exec: flags & libc::O_CLOEXEC != 0 });
         Ok(fd as usize)
+    }
+
+    fn closes_on_exec(&mut self, fd: i32) -> Outcome<&mut bool> {
+        let fd = self.process().aliases.get(&fd).copied().unwrap_or(fd);
+        self.descriptors
+            .get_mut(&fd)
+            .map_or_else(|| errno(libc::EBADF), |it| Ok(&mut it.closes_on_exec))
     }
 
     /// Returns the object that a descriptor of the calling process refers to.
@@ -185,6 +244,8 @@ impl Sys {
 
     pub(super) fn close(&mut self, fd: i32) -> Outcome {
         let object = self.object(fd)?;
+        // How a socket closes depends on what has arrived.
+        self.settle();
         self.release_process_locks(fd);
         let aliases = &mut self.process_mut().aliases;
         // A shared descriptor stays open for the other processes.
@@ -197,27 +258,63 @@ impl Sys {
         Ok(0)
     }
 
-    pub(super) fn duplicate(&mut self, fd: i32) -> Outcome {
+    /// Duplicates `fd` to a free number from `lowest` on.
+    pub(super) fn duplicate(&mut self, fd: i32, lowest: i32, flags: i32) -> Outcome {
+        if lowest as usize >= self.descriptor_limit() {
+            return errno(libc::EINVAL);
+        }
         self.check_descriptor_limit()?;
         self.unshare_pair(fd)?;
-        let (object, owner) = (self.object(fd)?, self.process_id());
-        self.describe(object, Some(owner))
+        let (object, new) = (self.object(fd)?, self.next_number());
+        if new < lowest {
+            return self.duplicate_to(fd, self.free_number(lowest), flags);
+        }
+        self.describe(new, object, Some(self.process_id()), flags)
+    }
+
+    pub(super) fn duplicate_to(&mut self, fd: i32, new: i32, flags: i32) -> Outcome {
+        if fd == new || flags & !libc::O_CLOEXEC != 0 {
+            return errno(libc::EINVAL);
+        }
+        let (object, process) = (self.object(fd)?, self.process_id());
+        if new as usize >= self.descriptor_limit().max(self.last_descriptor as usize + 1) {
+            return errno(libc::EBADF);
+        }
+        let is_alias = self.process().aliases.contains_key(&new);
+        if self.object(new).is_ok_and(|old| is_alias || self.objects[&old].process == process) {
+            self.close(new)?;
+        } else {
+            self.check_descriptor_limit()?;
+        }
+        let hidden = self.free_number(FIRST_HIDDEN);
+        self.describe(hidden, object, Some(process), flags)?;
+        self.process_mut().aliases.insert(new, hidden);
+        Ok(new as usize)
     }
 
     pub(super) fn fcntl(&mut self, fd: i32, command: i32, argument: Arg) -> Outcome {
         if matches!(command, libc::F_DUPFD | libc::F_DUPFD_CLOEXEC) {
-            return self.duplicate(fd);
+            let flags = if command == libc::F_DUPFD { 0 } else { libc::O_CLOEXEC };
+            return self.duplicate(fd, argument.int(), flags);
         }
         let id = self.object(fd)?;
         let flags = &mut self.get(id)?.flags;
         match command {
-            libc::F_GETFD => return Ok(libc::FD_CLOEXEC as usize),
+            libc::F_GETFD => return Ok(usize::from(*self.closes_on_exec(fd)?)),
             libc::F_GETFL => return Ok(*flags as usize),
+            libc::F_SETFL if argument.int() & libc::O_ASYNC != 0 => {
+                return escape("O_ASYNC is not simulated");
+            }
             libc::F_SETFL => {
                 let settable = libc::O_NONBLOCK | libc::O_APPEND | libc::O_DIRECT | libc::O_NOATIME;
                 *flags = *flags & !settable | argument.int() & settable;
             }
-            libc::F_SETFD => {}
+            libc::F_SETFD => *self.closes_on_exec(fd)? = argument.int() & libc::FD_CLOEXEC != 0,
+            libc::F_GETPIPE_SZ => return self.pipe_capacity(id),
+            libc::F_SETPIPE_SZ => return self.resize_pipe(id, argument.int() as u32),
+            libc::F_SETOWN | libc::F_SETLEASE | libc::F_NOTIFY => {
+                return escape("signals for descriptors are not simulated");
+            }
             libc::F_GETLK
             | libc::F_SETLK
             | libc::F_SETLKW
@@ -231,13 +328,27 @@ impl Sys {
 
     pub(super) fn ioctl(&mut self, fd: i32, request: Arg, argument: Arg) -> Outcome {
         let id = self.object(fd)?;
+        self.settle();
         let Object { flags, kind, .. } = self.get(id)?;
         match request.int() as libc::Ioctl {
             libc::FIONBIO if argument.read::<i32>()? == 0 => *flags &= !libc::O_NONBLOCK,
             libc::FIONBIO => *flags |= libc::O_NONBLOCK,
-            libc::FIOCLEX => {}
+            request @ (libc::FIOCLEX | libc::FIONCLEX) => {
+                *self.closes_on_exec(fd)? = request == libc::FIOCLEX;
+            }
             request if matches!(kind, Kind::File(_)) => {
                 return self.file_ioctl(fd, request, argument);
+            }
+            libc::FIONREAD => argument.write(match kind {
+                Kind::Socket(socket) => socket.available(),
+                Kind::Pipe(_) => self.pipe_len(id),
+                _ => errno(libc::ENOTTY),
+            }? as i32)?,
+            // The range is that of the requests for sockets and interfaces.
+            request @ (libc::TIOCOUTQ | libc::FIOASYNC | 0x8900..=0x89ff)
+                if matches!(kind, Kind::Socket(_)) =>
+            {
+                return escape(format!("request {request:#x} is not simulated"));
             }
             _ => return errno(libc::ENOTTY),
         }

@@ -19,22 +19,17 @@ pub(super) fn call(thread: Option<usize>, call: Call) -> isize {
         let reason = unsupported::with_name(call.number, reason);
         end(Err(Escape { backtrace: Some(Backtrace::force_capture()), ..Escape::new(reason) }));
     };
-    let (mut sys, mut is_repeated) = (Sys::enter(thread), false);
+    let mut sys = Sys::enter(thread);
     loop {
         sys.begin_call(call.number);
         sys.track_panic(call);
         let result = match sys.serve(call) {
             Ok(result) => result as isize,
-            // The connection was established while the handler ran.
-            Err(Failure::Errno(libc::EISCONN)) if is_repeated => 0,
             Err(Failure::Errno(errno)) => -errno as isize,
             Err(Failure::Escape(reason)) => {
                 sys.end_with_escape(unsupported::with_name(call.number, &reason))
             }
-            Err(Failure::Restart) if sys.deliver_signals() => {
-                is_repeated = true;
-                continue;
-            }
+            Err(Failure::Restart) if sys.deliver_signals() => continue,
             Err(Failure::Restart) => -libc::EINTR as isize,
         };
         sys.deliver_signals();
@@ -60,7 +55,7 @@ impl Sys {
                 .threads_and_polls(call)
                 .or_else(|| self.transfers(call))
                 .or_else(|| self.file_call(call))
-                .or_else(|| self.sockets(call));
+                .or_else(|| self.socket_call(call));
             outcome
                 .or_else(|| self.legacy(call))
                 .unwrap_or_else(|| unsupported::reject(call.number))
@@ -113,7 +108,7 @@ impl Sys {
             libc::SYS_ppoll if [a, b, c, d] == [Arg::NULL; 4] => self.pause(),
             libc::SYS_rt_sigsuspend => self.mask_during_call(a).and_then(Sys::pause),
             libc::SYS_rt_sigtimedwait => self.sigtimedwait(a, b, c),
-            libc::SYS_epoll_create1 => self.epoll_create(),
+            libc::SYS_epoll_create1 => self.epoll_create(a.int()),
             libc::SYS_epoll_ctl => self.epoll_ctl(a.int(), b.int(), c.int(), d),
             libc::SYS_epoll_pwait => self
                 .mask_during_call(e)
@@ -126,8 +121,12 @@ impl Sys {
                 .and_then(|until| self.mask_during_call(d)?.poll(a, b.size(), until)),
             libc::SYS_eventfd2 => self.eventfd(a.int(), b.int()),
             libc::SYS_pipe2 => self.pipe(a, b.int()),
-            libc::SYS_socketpair => self.pipe(d, b.int()),
-            libc::SYS_dup => self.duplicate(a.int()),
+            libc::SYS_pselect6 => self.pselect(call.args),
+            libc::SYS_timerfd_create => self.timerfd_create(a.int(), b.int()),
+            libc::SYS_timerfd_settime => self.timerfd_settime(a.int(), b.int(), c, d),
+            libc::SYS_timerfd_gettime => self.timerfd_gettime(a.int(), b),
+            libc::SYS_dup => self.duplicate(a.int(), 0, 0),
+            libc::SYS_dup3 => self.duplicate_to(a.int(), b.int(), c.int()),
             _ => return None,
         })
     }
@@ -160,28 +159,6 @@ impl Sys {
         })
     }
 
-    fn sockets(&mut self, Call { number, args: [a, b, c, d, e, f] }: Call) -> Option<Outcome> {
-        let fd = a.int();
-        Some(match number {
-            libc::SYS_socket => self.socket(a.int(), b.int()),
-            libc::SYS_bind => self.bind(fd, b),
-            libc::SYS_listen => self.listen(fd),
-            libc::SYS_accept => self.accept(fd, [b, c], 0),
-            libc::SYS_accept4 => self.accept(fd, [b, c], d.int()),
-            libc::SYS_connect => self.connect(fd, b),
-            libc::SYS_shutdown => self.shutdown(fd, b.int()),
-            libc::SYS_getsockname => self.socket_name(fd, [b, c], false),
-            libc::SYS_getpeername => self.socket_name(fd, [b, c], true),
-            libc::SYS_setsockopt => self.set_option(fd, (b.int(), c.int()), d),
-            libc::SYS_getsockopt => self.option(fd, (b.int(), c.int()), [d, e]),
-            libc::SYS_sendto => self.send(fd, &Buffers::one(b, c), d.int(), e),
-            libc::SYS_recvfrom => self.receive(fd, &Buffers::one(b, c), d.int(), [e, f]),
-            libc::SYS_sendmsg => self.send_message(fd, b, c.int()),
-            libc::SYS_recvmsg => self.receive_message(fd, b, c.int()),
-            _ => return None,
-        })
-    }
-
     /// Serves the older calls that only x86-64 has.
     #[cfg(target_arch = "x86_64")]
     fn legacy(&mut self, call: Call) -> Option<Outcome> {
@@ -190,7 +167,12 @@ impl Sys {
             libc::SYS_pause => self.pause(),
             libc::SYS_pipe => self.pipe(a, 0),
             libc::SYS_poll => self.poll(a, b.size(), self.after_ms(c.int())),
-            libc::SYS_epoll_create => self.epoll_create(),
+            libc::SYS_select => self.legacy_select(call.args),
+            libc::SYS_dup2 if a.int() == b.int() => self.object(a.int()).map(|_| a.int() as usize),
+            libc::SYS_dup2 => self.duplicate_to(a.int(), b.int(), 0),
+            libc::SYS_eventfd => self.eventfd(a.int(), 0),
+            libc::SYS_epoll_create if a.int() <= 0 => errno(libc::EINVAL),
+            libc::SYS_epoll_create => self.epoll_create(0),
             libc::SYS_epoll_wait => self.epoll_wait(a.int(), b, c.int(), self.after_ms(d.int())),
             _ => return self.legacy_file_call(call),
         })

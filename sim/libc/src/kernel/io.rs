@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::descriptor::{Kind, OUTPUT, ObjectId};
-use super::poll::READABLE;
+use super::poll::{ALWAYS, READABLE, WRITABLE};
 use super::scheduler::{Deadline, Wait};
 use super::{Failure, Outcome, Sys, errno, now_ns};
 use crate::outcome::LogLine;
@@ -63,11 +63,18 @@ impl Buffers {
 
     /// Copies as much of `bytes` as fits, and returns how much that is.
     pub(super) fn scatter(&self, bytes: &[u8]) -> Outcome {
+        self.scatter_at(0, bytes)
+    }
+
+    /// Like [`Buffers::scatter`], but leaves the first `start` bytes of the buffers as they are.
+    pub(super) fn scatter_at(&self, mut start: usize, bytes: &[u8]) -> Outcome {
         let mut rest = bytes;
         for [address, len] in &self.parts {
+            let skipped = start.min(len.size());
+            start -= skipped;
             let part;
-            (part, rest) = rest.split_at(len.size().min(rest.len()));
-            address.write_bytes(part)?;
+            (part, rest) = rest.split_at((len.size() - skipped).min(rest.len()));
+            address.at::<u8>(skipped).write_bytes(part)?;
         }
         Ok(bytes.len() - rest.len())
     }
@@ -80,18 +87,37 @@ pub(super) enum Direction {
     Out,
 }
 
+/// A transfer that has moved `done` bytes returns their number instead of an error.
+pub(super) fn partial(outcome: Outcome, done: usize) -> Outcome {
+    match outcome {
+        Err(Failure::Errno(_) | Failure::Restart) if done > 0 => Ok(done),
+        outcome => outcome,
+    }
+}
+
 impl Sys {
     pub(super) fn read(&mut self, fd: i32, buffers: &Buffers, offset: Option<u64>) -> Outcome {
         let id = self.object(fd)?;
-        match (&self.get(id)?.kind, offset) {
+        let object = self.get(id)?;
+        match (&object.kind, offset) {
             (Kind::File(_), _) => self.read_file(fd, buffers, offset),
+            (_, None) if object.flags & libc::O_ACCMODE == libc::O_WRONLY => errno(libc::EBADF),
             (Kind::Null, _) => Ok(0),
+            (Kind::Zero, _) => buffers.scatter(&vec![0; buffers.len()]),
             (Kind::Random, _) => buffers.scatter(&self.random(buffers.len())),
             (_, Some(_)) => errno(libc::ESPIPE),
+            (Kind::Epoll(_), None) => errno(libc::EINVAL),
             (Kind::Counter(_), None) => {
                 self.blocking(id, Direction::In, 0, |sys| sys.read_counter(id, buffers))
             }
-            (_, None) => self.receive(fd, buffers, 0, [Arg::NULL; 2]),
+            (Kind::Timer(_), None) => {
+                self.blocking(id, Direction::In, 0, |sys| sys.read_timer(id, buffers))
+            }
+            _ if buffers.len() == 0 => Ok(0),
+            (Kind::Pipe(_), None) => {
+                self.blocking(id, Direction::In, 0, |sys| sys.read_pipe(id, buffers))
+            }
+            (Kind::Socket(_), None) => self.receive(fd, buffers, 0, [Arg::NULL; 2]),
         }
     }
 
@@ -101,12 +127,21 @@ impl Sys {
             Err(_) if self.wakes_ended_listener(fd, buffers.len()) => return Ok(buffers.len()),
             id => id?,
         };
-        match (&self.get(id)?.kind, offset) {
+        let object = self.get(id)?;
+        match (&object.kind, offset) {
             (Kind::File(_), _) => self.write_file(fd, buffers, offset, 0),
-            (Kind::Null | Kind::Random, _) => Ok(buffers.len()),
+            (_, None) if object.flags & libc::O_ACCMODE == libc::O_RDONLY => errno(libc::EBADF),
+            (Kind::Null | Kind::Zero | Kind::Random, _) => Ok(buffers.len()),
             (_, Some(_)) => errno(libc::ESPIPE),
-            (Kind::Counter(_), None) => self.write_counter(id, &buffers.gather()?),
-            (_, None) => self.send(fd, buffers, 0, Arg::NULL),
+            (Kind::Epoll(_) | Kind::Timer(_), None) => errno(libc::EINVAL),
+            (Kind::Counter(_), None) => self
+                .blocking(id, Direction::Out, 0, |sys| sys.write_counter(id, &buffers.gather()?)),
+            (Kind::Pipe(_), None) if buffers.len() == 0 => Ok(0),
+            (Kind::Pipe(_), None) => {
+                let bytes = buffers.gather()?;
+                self.write_whole(id, 0, bytes.len(), |sys, sent| sys.write_pipe(id, &bytes[sent..]))
+            }
+            (Kind::Socket(_), None) => self.send(fd, buffers, 0, [Arg::NULL; 2]),
         }
     }
 
@@ -148,16 +183,32 @@ impl Sys {
         };
         loop {
             let outcome = attempt(self);
-            if matches!(direction, Direction::In) {
-                // A reader may take a short read for an empty queue. So whatever remains is a new edge for epoll.
-                self.get(id)?.ready &= !READABLE;
+            let new = self.refresh_with_edge(id, 0);
+            if !(blocks && matches!(outcome, Err(Failure::Errno(libc::EAGAIN)))) {
+                return outcome;
             }
-            self.refresh(id);
-            let would_block = matches!(outcome, Err(Failure::Errno(libc::EAGAIN)));
-            if !(would_block && blocks && self.wait_or_restart(Wait::Object(id), deadline)?) {
+            // The refresh itself may bring what the call waits for.
+            let can_continue = new & (ALWAYS | [READABLE, WRITABLE][direction as usize]) != 0;
+            if !can_continue && !self.wait_or_restart(Wait::Object(id), deadline)? {
                 return outcome;
             }
         }
+    }
+
+    /// Calls `write` with the count so far until it has taken `len` bytes, or may not block any longer.
+    pub(super) fn write_whole(
+        &mut self,
+        id: ObjectId,
+        flags: i32,
+        len: usize,
+        mut write: impl FnMut(&mut Sys, usize) -> Outcome,
+    ) -> Outcome {
+        let mut sent = 0;
+        let outcome = self.blocking(id, Direction::Out, flags, |sys| {
+            sent += write(sys, sent)?;
+            if sent < len { errno(libc::EAGAIN) } else { Ok(sent) }
+        });
+        partial(outcome, sent)
     }
 
     /// Captures a write to standard output or error. It takes no time, so that logging does not change a run.

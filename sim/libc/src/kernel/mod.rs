@@ -9,18 +9,22 @@
 //! | `dispatch`, `unsupported` | route each system call, and reject the others |
 //! | `attributes` | limits, names, priorities and affinities |
 //! | `machine`, `time` | what a process can learn about its machine: ids, entropy and clocks |
-//! | `descriptor`, `io`, `poll` | descriptors, the calls that work on all of them, and readiness |
+//! | `descriptor`, `io`, `poll`, `epoll` | descriptors, the calls that work on all of them, and readiness |
 //! | `fs` | the file system |
-//! | `socket`, `tcp`, `udp`, `pipe` | communication |
+//! | `net` | sockets |
+//! | `pipe`, `eventfd`, `timerfd` | the other objects that a thread can wait for |
 
 mod attributes;
 mod descriptor;
 mod dispatch;
+mod epoll;
+mod eventfd;
 mod fs;
 mod futex;
 mod inspect;
 mod io;
 mod machine;
+mod net;
 mod panic;
 mod pipe;
 mod poll;
@@ -28,14 +32,12 @@ mod process;
 mod scheduler;
 mod shared_statics;
 mod signal;
-mod socket;
-mod tcp;
 mod time;
-mod udp;
+mod timerfd;
 mod unsupported;
 
 use std::backtrace::Backtrace;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError, mpsc};
@@ -72,7 +74,7 @@ pub(crate) const HANDLERS: Handlers = Handlers {
     call: dispatch::call,
     create: |thread, start| Sys::enter(thread).create_thread(start),
     join: |thread, handle| Sys::enter(thread).join(handle),
-    resolve: socket::resolve,
+    resolve: net::resolve,
     started: |thread| Sys::enter(thread).start_thread(),
     id_of: |handle| lock().thread_with(handle).map(|id| process::FIRST_ID + id),
     may_unwind: panic::may_unwind,
@@ -111,13 +113,19 @@ pub(crate) struct Kernel {
     starting: Option<ProcessId>,
     /// The real ids of ended threads that the real kernel may not have removed yet.
     ending: Vec<usize>,
-    /// The descriptors of all processes. A number is never used twice, so a stale one in a static is detected.
+    /// The descriptors of all processes. A number is not used twice, so a stale one in a static is detected.
     descriptors: BTreeMap<i32, Descriptor>,
     objects: BTreeMap<ObjectId, Object>,
     last_descriptor: i32,
+    /// Whether numbers are reused after all, because `select` needs them to be low.
+    reuses_descriptors: bool,
     last_object: ObjectId,
     /// Objects whose readiness may change at a time (ns), in that order.
-    alarms: std::collections::BTreeSet<(u64, ObjectId)>,
+    alarms: BTreeSet<(u64, ObjectId)>,
+    /// The objects whose alarms depend on a host's clock.
+    timers: BTreeSet<ObjectId>,
+    ports: net::Ports,
+    segmenter: net::Segmenter,
 }
 
 /// Returns the simulated time (ns).
@@ -157,8 +165,13 @@ pub(crate) fn create(config: Config) -> Option<mpsc::Receiver<Result<(), Escape>
         objects: BTreeMap::new(),
         last_descriptor: descriptor::FIRST - 1,
         last_object: 0,
-        alarms: std::collections::BTreeSet::new(),
+        alarms: BTreeSet::new(),
+        timers: BTreeSet::new(),
+        ports: net::Ports::default(),
+        segmenter: net::Segmenter::new(streams),
+        reuses_descriptors: false,
     };
+    kernel.net.with(|net, _| net.behave_as_linux());
     kernel.add_harness();
     kernel.add_standard_streams();
     KERNEL.set(Mutex::new(kernel)).ok()?;

@@ -1,148 +1,108 @@
-//! Communication within a process: eventfd counters, pipes and socket pairs.
+//! Pipes.
 
 use std::collections::VecDeque;
 
-use super::descriptor::{Kind, ObjectId};
+use super::descriptor::{CREATION_FLAGS, Kind, Object, ObjectId};
 use super::io::Buffers;
-use super::poll::{ENDED, READABLE, WRITABLE};
-use super::{Kernel, Outcome, Sys, errno};
+use super::poll::{ERROR, HUNG_UP, READABLE, WRITABLE};
+use super::{Kernel, Outcome, Sys, errno, escape};
 use crate::raw::Arg;
 
-/// The capacity of a pipe in bytes, as on Linux.
+/// The default and the maximum capacity of a pipe in bytes, as on Linux.
 const CAPACITY: usize = 65_536;
+const CAPACITY_MAX: usize = 1 << 20;
 
-/// An eventfd.
-pub(super) struct Counter {
-    value: u64,
-    is_semaphore: bool,
-}
-
-impl Counter {
-    pub(super) fn ready(&self) -> u32 {
-        if self.value > 0 { READABLE | WRITABLE } else { WRITABLE }
-    }
-}
-
-/// One end of a pipe or a socket pair.
 pub(super) struct End {
-    peer: ObjectId,
+    pub(super) peer: ObjectId,
+    is_reader: bool,
+    capacity: usize,
+    /// Empty at the end that writes.
     unread: VecDeque<u8>,
-    /// Whether the peer has stopped writing.
-    has_ended: bool,
 }
 
 impl Kernel {
-    fn pipe_end(&mut self, id: ObjectId) -> Option<&mut End> {
-        match &mut self.objects.get_mut(&id)?.kind {
-            Kind::Pipe(end) => Some(end),
-            _ => None,
+    fn pipe_end(&mut self, id: ObjectId) -> Outcome<&mut End> {
+        match &mut self.get(id)?.kind {
+            Kind::Pipe(end) => Ok(end),
+            _ => errno(libc::EBADF),
         }
     }
 
-    pub(super) fn pipe_peer(&mut self, id: ObjectId) -> Option<ObjectId> {
-        self.pipe_end(id).map(|end| end.peer)
-    }
-
-    pub(super) fn pipe_ready(&self, end: &End) -> u32 {
-        let peer = self.objects.get(&end.peer).map(|peer| &peer.kind);
-        let is_full = matches!(peer, Some(Kind::Pipe(peer)) if peer.unread.len() >= CAPACITY);
-        let incoming =
-            if end.has_ended { ENDED } else { READABLE * u32::from(!end.unread.is_empty()) };
-        if is_full { incoming } else { incoming | WRITABLE }
-    }
-
-    pub(super) fn close_pipe(&mut self, end: &End) {
-        self.end_input(end.peer);
-    }
-
-    pub(super) fn shut_pipe(&mut self, id: ObjectId) {
-        if let Some(peer) = self.pipe_peer(id) {
-            self.end_input(peer);
+    pub(super) fn pipe_events(&self, end: &End) -> u32 {
+        match self.objects.get(&end.peer) {
+            peer if end.is_reader => {
+                (READABLE * u32::from(!end.unread.is_empty()))
+                    | (HUNG_UP * u32::from(peer.is_none()))
+            }
+            Some(Object { kind: Kind::Pipe(reader), .. }) => {
+                WRITABLE * u32::from(reader.unread.len() + libc::PIPE_BUF <= end.capacity)
+            }
+            _ => WRITABLE | ERROR,
         }
     }
 
-    fn end_input(&mut self, id: ObjectId) {
-        if let Some(end) = self.pipe_end(id) {
-            end.has_ended = true;
-            self.refresh(id);
+    pub(super) fn pipe_len(&mut self, id: ObjectId) -> Outcome {
+        let ends = [id, self.pipe_end(id)?.peer];
+        Ok(ends.into_iter().map(|id| self.pipe_end(id).map_or(0, |end| end.unread.len())).sum())
+    }
+
+    pub(super) fn pipe_capacity(&mut self, id: ObjectId) -> Outcome {
+        Ok(self.pipe_end(id)?.capacity)
+    }
+
+    pub(super) fn resize_pipe(&mut self, id: ObjectId, size: u32) -> Outcome {
+        let capacity = (size as usize).max(libc::PIPE_BUF).next_power_of_two();
+        if capacity < self.pipe_len(id)? {
+            return errno(libc::EBUSY);
         }
+        if capacity > CAPACITY_MAX {
+            return errno(libc::EPERM);
+        }
+        for id in [id, self.pipe_end(id)?.peer] {
+            if let Ok(end) = self.pipe_end(id) {
+                end.capacity = capacity;
+                self.refresh(id);
+            }
+        }
+        Ok(capacity)
     }
 
     pub(super) fn read_pipe(&mut self, id: ObjectId, buffers: &Buffers) -> Outcome {
-        let Some(end) = self.pipe_end(id) else { return errno(libc::EBADF) };
-        if end.unread.is_empty() && !end.has_ended {
-            return errno(libc::EAGAIN);
-        }
+        let end = self.pipe_end(id)?;
         let (len, peer) = (buffers.scatter(end.unread.make_contiguous())?, end.peer);
         end.unread.drain(..len);
         self.refresh(peer);
-        Ok(len)
+        if len == 0 && self.objects.contains_key(&peer) { errno(libc::EAGAIN) } else { Ok(len) }
     }
 
     pub(super) fn write_pipe(&mut self, id: ObjectId, bytes: &[u8]) -> Outcome {
-        let Some(peer) = self.pipe_peer(id) else { return errno(libc::EBADF) };
-        let Some(end) = self.pipe_end(peer).filter(|end| !end.has_ended) else {
-            return errno(libc::EPIPE);
-        };
-        let len = bytes.len().min(CAPACITY - end.unread.len());
-        if len == 0 && !bytes.is_empty() {
+        let peer = self.pipe_end(id)?.peer;
+        let Ok(reader) = self.pipe_end(peer) else { return errno(libc::EPIPE) };
+        let len = bytes.len().min(reader.capacity - reader.unread.len());
+        // A write of up to PIPE_BUF bytes is atomic.
+        if len < bytes.len().min(libc::PIPE_BUF) {
             return errno(libc::EAGAIN);
         }
-        end.unread.extend(&bytes[..len]);
-        self.refresh(peer);
-        self.notify(peer);
+        reader.unread.extend(&bytes[..len]);
+        self.refresh_with_edge(peer, READABLE);
         Ok(len)
-    }
-
-    fn counter(&mut self, id: ObjectId) -> Outcome<&mut Counter> {
-        match &mut self.get(id)?.kind {
-            Kind::Counter(counter) => Ok(counter),
-            _ => errno(libc::EINVAL),
-        }
-    }
-
-    pub(super) fn read_counter(&mut self, id: ObjectId, buffers: &Buffers) -> Outcome {
-        let counter = self.counter(id)?;
-        let taken = if counter.is_semaphore { counter.value.min(1) } else { counter.value };
-        if taken == 0 {
-            return errno(libc::EAGAIN);
-        }
-        counter.value -= taken;
-        buffers.scatter(&taken.to_ne_bytes())
-    }
-
-    pub(super) fn write_counter(&mut self, id: ObjectId, bytes: &[u8]) -> Outcome {
-        let Some(added) = bytes.first_chunk() else { return errno(libc::EINVAL) };
-        let counter = self.counter(id)?;
-        counter.value = counter.value.saturating_add(u64::from_ne_bytes(*added));
-        self.refresh(id);
-        // Every write is an edge. mio relies on that, and never reads the counter.
-        self.notify(id);
-        Ok(added.len())
     }
 }
 
 impl Sys {
-    pub(super) fn eventfd(&mut self, value: i32, flags: i32) -> Outcome {
-        let counter = Counter {
-            value: (value as u32).into(),
-            is_semaphore: flags & libc::EFD_SEMAPHORE != 0,
-        };
-        self.add(Kind::Counter(counter), libc::O_RDWR | flags & libc::O_NONBLOCK)
-    }
-
-    /// Creates a pipe or a socket pair. Both are byte streams in both directions.
     pub(super) fn pipe(&mut self, descriptors: Arg, flags: i32) -> Outcome {
-        descriptors.write(self.add_pair(flags)?)?;
+        match flags & !CREATION_FLAGS {
+            0 => {}
+            libc::O_DIRECT => return escape("a pipe of packets is not simulated"),
+            _ => return errno(libc::EINVAL),
+        }
+        descriptors.write(self.add_two(|sys, peer, is_reader| {
+            let end = End { peer, is_reader, capacity: CAPACITY, unread: VecDeque::new() };
+            sys.add(
+                Kind::Pipe(end),
+                flags | if is_reader { libc::O_RDONLY } else { libc::O_WRONLY },
+            )
+        })?)?;
         Ok(0)
-    }
-
-    pub(super) fn add_pair(&mut self, flags: i32) -> Outcome<[i32; 2]> {
-        let first = self.last_object + 1;
-        let mut add = |peer| {
-            let end = End { peer, unread: VecDeque::new(), has_ended: false };
-            self.add(Kind::Pipe(end), libc::O_RDWR | flags & libc::O_NONBLOCK).map(|fd| fd as i32)
-        };
-        Ok([add(first + 1)?, add(first)?])
     }
 }

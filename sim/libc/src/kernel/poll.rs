@@ -1,105 +1,76 @@
-//! The readiness of objects, and the calls that wait for it: `poll` and epoll.
+//! The readiness of objects, and `poll` and `select`.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use super::descriptor::{Kind, ObjectId};
+use super::descriptor::{Kind, OPEN_MAX, ObjectId};
 use super::scheduler::{Deadline, Wait};
-use super::time::nanoseconds;
-use super::{Kernel, Outcome, Sys, errno};
+use super::time::{nanoseconds, timespec};
+use super::{Failure, Kernel, Outcome, Sys, errno};
 use crate::raw::Arg;
 
 // `poll` uses the same bits as epoll.
-pub(super) const READABLE: u32 = libc::EPOLLIN as u32;
-pub(super) const WRITABLE: u32 = libc::EPOLLOUT as u32;
+pub(super) const READABLE: u32 = (libc::EPOLLIN | libc::EPOLLRDNORM) as u32;
+pub(super) const WRITABLE: u32 = (libc::EPOLLOUT | libc::EPOLLWRNORM) as u32;
 /// The peer has closed its direction.
-pub(super) const ENDED: u32 = (libc::EPOLLIN | libc::EPOLLRDHUP) as u32;
+pub(super) const ENDED: u32 = READABLE | libc::EPOLLRDHUP as u32;
+pub(super) const ERROR: u32 = libc::EPOLLERR as u32;
+pub(super) const HUNG_UP: u32 = libc::EPOLLHUP as u32;
 /// Reported whether asked for or not.
-const ALWAYS: u32 = (libc::EPOLLERR | libc::EPOLLHUP) as u32;
-pub(super) const FAILED: u32 = ENDED | WRITABLE | ALWAYS;
+pub(super) const ALWAYS: u32 = ERROR | HUNG_UP;
+/// The events of each set of `select`.
+const SELECTED: [u32; 3] = [READABLE | ALWAYS, WRITABLE | ERROR, libc::EPOLLPRI as u32];
 
-#[derive(Default)]
-pub(super) struct Epoll {
-    interests: BTreeMap<i32, Interest>,
-    /// The descriptors that may have an event to report.
-    pending: BTreeSet<i32>,
+pub(super) struct Readiness {
+    pub(super) events: u32,
+    /// The events that have occurred again, such as more data behind unread data.
+    pub(super) edges: u32,
+    /// When it may next change by itself (ns).
+    pub(super) next_ns: Option<u64>,
 }
 
-#[derive(Clone, Copy)]
-struct Interest {
-    object: ObjectId,
-    events: u32,
-    data: u64,
+impl Readiness {
+    pub(super) fn of(events: u32) -> Readiness {
+        Readiness { events, edges: 0, next_ns: None }
+    }
 }
 
 impl Kernel {
-    /// Recomputes an object's readiness, and wakes its waiters if it has gained an event.
+    /// Recomputes an object's readiness, and wakes its waiters if there is a new event.
     pub(super) fn refresh(&mut self, id: ObjectId) {
-        let Some(object) = self.objects.get(&id) else { return };
-        let ready = match &object.kind {
-            Kind::File(_) | Kind::Null | Kind::Random => READABLE | WRITABLE,
-            Kind::Epoll(epoll) => READABLE * u32::from(!epoll.pending.is_empty()),
-            Kind::Counter(counter) => counter.ready(),
-            Kind::Pipe(end) => self.pipe_ready(end),
-            Kind::Tcp(_) => self.advance_tcp(id),
-            Kind::Udp(_) => self.advance_udp(id),
+        self.refresh_with_edge(id, 0);
+    }
+
+    /// Like [`Kernel::refresh`], but the events in `edge` count as new. Returns the new events.
+    pub(super) fn refresh_with_edge(&mut self, id: ObjectId, edge: u32) -> u32 {
+        let Some(object) = self.objects.get(&id) else { return 0 };
+        let readiness = match &object.kind {
+            Kind::File(_) | Kind::Null | Kind::Zero | Kind::Random => {
+                Ok(Readiness::of(READABLE | WRITABLE))
+            }
+            Kind::Epoll(_) => return 0,
+            Kind::Counter(counter) => Ok(Readiness::of(counter.events())),
+            Kind::Pipe(end) => Ok(Readiness::of(self.pipe_events(end))),
+            Kind::Timer(timer) => Ok(self.timer_readiness(timer)),
+            Kind::Socket(_) => self.advance_socket(id),
         };
-        let Ok(object) = self.get(id) else { return };
-        if ready & !std::mem::replace(&mut object.ready, ready) != 0 {
-            self.notify(id);
-        }
-    }
-
-    /// Signals an edge on an object.
-    pub(super) fn notify(&mut self, id: ObjectId) {
-        self.wake_all(Wait::Object(id));
-        let Some(object) = self.objects.get(&id) else { return };
-        let (ready, watchers) = (object.ready, object.watchers.clone());
-        self.wake_all(Wait::AnyObject);
-        for (epoll_id, fd) in watchers {
-            let Ok(epoll) = self.epoll(epoll_id) else { continue };
-            if epoll.interests.get(&fd).is_some_and(|interest| interest.events & ready != 0) {
-                epoll.pending.insert(fd);
-                self.refresh(epoll_id);
+        let (Ok(Readiness { events, edges, next_ns }), Some(object)) =
+            (readiness, self.objects.get_mut(&id))
+        else {
+            return 0;
+        };
+        if object.alarm_ns != next_ns {
+            if let Some(old_ns) = std::mem::replace(&mut object.alarm_ns, next_ns) {
+                self.alarms.remove(&(old_ns, id));
             }
+            self.alarms.extend(next_ns.map(|at_ns| (at_ns, id)));
         }
-    }
-
-    pub(super) fn unwatch(&mut self, epoll: ObjectId, fd: i32) {
-        if let Ok(epoll) = self.epoll(epoll) {
-            epoll.interests.remove(&fd);
-            epoll.pending.remove(&fd);
+        let mut new = events & (edge | edges | !std::mem::replace(&mut object.ready, events));
+        if new & libc::EPOLLRDHUP as u32 != 0 {
+            // A FIN wakes every waiter, also behind unread data.
+            new = events;
         }
-    }
-
-    fn epoll(&mut self, id: ObjectId) -> Outcome<&mut Epoll> {
-        match &mut self.get(id)?.kind {
-            Kind::Epoll(epoll) => Ok(epoll),
-            _ => errno(libc::EINVAL),
+        if new | edge != 0 {
+            self.notify(id, new);
         }
-    }
-
-    /// Takes up to `most` events from an epoll.
-    fn take_events(&mut self, id: ObjectId, most: usize) -> Outcome<Vec<libc::epoll_event>> {
-        let mut events = Vec::new();
-        for fd in self.epoll(id)?.pending.clone() {
-            if events.len() == most {
-                break;
-            }
-            let interest = self.epoll(id)?.interests[&fd];
-            let ready = self.get(interest.object)?.ready & interest.events;
-            let epoll = self.epoll(id)?;
-            if ready == 0 || interest.events & (libc::EPOLLET | libc::EPOLLONESHOT) as u32 != 0 {
-                epoll.pending.remove(&fd);
-            }
-            if ready != 0 {
-                events.push(libc::epoll_event { events: ready, u64: interest.data });
-                if interest.events & libc::EPOLLONESHOT as u32 != 0 {
-                    epoll.interests.insert(fd, Interest { events: 0, ..interest });
-                }
-            }
-        }
-        self.refresh(id);
-        Ok(events)
+        new
     }
 }
 
@@ -113,76 +84,103 @@ impl Sys {
         Ok(if timeout == Arg::NULL { Deadline::Never } else { self.after(nanoseconds(timeout)?) })
     }
 
-    pub(super) fn epoll_create(&mut self) -> Outcome {
-        self.add(Kind::Epoll(Epoll::default()), libc::O_RDWR)
+    pub(super) fn remaining_ns(&self, deadline: Deadline) -> Option<u64> {
+        let Deadline::Monotonic(ns) = deadline else { return None };
+        Some(ns.saturating_sub(self.clocks.monotonic(self.host())))
     }
 
-    pub(super) fn epoll_ctl(
+    /// Repeats `scan` until it counts an event.
+    pub(super) fn await_events(
         &mut self,
-        epoll_fd: i32,
-        operation: i32,
-        fd: i32,
-        event: Arg,
-    ) -> Outcome {
-        let (id, object) = (self.object(epoll_fd)?, self.object(fd)?);
-        if matches!(self.get(object)?.kind, Kind::File(_)) {
-            return errno(libc::EPERM);
-        }
-        match (operation, self.epoll(id)?.interests.contains_key(&fd)) {
-            (libc::EPOLL_CTL_ADD, true) => return errno(libc::EEXIST),
-            (libc::EPOLL_CTL_ADD, false) => self.get(object)?.watchers.push((id, fd)),
-            (_, false) => return errno(libc::ENOENT),
-            (libc::EPOLL_CTL_DEL, true) => {
-                self.get(object)?.watchers.retain(|watcher| *watcher != (id, fd));
-                self.unwatch(id, fd);
-                return Ok(0);
-            }
-            (_, true) => {}
-        }
-        let libc::epoll_event { events, u64: data } = event.read()?;
-        let epoll = self.epoll(id)?;
-        epoll.interests.insert(fd, Interest { object, events: events | ALWAYS, data });
-        epoll.pending.insert(fd);
-        self.refresh(id);
-        Ok(0)
-    }
-
-    pub(super) fn epoll_wait(
-        &mut self,
-        fd: i32,
-        array: Arg,
-        most: i32,
+        wait: Wait,
         deadline: Deadline,
+        mut scan: impl FnMut(&mut Sys) -> Outcome,
     ) -> Outcome {
-        let id = self.object(fd)?;
-        let Ok(most @ 1..) = usize::try_from(most) else { return errno(libc::EINVAL) };
         self.settle();
         loop {
-            let events = self.take_events(id, most)?;
-            for (index, event) in events.iter().enumerate() {
-                array.at::<libc::epoll_event>(index).write(*event)?;
-            }
-            if !events.is_empty() || !self.wait_or_interrupt(Wait::Object(id), deadline)? {
-                return Ok(events.len());
+            let count = scan(self)?;
+            if count > 0 || !self.wait_or_interrupt(wait, deadline)? {
+                return Ok(count);
             }
         }
     }
 
     pub(super) fn poll(&mut self, array: Arg, count: usize, deadline: Deadline) -> Outcome {
-        self.settle();
-        loop {
+        if count > OPEN_MAX {
+            return errno(libc::EINVAL);
+        }
+        self.await_events(Wait::AnyObject, deadline, |sys| {
             let mut reported = 0;
             for slot in (0..count).map(|index| array.at::<libc::pollfd>(index)) {
                 let entry: libc::pollfd = slot.read()?;
-                let object = (entry.fd >= 0).then(|| self.object(entry.fd)).transpose()?;
-                let ready = object.map_or(0, |id| self.objects[&id].ready);
-                let revents = (ready & (entry.events as u32 | ALWAYS)) as i16;
+                let revents = match sys.object(entry.fd) {
+                    _ if entry.fd < 0 => 0,
+                    Err(Failure::Errno(_)) => libc::POLLNVAL,
+                    id => (sys.events_of(id?) & (entry.events as u32 | ALWAYS)) as i16,
+                };
                 reported += usize::from(revents != 0);
                 slot.write(libc::pollfd { revents, ..entry })?;
             }
-            if reported > 0 || !self.wait_or_interrupt(Wait::AnyObject, deadline)? {
-                return Ok(reported);
+            Ok(reported)
+        })
+    }
+
+    pub(super) fn pselect(&mut self, [count, sets @ .., timeout, mask]: [Arg; 6]) -> Outcome {
+        let deadline = self.after_timespec(timeout)?;
+        let mask = if mask == Arg::NULL { mask } else { mask.read()? };
+        let outcome = self.mask_during_call(mask)?.select(count.int(), sets, deadline);
+        if let Some(ns) = self.remaining_ns(deadline) {
+            timeout.write(timespec(ns))?;
+        }
+        outcome
+    }
+
+    #[cfg(target_arch = "x86_64")]
+    pub(super) fn legacy_select(&mut self, [count, sets @ .., timeout, _]: [Arg; 6]) -> Outcome {
+        if timeout == Arg::NULL {
+            return self.select(count.int(), sets, Deadline::Never);
+        }
+        let libc::timeval { tv_sec: seconds @ 0.., tv_usec: us @ 0.. } = timeout.read()? else {
+            return errno(libc::EINVAL);
+        };
+        let deadline =
+            self.after(
+                seconds.saturating_mul(1_000_000).saturating_add(us).saturating_mul(1000) as u64
+            );
+        let outcome = self.select(count.int(), sets, deadline);
+        timeout.write(super::time::timeval(self.remaining_ns(deadline).unwrap_or(0)))?;
+        outcome
+    }
+
+    fn select(&mut self, count: i32, sets: [Arg; 3], deadline: Deadline) -> Outcome {
+        if count < 0 {
+            return errno(libc::EINVAL);
+        }
+        // Linux reads no further than its table of descriptors, and some callers pass their limit.
+        let highest =
+            self.process().aliases.keys().fold(self.last_descriptor, |most, fd| most.max(*fd));
+        let count = (count.min(highest + 1) as usize).max(libc::FD_SETSIZE.min(count as usize));
+        let mut watched = Vec::new();
+        for (set, events) in sets.into_iter().zip(SELECTED).filter(|(set, _)| *set != Arg::NULL) {
+            for fd in 0..count {
+                let (word, bit) = (set.at::<u64>(fd / 64), 1 << (fd % 64));
+                if word.read::<u64>()? & bit != 0 {
+                    watched.push((self.object(fd as i32)?, events, word, bit));
+                }
             }
         }
+        self.reuses_descriptors |= !watched.is_empty();
+        let mut idle = Vec::new();
+        let ready = self.await_events(Wait::AnyObject, deadline, |sys| {
+            idle = watched
+                .iter()
+                .filter(|(id, events, ..)| sys.events_of(*id) & events == 0)
+                .collect();
+            Ok(watched.len() - idle.len())
+        })?;
+        for &(_, _, word, bit) in idle {
+            word.write(word.read::<u64>()? & !bit)?;
+        }
+        Ok(ready)
     }
 }

@@ -48,7 +48,7 @@ pub(super) struct Process {
     pub(super) files: ProcessFiles,
     /// Lower descriptors were opened before it started.
     pub(super) first_descriptor: i32,
-    /// The descriptors that it uses in place of shared ones; -1 for one that it has closed.
+    /// The descriptors that it uses in place of shared ones, and for numbers that it chose; -1 for one that it has closed.
     pub(super) aliases: BTreeMap<i32, i32>,
     /// The CPU time of its threads that have ended (ns).
     pub(super) ended_cpu_ns: u64,
@@ -186,16 +186,28 @@ impl Kernel {
         }
     }
 
-    /// Kills the process on `host`, whose kernel then resets its connections.
+    /// Kills the process on `host`, whose kernel then closes its sockets.
     pub(crate) fn kill(&mut self, host: Host) {
+        // Only a reset can lose the tail of a stream.
+        let resets = self.net.config().tail_lost_ppm > 0;
+        self.stop(host, resets);
+    }
+
+    fn stop(&mut self, host: Host, resets: bool) {
         if self.running_on(host).is_some() {
+            self.settle();
             host.member().into_iter().for_each(|member| self.disk.kill(member));
-            self.net.kill(host);
-            self.end_process(host);
+            if resets {
+                self.net.kill(host);
+                self.end_process(host);
+            } else {
+                self.end_process(host);
+                self.net.kill(host);
+            }
         }
     }
 
-    /// Ends the threads and descriptors of the process on `host`. The caller has cut it off from network and disk.
+    /// Ends the threads and descriptors of the process on `host`. The caller has cut it off from its disk.
     pub(crate) fn end_process(&mut self, host: Host) {
         let Some(process) = self.running_on(host) else { return };
         self.processes[process].is_running = false;
@@ -287,7 +299,7 @@ impl Sys {
         if let Some(observer) = &mut self.observer {
             observer(host, Err(exit));
         }
-        self.kill(host);
+        self.stop(host, false);
         wake_harness();
         self.leave()
     }

@@ -87,8 +87,11 @@ impl Kernel {
         }
     }
 
-    /// Converts the threads' deadlines to simulated time again, because a fault may have changed a clock.
+    /// Converts the deadlines of timers and threads to simulated time again, because a fault may have changed a clock.
     pub(crate) fn retime(&mut self) {
+        for timer in self.timers.clone() {
+            self.refresh(timer);
+        }
         for thread in self.threads.values_mut() {
             if let Deadline::Monotonic(ns) = thread.deadline {
                 let host = self.processes[thread.process].socket_owner.host;

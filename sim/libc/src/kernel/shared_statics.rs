@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use mettle_world::host::Host;
 
-use super::descriptor::FIRST;
+use super::descriptor::{CREATION_FLAGS, FIRST};
 use super::process::ProcessId;
 use super::signal::{Action, name};
 use super::{Kernel, Outcome, Sys, now_ns};
@@ -169,12 +169,12 @@ impl Sys {
             let object = &self.objects[&first];
             object.process != self.process_id()
                 && !object.blocks()
-                && self.pipe_peer(first) == Some(second)
+                && self.pair_peer(first) == Some(second)
         } else {
             false
         };
         if is_foreign {
-            let own = self.add_pair(libc::O_NONBLOCK)?;
+            let own = self.add_pair(libc::SOCK_STREAM | CREATION_FLAGS)?;
             self.process_mut().aliases.extend(ends.into_iter().zip(own));
         }
         Ok(())

@@ -1,10 +1,12 @@
 //! The clocks of a process's host, and sleeping.
 
+use mettle_world::host::Host;
+
 use super::scheduler::{Deadline, Wait};
-use super::{HARNESS, Outcome, Sys, errno, escape};
+use super::{HARNESS, Kernel, Outcome, Sys, errno, escape};
 use crate::raw::{Arg, zeroed};
 
-const SECOND: u64 = 1_000_000_000;
+pub(super) const SECOND: u64 = 1_000_000_000;
 
 /// What the monotonic clock reads at the start of a run (ns). Programs subtract durations from it.
 const UPTIME_NS: u64 = 1_000_000 * SECOND;
@@ -24,11 +26,11 @@ pub(super) fn nanoseconds(time: Arg) -> Outcome<u64> {
     }
 }
 
-fn timespec(ns: u64) -> libc::timespec {
+pub(super) fn timespec(ns: u64) -> libc::timespec {
     libc::timespec { tv_sec: (ns / SECOND) as i64, tv_nsec: (ns % SECOND) as i64 }
 }
 
-fn timeval(ns: u64) -> libc::timeval {
+pub(super) fn timeval(ns: u64) -> libc::timeval {
     libc::timeval { tv_sec: (ns / SECOND) as i64, tv_usec: (ns % SECOND / 1000) as i64 }
 }
 
@@ -68,6 +70,12 @@ pub(super) fn clock_getres(clock: Arg, resolution: Arg) -> Outcome {
     Ok(0)
 }
 
+impl Kernel {
+    pub(super) fn reading_on(&self, host: Host, is_wall: bool) -> u64 {
+        if is_wall { self.clocks.wall(host) } else { UPTIME_NS + self.clocks.monotonic(host) }
+    }
+}
+
 impl Sys {
     /// Returns the deadline that is `ns` from now on the host's clock.
     pub(super) fn after(&self, ns: u64) -> Deadline {
@@ -80,8 +88,7 @@ impl Sys {
     }
 
     fn reading(&self, is_wall: bool) -> u64 {
-        let host = self.host();
-        if is_wall { self.clocks.wall(host) } else { UPTIME_NS + self.clocks.monotonic(host) }
+        self.reading_on(self.host(), is_wall)
     }
 
     pub(super) fn uptime_seconds(&self) -> i64 {

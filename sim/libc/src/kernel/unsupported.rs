@@ -18,8 +18,6 @@ pub(super) fn reject(number: c_long) -> Outcome {
         "execve" | "execveat" => "another program would run outside the simulation",
         "mknod" | "mknodat" => "the simulated disk has no named pipes or devices",
         _ if name.ends_with("xattr") => "the simulated disk has no extended attributes",
-        "select" | "pselect6" => "use poll or epoll",
-        "timerfd_create" => "use the timeout of poll or epoll",
         "inotify_init" | "inotify_init1" => "file notifications are not simulated",
         "signalfd" | "signalfd4" => "use a handler or sigwait",
         "alarm" | "setitimer" | "timer_create" => "use a thread that sleeps",

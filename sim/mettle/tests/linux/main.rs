@@ -3,15 +3,19 @@
 #![allow(unsafe_code, reason = "calls libc as a C program would")]
 
 mod crashes;
+mod descriptors;
 mod disk_faults;
 mod driver;
 mod file_locks;
 mod file_sequences;
 mod files;
 mod machine;
+mod network;
 mod observation;
 mod power_loss;
 mod profiles;
 mod signals;
+mod socket_sequences;
+mod sockets;
 mod stops;
 mod world;

@@ -39,7 +39,7 @@ impl Sys {
             }
             Place::Anonymous(kind) => (*kind, 0o666, 0),
             Place::Outside(path) => match self.outside(path)? {
-                Outside::Null | Outside::Random => (libc::S_IFCHR, 0o666, 0),
+                Outside::Null | Outside::Zero | Outside::Random => (libc::S_IFCHR, 0o666, 0),
                 Outside::Readable if !path.is_empty() && !std::fs::metadata(path)?.is_dir() => {
                     (libc::S_IFREG, 0o444, std::fs::metadata(path)?.len())
                 }

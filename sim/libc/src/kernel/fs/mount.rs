@@ -47,6 +47,7 @@ pub(super) enum Outside {
     /// A directory above a mount point.
     Ancestor,
     Null,
+    Zero,
     Random,
 }
 
@@ -197,6 +198,7 @@ impl Sys {
     pub(super) fn outside(&mut self, path: &str) -> Outcome<Outside> {
         match path {
             "/dev/null" => Ok(Outside::Null),
+            "/dev/zero" => Ok(Outside::Zero),
             "/dev/urandom" | "/dev/random" => Ok(Outside::Random),
             _ if self.mounts.readable.iter().any(|it| within(path, it).is_some()) => {
                 Ok(Outside::Readable)

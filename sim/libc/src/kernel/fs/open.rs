@@ -95,7 +95,7 @@ impl Sys {
         let flags = if flags & O_PATH == 0 {
             flags | O_LARGEFILE
         } else {
-            flags & (O_PATH | O_DIRECTORY | O_NOFOLLOW)
+            flags & (O_PATH | O_DIRECTORY | O_NOFOLLOW | libc::O_CLOEXEC)
         };
         let has = |flag| flags & flag == flag;
         if has(O_CREAT | O_DIRECTORY)
@@ -156,6 +156,7 @@ impl Sys {
             }
             _ if flags & O_DIRECTORY != 0 => errno(libc::ENOTDIR),
             Outside::Null => self.add(Kind::Null, flags),
+            Outside::Zero => self.add(Kind::Zero, flags),
             Outside::Random => self.add(Kind::Random, flags),
             _ => self.add_file(place, libc::S_IFREG, std::fs::read(path)?.into(), flags),
         }
@@ -198,9 +199,6 @@ impl Sys {
             self.volume(mount, |volume, _| volume.hold(file));
         }
         let file = File { place, kind, copy, offset: 0, sync_error: None };
-        self.add(
-            Kind::File(file),
-            flags & !(O_CREAT | O_EXCL | O_TRUNC | libc::O_NOCTTY | libc::O_CLOEXEC),
-        )
+        self.add(Kind::File(file), flags & !(O_CREAT | O_EXCL | O_TRUNC | libc::O_NOCTTY))
     }
 }

@@ -90,9 +90,10 @@ impl Sys {
     pub(super) fn place_of(&mut self, fd: i32) -> Outcome<Place> {
         Ok(match self.kind(fd)? {
             Kind::File(file) => file.place.clone(),
-            Kind::Tcp(_) | Kind::Udp(_) | Kind::Pipe(_) => Place::Anonymous(libc::S_IFSOCK),
-            Kind::Null | Kind::Random => Place::Anonymous(libc::S_IFCHR),
-            Kind::Epoll(_) | Kind::Counter(_) => Place::Anonymous(0),
+            Kind::Pipe(_) => Place::Anonymous(libc::S_IFIFO),
+            Kind::Socket(_) => Place::Anonymous(libc::S_IFSOCK),
+            Kind::Null | Kind::Zero | Kind::Random => Place::Anonymous(libc::S_IFCHR),
+            Kind::Epoll(_) | Kind::Counter(_) | Kind::Timer(_) => Place::Anonymous(0),
         })
     }
 

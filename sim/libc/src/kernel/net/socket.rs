@@ -1,210 +1,219 @@
-//! The calls that TCP and UDP have in common, socket addresses, and name lookup.
+//! The state of a socket.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::collections::{BTreeMap, VecDeque};
+use std::net::{IpAddr, SocketAddr};
 
-use mettle_world::host::Host;
-use mettle_world::member::Member;
+use bytes::Bytes;
+use mettle_world::host::{Host, Process};
+use mettle_world::net::EndId;
 
-use super::descriptor::Kind;
-use super::io::{Buffers, Direction};
-use super::{Outcome, Sys, errno, escape, tcp, udp};
-use crate::outcome::Event;
-use crate::raw::{Arg, zeroed};
+use super::address::{Route, wildcard};
+use super::inbox::Inbox;
+use crate::kernel::descriptor::{Kind, ObjectId};
+use crate::kernel::poll::{ENDED, ERROR, HUNG_UP, READABLE, WRITABLE};
+use crate::kernel::{Kernel, Outcome, Sys, errno, now_ns};
 
-/// The lowest port that a socket gets if it asks for none.
-pub(super) const FIRST_FREE_PORT: u16 = 32_768;
-
-/// Returns the address of a host name. The only names are `localhost`, and `m1`, `m2`, … for the members.
-pub(super) fn resolve(name: &str) -> Option<String> {
-    let number = name.strip_prefix('m').and_then(|digits| digits.parse().ok()).filter(|it| *it > 0);
-    let member = number.map(|number| Host::Member(Member::new(number)).ip());
-    let local = (name == "localhost").then_some(Ipv4Addr::LOCALHOST.into());
-    member.or(local).or_else(|| name.parse().ok()).map(|ip: IpAddr| ip.to_string())
+pub(in crate::kernel) struct Socket {
+    pub(super) owner: Process,
+    pub(super) family: i32,
+    /// `SOCK_STREAM`, `SOCK_DGRAM` or `SOCK_SEQPACKET`.
+    pub(super) kind: i32,
+    pub(super) state: State,
+    /// The address that `bind` asked for.
+    pub(super) requested: SocketAddr,
+    pub(super) local: SocketAddr,
+    pub(super) peer: Option<SocketAddr>,
+    pub(super) options: Options,
+    pub(super) inbox: Inbox,
+    /// The errno that the next call reports, or 0.
+    pub(super) error: i32,
+    pub(super) is_read_shut: bool,
+    pub(super) is_write_shut: bool,
+    /// Whether the peer's FIN has arrived.
+    pub(super) has_fin: bool,
+    /// Whether `connect` has yet to return the result of its handshake.
+    pub(super) is_connect_pending: bool,
 }
 
-fn read_address(address: Arg) -> Outcome<SocketAddr> {
-    match i32::from(address.read::<u16>()?) {
-        libc::AF_INET => {
-            let libc::sockaddr_in { sin_addr, sin_port, .. } = address.read()?;
-            Ok((sin_addr.s_addr.to_ne_bytes(), u16::from_be(sin_port)).into())
+#[derive(Clone, Default)]
+pub(super) struct Options {
+    /// The integer options that were set, by level and name.
+    pub(super) values: BTreeMap<(i32, i32), i32>,
+    /// Whether `SO_LINGER` is on, and its seconds.
+    pub(super) linger: [i32; 2],
+}
+
+pub(super) enum State {
+    /// A TCP socket before `listen` or `connect`.
+    New,
+    Listening {
+        backlog: usize,
+        waiting: VecDeque<(EndId, Route)>,
+    },
+    Connecting(Dial),
+    Connected(Connection),
+    /// The handshake has failed.
+    Failed,
+    /// The connection is over in both directions.
+    Closed,
+    /// A UDP socket, with the packets in flight to it in the order of their arrival times (ns).
+    Udp(VecDeque<(u64, Packet)>),
+    /// One end of a pair, with the other end until that is closed.
+    Paired(Option<ObjectId>),
+}
+
+pub(super) enum Packet {
+    Datagram(Bytes, Route),
+    PortUnreachable,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Dial {
+    pub(super) host: Host,
+    pub(super) route: Route,
+    /// What happens at `at_ns`.
+    pub(super) next: Step,
+    pub(super) at_ns: u64,
+    pub(super) give_up_ns: u64,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Step {
+    SendSyn,
+    SynArrives,
+    /// The connection, or `None` for a refusal.
+    ReplyArrives(Option<EndId>),
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Connection {
+    pub(super) end: EndId,
+    /// Whether both ends are on one host.
+    pub(super) is_local: bool,
+    /// The size of the receive buffer, in bytes.
+    pub(super) capacity: usize,
+    pub(super) writes: u32,
+    pub(super) keepalive: Option<Keepalive>,
+    /// The time of the last data or answered probe (ns).
+    pub(super) active_ns: u64,
+    /// The number of unanswered probes since then, and the time of the last (ns).
+    pub(super) probes: u64,
+    pub(super) probed_ns: u64,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Keepalive {
+    pub(super) idle_ns: u64,
+    pub(super) interval_ns: u64,
+    pub(super) probes_max: u64,
+}
+
+impl Connection {
+    pub(super) fn new(end: EndId, Route { from, to }: Route) -> Connection {
+        let is_local = from.ip() == to.ip() || from.ip().is_loopback() || to.ip().is_loopback();
+        Connection {
+            end,
+            is_local,
+            capacity: 0,
+            writes: 0,
+            keepalive: None,
+            active_ns: now_ns(),
+            probes: 0,
+            probed_ns: 0,
         }
-        libc::AF_INET6 => {
-            let libc::sockaddr_in6 { sin6_addr, sin6_port, .. } = address.read()?;
-            Ok((Ipv6Addr::from(sin6_addr.s6_addr).to_canonical(), u16::from_be(sin6_port)).into())
-        }
-        _ => errno(libc::EAFNOSUPPORT),
     }
 }
 
-/// Stores an address in the caller's buffer, which may be null or too short. Hosts have only IPv4 addresses.
-pub(super) fn write_address(address: SocketAddr, [buffer, len]: [Arg; 2]) -> Outcome {
-    let (true, IpAddr::V4(ip)) = (buffer != Arg::NULL, address.ip()) else { return Ok(0) };
-    let mut bytes = [0; size_of::<libc::sockaddr_in>()];
-    bytes[..2].copy_from_slice(&(libc::AF_INET as u16).to_ne_bytes());
-    bytes[2..4].copy_from_slice(&address.port().to_be_bytes());
-    bytes[4..8].copy_from_slice(&ip.octets());
-    buffer.write_bytes(&bytes[..bytes.len().min(len.read::<u32>()? as usize)])?;
-    len.write(bytes.len() as u32)?;
-    Ok(0)
+impl Socket {
+    pub(super) fn new(owner: Process, family: i32, kind: i32, state: State) -> Socket {
+        let local = SocketAddr::new(wildcard(family), 0);
+        Socket {
+            owner,
+            family,
+            kind,
+            state,
+            requested: local,
+            local,
+            peer: None,
+            options: Options::default(),
+            inbox: Inbox::default(),
+            error: 0,
+            is_read_shut: false,
+            is_write_shut: false,
+            has_fin: false,
+            is_connect_pending: false,
+        }
+    }
+
+    pub(in crate::kernel) fn is_pair(&self) -> bool {
+        self.family == libc::AF_UNIX
+    }
+
+    pub(super) fn is_tcp(&self) -> bool {
+        self.kind == libc::SOCK_STREAM && !self.is_pair()
+    }
+
+    /// Returns an option that was set to a value other than 0.
+    pub(super) fn given(&self, level: i32, name: i32) -> Option<u64> {
+        self.options.values.get(&(level, name)).filter(|it| **it > 0).map(|it| *it as u64)
+    }
+
+    pub(super) fn has(&self, level: i32, name: i32) -> bool {
+        self.given(level, name).is_some()
+    }
+
+    /// Returns whether the socket can use the IP version of `ip`.
+    pub(super) fn supports(&self, ip: IpAddr) -> bool {
+        let own = self.local.ip();
+        own.is_ipv4() == ip.is_ipv4()
+            || own.is_ipv6() && own.is_unspecified() && !self.has(libc::SOL_IPV6, libc::IPV6_V6ONLY)
+    }
+
+    pub(super) fn take_error(&mut self) -> Outcome<()> {
+        match std::mem::take(&mut self.error) {
+            0 => Ok(()),
+            error => errno(error),
+        }
+    }
+
+    /// Ends a TCP connection or its handshake.
+    pub(super) fn finish(&mut self, state: State, error: i32) {
+        (self.state, self.error, self.peer) = (state, error, None);
+        (self.is_read_shut, self.is_write_shut) = (true, true);
+    }
+
+    pub(super) fn events(&self, is_writable: bool) -> u32 {
+        (READABLE * u32::from(!self.inbox.is_empty()))
+            | (WRITABLE * u32::from(is_writable))
+            | (ENDED * u32::from(self.is_read_shut))
+            | (HUNG_UP * u32::from(self.is_read_shut && self.is_write_shut))
+            | (ERROR * u32::from(self.error != 0))
+    }
+
+    /// Returns the result of `FIONREAD`.
+    pub(in crate::kernel) fn available(&self) -> Outcome {
+        match (&self.state, self.kind) {
+            (State::Listening { .. }, _) => errno(libc::EINVAL),
+            (_, libc::SOCK_DGRAM) => Ok(self.inbox.first().map_or(0, |(bytes, _)| bytes.len())),
+            _ => Ok(self.inbox.bytes()),
+        }
+    }
+}
+
+impl Kernel {
+    pub(super) fn socket(&mut self, id: ObjectId) -> Outcome<&mut Socket> {
+        match &mut self.get(id)?.kind {
+            Kind::Socket(socket) => Ok(socket),
+            _ => errno(libc::ENOTSOCK),
+        }
+    }
 }
 
 impl Sys {
-    pub(super) fn socket(&mut self, domain: i32, kind: i32) -> Outcome {
-        if !matches!(domain, libc::AF_INET | libc::AF_INET6) {
-            return escape(format!(
-                "socket: address family {domain} is not simulated, only TCP and UDP are"
-            ));
-        }
-        let flags = libc::O_RDWR | kind & libc::SOCK_NONBLOCK;
-        match kind & !(libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC) {
-            libc::SOCK_STREAM => self.add(Kind::Tcp(tcp::Socket::default()), flags),
-            libc::SOCK_DGRAM => self.add(Kind::Udp(udp::Socket::default()), flags),
-            other => escape(format!("socket: type {other} is not simulated, only TCP and UDP are")),
-        }
-    }
-
-    /// Reads a destination. One that is not a simulated host is an escape.
-    fn destination(&self, call: &str, address: Arg) -> Outcome<(Host, u16)> {
-        let address = read_address(address)?;
-        let is_local = address.ip().is_loopback() || address.ip().is_unspecified();
-        match if is_local { Some(self.host()) } else { Host::of(address.ip()) } {
-            Some(host) => Ok((host, address.port())),
-            None => escape(format!("{call}: {address} is outside the simulated network")),
-        }
-    }
-
-    pub(super) fn bind(&mut self, fd: i32, address: Arg) -> Outcome {
-        let (id, (host, port)) = (self.object(fd)?, self.destination("bind", address)?);
-        if host != self.host() {
-            return errno(libc::EADDRNOTAVAIL);
-        }
-        match self.get(id)?.kind {
-            Kind::Tcp(_) => self.bind_tcp(id, port),
-            Kind::Udp(_) => self.bind_udp(id, port),
-            _ => errno(libc::ENOTSOCK),
-        }
-    }
-
-    pub(super) fn connect(&mut self, fd: i32, address: Arg) -> Outcome {
-        let (id, to) = (self.object(fd)?, self.destination("connect", address)?);
-        match self.get(id)?.kind {
-            Kind::Tcp(_) => self.connect_tcp(id, to),
-            Kind::Udp(_) => self.connect_udp(id, to),
-            _ => errno(libc::ENOTSOCK),
-        }
-    }
-
-    pub(super) fn shutdown(&mut self, fd: i32, how: i32) -> Outcome {
+    /// Looks up a socket, after delivering what has arrived.
+    pub(super) fn socket_of(&mut self, fd: i32) -> Outcome<(ObjectId, &mut Socket)> {
         let id = self.object(fd)?;
-        match self.get(id)?.kind {
-            Kind::Tcp(_) => return self.shut_tcp(id, how),
-            Kind::Pipe(_) if how != libc::SHUT_RD => self.shut_pipe(id),
-            _ => {}
-        }
-        Ok(0)
-    }
-
-    pub(super) fn socket_name(&mut self, fd: i32, buffer: [Arg; 2], of_peer: bool) -> Outcome {
-        let (port, peer) = match self.kind(fd)? {
-            Kind::Tcp(socket) => (socket.port, socket.connected_to()),
-            Kind::Udp(socket) => {
-                (socket.port, socket.peer.map(|(host, port)| (host.ip(), port).into()))
-            }
-            _ => return errno(libc::ENOTSOCK),
-        };
-        let address = if of_peer { peer } else { Some((self.host().ip(), port).into()) };
-        address.map_or_else(|| errno(libc::ENOTCONN), |address| write_address(address, buffer))
-    }
-
-    /// Sets a timeout. Other options only tune the real network stack, and are ignored.
-    pub(super) fn set_option(&mut self, fd: i32, option: (i32, i32), value: Arg) -> Outcome {
-        let id = self.object(fd)?;
-        let direction = match option {
-            (libc::SOL_SOCKET, libc::SO_RCVTIMEO) => Direction::In,
-            (libc::SOL_SOCKET, libc::SO_SNDTIMEO) => Direction::Out,
-            _ => return Ok(0),
-        };
-        let libc::timeval { tv_sec, tv_usec } = value.read()?;
-        let ns =
-            (tv_sec as u64).saturating_mul(1_000_000_000).saturating_add(tv_usec as u64 * 1000);
-        self.get(id)?.timeouts_ns[direction as usize] = ns;
-        Ok(0)
-    }
-
-    /// Returns a socket's error or type. Every other option reads as zero.
-    pub(super) fn option(
-        &mut self,
-        fd: i32,
-        option: (i32, i32),
-        [buffer, len]: [Arg; 2],
-    ) -> Outcome {
-        let value = match (option, self.kind(fd)?) {
-            ((libc::SOL_SOCKET, libc::SO_ERROR), Kind::Tcp(socket)) => socket.error(),
-            ((libc::SOL_SOCKET, libc::SO_TYPE), Kind::Udp(_)) => libc::SOCK_DGRAM,
-            ((libc::SOL_SOCKET, libc::SO_TYPE), _) => libc::SOCK_STREAM,
-            _ => 0,
-        };
-        let mut bytes = value.to_ne_bytes().to_vec();
-        bytes.resize(len.read::<u32>()? as usize, 0);
-        buffer.write_bytes(&bytes)?;
-        Ok(0)
-    }
-
-    pub(super) fn send(&mut self, fd: i32, buffers: &Buffers, flags: i32, address: Arg) -> Outcome {
-        let (id, bytes) = (self.object(fd)?, buffers.gather()?);
-        let len = match self.get(id)?.kind {
-            Kind::Pipe(_) => {
-                return self.blocking(id, Direction::Out, flags, |sys| sys.write_pipe(id, &bytes));
-            }
-            Kind::Tcp(_) => {
-                self.blocking(id, Direction::Out, flags, |sys| sys.write_tcp(id, &bytes))?
-            }
-            Kind::Udp(_) => {
-                let to = (address != Arg::NULL)
-                    .then(|| self.destination("sendto", address))
-                    .transpose()?;
-                self.send_udp(id, bytes, to)?
-            }
-            _ => return errno(libc::ENOTSOCK),
-        };
-        self.totals.bytes_sent += len as u64;
-        if self.process().syncing > 0 {
-            self.tell(Event::SentDuringSync);
-        }
-        Ok(len)
-    }
-
-    pub(super) fn receive(
-        &mut self,
-        fd: i32,
-        buffers: &Buffers,
-        flags: i32,
-        from: [Arg; 2],
-    ) -> Outcome {
-        let (id, peeks) = (self.object(fd)?, flags & libc::MSG_PEEK != 0);
-        if flags & libc::MSG_WAITALL != 0 {
-            return escape("recv: MSG_WAITALL is not simulated");
-        }
-        self.blocking(id, Direction::In, flags, |sys| match sys.get(id)?.kind {
-            Kind::Pipe(_) if !peeks => sys.read_pipe(id, buffers),
-            Kind::Tcp(_) => sys.read_tcp(id, buffers, peeks),
-            Kind::Udp(_) => sys.receive_udp(id, buffers, peeks, from),
-            _ => errno(libc::EINVAL),
-        })
-    }
-
-    // A `msghdr` is seven words: the address and its length, the buffers and their number, the control data and its
-    // length, and the flags.
-    pub(super) fn send_message(&mut self, fd: i32, header: Arg, flags: i32) -> Outcome {
-        let [address, _, array, count, ..] = header.read::<[Arg; 7]>()?;
-        self.send(fd, &Buffers::many(array, count)?, flags, address)
-    }
-
-    pub(super) fn receive_message(&mut self, fd: i32, header: Arg, flags: i32) -> Outcome {
-        let [address, _, array, count, ..] = header.read::<[Arg; 7]>()?;
-        let len =
-            self.receive(fd, &Buffers::many(array, count)?, flags, [address, header.at::<Arg>(1)])?;
-        header.at::<Arg>(5).write(zeroed::<[Arg; 2]>())?;
-        Ok(len)
+        self.settle();
+        Ok((id, self.socket(id)?))
     }
 }

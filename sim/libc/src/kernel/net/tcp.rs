@@ -1,334 +1,215 @@
-//! TCP sockets on the simulated network.
+//! Established TCP connections: data, keepalive, and their end.
 
-use std::io::IoSlice;
-use std::net::SocketAddr;
-use std::task::{Poll, Waker};
+use std::io::{ErrorKind, IoSlice};
+use std::task::Waker;
 
-use bytes::{Buf, Bytes};
-use mettle_world::host::{Host, Process};
-use mettle_world::net::{Answer, EndId, Network, Read, Syn, Write};
+use mettle_world::net::{EndId, Network, Read, Write};
 
-use super::descriptor::{Kind, ObjectId};
-use super::io::{Buffers, Direction};
-use super::poll::{ENDED, FAILED, READABLE, WRITABLE};
-use super::process::ProcessId;
-use super::socket::{FIRST_FREE_PORT, write_address};
-use super::{Kernel, Outcome, Sys, errno, errno_of, now_ns};
-use crate::outcome::Event;
-use crate::raw::Arg;
+use super::socket::{Connection, Keepalive, Socket, State};
+use crate::kernel::descriptor::{Kind, Object, ObjectId};
+use crate::kernel::poll::{READABLE, Readiness, WRITABLE};
+use crate::kernel::time::SECOND;
+use crate::kernel::{Kernel, Outcome, errno, errno_of, now_ns};
 
-#[derive(Default)]
-pub(super) struct Socket {
-    /// The local port, or 0.
-    pub(super) port: u16,
-    peer: Option<SocketAddr>,
-    state: State,
-}
-
-#[derive(Default)]
-enum State {
-    #[default]
-    New,
-    /// Holds the next connection, because the network has no other test for one.
-    Listening(Option<(EndId, SocketAddr)>),
-    Connecting(Dial),
-    Connected(Connection),
-    /// The connection attempt failed with this errno.
-    Failed(i32),
-}
-
-struct Dial {
-    to: (Host, u16),
-    /// What happens at `at_ns`.
-    next: Step,
-    at_ns: u64,
-    retry_at_ns: u64,
-    retry_ns: u64,
-    give_up_ns: u64,
-}
-
-#[derive(Clone, Copy)]
-enum Step {
-    SendSyn,
-    SynArrives,
-    /// The connection, or `None` for a refusal.
-    ReplyArrives(Option<EndId>),
-}
-
-struct Connection {
-    end: EndId,
-    /// The rest of the segment that was last taken from the network.
-    unread: Bytes,
-    /// What follows the unread bytes: 0 for the end of the stream, or an errno.
-    last: Option<i32>,
-}
+/// Segments that arrive within this time are delivered together, as by one interrupt (ns).
+const COALESCE_NS: u64 = 1_000;
+/// About what Linux buffers on loopback, in bytes.
+const LOOPBACK_BYTES: usize = 2 << 20;
 
 impl Socket {
-    pub(super) fn connected_to(&self) -> Option<SocketAddr> {
-        self.peer.filter(|_| matches!(self.state, State::Connected(_)))
+    pub(super) fn user_timeout_ns(&self) -> Option<u64> {
+        self.given(libc::SOL_TCP, libc::TCP_USER_TIMEOUT).map(|ms| ms * 1_000_000)
     }
 
-    pub(super) fn error(&self) -> i32 {
-        match self.state {
-            State::Failed(errno) | State::Connected(Connection { last: Some(errno), .. }) => errno,
-            _ => 0,
-        }
+    fn keepalive(&self) -> Option<Keepalive> {
+        self.given(libc::SOL_SOCKET, libc::SO_KEEPALIVE)?;
+        let value = |name| self.setting(libc::SOL_TCP, name) as u64;
+        let (idle_ns, interval_ns) =
+            (value(libc::TCP_KEEPIDLE) * SECOND, value(libc::TCP_KEEPINTVL) * SECOND);
+        // A user timeout takes the place of the count.
+        let by_timeout = self
+            .user_timeout_ns()
+            .map(|ns| ns.saturating_sub(idle_ns).div_ceil(interval_ns).max(1));
+        Some(Keepalive {
+            idle_ns,
+            interval_ns,
+            probes_max: by_timeout.unwrap_or(value(libc::TCP_KEEPCNT)),
+        })
     }
 
-    /// Catches up with the network. Returns the readiness, and when it may next change by itself (ns).
-    fn advance(&mut self, net: &mut Network, owner: Process, waker: &Waker) -> (u32, Option<u64>) {
-        match &mut self.state {
-            State::New => (0, None),
-            State::Failed(_) => (FAILED, None),
-            State::Listening(next) => {
-                if next.is_none()
-                    && let Poll::Ready(Ok(accepted)) = net.accept(owner, self.port, waker)
-                {
-                    *next = Some(accepted);
+    /// Moves what has arrived into the inbox. Returns when to do so again (ns).
+    fn fill(&mut self, net: &mut Network, waker: &Waker) -> Result<Option<u64>, ErrorKind> {
+        let State::Connected(connection) = &mut self.state else { return Ok(None) };
+        let next_ns = loop {
+            let room = connection.capacity.saturating_sub(self.inbox.bytes());
+            if room == 0 || self.has_fin {
+                break net.poll_failure(now_ns(), connection.end, waker)?;
+            }
+            match net.read(now_ns(), connection.end, room, waker) {
+                // Nobody will read it, so Linux resets both ends.
+                Read::Bytes(_) if self.is_read_shut && self.is_write_shut => {
+                    return Err(ErrorKind::ConnectionReset);
                 }
-                (READABLE * u32::from(next.is_some()), None)
+                Read::Bytes(bytes) => self.inbox.push(bytes, None),
+                Read::End => (self.has_fin, self.is_read_shut) = (true, true),
+                Read::Failed(kind) => return Err(kind),
+                Read::Wait(at_ns) if connection.is_local => break at_ns,
+                Read::Wait(at_ns) => break at_ns.map(|at_ns| at_ns + COALESCE_NS),
             }
-            State::Connecting(dial) if dial.at_ns > now_ns() => (0, Some(dial.at_ns)),
-            State::Connecting(dial) => {
-                if let Some(state) = dial.step(net, owner) {
-                    self.state = state;
-                }
-                self.advance(net, owner, waker)
-            }
-            State::Connected(connection) => {
-                let at_ns = connection.fill(net, waker);
-                let incoming = match connection.last {
-                    None => READABLE * u32::from(!connection.unread.is_empty()),
-                    Some(0) => ENDED,
-                    Some(_) => FAILED,
-                };
-                (incoming | (WRITABLE * u32::from(net.is_writable(connection.end, waker))), at_ns)
-            }
-        }
-    }
-}
-
-impl Dial {
-    /// Takes the next step of the handshake, and returns the socket's new state if that was the last.
-    fn step(&mut self, net: &mut Network, owner: Process) -> Option<State> {
-        let (now_ns, (host, port)) = (now_ns(), self.to);
-        let next = match self.next {
-            Step::SendSyn if now_ns >= self.give_up_ns => {
-                return Some(State::Failed(libc::ETIMEDOUT));
-            }
-            Step::SendSyn => {
-                self.retry_at_ns = (now_ns + self.retry_ns).min(self.give_up_ns);
-                self.retry_ns *= 2;
-                match net.dial(now_ns, owner, host) {
-                    Ok(Syn::Travels(ns)) => Some((Step::SynArrives, now_ns + ns)),
-                    _ => None,
-                }
-            }
-            Step::SynArrives => match net.answer(now_ns, owner, host, port) {
-                Ok(Answer::Accepted(end, ns)) => Some((Step::ReplyArrives(Some(end)), now_ns + ns)),
-                Ok(Answer::Refused(ns)) => Some((Step::ReplyArrives(None), now_ns + ns)),
-                _ => None,
-            },
-            Step::ReplyArrives(end) => {
-                return Some(end.map_or(State::Failed(libc::ECONNREFUSED), connected));
-            }
+            (connection.active_ns, connection.probes) = (now_ns(), 0);
         };
-        (self.next, self.at_ns) = next.unwrap_or((Step::SendSyn, self.retry_at_ns));
-        None
+        let Some(keepalive) = connection.keepalive else { return Ok(next_ns) };
+        Ok(Some(connection.probe(net, keepalive)?.min(next_ns.unwrap_or(u64::MAX))))
     }
-}
-
-fn connected(end: EndId) -> State {
-    State::Connected(Connection { end, unread: Bytes::new(), last: None })
 }
 
 impl Connection {
-    /// Takes the next segment if none is unread. If none has arrived, returns when to try again (ns).
-    fn fill(&mut self, net: &mut Network, waker: &Waker) -> Option<u64> {
-        while self.unread.is_empty() && self.last.is_none() {
-            match net.read(now_ns(), self.end, usize::MAX, waker) {
-                Read::Bytes(bytes) => self.unread = bytes,
-                Read::End => self.last = Some(0),
-                Read::Failed(kind) => self.last = Some(errno_of(kind)),
-                Read::Wait(at_ns) => return at_ns,
-            }
+    /// Sends a keepalive probe if one is due, and returns the time of the next (ns).
+    fn probe(&mut self, net: &mut Network, keepalive: Keepalive) -> Result<u64, ErrorKind> {
+        let due_ns = if self.probes == 0 {
+            self.active_ns + keepalive.idle_ns
+        } else {
+            self.probed_ns + keepalive.interval_ns
+        };
+        if now_ns() < due_ns {
+            return Ok(due_ns);
         }
-        None
+        if keepalive.probes_max <= self.probes {
+            return Err(ErrorKind::TimedOut);
+        }
+        if net.keepalive(now_ns(), self.end) {
+            (self.active_ns, self.probes) = (now_ns(), 0);
+        } else {
+            (self.probed_ns, self.probes) = (now_ns(), self.probes + 1);
+        }
+        self.probe(net, keepalive)
     }
+}
+
+/// Writes the segments that fit into the window. A failure shows at the next refresh.
+fn write_segments(net: &mut Network, end: EndId, bytes: &[u8], waker: &Waker) -> usize {
+    let mut sent = 0;
+    while sent < bytes.len()
+        && let Write::Taken(len) = net.write(now_ns(), end, &[IoSlice::new(&bytes[sent..])], waker)
+    {
+        sent += len;
+    }
+    sent
 }
 
 impl Kernel {
-    /// Runs `work` on a TCP socket and the network.
-    fn tcp<T>(
-        &mut self,
-        id: ObjectId,
-        work: impl FnOnce(&mut Socket, &mut Network, Process, &Waker) -> Outcome<T>,
-    ) -> Outcome<T> {
-        let Some(object) = self.objects.get_mut(&id) else { return errno(libc::EBADF) };
-        let Kind::Tcp(socket) = &mut object.kind else { return errno(libc::EOPNOTSUPP) };
-        let owner = self.processes[object.process].socket_owner;
-        self.net.with(|net, _| work(socket, net, owner, &object.waker))
+    pub(super) fn apply_tcp_options(&mut self, id: ObjectId) -> Outcome<()> {
+        let socket = self.socket(id)?;
+        let State::Connected(connection) = socket.state else { return Ok(()) };
+        let capacity = if connection.is_local && !socket.has(libc::SOL_SOCKET, libc::SO_RCVBUF) {
+            LOOPBACK_BYTES
+        } else {
+            socket.setting(libc::SOL_SOCKET, libc::SO_RCVBUF)
+        };
+        socket.state =
+            State::Connected(Connection { capacity, keepalive: socket.keepalive(), ..connection });
+        let timeout_ns = socket.user_timeout_ns();
+        self.net.with(|net, _| net.set_user_timeout(connection.end, timeout_ns));
+        Ok(())
     }
 
-    pub(super) fn advance_tcp(&mut self, id: ObjectId) -> u32 {
-        let advanced =
-            self.tcp(id, |socket, net, owner, waker| Ok(socket.advance(net, owner, waker)));
-        let (ready, at_ns) = advanced.unwrap_or((FAILED, None));
-        self.alarms.extend(at_ns.map(|at_ns| (at_ns, id)));
-        ready
-    }
-
-    pub(super) fn close_tcp(&mut self, process: ProcessId, socket: &Socket) {
-        let owner = self.processes[process].socket_owner;
-        self.net.with(|net, now_ns| match socket.state {
-            State::Listening(next) => {
-                net.stop_listening(now_ns, owner, socket.port);
-                if let Some((end, _)) = next {
+    pub(super) fn advance_connection(&mut self, id: ObjectId) -> Outcome<Readiness> {
+        let Some(Object { kind: Kind::Socket(socket), waker, .. }) = self.objects.get_mut(&id)
+        else {
+            return errno(libc::EBADF);
+        };
+        let State::Connected(Connection { end, .. }) = socket.state else {
+            return errno(libc::ENOTCONN);
+        };
+        let before = socket.inbox.bytes();
+        let (is_writable, next_ns) = self.net.with(|net, now_ns| {
+            match socket.fill(net, waker) {
+                Ok(_) if socket.has_fin && socket.is_write_shut => {
                     net.close(now_ns, end);
+                    socket.finish(State::Closed, 0);
+                }
+                Ok(next_ns) => return (net.is_writable(end, waker), next_ns),
+                Err(kind) => {
+                    net.close_with_reset(now_ns, end);
+                    let was_closed = socket.has_fin && kind == ErrorKind::ConnectionReset;
+                    socket.finish(
+                        State::Closed,
+                        if was_closed { libc::EPIPE } else { errno_of(kind) },
+                    );
                 }
             }
-            State::Connected(Connection { end, .. })
-            | State::Connecting(Dial { next: Step::ReplyArrives(Some(end)), .. }) => {
-                net.close(now_ns, end);
-            }
-            State::New | State::Connecting(_) | State::Failed(_) => {}
+            (true, None)
         });
-    }
-
-    /// Only notes the port. A conflict shows in `listen`, as it does with `SO_REUSEADDR`.
-    pub(super) fn bind_tcp(&mut self, id: ObjectId, port: u16) -> Outcome {
-        self.tcp(id, |socket, _, _, _| {
-            socket.port = port;
-            Ok(0)
+        Ok(Readiness {
+            events: socket.events(is_writable),
+            edges: READABLE * u32::from(before < socket.inbox.bytes()),
+            next_ns,
         })
     }
 
-    pub(super) fn shut_tcp(&mut self, id: ObjectId, how: i32) -> Outcome {
-        self.tcp(id, |socket, net, _, _| {
-            let State::Connected(connection) = &mut socket.state else {
-                return errno(libc::ENOTCONN);
-            };
-            if how != libc::SHUT_RD {
-                net.shut(now_ns(), connection.end);
+    /// Sends some of `bytes`. The caller has checked for errors.
+    pub(super) fn write_tcp(&mut self, id: ObjectId, bytes: &[u8], flags: i32) -> Outcome {
+        let Some(object) = self.objects.get_mut(&id) else { return errno(libc::EBADF) };
+        let blocks = object.blocks() && flags & libc::MSG_DONTWAIT == 0;
+        let Object { kind: Kind::Socket(socket), waker, ready, .. } = object else {
+            return errno(libc::ENOTSOCK);
+        };
+        let connection = match &mut socket.state {
+            State::Connected(_) if bytes.is_empty() => return Ok(0),
+            State::Connected(connection) if *ready & WRITABLE != 0 => connection,
+            State::Connected(_) | State::Connecting(_) => return errno(libc::EAGAIN),
+            _ => return errno(libc::EPIPE),
+        };
+        let gap = if connection.is_local {
+            None
+        } else {
+            self.segmenter.gap(bytes.len(), connection.writes)
+        };
+        (connection.writes, connection.active_ns) = (connection.writes.saturating_add(1), now_ns());
+        let end = connection.end;
+        let sent = self.net.with(|net, now_ns| {
+            let Some(gap) = gap else { return write_segments(net, end, bytes, waker) };
+            let sent = write_segments(net, end, &bytes[..gap.after], waker);
+            if sent < gap.after || gap.is_short && !blocks {
+                return sent;
             }
-            if how != libc::SHUT_WR {
-                connection.last.get_or_insert(0);
-            }
-            Ok(())
-        })?;
-        self.refresh(id);
-        Ok(0)
-    }
-
-    pub(super) fn read_tcp(&mut self, id: ObjectId, buffers: &Buffers, peeks: bool) -> Outcome {
-        self.tcp(id, |socket, net, _, waker| {
-            let connection = socket.connection()?;
-            connection.fill(net, waker);
-            if connection.unread.is_empty() {
-                return match connection.last {
-                    Some(0) => Ok(0),
-                    other => errno(other.unwrap_or(libc::EAGAIN)),
-                };
-            }
-            let len = buffers.scatter(&connection.unread)?;
-            connection.unread.advance(if peeks { 0 } else { len });
-            Ok(len)
-        })
-    }
-
-    pub(super) fn write_tcp(&mut self, id: ObjectId, bytes: &[u8]) -> Outcome {
-        let written = self.tcp(id, |socket, net, _, waker| {
-            let end = socket.connection()?.end;
-            let mut rest = bytes;
-            // A writer takes a short write for a full window, so write all segments that fit.
-            while !rest.is_empty() {
-                match net.write(now_ns(), end, &[IoSlice::new(rest)], waker) {
-                    Write::Taken(len) => rest = &rest[len..],
-                    other if rest.len() == bytes.len() => return Ok(other),
-                    _ => break,
-                }
-            }
-            Ok(Write::Taken(bytes.len() - rest.len()))
+            // The waits of a burst overlap, so that they do not limit its throughput.
+            let (from_ns, gap_ns) = if sent == 0 { (now_ns + gap.ns, 0) } else { (now_ns, gap.ns) };
+            net.delay_next(from_ns, end, gap_ns);
+            sent + write_segments(net, end, &bytes[sent..], waker)
         });
-        match written? {
-            Write::Taken(len) => Ok(len),
-            Write::Failed(kind) => errno(errno_of(kind)),
-            Write::Wait(at_ns) => {
-                self.alarms.extend(at_ns.map(|at_ns| (at_ns, id)));
-                errno(libc::EAGAIN)
-            }
+        if sent < bytes.len() {
+            // The writer now waits for an edge.
+            *ready &= !WRITABLE;
         }
+        Ok(sent)
     }
-}
 
-impl Socket {
-    fn connection(&mut self) -> Outcome<&mut Connection> {
-        match &mut self.state {
-            State::Connected(connection) => Ok(connection),
-            State::Connecting(_) => errno(libc::EAGAIN),
-            State::Failed(error) => errno(*error),
-            State::New | State::Listening(_) => errno(libc::ENOTCONN),
+    pub(super) fn send_fin(&mut self, id: ObjectId) -> Outcome<()> {
+        let Some(Object { kind: Kind::Socket(socket), .. }) = self.objects.get(&id) else {
+            return errno(libc::EBADF);
+        };
+        let State::Connected(Connection { end, .. }) = socket.state else {
+            return errno(libc::ENOTCONN);
+        };
+        if !socket.has_fin {
+            self.ports.enter_time_wait(socket);
         }
-    }
-}
-
-impl Sys {
-    pub(super) fn listen(&mut self, fd: i32) -> Outcome {
-        let id = self.object(fd)?;
-        self.tcp(id, |socket, net, owner, _| {
-            if matches!(socket.state, State::New) {
-                socket.port = net.listen(now_ns(), owner, socket.port)?;
-                socket.state = State::Listening(None);
-            }
-            Ok(())
-        })?;
-        self.refresh(id);
-        Ok(0)
+        self.net.with(|net, now_ns| net.shut(now_ns, end));
+        Ok(())
     }
 
-    pub(super) fn accept(&mut self, fd: i32, address: [Arg; 2], flags: i32) -> Outcome {
-        let id = self.object(fd)?;
-        let ((end, peer), port) = self.blocking(id, Direction::In, 0, |sys| {
-            sys.advance_tcp(id);
-            sys.tcp(id, |socket, _, _, _| match &mut socket.state {
-                State::Listening(next) => {
-                    next.take().map_or_else(|| errno(libc::EAGAIN), |it| Ok((it, socket.port)))
-                }
-                _ => errno(libc::EINVAL),
-            })
-        })?;
-        write_address(peer, address)?;
-        self.tell(Event::ConnectionAccepted);
-        let socket = Socket { port, peer: Some(peer), state: connected(end) };
-        self.add(Kind::Tcp(socket), libc::O_RDWR | flags & libc::SOCK_NONBLOCK)
-    }
-
-    pub(super) fn connect_tcp(&mut self, id: ObjectId, to: (Host, u16)) -> Outcome {
-        let blocks = self.get(id)?.blocks();
-        self.tcp(id, |socket, net, _, _| {
-            match socket.state {
-                State::New => {}
-                State::Connecting(_) if blocks => return Ok(()),
-                State::Connecting(_) => return errno(libc::EALREADY),
-                _ => return errno(libc::EISCONN),
-            }
-            let (config, at_ns) = (net.config(), now_ns());
-            let (retry_ns, give_up_ns) = (config.dial_retry_ns, at_ns + config.dial_timeout_ns);
-            let dial =
-                Dial { to, next: Step::SendSyn, at_ns, retry_at_ns: 0, retry_ns, give_up_ns };
-            let port = FIRST_FREE_PORT | id as u16;
-            *socket = Socket {
-                port,
-                peer: Some((to.0.ip(), to.1).into()),
-                state: State::Connecting(dial),
-            };
-            Ok(())
-        })?;
-        let connected =
-            |sys: &mut Sys| sys.tcp(id, |socket, _, _, _| socket.connection().map(|_| 0));
-        match self.blocking(id, Direction::Out, 0, connected) {
-            Err(super::Failure::Errno(libc::EAGAIN)) => errno(libc::EINPROGRESS),
-            outcome => outcome,
+    pub(super) fn close_connection(&mut self, socket: &Socket, end: EndId) {
+        if !socket.inbox.is_empty() || socket.options.linger == [1, 0] {
+            return self.net.with(|net, now_ns| net.close_with_reset(now_ns, end));
         }
+        if !socket.has_fin {
+            self.ports.enter_time_wait(socket);
+        }
+        self.net.with(|net, now_ns| {
+            // Data that is still on its way here causes a RST, but only after the FIN.
+            net.shut(now_ns, end);
+            net.close(now_ns, end);
+        });
     }
 }

@@ -1,121 +1,78 @@
-//! UDP sockets on the simulated network.
+//! UDP on the simulated network.
 
-use std::collections::VecDeque;
+use std::net::SocketAddr;
 
 use bytes::Bytes;
-use mettle_world::host::Host;
 
-use super::descriptor::{Kind, ObjectId};
-use super::io::Buffers;
-use super::poll::{READABLE, WRITABLE};
-use super::socket::{FIRST_FREE_PORT, write_address};
-use super::{Kernel, Outcome, Sys, errno, now_ns};
-use crate::raw::Arg;
+use super::socket::{Packet, Socket, State};
+use crate::kernel::descriptor::ObjectId;
+use crate::kernel::poll::{READABLE, Readiness};
+use crate::kernel::{Kernel, Outcome, errno, now_ns};
 
 /// Maximum size of a datagram in bytes, as with IPv4.
 const DATAGRAM_MAX: usize = 65_507;
-/// Maximum number of datagrams that are unread or in flight to one socket. Further ones are dropped.
-const QUEUE_MAX: usize = 1024;
+/// Maximum number of packets in flight to one socket. Further ones are dropped.
+const IN_FLIGHT_MAX: usize = 4096;
 
-#[derive(Default)]
-pub(super) struct Socket {
-    /// The local port, or 0.
-    pub(super) port: u16,
-    pub(super) peer: Option<(Host, u16)>,
-    /// Each datagram with its arrival time (ns) and its sender, in arrival order.
-    queue: VecDeque<(u64, (Host, u16), Bytes)>,
+impl Socket {
+    pub(super) fn advance_udp(&mut self) -> Readiness {
+        let (capacity, mut edges) = (self.setting(libc::SOL_SOCKET, libc::SO_RCVBUF), 0);
+        let State::Udp(in_flight) = &mut self.state else { return Readiness::of(0) };
+        let arrived = in_flight.partition_point(|(at_ns, _)| *at_ns <= now_ns());
+        for (_, packet) in in_flight.drain(..arrived) {
+            match packet {
+                Packet::Datagram(..) if capacity <= self.inbox.memory() => {}
+                Packet::Datagram(bytes, route) => {
+                    self.inbox.push(bytes, Some(route));
+                    edges = READABLE;
+                }
+                Packet::PortUnreachable => self.error = libc::ECONNREFUSED,
+            }
+        }
+        let next_ns = in_flight.front().map(|(at_ns, _)| *at_ns);
+        Readiness { events: self.events(true), edges, next_ns }
+    }
 }
 
 impl Kernel {
-    fn udp(&mut self, id: ObjectId) -> Outcome<&mut Socket> {
-        match &mut self.get(id)?.kind {
-            Kind::Udp(socket) => Ok(socket),
-            _ => errno(libc::ENOTSOCK),
-        }
-    }
-
-    /// Returns the socket that is bound to a port of a host.
-    fn bound(&self, (host, port): (Host, u16)) -> Option<ObjectId> {
-        let process = self.running_on(host)?;
-        let mut own = self.objects.iter().filter(|(_, object)| object.process == process);
-        own.find(|(_, object)| matches!(&object.kind, Kind::Udp(socket) if socket.port == port))
-            .map(|(id, _)| *id)
-    }
-
-    pub(super) fn advance_udp(&mut self, id: ObjectId) -> u32 {
-        match self.udp(id).ok().and_then(|socket| socket.queue.front()) {
-            Some(&(at_ns, ..)) if at_ns <= now_ns() => return READABLE | WRITABLE,
-            Some(&(at_ns, ..)) => self.alarms.extend([(at_ns, id)]),
-            None => {}
-        }
-        WRITABLE
-    }
-
-    pub(super) fn receive_udp(
-        &mut self,
-        id: ObjectId,
-        buffers: &Buffers,
-        peeks: bool,
-        from: [Arg; 2],
-    ) -> Outcome {
-        let queue = &mut self.udp(id)?.queue;
-        let arrived = queue.front().filter(|(at_ns, ..)| *at_ns <= now_ns());
-        let Some((_, (host, port), bytes)) = arrived else { return errno(libc::EAGAIN) };
-        write_address((host.ip(), *port).into(), from)?;
-        let len = buffers.scatter(bytes)?;
-        if !peeks {
-            queue.pop_front();
-        }
-        Ok(len)
-    }
-}
-
-impl Sys {
-    /// Binds the socket to `port`, or to a free one for 0.
-    pub(super) fn bind_udp(&mut self, id: ObjectId, port: u16) -> Outcome {
-        let mut ports = if port == 0 { FIRST_FREE_PORT..=u16::MAX } else { port..=port };
-        let free = ports.find(|port| self.bound((self.host(), *port)).is_none());
-        self.udp(id)?.port = free.map_or_else(|| errno(libc::EADDRINUSE), Ok)?;
-        Ok(0)
-    }
-
-    /// Returns the socket's port, after binding it to a free one if it has none.
-    fn own_port(&mut self, id: ObjectId) -> Outcome<u16> {
-        if self.udp(id)?.port == 0 {
-            self.bind_udp(id, 0)?;
-        }
-        Ok(self.udp(id)?.port)
-    }
-
-    pub(super) fn connect_udp(&mut self, id: ObjectId, to: (Host, u16)) -> Outcome {
-        self.own_port(id)?;
-        self.udp(id)?.peer = Some(to);
-        Ok(0)
-    }
-
     pub(super) fn send_udp(
         &mut self,
         id: ObjectId,
         bytes: Bytes,
-        to: Option<(Host, u16)>,
+        to: Option<SocketAddr>,
     ) -> Outcome {
-        let (from, len) = ((self.host(), self.own_port(id)?), bytes.len());
-        let Some(to) = to.or(self.udp(id)?.peer) else { return errno(libc::EDESTADDRREQ) };
-        if len > DATAGRAM_MAX {
-            return errno(libc::EMSGSIZE);
-        }
-        let copies = self.net.with(|net, now_ns| net.datagram(now_ns, from.0, to.0, bytes));
-        let Some(receiver) = self.bound(to) else { return Ok(len) };
-        let Socket { queue, peer, .. } = self.udp(receiver)?;
-        for (at_ns, bytes) in copies {
-            if queue.len() < QUEUE_MAX && peer.is_none_or(|peer| peer == from) {
-                queue.insert(
-                    queue.partition_point(|(other_ns, ..)| *other_ns <= at_ns),
-                    (at_ns, from, bytes),
-                );
+        let (&mut Socket { owner, peer, .. }, len) = (self.socket(id)?, bytes.len());
+        let (host, route) = match to.or(peer) {
+            None => return errno(libc::EDESTADDRREQ),
+            Some(to) if to.port() == 0 => return errno(libc::EINVAL),
+            Some(_) if len > DATAGRAM_MAX => return errno(libc::EMSGSIZE),
+            Some(to) => self.route(id, to)?,
+        };
+        let receiver = self.receiver(host, libc::SOCK_DGRAM, route);
+        for (at_ns, bytes) in
+            self.net.with(|net, now_ns| net.datagram(now_ns, owner.host, host, bytes))
+        {
+            if let Some(receiver) = receiver {
+                self.schedule_packet(receiver, at_ns, Packet::Datagram(bytes, route));
+            } else if peer == Some(route.to)
+                && let Some(ns) =
+                    self.net.with(|net, now_ns| net.control_packet(now_ns, host, owner.host))
+            {
+                self.schedule_packet(id, at_ns + ns, Packet::PortUnreachable);
             }
         }
-        self.refresh(receiver);
         Ok(len)
+    }
+
+    fn schedule_packet(&mut self, id: ObjectId, at_ns: u64, packet: Packet) {
+        if let Ok(Socket { state: State::Udp(in_flight), .. }) = self.socket(id)
+            && in_flight.len() < IN_FLIGHT_MAX
+        {
+            in_flight.insert(
+                in_flight.partition_point(|(other_ns, _)| *other_ns <= at_ns),
+                (at_ns, packet),
+            );
+            self.refresh(id);
+        }
     }
 }
