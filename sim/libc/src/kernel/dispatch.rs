@@ -135,16 +135,16 @@ impl Sys {
         let [a, b, c, d, ..] = call.args;
         let (fd, offset) = (a.int(), Some(d.size() as u64));
         Some(match call.number {
-            libc::SYS_read => self.read(fd, &Buffers::one(b, c), None),
-            libc::SYS_pread64 => self.read(fd, &Buffers::one(b, c), offset),
+            libc::SYS_read => Buffers::one(b, c).and_then(|it| self.read(fd, &it, None)),
+            libc::SYS_pread64 => Buffers::one(b, c).and_then(|it| self.read(fd, &it, offset)),
             libc::SYS_readv => {
                 Buffers::many(b, c).and_then(|buffers| self.read(fd, &buffers, None))
             }
             libc::SYS_preadv => {
                 Buffers::many(b, c).and_then(|buffers| self.read(fd, &buffers, offset))
             }
-            libc::SYS_write => self.write(fd, &Buffers::one(b, c), None),
-            libc::SYS_pwrite64 => self.write(fd, &Buffers::one(b, c), offset),
+            libc::SYS_write => Buffers::one(b, c).and_then(|it| self.write(fd, &it, None)),
+            libc::SYS_pwrite64 => Buffers::one(b, c).and_then(|it| self.write(fd, &it, offset)),
             libc::SYS_writev => {
                 Buffers::many(b, c).and_then(|buffers| self.write(fd, &buffers, None))
             }

@@ -1,5 +1,7 @@
 //! Reads and writes on any kind of descriptor, and the capture of standard output.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 
 use super::descriptor::{Kind, OUTPUT, ObjectId};
@@ -13,18 +15,31 @@ use crate::raw::Arg;
 const LOG_BYTES_MAX: usize = 8 << 20;
 /// Maximum number of buffers in one call, as on Linux.
 const BUFFERS_MAX: usize = 1024;
+/// Maximum number of bytes that one call transfers, as on Linux.
+pub(super) const TRANSFER_MAX: usize = 0x7fff_f000;
+/// No architecture gives a process more bytes of addresses.
+const ADDRESS_SPACE: usize = 1 << 56;
 
 /// The memory that a call reads or fills.
 pub(super) struct Buffers {
     /// The caller's buffers, each as its address and length.
-    parts: Vec<[Arg; 2]>,
+    parts: Vec<(Arg, usize)>,
     /// Bytes that the kernel itself writes.
     owned: Option<Bytes>,
 }
 
 impl Buffers {
-    pub(super) fn one(address: Arg, len: Arg) -> Buffers {
-        Buffers { parts: vec![[address, len]], owned: None }
+    pub(super) fn one(address: Arg, len: Arg) -> Outcome<Buffers> {
+        if len.size() < ADDRESS_SPACE {
+            Ok(Buffers::clamped(address, len))
+        } else {
+            errno(libc::EFAULT)
+        }
+    }
+
+    /// Accepts any length, as `recv` does.
+    pub(super) fn clamped(address: Arg, len: Arg) -> Buffers {
+        Buffers { parts: vec![(address, len.size().min(TRANSFER_MAX))], owned: None }
     }
 
     pub(super) fn owned(bytes: Bytes) -> Buffers {
@@ -36,27 +51,49 @@ impl Buffers {
         if count.size() > BUFFERS_MAX {
             return errno(libc::EINVAL);
         }
-        let buffers = (0..count.size()).map(|index| array.at::<[Arg; 2]>(index).read());
-        Ok(Buffers { parts: buffers.collect::<Result<_, _>>()?, owned: None })
+        let (mut parts, mut room) = (Vec::with_capacity(count.size()), TRANSFER_MAX);
+        for index in 0..count.size() {
+            let [address, len] = array.at::<[Arg; 2]>(index).read::<[Arg; 2]>()?;
+            if len.size() >= ADDRESS_SPACE {
+                return errno(if len.long() < 0 { libc::EINVAL } else { libc::EFAULT });
+            }
+            parts.push((address, len.size().min(room)));
+            room = room.saturating_sub(len.size());
+        }
+        Ok(Buffers { parts, owned: None })
     }
 
     pub(super) fn len(&self) -> usize {
         let owned = self.owned.as_ref().map_or(0, Bytes::len);
-        self.parts.iter().fold(owned, |sum, [_, len]| sum.saturating_add(len.size()))
+        self.parts.iter().fold(owned, |sum, (_, len)| sum + len)
     }
 
     pub(super) fn is_aligned(&self, unit: usize) -> bool {
-        let used = self.parts.iter().filter(|[_, len]| len.size() > 0);
-        self.len().is_multiple_of(unit) && used.flatten().all(|it| it.size().is_multiple_of(unit))
+        let mut used = self.parts.iter().filter(|(_, len)| *len > 0);
+        self.len().is_multiple_of(unit)
+            && used.all(|(at, len)| at.size().is_multiple_of(unit) && len.is_multiple_of(unit))
+    }
+
+    /// Fails if copying would, so that a transfer in several steps does not fail halfway.
+    pub(super) fn check_addresses(&self) -> Outcome<()> {
+        let has_null = self.parts.iter().any(|&(at, len)| at == Arg::NULL && len > 0);
+        if has_null { errno(libc::EFAULT) } else { Ok(()) }
     }
 
     pub(super) fn gather(&self) -> Outcome<Bytes> {
+        self.gather_range(0..self.len())
+    }
+
+    pub(super) fn gather_range(&self, range: Range<usize>) -> Outcome<Bytes> {
         if let Some(bytes) = &self.owned {
-            return Ok(bytes.clone());
+            return Ok(bytes.slice(range));
         }
-        let mut bytes = Vec::with_capacity(self.len());
-        for [address, len] in &self.parts {
-            address.read_into(len.size(), &mut bytes)?;
+        let (mut bytes, mut start) = (Vec::with_capacity(range.len()), range.start);
+        for &(address, len) in &self.parts {
+            let skipped = start.min(len);
+            start -= skipped;
+            let taken = (len - skipped).min(range.len() - bytes.len());
+            address.at::<u8>(skipped).read_into(taken, &mut bytes)?;
         }
         Ok(bytes.into())
     }
@@ -69,11 +106,11 @@ impl Buffers {
     /// Like [`Buffers::scatter`], but leaves the first `start` bytes of the buffers as they are.
     pub(super) fn scatter_at(&self, mut start: usize, bytes: &[u8]) -> Outcome {
         let mut rest = bytes;
-        for [address, len] in &self.parts {
-            let skipped = start.min(len.size());
+        for &(address, len) in &self.parts {
+            let skipped = start.min(len);
             start -= skipped;
             let part;
-            (part, rest) = rest.split_at((len.size() - skipped).min(rest.len()));
+            (part, rest) = rest.split_at((len - skipped).min(rest.len()));
             address.at::<u8>(skipped).write_bytes(part)?;
         }
         Ok(bytes.len() - rest.len())
@@ -137,10 +174,8 @@ impl Sys {
             (Kind::Counter(_), None) => self
                 .blocking(id, Direction::Out, 0, |sys| sys.write_counter(id, &buffers.gather()?)),
             (Kind::Pipe(_), None) if buffers.len() == 0 => Ok(0),
-            (Kind::Pipe(_), None) => {
-                let bytes = buffers.gather()?;
-                self.write_whole(id, 0, bytes.len(), |sys, sent| sys.write_pipe(id, &bytes[sent..]))
-            }
+            (Kind::Pipe(_), None) => self
+                .write_whole(id, 0, buffers.len(), |sys, sent| sys.write_pipe(id, buffers, sent)),
             (Kind::Socket(_), None) => self.send(fd, buffers, 0, [Arg::NULL; 2]),
         }
     }

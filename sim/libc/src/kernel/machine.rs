@@ -2,6 +2,7 @@
 
 use rand::RngCore;
 
+use super::io::Buffers;
 use super::process::FIRST_ID;
 use super::{Outcome, Sys, errno};
 use crate::raw::{Call, zeroed};
@@ -26,7 +27,9 @@ impl Sys {
             {
                 errno(libc::EINVAL)
             }
-            libc::SYS_getrandom => written(a.write_bytes(&self.random(b.size()))).map(|_| b.size()),
+            libc::SYS_getrandom => {
+                Buffers::one(a, b).and_then(|it| it.scatter(&self.random(it.len())))
+            }
             libc::SYS_getpid => Ok(self.pid()),
             libc::SYS_gettid => Ok(FIRST_ID + self.me),
             libc::SYS_clock_getres => super::time::clock_getres(a, b),

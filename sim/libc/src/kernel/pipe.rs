@@ -75,15 +75,16 @@ impl Kernel {
         if len == 0 && self.objects.contains_key(&peer) { errno(libc::EAGAIN) } else { Ok(len) }
     }
 
-    pub(super) fn write_pipe(&mut self, id: ObjectId, bytes: &[u8]) -> Outcome {
+    pub(super) fn write_pipe(&mut self, id: ObjectId, buffers: &Buffers, start: usize) -> Outcome {
         let peer = self.pipe_end(id)?.peer;
         let Ok(reader) = self.pipe_end(peer) else { return errno(libc::EPIPE) };
-        let len = bytes.len().min(reader.capacity - reader.unread.len());
+        let rest = buffers.len() - start;
+        let len = rest.min(reader.capacity - reader.unread.len());
         // A write of up to PIPE_BUF bytes is atomic.
-        if len < bytes.len().min(libc::PIPE_BUF) {
+        if len < rest.min(libc::PIPE_BUF) {
             return errno(libc::EAGAIN);
         }
-        reader.unread.extend(&bytes[..len]);
+        reader.unread.extend(&buffers.gather_range(start..start + len)?[..]);
         self.refresh_with_edge(peer, READABLE);
         Ok(len)
     }

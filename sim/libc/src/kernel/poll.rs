@@ -3,7 +3,7 @@
 use super::descriptor::{Kind, OPEN_MAX, ObjectId};
 use super::scheduler::{Deadline, Wait};
 use super::time::{nanoseconds, timespec};
-use super::{Failure, Kernel, Outcome, Sys, errno};
+use super::{Failure, Kernel, Outcome, Sys, errno, escape};
 use crate::raw::Arg;
 
 // `poll` uses the same bits as epoll.
@@ -156,10 +156,18 @@ impl Sys {
         if count < 0 {
             return errno(libc::EINVAL);
         }
-        // Linux reads no further than its table of descriptors, and some callers pass their limit.
-        let highest =
-            self.process().aliases.keys().fold(self.last_descriptor, |most, fd| most.max(*fd));
-        let count = (count.min(highest + 1) as usize).max(libc::FD_SETSIZE.min(count as usize));
+        // Some callers pass their limit, so the count does not prove that the sets are larger than usual.
+        let end = libc::FD_SETSIZE as i32;
+        let numbers =
+            self.descriptors.range(end..).map(|(fd, _)| fd).chain(self.process().aliases.keys());
+        if let Some(fd) =
+            numbers.copied().find(|fd| (end..count).contains(fd) && self.object(*fd).is_ok())
+        {
+            return escape(format!(
+                "descriptor {fd} does not fit into an fd_set: use poll or epoll"
+            ));
+        }
+        let count = count.min(end) as usize;
         let mut watched = Vec::new();
         for (set, events) in sets.into_iter().zip(SELECTED).filter(|(set, _)| *set != Arg::NULL) {
             for fd in 0..count {

@@ -28,6 +28,12 @@ impl Call {
         self.args[4] = Arg(descriptor as usize);
         self
     }
+
+    /// Returns this `mmap` call for zeroed memory instead of a file.
+    pub(crate) fn without_mapped_file(mut self) -> Call {
+        self.args[3].0 |= libc::MAP_ANONYMOUS as usize;
+        self.with_mapped_file(-1)
+    }
 }
 
 /// A type without invalid bit patterns.

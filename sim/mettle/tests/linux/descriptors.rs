@@ -10,8 +10,9 @@ use std::ptr::null_mut;
 use libc::{EPOLL_CTL_ADD, EPOLL_CTL_MOD, EPOLLET, EPOLLIN};
 
 use crate::driver::{checked, snippets};
+use crate::files::open;
 use crate::sockets::{available, code, connection, events, receive};
-use crate::world::sleep_ms;
+use crate::world::{M1, expect, note, scaled_ms, sleep_ms, start};
 
 fn watch(
     epoll: i32,
@@ -28,7 +29,7 @@ fn watch(
 fn next(epoll: i32) -> Option<(u32, u64)> {
     let mut event = libc::epoll_event { events: 0, u64: 0 };
     // SAFETY: there is room for one event.
-    (unsafe { libc::epoll_wait(epoll, &raw mut event, 1, 20) } == 1)
+    (unsafe { libc::epoll_wait(epoll, &raw mut event, 1, scaled_ms(20).as_millis() as i32) } == 1)
         .then_some((event.events, event.u64))
 }
 
@@ -128,10 +129,55 @@ snippets! { pipes_and_duplicates:
         let ((reader, writer), saved) = (pipe()?, libc::dup(2));
         (libc::dup2(writer.as_raw_fd(), 2), libc::write(2, b"x".as_ptr().cast(), 1), libc::dup2(saved, 2), drop(writer), std::io::read_to_string(reader)?)
     }
+    negative_lengths |directory| {
+        let ((socket, _peer), file, zero) = (connection()?, open(directory.join("f"), libc::O_CREAT)?, open("/dev/zero", 0)?);
+        let mut byte = 0_u8;
+        let part = libc::iovec { iov_base: (&raw mut byte).cast(), iov_len: usize::MAX };
+        [socket.as_raw_fd(), file.as_raw_fd(), zero.as_raw_fd()].map(|fd| {
+            [checked(libc::write(fd, part.iov_base, part.iov_len)), checked(libc::read(fd, part.iov_base, part.iov_len)), checked(libc::writev(fd, &raw const part, 1))]
+        })
+    }
+    mapped_zeros |_| {
+        [File::open("/dev/zero")?, open("/dev/zero", 0)?].map(|zero| [libc::MAP_PRIVATE, libc::MAP_SHARED].map(|flags| {
+            let map = libc::mmap(null_mut(), 1, libc::PROT_READ | libc::PROT_WRITE, flags, zero.as_raw_fd(), 0);
+            checked(map as isize).map(|_| map.cast::<u8>().replace(1))
+        }))
+    }
     flags |_| {
         let zero = File::open("/dev/zero")?;
         let fd = zero.as_raw_fd();
         let chosen = [libc::dup3(fd, 900, libc::O_CLOEXEC), libc::fcntl(fd, libc::F_DUPFD, 900), libc::dup3(fd, fd, 0)];
         (count(&zero), chosen, [fd, libc::dup(fd), 900, 901].map(|fd| libc::fcntl(fd, libc::F_GETFD)), libc::close(900), events(&900))
     }
+}
+
+#[test]
+fn select_stays_within_its_sets() {
+    fn main() {
+        // The last word lies behind the `fd_set`.
+        let (mut words, mut time) = ([0_u64; 17], libc::timespec { tv_sec: 0, tv_nsec: 0 });
+        words[16] = u64::MAX;
+        let pipes: Vec<_> = (0..400).map(|_| pipe().unwrap()).collect();
+        drop(pipes);
+        let mut select = || {
+            // SAFETY: the words cover the count.
+            note(unsafe {
+                libc::pselect(
+                    1088,
+                    words.as_mut_ptr().cast(),
+                    null_mut(),
+                    null_mut(),
+                    &raw mut time,
+                    null_mut(),
+                )
+            });
+        };
+        select();
+        // SAFETY: the call takes no pointer.
+        unsafe { libc::dup2(1, 1030) };
+        select();
+    }
+    expect(&["0", "escape: pselect6: descriptor 1030 does not fit"], async |world| {
+        start(world, M1, main).await;
+    });
 }

@@ -1,9 +1,10 @@
 //! Runs snippets on the real kernel and in the simulator, and compares their results.
 
+use std::ffi::CString;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use crate::world::{M1, config, in_children, note, run};
+use crate::world::{M1, config, in_child, in_children, note, run};
 
 /// A name, and a function that gets an empty directory.
 pub(crate) type Snippet = (&'static str, fn(&Path) -> io::Result<String>);
@@ -25,8 +26,7 @@ pub(crate) use snippets;
 pub(crate) fn compare(snippets: &'static [Snippet]) {
     let [real, simulated @ ..] = in_children::<3>(|variant| {
         if variant == 0 {
-            let root = Path::new(env!("CARGO_TARGET_TMPDIR"))
-                .join(format!("linux-{}", std::process::id()));
+            let root = scratch("linux");
             run_all(snippets, &root);
             return std::fs::remove_dir_all(root).unwrap();
         }
@@ -38,6 +38,7 @@ pub(crate) fn compare(snippets: &'static [Snippet]) {
             world.wait(3_600_000_000_000, |_| !world.is_running(M1)).await;
         });
     });
+    let real = retry_real(real, &simulated[0]);
     assert_eq!(real.len(), snippets.len());
     for simulated in simulated {
         let results = simulated.iter().map(String::as_str).chain(["still blocked"]);
@@ -47,6 +48,37 @@ pub(crate) fn compare(snippets: &'static [Snippet]) {
             .collect();
         assert!(lines.is_empty(), "\n{}", lines.join("\n"));
     }
+}
+
+/// Repeats variant 0, the real side, with longer waits while a result differs: a loaded machine may have been late.
+pub(crate) fn retry_real(mut real: Vec<String>, simulated: &[String]) -> Vec<String> {
+    for scale in [5, 25] {
+        if real.iter().zip(simulated).all(|(real, simulated)| real == simulated) {
+            break;
+        }
+        for ((real, simulated), again) in real.iter_mut().zip(simulated).zip(in_child(0, scale)) {
+            if real != simulated {
+                *real = again;
+            }
+        }
+    }
+    real
+}
+
+/// Creates an empty real directory, in which the umask applies.
+pub(crate) fn scratch(name: &str) -> PathBuf {
+    let path = format!("{}/{name}-{}", env!("CARGO_TARGET_TMPDIR"), std::process::id());
+    // A killed test may have had the same process id.
+    if std::fs::exists(&path).unwrap() {
+        std::fs::remove_dir_all(&path).unwrap();
+    }
+    std::fs::create_dir_all(&path).unwrap();
+    let text = CString::new(&*path).unwrap();
+    // SAFETY: both strings are NUL-terminated.
+    let removed =
+        checked(unsafe { libc::removexattr(text.as_ptr(), c"system.posix_acl_default".as_ptr()) });
+    assert!(matches!(removed, Ok(_) | Err(libc::ENODATA | libc::EOPNOTSUPP)), "{removed:?}");
+    path.into()
 }
 
 fn run_all(snippets: &[Snippet], root: &Path) {

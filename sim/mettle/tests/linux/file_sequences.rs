@@ -12,7 +12,7 @@ use std::path::Path;
 use libc::{AT_FDCWD, O_APPEND, O_CREAT, O_DIRECTORY, O_EXCL, O_NOFOLLOW, O_TRUNC};
 use mettle_world::stream::{Stream, Streams};
 
-use crate::driver::checked;
+use crate::driver::{checked, scratch};
 use crate::file_locks::lock;
 use crate::files::{PUNCH, c_path, fallocate, is_ext4};
 use crate::world::{M1, config, in_children, note, run};
@@ -207,11 +207,11 @@ fn run_all(root: &Path, seeds: Range<u64>, is_ext4: bool) {
 }
 
 fn compare(seeds: Range<u64>) {
-    let scratch = Path::new(env!("CARGO_TARGET_TMPDIR"));
-    let (is_ext4, first, count) = (is_ext4(scratch), seeds.start as usize, seeds.clone().count());
+    let parent = Path::new(env!("CARGO_TARGET_TMPDIR"));
+    let (is_ext4, first, count) = (is_ext4(parent), seeds.start as usize, seeds.clone().count());
     let [real, simulated @ ..] = in_children::<3>(|variant| {
         if variant == 0 {
-            let root = scratch.join(format!("sequences-{}", std::process::id()));
+            let root = scratch("sequences");
             run_all(&root, seeds, is_ext4);
             return fs::remove_dir_all(root).unwrap();
         }

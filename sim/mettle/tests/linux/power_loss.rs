@@ -12,6 +12,7 @@ use mettle_world::disk::{Image, Keep, PowerLoss, Profile};
 use mettle_world::member::Member;
 use mettle_world::stream::FaultId;
 
+use crate::driver::scratch;
 use crate::files::{PUNCH, errno, fallocate, open};
 use crate::world::{M1, config, in_children, note, run, sleep_ms};
 
@@ -225,8 +226,7 @@ fn a_snapshot_survives_a_rollback_a_swap_and_an_export() {
             world.disk.wipe(FAULT, NODE);
             execute(world, || fs::read_dir(".").map(|it| assert_eq!(it.count(), 0))).await;
         });
-        let parent =
-            Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("export-{}", std::process::id()));
+        let parent = scratch("export");
         let (image, root) = (IMAGE.get().unwrap(), parent.join("disk"));
         image.export(&root).and_then(|()| inspect(&root)).unwrap();
         assert_eq!(image.export(&root).unwrap_err().kind(), io::ErrorKind::DirectoryNotEmpty);

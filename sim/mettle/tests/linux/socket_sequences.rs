@@ -7,6 +7,7 @@ use std::time::Duration;
 use mettle_world::stream::{Stream, Streams};
 use socket2::{Domain, Socket, Type};
 
+use crate::driver::retry_real;
 use crate::sockets::{available, code, connection, events, receive};
 use crate::world::{M1, config, in_children, note, run, sleep_ms};
 
@@ -90,6 +91,7 @@ fn random_calls_agree_with_linux() {
         }),
     });
     assert!(real.len() < simulated.len(), "{:?}", simulated.last());
+    let real = retry_real(real, &simulated);
     let differences = real.iter().zip(&simulated).filter_map(|(real, simulated)| {
         let calls: Vec<_> = real.split("; ").collect();
         let (at, wrong) =

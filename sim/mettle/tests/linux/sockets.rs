@@ -1,6 +1,6 @@
 //! Sockets on one host. Every packet goes to a loopback port that the snippet holds.
 
-use std::io::{self, Read, Write};
+use std::io::{self, IoSlice, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::AsRawFd;
 use std::ptr::null_mut;
@@ -9,7 +9,7 @@ use std::time::Duration;
 use socket2::{Domain, SockRef, Socket, Type};
 
 use crate::driver::{checked, snippets};
-use crate::world::sleep_ms;
+use crate::world::{scaled_ms, sleep_ms};
 
 pub(crate) fn code<T>(result: io::Result<T>) -> Result<T, i32> {
     result.map_err(|error| error.raw_os_error().unwrap())
@@ -78,7 +78,7 @@ snippets! { streams:
     full_backlog |_| {
         let listener = bound()?;
         listener.listen(1)?;
-        [(); 3].map(|()| tcp().connect_timeout(&listener.local_addr().unwrap(), Duration::from_millis(50)).is_ok())
+        [(); 3].map(|()| tcp().connect_timeout(&listener.local_addr().unwrap(), scaled_ms(50)).is_ok())
     }
     shutdown_ends_accept |_| {
         let listener = bound()?;
@@ -93,16 +93,18 @@ snippets! { streams:
         [(client.into(), server.into()), Socket::pair(Domain::UNIX, Type::STREAM, None)?].map(|(from, to)| {
             std::thread::scope(|scope| {
                 let reader = scope.spawn(|| receive(&to, sent.len(), libc::MSG_WAITALL).unwrap() == sent);
-                (code(from.send(&sent)), reader.join().unwrap())
+                (code(from.send_vectored(&[&sent[..7], &[], &sent[7..300_001], &sent[300_001..]].map(IoSlice::new))), reader.join().unwrap())
             })
         })
     }
     timeouts_return_the_count |_| {
         let (mut client, mut server) = connection()?;
-        server.set_read_timeout(Some(Duration::from_millis(20)))?;
-        server.set_write_timeout(Some(Duration::from_millis(20)))?;
+        server.set_read_timeout(Some(scaled_ms(20)))?;
+        server.set_write_timeout(Some(scaled_ms(20)))?;
         client.write_all(b"hi")?;
-        (receive(&server, 3, libc::MSG_WAITALL), server.write(&vec![0; 32 << 20])? < 32 << 20, server.write_timeout()?)
+        // Linux rounds a timeout to its ticks, so only whole seconds read back alike.
+        client.set_write_timeout(Some(Duration::from_secs(2)))?;
+        (receive(&server, 3, libc::MSG_WAITALL), server.write(&vec![0; 32 << 20])? < 32 << 20, client.write_timeout()?)
     }
     time_wait |_| {
         [(true, false), (true, true), (false, false)].map(|(is_server_first, reuses)| {
@@ -124,6 +126,13 @@ snippets! { streams:
             second.bind(&first.local_addr()?)?;
             io::Result::Ok((code(first.bind(&first.local_addr()?)), code(first.listen(1)), code(second.listen(1))))
         })
+    }
+    default_options |_| {
+        let (stream, datagrams) = (tcp(), Socket::new(Domain::IPV4, Type::DGRAM, None)?);
+        let before = stream.ttl_v4()?;
+        stream.set_ttl_v4(7).and(stream.set_ttl_v4(u32::MAX)).and(stream.set_tcp_mss(0))?;
+        datagrams.set_multicast_ttl_v4(u32::MAX).and(datagrams.set_tos_v4(u32::MAX))?;
+        (stream.ttl_v4()? == before, stream.tcp_mss(), stream.set_ttl_v4(0), datagrams.multicast_ttl_v4(), datagrams.tos_v4())
     }
     inherited_options |_| {
         let listener = bound()?;

@@ -4,6 +4,7 @@ use std::io::Write as _;
 use std::os::fd::AsFd as _;
 use std::process::Command;
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use mettle_libc::{Config, Exit, World};
@@ -17,8 +18,10 @@ use mettle_world::trace::{Keep, Trace};
 pub(crate) const M1: Host = Host::Member(Member::new(1));
 pub(crate) const M2: Host = Host::Member(Member::new(2));
 const VARIANT: &str = "METTLE_TEST_VARIANT";
+const SCALE: &str = "METTLE_TEST_WAIT_SCALE";
 const MARKER: &str = "\nnotes: ";
 
+static WAIT_SCALE: AtomicU64 = AtomicU64::new(1);
 static NOTES: Mutex<Vec<String>> = Mutex::new(Vec::new());
 pub(crate) static EXITS: Mutex<Vec<Exit>> = Mutex::new(Vec::new());
 
@@ -32,20 +35,25 @@ pub(crate) fn in_children<const N: usize>(work: impl FnOnce(usize)) -> [Vec<Stri
     if let Ok(variant) = std::env::var(VARIANT) {
         let mut output =
             std::fs::File::from(std::io::stdout().as_fd().try_clone_to_owned().unwrap());
+        WAIT_SCALE.store(std::env::var(SCALE).unwrap().parse().unwrap(), Ordering::Relaxed);
         work(variant.parse().unwrap());
         write!(output, "{MARKER}{}", serde_json::to_string(&NOTES).unwrap()).unwrap();
         mettle_libc::exit_now(0);
     }
     mettle_libc::fix_addresses();
-    std::array::from_fn(|variant| {
-        let mut command = Command::new(std::env::current_exe().unwrap());
-        command.arg(std::thread::current().name().unwrap());
-        command.args(["--exact", "--include-ignored", "--nocapture", "--test-threads=1"]);
-        let output = command.env(VARIANT, variant.to_string()).output().unwrap();
-        let text = String::from_utf8_lossy(&output.stdout);
-        let (_, notes) = text.rsplit_once(MARKER).unwrap_or_else(|| panic!("{output:?}"));
-        serde_json::from_str(notes).unwrap()
-    })
+    std::array::from_fn(|variant| in_child(variant, 1))
+}
+
+/// Runs one variant of [`in_children`], with its waits multiplied by `scale`.
+pub(crate) fn in_child(variant: usize, scale: u64) -> Vec<String> {
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    command.arg(std::thread::current().name().unwrap());
+    command.args(["--exact", "--include-ignored", "--nocapture", "--test-threads=1"]);
+    command.env(SCALE, scale.to_string());
+    let output = command.env(VARIANT, variant.to_string()).output().unwrap();
+    let text = String::from_utf8_lossy(&output.stdout);
+    let (_, notes) = text.rsplit_once(MARKER).unwrap_or_else(|| panic!("{output:?}"));
+    serde_json::from_str(notes).unwrap()
 }
 
 pub(crate) fn config(seed: u64) -> Config {
@@ -106,6 +114,10 @@ pub(crate) fn idle() {
     }
 }
 
+pub(crate) fn scaled_ms(ms: u64) -> Duration {
+    Duration::from_millis(ms * WAIT_SCALE.load(Ordering::Relaxed))
+}
+
 pub(crate) fn sleep_ms(ms: u64) {
-    std::thread::sleep(Duration::from_millis(ms));
+    std::thread::sleep(scaled_ms(ms));
 }

@@ -6,7 +6,7 @@ use mettle_world::disk::{Completion, SECTOR};
 use super::mount::{DISK, Node};
 use super::open::Opened;
 use super::path::Place;
-use crate::kernel::io::Buffers;
+use crate::kernel::io::{Buffers, TRANSFER_MAX};
 use crate::kernel::{Outcome, Sys, errno, escape};
 use crate::outcome::Event;
 use crate::raw::Arg;
@@ -15,8 +15,10 @@ use crate::raw::Arg;
 pub(super) const LEN_MAX: u64 = (1 << 44) - 4096;
 /// Maximum size of a file without its holes, in bytes. The simulated disk keeps two copies of it in memory.
 const STORED_MAX: u64 = 4 << 30;
-/// Maximum number of bytes that one call transfers, as on Linux.
-pub(super) const TRANSFER_MAX: usize = 0x7fff_f000;
+/// Maximum size of a disk's unsynced writes, in bytes. Each stays in memory, because a power loss may keep any.
+const UNSYNCED_MAX: u64 = 4 << 30;
+/// Measuring them visits each one, so it happens once in this many written bytes.
+const MEASURE_EVERY: u64 = UNSYNCED_MAX / 64;
 
 /// Fails if a range has negative offsets.
 pub(super) fn check_range(at: u64, len: usize) -> Outcome<()> {
@@ -114,8 +116,7 @@ impl Sys {
             _ if is_misaligned(&opened, at, buffers) => return errno(libc::EINVAL),
             _ => {}
         }
-        let (mut end, is_direct) =
-            (LEN_MAX.min(at + len.min(TRANSFER_MAX) as u64), opened.has(libc::O_DIRECT));
+        let (mut end, is_direct) = (LEN_MAX.min(at + len as u64), opened.has(libc::O_DIRECT));
         let mut bytes = buffers.gather()?;
         let written = self.issue(mount, |volume, caller| {
             if volume.stored_bytes(file) > STORED_MAX {
@@ -132,7 +133,9 @@ impl Sys {
             Ok(written)
         })?;
         if written.result.is_ok() {
-            self.totals.bytes_written += if mount == DISK { end - at } else { 0 };
+            if mount == DISK {
+                self.count_written(end - at)?;
+            }
             if offset.is_none() {
                 self.file(opened.id)?.offset = end;
             }
@@ -152,6 +155,24 @@ impl Sys {
             return Err(error);
         }
         Ok((end - at) as usize)
+    }
+
+    fn count_written(&mut self, len: u64) -> Outcome<()> {
+        self.totals.bytes_written += len;
+        let host = self.host();
+        let unmeasured = self.mounts.unmeasured.entry(host).or_default();
+        *unmeasured += len;
+        if *unmeasured < MEASURE_EVERY {
+            return Ok(());
+        }
+        *unmeasured = 0;
+        let status = self.volume(DISK, |volume, caller| volume.standing(caller.now_ns));
+        if status.unsynced_bytes > UNSYNCED_MAX {
+            return escape(format!(
+                "a disk has more than {UNSYNCED_MAX} bytes of unsynced writes, which is the limit"
+            ));
+        }
+        Ok(())
     }
 
     pub(super) fn lseek(&mut self, fd: i32, by: i64, whence: i32) -> Outcome {

@@ -14,8 +14,11 @@ use mettle_world::disk::PAGE;
 
 use super::file::LEN_MAX;
 use super::mount::Node;
-use crate::kernel::{Outcome, Sys, errno, escape};
+use crate::kernel::descriptor::Kind;
+use crate::kernel::{Failure, Outcome, Sys, errno, escape};
 use crate::raw::{self, Call};
+
+const ARGUMENT_ERRORS: [i32; 4] = [libc::EINVAL, libc::EEXIST, libc::EOVERFLOW, libc::EOPNOTSUPP];
 
 pub(super) struct Mirror {
     file: File,
@@ -44,10 +47,27 @@ fn forward(call: Call) -> Outcome {
     usize::try_from(result).or_else(|_| errno(-result as i32))
 }
 
+/// The limits of the real machine must not become a result of the run.
+fn real<T>(result: io::Result<T>) -> Outcome<T> {
+    result.or_else(|error| escape(format!("the real machine cannot provide a mapping: {error}")))
+}
+
+/// Makes an `mmap` call. The caller gets only the errors that its arguments cause on any machine.
+fn forward_mmap(call: Call) -> Outcome {
+    let is_too_long = call.args[1].size() >= 1 << 48;
+    forward(call).or_else(|failure| match failure {
+        Failure::Errno(libc::ENOMEM) if is_too_long => Err(failure),
+        Failure::Errno(code) if !ARGUMENT_ERRORS.contains(&code) => {
+            real(Err(io::Error::from_raw_os_error(code)))
+        }
+        _ => Err(failure),
+    })
+}
+
 fn map(call: Call, file: &File) -> Outcome {
     // With a read-only descriptor, `mprotect` cannot make the mapping writable later.
-    let read_only = File::open(format!("/proc/self/fd/{}", file.as_raw_fd()))?;
-    forward(call.with_mapped_file(read_only.as_raw_fd()))
+    let read_only = real(File::open(format!("/proc/self/fd/{}", file.as_raw_fd())))?;
+    forward_mmap(call.with_mapped_file(read_only.as_raw_fd()))
 }
 
 fn overlap(a: &Range<usize>, b: &Range<usize>) -> bool {
@@ -62,6 +82,9 @@ impl Sys {
         if !opened.can_read() || writes && !opened.can_write() {
             return errno(libc::EACCES);
         }
+        if matches!(self.get(opened.id)?.kind, Kind::Zero) {
+            return forward_mmap(call.without_mapped_file());
+        }
         if opened.kind != libc::S_IFREG {
             return errno(libc::ENODEV);
         }
@@ -69,14 +92,17 @@ impl Sys {
             return escape("writes through a shared mapping would bypass the simulated disk");
         }
         let Some(node) = opened.place.node() else {
-            let file = raw::memory_file()?;
-            file.write_all_at(&self.file(opened.id)?.copy, 0)?;
+            let file = real(raw::memory_file())?;
+            real(file.write_all_at(&self.file(opened.id)?.copy, 0))?;
             return map(call, &file);
         };
         if !self.process().files.mirrors.contains_key(&node) {
             self.drop_unused_mirrors();
-            let mirror =
-                Mirror { file: raw::memory_file()?, pages: BTreeSet::new(), shared: Vec::new() };
+            let mirror = Mirror {
+                file: real(raw::memory_file())?,
+                pages: BTreeSet::new(),
+                shared: Vec::new(),
+            };
             self.process_mut().files.mirrors.insert(node, mirror);
             self.mirror(node, 0..LEN_MAX)?;
         }
@@ -104,14 +130,14 @@ impl Sys {
             return Ok(());
         };
         let updated = self.volume(node.mount, |volume, caller| {
-            mirror.update(
+            real(mirror.update(
                 volume.len(caller, node.file)?,
                 range.clone(),
                 volume.map_pages(node.file, range),
-            )
+            ))
         });
         self.process_mut().files.mirrors.insert(node, mirror);
-        Ok(updated?)
+        updated
     }
 
     /// No mapping has changes of its own, but Linux also syncs what `write` has changed.

@@ -58,6 +58,8 @@ pub(in crate::kernel) struct Mounts {
     pub(super) exits: Vec<Vec<String>>,
     /// The file systems in memory that are in use, each with its incarnation.
     memory: BTreeMap<(Host, usize), (Box<Volume>, u64)>,
+    /// The bytes written to each disk since its unsynced writes were measured.
+    pub(super) unmeasured: BTreeMap<Host, u64>,
 }
 
 /// Returns `path` without `.`, `..` or repeated slashes. The root is the empty string.
@@ -86,6 +88,8 @@ impl Mounts {
         let mut points: Vec<String> =
             temporary.iter().filter(|it| it.is_absolute()).map(normal).collect();
         points.retain(|point| !readable.iter().any(|it| within(point, it).is_some()));
+        // The real machine's TMPDIR must not cover any part of the disk.
+        points.retain(|point| !point.is_empty() && within(point, DATA_DIR).is_none());
         points.insert(DISK, DATA_DIR.to_owned());
         // A project that is built in a temporary directory gets an escape for its own files, as any other does.
         let project: Vec<String> = [std::env::current_dir(), std::env::current_exe()]
@@ -100,7 +104,13 @@ impl Mounts {
                 .filter_map(|it| Some(within(it, point)?.split_terminator('/').next()?.to_owned()))
                 .collect()
         });
-        Mounts { exits: exits.collect(), points, readable, memory: BTreeMap::new() }
+        Mounts {
+            exits: exits.collect(),
+            points,
+            readable,
+            memory: BTreeMap::new(),
+            unmeasured: BTreeMap::new(),
+        }
     }
 }
 

@@ -47,8 +47,10 @@ impl Sys {
             libc::SYS_getpeername => self.socket_name(fd, [b, c], true),
             libc::SYS_setsockopt => self.set_option(fd, (b.int(), c.int()), d, e.int()),
             libc::SYS_getsockopt => self.option(fd, (b.int(), c.int()), [d, e]),
-            libc::SYS_sendto => self.send(fd, &Buffers::one(b, c), d.int(), [e, f]),
-            libc::SYS_recvfrom => self.receive(fd, &Buffers::one(b, c), d.int(), [e, f]),
+            libc::SYS_sendto => {
+                Buffers::one(b, c).and_then(|it| self.send(fd, &it, d.int(), [e, f]))
+            }
+            libc::SYS_recvfrom => self.receive(fd, &Buffers::clamped(b, c), d.int(), [e, f]),
             libc::SYS_sendmsg => self.send_message(fd, b, c.int()),
             libc::SYS_recvmsg => self.receive_message(fd, b, c.int()),
             libc::SYS_sendmmsg => self.send_messages(fd, [b, c], d.int()),

@@ -21,6 +21,18 @@ enum Values {
     ReadOnly,
 }
 
+/// Returns the value that restores the default of an option.
+fn reset_value(option: (i32, i32)) -> Option<i32> {
+    match option {
+        (SOL_IP, libc::IP_TTL | libc::IP_MULTICAST_TTL)
+        | (SOL_IPV6, libc::IPV6_UNICAST_HOPS | libc::IPV6_MULTICAST_HOPS | libc::IPV6_TCLASS) => {
+            Some(-1)
+        }
+        (SOL_TCP, libc::TCP_MAXSEG) => Some(0),
+        _ => None,
+    }
+}
+
 impl Socket {
     /// Returns the default and the possible values of an integer option.
     fn describe(&self, option: (i32, i32)) -> Outcome<(i32, Values)> {
@@ -78,7 +90,8 @@ impl Socket {
             (SOL_TCP, libc::TCP_MAXSEG) => {
                 (if self.peer.is_some() { MSS as i32 } else { 536 }, Between(88, 32_767))
             }
-            (SOL_IP, libc::IP_TTL) | (SOL_IPV6, libc::IPV6_UNICAST_HOPS) => (64, Between(1, 255)),
+            (SOL_IP, libc::IP_TTL) => (64, Between(1, 255)),
+            (SOL_IPV6, libc::IPV6_UNICAST_HOPS) => (64, Between(0, 255)),
             (SOL_IP, libc::IP_MULTICAST_TTL) | (SOL_IPV6, libc::IPV6_MULTICAST_HOPS) => {
                 (1, Between(0, 255))
             }
@@ -115,12 +128,17 @@ impl Socket {
     }
 
     fn set(&mut self, option: (i32, i32), value: i32) -> Outcome<()> {
+        if reset_value(option) == Some(value) {
+            self.options.values.remove(&option);
+            return Ok(());
+        }
         let value = match (option, self.describe(option)?.1) {
             ((SOL_SOCKET, libc::SO_RCVLOWAT), _) if matches!(value, 0 | 1) => 1,
             ((SOL_SOCKET, libc::SO_RCVLOWAT), _) => return escape("SO_RCVLOWAT is not simulated"),
             ((SOL_IPV6, libc::IPV6_V6ONLY), _) if self.local.port() != 0 => {
                 return errno(libc::EINVAL);
             }
+            ((SOL_IP, libc::IP_TOS), _) => value & 0xff,
             (_, Values::Flag) => (value != 0).into(),
             (_, Values::Between(low, high)) if (low..=high).contains(&value) => value,
             (_, Values::Between(..)) => return errno(libc::EINVAL),

@@ -1,10 +1,9 @@
 //! Unix socket pairs, of streams or of messages.
 
-use bytes::Bytes;
-
 use super::inbox::Inbox;
 use super::socket::{Socket, State};
 use crate::kernel::descriptor::{CREATION_FLAGS, ObjectId};
+use crate::kernel::io::Buffers;
 use crate::kernel::poll::READABLE;
 use crate::kernel::{Kernel, Outcome, Sys, errno};
 use crate::raw::Arg;
@@ -33,8 +32,8 @@ impl Kernel {
         self.refresh(id);
     }
 
-    pub(super) fn write_pair(&mut self, id: ObjectId, bytes: &[u8]) -> Outcome {
-        let socket = self.socket(id)?;
+    pub(super) fn write_pair(&mut self, id: ObjectId, buffers: &Buffers, start: usize) -> Outcome {
+        let (socket, rest) = (self.socket(id)?, buffers.len() - start);
         let (capacity, is_stream) =
             (socket.setting(libc::SOL_SOCKET, libc::SO_SNDBUF), socket.kind == libc::SOCK_STREAM);
         let State::Paired(Some(peer_id)) = socket.state else {
@@ -48,13 +47,13 @@ impl Kernel {
         let peer = self.socket(peer_id)?;
         let len = match capacity.saturating_sub(peer.inbox.memory()) {
             _ if peer.is_read_shut => return errno(libc::EPIPE),
-            _ if is_stream && bytes.is_empty() => return Ok(0),
-            _ if !is_stream && capacity < bytes.len() => return errno(libc::EMSGSIZE),
+            _ if is_stream && rest == 0 => return Ok(0),
+            _ if !is_stream && capacity < rest => return errno(libc::EMSGSIZE),
             0 => return errno(libc::EAGAIN),
-            room if is_stream => bytes.len().min(room.max(libc::PIPE_BUF)),
-            _ => bytes.len(),
+            room if is_stream => rest.min(room.max(libc::PIPE_BUF)),
+            _ => rest,
         };
-        peer.inbox.push(Bytes::copy_from_slice(&bytes[..len]), None);
+        peer.inbox.push(buffers.gather_range(start..start + len)?, None);
         self.refresh_with_edge(peer_id, READABLE);
         Ok(len)
     }

@@ -1,12 +1,14 @@
 //! Established TCP connections: data, keepalive, and their end.
 
 use std::io::{ErrorKind, IoSlice};
+use std::ops::Range;
 use std::task::Waker;
 
 use mettle_world::net::{EndId, Network, Read, Write};
 
 use super::socket::{Connection, Keepalive, Socket, State};
 use crate::kernel::descriptor::{Kind, Object, ObjectId};
+use crate::kernel::io::Buffers;
 use crate::kernel::poll::{READABLE, Readiness, WRITABLE};
 use crate::kernel::time::SECOND;
 use crate::kernel::{Kernel, Outcome, errno, errno_of, now_ns};
@@ -86,17 +88,6 @@ impl Connection {
     }
 }
 
-/// Writes the segments that fit into the window. A failure shows at the next refresh.
-fn write_segments(net: &mut Network, end: EndId, bytes: &[u8], waker: &Waker) -> usize {
-    let mut sent = 0;
-    while sent < bytes.len()
-        && let Write::Taken(len) = net.write(now_ns(), end, &[IoSlice::new(&bytes[sent..])], waker)
-    {
-        sent += len;
-    }
-    sent
-}
-
 impl Kernel {
     pub(super) fn apply_tcp_options(&mut self, id: ObjectId) -> Outcome<()> {
         let socket = self.socket(id)?;
@@ -147,38 +138,57 @@ impl Kernel {
         })
     }
 
-    /// Sends some of `bytes`. The caller has checked for errors.
-    pub(super) fn write_tcp(&mut self, id: ObjectId, bytes: &[u8], flags: i32) -> Outcome {
+    /// Sends some of the bytes from `start` on. The caller has checked for errors.
+    pub(super) fn write_tcp(
+        &mut self,
+        id: ObjectId,
+        buffers: &Buffers,
+        start: usize,
+        flags: i32,
+    ) -> Outcome {
+        let (len, config) = (buffers.len() - start, self.net.config());
+        let segment = config.segment.min(config.window);
         let Some(object) = self.objects.get_mut(&id) else { return errno(libc::EBADF) };
         let blocks = object.blocks() && flags & libc::MSG_DONTWAIT == 0;
         let Object { kind: Kind::Socket(socket), waker, ready, .. } = object else {
             return errno(libc::ENOTSOCK);
         };
         let connection = match &mut socket.state {
-            State::Connected(_) if bytes.is_empty() => return Ok(0),
+            State::Connected(_) if len == 0 => return Ok(0),
             State::Connected(connection) if *ready & WRITABLE != 0 => connection,
             State::Connected(_) | State::Connecting(_) => return errno(libc::EAGAIN),
             _ => return errno(libc::EPIPE),
         };
-        let gap = if connection.is_local {
-            None
-        } else {
-            self.segmenter.gap(bytes.len(), connection.writes)
-        };
+        let gap =
+            if connection.is_local { None } else { self.segmenter.gap(len, connection.writes) };
         (connection.writes, connection.active_ns) = (connection.writes.saturating_add(1), now_ns());
         let end = connection.end;
+        // Copies one segment at a time, until the window is full. A failed connection shows at the next refresh.
+        let write = |net: &mut Network, range: Range<usize>| -> Outcome {
+            let mut at = range.start;
+            while at < range.end && (at == 0 || net.is_writable(end, waker)) {
+                let bytes =
+                    buffers.gather_range(start + at..start + range.end.min(at + segment))?;
+                let Write::Taken(taken) = net.write(now_ns(), end, &[IoSlice::new(&bytes)], waker)
+                else {
+                    break;
+                };
+                at += taken;
+            }
+            Ok(at)
+        };
         let sent = self.net.with(|net, now_ns| {
-            let Some(gap) = gap else { return write_segments(net, end, bytes, waker) };
-            let sent = write_segments(net, end, &bytes[..gap.after], waker);
+            let Some(gap) = gap else { return write(net, 0..len) };
+            let sent = write(net, 0..gap.after)?;
             if sent < gap.after || gap.is_short && !blocks {
-                return sent;
+                return Ok(sent);
             }
             // The waits of a burst overlap, so that they do not limit its throughput.
             let (from_ns, gap_ns) = if sent == 0 { (now_ns + gap.ns, 0) } else { (now_ns, gap.ns) };
             net.delay_next(from_ns, end, gap_ns);
-            sent + write_segments(net, end, &bytes[sent..], waker)
-        });
-        if sent < bytes.len() {
+            write(net, sent..len)
+        })?;
+        if sent < len {
             // The writer now waits for an edge.
             *ready &= !WRITABLE;
         }

@@ -77,7 +77,8 @@ impl Sys {
         flags: i32,
         address: [Arg; 2],
     ) -> Outcome {
-        let ((id, socket), bytes) = (self.socket_of(fd)?, buffers.gather()?);
+        let (id, socket) = self.socket_of(fd)?;
+        buffers.check_addresses()?;
         let (is_pair, is_stream) = (socket.is_pair(), socket.kind == libc::SOCK_STREAM);
         check_flags(
             flags,
@@ -88,16 +89,16 @@ impl Sys {
             _ if is_pair => return escape("the names of Unix sockets are not simulated"),
             _ => Some(read_address(socket.family, address)?),
         };
-        let len = self.write_whole(id, flags, bytes.len(), |sys, sent| {
+        let len = self.write_whole(id, flags, buffers.len(), |sys, sent| {
             let socket = sys.socket(id)?;
             if sent == 0 && !(is_pair && is_stream) {
                 socket.take_error()?;
             }
             match socket.state {
                 _ if socket.is_write_shut => errno(libc::EPIPE),
-                State::Paired(_) => sys.write_pair(id, &bytes[sent..]),
-                State::Udp(_) => sys.send_udp(id, bytes.clone(), to),
-                _ => sys.write_tcp(id, &bytes[sent..], flags),
+                State::Paired(_) => sys.write_pair(id, buffers, sent),
+                State::Udp(_) => sys.send_udp(id, buffers, to),
+                _ => sys.write_tcp(id, buffers, sent, flags),
             }
         })?;
         if !is_pair {

@@ -2,10 +2,9 @@
 
 use std::net::SocketAddr;
 
-use bytes::Bytes;
-
 use super::socket::{Packet, Socket, State};
 use crate::kernel::descriptor::ObjectId;
+use crate::kernel::io::Buffers;
 use crate::kernel::poll::{READABLE, Readiness};
 use crate::kernel::{Kernel, Outcome, errno, now_ns};
 
@@ -38,16 +37,17 @@ impl Kernel {
     pub(super) fn send_udp(
         &mut self,
         id: ObjectId,
-        bytes: Bytes,
+        buffers: &Buffers,
         to: Option<SocketAddr>,
     ) -> Outcome {
-        let (&mut Socket { owner, peer, .. }, len) = (self.socket(id)?, bytes.len());
+        let (&mut Socket { owner, peer, .. }, len) = (self.socket(id)?, buffers.len());
         let (host, route) = match to.or(peer) {
             None => return errno(libc::EDESTADDRREQ),
             Some(to) if to.port() == 0 => return errno(libc::EINVAL),
             Some(_) if len > DATAGRAM_MAX => return errno(libc::EMSGSIZE),
             Some(to) => self.route(id, to)?,
         };
+        let bytes = buffers.gather()?;
         let receiver = self.receiver(host, libc::SOCK_DGRAM, route);
         for (at_ns, bytes) in
             self.net.with(|net, now_ns| net.datagram(now_ns, owner.host, host, bytes))
