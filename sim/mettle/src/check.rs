@@ -25,6 +25,7 @@ struct Partition<M: Model> {
 /// Returns the earliest violation, or else an inconclusive result if there is one.
 pub(crate) fn linearizability<M: Model>(history: &[Record], crashes: &Crashes) -> Option<Finding> {
     let mut partitions: BTreeMap<u64, Partition<M>> = BTreeMap::new();
+    let mut misfit = None;
     for (id, record) in history.iter().enumerate() {
         let op = operation::<M>(record);
         let reply = match &record.answer {
@@ -34,34 +35,30 @@ pub(crate) fn linearizability<M: Model>(history: &[Record], crashes: &Crashes) -
             Answer::Unknown(_) => None,
             Answer::DidNotHappen => continue,
         };
-        match (M::record(&op, reply), reply) {
-            (None, None) => {}
-            (None, Some(reply)) => {
-                let reason = format!(
-                    "a reply does not fit its operation: {} returned {}",
-                    text(&op),
-                    text(reply)
-                );
-                return Some(finding(Status::Broken, reason, history, vec![id]));
-            }
-            (Some(recorded), _) => {
-                let empty = || Partition { ids: Vec::new(), calls: Vec::new() };
-                let Partition { ids, calls } =
-                    partitions.entry(M::partition(&op)).or_insert_with(empty);
-                ids.push(id);
-                calls.push(Call {
-                    op: recorded,
-                    call: record.call.order,
-                    returned: record.returned.map(|it| it.order),
-                });
-            }
-        }
+        let recorded = M::record(&op, reply).or_else(|| {
+            let reason = format!(
+                "a reply does not fit its operation: {} returned {}",
+                text(&op),
+                text(reply?)
+            );
+            misfit.get_or_insert(finding(Status::Broken, reason, history, vec![id]));
+            M::record(&op, None)
+        });
+        let Some(recorded) = recorded else { continue };
+        let empty = || Partition { ids: Vec::new(), calls: Vec::new() };
+        let Partition { ids, calls } = partitions.entry(M::partition(&op)).or_insert_with(empty);
+        ids.push(id);
+        calls.push(Call {
+            op: recorded,
+            call: record.call.order,
+            returned: record.returned.map(|it| it.order),
+        });
     }
     for partition in partitions.values_mut() {
         M::prepare(&mut partition.calls, crashes);
     }
-    let findings = partitions.values().filter_map(|partition| partition.check(history));
-    findings.min_by_key(|finding| (finding.verdict, finding.at_ns))
+    let findings = partitions.into_values().filter_map(|partition| partition.check(history));
+    misfit.into_iter().chain(findings).min_by_key(|finding| (finding.verdict, finding.at_ns))
 }
 
 fn operation<M: Model>(record: &Record) -> M::Op {
@@ -69,7 +66,27 @@ fn operation<M: Model>(record: &Record) -> M::Op {
 }
 
 impl<M: Model> Partition<M> {
-    fn check(&self, history: &[Record]) -> Option<Finding> {
+    /// Returns the conflict among the earliest reads. One that was found without a search may lie much later.
+    fn earliest(&mut self, spec: &M::Spec, stuck: Stuck) -> Stuck {
+        if stuck.among.is_none() || self.ids.len() < self.calls.len() {
+            return stuck;
+        }
+        // Without some of its reads, a linearizable history stays linearizable.
+        let read_at = |call: &Call<SpecOp<M>>| call.returned.filter(|_| spec.is_pure(&call.op));
+        let mut all: Vec<_> = self.ids.drain(..).zip(self.calls.drain(..)).collect();
+        all.sort_by_key(|(_, call)| read_at(call));
+        let writes = all.partition_point(|(_, call)| read_at(call).is_none());
+        (self.ids, self.calls) = all.into_iter().unzip();
+        let conflict = |len: usize| match spec.directly(&self.calls[..len]) {
+            Some(Outcome::Illegal(stuck)) => Some(stuck),
+            _ => None,
+        };
+        let lengths: Vec<usize> = (writes..self.calls.len()).collect();
+        conflict(writes + lengths.partition_point(|len| conflict(*len).is_none()))
+            .unwrap_or_default()
+    }
+
+    fn check(mut self, history: &[Record]) -> Option<Finding> {
         let spec = M::Spec::default();
         let Stuck { mut order, mut rejected, among } =
             match search(&spec, &self.calls, &Limits::default()).outcome {
@@ -80,16 +97,24 @@ impl<M: Model> Partition<M> {
                             .to_owned();
                     return Some(finding(Status::Unknown, reason, history, Vec::new()));
                 }
-                Outcome::Illegal(stuck) => stuck,
+                Outcome::Illegal(stuck) => self.earliest(&spec, stuck),
             };
         // The calls that the model has added are not in the history.
         order.retain(|index| *index < self.ids.len());
         rejected.retain(|(index, _)| *index < self.ids.len());
         let writes = order.into_iter().rev().filter(|index| !spec.is_pure(&self.calls[*index].op));
         let failing = rejected.iter().map(|(index, _)| *index).take(EVIDENCE_EACH);
+        let is_alone = among.as_ref().is_some_and(|among| among.len() == 1);
         let evidence = among.unwrap_or_else(|| failing.chain(writes.take(EVIDENCE_EACH)).collect());
         let first = rejected.first().map_or_else(String::new, |(index, why)| {
             let id = self.ids[*index];
+            let why = match &history[id].answer {
+                // The model has compared it only with the initial state.
+                Answer::Ok(reply) if is_alone => {
+                    &format!("no earlier write explains {}", reply.text)
+                }
+                _ => why,
+            };
             format!(": #{id} {} fits nowhere: {why}", text(&operation::<M>(&history[id])))
         });
         let ids = evidence.into_iter().filter_map(|index| self.ids.get(index).copied()).collect();
@@ -117,7 +142,7 @@ mod tests {
     /// Checks operations that ran one after another.
     fn verdict<M: Model>(operations: Vec<(M::Op, Answer<M::Reply>)>) -> Option<String> {
         let record = |((op, answer), at): ((M::Op, Answer<M::Reply>), u64)| {
-            let moment = |order| Moment { at_ns: 0, order };
+            let moment = |order| Moment { at_ns: order, order };
             let returned = (!matches!(answer, Answer::Unknown(_))).then(|| moment(2 * at + 1));
             let op = serde_json::to_value(op).unwrap();
             Record {
@@ -140,12 +165,26 @@ mod tests {
         };
         assert_eq!(after(Answer::unknown("timeout"), Some(7)), None);
         assert_eq!(after(Answer::unknown("timeout"), None), None);
-        assert!(after(Answer::DidNotHappen, Some(7)).is_some());
+        let phantom = after(Answer::DidNotHappen, Some(7)).unwrap();
+        assert!(phantom.ends_with("no earlier write explains Value(Some(7))"), "{phantom}");
         let lost = after(Answer::Ok(Reply::Done), None).unwrap();
         assert!(
             lost.ends_with("#1 Get(1) fits nowhere: it read nothing, but the register held 7"),
             "{lost}"
         );
+    }
+
+    #[test]
+    fn the_first_wrong_reply_is_named() {
+        use map::{Map, Op, Reply};
+        let reads = [Some(7), None, None, Some(8)].map(|it| (Op::Get(1), Reply::Value(it)));
+        let all = [(Op::Put(1, 7), Reply::Done)]
+            .into_iter()
+            .chain(reads)
+            .chain([(Op::Get(2), Reply::Done)]);
+        let reason =
+            verdict::<Map>(all.map(|(op, reply)| (op, Answer::Ok(reply))).collect()).unwrap();
+        assert!(reason.contains("#2 Get(1) fits nowhere"), "{reason}");
     }
 
     #[test]

@@ -27,7 +27,7 @@ pub(crate) struct Job {
     /// Where in the test's source the system was defined.
     pub(crate) site: String,
     pub(crate) plan: Plan,
-    /// The child sees only the test's first simulation, whose options may differ from this one's.
+    /// The child may stop at an earlier `try_run`, whose options may differ from this one's.
     pub(crate) rules: Rules,
     pub(crate) fork: Option<Fork>,
     /// Whether the trace keeps even the thread switches, to compare two runs.

@@ -16,6 +16,7 @@ pub struct Role {
     pub(crate) name: &'static str,
     pub(crate) nodes: u32,
     pub(crate) joins_after: Duration,
+    pub(crate) main_type: &'static str,
     pub(crate) main: Arc<dyn Fn(Node) -> Result<(), Error> + Send + Sync>,
 }
 
@@ -48,7 +49,13 @@ impl Role {
         nodes: u32,
         main: impl Fn(Node) -> Result<(), Error> + Send + Sync + 'static,
     ) -> Role {
-        Role { name, nodes, joins_after: Duration::ZERO, main: Arc::new(main) }
+        Role {
+            name,
+            nodes,
+            joins_after: Duration::ZERO,
+            main_type: std::any::type_name_of_val(&main),
+            main: Arc::new(main),
+        }
     }
 
     /// Starts these nodes only this long after the traffic has begun. That must be within its duration.

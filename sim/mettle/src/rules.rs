@@ -47,6 +47,8 @@ pub(crate) struct Rules {
     /// Whether a power loss leaves each byte either old or new.
     pub(crate) has_powersafe_overwrite: bool,
     pub(crate) file_system: FileSystem,
+    /// The calls of `Sim::run` that precede this simulation in its test.
+    pub(crate) earlier_runs: u32,
 }
 
 impl Rules {
@@ -71,6 +73,7 @@ impl Default for Rules {
             readable: Vec::new(),
             has_powersafe_overwrite: false,
             file_system: FileSystem::Posix,
+            earlier_runs: 0,
         }
     }
 }

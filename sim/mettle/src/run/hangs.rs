@@ -156,9 +156,10 @@ impl Run {
             None => {
                 let since_ns = state.node(member).opening_since_ns.unwrap_or(began_ns);
                 let reason = format!(
-                    "`open` hangs: it {overdue}, and {member} has tried to open since {}; raise \
-                     `.recover_within()`, or use `.allow_hangs()`",
-                    time(since_ns)
+                    "`open` hangs: no attempt since {} has returned, and the limit is {}; raise `.recover_within()`, \
+                     or use `.allow_hangs()`",
+                    time(since_ns),
+                    duration(self.limit_ns(call))
                 );
                 violation(NO_HANG, since_ns, None, reason)
             }

@@ -145,6 +145,17 @@ impl Run {
         if state.nodes.values().any(|node| node.opening_since_ns.is_some()) {
             return Some("`open` does not return".to_owned());
         }
+        let mut returns = state.traffic.history.iter().rev().filter_map(|it| it.returned);
+        let is_advancing = returns.next().is_some_and(|it| {
+            self.plan.duration_ns < it.at_ns
+                && self.world.now_ns() < it.at_ns + self.plan.traffic.deadline_ns
+        });
+        if is_advancing && state.traffic.last_error.is_none() {
+            return Some(
+                "the final operations take too long: lower `keys`, or raise `converge_within`"
+                    .to_owned(),
+            );
+        }
         let error = state.traffic.last_error.as_deref().unwrap_or("no reply");
         Some(format!("a final operation does not succeed: {op}: {error}"))
     }

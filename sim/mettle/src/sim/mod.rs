@@ -2,6 +2,7 @@
 
 mod checks;
 
+use std::any::{type_name, type_name_of_val};
 use std::ops::Range;
 use std::panic::Location;
 use std::path::PathBuf;
@@ -29,6 +30,7 @@ impl Cluster {
     pub fn clients<C: Client>(self, clients: u16) -> Sim {
         let shape = Shape::Cluster { roles: self.roles, client: Some(system::remote::<C>) };
         Sim::new(shape, system::workload::<C::Model>(), Some(clients), self.site)
+            .with_type(type_name::<C>())
     }
 
     /// Adds no clients. The test needs a [script](Sim::script), a [condition](Sim::eventually) or a
@@ -40,8 +42,8 @@ impl Cluster {
 
 /// A simulation test: a system, its faults and its seeds.
 ///
-/// Each run is a process of its own. The test program starts itself again, and that child runs the test up to its first
-/// [`Sim::run`]. So the code before that call runs in every child, and a test can have only one system.
+/// Each run is a process of its own. The test program starts itself again, and that child runs the test up to this
+/// simulation. So the code before it runs in every child, except for earlier calls of [`Sim::run`].
 #[must_use = "a simulation does nothing until it is run"]
 #[derive(Clone)]
 pub struct Sim(Test);
@@ -79,6 +81,7 @@ impl Sim {
     pub fn engine<E: Engine>(threads: u16) -> Sim {
         let shape = Shape::Engine { open: Arc::new(|node| E::open(node).map(Opened::new)) };
         Sim::new(shape, system::workload::<E::Model>(), Some(threads), Location::caller())
+            .with_type(type_name::<E>())
     }
 
     /// Creates a single process that calls `open` at each start. Only [scripts](Sim::script) call the result.
@@ -86,9 +89,10 @@ impl Sim {
     pub fn engine_without_model<E: Send + Sync + 'static>(
         open: impl Fn(&Node) -> Result<E, Error> + Send + Sync + 'static,
     ) -> Sim {
+        let name = type_name_of_val(&open);
         let shape =
             Shape::Engine { open: Arc::new(move |node| open(node).map(Opened::without_model)) };
-        Sim::new(shape, &NoModel, None, Location::caller())
+        Sim::new(shape, &NoModel, None, Location::caller()).with_type(name)
     }
 
     fn new(
@@ -101,6 +105,7 @@ impl Sim {
         let system =
             System { shape, workload, clients, scripts, conditions, rules: Rules::default() };
         Sim(Test {
+            types: system.roles().iter().map(|role| role.main_type).collect(),
             system,
             site,
             source: Source::default(),
@@ -109,6 +114,11 @@ impl Sim {
             options: Options::new(),
             search: Search::default(),
         })
+    }
+
+    fn with_type(mut self, name: &'static str) -> Sim {
+        self.0.types.push(name);
+        self
     }
 
     /// Lets each seed draw its own mix of these kinds of faults, separated by commas. An empty list means no faults.
@@ -285,8 +295,11 @@ impl Sim {
     /// With the [`Problem`], if there is one.
     #[track_caller]
     pub fn run(mut self) {
+        if !self.0.enter(true) {
+            return;
+        }
         self.0.search.reads_environment = true;
-        match self.try_run() {
+        match self.0.run() {
             Ok(summary) => tools::say(&summary.to_string()),
             Err(problem) => panic!("{problem}"),
         }
@@ -295,7 +308,11 @@ impl Sim {
     /// Runs the seeds. Without [`Sim::keep_going`], stops at the first one that fails, and shrinks its run.
     ///
     /// It ignores `METTLE_SEEDS`, because its caller may expect the result of particular seeds.
-    pub fn try_run(self) -> Result<Summary, Problem> {
+    ///
+    /// A child cannot skip this call. So all later simulations of the test must have the same system, including the
+    /// values that its functions capture.
+    pub fn try_run(mut self) -> Result<Summary, Problem> {
+        self.0.enter(false);
         self.0.run()
     }
 }

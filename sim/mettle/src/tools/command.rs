@@ -71,6 +71,19 @@ enum Command {
     },
 }
 
+impl Command {
+    fn into_report(self) -> PathBuf {
+        match self {
+            Command::Replay { report, .. }
+            | Command::Shrink(Limited { report, .. })
+            | Command::Why(Limited { report, .. }) => report.report,
+            Command::Sweep { report, .. }
+            | Command::Save { report, .. }
+            | Command::Export(Export { report, .. }) => report,
+        }
+    }
+}
+
 #[derive(Args)]
 struct Report {
     /// The report directory
@@ -108,6 +121,12 @@ fn parse(arguments: Vec<OsString>) -> Result<Command, u8> {
     )
 }
 
+/// Returns how many simulations precede the one that a command is for. [`main`] reports any error.
+pub(super) fn earlier_runs(arguments: Vec<OsString>) -> Option<u32> {
+    let command = Command::try_parse_from([OsString::new()].into_iter().chain(arguments)).ok()?;
+    Some(Rules::of_report(&command.into_report()).ok()??.earlier_runs)
+}
+
 /// The main function of `cargo mettle`. Returns its exit code.
 #[doc(hidden)]
 pub fn cargo_mettle() -> u8 {
@@ -115,16 +134,7 @@ pub fn cargo_mettle() -> u8 {
     let arguments: Vec<OsString> =
         std::env::args_os().skip(1).skip_while(|argument| argument == "mettle").collect();
     let report = match parse(arguments.clone()) {
-        Ok(
-            Command::Replay { report, .. }
-            | Command::Shrink(Limited { report, .. })
-            | Command::Why(Limited { report, .. }),
-        ) => report.report,
-        Ok(
-            Command::Sweep { report, .. }
-            | Command::Save { report, .. }
-            | Command::Export(Export { report, .. }),
-        ) => report,
+        Ok(command) => command.into_report(),
         Err(code) => return code,
     };
     let missing =

@@ -3,6 +3,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | `runner` | runs jobs in child processes |
+//! | `sequence` | finds one of several simulations in a test |
 //! | `sweep` | runs seeds and crash points |
 //! | `cause`, `groups` | tell failures apart, and report one of each group |
 //! | `profile` | tries a failure on the journalled file system |
@@ -20,6 +21,7 @@ mod failure;
 mod groups;
 mod profile;
 mod runner;
+mod sequence;
 mod shrink;
 mod summary;
 mod sweep;
@@ -50,6 +52,8 @@ pub(crate) struct Test {
     pub(crate) system: System,
     /// Where in the test's source the system was defined.
     pub(crate) site: &'static Location<'static>,
+    /// The types that it was defined with, because generic code has one site for all.
+    pub(crate) types: Vec<&'static str>,
     pub(crate) source: Source,
     /// The plan that replaces the source.
     pub(crate) saved_plan: Option<PathBuf>,
@@ -92,16 +96,21 @@ impl Default for Search {
 }
 
 impl Test {
+    /// Registers the simulation in its test. Returns false if this process must skip it.
+    pub(crate) fn enter(&mut self, can_skip: bool) -> bool {
+        sequence::enter(can_skip).map(|earlier| self.system.rules.earlier_runs = earlier).is_some()
+    }
+
     /// Does what this process was started for. Only an ordinary test returns.
     pub(crate) fn run(self) -> Result<Summary, Problem> {
         match program::arguments() {
             None => Runner::new(self)?.with_seeds_from_environment()?.sweep(),
-            Some(arguments) if arguments == [CHILD] => self.child(),
+            Some(arguments) if arguments[0] == CHILD => self.child(),
             Some(arguments) => std::process::exit(command::main(self, arguments).into()),
         }
     }
 
-    /// Names all code of the simulation. A child has only that of the test's first one.
+    /// Names all code of the simulation. A child cannot get past a `try_run`, and then has only the code of that.
     fn site(&self) -> String {
         let System { scripts, conditions, .. } = &self.system;
         let roles = self
@@ -111,7 +120,12 @@ impl Test {
             .filter(|_| self.system.roles().len() > 1)
             .map(|it| format!("{} {:?} from {:?}", it.nodes, it.name, it.joins_after));
         let sites = scripts.iter().map(|it| it.site).chain(conditions.iter().map(|it| it.site));
-        let parts = [self.site].into_iter().chain(sites).map(ToString::to_string).chain(roles);
+        let parts = [self.site]
+            .into_iter()
+            .chain(sites)
+            .map(ToString::to_string)
+            .chain(roles)
+            .chain(self.types.iter().map(ToString::to_string));
         parts.collect::<Vec<_>>().join(", ")
     }
 
@@ -123,7 +137,7 @@ impl Test {
             let job = Job::read(&mut input)?;
             if job.site != self.site() {
                 return Err(format!(
-                    "a test can have only one system, and this one has one at {} and at {}",
+                    "a test can have only one system from its first `try_run` on, and this one has one at {} and at {}",
                     self.site(),
                     job.site
                 ));

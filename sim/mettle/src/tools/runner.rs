@@ -136,7 +136,8 @@ impl Runner {
 
     fn child(&self, job: &Job) -> io::Result<Output> {
         mettle_libc::fix_addresses();
-        let mut command = self.program.command(&[CHILD.into()]);
+        let mut command =
+            self.program.command(&[CHILD.into(), job.rules.earlier_runs.to_string().into()]);
         // Otherwise libtest's main thread wakes up after a minute to print a warning, and allocates during the run.
         command.arg("--test-threads=1");
         let inherited = std::env::var(TUNABLES).map_or_else(|_| String::new(), |it| it + ":");
@@ -144,6 +145,10 @@ impl Runner {
             .env(TUNABLES, inherited + FILLED_HEAP)
             .env_remove(seeds::VARIABLE)
             .env_remove(CALLER_DIRECTORY);
+        // The node's disk hides that directory.
+        if std::env::temp_dir().starts_with(mettle_libc::DATA_DIR) {
+            command.env("TMPDIR", "/tmp");
+        }
         let mut child =
             command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
         let (mut input, job) = (child.stdin.take().expect("the input is piped"), job.encode()?);

@@ -59,6 +59,8 @@ pub struct Summary {
     pub hash: u128,
     test: String,
     planned_faults: u64,
+    /// How often each planned kind of fault has fired.
+    fired: BTreeMap<String, u64>,
     unreached: BTreeSet<Site>,
     published: BTreeSet<String>,
     ignored_keys: Vec<String>,
@@ -113,12 +115,16 @@ impl Summary {
         for fault in &verdict.faults {
             self.planned_faults += fault.armed;
             self.faults += fault.fired;
+            *self.fired.entry(fault.name.clone()).or_default() += fault.fired;
             self.effective_faults += fault.effect;
         }
     }
 
     /// Fails if the runs passed only because their faults or their checks never happened.
     pub(super) fn require_activity(self, test: &Test) -> Result<Summary, Problem> {
+        if self.runs == 0 {
+            return Err(Problem::error("nothing was tested: no run began within the time limit"));
+        }
         if self.planned_faults > 0 && self.faults == 0 {
             return Err(Problem::Error(format!(
                 "nothing was tested: none of {} fired, because no trigger occurred or no node matched",
@@ -177,6 +183,15 @@ impl fmt::Display for Summary {
             self.bytes_sent.div_ceil(1024),
             self.hash as u64
         )?;
+        let idle: Vec<&str> = self
+            .fired
+            .iter()
+            .filter(|(_, times)| **times == 0)
+            .map(|(kind, _)| kind.as_str())
+            .collect();
+        if !idle.is_empty() {
+            write!(f, "; never fired: {}", idle.join(", "))?;
+        }
         if !self.ignored_keys.is_empty() {
             write!(f, "; ignored scenario keys: {}", self.ignored_keys.join(", "))?;
         }

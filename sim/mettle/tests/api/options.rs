@@ -4,7 +4,7 @@ use std::process::Command;
 
 use mettle::Sim;
 
-use crate::systems::{Cache, Remote, fails, idle, ms, prints, rejects, serve, short};
+use crate::systems::{Cache, Remote, fails, idle, ms, prints, rejects, serve, short, tool};
 
 #[test]
 fn methods_replace_the_keys_of_a_scenario() {
@@ -36,6 +36,30 @@ fn the_environment_replaces_the_seeds() {
         let mut test = Command::new(std::env::current_exe().unwrap());
         prints(test.arg("an_engine_passes_without_faults").env("METTLE_SEEDS", seeds), expected);
     }
+}
+
+#[test]
+fn each_simulation_of_a_test_has_its_own_captured_values() {
+    let sim = |size: u32| {
+        let open = move |_: &_| if size < 3 { Ok(()) } else { Err("too large".into()) };
+        short(Sim::engine_without_model(open), 1, "").blocking_final_check(|_| Ok(()))
+    };
+    sim(1).run();
+    sim(2).run();
+    let found = fails(sim(3), "no_error", &["too large"]);
+    tool("replay", &found, "the same as recorded");
+}
+
+#[test]
+fn slow_final_operations_are_named_as_such() {
+    fails(short(Sim::engine::<Cache>(1), 1, "").keys(100), "converge", &["lower `keys`"]);
+}
+
+#[test]
+fn the_summary_names_a_fault_that_never_fired() {
+    let faults = "{ kind = 'pause', at = '1s', for = '10ms' }, { kind = 'kill', after = 'probe:sync started' }";
+    let summary = short(Sim::engine::<Cache>(1), 1, faults).try_run().unwrap();
+    assert!(summary.to_string().contains("never fired: kill"), "{summary}");
 }
 
 #[test]

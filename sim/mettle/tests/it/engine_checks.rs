@@ -132,6 +132,12 @@ fn a_call_is_overdue() {
 }
 
 #[test]
+fn a_generic_system_does_not_stand_in_for_another() {
+    error(slots::<CORRECT>("").seeds(0..0), "empty");
+    error(slots::<EXITS>(""), "only one system");
+}
+
+#[test]
 fn refusals_must_end() {
     fails(slots::<REFUSES_READS>(""), "no_error", &["no read succeeds"]);
 }
