@@ -77,10 +77,10 @@ mod verdict;
 pub use client::{Answer, Client, Engine, Error};
 pub use mettle_probes::{always, buggify, probe, sometimes};
 pub use mettle_search as search;
-pub use mettle_world::disk::Profile as FileSystem;
 pub use models::{Draw, Model};
 pub use node::Node;
 pub use role::Role;
+pub use rules::FileSystem;
 pub use script::Context;
 pub use sim::{Cluster, Sim};
 #[doc(hidden)]

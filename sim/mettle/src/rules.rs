@@ -9,7 +9,7 @@ use mettle_scenarios::file::read_text;
 use mettle_scenarios::time::SECOND;
 use serde::{Deserialize, Serialize};
 
-use crate::FileSystem;
+pub use mettle_world::disk::Profile as FileSystem;
 
 /// The file of a report that has its [`Rules`].
 pub(crate) const FILE: &str = "options.json";

@@ -48,7 +48,7 @@ impl Socket {
                 break net.poll_failure(now_ns(), connection.end, waker)?;
             }
             match net.read(now_ns(), connection.end, room, waker) {
-                // Nobody will read it, so Linux resets both ends.
+                // It will never be read, so Linux resets both ends.
                 Read::Bytes(_) if self.is_read_shut && self.is_write_shut => {
                     return Err(ErrorKind::ConnectionReset);
                 }

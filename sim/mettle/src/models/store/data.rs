@@ -40,7 +40,7 @@ impl Key {
     pub(super) fn parse(bytes: &[u8]) -> Result<Key, String> {
         let number = bytes.get(1..).and_then(|digits| str::from_utf8(digits).ok()?.parse().ok());
         number.map(Key).filter(|key| key.bytes() == bytes).ok_or_else(|| {
-            format!("nobody wrote the key {}", bytes[..bytes.len().min(32)].escape_ascii())
+            format!("no client wrote the key {}", bytes[..bytes.len().min(32)].escape_ascii())
         })
     }
 }
@@ -75,7 +75,7 @@ impl Value {
             [number, len, ..] if u64::from_le_bytes(*len) == bytes.len() as u64 => {
                 Value(u64::from_le_bytes(*number), bytes.len())
             }
-            _ => return Err(format!("nobody wrote this value of {} bytes", bytes.len())),
+            _ => return Err(format!("no client wrote this value of {} bytes", bytes.len())),
         };
         let written = value.bytes();
         if written == bytes {

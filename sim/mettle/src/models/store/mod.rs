@@ -85,7 +85,7 @@ pub enum Reply {
     Value(Option<Value>),
     /// The reply to a scan.
     Entries(Vec<(Key, Value)>),
-    /// Bytes that nobody wrote, which are always a violation.
+    /// Bytes that no client wrote, which are always a violation.
     Damaged(String),
 }
 
