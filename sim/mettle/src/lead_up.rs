@@ -7,11 +7,13 @@ use mettle_checker::display::row::Row;
 use mettle_checker::history::Outcome;
 use mettle_reports::summary::course;
 use mettle_reports::verdict::{Finding, TimelineEvent};
+use mettle_scenarios::Plan;
+use mettle_scenarios::fault::{Fault, NetworkFault, Reset};
 use mettle_scenarios::time::SECOND;
 use mettle_world::disk::LossReport;
 
 use crate::history::line;
-use crate::rules::{CONVERGE, NO_HANG};
+use crate::rules::{CONVERGE, NO_ERROR, NO_HANG};
 use crate::run::State;
 
 /// Maximum number of `buggify!` sites, of power losses, and of lines for each of those.
@@ -20,13 +22,20 @@ const SHOWN_LOSSES: usize = 3;
 const SHOWN_CHANGES: usize = 6;
 
 /// Returns the faults, exits and operations that led to a finding.
-pub(crate) fn lead_up(finding: &Finding, state: &State, rows: &[Row]) -> Vec<TimelineEvent> {
+pub(crate) fn lead_up(
+    finding: &Finding,
+    plan: &Plan,
+    state: &State,
+    rows: &[Row],
+) -> Vec<TimelineEvent> {
     let evidence = finding.records.iter().map(|id| &rows[*id as usize]);
     let stall = stall(finding, state, rows);
+    let silenced = silenced(finding, plan, state);
     let finding =
         &Finding { at_ns: stall.as_ref().map(|it| it.at_ns).or(finding.at_ns), ..finding.clone() };
     let mut events = course(finding, &state.timeline, &[]);
     events.extend(losses(finding, state));
+    events.extend(silenced);
     events.extend(evidence.map(operation));
     let mut buggified = Vec::from_iter(&state.sites.buggified);
     buggified.sort_by_key(|(_, last)| *last);
@@ -44,6 +53,23 @@ pub(crate) fn lead_up(finding: &Finding, state: &State, rows: &[Row]) -> Vec<Tim
 
 fn operation(row: &Row) -> TimelineEvent {
     TimelineEvent { at_ns: row.call, words: line(row), record: Some(row.id) }
+}
+
+/// Returns the last silent reset before an outage. Its effect outlasts the healing, so it may be the cause at any age.
+fn silenced(finding: &Finding, plan: &Plan, state: &State) -> Option<TimelineEvent> {
+    let silent = Fault::Network(NetworkFault::Reset { how: Reset::Silent });
+    let span = state.timeline.faults.iter().rfind(|span| {
+        Some(span.start_ns) <= finding.at_ns
+            && state.effective.contains(&span.id)
+            && plan.faults.iter().any(|it| it.id == span.id && it.fault == silent)
+    })?;
+    let words = format!(
+        "the open connections of {} drop all packets from here on; without a timeout of the system's own, TCP \
+         takes 15 minutes to notice",
+        span.target
+    );
+    let is_outage = [CONVERGE, NO_ERROR, NO_HANG].contains(&finding.checker.as_str());
+    is_outage.then_some(TimelineEvent { at_ns: span.start_ns, words, record: None })
 }
 
 fn losses(finding: &Finding, state: &State) -> Vec<TimelineEvent> {

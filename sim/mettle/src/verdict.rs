@@ -75,7 +75,7 @@ pub(crate) fn verdict(
         checker: first.map(|finding| finding.checker.clone()),
         check: first.map(|finding| finding.checker.clone()),
         reason: first.map(|finding| finding.reason.clone()),
-        course: first.map_or_else(Vec::new, |finding| lead_up(finding, state, rows)),
+        course: first.map_or_else(Vec::new, |finding| lead_up(finding, plan, state, rows)),
         sim_seconds: state.timeline.end_ns as f64 / 1e9,
         operations,
         traffic: BTreeMap::new(),

@@ -2,6 +2,8 @@
 
 use std::fs::{self, File};
 use std::hash::{BuildHasher as _, RandomState};
+use std::io::{Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -165,6 +167,26 @@ impl mettle::Engine for Locked {
     fn call(&self, op: Op) -> Answer<Reply> {
         self.0.call(op)
     }
+}
+
+#[test]
+fn an_outage_names_the_silent_reset_before_it() {
+    let main = |node: Node| {
+        if node.id() == 1 {
+            let (mut stream, _) = TcpListener::bind(node.addr(4000))?.accept()?;
+            stream.read_exact(&mut [0])?;
+        } else {
+            std::thread::sleep(ms(200));
+            let mut stream = TcpStream::connect(node.cluster()[0].addr(4000))?;
+            std::thread::sleep(ms(1300));
+            stream.write_all(&[1])?;
+        }
+        node.set_applied(1);
+        idle()
+    };
+    let reset = "{ kind = 'reset', how = 'silent', target = 'm1', at = '1s' }";
+    let sim = short(Sim::processes(2, main).without_model(), 2, reset);
+    fails(sim, "converge", &["1.000000 s  the open connections of m1 drop all packets"]);
 }
 
 #[test]
