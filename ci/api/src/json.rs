@@ -48,10 +48,19 @@ fn serializable(crates: &Crates) -> impl Iterator<Item = Key> {
 fn fields(crates: &Crates, stack: &[Key], nested: &mut BTreeSet<Key>) -> BTreeSet<String> {
     let key = stack[stack.len() - 1];
     let container = Options::of(crates.item(key), &["serde"]);
+    if let Some(name) = container.get("into") {
+        let path = crates.path(key);
+        let sibling = format!("{}{name}", path.trim_end_matches(crates.name(key)));
+        let stored = serializable(crates).find(|it| crates.path(*it) == sibling);
+        nested.extend(stored);
+        return stored
+            .map(|it| fields(crates, &[stack, &[it]].concat(), nested))
+            .unwrap_or_default();
+    }
     let mut found = BTreeSet::new();
     for member in crates.members(key) {
         let options = Options::of(crates.item(member), &["serde"]);
-        if container.has("into") || options.has("skip") || options.has("skip_serializing") {
+        if options.has("skip") || options.has("skip_serializing") {
             continue;
         }
         let mut types = mentioned(crates, member);

@@ -15,7 +15,7 @@ macro_rules! weights {
         settings! {
             /// The relative frequency of each operation; 0 for those that a plan does not name.
             #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-            #[serde(from = "Stored", into = "Stored")]
+            #[serde(default, from = "Stored", into = "Stored")]
             pub struct OpWeights {
                 $(#[doc = $doc] $operation: u32 = weight($default),)*
             }
