@@ -175,7 +175,9 @@ fn a_rollback_is_the_only_fault_of_its_run() {
     let plans = (1..200).map(|seed| plan(&swarm, seed, &[]).faults);
     let runs: Vec<_> = plans.filter(|faults| faults.iter().any(sets_back)).collect();
     assert!((5..50).contains(&runs.len()), "{} of 199", runs.len());
+    // A drill follows the run.
     assert!(runs.iter().flatten().all(|fault| sets_back(fault)
+        || fault.fault.word() == "recovery_drill"
         || fault.start.as_ref().is_some_and(|start| start.follows.is_some())));
 }
 
