@@ -37,6 +37,9 @@ fn the_leaders_setting_decides_whether_followers_commit() {
         cluster.core(1).allow_follower_commit(is_allowed);
         propose_unacknowledged(&mut cluster);
         assert_eq!([1, 2, 3].map(|id| cluster.core(id).status().commit), expected);
+        // A later append can carry the announcement too.
+        propose_unacknowledged(&mut cluster);
+        assert_eq!(cluster.core(2).status().commit > 1, is_allowed);
     }
 }
 
