@@ -80,6 +80,15 @@ fn any_sync_commits_names_but_not_the_data_of_other_files() {
 }
 
 #[test]
+fn a_synchronous_write_saves_only_its_own_page() {
+    let program = || {
+        write(0).and(write(8192))?;
+        open("d/log", libc::O_DSYNC)?.write_all_at(&[3; 512], 1024)
+    };
+    loses(CLEAN, program, ["`d/log` lost its last 512 bytes"; 2]);
+}
+
+#[test]
 fn a_replacement_is_written_before_its_rename() {
     let program = || fs::write("d/new", "abc").and(fs::rename("d/new", "d/log")).and(sync("d"));
     loses(CLEAN, program, ["`d/log` is empty: it lost 3 bytes", NOTHING]);

@@ -7,7 +7,7 @@ use super::SECTOR;
 use super::data::{Change, Data};
 use super::file::FileClass;
 use super::inode::Inode;
-use super::sparse::{pieces, shift_keys};
+use super::sparse::{Extents, pieces, shift_keys, whole_pages};
 use crate::stream::FaultId;
 
 /// A change to a file that has not been synced yet.
@@ -154,6 +154,30 @@ impl FileContents {
                 self.durable.apply(&first.change);
             }
         }
+        self.forget_overwritten();
+    }
+
+    /// Like [`FileContents::sync`], but only for the writes to the pages of `range`, and the operations that they
+    /// cannot overtake: earlier writes to the same bytes, and all up to the last change of metadata.
+    pub(super) fn sync_range(&mut self, up_to: u64, range: Range<u64>) {
+        let is_metadata =
+            |op: &&Unsynced| op.ordinal < up_to && !matches!(op.change, Change::Write { .. });
+        self.sync(self.unsynced.iter().rfind(is_metadata).map_or(0, |op| op.ordinal + 1));
+        let (mut covered, mut synced) = (Extents::default(), Vec::new());
+        covered.insert(whole_pages(range));
+        for op in std::mem::take(&mut self.unsynced).into_iter().rev() {
+            if op.ordinal < up_to && covered.overlap(op.change.replaced()) > 0 {
+                covered.insert(op.change.replaced());
+                synced.push(op.change);
+            } else {
+                self.unsynced.push_front(op);
+            }
+        }
+        synced.iter().rev().for_each(|change| self.durable.apply(change));
+        self.forget_overwritten();
+    }
+
+    fn forget_overwritten(&mut self) {
         if self.unsynced.is_empty() && !self.diverged {
             self.overwritten.clear();
         }

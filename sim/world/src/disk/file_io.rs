@@ -181,6 +181,20 @@ impl Volume {
             self.note_name(caller.now_ns, "sync_dir", &contents.label);
             return self.sync_entries(caller, Ok(file), contents.class);
         }
+        self.sync_file(caller, file, Target::File(file))
+    }
+
+    /// Simulates the sync of a write with `O_DSYNC`, which leaves the file's other pages unsynced.
+    pub fn sync_range(
+        &mut self,
+        caller: Caller,
+        file: FileId,
+        range: Range<u64>,
+    ) -> Completion<()> {
+        self.sync_file(caller, file, Target::Range(file, range))
+    }
+
+    fn sync_file(&mut self, caller: Caller, file: FileId, target: Target) -> Completion<()> {
         self.settle(caller.now_ns);
         let issued_ns = self.device_ns(caller);
         let due_ns = self.spend(caller, Operation::Sync, 0);
@@ -194,7 +208,6 @@ impl Volume {
                 self.fail_sync(file, class);
             } else if !self.sync_lies(class) {
                 let up_to = self.ordinal();
-                let target = Target::File(file);
                 let at_once = sabotaged!("a sync takes effect at once");
                 let at_ns = if at_once { issued_ns } else { due_ns };
                 self.barriers.push(Barrier { target, up_to, issued_ns, at_ns });

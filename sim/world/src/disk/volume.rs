@@ -39,6 +39,7 @@ pub(super) struct Barrier {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Target {
     File(FileId),
+    Range(FileId, Range<u64>),
     Directory(FileId),
     Everything,
 }
@@ -322,6 +323,11 @@ impl Volume {
             }
             match barrier.target {
                 Target::File(_) => {}
+                Target::Range(file, range) => {
+                    if let Some(contents) = self.files.get_mut(&file) {
+                        contents.sync_range(up_to, range);
+                    }
+                }
                 Target::Directory(directory) => self.sync_names(directory, up_to),
                 Target::Everything => {
                     self.commit_names(|ordinal| ordinal < up_to);

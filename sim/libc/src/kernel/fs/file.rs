@@ -143,7 +143,7 @@ impl Sys {
         }
         self.complete(mount, Some(Event::FileWritten), written)?;
         if opened.has(libc::O_DSYNC)
-            && let Err(error) = self.sync_node(node, Some(opened.id))
+            && let Err(error) = self.sync_node(node, Some(at..end), Some(opened.id))
         {
             // A call that fails does not move the offset.
             if let Ok(file) = self.file(opened.id)

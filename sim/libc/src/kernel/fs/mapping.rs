@@ -151,7 +151,7 @@ impl Sys {
             let mapped =
                 mirrors.filter(|(_, mirror)| mirror.shared.iter().any(|it| overlap(it, &range)));
             for node in mapped.map(|(node, _)| *node).collect::<Vec<_>>() {
-                self.sync_node(node, None)?;
+                self.sync_node(node, None, None)?;
             }
         }
         Ok(0)

@@ -1,5 +1,7 @@
 //! Makes files durable.
 
+use std::ops::Range;
+
 use mettle_world::disk::Completion;
 
 use super::file::LEN_MAX;
@@ -13,18 +15,26 @@ impl Sys {
     pub(super) fn fsync(&mut self, fd: i32) -> Outcome {
         let opened = self.opened(fd)?;
         match opened.place {
-            Place::Inside(node) => self.sync_node(node, Some(opened.id)),
+            Place::Inside(node) => self.sync_node(node, None, Some(opened.id)),
             Place::Outside(_) => Ok(0),
             Place::Anonymous(_) => errno(libc::EINVAL),
         }
     }
 
-    /// Syncs a file or a directory. As on Linux, each open file reports a failure once, whichever met it.
-    pub(super) fn sync_node(&mut self, node: Node, through: Option<ObjectId>) -> Outcome {
+    /// Syncs a directory, a file or a range of it. As on Linux, each open file reports a failure once, whichever met it.
+    pub(super) fn sync_node(
+        &mut self,
+        node: Node,
+        range: Option<Range<u64>>,
+        through: Option<ObjectId>,
+    ) -> Outcome {
         if node.mount != DISK {
             return Ok(0);
         }
-        let synced = self.volume(DISK, |volume, caller| volume.sync(caller, node.file));
+        let synced = self.volume(DISK, |volume, caller| match range {
+            Some(range) => volume.sync_range(caller, node.file, range),
+            None => volume.sync(caller, node.file),
+        });
         if let (Err(error), false) = (&synced.result, node.file.is_directory()) {
             let process = self.process_id();
             for object in self.objects.values_mut().filter(|it| it.process == process) {
