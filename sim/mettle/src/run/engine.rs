@@ -6,7 +6,6 @@ use std::sync::{Arc, Weak, mpsc};
 use std::thread;
 use std::time::Duration;
 
-use mettle_scenarios::fault::ProcessFault;
 use mettle_world::member::Member;
 
 use super::Run;
@@ -58,8 +57,6 @@ impl Run {
 
     /// Runs a thread for each lane and each script, until a stop is requested and no call is under way.
     fn serve(&self, engine: &Weak<Opened>) -> Result<(), String> {
-        let has_stop = self.plan.faults.iter().any(|it| it.fault == ProcessFault::Stop.into());
-        let poll = if has_stop || !self.system.scripts.is_empty() { POLL } else { Duration::MAX };
         let (failed, errors) = mpsc::channel();
         let (mut lanes, mut started) = (self.state().traffic.lanes(), BTreeSet::new());
         loop {
@@ -80,7 +77,7 @@ impl Run {
                 let run = self.clone();
                 thread::spawn(move || run.run_script(script));
             }
-            if let Ok(error) = errors.recv_timeout(poll) {
+            if let Ok(error) = errors.recv_timeout(POLL) {
                 return Err(error);
             }
         }

@@ -2,11 +2,12 @@
 
 use mettle_checker::display::duration;
 use mettle_libc::ExitStatus;
-use mettle_plans::impairment::Impairment::{Buggified, ClockDrift, FaultyDisk, SlowDisk, Stalled};
+use mettle_plans::impairment::Impairment::{
+    Buggified, ClockDrift, FaultyDisk, SlowDisk, Stalled, Targeted,
+};
 use mettle_plans::inject::Run as _;
 use mettle_plans::inject::process::{Processes as _, end_ns};
 use mettle_plans::target::ResolvedTarget;
-use mettle_reports::timeline::FaultSpan;
 use mettle_scenarios::plan::PlannedFault;
 use mettle_world::host::Host;
 use mettle_world::member::Member;
@@ -50,7 +51,7 @@ impl Run {
             |state: &State| members.iter().all(|it| !state.nodes[it].stop.is_requested);
         self.until(began_ns + self.system.rules.stop_ns, has_stopped).await;
         for &member in &members {
-            self.check_stop(&mut self.state(), member, planned.id, began_ns);
+            self.check_stop(&mut self.state(), member, resolved.group.len(), began_ns);
             if !self.state().findings.is_empty() {
                 // The threads stay, for their stacks.
                 return;
@@ -101,7 +102,8 @@ impl Run {
         self.process_ended(state, member);
     }
 
-    fn check_stop(&self, state: &mut State, member: Member, id: u32, began_ns: u64) {
+    /// Checks one of the `targets` of a stop.
+    fn check_stop(&self, state: &mut State, member: Member, targets: usize, began_ns: u64) {
         let is_overdue = state.node(member).stop.is_requested;
         let (waiver, is_explained, reason) = match state.node(member).stop.error.take() {
             _ if !state.findings.is_empty() => return,
@@ -129,10 +131,9 @@ impl Run {
         };
         // A node may wait for its peers or its clients, to hand over its work.
         let recovery_ns = if self.plan.members > 1 { self.system.rules.recovery_ns } else { 0 };
-        let overlaps = |it: &FaultSpan| {
-            it.id != id && it.end_ns.is_none_or(|end_ns| began_ns < end_ns + recovery_ns)
-        };
-        if is_explained || !self.system.is_engine() && state.timeline.faults.iter().any(overlaps) {
+        let mut recent = state.impairments.periods(Targeted);
+        recent.retain(|(_, time)| began_ns < time.end.saturating_add(recovery_ns));
+        if is_explained || !self.system.is_engine() && recent.len() > targets {
             state
                 .not_checked
                 .insert("a graceful stop that failed, because another fault disturbed it");
