@@ -12,12 +12,14 @@ use mettle_world::stream::Streams;
 use serde_json::Value;
 
 use crate::scenario::{NODES_MAX, PROBES, names_of, probes, require_supported, require_topology};
-use crate::schedule::{append_quiet, prepend_quiet};
+use crate::schedule::{append_quiet, prepend_quiet, steady_ns};
 use crate::system::System;
 use crate::{Draw, Role};
 
 /// The clients slow down so that a quiet period has at most about this many operations.
 const QUIET_STEPS: u64 = 1000;
+/// They are this many times slower until the cluster must be steady, because errors are still explained then.
+const RECOVERY_SLOWDOWN: u64 = 8;
 
 /// Draws the plan of one seed, with all its operations.
 pub(crate) fn plan(scenario: &Scenario, seed: u64, system: &System) -> Plan {
@@ -90,11 +92,17 @@ fn tape(plan: &Plan, system: &System, quiet: Range<u64>) -> Tape {
     let mut starts = Vec::new();
     let quiet_pace_ns =
         plan.traffic.pace_ns.max((quiet.end - quiet.start) * plan.traffic.clients / QUIET_STEPS);
+    let steady_from_ns = quiet.end.saturating_sub(steady_ns(plan, system.rules.recovery_ns));
     for client in 1..=system.clients.unwrap_or(0) {
         let (mut pauses, mut at_ns) = (streams.open("pauses", client.into(), 0), 0);
         for ordinal in 1.. {
             let pace_ns = if quiet.contains(&at_ns) { quiet_pace_ns } else { plan.traffic.pace_ns };
-            at_ns += 1 + pauses.below(2 * pace_ns);
+            let pause_ns = 1 + pauses.below(2 * pace_ns);
+            at_ns = if (quiet.start..steady_from_ns).contains(&at_ns) {
+                (at_ns + RECOVERY_SLOWDOWN * pause_ns).min(steady_from_ns + pause_ns)
+            } else {
+                at_ns + pause_ns
+            };
             if at_ns >= plan.duration_ns {
                 break;
             }
@@ -169,6 +177,23 @@ mod tests {
                 );
             }
         }
+    }
+
+    #[test]
+    fn clients_are_slower_only_while_the_cluster_recovers() {
+        let system = system(3);
+        let scenario =
+            load(&Source::Faults("kill".to_owned()), &Options::new(), "test", &system).unwrap();
+        let (plan, span_ns) = (plan(&scenario, 0, &system), system.rules.recovery_ns);
+        let [faulty, recovering, steady] = [0, scenario.duration_ns, plan.duration_ns - span_ns]
+            .map(|from_ns| {
+                let steps = plan.tape.iter().flat_map(|tape| &tape.steps);
+                steps.filter(|it| (from_ns..from_ns + span_ns).contains(&it.at_ns)).count()
+            });
+        assert!(
+            0 < recovering && 3 * recovering < steady && faulty < 2 * steady,
+            "{faulty} {recovering} {steady}"
+        );
     }
 
     #[test]

@@ -23,9 +23,14 @@ pub(crate) fn delay(plan: &mut Plan, by_ns: u64) {
     }
 }
 
-/// Returns the time that a cluster needs to become steady, and then to show a series of refusals or a timeout (ns).
+/// Returns the time that a steady cluster needs to show a series of refusals or a timeout (ns).
+pub(crate) fn steady_ns(plan: &Plan, recovery_ns: u64) -> u64 {
+    recovery_ns + plan.traffic.deadline_ns
+}
+
+/// Returns the time that a cluster needs to start or recover, and then to be checked (ns).
 fn check_ns(plan: &Plan, recovery_ns: u64) -> u64 {
-    SECOND + 2 * recovery_ns + plan.traffic.deadline_ns
+    SECOND + recovery_ns + steady_ns(plan, recovery_ns)
 }
 
 /// Adds a period without faults before the others, and returns it.
