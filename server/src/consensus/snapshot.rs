@@ -89,6 +89,8 @@ impl Core {
     /// A snapshot contains only committed entries, regardless of its sender and term. So it is accepted even from a
     /// stale term, and the sender is not assumed to be the leader.
     pub(super) fn install(&mut self, from: NodeId, term: Term, mark: SnapshotMark) {
+        // The sender reads its state in the background, and may have applied entries of a later term by then.
+        let term = term.max(mark.term);
         if term > self.term {
             probe!("consensus snapshot of a later term");
             self.become_follower(term, 0);

@@ -118,6 +118,15 @@ fn a_snapshot_behind_the_commit_index_changes_nothing() {
     assert_eq!((bench.core.first_index(), bench.core.last_index()), (1, 4));
 }
 
+#[test]
+fn a_snapshot_that_is_newer_than_its_message_raises_the_term() {
+    let mut bench = Fixture::new(3, &[1, 1], 1);
+    let mark = SnapshotMark { index: 5, term: 2, membership: bench.core.membership().clone() };
+    let sent = bench.receive(2, 1, MessageBody::Snapshot { mark });
+    assert_eq!((sent[0].term, &sent[0].body), (2, &accepted(5)));
+    assert_eq!(bench.core.status().term, 2);
+}
+
 fn stored(start: u64, terms: &[u64], commit: u64) -> Stored {
     Stored {
         hard_state: HardState { term: 3, vote: 2, commit },
