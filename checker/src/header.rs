@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::display;
 use crate::history::{KeyValue, PlainResponse, RangeResponse, Record, Response};
-use crate::member_ids::Identities;
+use crate::member_ids::{Identities, StreamStarts};
 use crate::verdict::{Check, Verdict};
 
 /// The checker's name.
@@ -27,7 +27,16 @@ pub(crate) fn headers(records: &[Record], replaced: bool) -> Check {
     Check { name: HEADER, verdict: agree(records, replaced), examined: told.count() as u64 }
 }
 
+/// Returns the earliest time at which each watch record's header can have been written, by record id.
+fn earliest_on_streams(records: &[Record]) -> BTreeMap<u64, u64> {
+    let mut watches: Vec<_> = records.iter().filter(|it| it.request.op().is_watch()).collect();
+    watches.sort_by_key(|it| (it.call_ns, it.request.op()));
+    let mut streams = StreamStarts::default();
+    watches.into_iter().map(|it| (it.id, streams.earliest_ns(it))).collect()
+}
+
 fn agree(records: &[Record], replaced: bool) -> Verdict {
+    let earliest = if replaced { earliest_on_streams(records) } else { BTreeMap::new() };
     let mut cluster: Option<HeaderValue<'_>> = None;
     let mut members: BTreeMap<u64, Identities<&Record>> = BTreeMap::new();
     let mut by_member: BTreeMap<u64, Vec<(&Record, u64)>> = BTreeMap::new();
@@ -47,7 +56,8 @@ fn agree(records: &[Record], replaced: bool) -> Verdict {
             continue;
         }
         let ids = members.entry(record.member).or_default();
-        let times = [record.call_ns, record.return_ns.unwrap_or(record.call_ns)];
+        let earliest_ns = earliest.get(&record.id).copied().unwrap_or(record.call_ns);
+        let times = [earliest_ns, record.return_ns.unwrap_or(record.call_ns)];
         if let Some((value, first)) = ids.seen(header.member_id, times, record, replaced) {
             let own = HeaderValue { value: header.member_id, record };
             return differs("member_id", HeaderValue { value, record: first }, own);
@@ -144,7 +154,10 @@ fn term_goes_back(answers: &[(&Record, u64)]) -> Option<Verdict> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::{Header, PutRequest, PutResponse, RangeRequest, Request};
+    use crate::history::{
+        Header, OnStream, PutRequest, PutResponse, RangeRequest, Request, WatchCreateRequest,
+        WatchResponse,
+    };
 
     /// Builds an acknowledged put that is called 10 ns after the previous one returned.
     fn answer(id: u64, member: u64, cluster_id: u64, raft_term: u64) -> Record {
@@ -185,6 +198,26 @@ mod tests {
         }
         let (reason, _) = broken(&[answer(1, 1, 7, 2), second]);
         assert!(reason.contains("member_id 3e7"), "{reason}");
+    }
+
+    #[test]
+    fn only_an_older_stream_may_deliver_the_id_of_a_replaced_member() {
+        // Id 99 responds at 2 ns, its replacement 101 at 30 ns, and stream 2 from 50 ns on.
+        let is_legal = |start_ns: u64, ids: &[u64]| {
+            let response = |stream, at_ns, member_id| {
+                let on = OnStream { id: at_ns, process: 9, member: 1, at_ns, stream };
+                let header = Header { member_id, ..Header::default() };
+                Record::watch_response(on, WatchResponse { header, ..WatchResponse::default() })
+            };
+            let create = WatchCreateRequest { stream: 2, ..WatchCreateRequest::default() };
+            let mut records = vec![response(1, 2, 99), answer(1, 1, 7, 2)];
+            records.extend(ids.iter().zip(50..).map(|(id, at_ns)| response(2, at_ns, *id)));
+            records.push(Record::sent(3, 9, 1, start_ns, Request::WatchCreate(create)));
+            headers(&records, true).verdict == Verdict::Legal
+        };
+        assert!(is_legal(5, &[99, 99]));
+        assert!(!is_legal(40, &[99]), "the stream began after the replacement");
+        assert!(!is_legal(5, &[99, 101, 99]), "the id came back within the stream");
     }
 
     #[test]

@@ -2,6 +2,44 @@
 
 use std::collections::BTreeMap;
 
+use crate::history::{Record, Request, Response};
+
+/// The open watch streams that have carried at most one member id.
+///
+/// A watch response is recorded when the client reads it, which may be after its sender was replaced. It only shows
+/// that the id was in use at some time since the stream began.
+#[derive(Debug, Default)]
+pub(crate) struct StreamStarts {
+    /// For each stream: the time of its first create request, and the member id of its responses.
+    open: BTreeMap<u64, (u64, Option<u64>)>,
+}
+
+impl StreamStarts {
+    /// Returns the earliest time at which the record's header can have been written. Records must be passed in call
+    /// order.
+    pub(crate) fn earliest_ns(&mut self, record: &Record) -> u64 {
+        match (&record.request, record.response.as_ref().and_then(Response::header)) {
+            (Request::WatchCreate(create), _) => {
+                self.open.entry(create.stream).or_insert((record.call_ns, None));
+            }
+            (Request::WatchResponse(on), Some(header)) if header.member_id != 0 => {
+                if let Some((start_ns, id)) = self.open.get_mut(&on.stream)
+                    && *id.get_or_insert(header.member_id) == header.member_id
+                {
+                    return *start_ns;
+                }
+                // A stream is ordered, so a delay does not explain a change of id within it.
+                self.open.remove(&on.stream);
+            }
+            (Request::WatchEnd(on), _) => {
+                self.open.remove(&on.stream);
+            }
+            _ => {}
+        }
+        record.call_ns
+    }
+}
+
 /// The member ids that one member has reported. `T` identifies the response that first carried each id.
 #[derive(Clone, Debug)]
 pub(crate) struct Identities<T> {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BinaryHeap};
 use super::interval_set::Runs;
 use crate::assumptions::{SEQUENTIAL, UNASKED};
 use crate::history::{Outcome, Record, Request, Response, is_local};
-use crate::member_ids::Identities;
+use crate::member_ids::{Identities, StreamStarts};
 
 /// The cause of a malformed history, and the remedy.
 pub(super) type Flaw = (String, &'static str);
@@ -161,6 +161,7 @@ pub(super) struct Headers {
     /// The cluster id, and the first response that reported it.
     cluster: Option<(u64, Reported)>,
     members: BTreeMap<u64, Identities<Reported>>,
+    streams: StreamStarts,
     /// The highest Raft term reported, by member id.
     terms: BTreeMap<u64, HighestSeen>,
 }
@@ -169,6 +170,7 @@ impl Headers {
     /// Returns the conflict between the record's header and an earlier one, if any. `replaced` allows
     /// members to be replaced. Records must be passed in call order.
     pub(super) fn seen(&mut self, record: &Record, replaced: bool) -> Option<HeaderConflict> {
+        let earliest_ns = if replaced { self.streams.earliest_ns(record) } else { record.call_ns };
         let header = record.response.as_ref().and_then(Response::header)?;
         let at = record.return_ns.unwrap_or(record.call_ns);
         let said = Reported { value: header.revision, id: record.id, at };
@@ -183,7 +185,7 @@ impl Headers {
             return None;
         }
         let ids = self.members.entry(record.member).or_default();
-        let seen = ids.seen(header.member_id, [record.call_ns, at], said, replaced);
+        let seen = ids.seen(header.member_id, [earliest_ns, at], said, replaced);
         if let Some((known, first)) = seen {
             let values = [known, header.member_id];
             return Some(HeaderConflict { field: "member_id", first, values });
