@@ -85,7 +85,11 @@ impl Operator<'_> {
             let disarm = AlarmAction::Deactivate;
             let disarmed = self.client.alarm(member, disarm, kind, id, SECOND_NS / 2).await;
             match disarmed.as_ref().map_err(Status::message) {
-                Ok(_) if run.environment.now_ns() >= lingers_until_ns => return true,
+                Ok(_) if run.environment.now_ns() >= lingers_until_ns => {
+                    #[cfg(madsim)]
+                    super::maintenance::alarms::note_disarmed(run, kind, id);
+                    return true;
+                }
                 Ok(_) => {}
                 Err(why) => run.note(Kind::Fault, format_args!("the alarm is not disarmed: {why}")),
             }

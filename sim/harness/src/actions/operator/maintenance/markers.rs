@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use mettle_checker::history::{Blob, RangeRequest, Request, RequestOp, Response};
 
 use super::data_loss::Exposure;
-use super::{SECOND_NS, epochs};
+use super::{SECOND_NS, alarms, epochs};
 use crate::client::Client;
 use crate::host::ClientNumber;
 use crate::member::Member;
@@ -154,8 +154,11 @@ impl Markers {
             ack.number = self.state().sent;
             let write = RequestOp::Put(put(key(ack.number), key(ack.number)));
             let request = Request::Txn(txn(vec![write, RequestOp::Range(all_keys())]));
-            let header =
-                client.beside().call(member, request, deadline_ns).await.response()?.header()?;
+            let called = client.beside().call(member, request, deadline_ns).await;
+            if let Some(error) = called.error() {
+                Box::pin(alarms::disarm_again(run, client, member, &error)).await;
+            }
+            let header = called.response()?.header()?;
             let entry = run.model().epoch().zip(run.observer.index_of(header.revision));
             ack = Ack { cluster: header.cluster_id, entry, return_ns: client.now_ns(), ..ack };
             self.state().acks.push(ack);

@@ -1,6 +1,7 @@
 //! The operator's actions on machines, flags and data directories. They run one at a time, while faults continue.
 
 mod add_member;
+pub(super) mod alarms;
 mod change_url;
 mod copies;
 mod copy_data;
