@@ -223,6 +223,7 @@ impl Membership {
             return;
         }
         if let Some(proposal) = self.rejoins.propose(rejoin) {
+            fact(Fact::Other { what: "proposes rejoin", number: rejoin.member });
             node.proposals.join(proposal);
         }
     }

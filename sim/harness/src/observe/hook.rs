@@ -91,6 +91,8 @@ struct History {
     lost_wal: Vec<u64>,
     /// When it last logged why it waits (ns).
     waiting: Option<u64>,
+    /// When a leader last proposed a new incarnation for it (ns).
+    rejoin_proposed: Option<u64>,
     /// When all damage to its disk was last found repaired (ns).
     repaired_ns: u64,
 }
@@ -256,6 +258,11 @@ impl Hook for Observer {
         }
         match fact {
             Fact::Other { what: "waits", .. } => state.of(member).waiting = Some(now_ns),
+            Fact::Other { what: "proposes rejoin", number } => {
+                if let Some(rejoining) = state.standings.member(number) {
+                    state.of(rejoining).rejoin_proposed = Some(now_ns);
+                }
+            }
             Fact::Recovered { start, last, .. } => {
                 state.of(member).read.push(now_ns);
                 state.of(member).began.extend((start.max(last) > 0).then_some(now_ns));

@@ -185,6 +185,11 @@ impl Observer {
         self.state().of(member).waiting.is_some_and(|ns| ns >= since_ns)
     }
 
+    /// Returns when a leader last proposed a new incarnation for a member (ns).
+    pub(crate) fn rejoin_proposed(&self, member: Member) -> Option<u64> {
+        self.state().of(member).rejoin_proposed
+    }
+
     /// Starts collecting all reported facts, for custom invariants.
     pub fn keep_facts(&self) {
         self.state().facts = Some(Vec::new());

@@ -74,6 +74,14 @@ impl Site {
         amnesia.filter(|amnesia| self.markers.served_since(member, amnesia.since_ns).is_none())
     }
 
+    /// Returns whether a member is in the middle of a rejoin, which voids its old WAL even if that reappears intact.
+    pub(super) fn is_rejoining(&self, member: Member) -> bool {
+        self.run.observer.rejoin_proposed(member).is_some_and(|proposed_ns| {
+            self.amnesia.get(&member).is_none_or(|it| it.since_ns <= proposed_ns)
+                && self.markers.served_since(member, proposed_ns).is_none()
+        })
+    }
+
     fn voters(&self) -> usize {
         self.model().listed_voters().len()
     }

@@ -21,7 +21,9 @@ impl Site {
                 let is_voter =
                     !machine.listed?.is_learner || are_promoted && machine.role != Role::Replica;
                 let directory = match self.amnesia(it) {
-                    _ if !self.run.atlas.is_whole(it) => Directory::WalLost,
+                    _ if !self.run.atlas.is_whole(it) || self.is_rejoining(it) => {
+                        Directory::WalLost
+                    }
                     Some(amnesia) => amnesia.directory,
                     None => Directory::Intact,
                 };
