@@ -148,7 +148,7 @@ pub struct Watch {
     pub watch: Value,
 }
 
-/// An open-loop operation that was skipped because no lane was free or the traffic was about to end.
+/// An open-loop operation that was skipped because no lane was free, or the traffic or the run ended first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SkippedStart {

@@ -78,6 +78,10 @@ fn fast() -> Vec<Test> {
         let name = format!("tape::{scenario} replays from its recorded workload");
         tests.push(Test::new(name, move || recorded_workload::replays(scenario, seed)));
     }
+    for (kind, pacing) in [("closed", "pace = '200ms'"), ("open", "rate = 5")] {
+        let name = format!("tape::a panic replays with {kind}-loop clients");
+        tests.push(Test::new(name, move || recorded_workload::replays_a_panic(kind, pacing)));
+    }
     tests
 }
 

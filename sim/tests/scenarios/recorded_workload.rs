@@ -10,7 +10,7 @@ use mettle_scenarios::tape::Step;
 use mettle_server::probe::NAMES;
 use mettle_testing::Failed;
 
-use super::simulated::{root, simulator, succeeds, target};
+use super::simulated::{describe, output, root, simulator, succeeds, target};
 
 /// Checks that replaying the recorded workload gives the same event hash as the original random traffic.
 pub(super) fn replays(scenario: &str, seed: u64) -> Result<(), Failed> {
@@ -19,6 +19,34 @@ pub(super) fn replays(scenario: &str, seed: u64) -> Result<(), Failed> {
         return Err(Failed::from("the report's plan has no operations"));
     }
     succeeds(Command::new(simulator()?).arg("replay").arg(folder))
+}
+
+/// Checks that a run replays although a panic ended it while its clients were waiting. `pacing` is a line of
+/// `[traffic]`.
+pub(super) fn replays_a_panic(name: &str, pacing: &str) -> Result<(), Failed> {
+    let parent = target().join("tapes").join("panic");
+    std::fs::create_dir_all(&parent)?;
+    let folder = parent.join(name);
+    let file = folder.with_extension("toml");
+    let scenario = format!(
+        "title = 't'\nwhy = 'w'\n[cluster]\nmembers = 1\n\
+         [traffic]\nduration = '20s'\nclients = 4\nkeys = 500\nwatchers = 16\n{pacing}\n"
+    );
+    std::fs::write(&file, scenario)?;
+    // The planted bug panics with about half of the seeds.
+    for seed in 1..=32 {
+        let mut run = Command::new(simulator()?);
+        run.arg("run").arg(&file).args(["--quiet", "--plant", "deferred_progress_needs_event"]);
+        run.args(["--seed", &seed.to_string(), "--report-dir"]).arg(&folder);
+        if String::from_utf8_lossy(&output(&mut run)?.stdout).contains("no_panic") {
+            let mut replay = Command::new(simulator()?);
+            let result = output(replay.arg("replay").arg(&folder))?;
+            let text = describe(&replay, &result);
+            let is_same = text.contains("same hash and same verdict");
+            return if is_same { Ok(()) } else { Err(Failed::from(text)) };
+        }
+    }
+    Err(Failed::from("no seed panicked"))
 }
 
 /// Removes one put from the recorded workload. All other puts must keep their key and value, and most must keep their

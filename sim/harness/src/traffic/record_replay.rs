@@ -1,8 +1,10 @@
 //! Records a generated workload (the *tape*), or replays a recorded one instead of generating it.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use mettle_scenarios::tape::{SkippedStart, Step, Tape, Watch};
+use mettle_scenarios::tape::{SkippedStart, Step, StepName, StepPurpose, Tape, Watch};
+use mettle_scenarios::time::SECOND;
 use serde::Deserialize as _;
 
 use super::reference::{read, written};
@@ -14,7 +16,53 @@ use crate::member::Member;
 
 /// Records the workload, if recording is enabled. Clones write to the same recording.
 #[derive(Clone, Debug)]
-pub struct WorkloadRecorder(Option<Arc<Mutex<Tape>>>);
+pub struct WorkloadRecorder(Option<Arc<Mutex<Recording>>>);
+
+/// The workload so far, and what the clients are about to do.
+///
+/// A panic ends a run while clients wait. Their replay must wait too: a task that ends instead changes the schedule.
+#[derive(Debug, Default)]
+struct Recording {
+    tape: Tape,
+    /// The steps that closed-loop lanes wait to send, by client and lane.
+    planned: BTreeMap<(u16, u16), Step>,
+    /// The starts (ns) that open-loop clients wait for, by client.
+    scheduled: BTreeMap<u16, u64>,
+    /// The starts (ns) that open-loop lanes have yet to draw an operation for, by client and lane.
+    assigned: BTreeMap<(u16, u16), u64>,
+}
+
+impl Recording {
+    fn finish(self) -> Tape {
+        let Recording { mut tape, planned, scheduled, assigned } = self;
+        for ((client, lane), at_ns) in assigned {
+            let is_own = |it: &&Step| it.name.client == client && it.name.lane == lane;
+            let ordinal = tape.steps.iter().rfind(is_own).map_or(1, |it| it.name.ordinal + 1);
+            tape.steps.push(placeholder(StepName { client, lane, ordinal }, at_ns));
+        }
+        let sent = tape.steps.len();
+        tape.steps.extend(planned.into_values());
+        tape.steps[sent..].sort_by_key(|step| step.at_ns);
+        tape.skipped
+            .extend(scheduled.into_iter().map(|(client, at_ns)| SkippedStart { client, at_ns }));
+        tape
+    }
+}
+
+/// Returns a read that only serves to wake its lane, because the run ends before it is sent.
+fn placeholder(name: StepName, at_ns: u64) -> Step {
+    Step {
+        name,
+        member: 1,
+        at_ns,
+        deadline_ns: SECOND,
+        hurried: false,
+        abandoned_ns: None,
+        aim: StepPurpose::Answer,
+        op: "range".to_owned(),
+        request: serde_json::json!({ "key": "k" }),
+    }
+}
 
 impl WorkloadRecorder {
     /// Creates a workload recorder, which does nothing unless `wanted` is true.
@@ -32,39 +80,69 @@ impl WorkloadRecorder {
         Some(Step { name, member: 0, at_ns, deadline_ns, hurried, abandoned_ns, aim, op, request })
     }
 
+    /// Records that a closed-loop lane waits to send `step`, for now to `member`.
+    pub(crate) fn planned(&self, step: &Step, member: Member) {
+        self.write(|recording| {
+            let step = Step { member: member.into(), ..step.clone() };
+            recording.planned.insert((step.name.client, step.name.lane), step);
+        });
+    }
+
+    /// Records that an open-loop client waits for its start at `at_ns`.
+    pub(crate) fn scheduled(&self, client: ClientNumber, at_ns: u64) {
+        self.write(|recording| {
+            recording.scheduled.insert(client.get(), at_ns);
+        });
+    }
+
+    /// Records that an open-loop client passed its start at `at_ns` to `lane`.
+    pub(crate) fn assigned(&self, client: ClientNumber, lane: u16, at_ns: u64) {
+        self.write(|recording| {
+            recording.scheduled.remove(&client.get());
+            recording.assigned.insert((client.get(), lane), at_ns);
+        });
+    }
+
     /// Records that `step` was sent to `member`.
     pub fn called(&self, step: Option<Step>, member: Member) {
         if let Some(step) = step {
-            self.write(|tape| tape.steps.push(Step { member: member.into(), ..step }));
+            self.write(|recording| {
+                let lane = (step.name.client, step.name.lane);
+                recording.planned.remove(&lane);
+                recording.assigned.remove(&lane);
+                recording.tape.steps.push(Step { member: member.into(), ..step });
+            });
         }
     }
 
     /// Records that an open-loop client skipped its scheduled call at `at_ns`.
     pub fn skipped(&self, client: ClientNumber, at_ns: u64) {
         let client = client.get();
-        self.write(|tape| tape.skipped.push(SkippedStart { client, at_ns }));
-    }
-
-    fn watch(&self, watcher: &Watcher, at_ns: u64, plan: &WatchPlan) {
-        self.write(|tape| {
-            let watch = serde_json::to_value(plan).expect("a watch plan serializes to JSON");
-            let (number, ordinal, member) =
-                (watcher.number as u16, watcher.ordinal, plan.member.into());
-            tape.watches.push(Watch { watcher: number, ordinal, member, at_ns, watch });
+        self.write(|recording| {
+            recording.scheduled.remove(&client);
+            recording.tape.skipped.push(SkippedStart { client, at_ns });
         });
     }
 
-    fn write(&self, write: impl FnOnce(&mut Tape)) {
-        if let Some(tape) = &self.0 {
-            write(&mut tape.lock().unwrap_or_else(PoisonError::into_inner));
+    fn watch(&self, watcher: &Watcher, at_ns: u64, plan: &WatchPlan) {
+        self.write(|recording| {
+            let watch = serde_json::to_value(plan).expect("a watch plan serializes to JSON");
+            let (number, ordinal, member) =
+                (watcher.number as u16, watcher.ordinal, plan.member.into());
+            recording.tape.watches.push(Watch { watcher: number, ordinal, member, at_ns, watch });
+        });
+    }
+
+    fn write(&self, write: impl FnOnce(&mut Recording)) {
+        if let Some(recording) = &self.0 {
+            write(&mut recording.lock().unwrap_or_else(PoisonError::into_inner));
         }
     }
 
     /// Takes the recorded workload.
     pub fn take(&self) -> Option<Tape> {
-        let tape = self.0.as_ref()?;
-        let mut tape: Tape =
-            std::mem::take(&mut tape.lock().unwrap_or_else(PoisonError::into_inner));
+        let mut recording = self.0.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tape = std::mem::take(&mut *recording).finish();
         // These steps are all recorded at the start.
         if !tape.steps.iter().all(Step::is_of_keys) {
             tape.steps.sort_by_key(|step| step.at_ns);
@@ -200,6 +278,24 @@ pub fn check(tape: &Tape) -> Result<(), String> {
 mod tests {
     use super::super::watch::Start;
     use super::*;
+
+    #[test]
+    fn a_recording_includes_what_clients_wait_for() {
+        let recorder = WorkloadRecorder::new(true);
+        let step = |name: &str, at_ns| placeholder(name.parse().unwrap(), at_ns);
+        let (member, open) = (Member::first(), ClientNumber::traffic(2));
+        recorder.planned(&step("1.1", 1), member);
+        recorder.called(Some(step("1.1", 1)), member);
+        recorder.planned(&step("1l1.1", 9), member);
+        recorder.assigned(open, 0, 2);
+        recorder.called(Some(step("2.1", 2)), member);
+        recorder.assigned(open, 0, 3);
+        recorder.scheduled(open, 8);
+        let tape = recorder.take().unwrap();
+        assert_eq!(tape.steps, [step("1.1", 1), step("2.1", 2), step("2.2", 3), step("1l1.1", 9)]);
+        assert_eq!(tape.skipped, [SkippedStart { client: 2, at_ns: 8 }]);
+        assert_eq!(check(&tape), Ok(()));
+    }
 
     #[test]
     fn a_watch_needs_only_its_request() {

@@ -142,6 +142,7 @@ impl Lanes {
         let free: Arc<Mutex<BTreeSet<u16>>> = Arc::default();
         let (mut orders, mut lanes) = (Vec::new(), Vec::new());
         for (at_ns, taker) in self.starts() {
+            self.run.taping.scheduled(self.number, at_ns);
             pause_until(&client, at_ns).await;
             if self.over() {
                 self.run.taping.skipped(self.number, at_ns);
@@ -167,6 +168,7 @@ impl Lanes {
                 lanes.push(tokio::spawn(lane.on_order(schedule, free.clone())));
                 orders.push(order);
             }
+            self.run.taping.assigned(self.number, number, at_ns);
             orders[usize::from(number)].send(at_ns).expect("the lane's task is still running");
         }
         drop(orders);
@@ -179,6 +181,9 @@ impl Lanes {
 impl Lane {
     async fn run_closed_loop(mut self) {
         while let Some((operation, at_ns, step)) = self.next(None) {
+            if let Some(step) = &step {
+                self.group.run.taping.planned(step, self.group.shared().member);
+            }
             pause_until(&self.client, at_ns).await;
             let (run, entity) = (&self.group.run, self.name.entity());
             let stream = || run.environment.streams.open("racing", entity, operation.name.ordinal);
