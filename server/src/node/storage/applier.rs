@@ -9,7 +9,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::apply::{Answer, Batch, apply_batch};
 use crate::command::Applied;
 use crate::consensus::types::{Entry, MessageBody, NodeId, Term};
-use crate::mvcc::{AppliedMark, Store};
+use crate::mvcc::{AppliedMark, Cluster, Store};
 use crate::node::event::{Defragmented, Event, ReceivedSnapshot};
 use crate::node::handle::Shared;
 use crate::node::lease::lessor::LessorMessage;
@@ -79,7 +79,9 @@ pub(crate) async fn run(
     let shared = &shared;
     let mut storing = StoreScheduler::new(shared);
     write_members_file(shared).await;
+    let mut logged = Arc::<Cluster>::default();
     loop {
+        log_alarms(&mut logged, shared.store().cluster());
         let job = tokio::select! {
             biased;
             stored = storing.next() => {
@@ -120,6 +122,26 @@ pub(crate) async fn run(
             }
         }
     }
+}
+
+/// Logs how the alarms differ from those in `logged`, and updates it. Comparing states also covers the alarms that
+/// come from the state file or a snapshot.
+///
+/// # Source
+/// etcd 3.5 `etcdserver/apply.go`, `applierV3backend.Alarm`.
+fn log_alarms(logged: &mut Arc<Cluster>, current: Arc<Cluster>) {
+    for (alarm, before, after) in [
+        ("NOSPACE", &logged.alarms, &current.alarms),
+        ("CORRUPT", &logged.corrupt, &current.corrupt),
+    ] {
+        for member in after.difference(before) {
+            tracing::warn!(alarm, from = format_args!("{member:x}"), "alarm raised");
+        }
+        for member in before.difference(after) {
+            tracing::warn!(alarm, from = format_args!("{member:x}"), "alarm disarmed");
+        }
+    }
+    *logged = current;
 }
 
 async fn apply_entries(shared: &Arc<Shared>, entries: Vec<Entry>) -> Result<(), Fatal> {

@@ -1,4 +1,4 @@
-//! Tests that a member logs its identity, the leader, and each disconnect and reconnect of a peer.
+//! Tests that a member logs its identity, the leader, alarms, and each disconnect and reconnect of a peer.
 
 use super::cluster::{Binary, Cluster, wait_until};
 
@@ -28,4 +28,26 @@ fn the_log_names_members_and_reports_each_outage() {
     }
     cluster.stop(0);
     assert_eq!(count(&cluster, r#""msg":"stopped""#), 1, "{}", cluster.log(0));
+}
+
+#[test(needs(ETCDCTL))]
+fn an_alarm_is_logged_when_it_changes_and_at_startup() {
+    let mut cluster = Cluster::start_some(Binary::Mettled, 1, 0);
+    cluster.start_member_with(0, &["--quota-backend-bytes=53248"]);
+    cluster.wait_until_serving();
+    let expect_logged = |cluster: &Cluster, change: &str, times: usize| {
+        let text = format!(r#""msg":"alarm {change}","alarm":"NOSPACE","from":""#);
+        let is_logged = wait_until(|| cluster.log(0).matches(&text).count() == times);
+        assert_eq!(is_logged, Ok(()), "{}", cluster.log(0));
+    };
+    let large = "v".repeat(16 << 10);
+    let is_full = || cluster.etcdctl(&["put", "k", &large], "").contains("database space exceeded");
+    wait_until(is_full).expect("the quota must be enforced");
+    expect_logged(&cluster, "raised", 1);
+    cluster.stop(0);
+    cluster.start_member(0);
+    cluster.wait_until_serving();
+    expect_logged(&cluster, "raised", 2);
+    cluster.etcdctl(&["alarm", "disarm"], "");
+    expect_logged(&cluster, "disarmed", 1);
 }
