@@ -119,7 +119,12 @@ async fn run_steps(run: &RunContext, mut client: Client) -> Result<Convergence, 
     for member in &members {
         attempt.read_own(&mut client, *member, revision).await?;
     }
-    run.recorder.quiesced(quiet_ns, run.now_ns());
+    // The record asserts that every stream that outlasts it leads to a running member.
+    let end_ns = run.now_ns();
+    for stopped in run.model().machines(|it| !it.is_enabled) {
+        run.recorder.abandon_streams(stopped, end_ns);
+    }
+    run.recorder.quiesced(quiet_ns, end_ns);
     #[cfg(madsim)]
     if run.custom.system.has_hashes() {
         attempt.monitoring_agrees(&mut client, &members).await;

@@ -64,6 +64,8 @@ struct State {
     caches: BTreeMap<ClientNumber, i64>,
     /// The first record and the first stream of an epoch after the first.
     epoch_start: Option<(u64, u64)>,
+    /// The streams whose end was recorded before their client gave up.
+    abandoned_streams: BTreeSet<u64>,
 }
 
 impl State {
@@ -267,7 +269,35 @@ impl Recorder {
 
     /// Records the end of a watch stream.
     pub fn stream_over(&self, on: WatchStream, now_ns: u64, error: Option<RpcError>) {
-        self.state().push(|id| Record::watch_end(on.record(id, now_ns), error));
+        let mut state = self.state();
+        if !state.abandoned_streams.remove(&on.stream) {
+            state.push(|id| Record::watch_end(on.record(id, now_ns), error));
+        }
+    }
+
+    /// Records the end of the streams that are still waiting to connect to `member`, which must stay down.
+    pub(crate) fn abandon_streams(&self, member: Member, now_ns: u64) {
+        let mut state = self.state();
+        let first = state.epoch_start.map_or(0, |(_, stream)| stream);
+        let number: u64 = member.into();
+        let (mut waiting, mut answered) = (BTreeMap::new(), BTreeSet::new());
+        for record in state.records.iter().filter(|it| it.member == number) {
+            match &record.request {
+                Request::WatchCreate(create) if create.stream >= first => {
+                    waiting.insert(create.stream, record.process);
+                }
+                Request::WatchResponse(on) | Request::WatchEnd(on) => {
+                    answered.insert(on.stream);
+                }
+                _ => {}
+            }
+        }
+        waiting.retain(|stream, _| !answered.contains(stream));
+        for (stream, process) in waiting {
+            let on = WatchStream { process, member, stream };
+            state.push(|id| Record::watch_end(on.record(id, now_ns), None));
+            state.abandoned_streams.insert(stream);
+        }
     }
 
     /// Records a quiescent period, in which no fault was active and all watchers were reading.

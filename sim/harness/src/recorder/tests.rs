@@ -2,6 +2,7 @@
 
 use mettle_checker::history::{
     Blob, CompactRequest, Event, EventType, Header, KeyValue, Op, PutRequest, PutResponse,
+    WatchCreateRequest,
 };
 
 use super::*;
@@ -126,4 +127,23 @@ fn unanswered_calls_are_found_by_member_and_time() {
     assert!(recorder.unanswered_between(M1, 10, 15));
     assert!(!recorder.unanswered_between(M1, 11, 30), "every call in this interval got a response");
     assert!(!recorder.unanswered_between(M2, 0, 100));
+}
+
+#[test]
+fn only_unanswered_streams_to_the_stopped_member_are_abandoned() {
+    let recorder = Recorder::default();
+    let [waiting, answered, ended, _elsewhere] = [M1, M1, M1, M2].map(|member| {
+        let on = WatchStream { process: recorder.process(), member, stream: recorder.stream() };
+        let create = WatchCreateRequest { stream: on.stream, ..WatchCreateRequest::default() };
+        recorder.sent(on, 10, Request::WatchCreate(create));
+        on
+    });
+    recorder.arrived(answered, 11, WatchResponse::default());
+    recorder.stream_over(ended, 12, None);
+    recorder.abandon_streams(M1, 20);
+    recorder.stream_over(waiting, 30, None);
+    let records = recorder.take();
+    let closures = records.iter().filter(|it| matches!(it.request, Request::WatchEnd(_)));
+    let closures: Vec<_> = closures.map(|it| (it.process, it.call_ns)).collect();
+    assert_eq!(closures, [(ended.process, 12), (waiting.process, 20)]);
 }
