@@ -121,7 +121,7 @@ struct Inner {
     own: PeerHello,
     platform: Platform,
     links: Links,
-    retries: Retries,
+    silence_max: Duration,
 }
 
 impl Peers {
@@ -147,10 +147,10 @@ impl Peers {
         inbox: &impl Inbox,
         spawn: Spawn,
     ) -> Peers {
-        let retries = Retries::new(settings.silence_max);
+        let silence_max = settings.silence_max;
         let links = Links::new(own, shown, platform.clone(), settings, inbox.clone(), spawn);
         links.follow(peers);
-        Peers(Arc::new(Inner { own, platform: platform.clone(), links, retries }))
+        Peers(Arc::new(Inner { own, platform: platform.clone(), links, silence_max }))
     }
 
     /// Replaces the set of peers. A peer whose address is unchanged keeps its streams.
@@ -225,7 +225,7 @@ impl Peers {
             &self.0.platform,
             self.0.own,
             place,
-            self.0.retries,
+            self.0.silence_max,
             message,
             chunks,
         )

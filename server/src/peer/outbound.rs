@@ -241,8 +241,19 @@ pub(super) fn channel(platform: &Platform, addr: SocketAddr) -> Channel {
     connection(platform, addr, Settings::peer())
 }
 
-/// Returns a connection for one snapshot. The peer is waiting for it, so it redials as fast as a Raft stream.
-pub(super) fn snapshot_channel(platform: &Platform, addr: SocketAddr, retries: Retries) -> Channel {
+/// Returns a connection for one snapshot. The peer is waiting for it, so it redials as fast as a Raft stream, and is
+/// declared dead after about `silence_max` or the default for peers, whichever is shorter.
+pub(super) fn snapshot_channel(
+    platform: &Platform,
+    addr: SocketAddr,
+    silence_max: Duration,
+    retries: Retries,
+) -> Channel {
+    let silence_max =
+        if planted!("fixed_snapshot_connection_timeout") { Duration::MAX } else { silence_max };
+    if silence_max < Settings::peer().keepalive_timeout {
+        return persistent_channel(platform, addr, silence_max, retries);
+    }
     let redial_after = Some(retries.redial_after);
     connection(platform, addr, Settings { redial_after, ..Settings::peer() })
 }

@@ -53,14 +53,16 @@ pub(super) async fn snapshot(
     platform: &Platform,
     own: PeerHello,
     place: impl Fn() -> Option<SocketAddr>,
-    retries: Retries,
+    mut silence_max: Duration,
     message: Message,
     chunks: mpsc::Receiver<Bytes>,
 ) -> bool {
     let mut sending = OutgoingSnapshot::new(platform.entropy.next_u64(), chunks);
+    let retries = Retries::new(silence_max);
     let mut next_addr = place();
     while let Some(addr) = next_addr {
-        let channel = snapshot_channel(platform, addr, retries);
+        let began = platform.clock.now();
+        let channel = snapshot_channel(platform, addr, silence_max, retries);
         let Err(status) = sending.stream(platform, own, channel, &message).await else {
             return true;
         };
@@ -75,6 +77,10 @@ pub(super) async fn snapshot(
             return false;
         }
         probe!("snapshot stream broke");
+        // On a slow link a ping waits behind the chunks, so the same timeout could end every attempt.
+        if now.saturating_duration_since(began) > silence_max {
+            silence_max = silence_max.saturating_mul(2);
+        }
         platform.clock.sleep(retries.pause).await;
         next_addr = place();
         if planted!("snapshot_keeps_old_address") {
