@@ -1,0 +1,98 @@
+//! A guest's memory, which is the only thing that the real kernel manages for it.
+
+use std::os::fd::{AsRawFd, BorrowedFd};
+
+use super::{Call, Guest};
+use crate::error::{BadAddress, Error, Result};
+use crate::raw::vdso::{RESERVED, SCRATCH};
+
+impl Guest {
+    /// Fills `bytes` from the guest's memory. For a lost guest this fails too, and the next resume tells why.
+    pub fn read(&self, address: u64, bytes: &mut [u8]) -> Result<(), BadAddress> {
+        self.tracee.read(address, bytes)
+    }
+
+    /// Writes to the guest's memory. As on Linux, a failure may leave a prefix written.
+    pub fn write(&self, address: u64, bytes: &[u8]) -> Result<(), BadAddress> {
+        self.tracee.write(address, bytes)
+    }
+
+    /// Reads a C string without its terminator. A result of `len_max` bytes had none.
+    pub fn read_string(&self, address: u64, len_max: usize) -> Result<Vec<u8>, BadAddress> {
+        let mut bytes = vec![0; len_max];
+        let len = self.tracee.read_prefix(address, &mut bytes);
+        match bytes[..len].iter().position(|byte| *byte == 0) {
+            Some(end) => bytes.truncate(end),
+            None if len < len_max => return Err(BadAddress),
+            None => {}
+        }
+        Ok(bytes)
+    }
+
+    /// Serves `mmap` with a file of the supervisor in place of the descriptor in `args`.
+    ///
+    /// Returns the address, or a negated errno. The guest can change the file only if `is_writable`.
+    pub fn map_file(
+        &mut self,
+        file: BorrowedFd<'_>,
+        is_writable: bool,
+        mut args: [u64; 6],
+    ) -> Result<i64> {
+        let path = format!("/proc/{}/fd/{}\0", std::process::id(), file.as_raw_fd());
+        let mode = if is_writable { libc::O_RDWR } else { libc::O_RDONLY };
+        self.write(SCRATCH, path.as_bytes()).or(Err(Error::Lost))?;
+        let fd =
+            self.tracee.require("open a file to map", libc::SYS_open, &[SCRATCH, mode as u64])?;
+        // The path differs between runs.
+        self.write(SCRATCH, &[0; 64])?;
+        args[4] = fd;
+        let result = self.mmap(args);
+        self.tracee.require("close a mapped file", libc::SYS_close, &[fd])?;
+        result
+    }
+
+    pub(super) fn manage_memory(&mut self, Call { number, args }: Call) -> Result<Option<i64>> {
+        let [address, len, third, flags, target, _] = args;
+        match number {
+            libc::SYS_mmap if flags as i32 & libc::MAP_ANONYMOUS != 0 => {
+                return self.mmap(args).map(Some);
+            }
+            // Other advice need not change any contents, and MADV_FREE would do so when real memory is short.
+            libc::SYS_madvise
+                if ![libc::MADV_DONTNEED, libc::MADV_REMOVE].contains(&(third as i32)) =>
+            {
+                let is_known = matches!(third as i32, 0..=3 | 8..=23);
+                return Ok(Some(if is_known { 0 } else { -i64::from(libc::EINVAL) }));
+            }
+            libc::SYS_mremap if flags as i32 & libc::MREMAP_FIXED != 0 => {
+                check_unreserved(address, len).and(check_unreserved(target, third))?;
+            }
+            libc::SYS_munmap | libc::SYS_mprotect | libc::SYS_mremap | libc::SYS_madvise => {
+                check_unreserved(address, len)?;
+            }
+            libc::SYS_brk | libc::SYS_msync => {}
+            _ => return Ok(None),
+        }
+        self.tracee.call(number, &args).map(Some)
+    }
+
+    fn mmap(&mut self, mut args: [u64; 6]) -> Result<i64> {
+        let [address, len, _, flags, ..] = args;
+        if flags as i32 & libc::MAP_FIXED != 0 {
+            check_unreserved(address, len)?;
+        }
+        // Huge pages and locked memory depend on the machine's configuration.
+        if flags as i32 & libc::MAP_HUGETLB != 0 {
+            return Ok(-i64::from(libc::ENOMEM));
+        }
+        args[3] &= !(libc::MAP_LOCKED as u64);
+        self.tracee.call(libc::SYS_mmap, &args)
+    }
+}
+
+fn check_unreserved(address: u64, len: u64) -> Result<()> {
+    if address < RESERVED.end && RESERVED.start < address.saturating_add(len) {
+        return Err(Error::Unsupported("changing the mapping of the vDSO"));
+    }
+    Ok(())
+}

@@ -1,0 +1,228 @@
+//! The real process beneath a guest: runs it, accesses its memory, and makes it execute real system calls.
+
+use std::io::{self, IoSlice, IoSliceMut};
+use std::ops::Range;
+use std::process::Child;
+
+use libc::user_regs_struct as Registers;
+use nix::sys::ptrace::{self, Options};
+use nix::sys::signal::{Signal, kill};
+use nix::sys::uio::{RemoteIoVec, process_vm_readv, process_vm_writev};
+use nix::unistd::Pid;
+
+use crate::error::{BadAddress, Error, Result};
+use crate::raw::{self, vdso};
+
+/// The resume flag only tells how the CPU was interrupted.
+const RESUME_FLAG: u64 = 1 << 16;
+const CALL_SIGNAL: i32 = libc::SIGTRAP | 0x80;
+
+/// A ptrace request that resumes a process.
+type Resume = fn(Pid, Option<Signal>) -> nix::Result<()>;
+
+pub(crate) enum Event {
+    Call,
+    /// The process's CPU timer has fired.
+    Tick,
+    Fault {
+        signal: i32,
+        code: i32,
+        address: u64,
+    },
+}
+
+/// A line of `/proc/PID/maps`.
+pub(crate) struct Mapping {
+    pub(crate) range: Range<u64>,
+    pub(crate) is_writable: bool,
+    pub(crate) name: String,
+}
+
+/// A child that is stopped, except within a method. Dropping it kills and reaps it.
+pub(crate) struct Tracee {
+    pid: Pid,
+    /// If so, the id may belong to another process by now.
+    is_reaped: bool,
+}
+
+impl Tracee {
+    /// Returns `None` if Linux failed while it loaded the program.
+    pub(crate) fn adopt(child: Child) -> Result<Option<Tracee>> {
+        let mut tracee = Tracee { pid: Pid::from_raw(child.id() as i32), is_reaped: false };
+        if tracee.wait().ok() != Some(libc::SIGTRAP) {
+            return Ok(None);
+        }
+        ptrace::setoptions(
+            tracee.pid,
+            Options::PTRACE_O_EXITKILL | Options::PTRACE_O_TRACESYSGOOD,
+        )?;
+        Ok(Some(tracee))
+    }
+
+    pub(crate) fn id(&self) -> u32 {
+        self.pid.as_raw() as u32
+    }
+
+    pub(crate) fn pid(&self) -> Result<Pid> {
+        if self.is_reaped { Err(Error::Lost) } else { Ok(self.pid) }
+    }
+
+    pub(crate) fn proc_path(&self, name: &str) -> String {
+        format!("/proc/{}/{name}", self.pid)
+    }
+
+    /// Runs from `registers` to the next event. A system call is not executed.
+    pub(crate) fn run(&mut self, registers: &mut Registers) -> Result<Event> {
+        self.load(registers)?;
+        let event = self.next_event(ptrace::sysemu)?;
+        *registers = self.registers()?;
+        Ok(event)
+    }
+
+    /// Executes one instruction after a tick or a step. Returns false if it faults, as it then will again.
+    pub(crate) fn step(&mut self, registers: &mut Registers) -> Result<bool> {
+        self.run_to_trap(ptrace::sysemu_step, registers)
+    }
+
+    /// Executes a real system call, and returns its result or a negated errno.
+    pub(crate) fn call(&mut self, number: i64, args: &[u64]) -> Result<i64> {
+        self.call_at(vdso::STUB, number, args)
+    }
+
+    /// Like [`Tracee::call`], with `syscall; int3` at the address `stub`.
+    pub(crate) fn call_at(&mut self, stub: u64, number: i64, args: &[u64]) -> Result<i64> {
+        let [rdi, rsi, rdx, r10, r8, r9] = std::array::from_fn(|at| *args.get(at).unwrap_or(&0));
+        let mut registers = Registers { rdi, rsi, rdx, r10, r8, r9, ..self.registers()? };
+        (registers.rip, registers.rax, registers.eflags) = (stub, number as u64, 0);
+        self.load(&registers)?;
+        if !self.run_to_trap(ptrace::cont, &mut registers)? {
+            return Err(io::Error::other(format!("it faulted in system call {number}")).into());
+        }
+        Ok(registers.rax as i64)
+    }
+
+    /// Executes a real system call that must succeed. `action` names it in the error.
+    pub(crate) fn require(&mut self, action: &str, number: i64, args: &[u64]) -> Result<u64> {
+        succeeded(action, self.call(number, args)?)
+    }
+
+    fn run_to_trap(&mut self, resume: Resume, registers: &mut Registers) -> Result<bool> {
+        loop {
+            let event = self.next_event(resume)?;
+            if !matches!(event, Event::Tick) {
+                *registers = self.registers()?;
+                return Ok(matches!(event, Event::Fault { signal: libc::SIGTRAP, .. }));
+            }
+        }
+    }
+
+    /// No real signal is ever delivered, and those from other processes are not even events.
+    fn next_event(&mut self, resume: Resume) -> Result<Event> {
+        loop {
+            resume(self.pid()?, None)?;
+            match self.wait()? {
+                CALL_SIGNAL => return Ok(Event::Call),
+                libc::SIGPROF => return Ok(Event::Tick),
+                signal @ (libc::SIGSEGV
+                | libc::SIGBUS
+                | libc::SIGILL
+                | libc::SIGFPE
+                | libc::SIGTRAP) => {
+                    if let (code @ 1.., address) = raw::signal_cause(self.pid)? {
+                        return Ok(Event::Fault { signal, code, address });
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn wait(&mut self) -> Result<i32> {
+        let signal = raw::wait(self.pid()?);
+        self.is_reaped = signal.is_none();
+        signal.ok_or(Error::Lost)
+    }
+
+    pub(crate) fn registers(&self) -> Result<Registers> {
+        let mut registers = ptrace::getregs(self.pid()?)?;
+        registers.eflags &= !RESUME_FLAG;
+        Ok(registers)
+    }
+
+    fn load(&self, registers: &Registers) -> Result<()> {
+        // Without a call number, Linux neither executes nor restarts the call that the process stopped at.
+        Ok(ptrace::setregs(self.pid()?, Registers { orig_rax: u64::MAX, ..*registers })?)
+    }
+
+    /// Returns the floating-point and vector registers, as an XSAVE area.
+    pub(crate) fn vectors(&self) -> Result<Vec<u8>> {
+        // With AMX, the area has 11 KiB.
+        let mut area = vec![0; 32 << 10];
+        raw::get_vectors(self.pid()?, &mut area)?;
+        area.shrink_to_fit();
+        Ok(area)
+    }
+
+    /// Reads up to the first unreadable page, and returns the length.
+    pub(crate) fn read_prefix(&self, address: u64, bytes: &mut [u8]) -> usize {
+        let remote = [RemoteIoVec { base: address as usize, len: bytes.len() }];
+        let Ok(pid) = self.pid() else { return 0 };
+        process_vm_readv(pid, &mut [IoSliceMut::new(bytes)], &remote).unwrap_or(0)
+    }
+
+    pub(crate) fn read(&self, address: u64, bytes: &mut [u8]) -> Result<(), BadAddress> {
+        if self.read_prefix(address, bytes) == bytes.len() { Ok(()) } else { Err(BadAddress) }
+    }
+
+    pub(crate) fn write(&self, address: u64, bytes: &[u8]) -> Result<(), BadAddress> {
+        let remote = [RemoteIoVec { base: address as usize, len: bytes.len() }];
+        let written =
+            process_vm_writev(self.pid().or(Err(BadAddress))?, &[IoSlice::new(bytes)], &remote);
+        if written == Ok(bytes.len()) { Ok(()) } else { Err(BadAddress) }
+    }
+
+    pub(crate) fn read_words<const N: usize>(&self, address: u64) -> Result<[u64; N], BadAddress> {
+        let mut words = [[0; 8]; N];
+        self.read(address, words.as_flattened_mut())?;
+        Ok(words.map(u64::from_le_bytes))
+    }
+
+    pub(crate) fn write_words<const N: usize>(
+        &self,
+        address: u64,
+        words: [u64; N],
+    ) -> Result<(), BadAddress> {
+        self.write(address, words.map(u64::to_le_bytes).as_flattened())
+    }
+
+    pub(crate) fn mappings(&self) -> Result<Vec<Mapping>> {
+        let parse = |line: &str| {
+            let mut fields = line.split_ascii_whitespace();
+            let (start, end) = fields.next()?.split_once('-')?;
+            Some(Mapping {
+                range: u64::from_str_radix(start, 16).ok()?..u64::from_str_radix(end, 16).ok()?,
+                is_writable: fields.next()?.contains('w'),
+                name: fields.nth(3).unwrap_or_default().to_owned(),
+            })
+        };
+        let text = std::fs::read(self.proc_path("maps"))?;
+        let mappings: Option<_> = String::from_utf8_lossy(&text).lines().map(parse).collect();
+        Ok(mappings.ok_or_else(|| io::Error::other("its memory map has an unknown format"))?)
+    }
+}
+
+impl Drop for Tracee {
+    fn drop(&mut self) {
+        if !self.is_reaped && kill(self.pid, Signal::SIGKILL).is_ok() {
+            while self.wait().is_ok() {}
+        }
+    }
+}
+
+/// Turns the errno of a real system call into an error that names the `action`.
+pub(crate) fn succeeded(action: &str, result: i64) -> Result<u64> {
+    u64::try_from(result).map_err(|_| {
+        let cause = io::Error::from_raw_os_error(-result as i32);
+        io::Error::other(format!("cannot {action}: {cause}")).into()
+    })
+}
