@@ -138,6 +138,7 @@ struct Entry(Mutex<HostState>);
 #[derive(Debug, Default)]
 struct HostState {
     clock: HostClock,
+    on_change: Option<Waker>,
     sleepers: Vec<Weak<Slot>>,
     /// Length of `sleepers` at which dropped timers are pruned.
     #[cfg_attr(not(madsim), expect(dead_code, reason = "timers exist only under madsim"))]
@@ -264,11 +265,19 @@ impl Clocks {
         });
     }
 
+    /// Sets the one waker that is woken whenever a clock of `host` is set, or changes its rate.
+    pub fn wake_on_change(&self, host: Host, waker: Waker) {
+        self.entry(host).state().on_change = Some(waker);
+    }
+
     fn change(&self, host: Host, words: fmt::Arguments<'_>, act: impl Fn(&mut HostClock, u64)) {
         let now_ns = self.now.ns();
         let line = format_args!("clock {host} {words}");
         self.trace.record(now_ns, host.member(), Kind::Fault, line);
-        act(&mut self.entry(host).state().clock, now_ns);
+        let entry = self.entry(host);
+        act(&mut entry.state().clock, now_ns);
+        let waker = entry.state().on_change.clone();
+        waker.into_iter().for_each(Waker::wake);
     }
 
     fn entry(&self, host: Host) -> Arc<Entry> {

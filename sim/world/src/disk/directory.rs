@@ -51,7 +51,7 @@ impl Volume {
         let directory = normal(directory);
         let result = self
             .check(caller.incarnation)
-            .and_then(|()| self.check_faults(FileClass::within(directory), Operation::Open))
+            .and_then(|()| self.check_faults(self.class_within(directory), Operation::Open))
             .and_then(|()| self.names.require_directory(directory))
             .map(|id| self.names.children(id).map(|(name, _)| name.to_owned()).collect());
         Completion { result, due_ns: self.spend(caller, Operation::Open, 0) }
@@ -62,7 +62,7 @@ impl Volume {
         let directory = normal(directory);
         let permitted = self
             .check(caller.incarnation)
-            .and_then(|()| self.check_faults(FileClass::within(directory), Operation::ChangeName));
+            .and_then(|()| self.check_faults(self.class_within(directory), Operation::ChangeName));
         let result =
             permitted.and_then(|()| self.make_directories(caller.now_ns, directory)).map(drop);
         self.note_name(caller.now_ns, "create_dir", directory);
@@ -90,7 +90,7 @@ impl Volume {
         let path = normal(path);
         let permitted = self
             .check(caller.incarnation)
-            .and_then(|()| self.check_faults(FileClass::of(path), Operation::Open));
+            .and_then(|()| self.check_faults((self.classify)(path), Operation::Open));
         let result = permitted.and_then(|()| match self.names.find(path) {
             Some(file) if !file.is_directory() => Ok(file),
             Some(_) if how != Open::Existing => Err(ErrorKind::IsADirectory.into()),
@@ -137,11 +137,11 @@ impl Volume {
 
     fn create(&mut self, caller: Caller, path: &str) -> Result<FileId> {
         let to = self.names.name_at(path)?;
-        self.check_faults(FileClass::of(path), Operation::ChangeName)?;
+        self.check_faults((self.classify)(path), Operation::ChangeName)?;
         self.allocate(caller.now_ns, Allocation::Name)?;
         self.count_operation(caller);
         let file = self.next_id(false);
-        self.add_file(file, FileClass::of(path), Access::usual(file));
+        self.add_file(file, (self.classify)(path), Access::usual(file));
         self.change_name(caller.now_ns, NameChange::Link { to, file });
         Ok(file)
     }
@@ -160,10 +160,10 @@ impl Volume {
                 file,
                 replaced,
             };
-            self.check_faults(FileClass::of(from), Operation::ChangeName)?;
+            self.check_faults((self.classify)(from), Operation::ChangeName)?;
             self.allocate(caller.now_ns, Allocation::Name)?;
             if let Some(contents) = self.files.get_mut(&file) {
-                contents.class = FileClass::of(to);
+                contents.class = (self.classify)(to);
             }
             self.change_name(caller.now_ns, change);
             Ok(())
@@ -177,7 +177,7 @@ impl Volume {
         let path = normal(path);
         let result = self.check(caller.incarnation).and_then(|()| {
             let (file, from) = (self.names.require_file(path)?, self.names.name_at(path)?);
-            self.check_faults(FileClass::of(path), Operation::ChangeName)?;
+            self.check_faults((self.classify)(path), Operation::ChangeName)?;
             self.change_name(caller.now_ns, NameChange::Remove { from, file });
             Ok(())
         });
@@ -193,7 +193,7 @@ impl Volume {
             if path.is_empty() || self.names.children(file).next().is_some() {
                 return Err(ErrorKind::DirectoryNotEmpty.into());
             }
-            self.check_faults(FileClass::within(path), Operation::ChangeName)?;
+            self.check_faults(self.class_within(path), Operation::ChangeName)?;
             self.change_name(caller.now_ns, NameChange::Remove { from, file });
             Ok(())
         });
@@ -208,7 +208,7 @@ impl Volume {
         self.sync_entries(
             caller,
             self.names.require_directory(directory),
-            FileClass::within(directory),
+            self.class_within(directory),
         )
     }
 

@@ -42,11 +42,6 @@ impl FileClass {
         }
     }
 
-    /// Returns the class of the files in `directory`.
-    pub(super) fn within(directory: &str) -> FileClass {
-        FileClass::of(&format!("{directory}/"))
-    }
-
     /// Returns whether a fault that targets `self` affects a file of `class`.
     pub fn covers(self, class: FileClass) -> bool {
         self == FileClass::Any || self == class

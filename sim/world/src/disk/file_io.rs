@@ -99,6 +99,7 @@ impl Volume {
                 self.change(file, at_ns, Change::Write { offset: elsewhere, bytes });
                 self.damage(file, offset, len, id);
                 self.damage(file, elsewhere, len, id);
+                self.mirror_damage(file, elsewhere..elsewhere + len, id);
             }
         });
         Completion { result, due_ns: self.spend(caller, Operation::Write { growth: 0 }, size) }
@@ -281,5 +282,6 @@ impl Volume {
         contents.rotted |= !contents.unsynced.is_empty();
         contents.damaged.insert(sector, id);
         self.effects.entry(id).or_default().sectors_damaged += 1;
+        self.mirror_damage(file, at..at + 1, id);
     }
 }

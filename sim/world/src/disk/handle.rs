@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use super::{DiskConfig, DiskEffect, DiskFault, FileClass, PowerLoss, PowerLossEffect, Volume};
+use super::{
+    DiskConfig, DiskEffect, DiskFault, FileClass, PowerLoss, PowerLossEffect, Profile, Volume,
+};
 use crate::clock::Now;
 use crate::member::Member;
 use crate::stream::{FaultId, Streams};
@@ -17,19 +19,37 @@ pub struct DiskHandle {
     trace: Trace,
     now: Now,
     is_for_linux: bool,
+    profile: Profile,
+    classify: fn(&str) -> FileClass,
     volumes: Arc<Mutex<BTreeMap<Member, Arc<Mutex<Volume>>>>>,
 }
 
 impl DiskHandle {
     /// Creates empty disks.
     pub fn new(streams: Streams, config: DiskConfig, now: Now, trace: Trace) -> DiskHandle {
-        DiskHandle { streams, config, trace, now, is_for_linux: false, volumes: Arc::default() }
+        DiskHandle {
+            streams,
+            config,
+            trace,
+            now,
+            is_for_linux: false,
+            profile: Profile::Posix,
+            classify: FileClass::of,
+            volumes: Arc::default(),
+        }
     }
 
     /// Makes a new handle create its disks with [`Volume::for_linux`].
     #[must_use]
     pub fn for_linux(self) -> DiskHandle {
         DiskHandle { is_for_linux: true, ..self }
+    }
+
+    /// Like [`DiskHandle::for_linux`], with a profile and the system's own file classes. `classify` gets a path that is
+    /// relative to the mount point; that of a directory may end in a slash.
+    #[must_use]
+    pub fn with_file_system(self, profile: Profile, classify: fn(&str) -> FileClass) -> DiskHandle {
+        DiskHandle { profile, classify, ..self.for_linux() }
     }
 
     /// Returns the source of simulated time.
@@ -43,7 +63,8 @@ impl DiskHandle {
         let mut volumes = self.volumes.lock().expect("disk table mutex poisoned");
         let volume = volumes.entry(member).or_insert_with(|| {
             let (config, trace) = (self.config, self.trace.clone());
-            let volume = Volume::new(member, self.streams, config, trace);
+            let mut volume = Volume::new(member, self.streams, config, trace);
+            (volume.profile, volume.classify) = (self.profile, self.classify);
             Arc::new(Mutex::new(if self.is_for_linux { volume.for_linux() } else { volume }))
         });
         Arc::clone(volume)

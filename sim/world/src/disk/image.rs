@@ -20,6 +20,8 @@ pub struct Image {
     pub(super) contents: BTreeMap<FileId, Stored>,
     /// Corrupted sectors, each with the fault that corrupted it.
     damaged: BTreeMap<FileId, BTreeMap<u64, FaultId>>,
+    /// The class of each path in `files`.
+    classes: BTreeMap<String, FileClass>,
 }
 
 /// A file or a directory in an image.
@@ -44,10 +46,12 @@ impl Image {
     /// Replaces the files in `class` with those from `other`, another image of the same disk.
     #[must_use]
     pub fn with_files_of(mut self, class: FileClass, other: &Image) -> Image {
-        self.files.retain(|path, _| !class.covers(FileClass::of(path)));
+        self.classes.retain(|_, own| !class.covers(*own));
+        self.files.retain(|path, _| self.classes.contains_key(path));
         self.directories.extend(other.directories.clone());
         let mut linked = BTreeMap::new();
-        for (path, id) in other.files.iter().filter(|(path, _)| class.covers(FileClass::of(path))) {
+        for (path, id) in other.files.iter().filter(|(path, _)| class.covers(other.classes[*path]))
+        {
             // A file may have moved to another class between the two images.
             let is_taken = self.files.values().any(|taken| taken == id);
             let ids = self.contents.keys().chain(other.contents.keys());
@@ -55,6 +59,7 @@ impl Image {
                 if is_taken { FileId(ids.map(|id| id.0).max().unwrap_or(0) + 1) } else { *id };
             let new = *linked.entry(id).or_insert(new);
             self.files.insert(path.clone(), new);
+            self.classes.insert(path.clone(), other.classes[path]);
             self.contents.insert(new, other.contents.get(id).cloned().unwrap_or_default());
         }
         self
@@ -112,6 +117,7 @@ impl Volume {
             if id.is_directory() {
                 image.directories.insert(path, stored);
             } else {
+                image.classes.insert(path.clone(), (self.classify)(&path));
                 image.files.insert(path, id);
                 image.contents.insert(id, stored);
             }
@@ -132,9 +138,10 @@ impl Volume {
         self.names = Tree::default();
         self.files.clear();
         self.add_root(0o755);
+        let classify = self.classify;
         let restored = |path, Stored { data, inode }| FileContents {
             inode,
-            ..FileContents::new(FileClass::of(path), data)
+            ..FileContents::new(classify(path), data)
         };
         // Children come first, because creating them changes the timestamps of their parent.
         for (path, stored) in image.directories.iter().rev() {
@@ -170,8 +177,8 @@ impl Volume {
         let line = format_args!("{} disk loses {class:?}", self.member);
         self.trace.record(now_ns, Some(self.member), Kind::Fault, line);
         let mut image = self.flushed_image(now_ns);
-        image.files.retain(|path, _| !class.covers(FileClass::of(path)));
-        image.directories.retain(|path, _| !class.covers(FileClass::within(path)));
+        image.files.retain(|path, _| !class.covers((self.classify)(path)));
+        image.directories.retain(|path, _| !class.covers(self.class_within(path)));
         image.contents.retain(|id, _| image.files.values().any(|named| named == id));
         self.roll_back(now_ns, &image);
     }

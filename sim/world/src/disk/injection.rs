@@ -219,6 +219,7 @@ impl Volume {
         self.settle(now_ns);
         let member = self.member;
         let mut stream = self.streams.open("bit rot", u64::from(member), u64::from(id.0));
+        self.collect_all_stores(now_ns);
         let all = self.sectors_of(class);
         let holds = |(file, sector): &(FileId, u64)| self.holds_something(*file, *sector);
         let written: Vec<(FileId, u64)> = all.iter().copied().filter(holds).collect();

@@ -46,6 +46,7 @@ mod invariants;
 mod journal;
 mod loss_report;
 mod metadata;
+mod mirror;
 mod name;
 mod name_log;
 mod namespace;
@@ -80,6 +81,7 @@ pub use journal::Profile;
 pub use loss_report::LossReport;
 #[cfg(feature = "platform")]
 pub use mettle_platform::Open;
+pub use mirror::Mirror;
 pub use name::Name;
 pub use namespace::{Listed, NewFile};
 pub use operation::{Caller, Completion, DiskConfig, IoMode, Wait};

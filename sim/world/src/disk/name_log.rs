@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::contents::Moment;
-use super::file::{FileClass, FileId};
+use super::file::FileId;
 use super::name::{Name, printable};
 use super::tree::NameChange;
 use super::volume::{Flavor, UnsyncedName, Volume};
@@ -78,9 +78,10 @@ impl Volume {
         let below =
             if file.is_directory() { self.names.below(file, path.clone()) } else { Vec::new() };
         for (path, id) in below.into_iter().chain([(path, file)]) {
+            let class =
+                if id.is_directory() { self.class_within(&path) } else { (self.classify)(&path) };
             if let Some(contents) = self.files.get_mut(&id) {
-                contents.class =
-                    if id.is_directory() { FileClass::within(&path) } else { FileClass::of(&path) };
+                contents.class = class;
                 contents.label = printable(&path);
             }
         }

@@ -235,7 +235,7 @@ impl Volume {
         let printed: Vec<_> = paths.iter().map(|path| printable(path)).collect();
         self.note_name(caller.now_ns, verb, &printed.join(" to "));
         self.check(caller.incarnation)?;
-        self.check_faults(FileClass::of(&paths[0]), Operation::ChangeName)?;
+        self.check_faults((self.classify)(&paths[0]), Operation::ChangeName)?;
         if needs_space { self.allocate(caller.now_ns, Allocation::Name) } else { Ok(()) }
     }
 }

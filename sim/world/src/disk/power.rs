@@ -97,6 +97,8 @@ impl Volume {
 
     /// Fences the process and undoes the operations that it had not reached yet.
     fn stop(&mut self, now_ns: u64) {
+        self.collect_all_stores(now_ns);
+        self.mirrors.clear();
         self.running = false;
         self.locked = false;
         self.barriers.retain(|barrier| barrier.issued_ns <= now_ns);

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Error, Result};
 use std::ops::Range;
+use std::sync::Arc;
 use std::task::Waker;
 
 use super::contents::FileContents;
@@ -14,6 +15,7 @@ use super::file::FileId;
 use super::inode::{Access, Times};
 use super::journal::Profile;
 use super::loss_report::LossReport;
+use super::mirror::Mirror;
 use super::operation::{Caller, DiskConfig, IoMode, Operation, Wait};
 use super::power::PowerLossEffect;
 use super::sparse::Sparse;
@@ -72,6 +74,9 @@ pub struct Volume {
     config: DiskConfig,
     pub(super) flavor: Flavor,
     pub(super) profile: Profile,
+    /// Returns the class of a path.
+    pub(super) classify: fn(&str) -> FileClass,
+    pub(super) mirrors: BTreeMap<FileId, Arc<dyn Mirror>>,
     /// The time for timestamps, in nanoseconds since the Unix epoch.
     pub(super) wall_ns: i128,
     pub(super) last_loss: LossReport,
@@ -133,6 +138,8 @@ impl Volume {
             config,
             flavor: Flavor::Server,
             profile: Profile::Posix,
+            classify: FileClass::of,
+            mirrors: BTreeMap::new(),
             wall_ns: Times::default().created,
             last_loss: LossReport::default(),
             incarnation: 0,
@@ -233,6 +240,16 @@ impl Volume {
     /// Returns whether a running process is attached to the disk.
     pub fn is_running(&self) -> bool {
         self.running
+    }
+
+    /// Returns the incarnation of the latest process.
+    pub fn incarnation(&self) -> u64 {
+        self.incarnation
+    }
+
+    /// Returns the class of the files in `directory`.
+    pub(super) fn class_within(&self, directory: &str) -> FileClass {
+        (self.classify)(&format!("{directory}/"))
     }
 
     /// Returns whether `incarnation` is the running process.

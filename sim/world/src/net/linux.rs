@@ -5,7 +5,7 @@ use std::task::Waker;
 
 use super::connection::{EndId, Payload, keep};
 use super::{Answer, NetConfig, Network};
-use crate::host::Host;
+use crate::host::{Host, Process};
 use crate::stream::Latency;
 use crate::trace::Kind;
 
@@ -30,6 +30,17 @@ impl Network {
             config.loopback = Latency::fixed(0);
         }
         (self.is_linux, self.backoff_max_ns) = (true, BACKOFF_MAX_NS);
+    }
+
+    /// Returns the process that runs on `host`.
+    pub fn process_on(&self, host: Host) -> Option<Process> {
+        let machine = self.machines.get(&host).filter(|machine| machine.running)?;
+        Some(Process { host, incarnation: machine.incarnation })
+    }
+
+    /// Returns how often `host` was powered off.
+    pub fn power_offs(&self, host: Host) -> u64 {
+        self.machines.get(&host).map_or(0, |machine| machine.power_offs)
     }
 
     /// Like [`Network::answer`], but the caller knows whether the port listens, and takes both ends.

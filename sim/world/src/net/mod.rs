@@ -99,6 +99,7 @@ struct Machine {
     incarnation: u64,
     /// Whether the machine is on. A powered-off machine sends nothing, not even RSTs.
     powered: bool,
+    power_offs: u64,
     /// Whether a process is running on the machine.
     running: bool,
     listeners: BTreeMap<u16, Backlog>,
@@ -139,6 +140,7 @@ impl Network {
         let machine = self.machines.entry(host).or_insert_with(|| Machine {
             incarnation: 0,
             powered: false,
+            power_offs: 0,
             running: false,
             listeners: BTreeMap::new(),
             next_port: FIRST_PORT,
@@ -183,6 +185,7 @@ impl Network {
         let unaccepted = self.stop(host);
         if let Some(machine) = self.machines.get_mut(&host) {
             machine.powered = false;
+            machine.power_offs += 1;
         }
         for end in self.ends_of(host) {
             self.pull_back(now_ns, end.peer());
