@@ -16,6 +16,8 @@ use crate::raw::{self, vdso};
 /// The resume flag only tells how the CPU was interrupted.
 const RESUME_FLAG: u64 = 1 << 16;
 const CALL_SIGNAL: i32 = libc::SIGTRAP | 0x80;
+/// With one of these results, Linux would restart a call at a tick.
+const RESTART_CODES: Range<i64> = -516..-511;
 
 /// A ptrace request that resumes a process.
 type Resume = fn(Pid, Option<Signal>) -> nix::Result<()>;
@@ -43,12 +45,15 @@ pub(crate) struct Tracee {
     pid: Pid,
     /// If so, the id may belong to another process by now.
     is_reaped: bool,
+    /// The real thread's registers, if it has not moved since [`Tracee::run`].
+    known: Option<Registers>,
 }
 
 impl Tracee {
     /// Returns `None` if Linux failed while it loaded the program.
     pub(crate) fn adopt(child: Child) -> Result<Option<Tracee>> {
-        let mut tracee = Tracee { pid: Pid::from_raw(child.id() as i32), is_reaped: false };
+        let mut tracee =
+            Tracee { pid: Pid::from_raw(child.id() as i32), is_reaped: false, known: None };
         if tracee.wait().ok() != Some(libc::SIGTRAP) {
             return Ok(None);
         }
@@ -73,9 +78,19 @@ impl Tracee {
 
     /// Runs from `registers` to the next event. A system call is not executed.
     pub(crate) fn run(&mut self, registers: &mut Registers) -> Result<Event> {
-        self.load(registers)?;
+        let rax = registers.rax;
+        // Usually only a call's result is new, and one register is cheaper to write than all.
+        if self.known.is_some_and(|known| Registers { rax, ..known } == *registers)
+            && !RESTART_CODES.contains(&(rax as i64))
+        {
+            let offset = std::mem::offset_of!(Registers, rax) as ptrace::AddressType;
+            ptrace::write_user(self.pid()?, offset, rax as i64)?;
+        } else {
+            self.load(registers)?;
+        }
         let event = self.next_event(ptrace::sysemu)?;
         *registers = self.registers()?;
+        self.known = Some(*registers);
         Ok(event)
     }
 
@@ -118,6 +133,7 @@ impl Tracee {
 
     /// No real signal is ever delivered, and those from other processes are not even events.
     fn next_event(&mut self, resume: Resume) -> Result<Event> {
+        self.known = None;
         loop {
             resume(self.pid()?, None)?;
             match self.wait()? {

@@ -12,7 +12,7 @@ use nix::errno::Errno;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::{prctl, ptrace};
-use nix::unistd::{Pid, setsid};
+use nix::unistd::{Pid, setpgid};
 
 pub(crate) const PAGE: u64 = 4096;
 /// The size of the main stack. It is fixed, because Linux places all mappings below it.
@@ -30,7 +30,8 @@ pub(crate) fn spawn_traced(mut command: Command) -> io::Result<Child> {
         if Pid::parent() != parent {
             return Err(Errno::ESRCH.into());
         }
-        setsid()?;
+        // The terminal's signals are for the supervisor.
+        setpgid(Pid::this(), Pid::this())?;
         SigSet::empty().thread_set_mask()?;
         // A set-user-ID program would get random addresses again.
         prctl::set_no_new_privs()?;
