@@ -8,7 +8,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | `raw` | the filter, the signal handler and the replaced libc symbols: all `unsafe` code |
-//! | `kernel` | the scheduler, and the meaning of each system call |
+//! | `backend` | runs real threads on `mettle-kernel`, which has the meaning of each system call |
 //! | `world` | the harness's interface: starts, kills and pauses processes |
 //! | `ordinary_threads` | waits for the process's other threads to sleep |
 //! | `stack` | trims backtraces to the frames of the system |
@@ -17,8 +17,8 @@
 //! Requires Linux with glibc, on x86-64 or aarch64.
 #![cfg(all(target_os = "linux", target_env = "gnu"))]
 
+mod backend;
 mod config;
-mod kernel;
 mod ordinary_threads;
 mod outcome;
 mod raw;
@@ -27,8 +27,9 @@ mod tasks;
 mod world;
 
 pub use config::Config;
-pub use kernel::{CPUS, DATA_DIR};
-pub use outcome::{Escape, Event, Exit, ExitStatus, LogLine, Totals};
+#[doc(inline)]
+pub use mettle_kernel::{CPUS, DATA_DIR, Event, ExitStatus, Totals};
+pub use outcome::{Escape, Exit, LogLine};
 pub use raw::{exit_now, fix_addresses};
 pub use stack::{ThreadStack, frames};
 pub use world::{World, current_host, scheduling_point};

@@ -1,30 +1,10 @@
-//! What a world reports: events, process exits, log output and escapes.
+//! What a world reports: process exits, log output and escapes.
 
 use std::backtrace::Backtrace;
 use std::fmt;
 use std::sync::Arc;
 
 use mettle_world::host::Host;
-
-/// Something that a simulated process does, at which a fault can aim.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
-pub enum Event {
-    /// A write is in the page cache.
-    FileWritten,
-    /// A file was truncated or extended, and its length is not durable yet.
-    FileResized,
-    /// A file was created, renamed or removed, and its directory is not synced yet.
-    NameChanged,
-    /// A sync has begun.
-    SyncStarted,
-    /// A sync is about to return.
-    SyncFinished,
-    /// Data was sent while a sync of the same process is under way.
-    SentDuringSync,
-    /// A connection was accepted.
-    ConnectionAccepted,
-}
 
 /// Why a process ended by itself.
 #[derive(Clone, Debug)]
@@ -33,20 +13,6 @@ pub enum Exit {
     Ended(String),
     /// A thread panicked, aborted or crashed.
     Panicked(String, Arc<Backtrace>),
-}
-
-/// How a process ended, as its parent would see it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum ExitStatus {
-    /// Its main function returned.
-    Returned,
-    /// It called `exit`. These are the low eight bits of the code.
-    Code(i32),
-    /// The default action of this signal ended it.
-    Signal(i32),
-    /// A thread panicked, aborted or crashed.
-    Panicked,
 }
 
 /// What a process wrote to its standard output or error in one call.
@@ -58,23 +24,6 @@ pub struct LogLine {
     pub host: Host,
     /// The text, in which invalid UTF-8 is replaced.
     pub text: String,
-}
-
-/// Counters for a whole run.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Totals {
-    /// Threads started.
-    pub threads: u64,
-    /// Times that another thread took over.
-    pub switches: u64,
-    /// System calls served.
-    pub calls: u64,
-    /// Syncs of files and directories.
-    pub syncs: u64,
-    /// Bytes written to files.
-    pub bytes_written: u64,
-    /// Bytes sent over TCP and UDP.
-    pub bytes_sent: u64,
 }
 
 /// The reason why a run cannot be trusted: the simulated code left the simulation, or the simulator failed.

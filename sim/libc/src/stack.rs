@@ -81,7 +81,8 @@ fn parse(text: &str) -> Vec<String> {
 }
 
 fn is_simulator(frame: &str) -> bool {
-    ["mettle_libc::", "_Unwind_", file!().trim_end_matches("stack.rs")]
+    let kernel = mettle_kernel::SOURCE_FILE.trim_end_matches("lib.rs");
+    ["mettle_libc::", "mettle_kernel::", kernel, "_Unwind_", file!().trim_end_matches("stack.rs")]
         .iter()
         .any(|part| frame.contains(part))
 }

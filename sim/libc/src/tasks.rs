@@ -9,7 +9,7 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
-use crate::kernel::{self, Sys, now_ns};
+use crate::backend::{self, now_ns, scheduler};
 use crate::raw;
 
 type Task = Pin<Box<dyn Future<Output = ()>>>;
@@ -26,7 +26,7 @@ struct HarnessWaker;
 
 impl Wake for HarnessWaker {
     fn wake(self: Arc<Self>) {
-        kernel::wake_harness();
+        scheduler::wake_harness();
     }
 }
 
@@ -65,7 +65,7 @@ pub(crate) fn run(main: impl Future<Output = ()>) {
         if !HAS_PROGRESSED.get() {
             assert!(NEXT_NS.get() < u64::MAX, "no task of the harness has a deadline");
             let me = raw::simulated().expect("the harness is a simulated thread");
-            raw::forwarding(|| Sys::enter(me).idle_until(NEXT_NS.get()));
+            raw::forwarding(|| scheduler::idle_until(&mut backend::enter(me), NEXT_NS.get()));
         }
     }
 }

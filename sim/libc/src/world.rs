@@ -1,9 +1,11 @@
 //! The harness's interface to a simulated world: it starts, kills and pauses processes, and waits.
 
+use std::sync::Mutex;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::task::Waker;
 use std::time::Duration;
 
+use mettle_kernel::{Event, ExitStatus, Kernel, Sys, Totals};
 use mettle_world::clock::Clocks;
 use mettle_world::disk::{DiskHandle, PowerLoss, PowerLossEffect, Profile};
 use mettle_world::host::Host;
@@ -12,9 +14,9 @@ use mettle_world::net::NetHandle;
 use mettle_world::stream::{FaultId, Streams};
 use mettle_world::trace::Trace;
 
+use crate::backend::{self, inspect, output, panic, scheduler, signal, threads};
 use crate::config::Config;
-use crate::kernel::{self, Kernel, Sys};
-use crate::outcome::{Escape, Event, Exit, ExitStatus, LogLine, Totals};
+use crate::outcome::{Escape, Exit, LogLine};
 use crate::stack::ThreadStack;
 use crate::{ordinary_threads, raw, tasks};
 
@@ -24,6 +26,8 @@ const MAIN_STACK_BYTES: usize = 8 << 20;
 const TRACE_BYTES: usize = 256 << 20;
 /// How often a stuck thread is asked for its stack.
 const SAMPLES: u32 = 2000;
+
+static PROFILE: Mutex<Profile> = Mutex::new(Profile::Posix);
 
 /// The simulated machines of one run. Clones refer to the same world.
 ///
@@ -52,10 +56,10 @@ impl World {
         stall_timeout: Duration,
         main: impl FnOnce(World) -> F + Send + 'static,
     ) -> Result<(Totals, Vec<LogLine>), Escape> {
-        let ended = kernel::create(config)
+        let ended = backend::create(config)
             .ok_or_else(|| Escape::new("a process can run only one simulation"))?;
         let world = {
-            let Kernel { streams, net, disk, clocks, trace, .. } = &*kernel::lock();
+            let Kernel { streams, net, disk, clocks, trace, .. } = &*backend::lock();
             World {
                 streams: *streams,
                 net: net.clone(),
@@ -72,40 +76,39 @@ impl World {
         );
         let ordinary = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |panic| {
-            if raw::is_in_world() { kernel::on_panic(panic) } else { ordinary(panic) }
+            if raw::is_in_world() { panic::on_panic(panic) } else { ordinary(panic) }
         }));
         let harness = std::thread::Builder::new().stack_size(MAIN_STACK_BYTES).spawn(move || {
             let entered = ordinary_threads::await_sleep(stall_timeout).and_then(|()| {
-                raw::enter(kernel::HANDLERS).map_err(|error| {
+                raw::enter(backend::HANDLERS).map_err(|error| {
                     Escape::new(format!("cannot install a seccomp filter: {error}"))
                 })
             });
-            kernel::end(entered.map(|()| tasks::run(main(world))))
+            backend::end(entered.map(|()| tasks::run(main(world))))
         });
         // Dropping the handle would detach a thread that never takes libc's exit path.
         std::mem::forget(
             harness.map_err(|error| Escape::new(format!("cannot start a thread: {error}")))?,
         );
         supervise(&ended, stall_timeout)?;
-        let mut kernel = kernel::lock();
-        kernel.check_before_end(None)?;
-        Ok((kernel.totals, std::mem::take(&mut kernel.log)))
+        backend::check_before_end(None)?;
+        Ok((backend::lock().totals, output::take_log()))
     }
 
     /// Returns the time since the start of the run (ns).
     pub fn now_ns(&self) -> u64 {
-        kernel::now_ns()
+        backend::now_ns()
     }
 
     /// Sets the function that is told of each event, and of each process that ends by itself. It must not call the
     /// world, except for [`World::now_ns`], [`World::exit_status`] and [`World::notify`].
     pub fn observe(&self, observer: impl FnMut(Host, Result<Event, Exit>) + Send + 'static) {
-        kernel::lock().observer = Some(Box::new(observer));
+        output::set_observer(Box::new(observer));
     }
 
     /// Makes the harness's tasks check their conditions before the calling thread's next system call returns.
     pub fn notify(&self) {
-        kernel::wake_harness();
+        scheduler::wake_harness();
     }
 
     /// Adds a task to the harness.
@@ -121,26 +124,26 @@ impl World {
 
     /// Powers on `host` and starts a process on it. When `main` returns, the process exits with its text as the reason.
     pub fn start(&self, host: Host, main: impl FnOnce() -> String + Send + 'static) {
-        kernel::lock().boot(host);
+        threads::boot(host);
         let builder =
             std::thread::Builder::new().name(host.to_string()).stack_size(MAIN_STACK_BYTES);
         builder
             .spawn(move || {
                 let reason = main();
-                in_kernel(|sys| sys.exit_process(reason, ExitStatus::Returned));
+                in_kernel(|sys| threads::exit_process(sys, reason, ExitStatus::Returned));
             })
             .expect("a simulated process starts");
     }
 
     /// Returns whether `host` has a process, even a paused one.
     pub fn is_running(&self, host: Host) -> bool {
-        kernel::lock().running_on(host).is_some()
+        backend::lock().running_on(host).is_some()
     }
 
     /// Kills the process on `host`. Its page cache survives, and its sockets are closed.
     pub fn kill(&self, host: Host) {
         check_before_end(host);
-        raw::forwarding(|| kernel::lock().kill(host));
+        raw::forwarding(|| threads::end_process(&mut backend::lock(), host, Kernel::kill));
     }
 
     /// Sends SIGTERM to the process on `host`; see [`World::signal`].
@@ -152,34 +155,34 @@ impl World {
     /// runs. If shared statics could carry the signal to another node, the run ends with an escape.
     pub fn signal(&self, host: Host, signal: i32) -> bool {
         assert!((1..=64).contains(&signal), "{signal} is not the number of a signal");
-        in_kernel(|sys| sys.signal_host(host, signal)).unwrap_or_else(|reason| {
-            kernel::end(Err(Escape { host: Some(host), ..Escape::new(reason) }))
+        in_kernel(|sys| signal::send(sys, host, signal)).unwrap_or_else(|reason| {
+            backend::end(Err(Escape { host: Some(host), ..Escape::new(reason) }))
         })
     }
 
     /// Returns how the latest process on `host` ended. Returns `None` while it runs, and after a kill or a power loss.
     pub fn exit_status(&self, host: Host) -> Option<ExitStatus> {
-        kernel::exit_statuses().get(&host).copied()
+        threads::exit_status(host)
     }
 
     /// Lets a panic unwind if the system catches it. One that would end its thread still ends its process.
     pub fn unwind_panics(&self) {
-        kernel::lock().unwinds_panics = true;
+        panic::state().unwinds = true;
     }
 
     /// Returns the number of panics that the system has caught after [`World::unwind_panics`].
     pub fn caught_panics(&self) -> u64 {
-        kernel::lock().caught_panics
+        panic::state().caught
     }
 
     /// Returns where each thread on `host` waits. This adds no event and takes no simulated time, but it allocates.
     pub fn stacks(&self, host: Host) -> Vec<ThreadStack> {
-        in_kernel(|sys| sys.stacks(host))
+        in_kernel(|sys| inspect::stacks(sys, host))
     }
 
     /// Selects the file system of all disks. It affects only power losses, so runs are equal up to the first one.
     pub fn set_file_system(&self, profile: Profile) {
-        kernel::lock().profile = profile;
+        *backend::locked(&PROFILE) = profile;
     }
 
     /// Cuts the power of `member`. It stops responding, and `policy` decides which unsynced data survives.
@@ -187,33 +190,30 @@ impl World {
     pub fn power_loss(&self, id: FaultId, member: Member, policy: PowerLoss) -> PowerLossEffect {
         check_before_end(Host::Member(member));
         self.net.power_off(Host::Member(member));
-        let profile = kernel::lock().profile;
+        let profile = *backend::locked(&PROFILE);
         let effect = self.disk.with(member, |volume, now_ns| {
             volume.set_profile(profile);
             volume.independent_power_loss(now_ns, id, policy)
         });
         raw::forwarding(|| {
-            let mut kernel = kernel::lock();
-            kernel.end_process(Host::Member(member));
-            kernel.clear_time_wait(Host::Member(member));
-            kernel.clear_temporary_files(Host::Member(member));
+            threads::end_process(&mut backend::lock(), Host::Member(member), Kernel::end_process);
         });
         effect
     }
 
     /// Stops or resumes the threads of the process on `host`.
     pub fn set_paused(&self, host: Host, is_paused: bool) {
-        kernel::lock().set_paused(host, is_paused);
+        backend::lock().set_paused(host, is_paused);
     }
 }
 
 /// Waits for the end of the run, on an ordinary thread. Only its first wait allocates, and the run starts after that.
 fn supervise(ended: &Receiver<Result<(), Escape>>, stall_timeout: Duration) -> Result<(), Escape> {
     loop {
-        let before_ns = kernel::now_ns();
+        let before_ns = backend::now_ns();
         match ended.recv_timeout(stall_timeout) {
             Ok(result) => return result,
-            Err(RecvTimeoutError::Timeout) if kernel::now_ns() > before_ns => {}
+            Err(RecvTimeoutError::Timeout) if backend::now_ns() > before_ns => {}
             Err(_) => return Err(stalled(ended, stall_timeout)),
         }
     }
@@ -238,15 +238,15 @@ fn stalled(ended: &Receiver<Result<(), Escape>>, stall_timeout: Duration) -> Esc
 }
 
 fn check_before_end(host: Host) {
-    let checked = kernel::lock().check_before_end(Some(host));
+    let checked = backend::check_before_end(Some(host));
     if checked.is_err() {
-        kernel::end(checked);
+        backend::end(checked);
     }
 }
 
 fn in_kernel<T>(work: impl FnOnce(&mut Sys) -> T) -> T {
     let me = raw::simulated().expect("only a simulated thread calls the world");
-    raw::forwarding(|| work(&mut Sys::enter(me)))
+    raw::forwarding(|| work(&mut backend::enter(me)))
 }
 
 /// Returns the host of the calling thread. Returns `None` outside a world, and in its harness and its observer.
@@ -258,6 +258,6 @@ pub fn current_host() -> Option<Host> {
 /// Otherwise, and on a thread without a host, it does nothing.
 pub fn scheduling_point() {
     if let Some(1..) = raw::simulated() {
-        in_kernel(Sys::scheduling_point);
+        in_kernel(scheduler::scheduling_point);
     }
 }

@@ -163,17 +163,6 @@ pub(super) fn prepare() {
     }
 }
 
-/// Creates a real file that exists only in memory.
-pub(crate) fn memory_file() -> std::io::Result<std::fs::File> {
-    // SAFETY: the name is NUL-terminated, and a new descriptor has no other owner.
-    unsafe {
-        match libc::memfd_create(c"mettle".as_ptr(), libc::MFD_CLOEXEC) {
-            -1 => Err(std::io::Error::last_os_error()),
-            descriptor => Ok(std::os::fd::FromRawFd::from_raw_fd(descriptor)),
-        }
-    }
-}
-
 /// Maps zeroed memory outside the heap, for the rest of the process. Only the pages that are used cost anything.
 pub(crate) fn reserve(len: usize) -> std::io::Result<&'static mut [u8]> {
     let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_NORESERVE;

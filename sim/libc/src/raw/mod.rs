@@ -13,7 +13,6 @@ mod fault;
 mod filter;
 mod gate;
 mod image;
-mod memory;
 mod signal;
 mod stack;
 mod symbols;
@@ -24,13 +23,12 @@ use std::cell::Cell;
 
 pub(crate) use fault::{CRASHES, sample_running_thread, set_running};
 pub(crate) use gate::{
-    Baton, die, forward, is_alive, is_nonblocking_pair, kill_process_after, memory_file,
-    real_thread_id, reserve,
+    Baton, die, forward, is_alive, is_nonblocking_pair, kill_process_after, real_thread_id, reserve,
 };
 pub use gate::{exit_now, fix_addresses};
 pub(crate) use image::Changes;
-pub(crate) use memory::{Arg, Call, zeroed};
-pub(crate) use signal::{SignalInfo, real_handler, run_handler};
+use mettle_kernel::{Arg, Call};
+pub(crate) use signal::{real_handler, run_handler};
 pub(crate) use unwind::is_called_from;
 
 thread_local! {

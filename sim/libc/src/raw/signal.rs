@@ -4,11 +4,10 @@ use std::cell::Cell;
 use std::ffi::c_int;
 use std::mem::ManuallyDrop;
 
+use mettle_kernel::signal::SignalInfo;
+
 use super::image::{Changes, Watch};
 use super::{Arg, IS_FORWARDING, fault, trap};
-
-/// A `siginfo_t`: the signal, an errno, the cause, padding, and the sender's process id.
-pub(crate) type SignalInfo = [i32; 32];
 
 thread_local! {
     /// Without a destructor, so that it is valid during the last system call of a thread.
@@ -54,6 +53,7 @@ pub(crate) fn real_handler(signal: c_int) -> Option<(Arg, c_int)> {
     };
     let is_own = [libc::SIGSYS, fault::SAMPLE].contains(&signal)
         || fault::CRASHES.iter().any(|(own, _)| *own == signal);
+    // SAFETY: the real kernel would call this address for the signal.
     (action.sa_sigaction > libc::SIG_IGN && !is_own)
-        .then_some((Arg(action.sa_sigaction), action.sa_flags))
+        .then(|| (unsafe { Arg::handler(action.sa_sigaction) }, action.sa_flags))
 }

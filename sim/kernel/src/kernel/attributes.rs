@@ -1,0 +1,175 @@
+//! The settings of a process and its threads: limits, names, priorities and affinities.
+//!
+//! Priorities and affinities read back as they were set. They do not restrict the schedule, as Linux promises no order.
+
+use std::collections::BTreeMap;
+
+use super::machine::CPUS;
+use super::process::{FIRST_ID, THREADS_MAX};
+use super::{Outcome, Sys, descriptor, errno, escape};
+use crate::raw::{Arg, Call};
+
+const ALL_CPUS: u64 = (1 << CPUS) - 1;
+/// Maximum length of a thread's name, in bytes.
+const NAME_BYTES: usize = 15;
+
+pub(super) struct ProcessAttributes {
+    pub(super) umask: u32,
+    /// The soft and hard limits that were changed.
+    pub(super) limits: BTreeMap<u32, [u64; 2]>,
+}
+
+impl Default for ProcessAttributes {
+    fn default() -> ProcessAttributes {
+        ProcessAttributes { umask: 0o022, limits: BTreeMap::new() }
+    }
+}
+
+/// A new thread inherits these.
+#[derive(Clone, Copy)]
+pub(super) struct ThreadAttributes {
+    cpus: u64,
+    nice: i32,
+    policy: i32,
+}
+
+impl Default for ThreadAttributes {
+    fn default() -> ThreadAttributes {
+        ThreadAttributes { cpus: ALL_CPUS, nice: 0, policy: libc::SCHED_OTHER }
+    }
+}
+
+fn initial_limit(resource: u32) -> [u64; 2] {
+    match resource {
+        libc::RLIMIT_STACK => [8 << 20, libc::RLIM_INFINITY],
+        libc::RLIMIT_NOFILE => [descriptor::OPEN_MAX as u64; 2],
+        libc::RLIMIT_NPROC => [THREADS_MAX as u64; 2],
+        libc::RLIMIT_RTPRIO => [0; 2],
+        _ => [libc::RLIM_INFINITY; 2],
+    }
+}
+
+impl Sys<'_> {
+    /// Serves a call that reads or changes a setting, or returns `None` for any other.
+    pub(super) fn attributes(
+        &mut self,
+        Call { number, args: [a, b, c, d, ..] }: Call,
+    ) -> Option<Outcome> {
+        Some(match number {
+            libc::SYS_umask => Ok(std::mem::replace(
+                &mut self.process_mut().attributes.umask,
+                a.int() as u32 & 0o777,
+            ) as usize),
+            libc::SYS_prlimit64 => self.prlimit(a, b.int() as u32, c, d),
+            libc::SYS_prctl => self.prctl(a.int(), b),
+            libc::SYS_getcpu => self.getcpu(a, b),
+            libc::SYS_sched_getaffinity | libc::SYS_sched_setaffinity
+                if b.size() < size_of::<u64>() =>
+            {
+                errno(libc::EINVAL)
+            }
+            libc::SYS_sched_getaffinity => self
+                .attributes_of(a)
+                .and_then(|it| Ok(c.write(it.cpus).map(|()| size_of::<u64>())?)),
+            libc::SYS_sched_setaffinity => self.set_affinity(a, c),
+            libc::SYS_getpriority | libc::SYS_setpriority
+                if a.int() as u32 != libc::PRIO_PROCESS =>
+            {
+                escape("the priorities of groups and users are not simulated")
+            }
+            // The result is offset, so that it is never negative.
+            libc::SYS_getpriority => self.attributes_of(b).map(|it| (20 - it.nice) as usize),
+            libc::SYS_setpriority => {
+                self.attributes_of(b).map(|it| it.nice = c.int().clamp(-20, 19)).and(Ok(0))
+            }
+            libc::SYS_sched_getscheduler => self.attributes_of(a).map(|it| it.policy as usize),
+            libc::SYS_sched_getparam => b.write(0i32).map(|()| 0).map_err(Into::into),
+            libc::SYS_sched_setscheduler => match b.int() & !libc::SCHED_RESET_ON_FORK {
+                libc::SCHED_OTHER | libc::SCHED_BATCH | libc::SCHED_IDLE => {
+                    self.attributes_of(a).map(|it| it.policy = b.int()).and(Ok(0))
+                }
+                libc::SCHED_FIFO | libc::SCHED_RR => errno(libc::EPERM),
+                _ => errno(libc::EINVAL),
+            },
+            _ => return None,
+        })
+    }
+
+    /// Finds a thread of the process by its simulated id, or by the real one that glibc has stored.
+    fn attributes_of(&mut self, id: Arg) -> Outcome<&mut ThreadAttributes> {
+        let (id, process) = (id.int() as usize, self.process_id());
+        if id == 0 {
+            return Ok(&mut self.thread().attributes);
+        }
+        let mut threads = self.threads.iter_mut().filter(|(_, it)| it.process == process);
+        let found = threads.find(|(own, it)| FIRST_ID + **own == id || it.real_id == id);
+        found.map_or_else(|| errno(libc::ESRCH), |(_, thread)| Ok(&mut thread.attributes))
+    }
+
+    fn set_affinity(&mut self, thread: Arg, set: Arg) -> Outcome {
+        let cpus @ 1.. = set.read::<u64>()? & ALL_CPUS else { return errno(libc::EINVAL) };
+        self.attributes_of(thread)?.cpus = cpus;
+        Ok(0)
+    }
+
+    fn getcpu(&mut self, cpu: Arg, node: Arg) -> Outcome {
+        for (place, value) in [(cpu, self.thread().attributes.cpus.trailing_zeros()), (node, 0)] {
+            if place != Arg::NULL {
+                place.write(value)?;
+            }
+        }
+        Ok(0)
+    }
+
+    pub(super) fn prlimit(&mut self, process: Arg, resource: u32, new: Arg, old: Arg) -> Outcome {
+        use libc::{RLIMIT_AS, RLIMIT_CPU, RLIMIT_DATA, RLIMIT_FSIZE, RLIMIT_NPROC};
+        self.attributes_of(process)?;
+        if resource > libc::RLIMIT_RTTIME {
+            return errno(libc::EINVAL);
+        }
+        let limits = &mut self.process_mut().attributes.limits;
+        let before = limits.get(&resource).copied().unwrap_or(initial_limit(resource));
+        if new != Arg::NULL {
+            let [soft, hard] = new.read::<[u64; 2]>()?;
+            if soft > hard {
+                return errno(libc::EINVAL);
+            }
+            if soft < initial_limit(resource)[0]
+                && matches!(
+                    resource,
+                    RLIMIT_AS | RLIMIT_CPU | RLIMIT_DATA | RLIMIT_FSIZE | RLIMIT_NPROC
+                )
+            {
+                return escape(
+                    "limits on memory, CPU time, file size and threads are not simulated",
+                );
+            }
+            limits.insert(resource, [soft, hard]);
+        }
+        if old != Arg::NULL {
+            old.write(before)?;
+        }
+        Ok(0)
+    }
+
+    fn prctl(&mut self, option: i32, argument: Arg) -> Outcome {
+        match option {
+            libc::PR_SET_NAME => {
+                let bytes = (0..NAME_BYTES).map(|at| argument.at::<u8>(at).read::<u8>());
+                let bytes: Vec<u8> =
+                    bytes.take_while(|byte| !matches!(byte, Ok(0))).collect::<Result<_, _>>()?;
+                self.thread().name = String::from_utf8_lossy(&bytes).into_owned();
+            }
+            libc::PR_GET_NAME => {
+                let bytes: Vec<u8> =
+                    self.thread().name.bytes().take(NAME_BYTES).chain([0]).collect();
+                argument.write_bytes(&bytes)?;
+            }
+            // A mapping's name shows only in /proc, and a timer need not use its slack.
+            libc::PR_SET_VMA | libc::PR_SET_TIMERSLACK => {}
+            // Callers expect this from a kernel that lacks an option.
+            _ => return errno(libc::EINVAL),
+        }
+        Ok(0)
+    }
+}

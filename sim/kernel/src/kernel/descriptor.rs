@@ -1,0 +1,396 @@
+//! Descriptors, and the objects that they refer to.
+//!
+//! An isolated process has its own table, and gets the lowest free number. All others share one table.
+
+use std::collections::BTreeMap;
+use std::task::Waker;
+
+use super::process::ProcessId;
+use super::wakeup::Wakeup;
+use super::{Kernel, Outcome, Sys, epoll, errno, escape, eventfd, fs, net, pipe, timerfd};
+use crate::raw::Arg;
+
+/// The first descriptor of the shared table. Lower ones are real, except for the standard streams.
+pub const FIRST: i32 = 256;
+/// A number that a process chooses is an alias of a descriptor from here on, because another process may have it too.
+const FIRST_HIDDEN: i32 = 1 << 30;
+/// The flags that all calls which create a descriptor share.
+pub const CREATION_FLAGS: i32 = libc::O_NONBLOCK | libc::O_CLOEXEC;
+/// Maximum number of open descriptors in a table.
+pub(super) const OPEN_MAX: usize = 65_536;
+
+pub type ObjectId = u64;
+
+/// The standard output and error of all processes.
+pub(super) const OUTPUT: ObjectId = 1;
+const INPUT: ObjectId = 2;
+
+pub(super) struct Descriptor {
+    object: ObjectId,
+    /// `None` for a descriptor that every process may use, and that stays open when its creator is killed.
+    owner: Option<ProcessId>,
+    closes_on_exec: bool,
+}
+
+/// What one or more descriptors refer to.
+pub(super) struct Object {
+    pub(super) kind: Kind,
+    pub(super) process: ProcessId,
+    /// The flags of `F_GETFL`.
+    pub(super) flags: i32,
+    /// The poll events that applied at the last refresh.
+    pub(super) ready: u32,
+    /// The time of its entry in the alarms (ns).
+    pub(super) alarm_ns: Option<u64>,
+    /// The epolls that it is registered with, and under which descriptor.
+    pub(super) watchers: Vec<(ObjectId, i32)>,
+    /// The timeouts of blocking receives and sends (ns), or 0 for none.
+    pub(super) timeouts_ns: [u64; 2],
+    pub(super) waker: Waker,
+    references: u32,
+}
+
+pub(super) enum Kind {
+    File(fs::File),
+    /// `/dev/null`.
+    Null,
+    /// `/dev/zero`.
+    Zero,
+    /// `/dev/urandom`.
+    Random,
+    Epoll(epoll::Epoll),
+    Counter(eventfd::Counter),
+    Timer(timerfd::Timer),
+    Pipe(pipe::End),
+    Socket(Box<net::Socket>),
+}
+
+impl Object {
+    pub(super) fn blocks(&self) -> bool {
+        self.flags & libc::O_NONBLOCK == 0
+    }
+}
+
+impl Kernel {
+    /// Opens descriptors 0 to 2. They look like `/dev/null`, but the output is captured.
+    pub(super) fn add_standard_streams(&mut self) {
+        let [output, input] =
+            [libc::O_WRONLY, libc::O_RDONLY].map(|flags| self.add_object(Kind::Null, 0, flags));
+        assert_eq!([output, input], [OUTPUT, INPUT]);
+        self.descriptors = self.standard_streams();
+    }
+
+    pub(super) fn standard_streams(&mut self) -> BTreeMap<i32, Descriptor> {
+        BTreeMap::from([(0, INPUT), (1, OUTPUT), (2, OUTPUT)].map(|(fd, object)| {
+            self.objects.entry(object).and_modify(|object| object.references += 1);
+            (fd, Descriptor { object, owner: None, closes_on_exec: false })
+        }))
+    }
+
+    fn add_object(&mut self, kind: Kind, process: ProcessId, flags: i32) -> ObjectId {
+        self.last_object += 1;
+        let id = self.last_object;
+        let object = Object {
+            kind,
+            process,
+            flags,
+            ready: 0,
+            alarm_ns: None,
+            watchers: Vec::new(),
+            timeouts_ns: [0; 2],
+            waker: self.waker(process, Wakeup::Object(id)),
+            references: 0,
+        };
+        self.objects.insert(id, object);
+        self.refresh(id);
+        id
+    }
+
+    pub(super) fn get(&mut self, id: ObjectId) -> Outcome<&mut Object> {
+        self.objects.get_mut(&id).map_or_else(|| errno(libc::EBADF), Ok)
+    }
+
+    pub(super) fn close_all(&mut self, process: ProcessId) {
+        let owned = match &mut self.processes[process].isolation {
+            Some(own) => std::mem::take(&mut own.descriptors),
+            None => self.descriptors.extract_if(.., |_, it| it.owner == Some(process)).collect(),
+        };
+        for Descriptor { object, .. } in owned.into_values() {
+            self.release(object);
+        }
+    }
+
+    fn release(&mut self, id: ObjectId) {
+        let Some(object) = self.objects.get_mut(&id) else { return };
+        object.references -= 1;
+        if object.references > 0 {
+            return;
+        }
+        let Some(Object { kind, process, watchers, alarm_ns, .. }) = self.objects.remove(&id)
+        else {
+            return;
+        };
+        if let Some(at_ns) = alarm_ns {
+            self.alarms.remove(&(at_ns, id));
+        }
+        for (epoll, fd) in watchers {
+            self.unwatch(epoll, (id, fd));
+        }
+        match kind {
+            Kind::File(file) => self.close_file(process, id, &file),
+            Kind::Socket(socket) => self.close_socket(id, *socket),
+            Kind::Pipe(end) => self.refresh(end.peer),
+            Kind::Timer(_) => _ = self.timers.remove(&id),
+            Kind::Epoll(_) => self
+                .objects
+                .values_mut()
+                .for_each(|it| it.watchers.retain(|(epoll, _)| *epoll != id)),
+            Kind::Null | Kind::Random | Kind::Counter(_) | Kind::Zero => {}
+        }
+    }
+}
+
+impl Sys<'_> {
+    pub(super) fn table(&self) -> &BTreeMap<i32, Descriptor> {
+        self.process().isolation.as_ref().map_or(&self.descriptors, |own| &own.descriptors)
+    }
+
+    fn table_mut(&mut self) -> &mut BTreeMap<i32, Descriptor> {
+        let (process, kernel) = (self.process_id(), &mut **self);
+        let own = kernel.processes[process].isolation.as_mut();
+        own.map_or(&mut kernel.descriptors, |own| &mut own.descriptors)
+    }
+
+    /// Returns whether the caller's table has this number, for any process.
+    pub fn is_open(&self, fd: i32) -> bool {
+        self.table().contains_key(&fd)
+    }
+
+    /// Creates an object, and returns a descriptor for it.
+    pub(super) fn add(&mut self, kind: Kind, flags: i32) -> Outcome {
+        self.check_descriptor_limit()?;
+        let process = self.process_id();
+        // Libraries keep these in statics: tokio a socket pair for signals, and others the entropy device.
+        let is_shared = match &kind {
+            Kind::Socket(socket) => socket.is_pair(),
+            other => matches!(other, Kind::Pipe(_) | Kind::Random | Kind::Null | Kind::Zero),
+        };
+        let (id, fd) =
+            (self.add_object(kind, process, flags & !libc::O_CLOEXEC), self.next_number());
+        self.describe(fd, id, (!is_shared).then_some(process), flags)
+    }
+
+    /// Creates two connected objects, or none. `add` gets the other object, and whether this is the first.
+    pub(super) fn add_two(
+        &mut self,
+        add: impl Fn(&mut Sys, ObjectId, bool) -> Outcome,
+    ) -> Outcome<[i32; 2]> {
+        let id = self.last_object + 1;
+        let first = add(self, id + 1, true)? as i32;
+        let second = add(self, id, false).or_else(|error| self.close(first).and(Err(error)))?;
+        self.refresh(id);
+        Ok([first, second as i32])
+    }
+
+    fn descriptor_limit(&self) -> usize {
+        let limits = &self.process().attributes.limits;
+        limits.get(&libc::RLIMIT_NOFILE).map_or(OPEN_MAX, |[soft, _]| *soft as usize)
+    }
+
+    pub(super) fn check_descriptor_limit(&self) -> Outcome<()> {
+        let process = self.process_id();
+        let is_own = |(fd, it): &(&i32, &Descriptor)| {
+            **fd < FIRST || it.owner.unwrap_or(self.objects[&it.object].process) == process
+        };
+        let (limit, open) = (self.descriptor_limit(), self.table().len());
+        if open >= OPEN_MAX || open >= limit && self.table().iter().filter(is_own).count() >= limit
+        {
+            return errno(libc::EMFILE);
+        }
+        Ok(())
+    }
+
+    fn free_number(&self, mut fd: i32) -> i32 {
+        while self.table().contains_key(&fd) || self.process().aliases.contains_key(&fd) {
+            fd += 1;
+        }
+        fd
+    }
+
+    fn next_number(&mut self) -> i32 {
+        if self.is_isolated() {
+            return self.free_number(0);
+        }
+        let next = self.last_descriptor + 1;
+        let wraps = self.reuses_descriptors && next >= libc::FD_SETSIZE as i32;
+        let fd = self.free_number(if wraps { FIRST } else { next });
+        self.last_descriptor = self.last_descriptor.max(fd);
+        fd
+    }
+
+    fn describe(
+        &mut self,
+        fd: i32,
+        object: ObjectId,
+        owner: Option<ProcessId>,
+        flags: i32,
+    ) -> Outcome {
+        self.get(object)?.references += 1;
+        self.table_mut()
+            .insert(fd, Descriptor { object, owner, closes_on_exec: flags & libc::O_CLOEXEC != 0 });
+        Ok(fd as usize)
+    }
+
+    fn closes_on_exec(&mut self, fd: i32) -> Outcome<&mut bool> {
+        let fd = self.process().aliases.get(&fd).copied().unwrap_or(fd);
+        self.table_mut()
+            .get_mut(&fd)
+            .map_or_else(|| errno(libc::EBADF), |it| Ok(&mut it.closes_on_exec))
+    }
+
+    /// Returns the object that a descriptor of the calling process refers to.
+    pub fn object(&self, fd: i32) -> Outcome<ObjectId> {
+        let process = self.process_id();
+        let fd = self.processes[process].aliases.get(&fd).copied().unwrap_or(fd);
+        match self.table().get(&fd) {
+            Some(it) if it.owner.is_none_or(|owner| owner == process) => Ok(it.object),
+            Some(_) => escape(format!(
+                "descriptor {fd} belongs to another simulated process: a static shares it"
+            )),
+            None if (0..FIRST).contains(&fd) && !self.is_isolated() => {
+                escape(format!("descriptor {fd} is real: it was opened outside the simulation"))
+            }
+            None => errno(libc::EBADF),
+        }
+    }
+
+    pub(super) fn kind(&mut self, fd: i32) -> Outcome<&mut Kind> {
+        let id = self.object(fd)?;
+        Ok(&mut self.get(id)?.kind)
+    }
+
+    pub(super) fn close(&mut self, fd: i32) -> Outcome {
+        let object = self.object(fd)?;
+        // How a socket closes depends on what has arrived.
+        self.settle();
+        self.release_process_locks(fd);
+        let is_standard = fd < FIRST && !self.is_isolated();
+        let aliases = &mut self.process_mut().aliases;
+        // A shared descriptor stays open for the other processes.
+        let own = if is_standard || aliases.contains_key(&fd) {
+            aliases.insert(fd, -1)
+        } else {
+            Some(fd)
+        };
+        if let Some(fd) = own {
+            self.table_mut().remove(&fd);
+            self.release(object);
+        }
+        Ok(0)
+    }
+
+    /// Duplicates `fd` to a free number from `lowest` on.
+    pub(super) fn duplicate(&mut self, fd: i32, lowest: i32, flags: i32) -> Outcome {
+        if lowest as usize >= self.descriptor_limit() {
+            return errno(libc::EINVAL);
+        }
+        self.check_descriptor_limit()?;
+        let (object, new) = (self.object(fd)?, self.next_number());
+        if new < lowest {
+            return self.duplicate_to(fd, self.free_number(lowest), flags);
+        }
+        self.describe(new, object, Some(self.process_id()), flags)
+    }
+
+    pub(super) fn duplicate_to(&mut self, fd: i32, new: i32, flags: i32) -> Outcome {
+        if fd == new || flags & !libc::O_CLOEXEC != 0 {
+            return errno(libc::EINVAL);
+        }
+        let (object, process) = (self.object(fd)?, self.process_id());
+        if self.is_isolated() {
+            if new as usize >= self.descriptor_limit().min(OPEN_MAX) {
+                return errno(libc::EBADF);
+            }
+            if self.is_open(new) {
+                self.close(new)?;
+            }
+            return self.describe(new, object, Some(process), flags);
+        }
+        if new as usize >= self.descriptor_limit().max(self.last_descriptor as usize + 1) {
+            return errno(libc::EBADF);
+        }
+        let is_alias = self.process().aliases.contains_key(&new);
+        if self.object(new).is_ok_and(|old| is_alias || self.objects[&old].process == process) {
+            self.close(new)?;
+        } else {
+            self.check_descriptor_limit()?;
+        }
+        let hidden = self.free_number(FIRST_HIDDEN);
+        self.describe(hidden, object, Some(process), flags)?;
+        self.process_mut().aliases.insert(new, hidden);
+        Ok(new as usize)
+    }
+
+    pub(super) fn fcntl(&mut self, fd: i32, command: i32, argument: Arg) -> Outcome {
+        if matches!(command, libc::F_DUPFD | libc::F_DUPFD_CLOEXEC) {
+            let flags = if command == libc::F_DUPFD { 0 } else { libc::O_CLOEXEC };
+            return self.duplicate(fd, argument.int(), flags);
+        }
+        let id = self.object(fd)?;
+        let flags = &mut self.get(id)?.flags;
+        match command {
+            libc::F_GETFD => return Ok(usize::from(*self.closes_on_exec(fd)?)),
+            libc::F_GETFL => return Ok(*flags as usize),
+            libc::F_SETFL if argument.int() & libc::O_ASYNC != 0 => {
+                return escape("O_ASYNC is not simulated");
+            }
+            libc::F_SETFL => {
+                let settable = libc::O_NONBLOCK | libc::O_APPEND | libc::O_DIRECT | libc::O_NOATIME;
+                *flags = *flags & !settable | argument.int() & settable;
+            }
+            libc::F_SETFD => *self.closes_on_exec(fd)? = argument.int() & libc::FD_CLOEXEC != 0,
+            libc::F_GETPIPE_SZ => return self.pipe_capacity(id),
+            libc::F_SETPIPE_SZ => return self.resize_pipe(id, argument.int() as u32),
+            libc::F_SETOWN | libc::F_SETLEASE | libc::F_NOTIFY => {
+                return escape("signals for descriptors are not simulated");
+            }
+            libc::F_GETLK
+            | libc::F_SETLK
+            | libc::F_SETLKW
+            | libc::F_OFD_GETLK
+            | libc::F_OFD_SETLK
+            | libc::F_OFD_SETLKW => return self.record_lock(fd, command, argument),
+            _ => return errno(libc::EINVAL),
+        }
+        Ok(0)
+    }
+
+    pub(super) fn ioctl(&mut self, fd: i32, request: Arg, argument: Arg) -> Outcome {
+        let id = self.object(fd)?;
+        self.settle();
+        let Object { flags, kind, .. } = self.get(id)?;
+        match request.int() as libc::Ioctl {
+            libc::FIONBIO if argument.read::<i32>()? == 0 => *flags &= !libc::O_NONBLOCK,
+            libc::FIONBIO => *flags |= libc::O_NONBLOCK,
+            request @ (libc::FIOCLEX | libc::FIONCLEX) => {
+                *self.closes_on_exec(fd)? = request == libc::FIOCLEX;
+            }
+            request if matches!(kind, Kind::File(_)) => {
+                return self.file_ioctl(fd, request, argument);
+            }
+            libc::FIONREAD => argument.write(match kind {
+                Kind::Socket(socket) => socket.available(),
+                Kind::Pipe(_) => self.pipe_len(id),
+                _ => errno(libc::ENOTTY),
+            }? as i32)?,
+            // The range is that of the requests for sockets and interfaces.
+            request @ (libc::TIOCOUTQ | libc::FIOASYNC | 0x8900..=0x89ff)
+                if matches!(kind, Kind::Socket(_)) =>
+            {
+                return escape(format!("request {request:#x} is not simulated"));
+            }
+            _ => return errno(libc::ENOTTY),
+        }
+        Ok(0)
+    }
+}

@@ -1,0 +1,162 @@
+//! Creates, lists, renames and removes directory entries.
+
+use libc::{RENAME_EXCHANGE, RENAME_NOREPLACE};
+use mettle_world::disk::{Caller, Completion, Listed, Name, NewFile, Volume};
+
+use super::metadata::inode_number;
+use super::mount::Node;
+use super::path::{At, Place, Resolved};
+use crate::kernel::{Outcome, Sys, errno, escape};
+use crate::outcome::Event;
+use crate::raw::Arg;
+
+/// The size of a `linux_dirent64` without its name: inode, offset, length and type.
+const ENTRY_BYTES: usize = 8 + 8 + 2 + 1;
+
+impl Sys<'_> {
+    fn change_name<T>(
+        &mut self,
+        mount: usize,
+        change: impl FnOnce(&mut Volume, Caller) -> Completion<T>,
+    ) -> Outcome {
+        let changed = self.issue(mount, change);
+        self.complete(mount, Some(Event::NameChanged), changed).and(Ok(0))
+    }
+
+    /// Resolves a path whose entry is to be replaced or removed.
+    fn old_name(&mut self, at: At) -> Outcome<Resolved> {
+        let resolved = self.resolve(at, &|_| false)?;
+        if let Some(Place::Outside(path)) = &resolved.found
+            && resolved.last != b".."
+        {
+            return self.refuse_change(path);
+        }
+        Ok(resolved)
+    }
+
+    fn new_name(&mut self, at: At, is_directory: bool) -> Outcome<(usize, Name)> {
+        let resolved = self.resolve(at, &|_| false)?;
+        match (&resolved.found, resolved.entry()) {
+            (Some(place @ Place::Outside(path)), _) if self.stat(place).is_err() => {
+                self.refuse_change(path)
+            }
+            (Some(_), _) => errno(libc::EEXIST),
+            (None, Some(entry)) if is_directory || !resolved.has_slash => Ok(entry),
+            (None, _) => errno(libc::ENOENT),
+        }
+    }
+
+    pub(super) fn mkdir(&mut self, at: At, mode: Arg) -> Outcome {
+        let ((mount, name), mode) = (self.new_name(at, true)?, self.masked(mode) & 0o1777);
+        self.change_name(mount, |volume, caller| {
+            volume.create_at(caller, name, NewFile::Directory, mode)
+        })
+    }
+
+    pub(super) fn symlink(&mut self, target: Arg, at: At) -> Outcome {
+        let (target, (mount, name)) = (self.path_argument(target)?, self.new_name(at, false)?);
+        self.change_name(mount, |volume, caller| {
+            volume.create_at(caller, name, NewFile::Symlink(&target), 0o777)
+        })
+    }
+
+    pub(super) fn link(&mut self, from: At, to: At, flags: i32) -> Outcome {
+        let follow = match flags & !libc::AT_EMPTY_PATH {
+            0 => libc::AT_SYMLINK_NOFOLLOW,
+            libc::AT_SYMLINK_FOLLOW => 0,
+            _ => return errno(libc::EINVAL),
+        };
+        let source = self.find(from, flags & libc::AT_EMPTY_PATH | follow)?;
+        let (mount, name) = self.new_name(to, false)?;
+        let Some(node) = source.node().filter(|node| node.mount == mount) else {
+            return errno(libc::EXDEV);
+        };
+        self.change_name(mount, |volume, caller| volume.link_at(caller, node.file, name))
+    }
+
+    pub(super) fn unlink(&mut self, at: At, flags: i32) -> Outcome {
+        if flags & !libc::AT_REMOVEDIR != 0 {
+            return errno(libc::EINVAL);
+        }
+        let (resolved, is_directory) = (self.old_name(at)?, flags != 0);
+        match (resolved.entry(), &*resolved.last) {
+            (None, _) if !is_directory => errno(libc::EISDIR),
+            (None, b".") => errno(libc::EINVAL),
+            (None, b"..") => errno(libc::ENOTEMPTY),
+            (None, _) => errno(libc::EBUSY),
+            _ if resolved.has_slash && resolved.is_file() => errno(libc::ENOTDIR),
+            (Some((mount, name)), _) => self
+                .change_name(mount, |volume, caller| volume.remove_at(caller, name, is_directory)),
+        }
+    }
+
+    pub(super) fn rename(&mut self, from: At, to: At, flags: u32) -> Outcome {
+        match flags {
+            0 | RENAME_NOREPLACE | RENAME_EXCHANGE => {}
+            _ if flags & !RENAME_NOREPLACE == libc::RENAME_WHITEOUT => {
+                return escape("RENAME_WHITEOUT is not simulated");
+            }
+            _ => return errno(libc::EINVAL),
+        }
+        let (from, to, exchanges) =
+            (self.old_name(from)?, self.old_name(to)?, flags == RENAME_EXCHANGE);
+        let Some((mount, old)) = from.entry() else { return errno(libc::EBUSY) };
+        let Some((new_mount, new)) = to.entry() else {
+            return errno(if flags == RENAME_NOREPLACE { libc::EEXIST } else { libc::EBUSY });
+        };
+        if mount != new_mount {
+            return errno(libc::EXDEV);
+        }
+        if from.found.is_none() || exchanges && to.found.is_none() {
+            return errno(libc::ENOENT);
+        }
+        if flags == RENAME_NOREPLACE && to.found.is_some() {
+            return errno(libc::EEXIST);
+        }
+        if from.has_slash && from.is_file()
+            || to.has_slash && (if exchanges { &to } else { &from }).is_file()
+        {
+            return errno(libc::ENOTDIR);
+        }
+        self.change_name(mount, |volume, caller| volume.rename_at(caller, old, new, exchanges))
+    }
+
+    pub(super) fn getdents(&mut self, fd: i32, buffer: Arg, capacity: usize) -> Outcome {
+        let opened = self.opened(fd)?;
+        if opened.kind != libc::S_IFDIR {
+            return errno(libc::ENOTDIR);
+        }
+        let Place::Inside(Node { mount, file }) = opened.place else {
+            return escape("a real directory cannot be listed");
+        };
+        let listed = self.issue(mount, |volume, caller| {
+            volume.record_read(file);
+            volume.list_after(caller, file, opened.offset)
+        });
+        let mut bytes = Vec::new();
+        for Listed { position, name, file, is_symlink, .. } in listed.result.iter().flatten() {
+            let len = (ENTRY_BYTES + name.len() + 1).next_multiple_of(8);
+            let end = bytes.len() + len;
+            let kind = match is_symlink {
+                _ if end > capacity && bytes.is_empty() => return errno(libc::EINVAL),
+                _ if end > capacity => break,
+                true => libc::DT_LNK,
+                false if file.is_directory() => libc::DT_DIR,
+                false => libc::DT_REG,
+            };
+            let fields: [&[u8]; 5] = [
+                &inode_number(*file).to_ne_bytes(),
+                &position.to_ne_bytes(),
+                &(len as u16).to_ne_bytes(),
+                &[kind],
+                name,
+            ];
+            bytes.extend(fields.concat());
+            bytes.resize(end, 0);
+            self.file(opened.id)?.offset = *position;
+        }
+        self.complete(mount, None, listed)?;
+        buffer.write_bytes(&bytes)?;
+        Ok(bytes.len())
+    }
+}

@@ -1,0 +1,189 @@
+//! Memory mappings of simulated files.
+//!
+//! A mapped file gets a real in-memory *mirror*, which every later change updates. Accesses to a mapping take no time
+//! and meet no I/O error. The disk finds stores by comparing the mirror with its cache, before anything depends on them.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::sync::Arc;
+
+use mettle_world::disk::{Mirror as _, PAGE};
+
+use super::file::LEN_MAX;
+use super::mirror::Mirror;
+use super::mount::{DISK, Node};
+use crate::kernel::descriptor::Kind;
+use crate::kernel::{Failure, Outcome, Sys, errno, escape};
+use crate::raw::{self, Call};
+
+/// The stores to a small file are collected after one in this many calls.
+const WRITEBACK_CALLS: u64 = 8;
+const ARGUMENT_ERRORS: [i32; 4] = [libc::EINVAL, libc::EEXIST, libc::EOVERFLOW, libc::EOPNOTSUPP];
+
+pub(super) struct MappedFile {
+    mirror: Arc<Mirror>,
+    /// The offsets of the pages that it has data in.
+    pages: BTreeSet<u64>,
+    /// The addresses at which `msync` syncs the file.
+    shared: Vec<Range<usize>>,
+}
+
+impl MappedFile {
+    fn update(&mut self, len: u64, range: Range<u64>, pages: Vec<(u64, &[u8])>) -> io::Result<()> {
+        let mut emptied: BTreeSet<u64> =
+            self.pages.extract_if(range.start / PAGE * PAGE..range.end, |_| true).collect();
+        self.mirror.visit_writable(range, &mut |at, _| _ = emptied.insert(at));
+        for (at, bytes) in pages {
+            self.mirror.file.write_all_at(bytes, at)?;
+            self.pages.insert(at);
+            emptied.remove(&at);
+        }
+        emptied
+            .range(..len)
+            .try_for_each(|at| self.mirror.file.write_all_at(&[0; PAGE as usize], *at))?;
+        self.mirror.file.set_len(len)
+    }
+}
+
+/// The limits of the real machine must not become a result of the run.
+fn real<T>(result: io::Result<T>) -> Outcome<T> {
+    result.or_else(|error| escape(format!("the real machine cannot provide a mapping: {error}")))
+}
+
+/// The caller of `mmap` gets only the errors that its arguments cause on any machine.
+fn portable(call: Call, outcome: Outcome) -> Outcome {
+    let is_too_long = call.args[1].size() >= 1 << 48;
+    outcome.or_else(|failure| match failure {
+        Failure::Errno(libc::ENOMEM) if is_too_long => Err(failure),
+        Failure::Errno(code) if !ARGUMENT_ERRORS.contains(&code) => {
+            real(Err(io::Error::from_raw_os_error(code)))
+        }
+        _ => Err(failure),
+    })
+}
+
+fn overlap(a: &Range<usize>, b: &Range<usize>) -> bool {
+    a.start < b.end && b.start < a.end
+}
+
+impl Sys<'_> {
+    pub(super) fn mmap(&mut self, call: Call) -> Outcome {
+        let [_, len, protection, flags, fd, _] = call.args;
+        if flags.int() & libc::MAP_ANONYMOUS != 0 {
+            return portable(call, self.guest.forward(call));
+        }
+        let (opened, is_shared) = (self.opened(fd.int())?, flags.int() & libc::MAP_SHARED != 0);
+        let writes = is_shared && protection.int() & libc::PROT_WRITE != 0;
+        if !opened.can_read() || writes && !opened.can_write() {
+            return errno(libc::EACCES);
+        }
+        if matches!(self.get(opened.id)?.kind, Kind::Zero) {
+            return portable(call, self.guest.forward(call.without_mapped_file()));
+        }
+        if opened.kind != libc::S_IFREG {
+            return errno(libc::ENODEV);
+        }
+        let Some(node) = opened.place.node() else {
+            let file = real(raw::memory_file())?;
+            real(file.write_all_at(&self.file(opened.id)?.copy, 0))?;
+            return portable(call, self.guest.map(call, &file, false));
+        };
+        if !self.process().files.mirrors.contains_key(&node) {
+            self.drop_unused_mirrors();
+            let mirror = Arc::new(Mirror::new(real(raw::memory_file())?, self.on_real_machine));
+            self.volume(node.mount, |volume, _| {
+                volume.attach_mirror(node.file, Some(mirror.clone()));
+            });
+            let mapped = MappedFile { mirror, pages: BTreeSet::new(), shared: Vec::new() };
+            self.process_mut().files.mirrors.insert(node, mapped);
+            self.mirror(node, 0..LEN_MAX)?;
+        }
+        let mirror = &self.process().files.mirrors[&node].mirror;
+        let address = portable(call, self.guest.map(call, &mirror.file, writes))?;
+        if writes {
+            mirror.set_writable();
+        }
+        let mapped = address..address + len.size();
+        for (mirrored, mirror) in &mut self.process_mut().files.mirrors {
+            mirror.shared.retain(|old| !overlap(old, &mapped));
+            if *mirrored == node && is_shared && opened.can_write() {
+                mirror.shared.push(mapped.clone());
+            }
+        }
+        Ok(address)
+    }
+
+    /// Closes the mirrors of files that can no longer change. Their mappings stay valid.
+    fn drop_unused_mirrors(&mut self) {
+        let mut mirrors = std::mem::take(&mut self.process_mut().files.mirrors);
+        mirrors.retain(|node, _| {
+            self.volume(node.mount, |volume, _| {
+                let is_in_use = volume.is_in_use(node.file);
+                if !is_in_use {
+                    volume.attach_mirror(node.file, None);
+                }
+                is_in_use
+            })
+        });
+        self.process_mut().files.mirrors = mirrors;
+    }
+
+    /// Copies a file's length, and the pages in `range`, to its mirror if it has one.
+    pub(super) fn mirror(&mut self, node: Node, range: Range<u64>) -> Outcome<()> {
+        let Some(mut mirror) = self.process_mut().files.mirrors.remove(&node) else {
+            return Ok(());
+        };
+        let updated = self.volume(node.mount, |volume, caller| {
+            real(mirror.update(
+                volume.len(caller, node.file)?,
+                range.clone(),
+                volume.map_pages(node.file, range),
+            ))
+        });
+        self.process_mut().files.mirrors.insert(node, mirror);
+        updated
+    }
+
+    /// Follows a mapping at `old` that `mremap` has moved or resized.
+    pub fn note_remap(&mut self, old: usize, new: Range<usize>) {
+        for MappedFile { shared, .. } in self.process_mut().files.mirrors.values_mut() {
+            let has_moved = shared.iter().any(|it| it.contains(&old));
+            shared.retain(|it| !overlap(it, &new));
+            shared.extend(has_moved.then(|| new.clone()));
+        }
+    }
+
+    /// Sometimes collects the stores to a file, so that a power loss can leave a state between two syncs. The chance
+    /// falls with the file's size, which keeps the average cost at about one page.
+    pub fn draw_writeback(&mut self) {
+        let mirrors = self.process().files.mirrors.iter();
+        let writable = mirrors.filter(|(node, it)| node.mount == DISK && it.mirror.is_writable());
+        for file in writable.map(|(node, _)| node.file).collect::<Vec<_>>() {
+            let pages = self.volume(DISK, |volume, _| volume.stored_bytes(file)) / PAGE;
+            let process = self.process_id();
+            if self.schedule(process).below(WRITEBACK_CALLS + pages) == 0 {
+                self.volume(DISK, |volume, caller| {
+                    volume.collect_stores(caller.now_ns, file, 0..LEN_MAX);
+                });
+            }
+        }
+    }
+
+    pub(super) fn msync(&mut self, call: Call) -> Outcome {
+        let [address, len, flags, ..] = call.args;
+        self.guest.forward(call)?;
+        if flags.int() & libc::MS_SYNC != 0 {
+            self.drop_unused_mirrors();
+            let range = address.size()..address.size().saturating_add(len.size());
+            let mirrors = self.process().files.mirrors.iter();
+            let mapped =
+                mirrors.filter(|(_, mirror)| mirror.shared.iter().any(|it| overlap(it, &range)));
+            for node in mapped.map(|(node, _)| *node).collect::<Vec<_>>() {
+                self.sync_node(node, None, None)?;
+            }
+        }
+        Ok(0)
+    }
+}

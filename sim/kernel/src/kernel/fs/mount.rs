@@ -1,0 +1,264 @@
+//! The file systems of a host: its disk, its temporary directories, and the paths outside them.
+
+use std::collections::BTreeMap;
+use std::path::{Component, Path, PathBuf};
+
+use bytes::Bytes;
+use mettle_world::disk::{self, Caller, Completion, Due, FileId, IoMode, Volume};
+use mettle_world::host::Host;
+
+use super::ProcessFiles;
+use crate::kernel::guest::Provided;
+use crate::kernel::process::ProcessId;
+use crate::kernel::scheduler::{Deadline, Wait};
+use crate::kernel::wakeup::Wakeup;
+use crate::kernel::{Kernel, Outcome, Sys, errno, escape, now_ns};
+use crate::outcome::Event;
+
+/// Where each machine's simulated disk is mounted. It is also the first working directory.
+pub const DATA_DIR: &str = disk::MOUNT_POINT;
+/// The number of the disk among the mounts. The others are in memory.
+pub(super) const DISK: usize = 0;
+/// The capacity of every file system, unless a fault lowers it.
+pub(super) const CAPACITY_BYTES: u64 = 1 << 40;
+
+const TEMPORARY: [&str; 3] = ["/tmp", "/var/tmp", "/dev/shm"];
+/// Paths that describe the real machine. They do not exist in the simulation, and libraries then use their defaults.
+const HIDDEN: [&str; 7] = [
+    "/proc",
+    "/sys",
+    "/etc",
+    "/usr/share/zoneinfo",
+    "/usr/share/locale",
+    "/usr/lib/locale",
+    "/usr/lib/debug",
+];
+/// The libraries whose symbols a program reads to print a backtrace. They are hidden too.
+const LIBRARIES: [&str; 3] = ["/libc.so.6", "/libgcc_s.so.1", "/libstdc++.so.6"];
+
+/// A file of any kind, on one of a host's file systems.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Node {
+    pub(super) mount: usize,
+    pub(super) file: FileId,
+}
+
+/// What exists outside the mounts.
+pub(super) enum Outside {
+    /// A file from the backend.
+    Provided(Bytes),
+    /// A real path that the test has allowed for reading.
+    Readable,
+    /// A directory above a mount point or a provided file.
+    Ancestor,
+    Null,
+    Zero,
+    Random,
+}
+
+/// Where a process finds the mounts.
+pub(super) struct Layout {
+    pub(super) points: Vec<String>,
+    readable: Vec<String>,
+    /// For each mount, the names in its root that lead out of it.
+    pub(super) exits: Vec<Vec<String>>,
+}
+
+impl Default for Layout {
+    fn default() -> Layout {
+        let points: Vec<String> = [DATA_DIR].into_iter().chain(TEMPORARY).map(Into::into).collect();
+        Layout { exits: vec![Vec::new(); points.len()], points, readable: Vec::new() }
+    }
+}
+
+#[derive(Default)]
+pub(in crate::kernel) struct Mounts {
+    isolated: Layout,
+    /// This one depends on the real machine, because its processes share the test's environment.
+    shared: Layout,
+    /// The file systems in memory that are in use, each with its incarnation.
+    memory: BTreeMap<(Host, usize), (Box<Volume>, u64)>,
+    /// The bytes written to each disk since its unsynced writes were measured.
+    pub(super) unmeasured: BTreeMap<Host, u64>,
+}
+
+/// Returns `path` without `.`, `..` or repeated slashes. The root is the empty string.
+fn normal(path: impl AsRef<Path>) -> String {
+    let mut parts = Vec::new();
+    for part in path.as_ref().components() {
+        match part {
+            Component::Normal(name) => parts.push(name.to_string_lossy()),
+            Component::ParentDir => drop(parts.pop()),
+            _ => {}
+        }
+    }
+    parts.iter().flat_map(|part| ["/", part]).collect()
+}
+
+/// Returns the rest of `path` if it is `directory` or lies in it.
+fn within<'p>(path: &'p str, directory: &str) -> Option<&'p str> {
+    let rest = path.strip_prefix(directory)?;
+    if rest.is_empty() { Some(rest) } else { rest.strip_prefix('/') }
+}
+
+impl Mounts {
+    pub(in crate::kernel) fn share_real_paths(&mut self, readable: &[PathBuf]) {
+        let readable: Vec<String> = readable.iter().map(normal).collect();
+        let temporary = TEMPORARY.into_iter().map(PathBuf::from).chain([std::env::temp_dir()]);
+        let mut points: Vec<String> = temporary.filter(|it| it.is_absolute()).map(normal).collect();
+        points.retain(|point| !readable.iter().any(|it| within(point, it).is_some()));
+        // The real machine's TMPDIR must not cover any part of the disk.
+        points.retain(|point| !point.is_empty() && within(point, DATA_DIR).is_none());
+        points.insert(DISK, DATA_DIR.to_owned());
+        // A project that is built in a temporary directory gets an escape for its own files, as any other does.
+        let project: Vec<String> = [std::env::current_dir(), std::env::current_exe()]
+            .iter()
+            .flatten()
+            .map(normal)
+            .collect();
+        let exits = points.iter().enumerate().map(|(mount, point)| {
+            let others =
+                readable.iter().chain(&points).chain(project.iter().filter(|_| mount != DISK));
+            others
+                .filter_map(|it| Some(within(it, point)?.split_terminator('/').next()?.to_owned()))
+                .collect()
+        });
+        self.shared = Layout { exits: exits.collect(), points, readable };
+    }
+}
+
+impl Kernel {
+    /// Runs `work` on a file system of `process`.
+    pub(super) fn volume_of<T>(
+        &mut self,
+        process: ProcessId,
+        mount: usize,
+        work: impl FnOnce(&mut Volume, Caller) -> T,
+    ) -> T {
+        let process = &self.processes[process];
+        let host = process.socket_owner.host;
+        let caller = |incarnation| Caller { now_ns: now_ns(), incarnation, mode: IoMode::Waiting };
+        if mount == DISK {
+            let member = host.member().expect("only a member resolves paths on a disk");
+            return self
+                .disk
+                .with(member, |volume, _| work(volume, caller(process.disk_incarnation)));
+        }
+        let (volume, incarnation) = self.memory_volume(host, mount);
+        work(volume, caller(*incarnation))
+    }
+
+    fn memory_volume(&mut self, host: Host, mount: usize) -> &mut (Box<Volume>, u64) {
+        self.mounts.memory.entry((host, mount)).or_insert_with(|| {
+            let mut volume = Box::new(Volume::in_memory(self.streams));
+            let incarnation = volume.boot(now_ns());
+            (volume, incarnation)
+        })
+    }
+
+    /// Frees what an ended process still holds.
+    pub(in crate::kernel) fn release_files(&mut self, process: ProcessId) {
+        self.processes[process].files = ProcessFiles::default();
+        let host = self.processes[process].socket_owner.host;
+        for (_, (volume, incarnation)) in
+            self.mounts.memory.range_mut((host, 0)..(host, usize::MAX))
+        {
+            volume.kill(now_ns());
+            *incarnation = volume.boot(now_ns());
+        }
+    }
+
+    pub(in crate::kernel) fn clear_temporary_files(&mut self, host: Host) {
+        self.mounts.memory.retain(|(owner, _), _| *owner != host);
+    }
+}
+
+impl Sys<'_> {
+    pub(super) fn layout(&self) -> &Layout {
+        if self.is_isolated() { &self.mounts.isolated } else { &self.mounts.shared }
+    }
+
+    pub(super) fn volume<T>(
+        &mut self,
+        mount: usize,
+        work: impl FnOnce(&mut Volume, Caller) -> T,
+    ) -> T {
+        let process = self.process_id();
+        self.volume_of(process, mount, work)
+    }
+
+    /// Like [`Sys::volume`], for work that may set a timestamp.
+    pub(super) fn issue<T>(
+        &mut self,
+        mount: usize,
+        work: impl FnOnce(&mut Volume, Caller) -> T,
+    ) -> T {
+        let wall_ns = self.clocks.wall(self.host());
+        self.volume(mount, |volume, caller| {
+            volume.set_wall_clock(wall_ns);
+            work(volume, caller)
+        })
+    }
+
+    /// Reports `event` if an operation on the disk has succeeded, and waits until it completes.
+    pub(super) fn complete<T>(
+        &mut self,
+        mount: usize,
+        event: Option<Event>,
+        Completion { result, due_ns }: Completion<T>,
+    ) -> Outcome<T> {
+        if let (DISK, Some(event), Ok(_)) = (mount, event, &result) {
+            self.tell(event);
+        }
+        let (mut due, waker) =
+            (Due::from(due_ns), self.waker(self.process_id(), Wakeup::Thread(self.me)));
+        loop {
+            match self.volume(mount, |volume, caller| volume.wait(caller.now_ns, &mut due, &waker))
+            {
+                disk::Wait::Over => return Ok(result?),
+                disk::Wait::Until(at_ns) => self.wait(Wait::Time, Deadline::At(at_ns)),
+                disk::Wait::Stalled => self.wait(Wait::Time, Deadline::Never),
+            };
+        }
+    }
+
+    /// Returns what a path outside the mounts refers to.
+    pub(super) fn outside(&mut self, path: &str) -> Outcome<Outside> {
+        match path {
+            "/dev/null" => Ok(Outside::Null),
+            "/dev/zero" => Ok(Outside::Zero),
+            "/dev/urandom" | "/dev/random" => Ok(Outside::Random),
+            _ if self.layout().readable.iter().any(|it| within(path, it).is_some()) => {
+                Ok(Outside::Readable)
+            }
+            _ if self.layout().points.iter().any(|it| within(it, path).is_some()) => {
+                Ok(Outside::Ancestor)
+            }
+            _ if self.is_isolated() => Ok(match self.guest.provide(path)? {
+                Provided::Directory => Outside::Ancestor,
+                Provided::File(bytes) => Outside::Provided(bytes),
+            }),
+            _ if HIDDEN.iter().any(|it| within(path, it).is_some())
+                || LIBRARIES.iter().any(|it| path.ends_with(it)) =>
+            {
+                // A thread that prints a backtrace holds a lock that the simulator needs for its own.
+                self.is_free = true;
+                errno(libc::ENOENT)
+            }
+            _ => escape(format!(
+                "{} is a real file: use a path in {DATA_DIR}, or allow the test to read this one",
+                path.escape_debug()
+            )),
+        }
+    }
+
+    /// Fails a call that would change a path outside the mounts.
+    pub(super) fn refuse_change<T>(&mut self, path: &str) -> Outcome<T> {
+        match self.outside(path)? {
+            Outside::Readable => {
+                escape(format!("{} is a real file, which may only be read", path.escape_debug()))
+            }
+            _ => errno(libc::EROFS),
+        }
+    }
+}

@@ -1,0 +1,207 @@
+//! Opens and closes files and directories.
+
+use bytes::Bytes;
+use libc::{
+    O_ACCMODE, O_CREAT, O_DIRECTORY, O_EXCL, O_NOFOLLOW, O_PATH, O_RDONLY, O_RDWR, O_TMPFILE,
+    O_TRUNC, O_WRONLY,
+};
+use mettle_world::disk::{Completion, FileId, Name, NewFile};
+
+use super::mount::{Node, Outside};
+use super::path::{At, Place};
+use crate::kernel::descriptor::{Kind, ObjectId};
+use crate::kernel::process::ProcessId;
+use crate::kernel::{Kernel, Outcome, Sys, errno};
+use crate::outcome::Event;
+use crate::raw::Arg;
+
+/// The kernel's value, which `F_GETFL` reports. glibc defines it as 0.
+const O_LARGEFILE: i32 = if cfg!(target_arch = "x86_64") { 0o100_000 } else { 0o400_000 };
+
+/// An open file or directory.
+pub(in crate::kernel) struct File {
+    pub(super) place: Place,
+    kind: u32,
+    /// The contents, if it is a real file.
+    pub(super) copy: Bytes,
+    pub(super) offset: u64,
+    /// The errno of a sync that failed through another open file. The next sync of this one reports it too.
+    pub(super) sync_error: Option<i32>,
+}
+
+/// The state of an open object at the start of a call.
+pub(super) struct Opened {
+    pub(super) id: ObjectId,
+    pub(super) place: Place,
+    /// The `S_IFMT` bits of its mode.
+    pub(super) kind: u32,
+    pub(super) flags: i32,
+    pub(super) offset: u64,
+}
+
+impl Opened {
+    pub(super) fn has(&self, flag: i32) -> bool {
+        self.flags & flag != 0
+    }
+
+    pub(super) fn can_read(&self) -> bool {
+        matches!(self.flags & O_ACCMODE, O_RDONLY | O_RDWR)
+    }
+
+    pub(super) fn can_write(&self) -> bool {
+        matches!(self.flags & O_ACCMODE, O_WRONLY | O_RDWR)
+    }
+}
+
+impl Kernel {
+    pub(in crate::kernel) fn close_file(&mut self, process: ProcessId, id: ObjectId, file: &File) {
+        self.release_file_locks(process, id);
+        if let Place::Inside(Node { mount, file }) = file.place {
+            self.volume_of(process, mount, |volume, caller| volume.release(caller, file));
+        }
+    }
+
+    pub(super) fn file(&mut self, id: ObjectId) -> Outcome<&mut File> {
+        match &mut self.get(id)?.kind {
+            Kind::File(file) => Ok(file),
+            _ => errno(libc::EINVAL),
+        }
+    }
+}
+
+impl Sys<'_> {
+    /// Looks up a descriptor that was not opened with `O_PATH`.
+    pub(super) fn opened(&mut self, fd: i32) -> Outcome<Opened> {
+        let id = self.object(fd)?;
+        let object = self.get(id)?;
+        let flags = object.flags;
+        match &object.kind {
+            _ if flags & O_PATH != 0 => errno(libc::EBADF),
+            &Kind::File(File { ref place, kind, offset, .. }) => {
+                Ok(Opened { id, place: place.clone(), kind, flags, offset })
+            }
+            _ => {
+                let place = self.place_of(fd)?;
+                Ok(Opened { id, kind: self.stat(&place)?.kind, place, flags, offset: 0 })
+            }
+        }
+    }
+
+    pub(super) fn masked(&self, mode: Arg) -> u32 {
+        mode.int() as u32 & 0o7777 & !self.process().attributes.umask
+    }
+
+    pub(super) fn open(&mut self, at: At, flags: i32, mode: Arg) -> Outcome {
+        let flags = if flags & O_PATH == 0 {
+            flags | O_LARGEFILE
+        } else {
+            flags & (O_PATH | O_DIRECTORY | O_NOFOLLOW | libc::O_CLOEXEC)
+        };
+        let has = |flag| flags & flag == flag;
+        if has(O_CREAT | O_DIRECTORY)
+            || has(O_TMPFILE & !O_DIRECTORY) && (!has(O_DIRECTORY) || flags & O_ACCMODE == O_RDONLY)
+        {
+            return errno(libc::EINVAL);
+        }
+        self.check_descriptor_limit()?;
+        let follows = !has(O_NOFOLLOW) && !has(O_CREAT | O_EXCL);
+        let resolved =
+            self.resolve(at, &|has_slash| if has_slash { !has(O_CREAT) } else { follows })?;
+        if has(O_CREAT) {
+            match (resolved.entry(), &resolved.found) {
+                (Some(_), _) if resolved.has_slash => return errno(libc::EISDIR),
+                (Some((mount, name)), None) => {
+                    return self.create(mount, name, NewFile::Regular, flags, mode);
+                }
+                (_, Some(Place::Inside(_))) if has(O_EXCL) => return errno(libc::EEXIST),
+                _ => {}
+            }
+        }
+        let (place, writes) = (resolved.existing()?, flags & (O_ACCMODE | O_CREAT | O_TRUNC) != 0);
+        if let Place::Outside(path) = &place {
+            return self.open_outside(path, flags, writes);
+        }
+        let node @ Node { mount, file } = self.changeable(&place)?;
+        let kind = if file.is_directory() { libc::S_IFDIR } else { self.stat(&place)?.kind };
+        match kind {
+            libc::S_IFDIR if has(O_TMPFILE) => {
+                let new = NewFile::Unnamed { is_linkable: !has(O_EXCL) };
+                self.create(mount, Name::new(file, b""), new, flags, mode)
+            }
+            libc::S_IFDIR if writes => errno(libc::EISDIR),
+            libc::S_IFDIR if has(libc::O_DIRECT) => errno(libc::EINVAL),
+            libc::S_IFREG | libc::S_IFLNK if has(O_DIRECTORY) => errno(libc::ENOTDIR),
+            libc::S_IFLNK if !has(O_PATH) => errno(libc::ELOOP),
+            libc::S_IFREG if !has(O_PATH) => {
+                let loaded = self.volume(mount, |volume, caller| volume.load(caller, file));
+                let fd = self.finish_open(mount, None, loaded, flags)?;
+                if has(O_TRUNC)
+                    && let Err(error) = self.resize(node, 0)
+                {
+                    return self.close(fd as i32).and(Err(error));
+                }
+                Ok(fd)
+            }
+            _ => self.add_file(place, kind, Bytes::new(), flags),
+        }
+    }
+
+    fn open_outside(&mut self, path: &str, flags: i32, writes: bool) -> Outcome {
+        let place = Place::Outside(path.to_owned());
+        match self.outside(path)? {
+            Outside::Readable | Outside::Ancestor | Outside::Provided(_) if writes => {
+                self.refuse_change(path)
+            }
+            // Programs open the parent of their data directory to sync it.
+            _ if self.stat(&place)?.kind == libc::S_IFDIR => {
+                self.add_file(place, libc::S_IFDIR, Bytes::new(), flags)
+            }
+            _ if flags & O_DIRECTORY != 0 => errno(libc::ENOTDIR),
+            Outside::Provided(bytes) => self.add_file(place, libc::S_IFREG, bytes, flags),
+            Outside::Null => self.add(Kind::Null, flags),
+            Outside::Zero => self.add(Kind::Zero, flags),
+            Outside::Random => self.add(Kind::Random, flags),
+            _ => self.add_file(place, libc::S_IFREG, std::fs::read(path)?.into(), flags),
+        }
+    }
+
+    fn create(
+        &mut self,
+        mount: usize,
+        name: Name,
+        new: NewFile<'_>,
+        flags: i32,
+        mode: Arg,
+    ) -> Outcome {
+        let mode = self.masked(mode);
+        let created = self.issue(mount, |volume, caller| volume.create_at(caller, name, new, mode));
+        self.finish_open(
+            mount,
+            (new == NewFile::Regular).then_some(Event::NameChanged),
+            created,
+            flags,
+        )
+    }
+
+    /// Adds the descriptor before the wait, during which another thread may remove the file.
+    fn finish_open(
+        &mut self,
+        mount: usize,
+        event: Option<Event>,
+        done: Completion<FileId>,
+        flags: i32,
+    ) -> Outcome {
+        let result = done.result.map(|file| {
+            self.add_file(Place::Inside(Node { mount, file }), libc::S_IFREG, Bytes::new(), flags)
+        });
+        self.complete(mount, event, Completion { result, due_ns: done.due_ns })?
+    }
+
+    fn add_file(&mut self, place: Place, kind: u32, copy: Bytes, flags: i32) -> Outcome {
+        if let Place::Inside(Node { mount, file }) = place {
+            self.volume(mount, |volume, _| volume.hold(file));
+        }
+        let file = File { place, kind, copy, offset: 0, sync_error: None };
+        self.add(Kind::File(file), flags & !(O_CREAT | O_EXCL | O_TRUNC | libc::O_NOCTTY))
+    }
+}

@@ -1,0 +1,289 @@
+//! Resolves paths one component at a time, as Linux does.
+
+use mettle_world::disk::{FileId, Name};
+
+use super::mount::{DATA_DIR, DISK, Node};
+use crate::kernel::descriptor::Kind;
+use crate::kernel::{Outcome, Sys, errno, escape};
+use crate::raw::Arg;
+
+pub(super) const NAME_MAX: usize = 255;
+/// Maximum number of symbolic links in one resolution.
+const SYMLINKS_MAX: u32 = 40;
+/// The one part of `/proc` that exists. Programs link a file from `O_TMPFILE` through it.
+const DESCRIPTORS: &str = "/proc/self/fd";
+
+/// A path, after the descriptor of the directory that it is relative to.
+pub(super) type At = (i32, Arg);
+
+/// What a path or a descriptor refers to.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) enum Place {
+    Inside(Node),
+    /// An absolute path outside the mounts. The root is the empty string.
+    Outside(String),
+    /// An object without a path, with the `S_IFMT` bits of its mode.
+    Anonymous(u32),
+}
+
+impl Place {
+    pub(super) fn node(&self) -> Option<Node> {
+        if let Place::Inside(node) = self { Some(*node) } else { None }
+    }
+}
+
+/// A path whose parent exists.
+pub(super) struct Resolved {
+    parent: Place,
+    pub(super) last: Vec<u8>,
+    pub(super) found: Option<Place>,
+    /// Whether a slash follows the last component.
+    pub(super) has_slash: bool,
+}
+
+impl Resolved {
+    /// Returns the mount and the directory entry, unless the path ends in `.`, `..` or a mount point.
+    pub(super) fn entry(&self) -> Option<(usize, Name)> {
+        let parent = self.parent.node().filter(|_| !matches!(&*self.last, b"." | b".."))?;
+        let is_ordinary = self
+            .found
+            .as_ref()
+            .is_none_or(|it| it.node().is_some_and(|it| it.mount == parent.mount));
+        is_ordinary.then(|| (parent.mount, Name::new(parent.file, &self.last)))
+    }
+
+    /// Returns whether it names a simulated file that is no directory.
+    pub(super) fn is_file(&self) -> bool {
+        matches!(self.found, Some(Place::Inside(node)) if !node.file.is_directory())
+    }
+
+    pub(super) fn existing(self) -> Outcome<Place> {
+        if self.has_slash && self.is_file() {
+            return errno(libc::ENOTDIR);
+        }
+        self.found.map_or_else(|| errno(libc::ENOENT), Ok)
+    }
+}
+
+/// Returns the components of `path`, last first.
+fn components(path: &[u8]) -> impl Iterator<Item = Vec<u8>> {
+    path.rsplit(|byte| *byte == b'/').filter(|part| !part.is_empty()).map(<[u8]>::to_vec)
+}
+
+fn parent_of(path: &str) -> String {
+    path.rsplit_once('/').map_or("", |(parent, _)| parent).to_owned()
+}
+
+impl Sys<'_> {
+    pub(super) fn path_argument(&mut self, path: Arg) -> Outcome<Vec<u8>> {
+        match path.string()? {
+            path if path.is_empty() => {
+                // A backtrace tries this path if /proc does not name the program.
+                self.is_free = true;
+                errno(libc::ENOENT)
+            }
+            path if path.len() >= libc::PATH_MAX as usize => errno(libc::ENAMETOOLONG),
+            path => Ok(path),
+        }
+    }
+
+    pub(super) fn place_of(&mut self, fd: i32) -> Outcome<Place> {
+        Ok(match self.kind(fd)? {
+            Kind::File(file) => file.place.clone(),
+            Kind::Pipe(_) => Place::Anonymous(libc::S_IFIFO),
+            Kind::Socket(_) => Place::Anonymous(libc::S_IFSOCK),
+            Kind::Null | Kind::Zero | Kind::Random => Place::Anonymous(libc::S_IFCHR),
+            Kind::Epoll(_) | Kind::Counter(_) | Kind::Timer(_) => Place::Anonymous(0),
+        })
+    }
+
+    fn start(&mut self, directory: i32) -> Outcome<Place> {
+        match self.process().files.directory.clone() {
+            _ if directory != libc::AT_FDCWD => self.place_of(directory),
+            Some(place) => Ok(place),
+            None => self.enter_mount(DATA_DIR.to_owned()),
+        }
+    }
+
+    /// Returns the root of the mount at `path`, or else the path itself.
+    fn enter_mount(&self, path: String) -> Outcome<Place> {
+        match self.layout().points.iter().position(|point| *point == path) {
+            Some(DISK) if self.host().member().is_none() => {
+                escape(format!("a client has no disk at {DATA_DIR}: use a path in /tmp"))
+            }
+            Some(mount) => Ok(Place::Inside(Node { mount, file: FileId::ROOT })),
+            None => Ok(Place::Outside(path)),
+        }
+    }
+
+    fn step(&mut self, from: &Place, name: &[u8]) -> Outcome<Option<Place>> {
+        let text = || String::from_utf8_lossy(name);
+        let path = match (from, name) {
+            (Place::Anonymous(_), _) => return errno(libc::ENOTDIR),
+            (Place::Inside(node), _) if !node.file.is_directory() => return errno(libc::ENOTDIR),
+            _ if name.len() > NAME_MAX => return errno(libc::ENAMETOOLONG),
+            (_, b".") => return Ok(Some(from.clone())),
+            (Place::Outside(path), b"..") => parent_of(path),
+            (Place::Outside(path), _) if path == DESCRIPTORS => {
+                let place = text().parse().ok().and_then(|fd| self.place_of(fd).ok());
+                return Ok(place.filter(|place| place.node().is_some()));
+            }
+            (Place::Outside(path), _) => [path, &*text()].join("/"),
+            (&Place::Inside(Node { mount, file: FileId::ROOT }), b"..") => {
+                parent_of(&self.layout().points[mount])
+            }
+            (&Place::Inside(Node { mount, file: FileId::ROOT }), _)
+                if self.layout().exits[mount].iter().any(|it| it.as_bytes() == name) =>
+            {
+                format!("{}/{}", self.layout().points[mount], text())
+            }
+            (&Place::Inside(Node { mount, file }), _) => {
+                let found = self.volume(mount, |volume, _| {
+                    if name == b".." {
+                        volume.parent(file)
+                    } else {
+                        volume.lookup(&Name::new(file, name))
+                    }
+                });
+                return Ok(found.map(|file| Place::Inside(Node { mount, file })));
+            }
+        };
+        self.enter_mount(path).map(Some)
+    }
+
+    pub(super) fn link_target(&mut self, place: &Place) -> Option<Vec<u8>> {
+        let Node { mount, file } = place.node().filter(|node| !node.file.is_directory())?;
+        self.volume(mount, |volume, _| volume.link_target(file).map(<[u8]>::to_vec))
+    }
+
+    /// Resolves a path. `follows` says whether to follow a link at its end, given whether a slash comes after that.
+    pub(super) fn resolve(
+        &mut self,
+        (directory, path): At,
+        follows: &dyn Fn(bool) -> bool,
+    ) -> Outcome<Resolved> {
+        let (path, root) = (self.path_argument(path)?, Place::Outside(String::new()));
+        let mut parent = if path[0] == b'/' { root.clone() } else { self.start(directory)? };
+        let mut pending: Vec<_> = components(&path).collect();
+        let (mut has_slash, mut links) = (path.ends_with(b"/"), 0);
+        while let Some(last) = pending.pop() {
+            let found = self.step(&parent, &last)?;
+            let followed = found.as_ref().filter(|_| !pending.is_empty() || follows(has_slash));
+            if let Some(target) = followed.and_then(|place| self.link_target(place)) {
+                links += 1;
+                if links > SYMLINKS_MAX {
+                    return errno(libc::ELOOP);
+                }
+                has_slash |= pending.is_empty() && target.ends_with(b"/");
+                if target.starts_with(b"/") {
+                    parent = root.clone();
+                }
+                pending.extend(components(&target));
+            } else if pending.is_empty() {
+                if let Some(Place::Outside(path)) = &found {
+                    self.outside(path)?;
+                }
+                return Ok(Resolved { parent, last, found, has_slash });
+            } else {
+                parent = found.map_or_else(|| errno(libc::ENOENT), Ok)?;
+            }
+        }
+        Ok(Resolved { parent, last: Vec::new(), found: Some(root), has_slash })
+    }
+
+    /// Resolves a path that must exist. The flags are `AT_EMPTY_PATH` and `AT_SYMLINK_NOFOLLOW`.
+    pub(super) fn find(&mut self, (directory, path): At, flags: i32) -> Outcome<Place> {
+        if flags & !(libc::AT_EMPTY_PATH | libc::AT_SYMLINK_NOFOLLOW) != 0 {
+            return errno(libc::EINVAL);
+        }
+        if flags & libc::AT_EMPTY_PATH != 0 && (path == Arg::NULL || path.read::<u8>()? == 0) {
+            return self.start(directory);
+        }
+        self.resolve((directory, path), &|has_slash| {
+            has_slash || flags & libc::AT_SYMLINK_NOFOLLOW == 0
+        })?
+        .existing()
+    }
+
+    /// Returns the simulated file that a call is about to change.
+    pub(super) fn changeable(&mut self, place: &Place) -> Outcome<Node> {
+        match place {
+            Place::Inside(node) => Ok(*node),
+            Place::Outside(path) => self.refuse_change(path),
+            Place::Anonymous(_) => escape("this is simulated only for files and directories"),
+        }
+    }
+
+    fn absolute(&mut self, place: &Place) -> Outcome<Vec<u8>> {
+        match place {
+            Place::Outside(path) => Ok(if path.is_empty() { "/" } else { path }.into()),
+            &Place::Inside(Node { mount, file: FileId::ROOT }) => {
+                Ok(self.layout().points[mount].clone().into())
+            }
+            &Place::Inside(Node { mount, file }) => {
+                match self.volume(mount, |volume, _| volume.path(file)) {
+                    Some(path) => Ok([self.layout().points[mount].as_bytes(), &path].join(&b'/')),
+                    None => errno(libc::ENOENT),
+                }
+            }
+            Place::Anonymous(_) => errno(libc::ENOENT),
+        }
+    }
+
+    pub(super) fn readlink(
+        &mut self,
+        (directory, path): At,
+        buffer: Arg,
+        capacity: i32,
+    ) -> Outcome {
+        if capacity <= 0 {
+            return errno(libc::EINVAL);
+        }
+        let (target, error) = if directory != libc::AT_FDCWD && path.read::<u8>()? == 0 {
+            let place = self.place_of(directory)?;
+            (self.link_target(&place), libc::ENOENT)
+        } else {
+            let resolved = self.resolve((directory, path), &|has_slash| has_slash)?;
+            let is_descriptor =
+                matches!(&resolved.parent, Place::Outside(path) if path == DESCRIPTORS);
+            let place = resolved.existing()?;
+            self.stat(&place)?;
+            (
+                if is_descriptor { Some(self.absolute(&place)?) } else { self.link_target(&place) },
+                libc::EINVAL,
+            )
+        };
+        let Some(mut target) = target else { return errno(error) };
+        target.truncate(capacity as usize);
+        buffer.write_bytes(&target)?;
+        Ok(target.len())
+    }
+
+    pub(super) fn getcwd(&mut self, buffer: Arg, capacity: usize) -> Outcome {
+        let mut path = match self.process().files.directory.clone() {
+            Some(place) => self.absolute(&place)?,
+            None => DATA_DIR.into(),
+        };
+        path.push(0);
+        if path.len() > capacity {
+            return errno(libc::ERANGE);
+        }
+        buffer.write_bytes(&path)?;
+        Ok(path.len())
+    }
+
+    pub(super) fn chdir(&mut self, place: Place) -> Outcome {
+        if self.stat(&place)?.kind != libc::S_IFDIR {
+            return errno(libc::ENOTDIR);
+        }
+        if let Place::Inside(Node { mount, file }) = place {
+            self.volume(mount, |volume, _| volume.hold(file));
+        }
+        if let Some(Place::Inside(Node { mount, file })) =
+            self.process_mut().files.directory.replace(place)
+        {
+            self.volume(mount, |volume, caller| volume.release(caller, file));
+        }
+        Ok(0)
+    }
+}

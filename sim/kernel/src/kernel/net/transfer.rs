@@ -1,0 +1,155 @@
+//! Sends and receives on a socket of any protocol.
+
+use libc::{MSG_DONTWAIT, MSG_NOSIGNAL, MSG_PEEK, MSG_TRUNC, MSG_WAITALL};
+
+use super::address::{Route, read_address, write_address};
+use super::socket::{Socket, State};
+use crate::kernel::io::{Buffers, Direction, partial};
+use crate::kernel::{Outcome, Sys, errno, escape};
+use crate::outcome::Event;
+use crate::raw::Arg;
+
+#[derive(Default)]
+pub(super) struct Received {
+    pub(super) len: usize,
+    pub(super) is_truncated: bool,
+    pub(super) route: Option<Route>,
+}
+
+fn check_flags(flags: i32, known: i32) -> Outcome<()> {
+    match flags & !(known | MSG_DONTWAIT | MSG_NOSIGNAL | MSG_WAITALL) {
+        0 => Ok(()),
+        libc::MSG_OOB => escape("MSG_OOB is not simulated"),
+        other => escape(format!("the flags {other:#x} are not simulated for this socket")),
+    }
+}
+
+impl Socket {
+    /// Adds to the `done` bytes in `buffers`. Fails with EAGAIN while the call wants more.
+    fn read_stream(&mut self, buffers: &Buffers, flags: i32, done: &mut usize) -> Outcome {
+        let start = if flags & MSG_PEEK == 0 { *done } else { 0 };
+        let discards = flags & MSG_TRUNC != 0 && self.is_tcp();
+        let len = if discards {
+            self.inbox.bytes().min(buffers.len() - start)
+        } else {
+            self.inbox.copy(buffers, start)?
+        };
+        if flags & MSG_PEEK == 0 {
+            self.inbox.consume(len);
+        }
+        *done = start + len;
+        // TCP keeps an error for the next call, but a Unix socket drops it after a partial transfer.
+        let has_enough = flags & MSG_WAITALL == 0
+            || *done == buffers.len()
+            || self.is_read_shut && self.is_tcp();
+        if has_enough && (*done > 0 || !self.inbox.is_empty()) || self.has_fin {
+            return Ok(*done);
+        }
+        self.take_error()?;
+        match self.state {
+            State::New | State::Listening { .. } => errno(libc::ENOTCONN),
+            _ if self.is_read_shut => Ok(*done),
+            _ => errno(libc::EAGAIN),
+        }
+    }
+
+    fn read_packet(&mut self, buffers: &Buffers, flags: i32, blocks: bool) -> Outcome<Received> {
+        self.take_error()?;
+        let Some((bytes, route)) = self.inbox.first() else {
+            let has_ended = self.is_read_shut && (blocks || self.kind == libc::SOCK_SEQPACKET);
+            return if has_ended { Ok(Received::default()) } else { errno(libc::EAGAIN) };
+        };
+        let copied = buffers.scatter(bytes)?;
+        let len = if flags & MSG_TRUNC == 0 { copied } else { bytes.len() };
+        let received = Received { len, is_truncated: copied < bytes.len(), route: *route };
+        if flags & MSG_PEEK == 0 {
+            self.inbox.pop();
+        }
+        Ok(received)
+    }
+}
+
+impl Sys<'_> {
+    pub(in crate::kernel) fn send(
+        &mut self,
+        fd: i32,
+        buffers: &Buffers,
+        flags: i32,
+        address: [Arg; 2],
+    ) -> Outcome {
+        let (id, socket) = self.socket_of(fd)?;
+        buffers.check_addresses()?;
+        let (is_pair, is_stream) = (socket.is_pair(), socket.kind == libc::SOCK_STREAM);
+        check_flags(
+            flags,
+            libc::MSG_EOR | libc::MSG_CONFIRM | (libc::MSG_MORE * i32::from(is_stream)),
+        )?;
+        let to = match address {
+            [at, len] if at == Arg::NULL || len.int() == 0 || socket.is_tcp() => None,
+            _ if is_pair => return escape("the names of Unix sockets are not simulated"),
+            _ => Some(read_address(socket.family, address)?),
+        };
+        let len = self.write_whole(id, flags, buffers.len(), |sys, sent| {
+            let socket = sys.socket(id)?;
+            if sent == 0 && !(is_pair && is_stream) {
+                socket.take_error()?;
+            }
+            match socket.state {
+                _ if socket.is_write_shut => errno(libc::EPIPE),
+                State::Paired(_) => sys.write_pair(id, buffers, sent),
+                State::Udp(_) => sys.send_udp(id, buffers, to),
+                _ => sys.write_tcp(id, buffers, sent, flags),
+            }
+        })?;
+        if !is_pair {
+            self.totals.bytes_sent += len as u64;
+            if self.process().syncing > 0 {
+                self.tell(Event::SentDuringSync);
+            }
+        }
+        Ok(len)
+    }
+
+    pub(in crate::kernel) fn receive(
+        &mut self,
+        fd: i32,
+        buffers: &Buffers,
+        flags: i32,
+        from: [Arg; 2],
+    ) -> Outcome {
+        Ok(self.receive_from(fd, buffers, flags, from)?.len)
+    }
+
+    pub(super) fn receive_from(
+        &mut self,
+        fd: i32,
+        buffers: &Buffers,
+        flags: i32,
+        from: [Arg; 2],
+    ) -> Outcome<Received> {
+        let (id, &mut Socket { family, kind, .. }) = self.socket_of(fd)?;
+        // The options that fill the error queue cannot be set.
+        if flags & libc::MSG_ERRQUEUE != 0 {
+            return errno(libc::EAGAIN);
+        }
+        check_flags(flags, MSG_PEEK | MSG_TRUNC | libc::MSG_CMSG_CLOEXEC)?;
+        let peer = if family == libc::AF_UNIX { self.pair_peer(id) } else { None };
+        let (mut received, mut done) = (Received::default(), 0);
+        let outcome = self.blocking(id, Direction::In, flags, |sys| {
+            let outcome = if kind == libc::SOCK_STREAM {
+                sys.socket(id)?.read_stream(buffers, flags, &mut done)
+            } else {
+                let blocks = sys.get(id)?.blocks() && flags & MSG_DONTWAIT == 0;
+                received = sys.socket(id)?.read_packet(buffers, flags, blocks)?;
+                Ok(received.len)
+            };
+            if let Some(peer) = peer {
+                sys.refresh(peer);
+            }
+            outcome
+        });
+        received.len = partial(outcome, done)?;
+        write_address(family, received.route.map(|route| route.from), from)?;
+        Ok(received)
+    }
+}

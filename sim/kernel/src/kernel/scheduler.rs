@@ -1,0 +1,156 @@
+//! Waits, and the choice of the next thread.
+//!
+//! A thread runs until it waits, or until a coin preempts it after a system call. The seed then draws a runnable one:
+//! within an isolated process, or among all other processes together.
+
+use mettle_world::stream::Stream;
+use mettle_world::trace::{Event, Kind};
+
+use super::descriptor::ObjectId;
+use super::process::{ProcessId, Thread, ThreadId};
+use super::{Kernel, Sys, now_ns};
+
+/// Linux's default timer slack (ns). It applies to isolated processes, where it saves most calls of Go's monitor thread.
+const SLACK_NS: u64 = 50_000;
+/// The simulated CPU time of a system call (ns). Without it, a loop that polls would stop time.
+pub const CALL_NS: u64 = 1_000;
+/// Chance that a thread is preempted after a system call, in parts per million.
+const PREEMPT_PPM: u32 = 60_000;
+
+/// What a thread waits for. A wakeup may be spurious, so the thread checks its condition again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Wait {
+    /// The thread can run.
+    Nothing,
+    /// Its deadline, or its waker.
+    Time,
+    /// A wakeup at this address, with a bit in common with this mask.
+    Futex(usize, u32),
+    /// A change in the readiness of this object.
+    Object(ObjectId),
+    /// A change in the readiness of any object.
+    AnyObject,
+    /// The end of this thread.
+    Join(ThreadId),
+    /// The end of any file lock of this process.
+    FileLock(ProcessId),
+}
+
+/// When a wait times out.
+#[derive(Clone, Copy, Debug)]
+pub enum Deadline {
+    Never,
+    /// A simulated time (ns).
+    At(u64),
+    /// A reading of the monotonic clock of the thread's host (ns).
+    Monotonic(u64),
+}
+
+impl Kernel {
+    /// Makes every thread that waits for `wait` runnable.
+    pub fn wake_all(&mut self, wait: Wait) {
+        for thread in self.threads.values_mut().filter(|thread| thread.wait == wait) {
+            thread.wait = Wait::Nothing;
+        }
+    }
+
+    /// Converts the deadlines of timers and threads to simulated time again, because a fault may have changed a clock.
+    pub fn retime(&mut self) {
+        for timer in self.timers.clone() {
+            self.refresh(timer);
+        }
+        for thread in self.threads.values_mut() {
+            if let Deadline::Monotonic(ns) = thread.deadline {
+                let host = self.processes[thread.process].socket_owner.host;
+                thread.due_ns = self.clocks.true_time_of(host, ns);
+            }
+        }
+    }
+
+    /// Returns the stream that schedules `process`.
+    pub fn schedule(&mut self, process: ProcessId) -> &mut Stream {
+        match &mut self.processes[process].isolation {
+            Some(own) => own.schedule.at(now_ns()),
+            None => self.schedule.at(now_ns()),
+        }
+    }
+
+    /// Returns whether two processes share their memory, and so their futexes and their scheduler.
+    pub(super) fn are_together(&self, one: ProcessId, other: ProcessId) -> bool {
+        one == other
+            || self.processes[one].isolation.is_none() && self.processes[other].isolation.is_none()
+    }
+
+    fn candidates(&self, process: ProcessId) -> impl Iterator<Item = (&ThreadId, &Thread)> {
+        self.threads.iter().filter(move |(_, it)| {
+            self.are_together(process, it.process) && !self.processes[it.process].is_paused
+        })
+    }
+
+    /// Draws the next thread from those that are scheduled with `process`. Call [`Kernel::settle`] first.
+    pub fn draw_runnable(&mut self, process: ProcessId) -> Option<ThreadId> {
+        let now_ns = now_ns();
+        let can_run = |(_, thread): &(&ThreadId, &Thread)| thread.can_run(now_ns);
+        let index = match self.candidates(process).filter(can_run).count() {
+            0 => return None,
+            1 => 0,
+            count => self.schedule(process).below(count as u64),
+        };
+        self.candidates(process).filter(can_run).nth(index as usize).map(|(id, _)| *id)
+    }
+
+    /// Returns the next deadline or alarm of the same threads (ns), or `u64::MAX`.
+    pub fn next_due_ns(&self, process: ProcessId) -> u64 {
+        let due_ns = self.candidates(process).map(|(_, it)| it.due_ns).min().unwrap_or(u64::MAX);
+        let mut earlier = self.alarms.iter().take_while(|(at_ns, _)| *at_ns < due_ns);
+        let alarm = earlier.find(|(_, id)| self.are_together(process, self.objects[id].process));
+        alarm.map_or(due_ns, |(at_ns, _)| *at_ns)
+    }
+
+    /// Records a switch to thread `next` in the trace. The hash also covers `evidence`.
+    pub fn record_switch(&mut self, next: ThreadId, evidence: &[u8]) {
+        self.totals.switches += 1;
+        let member = self.processes[self.threads[&next].process].socket_owner.host.member();
+        let event = Event { verb: "thread", numbers: [next as u64, 0, 0] };
+        self.trace.record_bytes(now_ns(), member, Kind::Timer, event, evidence);
+    }
+}
+
+impl Sys<'_> {
+    /// Lets other threads run until `wait` is over. Returns false if the deadline came first.
+    pub fn wait(&mut self, wait: Wait, mut deadline: Deadline) -> bool {
+        if let Deadline::Monotonic(ns) = &mut deadline
+            && self.is_isolated()
+        {
+            if *ns <= self.clocks.monotonic(self.host()) {
+                return false;
+            }
+            *ns = ns.saturating_add(SLACK_NS);
+        }
+        let due_ns = match deadline {
+            Deadline::Never => u64::MAX,
+            Deadline::At(at_ns) => at_ns,
+            Deadline::Monotonic(ns) => self.clocks.true_time_of(self.host(), ns),
+        };
+        let thread = self.thread();
+        (thread.wait, thread.deadline, thread.due_ns) = (wait, deadline, due_ns);
+        let guest = self.guest;
+        guest.suspend(self);
+        let thread = self.thread();
+        thread.deadline = Deadline::Never;
+        std::mem::replace(&mut thread.wait, Wait::Nothing) == Wait::Nothing
+    }
+
+    /// Counts a system call, and `ns` of CPU time. The backend lets that time pass.
+    pub fn charge(&mut self, ns: u64) {
+        self.totals.calls += 1;
+        let thread = self.thread();
+        (thread.free_calls, thread.cpu_ns) = (0, thread.cpu_ns + ns);
+    }
+
+    /// Draws whether the thread is preempted after its call.
+    pub fn draw_preemption(&mut self) -> bool {
+        let process = self.process_id();
+        self.schedule(process).chance(PREEMPT_PPM)
+    }
+}

@@ -1,0 +1,189 @@
+//! The clocks of a process's host, and sleeping.
+
+use mettle_world::host::Host;
+
+use super::scheduler::{Deadline, Wait};
+use super::{Kernel, Outcome, Sys, errno, escape};
+use crate::raw::{Arg, zeroed};
+
+pub(super) const SECOND: u64 = 1_000_000_000;
+
+/// What the monotonic clock reads at the start of a run (ns). Programs subtract durations from it.
+const UPTIME_NS: u64 = 1_000_000 * SECOND;
+
+/// Some calls take no time, such as reading a clock. A thread that makes this many in a row is spinning, and sleeps
+/// for [`SPIN_NS`].
+const SPIN_CALLS: u32 = 1_000;
+/// The time that passes in one round of a spin loop (ns).
+const SPIN_NS: u64 = 50_000;
+
+/// Reads a `timespec`.
+pub(super) fn nanoseconds(time: Arg) -> Outcome<u64> {
+    let libc::timespec { tv_sec, tv_nsec } = time.read()?;
+    match (u64::try_from(tv_sec), u64::try_from(tv_nsec)) {
+        (Ok(seconds), Ok(ns @ 0..SECOND)) => Ok(seconds.saturating_mul(SECOND).saturating_add(ns)),
+        _ => errno(libc::EINVAL),
+    }
+}
+
+pub(super) fn timespec(ns: u64) -> libc::timespec {
+    libc::timespec { tv_sec: (ns / SECOND) as i64, tv_nsec: (ns % SECOND) as i64 }
+}
+
+pub(super) fn timeval(ns: u64) -> libc::timeval {
+    libc::timeval { tv_sec: (ns / SECOND) as i64, tv_usec: (ns % SECOND / 1000) as i64 }
+}
+
+#[derive(Clone, Copy)]
+enum Clock {
+    Wall,
+    Monotonic,
+    Process,
+    Thread,
+}
+
+impl Clock {
+    fn of(id: Arg) -> Outcome<Clock> {
+        match id.int() {
+            libc::CLOCK_REALTIME
+            | libc::CLOCK_REALTIME_COARSE
+            | libc::CLOCK_REALTIME_ALARM
+            | libc::CLOCK_TAI => Ok(Clock::Wall),
+            libc::CLOCK_MONOTONIC
+            | libc::CLOCK_MONOTONIC_COARSE
+            | libc::CLOCK_MONOTONIC_RAW
+            | libc::CLOCK_BOOTTIME
+            | libc::CLOCK_BOOTTIME_ALARM => Ok(Clock::Monotonic),
+            libc::CLOCK_PROCESS_CPUTIME_ID => Ok(Clock::Process),
+            libc::CLOCK_THREAD_CPUTIME_ID => Ok(Clock::Thread),
+            ..0 => escape("the CPU clock of a given thread or process is not simulated"),
+            _ => errno(libc::EINVAL),
+        }
+    }
+}
+
+pub(super) fn clock_getres(clock: Arg, resolution: Arg) -> Outcome {
+    Clock::of(clock)?;
+    if resolution != Arg::NULL {
+        resolution.write(timespec(1))?;
+    }
+    Ok(0)
+}
+
+impl Kernel {
+    pub(super) fn reading_on(&self, host: Host, is_wall: bool) -> u64 {
+        if is_wall { self.clocks.wall(host) } else { UPTIME_NS + self.clocks.monotonic(host) }
+    }
+}
+
+impl Sys<'_> {
+    /// Returns the deadline that is `ns` from now on the host's clock.
+    pub fn after(&self, ns: u64) -> Deadline {
+        Deadline::Monotonic(self.clocks.monotonic(self.host()).saturating_add(ns))
+    }
+
+    /// Returns the deadline at which a clock reads `ns`. A later step of the wall clock does not move it.
+    pub(super) fn when(&self, ns: u64, is_wall: bool) -> Deadline {
+        self.after(ns.saturating_sub(self.reading(is_wall)))
+    }
+
+    pub fn reading(&self, is_wall: bool) -> u64 {
+        self.reading_on(self.host(), is_wall)
+    }
+
+    pub(super) fn uptime_seconds(&self) -> i64 {
+        (self.reading(false) / SECOND) as i64
+    }
+
+    /// A thread uses the CPU only in its system calls, and while it spins.
+    fn read_clock(&mut self, clock: Clock) -> u64 {
+        match clock {
+            Clock::Wall => self.reading(true),
+            Clock::Monotonic => self.reading(false),
+            Clock::Thread => self.thread().cpu_ns,
+            Clock::Process => {
+                let threads = self.threads.values().filter(|it| it.process == self.process_id());
+                self.process().ended_cpu_ns + threads.map(|it| it.cpu_ns).sum::<u64>()
+            }
+        }
+    }
+
+    pub fn count_free_call(&mut self) {
+        let thread = self.thread();
+        thread.free_calls += 1;
+        if thread.free_calls >= SPIN_CALLS {
+            thread.free_calls = 0;
+            self.spin();
+        }
+    }
+
+    /// Lets time pass for a thread that waits in a loop.
+    pub(super) fn spin(&mut self) -> usize {
+        self.thread().cpu_ns += SPIN_NS;
+        self.wait(Wait::Time, self.after(SPIN_NS));
+        0
+    }
+
+    pub(super) fn clock_gettime(&mut self, clock: Arg, time: Arg) -> Outcome {
+        time.write(timespec(self.read_clock(Clock::of(clock)?)))?;
+        Ok(0)
+    }
+
+    pub(super) fn gettimeofday(&mut self, time: Arg) -> Outcome {
+        if time != Arg::NULL {
+            time.write(timeval(self.reading(true)))?;
+        }
+        Ok(0)
+    }
+
+    #[cfg(target_arch = "x86_64")]
+    pub(super) fn time(&mut self, place: Arg) -> Outcome {
+        let seconds = self.reading(true) / SECOND;
+        if place != Arg::NULL {
+            place.write(seconds)?;
+        }
+        Ok(seconds as usize)
+    }
+
+    pub(super) fn getrusage(&mut self, who: i32, buffer: Arg) -> Outcome {
+        let mut usage: libc::rusage = zeroed();
+        usage.ru_utime = timeval(match who {
+            libc::RUSAGE_SELF => self.read_clock(Clock::Process),
+            libc::RUSAGE_THREAD => self.read_clock(Clock::Thread),
+            libc::RUSAGE_CHILDREN => 0,
+            _ => return errno(libc::EINVAL),
+        });
+        buffer.write(usage)?;
+        Ok(0)
+    }
+
+    pub(super) fn clock_nanosleep(
+        &mut self,
+        clock: Arg,
+        flags: Arg,
+        time: Arg,
+        remainder: Arg,
+    ) -> Outcome {
+        let is_wall = match Clock::of(clock)? {
+            Clock::Wall => true,
+            Clock::Monotonic => false,
+            Clock::Process | Clock::Thread => {
+                return escape("sleeping on a CPU clock is not simulated");
+            }
+        };
+        let (ns, begun_ns) = (nanoseconds(time)?, self.reading(false));
+        let is_absolute = flags.int() & libc::TIMER_ABSTIME != 0;
+        let deadline = if is_absolute { self.when(ns, is_wall) } else { self.after(ns) };
+        loop {
+            let waited = self.wait_or_interrupt(Wait::Time, deadline);
+            if waited.is_err() && !is_absolute && remainder != Arg::NULL {
+                remainder.write(timespec(
+                    begun_ns.saturating_add(ns).saturating_sub(self.reading(false)),
+                ))?;
+            }
+            if !waited? {
+                return Ok(0);
+            }
+        }
+    }
+}

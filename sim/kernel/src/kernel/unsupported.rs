@@ -1,0 +1,37 @@
+//! The names of system calls, and the reasons why some are not simulated.
+
+use std::ffi::c_long;
+
+use super::{Outcome, escape};
+
+pub fn name(number: c_long) -> &'static str {
+    syscalls::Sysno::new(number as usize).map_or("unknown", |call| call.name())
+}
+
+/// Returns the escape for a call that has no implementation.
+pub fn reject(number: c_long) -> Outcome {
+    let name = name(number);
+    let reason = match name {
+        "io_uring_setup" | "io_uring_enter" => "io_uring would use the real disk and network",
+        "io_setup" => "asynchronous I/O would use the real disk",
+        "clone" | "fork" | "vfork" => "a child process would run outside the simulation",
+        "execve" | "execveat" => "another program would run outside the simulation",
+        "mknod" | "mknodat" => "the simulated disk has no named pipes or devices",
+        _ if name.ends_with("xattr") => "the simulated disk has no extended attributes",
+        "inotify_init" | "inotify_init1" => "file notifications are not simulated",
+        "signalfd" | "signalfd4" => "use a handler or sigwait",
+        "alarm" | "setitimer" | "timer_create" => "use a thread that sleeps",
+        _ => return escape(format!("system call {number} is not simulated")),
+    };
+    escape(format!("{name} is not simulated: {reason}"))
+}
+
+/// Puts the name of a call before the reason of its escape, in place of a general name such as `open:`.
+pub fn with_name(number: c_long, reason: &str) -> String {
+    let name = name(number);
+    match reason.split_once(' ') {
+        Some((first, _)) if first == name => reason.to_owned(),
+        Some((first, rest)) if first.ends_with(':') => format!("{name}: {rest}"),
+        _ => format!("{name}: {reason}"),
+    }
+}

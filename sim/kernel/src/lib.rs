@@ -1,0 +1,22 @@
+//! The meaning of each Linux system call in Mettle's simulated world.
+//!
+//! A backend runs the threads of a process, passes their calls to [`Sys::serve`], and implements [`Guest`] for what a
+//! call needs in return. `mettle-libc` does so within the test program, and `mettle-exec` for traced executables. One
+//! kernel can have processes of both. This crate exists only for those two.
+#![doc(hidden)]
+#![cfg(all(target_os = "linux", target_env = "gnu"))]
+
+mod kernel;
+mod outcome;
+mod raw;
+
+pub use kernel::guest::{Guest, Provided};
+pub use kernel::{
+    CPUS, DATA_DIR, Failure, Kernel, KernelLock, Outcome, Sys, descriptor, errno, escape, process,
+    resolve, scheduler, signal, unsupported,
+};
+pub use outcome::{Event, ExitStatus, Totals};
+pub use raw::{Arg, Call, Memory, with_memory};
+
+/// The path of this file in backtraces.
+pub const SOURCE_FILE: &str = file!();

@@ -1,0 +1,44 @@
+//! The captured output of all processes, and the observer of their events.
+
+use std::sync::Mutex;
+
+use mettle_kernel::Event;
+use mettle_world::host::Host;
+
+use super::{locked, now_ns};
+use crate::outcome::{Exit, LogLine};
+
+/// Maximum size of the captured output, in bytes. The oldest half is dropped beyond it.
+const LOG_BYTES_MAX: usize = 8 << 20;
+
+/// Is told of each event and exit at once. It runs inside the kernel, and so must not call the world.
+type Observer = Box<dyn FnMut(Host, Result<Event, Exit>) + Send>;
+
+static OBSERVER: Mutex<Option<Observer>> = Mutex::new(None);
+/// The lines, and their size in bytes.
+static LOG: Mutex<(Vec<LogLine>, usize)> = Mutex::new((Vec::new(), 0));
+
+pub(crate) fn set_observer(observer: Observer) {
+    *locked(&OBSERVER) = Some(observer);
+}
+
+pub(super) fn report(host: Host, event: Result<Event, Exit>) {
+    if let Some(observer) = &mut *locked(&OBSERVER) {
+        observer(host, event);
+    }
+}
+
+pub(super) fn log(host: Host, text: String) {
+    let (lines, bytes) = &mut *locked(&LOG);
+    let line = LogLine { at_ns: now_ns(), host, text };
+    let size = |line: &LogLine| line.text.len() + size_of::<LogLine>();
+    *bytes += size(&line);
+    lines.push(line);
+    if *bytes > LOG_BYTES_MAX {
+        *bytes -= lines.drain(..lines.len().div_ceil(2)).map(|line| size(&line)).sum::<usize>();
+    }
+}
+
+pub(crate) fn take_log() -> Vec<LogLine> {
+    std::mem::take(&mut *locked(&LOG)).0
+}
