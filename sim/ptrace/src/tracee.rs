@@ -213,12 +213,12 @@ impl Tracee {
 
     pub(crate) fn mappings(&self) -> Result<Vec<Mapping>> {
         let parse = |line: &str| {
-            let mut fields = line.split_ascii_whitespace();
+            let mut fields = line.splitn(6, ' ');
             let (start, end) = fields.next()?.split_once('-')?;
             Some(Mapping {
                 range: u64::from_str_radix(start, 16).ok()?..u64::from_str_radix(end, 16).ok()?,
                 is_writable: fields.next()?.contains('w'),
-                name: fields.nth(3).unwrap_or_default().to_owned(),
+                name: fields.nth(3).unwrap_or_default().trim_start().to_owned(),
             })
         };
         let text = std::fs::read(self.proc_path("maps"))?;

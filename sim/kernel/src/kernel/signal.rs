@@ -111,9 +111,8 @@ impl Kernel {
             Kind::Process,
             format_args!("{} {host}", name(signal)),
         );
-        self.post(process, None, signal, [libc::SI_USER, MANAGER])?;
         self.wake_task(process);
-        Ok(())
+        self.post(process, None, signal, [libc::SI_USER, MANAGER])
     }
 
     fn post(

@@ -5,8 +5,9 @@ mod memory;
 mod signal;
 mod start;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use libc::user_regs_struct as Registers;
@@ -236,6 +237,15 @@ impl Guest {
     /// Returns the addresses of the main thread's stack.
     pub fn stack(&self) -> Range<u64> {
         start::STACK
+    }
+
+    /// Returns the real files that are mapped. In a new guest, those are the program and its loader.
+    pub fn mapped_files(&self) -> Result<BTreeSet<PathBuf>> {
+        let names = self.tracee.mappings()?.into_iter().map(|it| it.name);
+        Ok(names
+            .filter(|it| it.starts_with('/') && !it.starts_with("/memfd:"))
+            .map(PathBuf::from)
+            .collect())
     }
 
     /// Returns the real process id, which differs between runs.

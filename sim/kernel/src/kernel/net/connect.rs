@@ -64,7 +64,10 @@ impl Kernel {
         Dial { host, route, give_up_ns, .. }: Dial,
     ) -> Option<(Step, u64)> {
         let (listener, net) = (self.receiver(host, libc::SOCK_STREAM, route), self.net.clone());
-        let has_kernel = self.running_on(host).is_some();
+        // A harness may have killed the host's process on the network, and not yet here.
+        let owner = self.running_on(host).map(|id| self.processes[id].socket_owner);
+        let has_kernel = owner.is_some() && owner == net.with(|net, _| net.process_on(host));
+        let listener = listener.filter(|_| has_kernel);
         let waiting = match listener.and_then(|id| self.socket(id).ok()).map(|it| &mut it.state) {
             Some(State::Listening { backlog, waiting }) if *backlog < waiting.len() => return None,
             Some(State::Listening { waiting, .. }) => Some(waiting),

@@ -1,0 +1,132 @@
+//! What the kernel needs from a traced process and its threads.
+
+use std::cell::{Cell, RefCell};
+use std::fs::File;
+use std::io;
+use std::os::fd::AsFd;
+
+use corosensei::Yielder;
+use mettle_kernel::{Call, Event, Failure, Memory, Outcome, Provided, Sys, errno, unsupported};
+use mettle_ptrace::{Guest, ThreadId, Tuning};
+use twox_hash::XxHash3_128;
+
+use crate::files::View;
+use crate::lines::Lines;
+
+/// What the threads of a process share. No borrow lasts across a [`Pause`].
+pub(crate) struct Traced {
+    pub(crate) guest: RefCell<Guest>,
+    pub(crate) lines: RefCell<Lines>,
+    /// Covers the calls and the output so far, so that the trace's hash shows a divergence without an event per call.
+    pub(crate) digest: Cell<u64>,
+    view: View,
+    on_event: RefCell<Box<dyn FnMut(Event)>>,
+    _tuning: Tuning,
+}
+
+impl Traced {
+    pub(crate) fn new(
+        guest: Guest,
+        view: View,
+        lines: Lines,
+        on_event: Box<dyn FnMut(Event)>,
+        tuning: Tuning,
+    ) -> Traced {
+        let (guest, lines, on_event) = (guest.into(), lines.into(), on_event.into());
+        Traced { guest, lines, digest: Cell::new(0), view, on_event, _tuning: tuning }
+    }
+
+    pub(crate) fn add_to_digest(&self, word: u64) {
+        const ODD: u64 = 0x9e37_79b9_7f4a_7c15;
+        self.digest.set((self.digest.get().rotate_left(29) ^ word).wrapping_mul(ODD));
+    }
+}
+
+impl Memory for Traced {
+    fn read(&self, address: usize, bytes: &mut [u8]) -> io::Result<()> {
+        self.guest
+            .borrow()
+            .read(address as u64, bytes)
+            .map_err(|_| io::Error::from_raw_os_error(libc::EFAULT))
+    }
+
+    fn write(&self, address: usize, bytes: &[u8]) -> io::Result<()> {
+        self.guest
+            .borrow()
+            .write(address as u64, bytes)
+            .map_err(|_| io::Error::from_raw_os_error(libc::EFAULT))
+    }
+}
+
+/// Why a thread's coroutine returns to its process.
+pub(crate) enum Pause {
+    /// It keeps the CPU until the host's monotonic clock reads this (ns).
+    BusyUntil(u64),
+    /// It gives up the CPU.
+    Waiting,
+    /// It has created a thread, and continues at once.
+    Cloned(NewThread),
+}
+
+pub(crate) struct NewThread {
+    pub(crate) id: mettle_kernel::process::ThreadId,
+    pub(crate) registers: ThreadId,
+    /// The address that is cleared and woken when it ends, or 0.
+    pub(crate) exit_word: mettle_kernel::Arg,
+}
+
+/// One thread, as the kernel sees it.
+pub(crate) struct Caller<'a> {
+    pub(crate) traced: &'a Traced,
+    pub(crate) registers: ThreadId,
+    pub(crate) yielder: &'a Yielder<(), Pause>,
+}
+
+impl Caller<'_> {
+    pub(crate) fn pause(&self, sys: &mut Sys, pause: Pause) {
+        sys.unlocked(|| self.yielder.suspend(pause));
+    }
+}
+
+pub(crate) fn as_escape(error: mettle_ptrace::Error) -> Failure {
+    Failure::Escape(error.to_string())
+}
+
+fn words(call: Call) -> [u64; 6] {
+    call.args.map(|arg| arg.size() as u64)
+}
+
+fn outcome(result: i64) -> Outcome {
+    usize::try_from(result).or_else(|_| errno(-result as i32))
+}
+
+impl mettle_kernel::Guest for Caller<'_> {
+    fn suspend(&self, sys: &mut Sys) {
+        self.pause(sys, Pause::Waiting);
+    }
+
+    fn forward(&self, call: Call) -> Outcome {
+        let call = mettle_ptrace::Call { number: call.number, args: words(call) };
+        let result =
+            self.traced.guest.borrow_mut().serve(self.registers, call).map_err(as_escape)?;
+        result.map_or_else(|| unsupported::reject(call.number), outcome)
+    }
+
+    fn map(&self, call: Call, file: &File, is_writable: bool) -> Outcome {
+        let mut guest = self.traced.guest.borrow_mut();
+        outcome(guest.map_file(file.as_fd(), is_writable, words(call)).map_err(as_escape)?)
+    }
+
+    fn print(&self, _: &Sys, bytes: &[u8]) {
+        self.traced.add_to_digest(XxHash3_128::oneshot(bytes) as u64);
+        self.traced.lines.borrow_mut().push(bytes);
+    }
+
+    fn report(&self, _: &Sys, event: Event) {
+        self.traced.on_event.borrow_mut()(event);
+    }
+
+    fn provide(&self, path: &str) -> Outcome<Provided> {
+        self.traced.view.provide(path)
+    }
+}

@@ -1,0 +1,25 @@
+//! Runs unmodified Linux executables in Mettle's simulated world.
+//!
+//! The caller owns the network, the disks and the time. [`Machines::spawn`] starts a [`Command`] on a host, and returns
+//! a [`Process`]: a future that runs the program while it is polled. `mettle-ptrace` stops the program at each system
+//! call, and `mettle-kernel` serves the call.
+//!
+//! This is a test tool for trusted programs, not a sandbox. It exists only for other Mettle crates, and is empty except
+//! on x86-64 Linux.
+#![doc(hidden)]
+#![cfg(all(target_os = "linux", target_env = "gnu", target_arch = "x86_64"))]
+
+mod command;
+mod files;
+mod guest;
+mod lines;
+mod machines;
+mod process;
+mod thread;
+
+pub use command::Command;
+pub use files::RealFile;
+pub use machines::{Machines, check_support};
+pub use mettle_kernel::{Event, ExitStatus, Totals};
+pub use mettle_ptrace::Support;
+pub use process::{Escape, Process};

@@ -1,0 +1,244 @@
+//! The future that runs the threads of one process.
+//!
+//! A process has one CPU. It never advances the time itself: before a call is served, the future sleeps for the time
+//! that the thread has used. So the world is never behind a clock reading that could affect it.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use corosensei::stack::DefaultStack;
+use corosensei::{Coroutine, CoroutineResult};
+use mettle_kernel::process::{ProcessId, ThreadId};
+use mettle_kernel::{Arg, ExitStatus, Kernel, KernelLock, with_memory};
+use mettle_world::host::{self, Host};
+
+use crate::guest::{Caller, NewThread, Pause, Traced};
+use crate::thread::{self, End};
+
+/// The size of a coroutine's stack, on which the kernel and the command's callbacks run.
+const STACK_BYTES: usize = 1 << 20;
+
+/// The reason why a run cannot be trusted: a process did something that is not simulated, or could not be traced.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Escape {
+    pub host: Host,
+    /// What happened. It names the system call, if there was one.
+    pub reason: String,
+}
+
+impl fmt::Display for Escape {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.host, self.reason)
+    }
+}
+
+impl std::error::Error for Escape {}
+
+/// Polls a sleep until the given time (ns).
+type Timer = Box<dyn FnMut(u64, &mut Context<'_>) -> Poll<()>>;
+
+pub(crate) fn timer<F: Future<Output = ()> + 'static>(
+    sleep_until: impl Fn(u64) -> F + 'static,
+) -> Timer {
+    let (mut sleep, mut armed_ns) = (Box::pin(None), None);
+    Box::new(move |at_ns, context| {
+        if armed_ns.replace(at_ns) != Some(at_ns) {
+            sleep.set((at_ns < u64::MAX).then(|| sleep_until(at_ns)));
+        }
+        ready!(sleep.as_mut().as_pin_mut().map_or(Poll::Pending, |it| it.poll(context)));
+        armed_ns = None;
+        Poll::Ready(())
+    })
+}
+
+/// A running executable. It stands still while it is not polled, and is killed when it is dropped.
+///
+/// Once the caller has killed its host on the network, or cut its power, it does nothing and stays pending.
+#[must_use = "dropping it kills the process"]
+pub struct Process {
+    kernel: Arc<KernelLock>,
+    id: ProcessId,
+    owner: host::Process,
+    /// `None` once it has ended.
+    traced: Option<Rc<Traced>>,
+    threads: BTreeMap<ThreadId, Coroutine<(), Pause, End>>,
+    /// The thread that has the CPU, and the monotonic clock's reading at which it continues (ns).
+    current: Option<(ThreadId, u64)>,
+    timer: Timer,
+    /// The reason for an escape that the next poll reports.
+    failure: std::cell::Cell<Option<String>>,
+}
+
+enum Step {
+    Run(ThreadId),
+    SleepUntil(u64),
+    End(Result<ExitStatus, String>),
+}
+
+impl Process {
+    pub(crate) fn new(
+        kernel: Arc<KernelLock>,
+        id: ProcessId,
+        traced: Traced,
+        timer: Timer,
+    ) -> Process {
+        let main = kernel.lock().add_thread(id);
+        let owner = kernel.lock().processes[id].socket_owner;
+        let (traced, threads) = (Some(Rc::new(traced)), BTreeMap::new());
+        let mut process = Process {
+            kernel,
+            id,
+            owner,
+            traced,
+            threads,
+            current: None,
+            timer,
+            failure: None.into(),
+        };
+        let registers = mettle_ptrace::ThreadId::MAIN;
+        process.add_thread(NewThread { id: main, registers, exit_word: Arg::NULL });
+        process
+    }
+
+    /// Sends SIGTERM.
+    pub fn terminate(&self) {
+        self.signal(libc::SIGTERM);
+    }
+
+    /// Sends a signal, which the process acts on when it next runs. One that would stop it is an escape.
+    pub fn signal(&self, signal: i32) {
+        assert!((1..=64).contains(&signal), "{signal} is not the number of a signal");
+        let mut kernel = self.kernel.lock();
+        if self.is_attached(&kernel)
+            && let Err(reason) = kernel.signal_process(self.id, signal)
+        {
+            self.failure.set(Some(reason));
+        }
+    }
+
+    fn traced(&self) -> &Rc<Traced> {
+        self.traced.as_ref().expect("the process has not ended")
+    }
+
+    fn is_attached(&self, kernel: &Kernel) -> bool {
+        kernel.net.with(|net, _| net.process_on(self.owner.host)) == Some(self.owner)
+    }
+
+    fn add_thread(&mut self, NewThread { id, registers, exit_word }: NewThread) {
+        let (kernel, traced) = (self.kernel.clone(), self.traced().clone());
+        match DefaultStack::new(STACK_BYTES) {
+            Ok(stack) => {
+                let coroutine = Coroutine::with_stack(stack, move |yielder, ()| {
+                    let caller = Caller { traced: &traced, registers, yielder };
+                    thread::run(kernel.enter(id, &caller), &caller, exit_word)
+                });
+                self.threads.insert(id, coroutine);
+            }
+            Err(error) => {
+                self.failure.set(Some(format!("cannot map a stack for a thread: {error}")));
+            }
+        }
+    }
+
+    fn next_step(&self, context: &Context<'_>) -> Step {
+        let mut kernel = self.kernel.lock();
+        if let Some(reason) = self.failure.take() {
+            return Step::End(Err(reason));
+        }
+        if !self.is_attached(&kernel) {
+            return Step::SleepUntil(u64::MAX);
+        }
+        if let Some(signal) = kernel.processes[self.id].signals.fatal {
+            return Step::End(Ok(ExitStatus::Signal(signal)));
+        }
+        if let Some((thread, until_ns)) = self.current {
+            let at_ns = kernel.clocks.true_time_of(self.owner.host, until_ns);
+            return if kernel.clocks.now_ns() < at_ns {
+                Step::SleepUntil(at_ns)
+            } else {
+                Step::Run(thread)
+            };
+        }
+        kernel.set_idle_task(self.id, None);
+        kernel.settle();
+        if let Some(thread) = kernel.draw_runnable(self.id) {
+            kernel.record_switch(thread, &self.traced().digest.get().to_le_bytes());
+            return Step::Run(thread);
+        }
+        kernel.set_idle_task(self.id, Some(context.waker().clone()));
+        Step::SleepUntil(kernel.next_due_ns(self.id))
+    }
+
+    /// Runs a thread until it pauses. Returns the result of the process, if that has ended.
+    fn run(&mut self, id: ThreadId) -> Option<Result<ExitStatus, String>> {
+        let traced = self.traced().clone();
+        let coroutine = self.threads.get_mut(&id).expect("every thread has a coroutine");
+        match with_memory(&*traced, || coroutine.resume(())) {
+            CoroutineResult::Yield(Pause::BusyUntil(ns)) => self.current = Some((id, ns)),
+            CoroutineResult::Yield(Pause::Waiting) => self.current = None,
+            CoroutineResult::Yield(Pause::Cloned(new)) => self.add_thread(new),
+            CoroutineResult::Return(End::Thread) => {
+                self.threads.remove(&id);
+                self.current = None;
+            }
+            CoroutineResult::Return(End::Process(status)) => {
+                self.kernel.lock().record_switch(id, &traced.digest.get().to_le_bytes());
+                return Some(Ok(status));
+            }
+            CoroutineResult::Return(End::Escape(reason)) => return Some(Err(reason)),
+        }
+        None
+    }
+
+    /// Ends the real process, and with `end` the simulated one, unless the caller has already cut that off.
+    fn finish(&mut self, end: fn(&mut Kernel, Host)) {
+        let Some(traced) = self.traced.take() else { return };
+        self.threads.clear();
+        // A panic may have poisoned the world's locks.
+        if std::thread::panicking() {
+            return;
+        }
+        traced.lines.borrow_mut().flush();
+        let mut kernel = self.kernel.lock();
+        kernel.set_idle_task(self.id, None);
+        if self.is_attached(&kernel) {
+            end(&mut kernel, self.owner.host);
+        } else if kernel.processes[self.id].is_running {
+            kernel.end_process(self.owner.host);
+        }
+    }
+}
+
+impl Future for Process {
+    type Output = Result<ExitStatus, Escape>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        let result = loop {
+            match self.next_step(context) {
+                Step::SleepUntil(at_ns) => ready!((self.timer)(at_ns, context)),
+                Step::End(result) => break result,
+                Step::Run(thread) => {
+                    if let Some(result) = self.run(thread) {
+                        break result;
+                    }
+                }
+            }
+        };
+        self.finish(|kernel, host| {
+            kernel.record_exit(host);
+            kernel.exit(host);
+        });
+        Poll::Ready(result.map_err(|reason| Escape { host: self.owner.host, reason }))
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        self.finish(Kernel::kill);
+    }
+}

@@ -1,0 +1,188 @@
+//! The coroutine of one thread: it runs the thread to its next stop, lets the time pass, and serves the stop.
+
+mod calls;
+
+use std::cell::RefMut;
+
+use mettle_kernel::scheduler::{CALL_NS, Deadline, Wait};
+use mettle_kernel::signal::{Delivery, SignalInfo};
+use mettle_kernel::{Arg, Call, ExitStatus, Failure, Sys, unsupported};
+use mettle_ptrace::{Clock, Guest, Handler, Stop};
+
+use crate::guest::{Caller, Pause};
+
+/// The simulated CPU time of reading a clock (ns).
+const READ_NS: u64 = 50;
+/// A thread is preempted after at most this many clock reads.
+const READS_MAX: u64 = 1_000;
+/// A thread that polls sleeps only after this many rounds. Most waits for a lock are shorter.
+const EAGER_ROUNDS: u32 = 3;
+/// The longest sleep in one round of a loop that reads the clock, that yields, and that makes no call (ns). The real
+/// cost of a round grows in that order.
+const READING_NS_MAX: u64 = 50_000;
+const YIELDING_NS_MAX: u64 = 1_000_000;
+const SPINNING_NS_MAX: u64 = 100_000_000;
+/// The first sleep of a loop that makes no call (ns).
+const SPINNING_NS_MIN: u64 = 200_000;
+
+/// Why a coroutine is over.
+pub(crate) enum End {
+    Thread,
+    Process(ExitStatus),
+    Escape(String),
+}
+
+impl From<mettle_ptrace::Error> for End {
+    fn from(error: mettle_ptrace::Error) -> End {
+        End::Escape(error.to_string())
+    }
+}
+
+/// As on Linux, a signal frame that cannot be accessed is fatal.
+const BAD_FRAME: End = End::Process(ExitStatus::Signal(libc::SIGSEGV));
+
+struct Thread<'a> {
+    sys: Sys<'a>,
+    caller: &'a Caller<'a>,
+    exit_word: Arg,
+    /// The clock reads that are left until it is preempted.
+    reads: u64,
+    /// How often it has yielded, spun or used up its clock reads since it last did something else.
+    rounds: u32,
+}
+
+pub(crate) fn run<'a>(sys: Sys<'a>, caller: &'a Caller<'a>, exit_word: Arg) -> End {
+    let mut thread = Thread { sys, caller, exit_word, reads: 0, rounds: 0 };
+    thread.draw_reads();
+    loop {
+        if let Err(end) = thread.step() {
+            return end;
+        }
+    }
+}
+
+impl<'a> Thread<'a> {
+    fn guest(&self) -> RefMut<'a, Guest> {
+        self.caller.traced.guest.borrow_mut()
+    }
+
+    fn draw_reads(&mut self) {
+        let process = self.sys.process_id();
+        self.reads = 1 + self.sys.schedule(process).below(READS_MAX);
+    }
+
+    fn step(&mut self) -> Result<(), End> {
+        let mut interrupted = None;
+        match self.compute()? {
+            Stop::Call(call) => {
+                interrupted =
+                    self.call(Call::remote(call.number, call.args.map(|arg| arg as usize)))?;
+                if self.sys.draw_preemption() {
+                    self.sys.wait(Wait::Nothing, Deadline::Never);
+                }
+            }
+            Stop::ClockBudget => {
+                self.draw_reads();
+                self.back_off(0, READING_NS_MAX);
+            }
+            Stop::Spin => self.back_off(SPINNING_NS_MIN, SPINNING_NS_MAX),
+            Stop::Fault(mettle_ptrace::SignalInfo { signal, code, detail }) => {
+                let mut info = SignalInfo::default();
+                (info[0], info[2], info[4], info[5]) =
+                    (signal, code, detail as i32, (detail >> 32) as i32);
+                let delivery = self.sys.force_delivery(info);
+                self.deliver(delivery, None)?;
+            }
+        }
+        self.deliver_pending(interrupted)
+    }
+
+    /// Runs the thread's own code, and then lets the time for that pass.
+    fn compute(&mut self) -> Result<Stop, End> {
+        let (monotonic_ns, wall_ns) = (self.sys.reading(false), self.sys.reading(true));
+        let mut clock = Clock { monotonic_ns, wall_ns, step_ns: READ_NS, reads: self.reads };
+        let stop = self.guest().resume(self.caller.registers, &mut clock)?;
+        let used_ns = CALL_NS + READ_NS * self.reads.saturating_sub(clock.reads);
+        self.reads = self.reads.min(clock.reads);
+        self.sys.charge(used_ns);
+        self.sys.draw_writeback();
+        let until_ns = self.sys.clocks.monotonic(self.sys.host()) + used_ns;
+        self.caller.pause(&mut self.sys, Pause::BusyUntil(until_ns));
+        Ok(stop)
+    }
+
+    /// Gives up the CPU in a loop that waits. The sleeps double, so that a long wait has few rounds.
+    fn back_off(&mut self, least_ns: u64, most_ns: u64) {
+        self.rounds = self.rounds.saturating_add(1);
+        if least_ns == 0 && self.rounds <= EAGER_ROUNDS {
+            self.sys.wait(Wait::Nothing, Deadline::Never);
+        } else {
+            let ns = least_ns.max(CALL_NS) << (self.rounds - 1).min(20);
+            // A signal only ends the sleep early.
+            let _ = self.sys.wait_or_interrupt(Wait::Time, self.sys.after(ns.min(most_ns)));
+        }
+    }
+
+    /// Serves a call. Returns its number if a signal has interrupted it, and SA_RESTART would repeat it.
+    fn call(&mut self, call: Call) -> Result<Option<i64>, End> {
+        self.sys.begin_call(call.number);
+        let exit = End::Process(ExitStatus::Code(call.args[0].int() & 0xff));
+        match call.number {
+            libc::SYS_exit if !self.sys.is_last_thread() => return Err(self.exit()),
+            libc::SYS_exit | libc::SYS_exit_group => return Err(exit),
+            libc::SYS_rt_sigreturn => {
+                let mask = self.guest().leave_handler(self.caller.registers)?.or(Err(BAD_FRAME))?;
+                self.sys.restore_mask(mask);
+                return Ok(None);
+            }
+            libc::SYS_sched_yield => {}
+            _ => self.rounds = 0,
+        }
+        let (result, interrupted) = match self.serve(call) {
+            Ok(result) => (result as i64, None),
+            Err(Failure::Errno(errno)) => (-i64::from(errno), None),
+            Err(Failure::Restart) => (-i64::from(libc::EINTR), Some(call.number)),
+            Err(Failure::Escape(reason)) => {
+                return Err(End::Escape(unsupported::with_name(call.number, &reason)));
+            }
+        };
+        let mut guest = self.guest();
+        guest.set_result(self.caller.registers, result);
+        let place = guest.registers(self.caller.registers);
+        for word in [call.number as u64, result as u64, place.rip, place.rsp] {
+            self.caller.traced.add_to_digest(word);
+        }
+        Ok(interrupted)
+    }
+
+    /// Builds a frame for each signal that the thread does not block. The first decides about an interrupted call.
+    fn deliver_pending(&mut self, interrupted: Option<i64>) -> Result<(), End> {
+        let mut saved_mask = self.sys.take_saved_mask();
+        let mut next = self.sys.next_delivery(&mut saved_mask);
+        if let Some(number) = interrupted
+            && !matches!(next, Some(Delivery::Handler(action, ..)) if action.flags & libc::SA_RESTART == 0)
+        {
+            self.guest().restart_call(self.caller.registers, number);
+        }
+        while let Some(delivery) = next {
+            self.deliver(delivery, saved_mask.take())?;
+            next = self.sys.next_delivery(&mut None);
+        }
+        Ok(())
+    }
+
+    fn deliver(&mut self, delivery: Delivery, saved_mask: Option<u64>) -> Result<(), End> {
+        let (action, [signal, _, code, _, low, high, ..], mask) = match delivery {
+            Delivery::Fatal(signal) => return Err(End::Process(ExitStatus::Signal(signal))),
+            Delivery::Handler(action, info, mask) => (action, info, saved_mask.unwrap_or(mask)),
+        };
+        let handler = Handler {
+            address: action.handler.size() as u64,
+            restorer: action.restorer.size() as u64,
+            uses_alternate_stack: action.flags & libc::SA_ONSTACK != 0,
+        };
+        let detail = u64::from(low as u32) | u64::from(high as u32) << 32;
+        let info = mettle_ptrace::SignalInfo { signal, code, detail };
+        self.guest().enter_handler(self.caller.registers, handler, info, mask)?.or(Err(BAD_FRAME))
+    }
+}
