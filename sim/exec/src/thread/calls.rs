@@ -48,13 +48,17 @@ impl Thread<'_> {
                 .caller
                 .forward(call)
                 .inspect(|at| self.sys.note_remap(a.size(), *at..at + c.size())),
-            // The list matters only if a thread ends while it holds a robust mutex.
-            libc::SYS_set_robust_list => Ok(0),
+            // The list matters only if a thread ends while it holds a robust mutex. The parent is hidden, as in a container.
+            libc::SYS_set_robust_list | libc::SYS_getppid => Ok(0),
             // Programs disarm timers that they have never set.
             libc::SYS_setitimer if c == Arg::NULL && b.read::<[u64; 4]>()?[2..] == [0; 2] => Ok(0),
             // Runtimes probe for these, and for the sockets of nscd and journald. They do without.
             libc::SYS_clone3 | libc::SYS_rseq | libc::SYS_membarrier => errno(libc::ENOSYS),
             libc::SYS_socket if a.int() == libc::AF_UNIX => errno(libc::EAFNOSUPPORT),
+            // Go's gRPC reads these statistics for its debugging pages, and ignores an error.
+            libc::SYS_getsockopt if [b.int(), c.int()] == [libc::SOL_TCP, libc::TCP_INFO] => {
+                errno(libc::ENOPROTOOPT)
+            }
             _ => self.sys.serve(call),
         }
     }

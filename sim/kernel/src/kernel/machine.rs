@@ -43,9 +43,8 @@ impl Sys<'_> {
                 written(a.write(info))
             }
             libc::SYS_uname => written(a.write(self.uname())),
-            // The only user is root, the parent is invisible as in a container, and there is no swap.
+            // The only user is root, and there is no swap.
             libc::SYS_getuid
-            | libc::SYS_getppid
             | libc::SYS_geteuid
             | libc::SYS_getgid
             | libc::SYS_getegid
