@@ -42,11 +42,9 @@ impl Kernel {
     /// Reports new events of an object to the threads and epolls that wait for it.
     pub(super) fn notify(&mut self, id: ObjectId, events: u32) {
         let Some(object) = self.objects.get(&id) else { return };
-        let is_isolated = |id: usize| self.processes[id].isolation.is_some();
         for thread in self.threads.values_mut() {
             match thread.wait {
-                Wait::AnyObject
-                    if thread.process != object.process && is_isolated(thread.process) => {}
+                Wait::AnyObject if thread.group != self.processes[object.process].group => {}
                 Wait::Object(other) if other != id => {}
                 Wait::Object(_) | Wait::AnyObject => thread.wait = Wait::Nothing,
                 _ => {}

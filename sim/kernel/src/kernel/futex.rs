@@ -42,12 +42,9 @@ impl Sys<'_> {
 
     /// Wakes up to `most` waiters, which the seed draws, and returns their number.
     pub fn wake_futex(&mut self, address: Arg, mask: u32, most: i32) -> usize {
-        let process = self.process_id();
+        let (process, group) = (self.process_id(), self.process().group);
         let waits = |wait| matches!(wait, Wait::Futex(at, bits) if at == address.size() && bits & mask != 0);
-        let waiters = self
-            .threads
-            .iter()
-            .filter(|(_, it)| waits(it.wait) && self.are_together(process, it.process));
+        let waiters = self.threads.iter().filter(|(_, it)| waits(it.wait) && it.group == group);
         let mut waiters: Vec<_> = waiters.map(|(id, _)| *id).collect();
         while waiters.len() > most.max(1) as usize {
             waiters.swap_remove(self.schedule(process).below(waiters.len() as u64) as usize);

@@ -78,6 +78,8 @@ pub struct Kernel {
     mounts: fs::Mounts,
     /// Schedules the processes that are not isolated.
     schedule: TimeKeyedRng,
+    /// A buffer for drawing a thread.
+    runnable: Vec<ThreadId>,
     wakeups: wakeup::Queue,
     /// How often each host had lost power when its latest process started.
     power_offs: BTreeMap<Host, u64>,
@@ -139,6 +141,7 @@ impl KernelLock {
             uses_signals: false,
             mounts: fs::Mounts::default(),
             schedule: streams.dice("schedule", 0, 0),
+            runnable: Vec::new(),
             wakeups: wakeup::Queue::default(),
             power_offs: BTreeMap::new(),
             descriptors: BTreeMap::new(),

@@ -49,6 +49,8 @@ pub struct Process {
     pub aliases: BTreeMap<i32, i32>,
     /// The CPU time of its threads that have ended (ns).
     pub(super) ended_cpu_ns: u64,
+    /// Is equal for processes that share their memory, and so their futexes and their scheduler.
+    pub(super) group: usize,
     pub(super) isolation: Option<Box<Isolation>>,
     main_thread: ThreadId,
     threads_started: u64,
@@ -56,6 +58,8 @@ pub struct Process {
 
 pub struct Thread {
     pub process: ProcessId,
+    /// That of its process.
+    pub(super) group: usize,
     pub wait: Wait,
     pub(super) deadline: Deadline,
     /// The deadline in simulated time (ns).
@@ -102,6 +106,7 @@ impl Kernel {
             first_descriptor: self.last_descriptor + 1,
             aliases: BTreeMap::new(),
             ended_cpu_ns: 0,
+            group: 0,
             isolation: None,
             main_thread: self.totals.threads as ThreadId,
             threads_started: 0,
@@ -119,6 +124,7 @@ impl Kernel {
         self.end_process(host);
         let on_disk = host.member().map(|it| self.disk.with(it, |volume, _| volume.incarnation()));
         let id = self.add_process(owner, on_disk.unwrap_or(0));
+        self.processes[id].group = 1 + id;
         self.processes[id].isolation = Some(Box::new(Isolation {
             descriptors: self.standard_streams(),
             schedule: self.streams.dice("schedule", host.number(), 0),
@@ -135,11 +141,12 @@ impl Kernel {
     pub fn add_thread(&mut self, process: ProcessId) -> ThreadId {
         let id = self.totals.threads as ThreadId;
         self.totals.threads += 1;
-        let Process { socket_owner, threads_started, .. } = &mut self.processes[process];
+        let Process { socket_owner, group, threads_started, .. } = &mut self.processes[process];
         *threads_started += 1;
         let ordinal = socket_owner.incarnation << 32 | *threads_started;
         let thread = Thread {
             process,
+            group: *group,
             wait: Wait::Nothing,
             deadline: Deadline::Never,
             due_ns: u64::MAX,

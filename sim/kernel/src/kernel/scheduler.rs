@@ -7,7 +7,7 @@ use mettle_world::stream::Stream;
 use mettle_world::trace::{Event, Kind};
 
 use super::descriptor::ObjectId;
-use super::process::{ProcessId, Thread, ThreadId};
+use super::process::{ProcessId, ThreadId};
 use super::{Kernel, Sys, now_ns};
 
 /// Linux's default timer slack (ns). It applies to isolated processes, where it saves most calls of Go's monitor thread.
@@ -75,35 +75,30 @@ impl Kernel {
         }
     }
 
-    /// Returns whether two processes share their memory, and so their futexes and their scheduler.
-    pub(super) fn are_together(&self, one: ProcessId, other: ProcessId) -> bool {
-        one == other
-            || self.processes[one].isolation.is_none() && self.processes[other].isolation.is_none()
-    }
-
-    fn candidates(&self, process: ProcessId) -> impl Iterator<Item = (&ThreadId, &Thread)> {
-        self.threads.iter().filter(move |(_, it)| {
-            self.are_together(process, it.process) && !self.processes[it.process].is_paused
-        })
-    }
-
-    /// Draws the next thread from those that are scheduled with `process`. Call [`Kernel::settle`] first.
+    /// Draws the next thread from the group of `process`. Call [`Kernel::settle`] first.
     pub fn draw_runnable(&mut self, process: ProcessId) -> Option<ThreadId> {
-        let now_ns = now_ns();
-        let can_run = |(_, thread): &(&ThreadId, &Thread)| thread.can_run(now_ns);
-        let index = match self.candidates(process).filter(can_run).count() {
-            0 => return None,
-            1 => 0,
-            count => self.schedule(process).below(count as u64),
-        };
-        self.candidates(process).filter(can_run).nth(index as usize).map(|(id, _)| *id)
+        let (now_ns, group) = (now_ns(), self.processes[process].group);
+        self.runnable.clear();
+        for (id, it) in &self.threads {
+            if it.group == group && it.can_run(now_ns) && !self.processes[it.process].is_paused {
+                self.runnable.push(*id);
+            }
+        }
+        let count = self.runnable.len() as u64;
+        let index = if count > 1 { self.schedule(process).below(count) } else { 0 };
+        self.runnable.get(index as usize).copied()
     }
 
-    /// Returns the next deadline or alarm of the same threads (ns), or `u64::MAX`.
+    /// Returns the next deadline or alarm in the group of `process` (ns), or `u64::MAX`.
     pub fn next_due_ns(&self, process: ProcessId) -> u64 {
-        let due_ns = self.candidates(process).map(|(_, it)| it.due_ns).min().unwrap_or(u64::MAX);
+        let (mut due_ns, group) = (u64::MAX, self.processes[process].group);
+        for it in self.threads.values() {
+            if it.group == group && it.due_ns < due_ns && !self.processes[it.process].is_paused {
+                due_ns = it.due_ns;
+            }
+        }
         let mut earlier = self.alarms.iter().take_while(|(at_ns, _)| *at_ns < due_ns);
-        let alarm = earlier.find(|(_, id)| self.are_together(process, self.objects[id].process));
+        let alarm = earlier.find(|(_, id)| self.processes[self.objects[id].process].group == group);
         alarm.map_or(due_ns, |(at_ns, _)| *at_ns)
     }
 
