@@ -133,7 +133,11 @@ impl Cluster {
     pub fn members_after(&self, changes: &[MemberChange]) -> Vec<MemberRecord> {
         let mut after = self.clone();
         for change in changes {
-            after.change_members(change);
+            // The leader appends an update of peer URLs even if it is invalid.
+            let is_update = matches!(change.kind, MemberChangeKind::Update { .. });
+            if !is_update || after.check_change(change).is_ok() {
+                after.change_members(change);
+            }
         }
         after.members.known.into_values().collect()
     }

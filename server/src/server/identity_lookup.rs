@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 
 use super::decision::Response;
 use super::listeners::PeerPort;
-use crate::command::{Command, MemberChange, MemberChangeKind, MemberRecord};
+use crate::command::{Command, MemberChange, MemberChangeKind, MemberRecord, ProposalId};
 use crate::config::{self, Config};
 use crate::consensus::types::{Entry, Membership, NodeId, Payload};
 use crate::identity::Identity;
@@ -168,6 +168,7 @@ impl Known {
         config: &Config,
         store: &Store,
         log: &[Entry],
+        commit: u64,
     ) -> Result<Membership, Fatal> {
         let (cluster, changes) = (store.cluster(), changes_in(log));
         let declared = if self.members.is_empty() { None } else { Some(self.members.clone()) };
@@ -177,7 +178,8 @@ impl Known {
         let applied = store.applied().index;
         let applied = if planted!("reused_peer_url_rejected") { 0 } else { applied };
         let unapplied = &log[log.partition_point(|entry| entry.index <= applied)..];
-        let members = cluster.members_after(&changes_in(unapplied));
+        let pending = pending_changes(unapplied, commit, |id| store.is_past(id));
+        let members = cluster.members_after(&pending);
         if !members.is_empty() {
             self.members = members;
         }
@@ -338,6 +340,31 @@ pub(super) fn changes_in(log: &[Entry]) -> Vec<MemberChange> {
         Payload::Empty | Payload::Command(_) => None,
     });
     changes.map(|(_, change)| change).collect()
+}
+
+/// Like [`changes_in`], but includes the updates of peer URLs up to index `commit`, without duplicate proposals.
+///
+/// Updates are normal entries, and take effect only once committed. Any other change in a normal entry was rejected.
+fn pending_changes(
+    log: &[Entry],
+    commit: u64,
+    is_applied: impl Fn(ProposalId) -> bool,
+) -> Vec<MemberChange> {
+    let (mut changes, mut seen) = (Vec::new(), Vec::new());
+    for entry in log {
+        changes.extend(changes_in(std::slice::from_ref(entry)));
+        if let Payload::Command(command) = &entry.payload
+            && entry.index <= commit
+            && let Some((id, change)) = Command::member_change(command)
+            && matches!(change.kind, MemberChangeKind::Update { .. })
+            && !is_applied(id)
+            && !seen.contains(&id)
+        {
+            seen.push(id);
+            changes.push(change);
+        }
+    }
+    changes
 }
 
 /// Returns the addresses of the other members in the flags. With discovery the flags list none after the first start,

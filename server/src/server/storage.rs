@@ -86,14 +86,15 @@ impl Opened {
         let start = recovered.snapshot.index;
         if applied < start {
             if planted!("members_from_wal_without_state") {
-                known.learn(config, &store, &recovered.entries)?;
+                known.learn(config, &store, &recovered.entries, recovered.hard_state.commit)?;
                 known.check_urls(config)?;
             }
             // Check this before reading the membership: with entries missing, it could include removed members.
             return Err(Fatal::StateBehindLog { applied, start });
         }
         check_life(&store, identity, before)?;
-        let membership = known.learn(config, &store, &recovered.entries)?;
+        let membership =
+            known.learn(config, &store, &recovered.entries, recovered.hard_state.commit)?;
         known.check_machine(config, platform, recovered.hard_state.commit.max(applied)).await?;
         kind_check::check(&store, &recovered.entries)?;
         let stored = stored(recovered, membership, &store, &mut wal).await?;

@@ -4,7 +4,9 @@ use std::io;
 use std::sync::{Arc, Mutex};
 
 use super::*;
+use crate::command::{Body, Header};
 use crate::flags;
+use crate::mvcc::Cluster;
 use crate::peer::history::tests::history;
 use crate::peer::{PeerStatus, Report};
 use crate::platform::{BoxFuture, Listener, Net, Stream, real};
@@ -101,4 +103,32 @@ async fn storage_does_not_open_at_the_peer_url_of_another_member() {
         assert_eq!(error, (!opens).then(|| conflict.to_string()), "{listed}, {kept}");
         std::fs::remove_dir_all(&folder).unwrap();
     }
+}
+
+#[test]
+fn committed_url_updates_in_the_wal_count_at_startup() {
+    let update = |id, url: &str| MemberChangeKind::Update {
+        id,
+        peer_urls: vec![url.to_owned()],
+        peer_addr: record(id).peer_addr,
+    };
+    let log = [
+        (1, 2, update(1, "old")),
+        (2, 3, update(1, "new")),
+        // A duplicate, an applied proposal, two rejected changes, and an uncommitted update.
+        (3, 2, update(1, "old")),
+        (4, 1, update(1, "applied")),
+        (5, 4, update(2, "new")),
+        (6, 5, MemberChangeKind::Remove(2)),
+        (7, 6, update(2, "uncommitted")),
+    ];
+    let log = log.map(|(index, sequence, kind)| {
+        let founders = vec![record(1), record(2)];
+        let body = Body::Member(MemberChange { kind, founders, is_strict: false, learners_max: 0 });
+        let header = Header::of(ProposalId { member: 1, boot: 1, sequence });
+        Entry { index, term: 1, payload: Payload::Command(Command { header, body }.encode()) }
+    });
+    let changes = pending_changes(&log, 6, |id| id.sequence == 1);
+    let moved = MemberRecord { peer_urls: vec!["new".to_owned()], ..record(1) };
+    assert_eq!(Cluster::default().members_after(&changes), [moved, record(2)]);
 }
