@@ -53,8 +53,7 @@ pub(super) async fn grant(
     id: i64,
     ttl: i64,
 ) -> Result<(LeaseGrant, i64), Refusal> {
-    // At least 1.5 election timeouts, so that a lease survives an election (etcd `server.go`, `minTTL`).
-    let ttl = ttl.max((node.config().election_timeout * 3 / 2).as_millis().div_ceil(1000) as i64);
+    let ttl = ttl.max(min_ttl(node.config().election_timeout));
     loop {
         let entropy = &node.platform().entropy;
         let picked = if id == 0 { (entropy.next_u64() >> 1).max(1) as i64 } else { id };
@@ -186,5 +185,22 @@ impl lease_server::Lease for Lease {
         let leases = store.leases().into_keys().map(|id| pb::LeaseStatus { id }).collect();
         let header = Some(header(&self.node, store.revision()));
         Ok(Response::new(pb::LeaseLeasesResponse { header, leases }))
+    }
+}
+
+/// Returns 1.5 election timeouts in seconds, rounded up, so that a lease survives an election (etcd `server.go`,
+/// `minTTL`).
+fn min_ttl(election_timeout: std::time::Duration) -> i64 {
+    (election_timeout * 3 / 2).as_nanos().div_ceil(1_000_000_000) as i64
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    #[test]
+    fn the_minimum_ttl_is_rounded_up() {
+        let ttls = [666, 667, 1000, 2000].map(|ms| super::min_ttl(Duration::from_millis(ms)));
+        assert_eq!(ttls, [1, 2, 2, 3]);
     }
 }
