@@ -27,7 +27,7 @@ const SYNCS_AN_ELECTION: u64 = 6;
 pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let run = test.run;
     // The minimum TTL, computed like `minTTL` in etcd's `server.go`.
-    let least = (run.plan.cluster.election_ms * 3 / 2).div_ceil(1000);
+    let least = (3 * run.election_ns() / 2).div_ceil(SECOND);
     require(least <= LONGEST_TTL / 2, "an election timeout that allows short leases")?;
     let member = test.pick(&test.members())?;
     let steps = Steps { run, client, member, least };
