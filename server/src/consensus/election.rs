@@ -277,8 +277,14 @@ impl Core {
     /// Steps down if no quorum has responded within the last election timeout (Raft thesis §6.2). Another leader may
     /// have been elected, and clients should fail over to it.
     pub(super) fn check_quorum(&mut self) {
-        let progress = &self.role_state.expect_leader().progress;
-        let is_active = |id: NodeId| progress.get(&id).is_none_or(|follower| follower.active);
+        let leader = &*self.role_state.expect_leader();
+        let progress = &leader.progress;
+        // An added voter is started only after the response to `member add`, which may come from any member. So it
+        // passes its first check if a live member has yet to be sent the commit of the change.
+        let owes_commit =
+            progress.values().any(|it| it.active && it.sent_commit < leader.changes_after);
+        let is_active =
+            |id: NodeId| progress.get(&id).is_none_or(|it| it.active || (it.is_new && owes_commit));
         let has_quorum = self.membership.deciding(&self.log).quorum_is(is_active);
         let has_quorum = if planted!("no_check_quorum") { true } else { has_quorum };
         // Bug: steps down at random.
@@ -300,6 +306,7 @@ impl Core {
         self.drop_removed_members();
         for follower in self.role_state.expect_leader().progress.values_mut() {
             follower.active = false;
+            follower.is_new = false;
         }
     }
 

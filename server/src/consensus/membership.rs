@@ -159,7 +159,10 @@ impl Core {
         let (others, last_index) = (self.others(), self.log.last_index());
         let RoleState::Leader(leader) = &mut self.role_state else { return };
         for id in &others {
-            leader.progress.entry(*id).or_insert_with(|| Progress::new(last_index));
+            leader
+                .progress
+                .entry(*id)
+                .or_insert_with(|| Progress { is_new: true, ..Progress::new(last_index) });
         }
         leader.leaving = leader.progress.keys().copied().collect();
         leader.leaving.retain(|id| !others.contains(id));

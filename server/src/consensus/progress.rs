@@ -52,6 +52,8 @@ pub(super) struct Progress {
     pub(super) state: ProgressState,
     /// Whether the follower has responded since the last quorum check.
     pub(super) active: bool,
+    /// Whether the follower was added since the last quorum check.
+    pub(super) is_new: bool,
     /// Highest commit index sent to the follower.
     pub(super) sent_commit: Index,
     /// Highest index announced to the follower as durable on the leader.
@@ -66,6 +68,7 @@ impl Progress {
             next: last_index + 1,
             state: ProgressState::Probe { paused: false },
             active: false,
+            is_new: false,
             sent_commit: 0,
             sent_durable: 0,
         }

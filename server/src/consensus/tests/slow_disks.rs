@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::cluster::{Cluster, ELECTION_TIMEOUT_TICKS, Setup};
 use super::fixture::{Fixture, accepted};
-use crate::consensus::{MessageBody, NodeId, Role};
+use crate::consensus::{Membership, MessageBody, NodeId, Role};
 
 /// A cluster with a configurable fsync latency per member. Each fsync covers the batches pending when it starts.
 struct Slow {
@@ -126,5 +126,21 @@ fn a_stalled_leader_steps_down_if_a_quorum_needs_its_snapshot() {
             }
         }
         assert_eq!(bench.core.role(), role, "responsive followers: {heard:?}");
+    }
+}
+
+#[test]
+fn an_added_voter_passes_one_quorum_check_while_the_commit_is_unsent() {
+    let mut core = Fixture::leader(1).core;
+    core.begin_membership(Membership {
+        voters: vec![1, 3],
+        learners: vec![2],
+        ..Membership::default()
+    });
+    for role in [Role::Leader, Role::Follower] {
+        let progress = &mut core.role_state.expect_leader().progress;
+        progress.get_mut(&2).expect("the learner is tracked").active = true;
+        core.check_quorum();
+        assert_eq!(core.role(), role);
     }
 }
