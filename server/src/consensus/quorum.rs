@@ -49,7 +49,7 @@ impl Membership {
     }
 
     /// Returns whether the predicate `is` holds for a quorum of voters.
-    pub(super) fn quorum_is(&self, is: impl Fn(NodeId) -> bool) -> bool {
+    pub(crate) fn quorum_is(&self, is: impl Fn(NodeId) -> bool) -> bool {
         self.tally(|id| Some(is(id))) == Tally::Won
     }
 

@@ -222,6 +222,12 @@ impl Membership {
         if self.rejoins.silence(rejoin.member) < node.liveness_timeout_ticks() {
             return;
         }
+        // Without a quorum the entry would stay in the log. If the member got its WAL back, it would help to commit the
+        // entry, and then be rejected as an old copy.
+        let (own, within) = (node.shared.identity.member_id, election_ticks(&node.shared.config));
+        if !self.rejoins.hears_quorum(node.core.membership(), own, within) {
+            return;
+        }
         if let Some(proposal) = self.rejoins.propose(rejoin) {
             fact(Fact::Other { what: "proposes rejoin", number: rejoin.member });
             node.proposals.join(proposal);

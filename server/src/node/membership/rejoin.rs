@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
 use crate::command::{Applied, Body, Draft, Header, ProposalId, Rejected, Rejoin};
-use crate::consensus::types::NodeId;
+use crate::consensus::types::{Membership, NodeId};
 use crate::node::event::{NodeError, Proposal};
 
 type Answer = oneshot::Receiver<Result<Result<Applied, Rejected>, NodeError>>;
@@ -51,6 +51,11 @@ impl Admissions {
         self.heard.get(&member).is_some_and(|heard| *heard > tick)
     }
 
+    /// Returns whether the leader `own` and the voters that have been silent for less than `ticks` form a quorum.
+    pub(crate) fn hears_quorum(&self, membership: &Membership, own: NodeId, ticks: u32) -> bool {
+        membership.quorum_is(|id| id == own || self.silence(id) < ticks)
+    }
+
     /// Returns the ticks since this member became the leader.
     pub(crate) fn leads_for(&self) -> u32 {
         self.ticks
@@ -88,6 +93,16 @@ mod tests {
         admissions.tick(false);
         admissions.tick(true);
         assert_eq!([2, 3].map(|member| admissions.silence(member)), [1, 1]);
+    }
+
+    #[test]
+    fn silent_voters_are_no_quorum() {
+        let membership = Membership { voters: vec![1, 2, 3], ..Membership::default() };
+        let mut admissions = Admissions::default();
+        (0..5).for_each(|_| admissions.tick(true));
+        assert!(!admissions.hears_quorum(&membership, 1, 5));
+        admissions.heard(2);
+        assert!(admissions.hears_quorum(&membership, 1, 5));
     }
 
     #[test]
