@@ -90,9 +90,9 @@ impl Running {
         let peers = Peers::greeting(own, &platform, &others, settings, &inbox, Arc::new(spawn));
         let (writer, writer_jobs) = mpsc::unbounded_channel();
         let (applier, applier_jobs) = mpsc::unbounded_channel();
-        let (events, reserve) = (inbox.clone(), ballast.clone());
-        let writes =
-            wal_writer::run(wal, platform.clone(), reserve, metrics.clone(), writer_jobs, events);
+        let (events, space) = (inbox.clone(), ballast.clone());
+        let (host, wait) = (platform.clone(), config.election_timeout);
+        let writes = wal_writer::work(wal, host, space, metrics.clone(), writer_jobs, events, wait);
         // Not `spawn_lasting`: the writer returns normally when the event loop exits.
         tasks.spawn("log writer", writes);
         let (lessor, asked) = mpsc::channel(LEASES_ASKED_MAX);

@@ -25,8 +25,8 @@ use crate::{planted, probe};
 
 /// Idle time after which the WAL is sealed, so that recovery can tell corruption of its tail from a torn write.
 const SEAL_AFTER: Duration = Duration::from_millis(500);
-/// Interval between checks for free space while the disk is full.
-const SPACE_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Maximum interval between checks for free space while the disk is full.
+const SPACE_POLL_MAX: Duration = Duration::from_secs(1);
 
 /// A request from the event loop to the WAL writer.
 pub enum Job {
@@ -52,13 +52,36 @@ pub async fn run(
     jobs: mpsc::UnboundedReceiver<Job>,
     inbox: mpsc::Sender<Event>,
 ) -> Result<(), Fatal> {
+    work(wal, platform, ballast, metrics, jobs, inbox, Duration::MAX).await
+}
+
+/// Like [`run`], but checks a full disk more often if the election timeout is short.
+pub(crate) async fn work(
+    wal: Wal,
+    platform: Platform,
+    ballast: Arc<Ballast>,
+    metrics: Arc<Metrics>,
+    jobs: mpsc::UnboundedReceiver<Job>,
+    inbox: mpsc::Sender<Event>,
+    election_timeout: Duration,
+) -> Result<(), Fatal> {
     let bytes_max = wal.options().batch_bytes;
     let bytes_max =
         if planted!("appends_not_batched", "appends_starve_fsync") { 0 } else { bytes_max };
     let gathered = BatchMerger::new(bytes_max);
     let (sweeper, sweeping) = Sweeper::new();
-    let mut writer =
-        Writer { wal, platform, ballast, metrics, jobs, inbox, gathered, sweeper, sealed: true };
+    let mut writer = Writer {
+        wal,
+        platform,
+        ballast,
+        metrics,
+        jobs,
+        inbox,
+        gathered,
+        sweeper,
+        space_poll: space_poll_interval(election_timeout),
+        sealed: true,
+    };
     tokio::select! {
         biased;
         ended = writer.work() => ended,
@@ -66,9 +89,10 @@ pub async fn run(
     }
 }
 
-/// Returns the idle time before the writer seals the WAL or, on a full disk, checks for free space.
-fn pause(has_space: bool) -> Duration {
-    if has_space { SEAL_AFTER } else { SPACE_POLL_INTERVAL }
+/// Returns the interval between checks for free space. The member cannot vote or acknowledge entries until the next
+/// check, so the interval scales with the election timeout.
+fn space_poll_interval(election_timeout: Duration) -> Duration {
+    SPACE_POLL_MAX.min(election_timeout.saturating_mul(2))
 }
 
 /// Truncation and downgrade jobs that were queued together with a group of appends. They run after the appends.
@@ -97,11 +121,17 @@ struct Writer {
     inbox: mpsc::Sender<Event>,
     gathered: BatchMerger,
     sweeper: Sweeper,
+    space_poll: Duration,
     /// Whether the WAL is unchanged since it was last sealed.
     sealed: bool,
 }
 
 impl Writer {
+    /// Returns the idle time before the writer seals the WAL or, on a full disk, checks for free space.
+    fn pause(&self, has_space: bool) -> Duration {
+        if has_space { SEAL_AFTER } else { self.space_poll }
+    }
+
     async fn work(&mut self) -> Result<(), Fatal> {
         while let Some(first) = self.next().await? {
             self.wait_for_space().await?;
@@ -136,7 +166,7 @@ impl Writer {
     /// Blocks appends while the disk is full. The space released from the ballast is reserved for the store.
     async fn wait_for_space(&mut self) -> Result<(), Fatal> {
         while !self.finds_space().await? {
-            self.platform.clock.sleep(SPACE_POLL_INTERVAL).await;
+            self.platform.clock.sleep(self.space_poll).await;
         }
         Ok(())
     }
@@ -177,7 +207,7 @@ impl Writer {
     async fn next(&mut self) -> Result<Option<Job>, Fatal> {
         let mut has_space = self.finds_space_before_idle().await?;
         let clock = self.platform.clock.clone();
-        let mut timer = clock.sleep(pause(has_space));
+        let mut timer = clock.sleep(self.pause(has_space));
         loop {
             self.sweeper.advance(&mut self.wal, self.ballast.is_held()).await?;
             let is_sweeping = self.wal.is_sweeping();
@@ -194,7 +224,7 @@ impl Writer {
                         self.sealed = true;
                     } else {
                         if planted!("full_disk_not_retried") {
-                            timer = clock.sleep(pause(has_space));
+                            timer = clock.sleep(self.pause(has_space));
                             continue;
                         }
                         has_space = self.finds_space().await?;
@@ -206,7 +236,7 @@ impl Writer {
                     continue;
                 }
             }
-            timer = clock.sleep(pause(has_space));
+            timer = clock.sleep(self.pause(has_space));
         }
     }
 
@@ -272,5 +302,16 @@ impl Writer {
             self.sealed = false;
             let _ = self.inbox.send(Event::Persisted(token)).await;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn space_poll_scales_with_a_short_election_timeout() {
+        assert_eq!(space_poll_interval(Duration::from_millis(150)), Duration::from_millis(300));
+        assert_eq!(space_poll_interval(Duration::from_secs(1)), SPACE_POLL_MAX);
     }
 }
