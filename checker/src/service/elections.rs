@@ -9,7 +9,7 @@ use crate::display;
 /// Checks that the leader does not change in a steady window, unless a fault affects the previous leader (a member in
 /// a crash loop may lead briefly). A leader that has long been healthy, together with a quorum, must keep its
 /// leadership regardless of faults on other members.
-pub(super) fn uncaused(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
+pub(super) fn uncaused(run: &Run<'_>, windows: &[Window], arbiter: Option<u64>) -> ServiceCheck {
     let mut check = ServiceCheck::new(LEADER);
     let steady = windows.iter().filter(|window| window.steady_ns(run) < window.to_ns);
     check.examined = steady.count() as u64;
@@ -19,6 +19,9 @@ pub(super) fn uncaused(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
         let before = place.checked_sub(1).map(|before| &run.leaders[before]);
         let is_steady = window.has(change.member) && window.covers(run, change.at_ns, change.at_ns);
         let cause = match before {
+            Some(before) if is_handover(arbiter, before, change, run.settings.recovery_ns) => {
+                continue;
+            }
             Some(before) if is_deposed_by_term(run, before, change) => continue,
             Some(before) if window.kept_quorum(run, before, change.at_ns) => format!(
                 "the previous leader m{} and a quorum had been healthy throughout",
@@ -41,6 +44,19 @@ pub(super) fn uncaused(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
         }
     }
     check
+}
+
+/// Returns whether a newly elected arbiter passed the leadership to a data member. Its own election needs a cause.
+fn is_handover(
+    arbiter: Option<u64>,
+    before: &LeaderChange,
+    change: &LeaderChange,
+    limit_ns: u64,
+) -> bool {
+    arbiter == Some(before.member)
+        && change.member != before.member
+        && change.term == before.term + 1
+        && change.at_ns.saturating_sub(before.at_ns) < limit_ns
 }
 
 /// Returns whether a returning member may have forced the election with a higher term. A member that failed before or
@@ -165,4 +181,22 @@ fn groups<'a>(run: &Run<'a>) -> Vec<FaultGroup<'a>> {
         }
     }
     groups
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_prompt_transfer_by_an_arbiter_is_a_handover() {
+        let before = LeaderChange { at_ns: 100, member: 3, term: 2 };
+        let accepts = |arbiter, at_ns, member, term| {
+            is_handover(arbiter, &before, &LeaderChange { at_ns, member, term }, 50)
+        };
+        assert!(accepts(Some(3), 110, 1, 3));
+        assert!(!accepts(None, 110, 1, 3), "m3 is a data member");
+        assert!(!accepts(Some(3), 150, 1, 3), "too late");
+        assert!(!accepts(Some(3), 110, 3, 3), "the arbiter was elected again");
+        assert!(!accepts(Some(3), 110, 1, 4), "an election failed");
+    }
 }

@@ -195,12 +195,21 @@ pub fn check(run: &Run<'_>) -> Availability {
 /// Another member, such as a read replica, must serve while it is healthy and connected to the healthy quorum. Member 0
 /// stands for a proxy or a library, which must find such a member.
 pub fn check_with_voters(given: &Run<'_>, voters: &[(u64, Vec<u64>)]) -> Availability {
+    check_with_arbiter(given, voters, None)
+}
+
+/// Like [`check_with_voters`], if one voter may be an arbiter, which transfers the leadership whenever it is elected.
+pub fn check_with_arbiter(
+    given: &Run<'_>,
+    voters: &[(u64, Vec<u64>)],
+    arbiter: Option<u64>,
+) -> Availability {
     let leaders = without_obsolete(given.leaders);
     let run = &Run { leaders: &leaders, ..*given };
     let windows = windows::windows(run, voters);
     let mut checks = latency::checks(run, &windows);
     checks.push(streams::check(run, &windows));
-    checks.push(elections::uncaused(run, &windows));
+    checks.push(elections::uncaused(run, &windows, arbiter));
     checks.push(elections::bounded(given, voters));
     checks.push(recovery::check(run, &windows));
     checks.push(pending::check(run, &windows));

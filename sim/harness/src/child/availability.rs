@@ -100,10 +100,10 @@ pub(super) fn service_of(
         end_ns: *end_ns,
         settings,
     };
-    check_each_epoch(&run, model)
+    check_each_epoch(&run, model, plan.arbiter().map(u64::from))
 }
 
-fn check_each_epoch(whole: &Run<'_>, model: &Model) -> Availability {
+fn check_each_epoch(whole: &Run<'_>, model: &Model, arbiter: Option<u64>) -> Availability {
     let numbered = |(at_ns, voters): (u64, Vec<Member>)| (at_ns, numbers(&voters));
     let voters: Vec<_> = model.possible_voters().into_iter().map(numbered).collect();
     let mut sum = Availability { checks: Vec::new(), exempt_permille: 1000 };
@@ -125,7 +125,7 @@ fn check_each_epoch(whole: &Run<'_>, model: &Model) -> Availability {
             end_ns: time.end,
             ..*whole
         };
-        let mut part = service::check_with_voters(&run, &voters);
+        let mut part = service::check_with_arbiter(&run, &voters, arbiter);
         for (check, earlier) in part.checks.iter_mut().zip(sum.checks) {
             check.examined += earlier.examined;
             check.finding = earlier.finding.or(check.finding.take());
