@@ -162,15 +162,20 @@ impl Site {
             |number: &u32| held.iter().filter(|held| !held.contains(number)).count() < quorum;
         let kept: BTreeSet<_> =
             acks.iter().map(|ack| ack.number).filter(is_kept).map(key).collect();
-        if kept.len() == acks.len() && amnesiacs.len() < quorum {
-            return;
-        }
         let (now_ns, running) = (self.now_ns(), self.run.cluster.running());
         let is_witness = |member: &&Member| {
             running.contains(member)
                 && !is_amnesiac(member)
                 && self.markers.served_since(**member, now_ns.saturating_sub(BEFORE_NS)).is_some()
         };
+        if kept.len() == acks.len() && amnesiacs.len() < quorum {
+            // Markers only sample the log. A voter that is no witness may lack later entries, and fork the history
+            // with an old copy. No marker may be lost, but a member may end up outside the cluster.
+            if !copies.is_empty() && voters.iter().filter(|it| !is_witness(it)).count() >= quorum {
+                self.markers.doubt(&self.run);
+            }
+            return;
+        }
         // A witness connects only to the peer URLs in its own member list.
         let is_listed =
             |Machine { listed, flags, .. }| listed.is_some_and(|it| it.url == flags.peer_url);
