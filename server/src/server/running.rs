@@ -90,9 +90,9 @@ impl Running {
         let peers = Peers::greeting(own, &platform, &others, settings, &inbox, Arc::new(spawn));
         let (writer, writer_jobs) = mpsc::unbounded_channel();
         let (applier, applier_jobs) = mpsc::unbounded_channel();
-        let (events, space) = (inbox.clone(), ballast.clone());
+        let (queues, space) = ((writer_jobs, inbox.clone()), ballast.clone());
         let (host, wait) = (platform.clone(), config.election_timeout);
-        let writes = wal_writer::work(wal, host, space, metrics.clone(), writer_jobs, events, wait);
+        let writes = wal_writer::work(wal, host, space, metrics.clone(), queues, wait);
         // Not `spawn_lasting`: the writer returns normally when the event loop exits.
         tasks.spawn("log writer", writes);
         let (lessor, asked) = mpsc::channel(LEASES_ASKED_MAX);

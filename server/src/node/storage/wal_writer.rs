@@ -52,7 +52,7 @@ pub async fn run(
     jobs: mpsc::UnboundedReceiver<Job>,
     inbox: mpsc::Sender<Event>,
 ) -> Result<(), Fatal> {
-    work(wal, platform, ballast, metrics, jobs, inbox, Duration::MAX).await
+    work(wal, platform, ballast, metrics, (jobs, inbox), Duration::MAX).await
 }
 
 /// Like [`run`], but checks a full disk more often if the election timeout is short.
@@ -61,8 +61,7 @@ pub(crate) async fn work(
     platform: Platform,
     ballast: Arc<Ballast>,
     metrics: Arc<Metrics>,
-    jobs: mpsc::UnboundedReceiver<Job>,
-    inbox: mpsc::Sender<Event>,
+    (jobs, inbox): (mpsc::UnboundedReceiver<Job>, mpsc::Sender<Event>),
     election_timeout: Duration,
 ) -> Result<(), Fatal> {
     let bytes_max = wal.options().batch_bytes;
