@@ -106,7 +106,7 @@ impl mettle_kernel::Guest for Caller<'_> {
     }
 
     fn forward(&self, call: Call) -> Outcome {
-        let call = mettle_ptrace::Call { number: call.number, args: words(call) };
+        let call = mettle_ptrace::Call::new(call.number, words(call));
         let result =
             self.traced.guest.borrow_mut().serve(self.registers, call).map_err(as_escape)?;
         result.map_or_else(|| unsupported::reject(call.number), outcome)

@@ -86,13 +86,14 @@ impl<'a> Thread<'a> {
                 self.back_off(0, READING_NS_MAX);
             }
             Stop::Spin => self.back_off(SPINNING_NS_MIN, SPINNING_NS_MAX),
-            Stop::Fault(mettle_ptrace::SignalInfo { signal, code, detail }) => {
+            Stop::Fault(mettle_ptrace::SignalInfo { signal, code, detail, .. }) => {
                 let mut info = SignalInfo::default();
                 (info[0], info[2], info[4], info[5]) =
                     (signal, code, detail as i32, (detail >> 32) as i32);
                 let delivery = self.sys.force_delivery(info);
                 self.deliver(delivery, None)?;
             }
+            stop => return Err(End::Escape(format!("unknown kind of stop: {stop:?}"))),
         }
         self.deliver_pending(interrupted)
     }
@@ -100,7 +101,7 @@ impl<'a> Thread<'a> {
     /// Runs the thread's own code, and then lets the time for that pass.
     fn compute(&mut self) -> Result<Stop, End> {
         let (monotonic_ns, wall_ns) = (self.sys.reading(false), self.sys.reading(true));
-        let mut clock = Clock { monotonic_ns, wall_ns, step_ns: READ_NS, reads: self.reads };
+        let mut clock = Clock::new(monotonic_ns, wall_ns, READ_NS, self.reads);
         let stop = self.guest().resume(self.caller.registers, &mut clock)?;
         let used_ns = CALL_NS + READ_NS * self.reads.saturating_sub(clock.reads);
         self.reads = self.reads.min(clock.reads);
@@ -145,6 +146,10 @@ impl<'a> Thread<'a> {
             Err(Failure::Escape(reason)) => {
                 return Err(End::Escape(unsupported::with_name(call.number, &reason)));
             }
+            Err(_) => {
+                let reason = unsupported::with_name(call.number, "unknown kind of failure");
+                return Err(End::Escape(reason));
+            }
         };
         let mut guest = self.guest();
         guest.set_result(self.caller.registers, result);
@@ -175,14 +180,15 @@ impl<'a> Thread<'a> {
         let (action, [signal, _, code, _, low, high, ..], mask) = match delivery {
             Delivery::Fatal(signal) => return Err(End::Process(ExitStatus::Signal(signal))),
             Delivery::Handler(action, info, mask) => (action, info, saved_mask.unwrap_or(mask)),
+            _ => return Err(End::Escape("unknown kind of signal delivery".to_owned())),
         };
-        let handler = Handler {
-            address: action.handler.size() as u64,
-            restorer: action.restorer.size() as u64,
-            uses_alternate_stack: action.flags & libc::SA_ONSTACK != 0,
-        };
+        let handler = Handler::new(
+            action.handler.size() as u64,
+            action.restorer.size() as u64,
+            action.flags & libc::SA_ONSTACK != 0,
+        );
         let detail = u64::from(low as u32) | u64::from(high as u32) << 32;
-        let info = mettle_ptrace::SignalInfo { signal, code, detail };
+        let info = mettle_ptrace::SignalInfo::new(signal, code, detail);
         self.guest().enter_handler(self.caller.registers, handler, info, mask)?.or(Err(BAD_FRAME))
     }
 }

@@ -39,6 +39,7 @@ pub trait Guest {
 }
 
 /// A read-only file that a backend supplies.
+#[non_exhaustive]
 pub enum Provided {
     Directory,
     File(Bytes),

@@ -37,6 +37,7 @@ pub fn name(signal: i32) -> String {
 }
 
 #[derive(Clone, Copy)]
+#[non_exhaustive]
 pub struct Action {
     pub handler: Arg,
     pub flags: i32,
@@ -58,6 +59,7 @@ impl Action {
 }
 
 /// What a backend has to do about a signal.
+#[non_exhaustive]
 pub enum Delivery {
     /// Run the handler, and then restore this mask.
     Handler(Action, SignalInfo, u64),

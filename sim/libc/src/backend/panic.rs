@@ -133,7 +133,7 @@ pub(super) fn check_blocked_hooks(kernel: &Kernel, host: Option<Host>) -> Result
 }
 
 /// Updates the thread's panic at the start of a system call.
-pub(super) fn track_panic(sys: &mut Sys, Call { number, args: [_, bytes, len, ..] }: Call) {
+pub(super) fn track_panic(sys: &mut Sys, Call { number, args: [_, bytes, len, ..], .. }: Call) {
     if sys.me == HARNESS || !std::thread::panicking() {
         return;
     }

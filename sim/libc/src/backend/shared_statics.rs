@@ -66,11 +66,9 @@ pub(super) fn resolve_shared_handler(
 ) -> Result<(), String> {
     let real = || {
         let (handler, flags) = raw::real_handler(signal)?;
-        Some(Installed {
-            action: Action { handler, flags, ..Action::DEFAULT },
-            by: None,
-            age_ns: 0,
-        })
+        let mut action = Action::DEFAULT;
+        (action.handler, action.flags) = (handler, flags);
+        Some(Installed { action, by: None, age_ns: 0 })
     };
     let Some(first) = shared().handlers.get(&signal).copied().unwrap_or_else(real) else {
         return Ok(());

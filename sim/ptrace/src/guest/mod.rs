@@ -38,6 +38,7 @@ impl ThreadId {
 
 /// A system call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Call {
     /// One of libc's `SYS_` constants.
     pub number: i64,
@@ -45,8 +46,16 @@ pub struct Call {
     pub args: [u64; 6],
 }
 
+impl Call {
+    /// Describes a system call.
+    pub const fn new(number: i64, args: [u64; 6]) -> Call {
+        Call { number, args }
+    }
+}
+
 /// Why a thread has stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Stop {
     /// It makes a system call, which fails with ENOSYS unless it gets another result.
     Call(Call),

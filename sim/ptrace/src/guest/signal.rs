@@ -30,6 +30,7 @@ const NESTING_MAX: usize = 64;
 
 /// The parts of a `sigaction` that shape the frame.
 #[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
 pub struct Handler {
     /// The function to call.
     pub address: u64,
@@ -39,8 +40,16 @@ pub struct Handler {
     pub uses_alternate_stack: bool,
 }
 
+impl Handler {
+    /// Describes a signal handler.
+    pub const fn new(address: u64, restorer: u64, uses_alternate_stack: bool) -> Handler {
+        Handler { address, restorer, uses_alternate_stack }
+    }
+}
+
 /// The contents of a `siginfo_t`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct SignalInfo {
     /// The signal's number.
     pub signal: i32,
@@ -48,6 +57,13 @@ pub struct SignalInfo {
     pub code: i32,
     /// The address of a fault, or the sender as `si_pid | si_uid << 32`.
     pub detail: u64,
+}
+
+impl SignalInfo {
+    /// Describes a signal.
+    pub const fn new(signal: i32, code: i32, detail: u64) -> SignalInfo {
+        SignalInfo { signal, code, detail }
+    }
 }
 
 #[derive(Default)]

@@ -21,6 +21,7 @@ pub(super) const STACK: Range<u64> = ADDRESS_END - STACK_LEN..ADDRESS_END;
 
 /// What this machine can make deterministic.
 #[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
 pub struct Support {
     /// Whether `cpuid` can be trapped. If not, guests see the real CPU, and those that use RDRAND do not repeat.
     pub fixes_cpu: bool,

@@ -40,6 +40,7 @@ unsafe extern "C" {
 /// The time that a guest reads without a system call, through the vDSO or `rdtsc`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[repr(C)]
+#[non_exhaustive]
 pub struct Clock {
     /// The time since boot.
     pub monotonic_ns: u64,
@@ -49,6 +50,13 @@ pub struct Clock {
     pub step_ns: u64,
     /// How many more reads the guest may make before it stops.
     pub reads: u64,
+}
+
+impl Clock {
+    /// Creates a clock with a budget of `reads`.
+    pub const fn new(monotonic_ns: u64, wall_ns: u64, step_ns: u64, reads: u64) -> Clock {
+        Clock { monotonic_ns, wall_ns, step_ns, reads }
+    }
 }
 
 /// The supervisor's mapping of a guest's clock.

@@ -30,9 +30,14 @@ fn cores() -> usize {
     std::thread::available_parallelism().unwrap().get()
 }
 
+fn edited(mut program: Program, edit: impl FnOnce(&mut Program)) -> Program {
+    edit(&mut program);
+    program
+}
+
 fn own(name: &str) -> Program {
     let args = ["test", "--guest", name].map(Into::into).into();
-    Program { args, ..Program::new("/proc/self/exe") }
+    edited(Program::new("/proc/self/exe"), |it| it.args = args)
 }
 
 fn idle() -> Guest {
@@ -61,7 +66,7 @@ fn count(run: &Run, stop: Stop) -> usize {
 }
 
 fn serve(guest: &mut Guest, number: i64, [a, b, c, d]: [u64; 4]) -> i64 {
-    guest.serve(ThreadId::MAIN, Call { number, args: [a, b, c, d, 0, 0] }).unwrap().unwrap()
+    guest.serve(ThreadId::MAIN, Call::new(number, [a, b, c, d, 0, 0])).unwrap().unwrap()
 }
 
 /// Calls `work` with the path of a new executable file.
@@ -76,22 +81,22 @@ fn with_file<T>(bytes: &[u8], work: impl FnOnce(PathBuf) -> T) -> T {
 #[test(needs(PTRACE))]
 fn a_program_sees_only_its_own_environment_and_not_its_path() {
     let (args, env) = (vec!["env".into()], vec![("A".into(), "b c".into())]);
-    let program = Program { args, env, ..Program::new("/usr/bin/env") };
+    let program = edited(Program::new("/usr/bin/env"), |it| (it.args, it.env) = (args, env));
     let run = repeats(&program);
     assert_eq!(run.output, "A=b c\n");
     assert!(run == run_untuned(&program).unwrap());
     assert!(
-        run == with_file(&fs::read(&program.path).unwrap(), |path| passes(&Program {
-            path,
-            ..program
-        }))
+        run == with_file(&fs::read(&program.path).unwrap(), |path| passes(&edited(
+            program,
+            |it| it.path = path
+        )))
     );
 }
 
 #[test(needs(PTRACE, ETCD))]
 fn a_go_program_repeats_and_uses_the_vdso() {
     let args = vec!["etcd".into(), "--version".into()];
-    let run = repeats(&Program { args, ..Program::new(on_path("etcd").unwrap()) });
+    let run = repeats(&edited(Program::new(on_path("etcd").unwrap()), |it| it.args = args));
     assert!(run.output.contains("etcd Version"), "{}", run.output);
     assert_eq!(clock_calls(&run), 0);
 }
@@ -105,8 +110,8 @@ fn clock_calls(run: &Run) -> usize {
 
 #[test(needs(PTRACE))]
 fn the_seed_changes_the_random_bytes_and_no_address() {
-    let [first, again, other] =
-        [1, 1, 2].map(|seed| passes(&Program { seed, user: 77, ..own("start") }).output);
+    let [first, again, other] = [1, 1, 2]
+        .map(|seed| passes(&edited(own("start"), |it| (it.seed, it.user) = (seed, 77))).output);
     assert_eq!(first, again);
     assert_ne!(first, other);
     assert_eq!(first.lines().next(), other.lines().next());
@@ -187,16 +192,16 @@ fn memory_access_follows_the_guests_mappings() {
     assert_eq!(serve(guest, libc::SYS_madvise, [page, 4096, libc::MADV_FREE as u64, 0]), 0);
     assert_eq!(guest.read_string(end - 5, 100).unwrap(), b"ab");
     assert_eq!(guest.read_string(end - 2, 2).unwrap(), b"cd");
-    assert_eq!(guest.read_string(end - 2, 3), Err(BadAddress));
+    assert!(matches!(guest.read_string(end - 2, 3), Err(BadAddress { .. })));
     for address in [0, end - 1, u64::MAX] {
-        assert_eq!(guest.read(address, &mut [0; 2]), Err(BadAddress));
+        assert!(matches!(guest.read(address, &mut [0; 2]), Err(BadAddress { .. })));
     }
     serve(guest, libc::SYS_madvise, [page, 4096, libc::MADV_DONTNEED as u64, 0]);
     assert_eq!(guest.read_string(end - 5, 100).unwrap(), b"");
     serve(guest, libc::SYS_mprotect, [page, 4096, libc::PROT_READ as u64, 0]);
-    assert_eq!(guest.write(page, b"a"), Err(BadAddress));
+    assert!(matches!(guest.write(page, b"a"), Err(BadAddress { .. })));
     assert_eq!(guest.write(guest.stack().start, b"a"), Ok(()));
-    let everything = Call { number: libc::SYS_munmap, args: [0, 1 << 46, 0, 0, 0, 0] };
+    let everything = Call::new(libc::SYS_munmap, [0, 1 << 46, 0, 0, 0, 0]);
     assert!(matches!(guest.serve(ThreadId::MAIN, everything), Err(Error::Unsupported(_))));
 }
 
@@ -223,7 +228,8 @@ fn clock_reads_stop_only_at_the_end_of_the_budget() {
 
 #[test(needs(PTRACE))]
 fn the_counter_advances_in_seeded_steps_and_uses_the_budget() {
-    let [first, again, other] = [1, 1, 2].map(|seed| passes(&Program { seed, ..own("counter") }));
+    let [first, again, other] =
+        [1, 1, 2].map(|seed| passes(&edited(own("counter"), |it| it.seed = seed)));
     assert_eq!(first.output, again.output);
     assert_ne!(first.output, other.output);
     assert!(first.output.lines().collect::<BTreeSet<_>>().len() > 40);
@@ -281,7 +287,7 @@ fn a_long_computation_is_no_spin_and_cannot_see_the_search() {
 
 #[test(needs(PTRACE))]
 fn a_loop_that_never_repeats_is_an_error() {
-    let program = Program { compute_limit: Duration::from_millis(60), ..own("count") };
+    let program = edited(own("count"), |it| it.compute_limit = Duration::from_millis(60));
     assert!(matches!(run(&program), Err(Error::Stuck { .. })));
 }
 

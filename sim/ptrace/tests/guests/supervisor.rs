@@ -13,12 +13,7 @@ use mettle_ptrace::{
 /// A call that is first interrupted by SIGUSR1, and then returns its argument.
 pub(crate) const INTERRUPTED: i64 = 1000;
 pub(crate) const MASK: u64 = 0x5000;
-pub(crate) const CLOCK: Clock = Clock {
-    monotonic_ns: 5_000_000_000,
-    wall_ns: 1_700_000_000_250_000_000,
-    step_ns: 100,
-    reads: 50,
-};
+pub(crate) const CLOCK: Clock = Clock::new(5_000_000_000, 1_700_000_000_250_000_000, 100, 50);
 
 #[derive(Default, PartialEq)]
 pub(crate) struct Run {
@@ -66,6 +61,7 @@ pub(crate) fn run_untuned(program: &Program) -> Result<Run> {
             Stop::ClockBudget => clock.reads = CLOCK.reads,
             Stop::Spin => {}
             Stop::Fault(info) => it.signal(thread, info)?,
+            _ => panic!("unknown kind of stop: {stop:?}"),
         }
     }
     Ok(it.run)
@@ -81,7 +77,7 @@ impl Supervisor {
     }
 
     fn call(&mut self, thread: ThreadId, call: Call) -> Result<()> {
-        let sent = |signal| SignalInfo { signal, code: libc::SI_TKILL, detail: 7 };
+        let sent = |signal| SignalInfo::new(signal, libc::SI_TKILL, 7);
         match call.number {
             libc::SYS_exit_group => self.run.status = Some(call.args[0] as i32),
             libc::SYS_exit => {
@@ -127,8 +123,10 @@ impl Supervisor {
                 if self.guest.read(second, words.as_flattened_mut()).is_ok() {
                     let [address, flags, restorer] = words.map(u64::from_le_bytes);
                     let uses_alternate_stack = flags as i32 & libc::SA_ONSTACK != 0;
-                    self.handlers
-                        .insert(first as i32, Handler { address, restorer, uses_alternate_stack });
+                    self.handlers.insert(
+                        first as i32,
+                        Handler::new(address, restorer, uses_alternate_stack),
+                    );
                 }
                 if third != 0 {
                     self.guest.write(third, &[0; 32])?;
@@ -150,7 +148,7 @@ impl Supervisor {
     }
 
     /// Serves output, and the dynamic loader's reads of real libraries.
-    fn file_call(&mut self, Call { number, args }: Call) -> Result<i64> {
+    fn file_call(&mut self, Call { number, args, .. }: Call) -> Result<i64> {
         let [fd, buffer, len, offset, ..] = args;
         Ok(match (number, self.files.get(&fd)) {
             (libc::SYS_write, _) => {
