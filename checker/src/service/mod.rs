@@ -187,19 +187,15 @@ pub struct Availability {
 
 /// Runs the availability checks.
 pub fn check(run: &Run<'_>) -> Availability {
-    check_with_voters(run, &[(0, (1..=run.members).collect())])
+    check_with_voters(run, &[(0, (1..=run.members).collect())], None)
 }
 
 /// Like [`check`], if not all members vote. `voters` has each set of voters with its start time (ns), in order.
 ///
 /// Another member, such as a read replica, must serve while it is healthy and connected to the healthy quorum. Member 0
-/// stands for a proxy or a library, which must find such a member.
-pub fn check_with_voters(given: &Run<'_>, voters: &[(u64, Vec<u64>)]) -> Availability {
-    check_with_arbiter(given, voters, None)
-}
-
-/// Like [`check_with_voters`], if one voter may be an arbiter, which transfers the leadership whenever it is elected.
-pub fn check_with_arbiter(
+/// stands for a proxy or a library, which must find such a member. An `arbiter` transfers the leadership whenever it
+/// is elected.
+pub fn check_with_voters(
     given: &Run<'_>,
     voters: &[(u64, Vec<u64>)],
     arbiter: Option<u64>,

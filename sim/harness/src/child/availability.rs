@@ -13,7 +13,7 @@ use mettle_scenarios::Plan;
 use crate::client::notices_silence_ns;
 use crate::effects::{numbers, of_member};
 use crate::member::Member;
-use crate::model::{Impairment, Model};
+use crate::model::{Impairment, Model, Role};
 use crate::outcome::{Outcome, RejoiningMember};
 use crate::sabotage::sabotaged;
 
@@ -100,10 +100,11 @@ pub(super) fn service_of(
         end_ns: *end_ns,
         settings,
     };
-    check_each_epoch(&run, model, plan.arbiter().map(u64::from))
+    check_each_epoch(&run, model)
 }
 
-fn check_each_epoch(whole: &Run<'_>, model: &Model, arbiter: Option<u64>) -> Availability {
+fn check_each_epoch(whole: &Run<'_>, model: &Model) -> Availability {
+    let arbiter = model.machines(|it| it.role == Role::Arbiter).pop().map(u64::from);
     let numbered = |(at_ns, voters): (u64, Vec<Member>)| (at_ns, numbers(&voters));
     let voters: Vec<_> = model.possible_voters().into_iter().map(numbered).collect();
     let mut sum = Availability { checks: Vec::new(), exempt_permille: 1000 };
@@ -125,7 +126,7 @@ fn check_each_epoch(whole: &Run<'_>, model: &Model, arbiter: Option<u64>) -> Ava
             end_ns: time.end,
             ..*whole
         };
-        let mut part = service::check_with_arbiter(&run, &voters, arbiter);
+        let mut part = service::check_with_voters(&run, &voters, arbiter);
         for (check, earlier) in part.checks.iter_mut().zip(sum.checks) {
             check.examined += earlier.examined;
             check.finding = earlier.finding.or(check.finding.take());
