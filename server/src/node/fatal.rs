@@ -141,12 +141,8 @@ pub enum Fatal {
         /// The index after which the WAL starts.
         start: u64,
     },
-    /// The WAL is lost, and no other member is known.
-    ///
-    /// The server never returns this variant. It is kept for callers that match on it.
-    #[error(
-        "the WAL is lost, and no other member is known that could readmit this one: restore the original files"
-    )]
+    /// The only voter has a state file, but no WAL.
+    #[error("there is a state file but no WAL: the WAL was lost, or its disk is not mounted")]
     LogLost,
     /// The WAL is lost, and the other members cannot form a quorum to readmit this one.
     #[error(
@@ -227,6 +223,7 @@ impl Fatal {
     pub fn loss(&self) -> Option<Loss> {
         match self {
             Fatal::Wal(WalError::Corrupt { .. })
+            | Fatal::LogLost
             | Fatal::LogBehindState { .. }
             | Fatal::LogOfAnotherLife { .. }
             | Fatal::DiskLost { .. }

@@ -9,7 +9,7 @@ use crate::node::membership::members_file::{self, MembersFile};
 use crate::node::storage::snapshot::{STATE_FILE, remove_if_there};
 use crate::node::{Fatal, Loss, membership::known_peers_file};
 use crate::platform::{Disk, Open};
-use crate::{probe, wal};
+use crate::{planted, probe, wal};
 
 /// Directory with one numbered subdirectory for each time that data was set aside.
 const SET_ASIDE: &str = "set-aside";
@@ -114,6 +114,21 @@ impl DataDir {
 
     async fn log_paths(&self) -> Result<Vec<String>, Fatal> {
         wal::own_paths(&*self.disk).await.map_err(Fatal::io("list the WAL segments"))
+    }
+
+    /// Fails if there is a state file but no WAL, which is always created first.
+    ///
+    /// The only voter has no other evidence of the loss: no peer remembers it, and its state file may still be empty.
+    /// So this must run before anything creates an empty WAL.
+    pub(super) async fn require_log(&self) -> Result<(), Fatal> {
+        if planted!("sole_voter_founds_again") {
+            return Ok(());
+        }
+        // A superseded member may have crashed while it set its files aside.
+        if self.has(Marker::Superseded) || !self.log_paths().await?.is_empty() {
+            return Ok(());
+        }
+        if DataDir::read(&self.disk).await?.has_state() { Err(Fatal::LogLost) } else { Ok(()) }
     }
 
     pub(super) async fn remove_log(&self) -> Result<(), Fatal> {

@@ -42,12 +42,14 @@ pub(super) struct Known {
     pub(super) joins: bool,
     /// The initial members, if this member is known to be one. Unlike `members`, they are never updated.
     pub(super) founders: Vec<MemberRecord>,
+    /// Whether the `members` file names this member as the only voter, and no WAL header could be read.
+    pub(super) is_alone_without_header: bool,
 }
 
 impl Known {
     fn new(identity: Identity, members: Vec<MemberRecord>, joins: bool) -> Known {
         let founders = if joins { Vec::new() } else { members.clone() };
-        Known { identity, members, joins, founders }
+        Known { identity, members, joins, founders, is_alone_without_header: false }
     }
 
     /// Determines the identity from the WAL header, the `members` file and the flags, without opening the store.
@@ -73,12 +75,14 @@ impl Known {
         port: Option<&PeerPort>,
     ) -> Result<Known, Fatal> {
         let owner = wal::owner(&*platform.disk).await.map_err(Fatal::io("read the WAL header"))?;
-        if let Some(MembersFile { founders, identity: kept, .. }) =
+        if let Some(MembersFile { founders, identity: kept, members }) =
             MembersFile::read(&*platform.disk).await
             && let Some(identity) = owner.or(kept)
         {
             let joins = founders.is_empty();
-            return Ok(Known::new(identity, founders, joins));
+            let voters = members.iter().filter(|it| !it.is_learner).map(|it| it.id);
+            let is_alone_without_header = owner.is_none() && voters.eq([identity.member_id]);
+            return Ok(Known { is_alone_without_header, ..Known::new(identity, founders, joins) });
         }
         // Many deployments pass `--initial-cluster-state existing` to initial members too.
         let is_founder = owner.is_some() && config.identity().ok() == owner;

@@ -100,6 +100,9 @@ impl<'a> Startup<'a> {
         let config = Config { joins: known.joins, ..self.config.clone() };
         let is_suspect =
             [Marker::LogUnread, Marker::LogLost].iter().any(|marker| self.dir.has(*marker));
+        if known.is_alone_without_header && !is_suspect {
+            self.dir.require_log().await?;
+        }
         let differs = self.dir.has(Marker::StateDiffers);
         let mut is_kept = false;
         if !is_suspect && (differs || self.dir.has(Marker::StateLost)) {

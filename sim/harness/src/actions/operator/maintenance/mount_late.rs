@@ -17,7 +17,7 @@ pub(super) async fn run(site: &mut Site, group: &[Member]) -> bool {
     site.start(group);
     site.run.sleep_until(unmounted_ns + site.action.duration_ns).await;
     site.kill(group);
-    // A member that was repaired or founded a cluster meanwhile has a new WAL, which the mount replaces with an old one.
+    // A member that was repaired meanwhile, or started without any data, has a new WAL, which the mount hides.
     let mut repaired = group.to_vec();
     repaired.retain(|it| {
         site.run.observer.began_since(*it, unmounted_ns).is_some()
