@@ -10,7 +10,9 @@ use mettle_kernel::{Call, Event, Failure, Memory, Outcome, Provided, Sys, errno,
 use mettle_ptrace::{Guest, ThreadId, Tuning};
 use twox_hash::XxHash3_128;
 
+use crate::breakpoints::Breakpoints;
 use crate::files::View;
+use crate::freeze::Request;
 use crate::lines::Lines;
 
 /// What the threads of a process share. No borrow lasts across a [`Pause`].
@@ -19,6 +21,9 @@ pub(crate) struct Traced {
     pub(crate) lines: RefCell<Lines>,
     /// Covers the calls and the output so far, so that the trace's hash shows a divergence without an event per call.
     pub(crate) digest: Cell<u64>,
+    pub(crate) breakpoints: RefCell<Option<Breakpoints>>,
+    /// The requests that have no thread yet.
+    pub(crate) freezes: RefCell<Vec<Request>>,
     view: View,
     on_event: RefCell<Box<dyn FnMut(Event)>>,
     _tuning: Tuning,
@@ -33,13 +38,18 @@ impl Traced {
         tuning: Tuning,
     ) -> Traced {
         let (guest, lines, on_event) = (guest.into(), lines.into(), on_event.into());
-        Traced { guest, lines, digest: Cell::new(0), view, on_event, _tuning: tuning }
+        let (digest, breakpoints, freezes) = Default::default();
+        Traced { guest, lines, digest, breakpoints, freezes, view, on_event, _tuning: tuning }
     }
 
     pub(crate) fn add_to_digest(&self, word: u64) {
-        const ODD: u64 = 0x9e37_79b9_7f4a_7c15;
-        self.digest.set((self.digest.get().rotate_left(29) ^ word).wrapping_mul(ODD));
+        self.digest.set(mix(self.digest.get(), word));
     }
+}
+
+pub(crate) fn mix(hash: u64, word: u64) -> u64 {
+    const ODD: u64 = 0x9e37_79b9_7f4a_7c15;
+    (hash.rotate_left(29) ^ word).wrapping_mul(ODD)
 }
 
 impl Memory for Traced {

@@ -9,17 +9,25 @@
 #![doc(hidden)]
 #![cfg(all(target_os = "linux", target_env = "gnu", target_arch = "x86_64"))]
 
+mod breakpoints;
 mod command;
 mod files;
+mod freeze;
 mod guest;
 mod lines;
 mod machines;
 mod process;
+#[cfg(feature = "symbols")]
+mod symbols;
 mod thread;
 
+pub use breakpoints::Function;
 pub use command::Command;
 pub use files::RealFile;
+pub use freeze::ThreadFreeze;
 pub use machines::{Machines, check_support};
 pub use mettle_kernel::{Event, ExitStatus, Totals};
 pub use mettle_ptrace::Support;
 pub use process::{Escape, Process};
+#[cfg(feature = "symbols")]
+pub use symbols::find_functions;

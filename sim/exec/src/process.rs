@@ -4,11 +4,11 @@
 //! that the thread has used. So the world is never behind a clock reading that could affect it.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::{fmt, io};
 
 use corosensei::stack::DefaultStack;
 use corosensei::{Coroutine, CoroutineResult};
@@ -16,11 +16,15 @@ use mettle_kernel::process::{ProcessId, ThreadId};
 use mettle_kernel::{Arg, ExitStatus, Kernel, KernelLock, with_memory};
 use mettle_world::host::{self, Host};
 
+use crate::breakpoints::{Breakpoints, Function};
+use crate::freeze::{Request, ThreadFreeze};
 use crate::guest::{Caller, NewThread, Pause, Traced};
 use crate::thread::{self, End};
 
 /// The size of a coroutine's stack, on which the kernel and the command's callbacks run.
 const STACK_BYTES: usize = 1 << 20;
+/// The longest delay of a connection that catches up (ns).
+const CATCH_UP_NS_MAX: u64 = 3_600_000_000_000;
 
 /// The reason why a run cannot be trusted: a process did something that is not simulated, or could not be traced.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -118,6 +122,47 @@ impl Process {
             && let Err(reason) = kernel.signal_process(self.id, signal)
         {
             self.failure.set(Some(reason));
+        }
+    }
+
+    /// Calls `on_hit` with a function's name whenever a thread enters it. Use it once, before the first poll.
+    ///
+    /// Like a command's callbacks, `on_hit` may use the world's handles, but not `Machines` or a `Process`. The thread
+    /// then stays at the breakpoint for 10 µs, in which no other thread of the process runs.
+    pub fn set_breakpoints(
+        &mut self,
+        functions: &[Function],
+        on_hit: impl FnMut(&str) + 'static,
+    ) -> io::Result<()> {
+        let traced = self.traced.as_ref().filter(|it| it.breakpoints.borrow().is_none());
+        let traced =
+            traced.ok_or_else(|| io::Error::other("the process has ended, or has breakpoints"))?;
+        let set = Breakpoints::set(&mut traced.guest.borrow_mut(), functions, Box::new(on_hit))?;
+        traced.breakpoints.replace(Some(set));
+        Ok(())
+    }
+
+    /// Freezes the thread that is at a breakpoint, or else one at a seeded call or clock read. The others go on.
+    ///
+    /// Places that the program seldom passes, and that look like work, are likelier. The search can take half a second,
+    /// or longer if all threads sleep. A later poll calls `on_frozen`, under the rules for a command's callbacks.
+    pub fn freeze_thread(&mut self, on_frozen: impl FnOnce() + 'static) -> ThreadFreeze {
+        let (request, freeze) = Request::new(Box::new(on_frozen));
+        if let Some(traced) = &self.traced {
+            traced.freezes.borrow_mut().push(request);
+        }
+        freeze
+    }
+
+    /// Makes each open TCP connection to another host deliver its unread data gradually. Use it at the end of a pause.
+    ///
+    /// A connection starts at a seeded time within `within_ns` (at most an hour), and half of those of clients at once.
+    /// It then delivers a segment every fiftieth of `within_ns`, and all the rest after `within_ns`. etcd's stale read
+    /// (its issue 20418) was reproduced with 50 ms.
+    pub fn catch_up_unevenly(&mut self, within_ns: u64) {
+        let mut kernel = self.kernel.lock();
+        if self.is_attached(&kernel) {
+            kernel.catch_up_unevenly(self.id, within_ns.min(CATCH_UP_NS_MAX));
         }
     }
 

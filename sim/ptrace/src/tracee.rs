@@ -33,6 +33,12 @@ pub(crate) enum Event {
     },
 }
 
+impl Event {
+    fn is_trap(&self) -> bool {
+        matches!(self, Event::Fault { signal: libc::SIGTRAP, .. })
+    }
+}
+
 /// A line of `/proc/PID/maps`.
 pub(crate) struct Mapping {
     pub(crate) range: Range<u64>,
@@ -94,9 +100,24 @@ impl Tracee {
         Ok(event)
     }
 
+    /// Like [`Tracee::run`], but returns `None` after one instruction without an event.
+    pub(crate) fn run_instruction(&mut self, registers: &mut Registers) -> Result<Option<Event>> {
+        self.load(registers)?;
+        Ok(Some(self.run_past_ticks(ptrace::sysemu_step, registers)?).filter(|it| !it.is_trap()))
+    }
+
+    /// Replaces a byte, even in read-only memory, and returns the old one.
+    pub(crate) fn swap_code(&self, address: u64, byte: u8) -> Result<u8> {
+        let (pid, word) = (self.pid()?, (address & !7) as ptrace::AddressType);
+        let mut bytes = ptrace::read(pid, word)?.to_le_bytes();
+        let old = std::mem::replace(&mut bytes[address as usize % 8], byte);
+        ptrace::write(pid, word, i64::from_le_bytes(bytes))?;
+        Ok(old)
+    }
+
     /// Executes one instruction after a tick or a step. Returns false if it faults, as it then will again.
     pub(crate) fn step(&mut self, registers: &mut Registers) -> Result<bool> {
-        self.run_to_trap(ptrace::sysemu_step, registers)
+        Ok(self.run_past_ticks(ptrace::sysemu_step, registers)?.is_trap())
     }
 
     /// Executes a real system call, and returns its result or a negated errno.
@@ -110,7 +131,7 @@ impl Tracee {
         let mut registers = Registers { rdi, rsi, rdx, r10, r8, r9, ..self.registers()? };
         (registers.rip, registers.rax, registers.eflags) = (stub, number as u64, 0);
         self.load(&registers)?;
-        if !self.run_to_trap(ptrace::cont, &mut registers)? {
+        if !self.run_past_ticks(ptrace::cont, &mut registers)?.is_trap() {
             return Err(io::Error::other(format!("it faulted in system call {number}")).into());
         }
         Ok(registers.rax as i64)
@@ -121,12 +142,12 @@ impl Tracee {
         succeeded(action, self.call(number, args)?)
     }
 
-    fn run_to_trap(&mut self, resume: Resume, registers: &mut Registers) -> Result<bool> {
+    fn run_past_ticks(&mut self, resume: Resume, registers: &mut Registers) -> Result<Event> {
         loop {
             let event = self.next_event(resume)?;
             if !matches!(event, Event::Tick) {
                 *registers = self.registers()?;
-                return Ok(matches!(event, Event::Fault { signal: libc::SIGTRAP, .. }));
+                return Ok(event);
             }
         }
     }

@@ -1,6 +1,7 @@
 //! The coroutine of one thread: it runs the thread to its next stop, lets the time pass, and serves the stop.
 
 mod calls;
+mod faults;
 
 use std::cell::RefMut;
 
@@ -49,10 +50,12 @@ struct Thread<'a> {
     reads: u64,
     /// How often it has yielded, spun or used up its clock reads since it last did something else.
     rounds: u32,
+    /// Whether its last stop was for a clock read.
+    is_reading: bool,
 }
 
 pub(crate) fn run<'a>(sys: Sys<'a>, caller: &'a Caller<'a>, exit_word: Arg) -> End {
-    let mut thread = Thread { sys, caller, exit_word, reads: 0, rounds: 0 };
+    let mut thread = Thread { sys, caller, exit_word, reads: 0, rounds: 0, is_reading: false };
     thread.draw_reads();
     loop {
         if let Err(end) = thread.step() {
@@ -73,7 +76,11 @@ impl<'a> Thread<'a> {
 
     fn step(&mut self) -> Result<(), End> {
         let mut interrupted = None;
-        match self.compute()? {
+        let stop = self.compute()?;
+        if self.may_freeze() {
+            self.draw_freeze(stop);
+        }
+        match stop {
             Stop::Call(call) => {
                 interrupted =
                     self.call(Call::remote(call.number, call.args.map(|arg| arg as usize)))?;
@@ -81,6 +88,8 @@ impl<'a> Thread<'a> {
                     self.sys.wait(Wait::Nothing, Deadline::Never);
                 }
             }
+            Stop::Breakpoint(address) => self.stay_at_breakpoint(address),
+            Stop::ClockBudget if self.reads > 0 => {}
             Stop::ClockBudget => {
                 self.draw_reads();
                 self.back_off(0, READING_NS_MAX);
@@ -101,15 +110,23 @@ impl<'a> Thread<'a> {
     /// Runs the thread's own code, and then lets the time for that pass.
     fn compute(&mut self) -> Result<Stop, End> {
         let (monotonic_ns, wall_ns) = (self.sys.reading(false), self.sys.reading(true));
-        let mut clock = Clock::new(monotonic_ns, wall_ns, READ_NS, self.reads);
+        // To freeze at any clock read, it must stop at each.
+        let allowed =
+            if self.may_freeze() { self.reads.min(self.is_reading.into()) } else { self.reads };
+        let mut clock = Clock::new(monotonic_ns, wall_ns, READ_NS, allowed);
         let stop = self.guest().resume(self.caller.registers, &mut clock)?;
-        let used_ns = CALL_NS + READ_NS * self.reads.saturating_sub(clock.reads);
-        self.reads = self.reads.min(clock.reads);
+        let reads = allowed.saturating_sub(clock.reads);
+        let used_ns = CALL_NS + READ_NS * reads;
+        (self.reads, self.is_reading) = (self.reads - reads, stop == Stop::ClockBudget);
         self.sys.charge(used_ns);
         self.sys.draw_writeback();
-        let until_ns = self.sys.clocks.monotonic(self.sys.host()) + used_ns;
-        self.caller.pause(&mut self.sys, Pause::BusyUntil(until_ns));
+        self.stay_busy(used_ns);
         Ok(stop)
+    }
+
+    fn stay_busy(&mut self, ns: u64) {
+        let until_ns = self.sys.clocks.monotonic(self.sys.host()) + ns;
+        self.caller.pause(&mut self.sys, Pause::BusyUntil(until_ns));
     }
 
     /// Gives up the CPU in a loop that waits. The sleeps double, so that a long wait has few rounds.

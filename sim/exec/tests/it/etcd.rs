@@ -11,7 +11,7 @@ use crate::world::{CLIENT, PTRACE, SECOND, World, member};
 
 const MEMBERS: [Host; 3] = [member(1), member(2), member(3)];
 
-fn start_cluster(world: &mut World) {
+pub(crate) fn start_cluster(world: &mut World) {
     let cluster = MEMBERS.map(|it| format!("{it}=http://{}:2380", it.ip())).join(",");
     for (host, ip) in MEMBERS.map(|it| (it, it.ip())) {
         let flags = format!(
@@ -23,7 +23,7 @@ fn start_cluster(world: &mut World) {
     }
 }
 
-fn etcdctl(world: &mut World, args: &str) -> Vec<String> {
+pub(crate) fn etcdctl(world: &mut World, args: &str) -> Vec<String> {
     let args = args.split(' ').chain(["--dial-timeout=20s", "--command-timeout=20s"]);
     world.run(CLIENT, Command::new(on_path("etcdctl").unwrap()).args(args))
 }

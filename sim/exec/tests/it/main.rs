@@ -4,9 +4,14 @@
 #![allow(unsafe_code, reason = "guests use libc directly")]
 
 #[cfg(all(target_os = "linux", target_env = "gnu", target_arch = "x86_64"))]
+#[cfg(feature = "symbols")]
+mod breakpoints;
+#[cfg(all(target_os = "linux", target_env = "gnu", target_arch = "x86_64"))]
 mod cases;
 #[cfg(all(target_os = "linux", target_env = "gnu", target_arch = "x86_64"))]
 mod etcd;
+#[cfg(all(target_os = "linux", target_env = "gnu", target_arch = "x86_64"))]
+mod faults;
 #[cfg(all(target_os = "linux", target_env = "gnu", target_arch = "x86_64"))]
 mod programs;
 #[cfg(all(target_os = "linux", target_env = "gnu", target_arch = "x86_64"))]

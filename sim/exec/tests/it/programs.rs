@@ -28,6 +28,8 @@ pub(crate) fn run(name: &str) {
         "signals" => signals(),
         "store" => store(),
         "rot" => rot(),
+        "workers" => workers(),
+        "readers" => readers(),
         "relay" => relay(),
         "etcd-puts" => etcd_puts(),
         "sleep" => sleep(10 * SECOND),
@@ -189,4 +191,35 @@ fn etcd_puts() {
         sleep((SECOND * count / 35).saturating_sub(begun.elapsed()));
     }
     println!("{}", String::from_utf8_lossy(&reply));
+}
+
+/// Prints without a lock, which a frozen thread would keep.
+#[inline(never)]
+fn say(line: &str) {
+    // SAFETY: the length is that of the string.
+    unsafe { libc::write(1, line.as_ptr().cast(), line.len()) };
+}
+
+fn workers() {
+    let work = |line| loop {
+        say(line);
+        std::hint::black_box(std::time::SystemTime::now());
+        sleep(SECOND / 100);
+    };
+    std::thread::spawn(move || work("a\n"));
+    work("b\n");
+}
+
+/// Prints each read from two connections.
+fn readers() {
+    scope(|scope| {
+        for stream in TcpListener::bind("0.0.0.0:1").unwrap().incoming().take(2) {
+            scope.spawn(|| {
+                let (mut stream, mut bytes) = (stream.unwrap(), [0; 9]);
+                while let len @ 1.. = stream.read(&mut bytes).unwrap() {
+                    println!("{}", bytes[..len].escape_ascii());
+                }
+            });
+        }
+    });
 }

@@ -1,7 +1,7 @@
 //! A world with a minimal executor. It polls a process only when that is woken or due, so a lost wakeup shows.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -149,6 +149,17 @@ impl World {
 
     pub(crate) fn lines(&self, host: Host) -> Vec<String> {
         self.tasks[&host].lines.borrow().clone()
+    }
+
+    /// Lets time pass, and joins the distinct lines of that time in sorted order.
+    pub(crate) fn distinct_lines(&mut self, host: Host, ns: u64) -> String {
+        let before = self.lines(host).len();
+        self.run_for(ns);
+        BTreeSet::from_iter(self.lines(host).split_off(before)).into_iter().collect()
+    }
+
+    pub(crate) fn process(&mut self, host: Host) -> &mut Process {
+        &mut self.tasks.get_mut(&host).unwrap().process
     }
 
     /// Like a harness, it leaves the future to be dropped later.

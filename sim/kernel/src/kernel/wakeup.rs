@@ -6,7 +6,7 @@ use std::task::{Wake, Waker};
 use super::descriptor::ObjectId;
 use super::process::{ProcessId, ThreadId};
 use super::scheduler::Wait;
-use super::{Kernel, now_ns};
+use super::{Kernel, Sys, now_ns};
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Wakeup {
@@ -41,6 +41,13 @@ impl Wake for Note {
     fn wake(self: Arc<Self>) {
         locked(&self.queue).push(self.wakeup);
         wake(self.task.as_ref());
+    }
+}
+
+impl Sys<'_> {
+    /// Returns a waker that ends the calling thread's [`Wait::Time`].
+    pub fn thread_waker(&self) -> Waker {
+        self.waker(self.process_id(), Wakeup::Thread(self.me))
     }
 }
 

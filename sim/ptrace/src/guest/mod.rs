@@ -1,5 +1,6 @@
 //! A guest and its threads, which take turns on the one real thread.
 
+mod breakpoint;
 mod cpu;
 mod memory;
 mod signal;
@@ -65,6 +66,8 @@ pub enum Stop {
     Spin,
     /// An instruction raised SIGSEGV, SIGBUS, SIGILL, SIGFPE or SIGTRAP.
     Fault(SignalInfo),
+    /// It has reached the breakpoint at this address, and passes it when it resumes.
+    Breakpoint(u64),
 }
 
 struct Thread {
@@ -89,6 +92,8 @@ pub struct Guest {
     tracee: Tracee,
     clock: ClockPage,
     cpu: Cpu,
+    entry: u64,
+    breakpoints: breakpoint::Breakpoints,
     threads: Threads,
     newest: ThreadId,
     /// The thread whose vector registers are in the real thread.
@@ -119,7 +124,10 @@ impl Guest {
         let registers = &mut self.threads.get(thread).registers;
         let mut ticks = 0_u32;
         loop {
-            match self.tracee.run(registers)? {
+            let Some(event) = self.breakpoints.run(&mut self.tracee, registers)? else {
+                return Ok(Stop::Breakpoint(registers.rip));
+            };
+            match event {
                 Event::Call => return decode_call(registers),
                 Event::Fault { signal, code, address } => {
                     let info = SignalInfo { signal, code, detail: address };
@@ -241,6 +249,12 @@ impl Guest {
     /// Returns the registers that a thread will resume with.
     pub fn registers(&self, thread: ThreadId) -> &Registers {
         &self.threads.0[&thread].registers
+    }
+
+    /// Returns whether a thread at [`Stop::ClockBudget`] wants the wall clock.
+    pub fn is_reading_wall_clock(&self, thread: ThreadId) -> bool {
+        let Registers { rip, r9, .. } = self.registers(thread);
+        vdso::RESERVED.contains(rip) && *r9 == std::mem::offset_of!(Clock, wall_ns) as u64
     }
 
     /// Returns the addresses of the main thread's stack.

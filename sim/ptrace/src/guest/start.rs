@@ -7,6 +7,7 @@ use nix::sys::ptrace;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 
+use super::breakpoint::Breakpoints;
 use super::cpu::{BASE_FEATURES, Cpu};
 use super::signal::ThreadSignals;
 use super::{ADDRESS_END, Guest, TICK, Thread, ThreadId, Threads};
@@ -51,13 +52,15 @@ impl Guest {
         replace_vdso(&mut tracee, registers.rip & !7)?;
         let support = configure(&mut tracee)?;
         let mut random = ChaCha8Rng::seed_from_u64(program.seed);
-        rewrite_auxiliary_vector(&tracee, registers.rsp, program.user, &mut random)?;
+        let entry = rewrite_auxiliary_vector(&tracee, registers.rsp, program.user, &mut random)?;
         let main =
             Thread { registers, vectors: vectors.clone(), signals: ThreadSignals::default() };
         Ok(Guest {
             tracee,
             clock,
             cpu: Cpu::new(random),
+            entry,
+            breakpoints: Breakpoints::default(),
             threads: Threads([(ThreadId::MAIN, main)].into()),
             newest: ThreadId::MAIN,
             loaded: None,
@@ -124,12 +127,13 @@ fn configure(tracee: &mut Tracee) -> Result<Support> {
     Ok(Support { fixes_cpu: tracee.call(libc::SYS_arch_prctl, &[ARCH_SET_CPUID, 0])? == 0 })
 }
 
+/// Returns the program's entry point.
 fn rewrite_auxiliary_vector(
     tracee: &Tracee,
     stack: u64,
     user: u32,
     random: &mut ChaCha8Rng,
-) -> Result<()> {
+) -> Result<u64> {
     // The stack holds the number of arguments, then the arguments and the environment, each ending with a null.
     let [count] = tracee.read_words(stack)?;
     let mut at = stack + (count + 2) * 8;
@@ -137,6 +141,7 @@ fn rewrite_auxiliary_vector(
         at += 8;
     }
     at += 8;
+    let mut entry_point = 0;
     while let [key @ 1..=u64::MAX, value] = tracee.read_words(at)? {
         let entry = match key {
             libc::AT_RANDOM => {
@@ -148,7 +153,11 @@ fn rewrite_auxiliary_vector(
             libc::AT_HWCAP => [key, BASE_FEATURES.into()],
             libc::AT_HWCAP2 | libc::AT_SECURE => [key, 0],
             libc::AT_MINSIGSTKSZ => [key, libc::MINSIGSTKSZ as u64],
-            libc::AT_PHDR..=libc::AT_ENTRY
+            libc::AT_ENTRY => {
+                entry_point = value;
+                [key, value]
+            }
+            libc::AT_PHDR..libc::AT_ENTRY
             | libc::AT_PLATFORM
             | libc::AT_CLKTCK
             | libc::AT_EXECFN => [key, value],
@@ -157,5 +166,5 @@ fn rewrite_auxiliary_vector(
         tracee.write_words(at, entry)?;
         at += 16;
     }
-    Ok(())
+    Ok(entry_point)
 }

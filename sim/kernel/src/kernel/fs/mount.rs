@@ -11,7 +11,6 @@ use super::ProcessFiles;
 use crate::kernel::guest::Provided;
 use crate::kernel::process::ProcessId;
 use crate::kernel::scheduler::{Deadline, Wait};
-use crate::kernel::wakeup::Wakeup;
 use crate::kernel::{Kernel, Outcome, Sys, errno, escape, now_ns};
 use crate::outcome::Event;
 
@@ -210,8 +209,7 @@ impl Sys<'_> {
         if let (DISK, Some(event), Ok(_)) = (mount, event, &result) {
             self.tell(event);
         }
-        let (mut due, waker) =
-            (Due::from(due_ns), self.waker(self.process_id(), Wakeup::Thread(self.me)));
+        let (mut due, waker) = (Due::from(due_ns), self.thread_waker());
         loop {
             match self.volume(mount, |volume, caller| volume.wait(caller.now_ns, &mut due, &waker))
             {

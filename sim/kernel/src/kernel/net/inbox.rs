@@ -38,6 +38,11 @@ impl Inbox {
         self.packets.push_back((bytes, route));
     }
 
+    pub(super) fn append(&mut self, later: Inbox) {
+        self.len += later.len;
+        self.packets.extend(later.packets);
+    }
+
     pub(super) fn first(&self) -> Option<&(Bytes, Option<Route>)> {
         self.packets.front()
     }

@@ -4,6 +4,7 @@
 
 mod address;
 mod bridge;
+mod catch_up;
 mod connect;
 mod inbox;
 mod lifecycle;

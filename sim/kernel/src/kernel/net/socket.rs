@@ -8,6 +8,7 @@ use mettle_world::host::{Host, Process};
 use mettle_world::net::EndId;
 
 use super::address::{Route, wildcard};
+use super::catch_up::CatchUp;
 use super::inbox::Inbox;
 use crate::kernel::descriptor::{Kind, ObjectId};
 use crate::kernel::poll::{ENDED, ERROR, HUNG_UP, READABLE, WRITABLE};
@@ -25,6 +26,7 @@ pub(in crate::kernel) struct Socket {
     pub(super) peer: Option<SocketAddr>,
     pub(super) options: Options,
     pub(super) inbox: Inbox,
+    pub(super) catch_up: Option<Box<CatchUp>>,
     /// The errno that the next call reports, or 0.
     pub(super) error: i32,
     pub(super) is_read_shut: bool,
@@ -139,6 +141,7 @@ impl Socket {
             peer: None,
             options: Options::default(),
             inbox: Inbox::default(),
+            catch_up: None,
             error: 0,
             is_read_shut: false,
             is_write_shut: false,

@@ -4,12 +4,14 @@ use std::io::{ErrorKind, IoSlice};
 use std::ops::Range;
 use std::task::Waker;
 
+use mettle_world::host::Host;
 use mettle_world::net::{EndId, Network, Read, Write};
 
 use super::socket::{Connection, Keepalive, Socket, State};
 use crate::kernel::descriptor::{Kind, Object, ObjectId};
 use crate::kernel::io::Buffers;
 use crate::kernel::poll::{READABLE, Readiness, WRITABLE};
+use crate::kernel::process::ProcessId;
 use crate::kernel::time::SECOND;
 use crate::kernel::{Kernel, Outcome, errno, errno_of, now_ns};
 
@@ -47,7 +49,12 @@ impl Socket {
             if room == 0 || self.has_fin {
                 break net.poll_failure(now_ns(), connection.end, waker)?;
             }
-            match net.read(now_ns(), connection.end, room, waker) {
+            self.catch_up.take_if(|it| it.is_over());
+            let read = match &mut self.catch_up {
+                Some(paced) => paced.read(net, connection.end, room, waker),
+                None => net.read(now_ns(), connection.end, room, waker),
+            };
+            match read {
                 // It will never be read, so Linux resets both ends.
                 Read::Bytes(_) if self.is_read_shut && self.is_write_shut => {
                     return Err(ErrorKind::ConnectionReset);
@@ -89,6 +96,28 @@ impl Connection {
 }
 
 impl Kernel {
+    /// Takes back the unread data on the connections of `process` to other hosts, and delivers it gradually.
+    pub fn catch_up_unevenly(&mut self, process: ProcessId, within_ns: u64) {
+        let own = self.objects.iter().filter(|(_, it)| it.process == process);
+        for id in own.map(|(id, _)| *id).collect::<Vec<_>>() {
+            let dice = self.schedule(process);
+            let (delay_ns, is_prompt) = (dice.between(0, within_ns), dice.below(2) == 0);
+            let Ok(socket) = self.socket(id) else { continue };
+            if !matches!(socket.state, State::Connected(Connection { is_local: false, .. })) {
+                continue;
+            }
+            // A request that overtakes all other members' messages meets the oldest state, so make that likely.
+            let peer = socket.peer.and_then(|it| Host::of(it.ip().to_canonical()));
+            let is_client = peer.and_then(Host::member).is_none();
+            let next_ns = now_ns() + if is_client && is_prompt { 0 } else { delay_ns };
+            let unread = std::mem::take(&mut socket.inbox);
+            socket.catch_up.get_or_insert_default().restart(unread, next_ns, within_ns);
+            // The network reports the end of the stream again.
+            socket.is_read_shut &= !std::mem::take(&mut socket.has_fin);
+            self.refresh(id);
+        }
+    }
+
     pub(super) fn apply_tcp_options(&mut self, id: ObjectId) -> Outcome<()> {
         let socket = self.socket(id)?;
         let State::Connected(connection) = socket.state else { return Ok(()) };
