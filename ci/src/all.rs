@@ -7,8 +7,8 @@ use anstream::eprintln;
 use clap::ValueEnum;
 
 use crate::{
-    api, cargo, determinism, fresh_seeds, install, manual, python, released_plans, tidy, tools,
-    upgrade,
+    api, cargo, determinism, executables, fresh_seeds, install, manual, python, released_plans,
+    tidy, tools, upgrade,
 };
 
 /// A part of `cargo ci all`. The parts run in the order declared here.
@@ -46,6 +46,8 @@ pub(crate) enum Part {
     Sabotages,
     /// The `shrink` and `why` commands, and the renewal of saved plans
     Search,
+    /// Known bugs of etcd by release, and the production mettled, as executables in the simulator
+    Executables,
     /// The crates that use the simulator as a library
     Example,
     /// The binaries install from git and from the packaged crates, and work in an empty directory
@@ -92,6 +94,7 @@ impl Part {
             Part::Planted => group(planted),
             Part::Sabotages => cargo::slow_tests(root, &["--test", "sabotages"], &[]),
             Part::Search => group(search),
+            Part::Executables => executables::check(root),
             Part::Example => cargo::example(root),
             Part::Install => install::check(root),
             Part::Manual => manual::check(root),

@@ -7,6 +7,7 @@ mod clients;
 mod compare;
 mod coverage;
 mod determinism;
+mod executables;
 mod fresh_seeds;
 mod fuzz;
 mod install;

@@ -1,7 +1,7 @@
 //! Tests a rolling upgrade from each release, whose `mettled` is built once and cached, and that release's example.
 #![allow(clippy::print_stderr, reason = "command-line output")]
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use crate::cargo::{self, cargo};
@@ -26,13 +26,19 @@ pub(crate) fn check(root: &Path) -> bool {
 
 fn check_release(root: &Path, commit: &str, tests: &[&str]) -> bool {
     anstream::eprintln!("ci: upgrade from commit {commit}");
+    let Some(program) = released_server(root, commit) else { return false };
+    tests.iter().all(|name| passes(root, name, &program)) & released_example_passes(root, commit)
+}
+
+/// Returns the `mettled` of a release, which is built on first use.
+pub(crate) fn released_server(root: &Path, commit: &str) -> Option<PathBuf> {
     let cache = directory(root, &format!("mettled-{commit}"));
     let program = cache.join("mettled");
     if !program.is_file() && !build(root, commit, &cache.join("build"), &program) {
         anstream::eprintln!("ci: cannot build commit {commit}; a shallow clone does not have it");
-        return false;
+        return None;
     }
-    tests.iter().all(|name| passes(root, name, &program)) & released_example_passes(root, commit)
+    Some(program)
 }
 
 /// Tests the release's sources of the register example, unchanged, against the current library.

@@ -256,8 +256,11 @@ impl Plan {
     /// Rejects a probe that the server does not define, because a fault that waits for it would never fire.
     fn check_probes(&self, file: &str, text: &str, probes: &[&str]) -> Result<(), LoadError> {
         let mut named = self.faults.iter().flat_map(PlannedFault::probes);
-        let unknown =
-            named.find(|(probe, ..)| !probes.contains(probe) && retired::probe(probe).is_none());
+        let unknown = named.find(|(probe, ..)| {
+            !probes.contains(probe)
+                && !crate::fault::executable::is_probe(probe)
+                && retired::probe(probe).is_none()
+        });
         let Some((probe, written, key)) = unknown else { return Ok(()) };
         let written = serde_json::to_string(&written).expect("a string is JSON");
         let after_key = |(at, _): &(usize, &str)| {

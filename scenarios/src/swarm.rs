@@ -74,7 +74,9 @@ impl Swarm {
     pub(crate) fn draws(&self, word: &str) -> bool {
         let has = |words: &[String]| words.iter().any(|one| one == word);
         // A maintenance action may discard data, so a swarm must ask for it.
-        let is_default = self.only.is_empty() && !fault::Maintenance::has_word(word);
+        let is_default = self.only.is_empty()
+            && !fault::Maintenance::has_word(word)
+            && !fault::executable::FAULTS.contains(&word);
         (is_default || has(&self.only)) && !has(&self.without)
     }
 

@@ -7,6 +7,7 @@ mod sweep;
 use std::path::PathBuf;
 
 use clap::Args;
+use mettle_harness::executable::Executables;
 use mettle_scenarios::planted::{Bug, Plant};
 pub(crate) use real::RealArgs;
 pub(crate) use seeds::Seeds;
@@ -37,6 +38,8 @@ pub(crate) struct RunArgs {
     pub(crate) quiet: bool,
     #[command(flatten)]
     pub(crate) log: LogArgs,
+    #[command(flatten)]
+    pub(crate) executables: Executables,
 }
 
 /// Arguments of `crashes`
@@ -62,6 +65,8 @@ pub(crate) struct CrashesArgs {
     /// Print one JSON object on stdout, and all other output on stderr
     #[arg(long)]
     pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) executables: Executables,
 }
 
 /// Arguments of `new`
@@ -85,6 +90,8 @@ pub(crate) struct PlanArgs {
     /// Print the full plan as JSON, which you can edit and run with `run FILE.json`
     #[arg(long)]
     pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) executables: Executables,
 }
 
 /// Arguments of `save`
@@ -144,6 +151,8 @@ pub(crate) struct SameArgs {
     /// Seeds and ranges, such as 0..100 (100 excluded) or 3,9
     #[arg(long, value_name = "SEEDS")]
     pub(crate) seeds: Option<Seeds>,
+    #[command(flatten)]
+    pub(crate) executables: Executables,
 }
 
 impl SameArgs {
@@ -175,6 +184,8 @@ pub(crate) struct ReplayArgs {
     pub(crate) stop: StopArgs,
     #[command(flatten)]
     pub(crate) log: LogArgs,
+    #[command(flatten)]
+    pub(crate) executables: Executables,
 }
 
 /// Arguments of `shrink`
@@ -204,6 +215,8 @@ pub(crate) struct ShrinkArgs {
     /// Output directory [default: target/shrunk/SCENARIO-SEED]
     #[arg(long, value_name = "DIR")]
     pub(crate) report_dir: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) executables: Executables,
 }
 
 /// Arguments of `why`
@@ -231,6 +244,8 @@ pub(crate) struct WhyArgs {
     /// Print one JSON object on stdout, and all other output on stderr
     #[arg(long)]
     pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) executables: Executables,
 }
 
 /// Event topics that `--only` accepts.

@@ -81,6 +81,22 @@ enum Command {
     Child(child::ChildArgs),
 }
 
+impl Command {
+    fn select_executables(&self) -> Result<(), HarnessError> {
+        match self {
+            Command::Run(RunArgs { executables, .. })
+            | Command::Sweep(SweepArgs { executables, .. })
+            | Command::Crashes(CrashesArgs { executables, .. })
+            | Command::Same(SameArgs { executables, .. })
+            | Command::Replay(ReplayArgs { executables, .. })
+            | Command::Shrink(ShrinkArgs { executables, .. })
+            | Command::Why(WhyArgs { executables, .. })
+            | Command::Plan(PlanArgs { executables, .. }) => executables.select(),
+            _ => Ok(()),
+        }
+    }
+}
+
 /// Runs the `mettle-sim` command line and returns its exit code.
 pub fn main() -> ExitCode {
     mettle_build::this_build!().set_current();
@@ -144,7 +160,9 @@ fn start(words: impl IntoIterator<Item = OsString>) -> u8 {
         | Command::Schema => Ok(()),
         _ => simulated(cfg!(madsim)),
     };
-    let end = surroundings.and_then(|()| match cli.command {
+    let end = surroundings.and_then(|()| cli.command.select_executables()).and_then(|()| match cli
+        .command
+    {
         Command::Run(args) => command::run(&args),
         Command::Real(args) => command::real(&args),
         Command::Sweep(args) => command::sweep(&args),

@@ -75,7 +75,9 @@ fn record(summary: Summary, nightly: &mut NightlyRun) {
     let unreached = Unreached {
         faults: mettle_scenarios::fault::words()
             .into_iter()
-            .filter(|name| !has_fired(name))
+            .filter(|name| {
+                !has_fired(name) && !mettle_scenarios::fault::executable::FAULTS.contains(name)
+            })
             .map(Into::into)
             .collect(),
         faults_without_effect: summary.faults_without_effect.into_iter().collect(),

@@ -13,6 +13,7 @@ mod client;
 mod clock;
 mod cut;
 mod disk;
+pub mod executable;
 mod image;
 mod impact;
 mod json;
@@ -146,7 +147,7 @@ impl<T: Value> Fault<T> {
     }
 
     /// Returns the probe at which the fault crashes a member, if any.
-    pub(crate) fn probe(&self) -> Option<&str> {
+    pub fn probe(&self) -> Option<&str> {
         match self {
             Fault::Process(fault) if self.registered().is_none() => fault.probe(),
             _ => None,

@@ -53,6 +53,7 @@ pub(super) static FAMILY: Family = Family {
         &DOWNGRADE,
         &ROLLING_RESTART,
         &REQUEST_BURST,
+        &super::executable::SWAP_SERVER,
     ],
     parse: |json| serde_json::from_value(json).map(Fault::Operator),
 };

@@ -135,6 +135,8 @@ pub(super) static FAMILY: Family = Family {
         &CRASH_POINT,
         &internal::STALL_TASK,
         &internal::ALTER_STATE,
+        &super::executable::FREEZE_THREAD,
+        &super::executable::SUSPEND_UNEVENLY,
     ],
     parse: |json| serde_json::from_value(json).map(Fault::Process),
 };

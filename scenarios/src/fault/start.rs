@@ -78,7 +78,7 @@ impl Trigger {
     }
 
     /// Returns the probe's name, if this is a probe trigger.
-    pub(crate) fn probe(&self) -> Option<&str> {
+    pub fn probe(&self) -> Option<&str> {
         match self {
             Trigger::Probe(probe) => Some(probe),
             Trigger::LeaderElected

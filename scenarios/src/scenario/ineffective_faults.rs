@@ -63,7 +63,9 @@ fn trigger(scenario: &Scenario, rule: &FaultRule) -> Option<Problem> {
         faults.iter().flat_map(FaultRule::steps).any(brings)
             || swarm.as_ref().is_some_and(|swarm| swarm.draws(word))
     };
-    let compacts = traffic.compact_every_ns.max_ns > 0 || cluster.retention_s.most() > 0;
+    let compacts = traffic.compact_every_ns.max_ns > 0
+        || cluster.retention_s.most() > 0
+        || scenario.tape.iter().flat_map(|it| &it.steps).any(|it| it.op == "compact");
     match rule.after.as_ref().and_then(Trigger::probe)? {
         "snapshot sent" if members.most() == 1 => Some((
             "the fault waits for a snapshot to be sent, but there is only one member",

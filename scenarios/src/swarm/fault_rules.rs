@@ -89,7 +89,8 @@ pub(super) fn deposes_leader(rule: &FaultRule) -> bool {
         Target::Both(groups) => groups.contains(&Group::Leader),
         Target::Link(_) => false,
     };
-    let also = ["crash_loop", "suspend", "lost_unsynced", "torn_write", "lost_rename"];
+    let also =
+        ["crash_loop", "suspend", "suspend_unevenly", "lost_unsynced", "torn_write", "lost_rename"];
     strikes_leader && (DEPOSING.contains(&word) || also.contains(&word))
 }
 
@@ -102,6 +103,10 @@ pub(super) fn with_second_kill(mut rule: FaultRule, draw: impl Fn(&str, u64) -> 
         let brief = Draw::between(SECOND / 100, SECOND / 2);
         let again = FaultRule::restart(ProcessFault::Kill, brief);
         rule.then.push(FaultRule { lasts: brief, ..again });
+    }
+    // Only a crash shows what the other threads have stored without the frozen one.
+    if rule.fault.word() == "freeze_thread" && draw("relapse", 1) == 0 {
+        rule.then.push(FaultRule::restart(ProcessFault::Kill, Draw::exactly(0)));
     }
     rule
 }

@@ -61,6 +61,7 @@ fn each_fault_is_drawn_by_some_seed_and_none_that_is_left_out() {
             kind.targets.needs_members <= members
                 && (members > 1 || !needs_peers)
                 && !fault::Maintenance::has_word(kind.word)
+                && !fault::executable::FAULTS.contains(&kind.word)
         });
         let possible: BTreeSet<&str> = possible.map(|kind| kind.word).collect();
         let missing: Vec<&&str> = possible.difference(&drawn).collect();

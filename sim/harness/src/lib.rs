@@ -23,6 +23,7 @@ mod endpoints;
 #[cfg(madsim)]
 mod epilogue;
 pub mod error;
+pub mod executable;
 pub mod fault;
 pub mod fault_counters;
 pub mod invariant;
@@ -40,6 +41,7 @@ pub mod run_context;
 pub mod sabotage;
 mod salt;
 pub mod system;
+mod traced;
 pub mod traffic;
 pub mod workload;
 mod workloads;

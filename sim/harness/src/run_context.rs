@@ -20,6 +20,7 @@ use crate::custom::Custom;
 use crate::effects::{FaultLedger, Span, target_name};
 #[cfg(madsim)]
 use crate::environment::Environment;
+use crate::executable::is_in_process;
 use crate::fault_budget::FaultBudget;
 use crate::host::ClientNumber;
 #[cfg(not(madsim))]
@@ -135,7 +136,7 @@ impl RunContext {
 
     /// Returns whether members send watch progress notifications within a second or two. A real server takes minutes.
     pub fn has_early_notices(&self) -> bool {
-        cfg!(madsim)
+        is_in_process()
     }
 
     /// Returns the time until which watchers stay connected (ns). It exceeds the longest converge phase, including the
@@ -188,7 +189,7 @@ impl RunContext {
         order: impl Future<Output = Result<(), Status>>,
     ) -> Result<(), Status> {
         // With real processes the observer only polls, so it lags and can miss terms.
-        let is_checked = cfg!(madsim) && self.observer.leader() == Some(leader);
+        let is_checked = is_in_process() && self.observer.leader() == Some(leader);
         let before = self.observer.leader_changes();
         order.await?;
         // After two elections, the transferee may have won and lost leadership again.
@@ -286,7 +287,7 @@ impl RunContext {
     pub(crate) fn direct_client(&self, number: ClientNumber) -> Client {
         let calls = &self.plan.traffic.calls;
         let mut stream = self.environment.streams.open("client transport", number.get().into(), 0);
-        let mut uses = |permille| cfg!(madsim) && stream.below(1000) < permille;
+        let mut uses = |permille| is_in_process() && stream.below(1000) < permille;
         let transport = match (uses(calls.json_permille), uses(calls.gzip_permille)) {
             (true, _) => Transport::Json(Dialect::default()),
             (false, true) => Transport::Gzip,
@@ -322,7 +323,7 @@ impl RunContext {
             trace: self.environment.trace.clone(),
             election_ms: self.plan.cluster.election_ms,
             // The plan's limits do not apply to real processes.
-            is_http_apart: cfg!(madsim) && crate::system::is_http_apart(&self.plan),
+            is_http_apart: is_in_process() && crate::system::is_http_apart(&self.plan),
         }
     }
 }

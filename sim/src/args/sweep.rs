@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use mettle_harness::executable::Executables;
 use mettle_scenarios::planted::Plant;
 
 use super::Seeds;
@@ -57,6 +58,8 @@ pub(crate) struct SweepArgs {
     /// Print one JSON object on stdout, and all other output on stderr
     #[arg(long)]
     pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) executables: Executables,
 }
 
 /// Arguments of `merge`

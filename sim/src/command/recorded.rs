@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use mettle_harness::executable::{Record, selected};
 use mettle_harness::system::METTLE;
 use mettle_reports::verdict::Verdict;
 use mettle_scenarios::Plan;
@@ -11,7 +12,7 @@ use crate::console::warn;
 use crate::error::HarnessError;
 use crate::parent::{self, RunJob};
 
-/// Reads a report's verdict. Fails unless the report comes from a simulation of Mettle's server.
+/// Reads a report's verdict. Fails unless the report comes from a simulation that this command can repeat.
 pub(super) fn verdict(report: &Path) -> Result<Verdict, HarnessError> {
     let path = report.join("verdict.json");
     let text = mettle_scenarios::file::read_text(&path)
@@ -22,6 +23,7 @@ pub(super) fn verdict(report: &Path) -> Result<Verdict, HarnessError> {
     let is_real = verdict.trace_hash.bytes().all(|digit| digit == b'0');
     match verdict.system.as_deref().or(is_real.then_some("real processes")) {
         Some(METTLE) | None => Ok(verdict),
+        Some(_) if Record::read(report)?.is_some() => Ok(verdict),
         Some(other) => Err(HarnessError::OtherSystem { system: other.to_owned() }),
     }
 }
@@ -32,9 +34,24 @@ fn report_at(path: &Path) -> Option<&Path> {
     report.join("verdict.json").is_file().then_some(report)
 }
 
-/// Rejects a report of another server. Call this before reading the plan, which may name probes that Mettle lacks.
-pub(super) fn refuse_other_systems(path: &Path) -> Result<(), HarnessError> {
-    report_at(path).map_or(Ok(()), |report| verdict(report).map(drop))
+/// Selects a report's executables, unless `--server` names others, and rejects a report of any other system. Call
+/// this before reading the plan, which may name probes that Mettle lacks.
+pub(super) fn select_system(path: &Path, force: bool) -> Result<(), HarnessError> {
+    let Some(report) = report_at(path) else { return Ok(()) };
+    verdict(report)?;
+    let Some(record) = Record::read(report)?.filter(|_| selected().is_none()) else {
+        return Ok(());
+    };
+    if let Some(file) = record.changed_files().next().filter(|_| !force) {
+        return Err(HarnessError::Endpoints {
+            reason: format!(
+                "{} is missing, or is not the file that the report recorded",
+                file.display()
+            ),
+            remedy: "name the recorded program with --server, or pass --force".to_owned(),
+        });
+    }
+    record.executables.select()
 }
 
 /// Reruns a report's plan and compares the result with the recorded verdict. `path` is the report directory or its

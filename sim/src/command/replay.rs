@@ -24,7 +24,7 @@ const SAME: &str = "same hash and same verdict as recorded";
 pub(crate) fn replay(args: &ReplayArgs) -> Result<u8, HarnessError> {
     let console = Console::new(args.json);
     let folder = &args.report_dir;
-    recorded::refuse_other_systems(folder)?;
+    recorded::select_system(folder, args.force)?;
     let plan = read(&folder.join("plan.json"), NAMES)?;
     let recorded = recorded::verdict(folder)?;
     let repro = repro::replay(folder);

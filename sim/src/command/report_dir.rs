@@ -2,6 +2,7 @@
 
 use std::path::{Component, Path, PathBuf};
 
+use mettle_harness::executable::selected;
 use mettle_reports::html::{self, PageAddition};
 use mettle_scenarios::Plan;
 use mettle_scenarios::planted::Plant;
@@ -27,6 +28,7 @@ fn report_name(plan: &Plan) -> String {
 }
 
 fn planted(name: String, plants: &[Plant]) -> String {
+    let name = selected().into_iter().fold(name, |name, it| name + "-" + &it.name());
     plants.iter().fold(name, |name, plant| name + "-" + &plant.to_string().replace('@', "-"))
 }
 

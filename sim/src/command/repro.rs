@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use mettle_harness::executable::{Executables, selected};
 use mettle_reports::commands::Commands;
 use mettle_scenarios::Plan;
 use mettle_scenarios::invocation::command as sim;
@@ -14,7 +15,7 @@ pub(crate) const PLAN: &str = "METTLE_SIM_PLAN";
 
 /// Returns the `run` command for a scenario with the plan's seed and planted bugs.
 pub(super) fn scenario(file: &Path, plan: &Plan) -> String {
-    planted(format!("{} run {} --seed {}", sim(), quoted(file), plan.seed), &plan.plants)
+    planted(format!("{} --seed {}", kept(file), plan.seed), &plan.plants)
 }
 
 /// Appends a `--plant` flag for each planted bug.
@@ -39,7 +40,10 @@ pub(super) fn typed() -> String {
 
 /// Returns the `run` command for a saved plan.
 pub(super) fn kept(file: &Path) -> String {
-    format!("{} run {}", sim(), quoted(file))
+    let args = selected().into_iter().flat_map(Executables::args);
+    args.fold(format!("{} run {}", sim(), quoted(file)), |command, arg| {
+        command + " " + &shell_word(&arg.to_string_lossy())
+    })
 }
 
 /// Returns the `cargo test` command that runs a plan in a library test.

@@ -8,6 +8,7 @@ use std::process::{Child, ChildStderr, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
+use mettle_harness::executable::{Executables, selected};
 use mettle_reports::commands::Commands;
 use mettle_reports::verdict::Verdict;
 use mettle_scenarios::Plan;
@@ -95,7 +96,7 @@ impl RunJob {
             steps: None,
             seconds: None,
             runner: None,
-            words: Vec::new(),
+            words: selected().map(Executables::args).unwrap_or_default(),
             env: Vec::new(),
             folder: None,
             stderr_mode: StderrMode::Capture,

@@ -10,6 +10,7 @@
 
 mod builds;
 mod commands;
+mod executables;
 mod guide;
 mod keys;
 mod manual;
@@ -65,6 +66,7 @@ fn fast() -> Vec<Test> {
             recorded_workload::without_one_step("smoke/basic-3", 1)
         }),
     ];
+    tests.extend(executables::tests());
     for session in &commands::SESSIONS {
         tests.push(Test::new(format!("commands::{}", session.name), move || session.run()));
     }

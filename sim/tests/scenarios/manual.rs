@@ -33,8 +33,12 @@ pub(super) fn all_are_run() -> Result<(), Failed> {
     if named.len() < LEAST {
         return Err(format!("too few commands and flags found in the manual: {named:?}").into());
     }
-    let lines =
-        SESSIONS.iter().chain(&SEARCHES).flat_map(|session| session.lines).map(|line| line.words);
+    let lines = SESSIONS
+        .iter()
+        .chain(&SEARCHES)
+        .chain([&super::executables::SESSION])
+        .flat_map(|session| session.lines)
+        .map(|line| line.words);
     let run: BTreeSet<String> = lines.chain(ELSEWHERE).flat_map(names).collect();
     let missing: Vec<&str> = named.difference(&run).map(String::as_str).collect();
     if missing.is_empty() {

@@ -129,7 +129,9 @@ impl OpWeights {
         self.odd & EDGE_CASES != 0
     }
 
-    fn with_edge_cases(mut self, is_on: bool) -> OpWeights {
+    /// Turns the edge cases on or off.
+    #[must_use]
+    pub fn with_edge_cases(mut self, is_on: bool) -> OpWeights {
         self.odd = if is_on { self.odd | EDGE_CASES } else { self.odd & !EDGE_CASES };
         self
     }

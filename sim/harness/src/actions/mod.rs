@@ -22,6 +22,8 @@ mod process;
 mod registered;
 #[cfg(madsim)]
 mod repair;
+#[cfg(madsim)]
+mod runtime;
 mod shared;
 mod start;
 mod witness;
@@ -41,6 +43,14 @@ use crate::trace::Kind;
 
 /// Runs one planned fault from its trigger until it is healed.
 pub async fn run(run: RunContext, planned: PlannedFault) {
+    #[cfg(madsim)]
+    let planned = match runtime::adapt(&run, &planned) {
+        Ok(adapted) => adapted,
+        Err(reason) => {
+            run.model().not_checked(format!("the fault `{}`: {reason}", planned.fault.word()));
+            return skip(&run, &planned, &reason);
+        }
+    };
     #[cfg(madsim)]
     if let Fault::Maintenance(action) = planned.fault {
         return Box::pin(operator::maintenance::run(run, planned, action)).await;

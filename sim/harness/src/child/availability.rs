@@ -12,6 +12,7 @@ use mettle_scenarios::Plan;
 
 use crate::client::notices_silence_ns;
 use crate::effects::{numbers, of_member};
+use crate::executable::is_in_process;
 use crate::member::Member;
 use crate::model::{Impairment, Model, Role};
 use crate::outcome::{Outcome, RejoiningMember};
@@ -324,7 +325,7 @@ fn settings(plan: &Plan) -> ServiceSettings {
             * if plan.arbiter().is_some() { 2 } else { 1 },
         change_every_ns: required.change_every_ns,
         // The proposal limit of a real process is unknown.
-        has_waiting_room: cfg!(madsim) && plan.limits.waiting_proposals >= 1_000,
+        has_waiting_room: is_in_process() && plan.limits.waiting_proposals >= 1_000,
     }
 }
 

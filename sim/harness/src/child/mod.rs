@@ -6,6 +6,7 @@
 
 mod availability;
 mod coverage;
+mod executables;
 mod findings;
 mod report_dir;
 mod result;
@@ -28,6 +29,7 @@ use mettle_scenarios::{Plan, checks};
 use crate::custom::Custom;
 use crate::effects::FaultLedger;
 use crate::error::{EXIT_HARNESS, HarnessError};
+use crate::executable::{Executables, selected};
 use crate::invariant::{Broken, Evidence};
 use crate::machine::{Real, Servers};
 use crate::model::{Impairment, Model};
@@ -68,6 +70,8 @@ pub struct ChildArgs {
     /// Run against real servers, configured by this JSON; needs a build without the simulator
     #[arg(long, value_parser = json::<Real>)]
     real: Option<Real>,
+    #[command(flatten)]
+    executables: Executables,
 }
 
 impl ChildArgs {
@@ -130,7 +134,12 @@ fn run_and_check(
     if let Some(tape) = &plan.tape {
         crate::traffic::check(tape).map_err(|reason| HarnessError::UnreadableTape { reason })?;
     }
+    args.executables.select()?;
+    let (custom, not_checked) = &executables::prepare(plan, custom)?;
     let (mut outcome, ledger) = simulate(plan, args, custom, trace)?;
+    for what in not_checked {
+        ledger.model().not_checked((*what).to_owned());
+    }
     watchdog.ended()?;
     if let Some(error) = outcome.harness.take() {
         return Err(error);
@@ -226,6 +235,7 @@ fn check(
     let service = availability.map(|it| it.checks).unwrap_or_default();
     let (scope, system) = match &args.real {
         Some(real) => (if real.promises { Scope::All } else { Scope::Etcd }, real.system()),
+        None if selected().is_some() => (Scope::Executable, executables::name(ledger.model())),
         None if custom.is_mettle() || custom.system.has_service_rules() => {
             (Scope::All, custom.system_name())
         }

@@ -10,6 +10,7 @@ use mettle_reports::timeline::{Stop, Timeline};
 use mettle_reports::verdict::Verdict;
 
 use crate::error::HarnessError;
+use crate::executable::Record;
 use crate::outcome::Outcome;
 
 /// Writes the plan, history, trace, verdict, server log and HTML page of a run.
@@ -45,6 +46,11 @@ pub(super) fn write(
         Ok(())
     })?;
     file("verdict.json", &|out| out.write_all(verdict.print().as_bytes()))?;
+    match super::executables::record(ledger.model()) {
+        Some(record) => file(Record::FILE, &|out| Ok(serde_json::to_writer_pretty(out, &record)?))?,
+        // An earlier report in this directory may have one.
+        None => drop(std::fs::remove_file(folder.join(Record::FILE))),
+    }
     file("log.txt", &|out| out.write_all(outcome.timeline.log.as_bytes()))?;
     let timeline = Timeline { placed, ..timeline(outcome) };
     let annotations = ledger.model().annotations();

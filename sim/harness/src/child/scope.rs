@@ -16,6 +16,8 @@ pub(super) enum Scope {
     Safety,
     /// Only the guarantees in etcd's API documentation. Used for real processes of other servers.
     Etcd,
+    /// Those guarantees, and no crash. Used for executables in the simulator, where the cause of each exit is known.
+    Executable,
 }
 
 impl Scope {
@@ -28,6 +30,7 @@ impl Scope {
             _ if is_basic => true,
             Scope::All => true,
             Scope::Safety => !is_of_service,
+            Scope::Executable => check == "members_stay_up" || Scope::Etcd.counts(check),
             Scope::Etcd => {
                 ["hashes_agree", access::ALLOWED, access::EXCLUSIVE].contains(&check)
                     || (CHECKERS.contains(&check) && !BEYOND_ETCD.contains(&check))

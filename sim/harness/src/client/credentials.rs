@@ -5,6 +5,7 @@ use mettle_scenarios::checks;
 
 use super::{Client, Converted, Dialect, Transport};
 use crate::accounts::{Account, is_denial, is_stale_token};
+use crate::executable::is_in_process;
 use crate::member::Member;
 use crate::recorder::Breach;
 
@@ -56,7 +57,7 @@ impl Client {
 
     fn account(&self, takes_certificate: bool) -> Option<&Account> {
         match self.credentials {
-            Credentials::Root if cfg!(madsim) && takes_certificate => None,
+            Credentials::Root if is_in_process() && takes_certificate => None,
             Credentials::Root => Some(&self.recorder.accounts().root),
             Credentials::App => Some(&self.recorder.accounts().app),
             Credentials::User(_) => None,

@@ -13,6 +13,7 @@ use tonic::{Status, Streaming};
 use super::credentials::Presented;
 use super::watch_progress::{StreamWatchers, WatchOver, WatcherProgress};
 use super::{Client, error_answer, from_wire, to_wire, with_leader};
+use crate::executable::is_in_process;
 use crate::member::Member;
 use crate::model::Impairment;
 use crate::recorder::{Breach, Count, WatchStream};
@@ -297,12 +298,12 @@ impl OpenStream<'_> {
             recorder.count(Count::WatchesCompacted);
         }
         self.watching.on_response(&answer);
-        if cfg!(madsim) && self.watching.follows_a_cancel(&answer) {
+        if is_in_process() && self.watching.follows_a_cancel(&answer) {
             recorder.looked(checks::WATCH_CANCEL);
         }
         recorder.arrived(self.on, self.now_ns(), answer);
         // etcd does not guarantee this order, so the rule applies only in simulation.
-        if let Some(id) = self.watching.passed_over().filter(|_| cfg!(madsim)) {
+        if let Some(id) = self.watching.passed_over().filter(|_| is_in_process()) {
             let member = self.on.member;
             let reason = format!(
                 "{member} ignored the cancel request for watcher {id} but responded to a later request"

@@ -6,6 +6,7 @@ use super::supervisor::Event;
 use super::{Cluster, Condition};
 use crate::disk::{DiskEffect, FileClass, PowerLoss, PowerLossEffect};
 use crate::environment::Environment;
+use crate::executable::support;
 use crate::host::Host;
 use crate::member::Member;
 use crate::model::Impairment;
@@ -42,6 +43,7 @@ impl Cluster {
         number: Member,
         policy: PowerLoss,
     ) -> Option<PowerLossEffect> {
+        let policy = support::power_loss(&self.member(number).seat.plan, policy);
         let cut_power = |environment: &Environment| environment.power_loss(fault, number, policy);
         let effect = match self.down_already(number) {
             Condition::Up => self.end(number, cut_power),

@@ -4,6 +4,7 @@ use futures_util::future::join;
 use mettle_scenarios::{checks, time::MILLISECOND};
 
 use super::RETRY_NS;
+use crate::executable::is_in_process;
 use crate::member::Member;
 use crate::observe::LeakContext;
 use crate::run_context::RunContext;
@@ -24,6 +25,9 @@ pub(super) async fn look(
     members: &[Member],
     listening: impl Future<Output = Vec<Member>>,
 ) {
+    if !is_in_process() {
+        return drop(listening.await);
+    }
     run.observer.ask_what_is_left();
     let (gone, ()) = join(listening, inspect_wals(run, members)).await;
     let left_ns = run.now_ns();

@@ -9,6 +9,7 @@ use mettle_scenarios::time::SECOND;
 
 use super::{Attempt, RETRY_NS};
 use crate::client::Client;
+use crate::executable::is_in_process;
 use crate::member::Member;
 use crate::traffic::{LONGEST_TTL, build};
 
@@ -53,7 +54,7 @@ impl Attempt<'_> {
             }
         }
         // A new leader restarts each lease's TTL, and only in simulation is every leader change observed.
-        if cfg!(madsim) {
+        if is_in_process() {
             let passed_ns = self.run.now_ns() - granted_ns;
             client.pause(PASSED_NS.saturating_sub(passed_ns)).await;
             self.ttl_counts_down(client, id, granted_ns, changes).await;

@@ -96,7 +96,9 @@ async fn run_steps(run: &RunContext, mut client: Client) -> Result<Convergence, 
         return Err("all members are permanently down".to_owned());
     }
     #[cfg(madsim)]
-    client_streams::check(run, &client, &members).await;
+    if crate::executable::is_in_process() {
+        client_streams::check(run, &client, &members).await;
+    }
     let mut revision = attempt.read(&mut client, &members).await?;
     if run.custom.system.has_hashes() {
         match attempt.hashes(&mut client, &members, revision).await {
@@ -126,7 +128,7 @@ async fn run_steps(run: &RunContext, mut client: Client) -> Result<Convergence, 
     }
     run.recorder.quiesced(quiet_ns, end_ns);
     #[cfg(madsim)]
-    if run.custom.system.has_hashes() {
+    if run.custom.system.has_hashes() && crate::executable::is_in_process() {
         attempt.monitoring_agrees(&mut client, &members).await;
     }
     Ok(Convergence::Converged { after_ns: quiet_ns - began_ns, revision })

@@ -10,6 +10,7 @@ use mettle_scenarios::directed::{DirectedTest, Need};
 use super::steps::{Abort, Outcome, Test, require};
 use super::{Attempt, RETRY_NS};
 use crate::client::Client;
+use crate::executable::{selected, support};
 use crate::model::Role;
 use crate::run_context::RunContext;
 use crate::stream::{FaultId, Stream};
@@ -76,6 +77,10 @@ pub(super) fn prepare(run: &RunContext, test: DirectedTest) -> Outcome<(Script, 
     let is_supported = run.custom.system.has_hashes()
         || matches!(test, DirectedTest::BareQuorum | DirectedTest::LaggingLeaseReader);
     require(is_supported, "a system with etcd's maintenance API")?;
+    require(
+        selected().is_none() || support::DIRECTED_TESTS.contains(&test),
+        "the built-in server",
+    )?;
     for &need in test.needs() {
         let is_met = match need {
             Need::ThreeMembers => run.all_voters().len() >= 3,

@@ -7,6 +7,7 @@ use mettle_scenarios::Plan;
 use mettle_server::config::Config;
 use mettle_server::flags::visit_bounds;
 
+use crate::executable::is_in_process;
 use crate::stream::Streams;
 use table::{Drawn, LIMITS, PROBES};
 
@@ -18,7 +19,7 @@ pub(crate) fn lowered(plan: &Plan, name: &str) -> Option<usize> {
     let (_, Drawn::Within(range)) = LIMITS.iter().find(|(it, _)| *it == name)? else { return None };
     let mut stream =
         Streams::new(plan.seed).open(&format!("limit {name}"), crate::salt::of(plan), 0);
-    let is_lowered = cfg!(madsim)
+    let is_lowered = is_in_process()
         && plan.traffic.weights.has_edge_cases()
         && stream.below(1000) < plan.limits.thresholds_permille;
     let (least, most) = range(plan).filter(|_| is_lowered)?;

@@ -7,11 +7,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use mettle_api::etcdserverpb::StatusResponse;
 use mettle_reports::timeline::Leadership;
 use mettle_scenarios::fault::Trigger;
-use mettle_server::probe::MemberStatus;
 use tokio::sync::oneshot;
 
 use crate::member::Member;
-use crate::observe::{RunEvent, StatusTracker, Waits, tell};
+use crate::observe::{RunEvent, StatusTracker, Waits, is_polled, status_of, tell};
 
 /// The cluster state as reported by `Status`. Clones share the same state.
 #[derive(Clone, Default)]
@@ -31,35 +30,20 @@ impl Observer {
 
     /// Records a member's `Status` response.
     pub fn hear(&self, now_ns: u64, member: Member, status: &StatusResponse) {
-        let header = status.header.unwrap_or_default();
-        let (own, revision) = (header.member_id, header.revision);
-        let leads = status.leader != 0 && status.leader == own;
+        let polled = status_of(status);
         let mut state = self.state();
-        state.standings.name(own, member);
-        let standing = MemberStatus {
-            role: if leads { "leader" } else { "follower" },
-            term: status.raft_term,
-            leader: status.leader,
-            commit: status.raft_index,
-            durable: status.raft_index,
-            applied: status.raft_applied_index,
-            revision,
-            ..MemberStatus::default()
-        };
-        state.standings.stands(now_ns, member, standing);
-        let is_new = state.leaders.last().is_none_or(|last| last.term < status.raft_term);
-        let elected = leads && is_new;
-        if elected {
-            let (term, member) = (status.raft_term, member.into());
-            state.leaders.push(Leadership { at_ns: now_ns, term, member });
+        state.standings.name(status.header.unwrap_or_default().member_id, member);
+        let is_new = state.leaders.last().is_none_or(|last| last.term < polled.term);
+        let is_elected = polled.role == "leader" && is_new;
+        if is_elected {
+            state.leaders.push(Leadership {
+                at_ns: now_ns,
+                term: polled.term,
+                member: member.into(),
+            });
         }
-        let due = state.waits.due(Some(member), |waited| match waited {
-            RunEvent::Trigger(Trigger::LeaderElected) => elected,
-            RunEvent::Trigger(Trigger::Revision(least)) => {
-                u64::try_from(revision).is_ok_and(|revision| revision >= *least)
-            }
-            _ => false,
-        });
+        let due = state.waits.due(Some(member), |waited| is_polled(waited, &polled, is_elected));
+        state.standings.stands(now_ns, member, polled);
         drop(state);
         tell(due);
     }

@@ -2,6 +2,7 @@
 
 mod internal;
 mod membership;
+mod polled;
 mod queries;
 mod spares;
 mod storage;
@@ -176,6 +177,26 @@ impl Observer {
     fn trace(&self, member: Member, topic: Topic, words: std::fmt::Arguments<'_>) {
         let environment = &self.0.environment;
         environment.trace.tell(environment.now_ns(), Some(member), topic, words);
+    }
+
+    fn report_status(&self, member: Member, standing: MemberStatus) {
+        let mut state = self.state();
+        let was_starting = state.of(member).states.current.has(MemberState::Starting);
+        let entered = state.of(member).states.report(&standing);
+        wake(state, Some(member), |it| {
+            enters(it, entered) || was_starting && *it == RunEvent::Running(member)
+        });
+        if self.0.reports_status.load(Ordering::Relaxed) {
+            self.state().leftovers.stands(member, &standing);
+        }
+        if !self.is_watching() {
+            return;
+        }
+        let now_ns = self.0.environment.now_ns();
+        let news = self.state().standings.stands(now_ns, member, standing);
+        for words in news {
+            self.trace(member, Topic::Raft, format_args!("{words}"));
+        }
     }
 
     fn triggered_trap(&self, member: Member, name: &str) -> Option<Trap> {
@@ -366,22 +387,6 @@ impl Hook for Observer {
 
     fn stands(&self, standing: MemberStatus) {
         let Some(member) = self.current_member() else { return };
-        let mut state = self.state();
-        let was_starting = state.of(member).states.current.has(MemberState::Starting);
-        let entered = state.of(member).states.report(&standing);
-        wake(state, Some(member), |it| {
-            enters(it, entered) || was_starting && *it == RunEvent::Running(member)
-        });
-        if self.0.reports_status.load(Ordering::Relaxed) {
-            self.state().leftovers.stands(member, &standing);
-        }
-        if !self.is_watching() {
-            return;
-        }
-        let now_ns = self.0.environment.now_ns();
-        let news = self.state().standings.stands(now_ns, member, standing);
-        for words in news {
-            self.trace(member, Topic::Raft, format_args!("{words}"));
-        }
+        self.report_status(member, standing);
     }
 }

@@ -31,6 +31,7 @@ mod log_length;
 mod member_status;
 #[cfg(any(madsim, test))]
 mod messages;
+mod polled;
 mod promises;
 mod protocol;
 mod raft;
@@ -64,6 +65,7 @@ pub use mettle_scenarios::checks::{
     LOG_UP_TO_DATE, LOGS_CUT, LOGS_MATCH, ONE_LEADER, ONE_VOTE, OWN_TERM_COMMITS, PROMISES_KEPT,
     RECOVERY_WHOLE, STATES_EQUAL, VOTE_DURABLE,
 };
+pub(crate) use polled::{is_polled, status_of};
 #[cfg(madsim)]
 pub(crate) use replaced::Replaced;
 pub use rules::Rules;

@@ -24,6 +24,8 @@ mod replicas;
 mod rpc_listing;
 #[cfg(madsim)]
 mod server_log;
+#[cfg(madsim)]
+mod status_poller;
 #[cfg(all(test, madsim))]
 mod tests;
 #[cfg(madsim)]

@@ -10,13 +10,14 @@ use mettle_reports::timeline::Stop;
 use mettle_scenarios::Plan;
 use rand::RngCore;
 
-use super::{collect, inspect, isolated_leader, replicas, rpc_listing, server_log};
+use super::{collect, inspect, isolated_leader, replicas, rpc_listing, server_log, status_poller};
 use crate::actions::operator::maintenance;
 use crate::cluster::Cluster;
 use crate::custom::Custom;
 use crate::effects::FaultLedger;
 use crate::environment::{Environment, EnvironmentConfig};
 use crate::error::HarnessError;
+use crate::executable::is_in_process;
 use crate::fault_budget::FaultBudget;
 use crate::host::ClientNumber;
 use crate::member::Member;
@@ -27,6 +28,7 @@ use crate::run_context::RunContext;
 use crate::sabotage::leak;
 use crate::stream::{Fork, Streams};
 use crate::trace::Trace;
+use crate::traced::processes;
 use crate::traffic::WorkloadRecorder;
 use crate::workloads::retention;
 use crate::{converge, fault};
@@ -55,6 +57,8 @@ pub struct RunOptions {
 struct Collected {
     run: OnceLock<RunContext>,
     panic: OnceLock<Panic>,
+    /// Why an executable could not be simulated.
+    failure: OnceLock<String>,
     /// The result of the converge phase, and when it ended (ns).
     end: OnceLock<(Convergence, u64)>,
 }
@@ -90,6 +94,9 @@ pub(crate) fn run_with_ledger(plan: &Plan, options: RunOptions) -> (Outcome, Fau
         Outcome { tape: taping.take(), ..outcome(plan, &collected, &trace) }
     };
     outcome.timeline.log = log.take();
+    if let Some(reason) = collected.failure.get().cloned() {
+        outcome.harness = Some(HarnessError::InChild { reason, trace: Vec::new() });
+    }
     if !has_returned && outcome.panic.is_none() {
         outcome.harness = Some(HarnessError::PanicOutside);
     }
@@ -103,8 +110,18 @@ fn simulate(plan: Arc<Plan>, options: RunOptions, taping: WorkloadRecorder, coll
     let runtime = Runtime::with_seed_and_config(seed, madsim::Config::default());
     // Leak the runtime: after a panic, its remaining tasks would be dropped outside their member's context.
     let runtime = std::mem::ManuallyDrop::new(runtime);
-    let run = async { stages(start(plan, options, taping), collected).await };
+    let run = async {
+        let run = start(plan, options, taping);
+        tokio::select! {
+            biased;
+            reason = processes::failure(), if !is_in_process() => drop(collected.failure.set(reason)),
+            () = stages(run, collected) => {}
+        }
+    };
     runtime.block_on(inspect::until_stop(&trace, run));
+    if !is_in_process() {
+        processes::finish();
+    }
 }
 
 /// Creates the simulated world, and boots the members.
@@ -112,9 +129,15 @@ fn start(plan: Arc<Plan>, options: RunOptions, taping: WorkloadRecorder) -> RunC
     let RunOptions { trace, fork, custom, .. } = options;
     let (net, disk) = (net_config(&plan), disk_config(&plan));
     let config = EnvironmentConfig { net, disk, event_ns: plan.disk.event_ns };
-    let environment = Environment::new(Streams::forked(plan.seed, fork), config, trace);
-    place_in_regions(&plan, &environment.net);
+    let mut environment = Environment::new(Streams::forked(plan.seed, fork), config, trace);
+    if !is_in_process() {
+        processes::mount(&mut environment);
+    }
     let observer = Observer::new(environment.clone(), &plan, custom.system.log_reader());
+    if !is_in_process() {
+        processes::start(&environment, &observer, &plan);
+    }
+    place_in_regions(&plan, &environment.net);
     if !custom.invariants.is_empty() {
         observer.keep_facts();
     }
@@ -137,6 +160,9 @@ async fn stages(run: RunContext, collected: &Collected) {
     drop(collected.run.set(run.clone()));
     let node = Handle::current().create_node().name("clients").build();
     let housekeeping = tokio::spawn(housekeeping(run.clone()));
+    for member in Member::all(run.plan.members).filter(|_| !is_in_process()) {
+        node.spawn(status_poller::poll(run.clone(), member));
+    }
     let convergence = with_traffic(&run, &node).await;
     drop(collected.end.set((convergence, run.now_ns())));
     if let Some((Convergence::Converged { .. }, _)) = collected.end.get() {
@@ -277,7 +303,7 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
         }
         let mut rules = run.observer.take_rules();
         outcome.examined = rules.examined();
-        outcome.candidacies = Some(rules.take_candidacies());
+        outcome.candidacies = is_in_process().then(|| rules.take_candidacies());
         (outcome.timeline.leaders, outcome.violations) = rules.take();
         if let Some(resets) = maintenance::resets(run) {
             outcome.resets = resets;

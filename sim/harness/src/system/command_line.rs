@@ -35,7 +35,7 @@ impl CommandLine {
     }
 
     /// Returns the flags that name all members of the plan.
-    pub(super) fn of(seat: &MemberSpec) -> CommandLine {
+    pub(crate) fn of(seat: &MemberSpec) -> CommandLine {
         let has_moved = |member| seat.has_moved && member == seat.member;
         let url =
             |member| if has_moved(member) { moved_peer_url(member) } else { peer_url(member) };

@@ -4,12 +4,13 @@ use mettle_checker::history::{CompactRequest, Request};
 
 use super::Workload;
 use super::choices::{compact_revision, drawn};
+use crate::executable::is_in_process;
 use crate::host::ClientNumber;
 use crate::run_context::RunContext;
 
 pub(super) const WORKLOAD: Workload = Workload {
     is_requested: |plan| {
-        plan.traffic.compact_every_ns > 0 && !(cfg!(madsim) && plan.cluster.retention_s > 0)
+        plan.traffic.compact_every_ns > 0 && !(is_in_process() && plan.cluster.retention_s > 0)
     },
     start: |run, tasks| tasks.foreground(run.each_epoch_of_traffic(compact)),
 };

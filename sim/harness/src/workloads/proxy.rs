@@ -10,9 +10,11 @@ use mettle_server::proxy::{self, ProxyConfig};
 use super::evidence::watch_all;
 use super::{Tasks, Workload};
 use crate::client::{ClientProcesses, Route, cache_options};
+use crate::executable::is_in_process;
 use crate::host::{CLIENT_PORT, ClientNumber, Host};
 use crate::member::Member;
 use crate::run_context::RunContext;
+use crate::traced::processes;
 
 pub(super) const WORKLOAD: Workload =
     Workload { is_requested: |plan| plan.traffic.calls.proxy_permille > 0, start };
@@ -32,6 +34,9 @@ fn start(run: &RunContext, tasks: &mut Tasks<'_>) {
 
 async fn serve(run: RunContext) {
     let env = run.client_env(ClientNumber::PROXY);
+    if !is_in_process() {
+        return processes::start_proxy(&run.plan);
+    }
     let address = SocketAddr::new(Host::Client(ClientNumber::PROXY).ip(), CLIENT_PORT);
     let listener = env.net.listen(address).await.expect("the proxy's host has no other listener");
     let mut stream = run.environment.streams.open("proxy", 0, 0);

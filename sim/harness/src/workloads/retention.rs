@@ -14,6 +14,7 @@ use mettle_scenarios::time::SECOND;
 use mettle_scenarios::{Plan, checks};
 
 use super::Workload;
+use crate::executable::is_in_process;
 use crate::host::ClientNumber;
 use crate::model::Impairment;
 use crate::outcome::Outcome;
@@ -33,7 +34,7 @@ const ROUNDS: u64 = 4;
 /// Returns the retention period (ns), or `None` if automatic compaction is off.
 pub(crate) fn kept_ns(plan: &Plan) -> Option<u64> {
     let seconds = plan.cluster.retention_s;
-    (seconds > 0).then_some(seconds * SECOND)
+    (seconds > 0 && is_in_process()).then_some(seconds * SECOND)
 }
 
 /// Polls the members until the run ends, and checks that they do not compact too early.

@@ -13,6 +13,7 @@ use tonic::{Code, Status};
 use super::choices::endpoint;
 use super::{Workload, invalid_requests, other_protocols};
 use crate::client::Client;
+use crate::executable::is_in_process;
 use crate::host::ClientNumber;
 use crate::member::Member;
 use crate::recorder::Count;
@@ -20,7 +21,9 @@ use crate::run_context::RunContext;
 use crate::stream::Stream;
 
 pub(super) const WORKLOAD: Workload = Workload {
-    is_requested: |plan| plan.traffic.calls.questions + plan.traffic.calls.wrong_questions > 0,
+    is_requested: |plan| {
+        is_in_process() && plan.traffic.calls.questions + plan.traffic.calls.wrong_questions > 0
+    },
     start: |run, tasks| tasks.foreground(run.each_epoch_of_traffic(ask)),
 };
 

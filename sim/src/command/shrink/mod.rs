@@ -54,7 +54,7 @@ pub(super) const TIME: Duration = Duration::from_secs(110);
 
 /// Shrinks the failing run of a report or a plan.
 pub(crate) fn shrink(args: &ShrinkArgs) -> Result<u8, HarnessError> {
-    recorded::refuse_other_systems(&args.plan)?;
+    recorded::select_system(&args.plan, args.force)?;
     let plan = read(&args.plan, NAMES)?;
     recorded::reproduce(&args.plan, &plan, args.force)?;
     let folder = args.report_dir.clone().unwrap_or_else(|| folder(&plan));

@@ -1,5 +1,6 @@
 //! Generates the source of a standalone Rust test that runs a plan with the simulator.
 
+use mettle_harness::executable::selected;
 use mettle_reports::verdict::Bucket;
 use mettle_scenarios::{Plan, invocation};
 
@@ -12,6 +13,7 @@ pub(super) fn test(plan: &Plan, bucket: &Bucket) -> String {
     let name: String =
         plan.scenario.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect();
     let text = serde_json::to_string(plan).expect("a plan serializes to JSON");
+    let server = selected().map_or_else(String::new, |it| format!(".args({:?})", it.args()));
     let fence = "#".repeat(1 + hashes(&text));
     let (place, simulator) = if invocation::is_cargo() {
         ("sim/tests", IN_A_CHECKOUT.to_owned())
@@ -35,7 +37,7 @@ fn {name}_seed_{seed}() {{
     let plan = std::env::temp_dir().join("{name}_{seed}.json");
     std::fs::write(&plan, PLAN).unwrap();
     {simulator}
-    let run = simulator.arg("run").arg(&plan).output().unwrap();
+    let run = simulator.arg("run").arg(&plan){server}.output().unwrap();
     assert!(run.status.success(), "{{}}", String::from_utf8_lossy(&run.stdout));
 }}
 "#,

@@ -99,10 +99,20 @@ pub(in super::super) fn hash_of(path: &Path) -> Result<String, HarnessError> {
     Ok(hash(text.map_err(|cause| HarnessError::Path { path: path.to_owned(), cause })?.as_bytes()))
 }
 
-/// Returns the hash of the running binary.
+/// Returns the hash of the running binary, and of the executables that it tests.
 pub(in super::super) fn hash_of_build() -> Result<String, HarnessError> {
     let bytes = std::fs::read(crate::parent::current_binary()?);
-    Ok(hash(&bytes.map_err(|cause| HarnessError::NoProgram { cause })?))
+    let mut bytes = bytes.map_err(|cause| HarnessError::NoProgram { cause })?;
+    if let Some(executables) = mettle_harness::executable::selected() {
+        bytes.extend(executables.args().join(" ".as_ref()).as_encoded_bytes());
+        for path in executables.files() {
+            bytes.extend(
+                std::fs::read(path)
+                    .map_err(|cause| HarnessError::Path { path: path.clone(), cause })?,
+            );
+        }
+    }
+    Ok(hash(&bytes))
 }
 
 /// The contents of a checkpoint file.

@@ -41,7 +41,7 @@ pub(crate) fn why(args: &WhyArgs) -> Result<u8, HarnessError> {
     let jobs = args.jobs.map_or_else(parent::cores, usize::from);
     // On Ctrl-C, print the partial result instead of exiting.
     let stop = Interrupt::install()?;
-    recorded::refuse_other_systems(&args.report_dir)?;
+    recorded::select_system(&args.report_dir, args.force)?;
     let plan = read(&args.report_dir, NAMES)?;
     recorded::reproduce(&args.report_dir, &plan, args.force)?;
     console.text(&format!("sim=on {} seed={} (why)", plan.scenario, plan.seed));

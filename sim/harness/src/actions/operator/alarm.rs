@@ -8,6 +8,7 @@ use mettle_scenarios::plan::PlannedFault;
 use tonic::{Code, Status};
 
 use super::{Operator, SECOND_NS};
+use crate::executable::is_in_process;
 use crate::member::Member;
 use crate::stream::Stream;
 use crate::target::ResolvedTarget;
@@ -201,7 +202,7 @@ fn forbidden(kind: AlarmType, value: String, shape: &mut Stream) -> Request {
     let op =
         if deletes { RequestOp::DeleteRange(delete.clone()) } else { RequestOp::Put(put.clone()) };
     // Mettle also rejects writes in nested transactions. etcd checks only the top level, so real runs omit them.
-    match shape.below(if cfg!(madsim) { 3 } else { 2 }) {
+    match shape.below(if is_in_process() { 3 } else { 2 }) {
         0 if deletes => Request::DeleteRange(delete),
         0 => Request::Put(put),
         1 => Request::Txn(txn(vec![op])),

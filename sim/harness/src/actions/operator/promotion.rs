@@ -3,6 +3,7 @@
 use mettle_scenarios::checks;
 
 use super::{Operator, SECOND_NS};
+use crate::executable::is_in_process;
 use crate::member::Member;
 use crate::model::Impairment;
 
@@ -15,8 +16,10 @@ impl Operator<'_> {
     pub(super) async fn until_it_votes(&self, member: Member) {
         let run = self.run;
         let mut stream = run.environment.streams.open("by hand", u32::from(member).into(), 0);
-        let by_hand = stream.below(2) == 0;
-        for attempt in (0..).take_while(|_| run.environment.now_ns() < run.plan.duration_ns) {
+        // etcd never promotes a learner by itself.
+        let by_hand = stream.below(2) == 0 || !is_in_process();
+        for attempt in (0..).take_while(|_| run.environment.now_ns() < self.gives_up_ns()) {
+            self.start_given_up();
             let sent_ns = run.environment.now_ns();
             let listed = self.member_at(self.helper(member, attempt), member).await;
             let (listed, now_ns) = (listed.ok().flatten(), run.environment.now_ns());
@@ -48,10 +51,14 @@ impl Operator<'_> {
         }
     }
 
+    fn gives_up_ns(&self) -> u64 {
+        self.run.plan.duration_ns + if is_in_process() { 0 } else { self.run.plan.converge_ns }
+    }
+
     /// Retries `MemberPromote` for about a second. A successful response must not list the member as a learner.
     async fn promote(&self, at: Member, id: u64) {
         let until_ns = self.run.environment.now_ns() + SECOND_NS;
-        while self.run.environment.now_ns() < until_ns.min(self.run.plan.duration_ns) {
+        while self.run.environment.now_ns() < until_ns.min(self.gives_up_ns()) {
             if let Ok(members) = self.client.member_promote(at, id, SECOND_NS).await {
                 let is_learner = members.iter().any(|member| member.id == id && member.is_learner);
                 let reason = format!(

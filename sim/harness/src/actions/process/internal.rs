@@ -7,15 +7,19 @@ use mettle_scenarios::checks;
 use mettle_scenarios::fault::{StatePart, Task};
 use mettle_scenarios::plan::PlannedFault;
 use mettle_server::probe;
+use tokio::sync::oneshot;
 
 use crate::actions::witness::REPLACED_WITHIN_HEARTBEATS;
 use crate::disk::{DiskEffect, FileClass};
 use crate::effects::Effect;
+use crate::executable::{is_in_process, probes};
 use crate::host::ClientNumber;
 use crate::member::Member;
+use crate::observe::{Trap, TrapTarget};
 use crate::run_context::RunContext;
 use crate::stream::FaultId;
 use crate::target::ResolvedTarget;
+use crate::traced::processes::freeze_thread;
 
 /// Returns the name under which the server spawns a task.
 fn name(task: Task) -> &'static str {
@@ -37,6 +41,27 @@ fn explains_exit(run: &RunContext, planned: &PlannedFault, member: Member, effec
     run.environment.disk.with(member, |volume, _| volume.add_effect(FaultId(planned.id), effect));
 }
 
+/// Stalls the task, or the thread that does its work, when it next runs. It resumes when the result is dropped.
+async fn stall_next(
+    run: &RunContext,
+    task: Task,
+    group: Vec<Member>,
+) -> Option<(Member, Box<dyn Send>)> {
+    if is_in_process() {
+        let stalled = run.observer.stall_next(name(task), group).await.ok()?;
+        return Some((stalled.member, Box::new(stalled)));
+    }
+    let (reached, member) = oneshot::channel();
+    run.observer.set_trap(Trap {
+        probe: probes::of_task(task).to_owned(),
+        whom: TrapTarget::Members(group),
+        until_ns: run.plan.duration_ns,
+        strike: Box::new(|member| reached.send(member).unwrap_or_default()),
+    });
+    let member = member.await.ok()?;
+    Some((member, freeze_thread(member, || {})?))
+}
+
 pub(super) async fn stall(
     run: &RunContext,
     planned: &PlannedFault,
@@ -44,14 +69,14 @@ pub(super) async fn stall(
     task: Task,
     stall_ns: u64,
 ) {
-    let stalled = tokio::select! {
+    let (member, stalled) = tokio::select! {
         biased;
-        Ok(stalled) = run.observer.stall_next(name(task), resolved.group.clone()) => stalled,
+        Some(stalled) = stall_next(run, task, resolved.group.clone()) => stalled,
         () = run.sleep_until(planned.at_ns + planned.duration_ns) => return,
     };
-    let span = run.fault_begins(planned, &run.view().against_rest(vec![stalled.member]));
+    let span = run.fault_begins(planned, &run.view().against_rest(vec![member]));
     run.ledger.effect(planned.id, Effect::Seen);
-    explains_exit(run, planned, stalled.member, DiskEffect { stalled: 1, ..DiskEffect::default() });
+    explains_exit(run, planned, member, DiskEffect { stalled: 1, ..DiskEffect::default() });
     run.sleep_until(run.environment.now_ns() + stall_ns).await;
     drop(stalled);
     run.fault_ends(planned, span);

@@ -9,6 +9,7 @@ use mettle_scenarios::plan::PlannedFault;
 use crate::actions::witness::skip_unwitnessed;
 use crate::clock;
 use crate::effects::Effect;
+use crate::executable::support;
 use crate::member::Member;
 use crate::observe::{RunEvent, Trap, TrapTarget};
 use crate::run_context::RunContext;
@@ -67,7 +68,10 @@ pub(super) fn crash_at(
     };
     let strike = {
         let (run, planned) = (run.clone(), planned.clone());
-        let (id, policy) = (FaultId(planned.id), Loss::any(run.plan.disk.unsynced).policy);
+        let (id, policy) = (
+            FaultId(planned.id),
+            support::power_loss(&run.plan, Loss::any(run.plan.disk.unsynced).policy),
+        );
         Box::new(move |member: Member| {
             if by == Crash::PowerLoss && skip_unwitnessed(&run, &planned, &[member], down_ns) {
                 return;

@@ -1,8 +1,12 @@
 //! The actions that are registered by name. To add one, write a module with an [`Action`], and list it in [`ALL`].
 
 #[cfg(madsim)]
+mod freeze_thread;
+#[cfg(madsim)]
 mod request_burst;
 mod rolling_restart;
+#[cfg(madsim)]
+mod suspend_unevenly;
 #[cfg(madsim)]
 mod write_burst;
 
@@ -20,6 +24,11 @@ const ALL: &[Action] = &[
     RECOVERY_DRILL,
     #[cfg(madsim)]
     write_burst::ACTION,
+    #[cfg(madsim)]
+    freeze_thread::ACTION,
+    #[cfg(madsim)]
+    suspend_unevenly::ACTION,
+    rolling_restart::SWAP_SERVER,
 ];
 
 /// Its span is the request. The drill itself follows the run.

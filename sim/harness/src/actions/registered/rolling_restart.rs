@@ -7,13 +7,24 @@ use crate::effects::Effect;
 use crate::member::Member;
 use crate::run_context::RunContext;
 use crate::stream::FaultId;
+use crate::traced::processes;
 
 pub(super) const ACTION: Action = Action {
     name: "rolling_restart",
-    run: |run, planned, group| Box::pin(restart(run, planned, group)),
+    run: |run, planned, group| Box::pin(restart(run, planned, group, drop)),
 };
 
-async fn restart(run: &RunContext, planned: &PlannedFault, group: &[Member]) {
+pub(super) const SWAP_SERVER: Action = Action {
+    name: "swap_server",
+    run: |run, planned, group| Box::pin(restart(run, planned, group, processes::swap)),
+};
+
+async fn restart(
+    run: &RunContext,
+    planned: &PlannedFault,
+    group: &[Member],
+    while_down: fn(Member),
+) {
     let (id, turn_ns) = (FaultId(planned.id), planned.duration_ns / group.len() as u64);
     for &member in group {
         let from_ns = run.environment.now_ns();
@@ -22,6 +33,7 @@ async fn restart(run: &RunContext, planned: &PlannedFault, group: &[Member]) {
             run.ledger.exempt_outage(member, from_ns..since_ns, "stop");
             run.sleep_until(since_ns).await;
             run.cluster.kill(member, id);
+            while_down(member);
             run.cluster.release(member, id);
             run.ledger.effect(planned.id, Effect::Served { member, since_ns });
         }

@@ -91,6 +91,9 @@ impl Observer {
 
     /// Returns whether a member's WAL durably holds an entry or starts after a snapshot.
     pub fn holds_a_log(&self, member: Member) -> bool {
+        if !crate::executable::is_in_process() {
+            return self.began_since(member, 0).is_some();
+        }
         let log = self.state().rules.durable.log_of(&self.0.environment.disk, member);
         log.is_some_and(|log| log.last > 0)
     }

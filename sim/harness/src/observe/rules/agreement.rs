@@ -53,6 +53,17 @@ impl Rules {
         })
     }
 
+    /// Records that a poll found a member leading. Returns whether its term is new.
+    #[cfg(madsim)]
+    pub(in crate::observe) fn seen_leading(
+        &mut self,
+        at_ns: u64,
+        member: Member,
+        term: u64,
+    ) -> bool {
+        self.leader_of.range(term..).next().is_none() && self.leader(at_ns, member, term).is_none()
+    }
+
     pub(super) fn leader(&mut self, at_ns: u64, member: Member, term: u64) -> MaybeViolation {
         self.leaders.push(Leadership { at_ns, term, member: member.into() });
         let first = *self.leader_of.entry(term).or_insert(member);

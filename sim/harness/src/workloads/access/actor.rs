@@ -15,6 +15,7 @@ use tonic::Status;
 
 use crate::accounts::{is_denial, password};
 use crate::client::{Client, Credentials};
+use crate::executable::is_in_process;
 use crate::host::ClientNumber;
 use crate::member::Member;
 use crate::run_context::RunContext;
@@ -297,7 +298,7 @@ impl Actor {
     pub(super) fn policy_at(&self, revision: i64) -> Option<u64> {
         let shared = self.shared();
         let last = shared.acknowledged.iter().rfind(|(before, _)| *before < revision);
-        last.map(|(_, at_ns)| at_ns + 1).filter(|_| cfg!(madsim))
+        last.map(|(_, at_ns)| at_ns + 1).filter(|_| is_in_process())
     }
 
     /// Waits until the member has applied everything acknowledged so far. Returns the time at which the wait began

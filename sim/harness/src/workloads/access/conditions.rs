@@ -4,6 +4,7 @@ use mettle_checker::access::{Change, Setting};
 use mettle_scenarios::time::MILLISECOND;
 
 use super::actor::Actor;
+use crate::executable::is_in_process;
 use crate::member::Member;
 use crate::model::Impairment;
 
@@ -91,7 +92,7 @@ impl Actor {
     pub(super) fn is_undisturbed(&self, member: Member, since_ns: u64) -> bool {
         use Impairment::{ClockDrift, CorruptAlarm, Displaced, NoSpace, SlowDisk, Stalled};
         let kinds = [Stalled, ClockDrift, SlowDisk, NoSpace, CorruptAlarm, Displaced];
-        cfg!(madsim)
+        is_in_process()
             && self.started_ns(member) < since_ns
             && !self.run.model().is_impaired(member, &[Impairment::Targeted], since_ns)
             && !self.run.model().is_any_impaired(&kinds, since_ns)

@@ -16,6 +16,7 @@ use tonic::Status;
 
 use super::actor::{Actor, call};
 use super::requests::if_created;
+use crate::executable::is_in_process;
 use crate::traffic::build;
 
 fn delete(key: &str) -> DeleteRangeRequest {
@@ -135,7 +136,7 @@ impl Actor {
         // The name and the lease are optional. etcd needs the lease.
         let mut leader =
             election::LeaderKey { key: key.to_owned().into(), rev, ..Default::default() };
-        if rev % 2 == 0 || !cfg!(madsim) {
+        if rev % 2 == 0 || !is_in_process() {
             (leader.name, leader.lease) = (self.lock_name().into(), lease);
         }
         let put = RequestOp::Put(PutRequest { value: "new".into(), ..self.put(key, lease) });

@@ -29,6 +29,7 @@ use tonic::Status;
 use super::{Tasks, Workload};
 use crate::accounts::{APP, ROOT, is_stale_token};
 use crate::client::Transport;
+use crate::executable::is_in_process;
 use crate::host::ClientNumber;
 use crate::member::Member;
 use crate::run_context::RunContext;
@@ -100,10 +101,10 @@ async fn operate(mut actor: Actor, queue: &Queue) {
             let mut actor = actor.beside();
             actor.client = actor.client.using(drawn);
             match operation.action {
-                _ if !cfg!(madsim) => actor
+                _ if !is_in_process() => actor
                     .run
                     .model()
-                    .not_checked("access operations that need the simulator".to_owned()),
+                    .not_checked("access operations that need the built-in server".to_owned()),
                 Action::LetExpire => drop(Box::pin(actor.let_expire()).await),
                 Action::GatewayCertificate => Box::pin(actor.use_certificate_at_gateway()).await,
                 Action::Contest(step) => {

@@ -1,0 +1,109 @@
+//! Runs releases of etcd, and the production `mettled`, as executables in the simulator.
+#![allow(clippy::print_stderr, reason = "command-line output")]
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anstream::eprintln;
+use mettle_testing::transcript;
+
+use crate::cargo::{self, cargo, target};
+use crate::releases::RELEASES;
+use crate::tools::{self, succeeds};
+use crate::upgrade;
+
+/// The scenario of each known bug, and how the reason of its failure on etcd 3.5.1 begins.
+const BUGS: [(&str, &str); 8] = [
+    ("etcd/applied-twice", "linearizability: phantom write"),
+    ("etcd/early-progress", "watch.bookmarkable"),
+    ("etcd/falling-revision", "linearizability"),
+    ("etcd/future-watch", "watch.bookmarkable"),
+    ("etcd/lost-delete", "watch.resumable"),
+    ("etcd/lost-write", "linearizability: lost write"),
+    ("etcd/skipped-entry", "linearizability"),
+    ("etcd/stale-read", "linearizability: stale read"),
+];
+
+const SEEDS: &str = "1..11";
+
+/// Where the manual's examples expect a release with the bugs.
+const DEBIAN_ETCD: &str = "/usr/bin/etcd";
+
+pub(crate) fn check(root: &Path) -> bool {
+    let (Some(old), Some(fixed)) = (tools::etcd_3_5(root), current_etcd(root)) else {
+        return false;
+    };
+    let old = old.join("etcd");
+    let bugs = BUGS.map(|(scenario, reason)| {
+        let failed = sweep(root, scenario, &old).args(["--max-failures", "1"]).output();
+        let is_found = failed.is_ok_and(|it| {
+            it.status.code() == Some(1) && String::from_utf8_lossy(&it.stdout).contains(reason)
+        });
+        if !is_found {
+            eprintln!("ci: executables FAILED: {scenario} does not show `{reason}` in etcd 3.5.1");
+        }
+        is_found & succeeds(sweep(root, scenario, &fixed).args(["--same", "20%"]))
+    });
+    bugs.iter().all(|it| *it) & readme_example(root, &old) & production_server(root)
+}
+
+fn sweep(root: &Path, scenario: &str, server: &Path) -> Command {
+    let mut sweep = cargo(root);
+    sweep.args(["--quiet", "sim", "sweep", scenario, "--seeds", SEEDS, "--server"]).arg(server);
+    sweep
+}
+
+/// Fetches Debian unstable's etcd, with the packages of the external suites.
+fn current_etcd(root: &Path) -> Option<PathBuf> {
+    let work = target(root).join("suites");
+    let mut fetch = Command::new("python3");
+    fetch.args(["-B", "-c", "import fetch, pathlib, sys; fetch.unpack(pathlib.Path(sys.argv[1]))"]);
+    succeeds(fetch.arg(&work).current_dir(root.join("ci/suites")))
+        .then(|| work.join("root/usr/bin/etcd"))
+}
+
+/// Runs the README's commands on `etcd`, because this machine's own package may have the fix.
+fn readme_example(root: &Path, etcd: &Path) -> bool {
+    let readme = std::fs::read_to_string(root.join("README.md")).unwrap_or_default();
+    let section = readme.split("\n## ").find(|it| it.contains(DEBIAN_ETCD)).unwrap_or_default();
+    let examples = transcript::examples(section);
+    !examples.is_empty()
+        && examples.iter().all(|example| {
+            let words = example.command.split_whitespace().skip(1);
+            let words = words.map(|word| if word == DEBIAN_ETCD { etcd } else { Path::new(word) });
+            let output = cargo(root).args(words).output().map(|it| it.stdout).unwrap_or_default();
+            let missing = example.missing_in(&String::from_utf8_lossy(&output));
+            missing
+                .inspect(|line| {
+                    eprintln!(
+                        "ci: executables FAILED: `{}` does not print `{line}`",
+                        example.command
+                    )
+                })
+                .is_none()
+        })
+}
+
+/// Upgrades from the last release to the current `mettled` and back, and the reverse, with TLS, JWTs and the proxy.
+fn production_server(root: &Path) -> bool {
+    let Some(released) = RELEASES.last().and_then(|commit| upgrade::released_server(root, commit))
+    else {
+        return false;
+    };
+    let (current, key) = (target(root).join("debug/mettled"), target(root).join("jwt.key"));
+    let flags = [
+        "--auto-tls",
+        "--peer-auto-tls",
+        "--auth-token=jwt,priv-key=/etc/server/jwt.key,sign-method=HS256",
+    ];
+    let upgrades = |from: &Path, to: &Path| {
+        let mut sweep = sweep(root, "etcd/rolling-upgrade", from);
+        sweep.arg("--swap-server").arg(to).arg("--server-file").arg(&key);
+        succeeds(
+            sweep.args(flags.map(|flag| format!("--server-flag={flag}"))).args(["--same", "10%"]),
+        )
+    };
+    cargo::run(root, "mettled", &["build", "--bins"])
+        && std::fs::write(&key, "a key that only simulated members use").is_ok()
+        && upgrades(&released, &current) & upgrades(&current, &released)
+}

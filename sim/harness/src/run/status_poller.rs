@@ -1,0 +1,22 @@
+//! Polls the `Status` of members that report no events. A leadership between two polls is missed.
+
+use crate::host::ClientNumber;
+use crate::member::Member;
+use crate::run_context::RunContext;
+use crate::traced::Identity;
+
+const POLLS_PER_ELECTION: u64 = 2;
+
+pub(super) async fn poll(run: RunContext, member: Member) {
+    let client = run.client_beside(ClientNumber::ASKER);
+    loop {
+        let boot = run.cluster.life(member);
+        if let Ok(status) = client.status(member, run.plan.traffic.deadline_ns).await
+            && run.cluster.life(member) == boot
+        {
+            run.observer.polled(member, &status);
+            Identity::with(run.model(), |it| it.versions.insert(status.version));
+        }
+        run.sleep_ns(run.election_ns() / POLLS_PER_ELECTION).await;
+    }
+}

@@ -1,0 +1,77 @@
+//! Tests `--server` with the etcd on `PATH`. `cargo ci all executables` tests particular releases.
+
+use mettle_testing::needs::ETCD;
+use mettle_testing::{Failed, Need, Test};
+
+use super::session::Expect::{File, Stderr, Stdout};
+use super::session::{Line, Session};
+use super::workspace::Workspace;
+
+const PTRACE: Need = Need {
+    what: "permission to use ptrace, on x86-64 Linux",
+    #[cfg(all(target_os = "linux", target_env = "gnu", target_arch = "x86_64"))]
+    is_met: || !matches!(mettle_ptrace::probe(), Err(mettle_ptrace::Error::NotPermitted(_))),
+    #[cfg(not(all(target_os = "linux", target_env = "gnu", target_arch = "x86_64")))]
+    is_met: || false,
+    is_installed_by_ci: false,
+};
+
+pub(super) static SESSION: Session = Session {
+    name: "etcd runs and replays",
+    lines: &[
+        Line {
+            words: "run etcd/applied-twice --server etcd --seed 1 --report-dir report",
+            code: 0,
+            expected: &[
+                Stdout("crash at 1 of 1"),
+                Stdout("not checked Raft"),
+                File("report/server.json", "\"hashes\""),
+                File("report/log.txt", "defragmenting"),
+            ],
+        },
+        Line { words: "replay report", code: 0, expected: &[Stdout("same hash and same verdict")] },
+        Line {
+            words: "run etcd/applied-twice --seed 1",
+            code: 3,
+            expected: &[Stdout("it needs --server")],
+        },
+        Line {
+            words: "run etcd/applied-twice --server no-such-etcd",
+            code: 4,
+            expected: &[Stderr("no-such-etcd: No such file")],
+        },
+        Line {
+            words: "run etcd/applied-twice --server etcd --server-flag=--no-such-flag --seed 1",
+            code: 4,
+            expected: &[Stderr("not defined: -no-such-flag")],
+        },
+        Line {
+            words: "run etcd/applied-twice --server etcd --plant R2",
+            code: 4,
+            expected: &[Stderr("planted bugs need the built-in server")],
+        },
+    ],
+};
+
+pub(super) fn tests() -> [Test; 2] {
+    [
+        Test::new(format!("executables::{}", SESSION.name), || SESSION.run()),
+        Test::new("executables::a replay refuses a changed file", changed_file_is_refused),
+    ]
+    .map(|test| test.needs(&[ETCD, PTRACE]))
+}
+
+fn changed_file_is_refused() -> Result<(), Failed> {
+    let workspace = Workspace::new("changed file")?;
+    workspace.write("key", "old")?;
+    workspace.run(
+        "run etcd/applied-twice --server etcd --server-file key --seed 1 --report-dir report",
+        0,
+    )?;
+    workspace.write("key", "new")?;
+    let error = workspace.run("replay report", 4)?.err;
+    if !error.contains("key is missing, or is not the file that the report recorded") {
+        return Err(error.into());
+    }
+    workspace.remove()
+}
