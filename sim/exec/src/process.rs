@@ -158,7 +158,7 @@ impl Process {
     ///
     /// A connection starts at a seeded time within `within_ns` (at most an hour), and half of those of clients at once.
     /// It then delivers a segment every fiftieth of `within_ns`, and all the rest after `within_ns`. etcd's stale read
-    /// (its issue 20418) was reproduced with 50 ms.
+    /// (its issue 20418) calls for about 50 ms, and so a segment every millisecond.
     pub fn catch_up_unevenly(&mut self, within_ns: u64) {
         let mut kernel = self.kernel.lock();
         if self.is_attached(&kernel) {

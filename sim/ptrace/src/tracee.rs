@@ -43,6 +43,7 @@ impl Event {
 pub(crate) struct Mapping {
     pub(crate) range: Range<u64>,
     pub(crate) is_writable: bool,
+    pub(crate) is_private_code: bool,
     pub(crate) name: String,
 }
 
@@ -236,9 +237,11 @@ impl Tracee {
         let parse = |line: &str| {
             let mut fields = line.splitn(6, ' ');
             let (start, end) = fields.next()?.split_once('-')?;
+            let access = fields.next()?;
             Some(Mapping {
                 range: u64::from_str_radix(start, 16).ok()?..u64::from_str_radix(end, 16).ok()?,
-                is_writable: fields.next()?.contains('w'),
+                is_writable: access.contains('w'),
+                is_private_code: access == "r-xp",
                 name: fields.nth(3).unwrap_or_default().trim_start().to_owned(),
             })
         };

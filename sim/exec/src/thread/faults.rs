@@ -3,7 +3,7 @@
 use mettle_kernel::scheduler::{Deadline, Wait};
 use mettle_ptrace::Stop;
 
-use super::Thread;
+use super::{IDLE_CALLS, Thread};
 use crate::freeze::Request;
 use crate::guest::mix;
 
@@ -13,20 +13,6 @@ const BREAKPOINT_NS: u64 = 10_000;
 const FRAMES: usize = 6;
 /// A frame pointer that is further from the last is probably other data.
 const FRAME_BYTES_MAX: u64 = 1 << 16;
-/// The calls of a runtime that has nothing to do.
-const IDLE_CALLS: [i64; 11] = [
-    libc::SYS_futex,
-    libc::SYS_nanosleep,
-    libc::SYS_clock_nanosleep,
-    libc::SYS_sched_yield,
-    libc::SYS_epoll_wait,
-    libc::SYS_epoll_pwait,
-    libc::SYS_epoll_pwait2,
-    libc::SYS_poll,
-    libc::SYS_ppoll,
-    libc::SYS_select,
-    libc::SYS_pselect6,
-];
 
 impl Thread<'_> {
     pub(super) fn stay_at_breakpoint(&mut self, address: u64) {

@@ -1,5 +1,6 @@
 //! The coroutine of one thread: it runs the thread to its next stop, lets the time pass, and serves the stop.
 
+mod answers;
 mod calls;
 mod faults;
 
@@ -7,7 +8,7 @@ use std::cell::RefMut;
 
 use mettle_kernel::scheduler::{CALL_NS, Deadline, Wait};
 use mettle_kernel::signal::{Delivery, SignalInfo};
-use mettle_kernel::{Arg, Call, ExitStatus, Failure, Sys, unsupported};
+use mettle_kernel::{Arg, Call, ExitStatus, Failure, Prediction, Sys, unsupported};
 use mettle_ptrace::{Clock, Guest, Handler, Stop};
 
 use crate::guest::{Caller, Pause};
@@ -25,6 +26,20 @@ const YIELDING_NS_MAX: u64 = 1_000_000;
 const SPINNING_NS_MAX: u64 = 100_000_000;
 /// The first sleep of a loop that makes no call (ns).
 const SPINNING_NS_MIN: u64 = 200_000;
+/// The calls of a runtime that has nothing to do.
+const IDLE_CALLS: [i64; 11] = [
+    libc::SYS_futex,
+    libc::SYS_nanosleep,
+    libc::SYS_clock_nanosleep,
+    libc::SYS_sched_yield,
+    libc::SYS_epoll_wait,
+    libc::SYS_epoll_pwait,
+    libc::SYS_epoll_pwait2,
+    libc::SYS_poll,
+    libc::SYS_ppoll,
+    libc::SYS_select,
+    libc::SYS_pselect6,
+];
 
 /// Why a coroutine is over.
 pub(crate) enum End {
@@ -52,10 +67,19 @@ struct Thread<'a> {
     rounds: u32,
     /// Whether its last stop was for a clock read.
     is_reading: bool,
+    predictions: Vec<Prediction>,
 }
 
 pub(crate) fn run<'a>(sys: Sys<'a>, caller: &'a Caller<'a>, exit_word: Arg) -> End {
-    let mut thread = Thread { sys, caller, exit_word, reads: 0, rounds: 0, is_reading: false };
+    let mut thread = Thread {
+        sys,
+        caller,
+        exit_word,
+        reads: 0,
+        rounds: 0,
+        is_reading: false,
+        predictions: Vec::new(),
+    };
     thread.draw_reads();
     loop {
         if let Err(end) = thread.step() {
@@ -114,9 +138,14 @@ impl<'a> Thread<'a> {
         let allowed =
             if self.may_freeze() { self.reads.min(self.is_reading.into()) } else { self.reads };
         let mut clock = Clock::new(monotonic_ns, wall_ns, READ_NS, allowed);
+        self.offer_answers();
         let stop = self.guest().resume(self.caller.registers, &mut clock)?;
+        let answered = self.fulfil_answers();
+        if matches!(stop, Stop::Call(call) if self.was_predicted(call)) {
+            self.guest().add_shortcut(self.caller.registers)?;
+        }
         let reads = allowed.saturating_sub(clock.reads);
-        let used_ns = CALL_NS + READ_NS * reads;
+        let used_ns = CALL_NS * (1 + answered) + READ_NS * reads;
         (self.reads, self.is_reading) = (self.reads - reads, stop == Stop::ClockBudget);
         self.sys.charge(used_ns);
         self.sys.draw_writeback();
@@ -155,6 +184,9 @@ impl<'a> Thread<'a> {
             }
             libc::SYS_sched_yield => {}
             _ => self.rounds = 0,
+        }
+        if !IDLE_CALLS.contains(&call.number) {
+            self.sys.thread().short_sleeps = 0;
         }
         let (result, interrupted) = match self.serve(call) {
             Ok(result) => (result as i64, None),

@@ -210,3 +210,13 @@ fn a_mapping_shows_bit_rot() {
     assert_eq!(world.output(HOST), ["1"]);
     assert_eq!(world.disk.effect(FAULT).damaged_reads, 1);
 }
+
+#[test(needs(PTRACE))]
+fn a_prepared_answer_has_the_result_of_the_call() {
+    assert_eq!(output_and_hash("event-loop", 1), output_and_hash("event-loop", 1));
+}
+
+#[test(needs(PTRACE))]
+fn only_repeated_short_sleeps_get_more_slack() {
+    assert_eq!(started("short-sleeps").output(HOST), ["work"]);
+}

@@ -28,6 +28,8 @@ pub(crate) fn run(name: &str) {
         "signals" => signals(),
         "store" => store(),
         "rot" => rot(),
+        "event-loop" => crate::speed::event_loop(),
+        "short-sleeps" => crate::speed::short_sleeps(),
         "workers" => workers(),
         "readers" => readers(),
         "relay" => relay(),

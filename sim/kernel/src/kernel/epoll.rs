@@ -79,6 +79,11 @@ impl Kernel {
         }
     }
 
+    /// Returns whether an object is an epoll with nothing to report.
+    pub(super) fn is_idle_epoll(&mut self, id: ObjectId) -> bool {
+        self.epoll(id).is_ok() && self.events_of(id) == 0
+    }
+
     /// Returns whether `id` leads to the epoll `outer`, or starts a chain of more than `room` epolls.
     fn nests_badly(&self, id: ObjectId, outer: ObjectId, room: usize) -> bool {
         let Kind::Epoll(epoll) = &self.objects[&id].kind else { return false };
@@ -108,6 +113,8 @@ impl Kernel {
             array
                 .at::<libc::epoll_event>(count)
                 .write(libc::epoll_event { events: ready & events, u64: data })?;
+            let process = self.get(id)?.process;
+            self.processes[process].recent.note_event(key.1);
             count += 1;
         }
         Ok(count)
@@ -173,6 +180,9 @@ impl Sys<'_> {
     ) -> Outcome {
         let id = self.object(fd)?;
         let Ok(most @ 1..) = usize::try_from(most) else { return errno(libc::EINVAL) };
+        // To `epoll_pwait2`, a timeout of 0 is a null pointer, and means no limit.
+        let number = self.thread().call;
+        self.process_mut().recent.poll = (number != libc::SYS_epoll_pwait2).then_some((number, fd));
         self.await_events(Wait::Object(id), deadline, |sys| sys.take_events(id, array, most))
     }
 }

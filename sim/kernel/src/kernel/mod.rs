@@ -9,6 +9,7 @@
 //! | `attributes` | limits, names, priorities and affinities |
 //! | `machine`, `time` | what a process can learn about its machine: ids, entropy and clocks |
 //! | `descriptor`, `io`, `poll`, `epoll` | descriptors, the calls that work on all of them, and readiness |
+//! | `predict` | the results of calls that a thread has yet to make |
 //! | `fs` | the file system |
 //! | `net` | sockets |
 //! | `pipe`, `eventfd`, `timerfd` | the other objects that a thread can wait for |
@@ -26,6 +27,7 @@ mod machine;
 mod net;
 mod pipe;
 mod poll;
+pub(crate) mod predict;
 pub mod process;
 pub mod scheduler;
 pub mod signal;
@@ -76,6 +78,8 @@ pub struct Kernel {
     /// Whether a signal was ever sent, or masked for a call. Until then, no call looks for one.
     uses_signals: bool,
     mounts: fs::Mounts,
+    /// The read-only files that isolated processes have mapped, such as libraries, with their real copies.
+    mapped_copies: Vec<(bytes::Bytes, std::fs::File)>,
     /// Schedules the processes that are not isolated.
     schedule: TimeKeyedRng,
     /// A buffer for drawing a thread.
@@ -140,6 +144,7 @@ impl KernelLock {
             on_real_machine: |work| work(),
             uses_signals: false,
             mounts: fs::Mounts::default(),
+            mapped_copies: Vec::new(),
             schedule: streams.dice("schedule", 0, 0),
             runnable: Vec::new(),
             wakeups: wakeup::Queue::default(),

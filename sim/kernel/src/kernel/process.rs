@@ -30,6 +30,24 @@ pub(super) struct Isolation {
     pub(super) task: IdleTask,
 }
 
+/// The descriptors that a process will probably use next.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Recent {
+    /// The number and descriptor of its latest epoll wait.
+    pub(super) poll: Option<(c_long, i32)>,
+    /// Those of its latest events.
+    pub(super) ready: [Option<i32>; 3],
+}
+
+impl Recent {
+    pub(super) fn note_event(&mut self, fd: i32) {
+        if !self.ready.contains(&Some(fd)) {
+            self.ready.rotate_right(1);
+            self.ready[0] = Some(fd);
+        }
+    }
+}
+
 /// One incarnation of the program on a host.
 pub struct Process {
     pub socket_owner: host::Process,
@@ -52,6 +70,7 @@ pub struct Process {
     /// Is equal for processes that share their memory, and so their futexes and their scheduler.
     pub(super) group: usize,
     pub(super) isolation: Option<Box<Isolation>>,
+    pub(super) recent: Recent,
     main_thread: ThreadId,
     threads_started: u64,
 }
@@ -64,6 +83,8 @@ pub struct Thread {
     pub(super) deadline: Deadline,
     /// The deadline in simulated time (ns).
     pub(super) due_ns: u64,
+    /// Its short sleeps in a row, if its process is isolated. The backend resets it when the thread does other work.
+    pub short_sleeps: u32,
     pub(super) entropy: Stream,
     /// The calls that took no time, since its last other system call.
     pub(super) free_calls: u32,
@@ -108,6 +129,7 @@ impl Kernel {
             ended_cpu_ns: 0,
             group: 0,
             isolation: None,
+            recent: Recent::default(),
             main_thread: self.totals.threads as ThreadId,
             threads_started: 0,
         };
@@ -150,6 +172,7 @@ impl Kernel {
             wait: Wait::Nothing,
             deadline: Deadline::Never,
             due_ns: u64::MAX,
+            short_sleeps: 0,
             entropy: self.streams.at(now_ns()).open("entropy", socket_owner.host.number(), ordinal),
             free_calls: 0,
             cpu_ns: 0,

@@ -10,7 +10,7 @@ use super::descriptor::ObjectId;
 use super::process::{ProcessId, ThreadId};
 use super::{Kernel, Sys, now_ns};
 
-/// Linux's default timer slack (ns). It applies to isolated processes, where it saves most calls of Go's monitor thread.
+/// Linux's default timer slack (ns). It applies to isolated processes.
 const SLACK_NS: u64 = 50_000;
 /// The simulated CPU time of a system call (ns). Without it, a loop that polls would stop time.
 pub const CALL_NS: u64 = 1_000;

@@ -17,6 +17,13 @@ const SPIN_CALLS: u32 = 1_000;
 /// The time that passes in one round of a spin loop (ns).
 const SPIN_NS: u64 = 50_000;
 
+/// A thread that keeps sleeping for less than this is polling, like Go's monitor thread (ns).
+const SHORT_SLEEP_NS: u64 = 100_000;
+/// This many short sleeps in a row end on time.
+const PROMPT_SLEEPS: u32 = 8;
+/// Later ones overrun by up to this, as with a timer interrupt of 100 Hz (ns).
+const OVERRUN_NS_MAX: u64 = 10_000_000;
+
 /// Reads a `timespec`.
 pub(super) fn nanoseconds(time: Arg) -> Outcome<u64> {
     let libc::timespec { tv_sec, tv_nsec } = time.read()?;
@@ -157,6 +164,17 @@ impl Sys<'_> {
         Ok(0)
     }
 
+    /// Draws how much longer a sleep of `ns` lasts. The limit doubles in each round, since a traced call is expensive.
+    fn draw_overrun(&mut self, ns: u64) -> u64 {
+        if SHORT_SLEEP_NS <= ns || !self.is_isolated() {
+            return 0;
+        }
+        let (process, earlier) = (self.process_id(), self.thread().short_sleeps);
+        self.thread().short_sleeps = earlier.saturating_add(1);
+        let Some(round) = earlier.checked_sub(PROMPT_SLEEPS) else { return 0 };
+        self.schedule(process).below(OVERRUN_NS_MAX.min(SHORT_SLEEP_NS << round.min(20)))
+    }
+
     pub(super) fn clock_nanosleep(
         &mut self,
         clock: Arg,
@@ -173,7 +191,12 @@ impl Sys<'_> {
         };
         let (ns, begun_ns) = (nanoseconds(time)?, self.reading(false));
         let is_absolute = flags.int() & libc::TIMER_ABSTIME != 0;
-        let deadline = if is_absolute { self.when(ns, is_wall) } else { self.after(ns) };
+        let deadline = if is_absolute {
+            self.when(ns, is_wall)
+        } else {
+            let overrun_ns = self.draw_overrun(ns);
+            self.after(ns + overrun_ns)
+        };
         loop {
             let waited = self.wait_or_interrupt(Wait::Time, deadline);
             if waited.is_err() && !is_absolute && remainder != Arg::NULL {

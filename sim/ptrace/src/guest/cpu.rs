@@ -5,7 +5,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::RngCore;
 
 use super::SignalInfo;
-use crate::raw::vdso::ClockPage;
+use crate::raw::vdso::SharedPage;
 use crate::tracee::Tracee;
 
 /// The features up to SSE2, from `edx` of leaf 1. They are also `AT_HWCAP`.
@@ -59,7 +59,7 @@ impl Cpu {
         &mut self,
         instruction: Instruction,
         r: &mut Registers,
-        page: &mut ClockPage,
+        page: &mut SharedPage,
     ) -> bool {
         if instruction == Instruction::Cpuid {
             [r.rax, r.rbx, r.rcx, r.rdx] = cpuid(r.rax as u32).map(u64::from);
@@ -76,12 +76,12 @@ impl Cpu {
         true
     }
 
-    fn read_counter(&mut self, page: &mut ClockPage) -> Option<u64> {
-        let mut clock = page.get();
+    fn read_counter(&mut self, page: &mut SharedPage) -> Option<u64> {
+        let mut clock = page.clock();
         clock.reads = clock.reads.checked_sub(1)?;
         clock.monotonic_ns = clock.monotonic_ns.wrapping_add(clock.step_ns);
         clock.wall_ns = clock.wall_ns.wrapping_add(clock.step_ns);
-        page.set(clock);
+        page.set_clock(clock);
         let step = 1 + self.steps.next_u32() % STEP_MAX;
         self.counter = self.counter.max(clock.monotonic_ns).wrapping_add(step.into());
         Some(self.counter)

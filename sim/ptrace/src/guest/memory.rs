@@ -6,6 +6,9 @@ use super::{Call, Guest};
 use crate::error::{BadAddress, Error, Result};
 use crate::raw::vdso::{RESERVED, SCRATCH};
 
+const HEAP_FLAGS: i32 = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED;
+const HUGE_PAGE: u64 = 2 << 20;
+
 impl Guest {
     /// Fills `bytes` from the guest's memory. For a lost guest this fails too, and the next resume tells why.
     pub fn read(&self, address: u64, bytes: &mut [u8]) -> Result<(), BadAddress> {
@@ -77,7 +80,7 @@ impl Guest {
     }
 
     fn mmap(&mut self, mut args: [u64; 6]) -> Result<i64> {
-        let [address, len, _, flags, ..] = args;
+        let [address, len, access, flags, ..] = args;
         if flags as i32 & libc::MAP_FIXED != 0 {
             check_unreserved(address, len)?;
         }
@@ -86,7 +89,15 @@ impl Guest {
             return Ok(-i64::from(libc::ENOMEM));
         }
         args[3] &= !(libc::MAP_LOCKED as u64);
-        self.tracee.call(libc::SYS_mmap, &args)
+        let result = self.tracee.call(libc::SYS_mmap, &args)?;
+        // This is how a heap grows into its reservation. Transparent huge pages save it page faults and TLB misses.
+        if flags as i32 == HEAP_FLAGS
+            && access as i32 & libc::PROT_WRITE != 0
+            && (address | len).is_multiple_of(HUGE_PAGE)
+        {
+            self.tracee.call(libc::SYS_madvise, &[address, len, libc::MADV_HUGEPAGE as u64])?;
+        }
+        Ok(result)
     }
 }
 

@@ -3,6 +3,7 @@
 mod breakpoint;
 mod cpu;
 mod memory;
+mod shortcut;
 mod signal;
 mod start;
 
@@ -14,7 +15,7 @@ use std::time::Duration;
 use libc::user_regs_struct as Registers;
 
 use crate::error::{Error, Result};
-use crate::raw::vdso::{self, Clock, ClockPage};
+use crate::raw::vdso::{self, Clock, SharedPage};
 use crate::tracee::{Event, Tracee};
 use crate::{raw, spin, tuning};
 use cpu::{Cpu, Instruction};
@@ -90,9 +91,11 @@ impl Threads {
 /// The process ends when the value is dropped, or when that thread ends.
 pub struct Guest {
     tracee: Tracee,
-    clock: ClockPage,
+    page: SharedPage,
     cpu: Cpu,
     entry: u64,
+    /// The `syscall` instructions that have been examined for a shortcut.
+    sites: BTreeSet<u64>,
     breakpoints: breakpoint::Breakpoints,
     threads: Threads,
     newest: ThreadId,
@@ -109,15 +112,19 @@ impl Guest {
     /// Runs a thread until it stops. Its reads of the time update `clock`.
     pub fn resume(&mut self, thread: ThreadId, clock: &mut Clock) -> Result<Stop> {
         tuning::match_traps();
+        let mut previous = None;
         if self.loaded != Some(thread) {
-            self.unload()?;
-            raw::set_vectors(self.tracee.pid()?, &self.threads.get(thread).vectors)?;
-            self.loaded = Some(thread);
+            previous = self.loaded.replace(thread);
+            let Thread { registers, vectors, .. } = self.threads.get(thread);
+            self.page.begin_switch(registers, vectors);
         }
-        self.clock.set(*clock);
-        let stop = self.run(thread)?;
-        *clock = self.clock.get();
-        Ok(stop)
+        self.page.set_clock(*clock);
+        let stop = self.run(thread);
+        if let Some(previous) = previous {
+            self.page.end_switch(&mut self.threads.get(previous).vectors);
+        }
+        *clock = self.page.clock();
+        stop
     }
 
     fn run(&mut self, thread: ThreadId) -> Result<Stop> {
@@ -129,13 +136,15 @@ impl Guest {
             };
             match event {
                 Event::Call => return decode_call(registers),
+                // The buffer for an answer is invalid, so the call is made after all.
+                Event::Fault { .. } if registers.rip == vdso::COPY => registers.rip = vdso::MISS,
                 Event::Fault { signal, code, address } => {
                     let info = SignalInfo { signal, code, detail: address };
                     let Some(instruction) = Instruction::trapped(&self.tracee, registers, info)
                     else {
                         return Ok(Stop::Fault(info));
                     };
-                    if !self.cpu.execute(instruction, registers, &mut self.clock) {
+                    if !self.cpu.execute(instruction, registers, &mut self.page) {
                         return Ok(Stop::ClockBudget);
                     }
                 }

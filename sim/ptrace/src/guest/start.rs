@@ -14,7 +14,7 @@ use super::{ADDRESS_END, Guest, TICK, Thread, ThreadId, Threads};
 use crate::error::{Error, Result};
 use crate::program::Program;
 use crate::raw::traps::ARCH_SET_CPUID;
-use crate::raw::vdso::{self, ClockPage};
+use crate::raw::vdso::{self, SharedPage};
 use crate::raw::{PAGE, STACK_LEN};
 use crate::tracee::{Tracee, succeeded};
 
@@ -36,7 +36,7 @@ pub fn probe() -> Result<Support> {
 impl Guest {
     /// Loads a program, and stops it before its first instruction.
     pub fn spawn(program: &Program) -> Result<Guest> {
-        let (clock, shared) = ClockPage::new()?;
+        let (page, shared) = SharedPage::new()?;
         let mut tracee = program.start(shared)?;
         let (registers, vectors) = (tracee.registers()?, tracee.vectors()?);
         if !STACK.contains(&registers.rsp) {
@@ -57,7 +57,7 @@ impl Guest {
             Thread { registers, vectors: vectors.clone(), signals: ThreadSignals::default() };
         Ok(Guest {
             tracee,
-            clock,
+            page,
             cpu: Cpu::new(random),
             entry,
             breakpoints: Breakpoints::default(),
@@ -68,6 +68,7 @@ impl Guest {
             support,
             compute_limit: program.compute_limit,
             period: 0,
+            sites: [].into(),
         })
     }
 }
@@ -78,10 +79,13 @@ fn replace_vdso(tracee: &mut Tracee, code: u64) -> Result<()> {
     let (pid, word) = (tracee.pid()?, code as ptrace::AddressType);
     let original = ptrace::read(pid, word)?;
     ptrace::write(pid, word, SYSCALL_INT3)?;
-    for (at, access) in [(vdso::CLOCK, libc::PROT_WRITE), (vdso::IMAGE, libc::PROT_EXEC)] {
+    for (at, len, access) in [
+        (vdso::CLOCK, vdso::IMAGE - vdso::CLOCK, libc::PROT_WRITE),
+        (vdso::IMAGE, PAGE, libc::PROT_EXEC),
+    ] {
         let access = (libc::PROT_READ | access) as u64;
         let flags = (libc::MAP_SHARED | libc::MAP_FIXED_NOREPLACE) as u64;
-        let args = [at, PAGE, access, flags, libc::STDOUT_FILENO as u64, at - vdso::CLOCK];
+        let args = [at, len, access, flags, libc::STDOUT_FILENO as u64, at - vdso::CLOCK];
         succeeded("map its vDSO", tracee.call_at(code, libc::SYS_mmap, &args)?)?;
     }
     ptrace::write(pid, word, original)?;

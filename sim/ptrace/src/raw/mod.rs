@@ -79,15 +79,6 @@ pub(crate) fn get_vectors(pid: Pid, area: &mut Vec<u8>) -> nix::Result<()> {
     Ok(())
 }
 
-pub(crate) fn set_vectors(pid: Pid, area: &[u8]) -> nix::Result<()> {
-    let mut buffer = libc::iovec { iov_base: area.as_ptr().cast_mut().cast(), iov_len: area.len() };
-    // SAFETY: The kernel only reads the area, and at most `iov_len` bytes of it.
-    Errno::result(unsafe {
-        libc::ptrace(libc::PTRACE_SETREGSET, pid.as_raw(), NT_X86_XSTATE, &raw mut buffer)
-    })
-    .map(drop)
-}
-
 /// Returns the cores that the calling thread may use. It avoids libc's function, which madsim replaces.
 pub(crate) fn affinity() -> nix::Result<Cores> {
     let mut cores = Cores::default();

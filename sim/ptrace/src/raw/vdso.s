@@ -128,6 +128,68 @@ mettle_ptrace_vdso:
 .org .Limage + {stub}
     syscall
     int3
+
+# Looks for an answer to the `syscall` at rcx. Like that, it changes only rax, rcx and r11.
+.org .Limage + {look_up}
+    mov r11, rsp
+    movabs rsp, {clock} + {scratch}
+    pushfq
+.irp register, rcx, r8, r10, rdx, rsi, rdi, rax
+    push \register
+.endr
+    movabs r8, {clock}
+    cmp qword ptr [r8 + {calls}], 0
+    je .Lleave
+    mov r10, [r8 + {count}]
+    lea rdx, [r8 + {slots} - {slot_size}]
+.Lnext_slot:
+    add rdx, {slot_size}
+    dec r10
+    js .Lleave
+    xor ecx, ecx
+2:  mov rax, [rsp + rcx]                        # the number, and then each argument
+    cmp rax, [rdx + 2 * rcx]
+    jb .Lnext_slot
+    cmp rax, [rdx + 2 * rcx + 8]
+    ja .Lnext_slot
+    add ecx, 8
+    cmp ecx, 48
+    jb 2b
+    mov eax, [rdx + {uses}]
+    cmp eax, [rdx + {uses_max}]
+    jae .Lnext_slot
+    mov rdi, rsi
+    mov esi, [rdx + {start}]
+    add rsi, r8
+    mov ecx, [rdx + {len}]
+    cld
+    jmp .Lcopy
+.org .Limage + {copy}
+.Lcopy:
+    rep movsb
+    inc dword ptr [rdx + {uses}]
+    dec qword ptr [r8 + {calls}]
+    mov rax, [rdx + {result}]
+    mov [rsp], rax
+    add qword ptr [rsp + 48], 2                 # skips the `syscall`
+    jmp .Lleave
+.org .Limage + {miss}
+.Lleave:
+.irp register, rax, rdi, rsi, rdx, r10, r8, rcx
+    pop \register
+.endr
+    popfq
+    mov rsp, r11
+    jmp rcx
+
+# Exchanges the vector registers in the mask edx:eax, and continues a thread.
+.org .Limage + {switch}
+    xsave64 [rip + .Limage - {shared_len} + {outgoing}]
+    xrstor64 [rip + .Limage - {shared_len} + {incoming}]
+    mov rax, [rip + .Limage - {shared_len} + {resumed}]
+    mov rdx, [rip + .Limage - {shared_len} + {resumed} + 8]
+    jmp qword ptr [rip + .Limage - {shared_len} + {resumed} + 16]
+
 .org .Limage + 4096
 .Lend:
 .popsection

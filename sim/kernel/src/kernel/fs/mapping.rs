@@ -9,6 +9,7 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use mettle_world::disk::{Mirror as _, PAGE};
 
 use super::file::LEN_MAX;
@@ -20,6 +21,8 @@ use crate::raw::{self, Call};
 
 /// The stores to a small file are collected after one in this many calls.
 const WRITEBACK_CALLS: u64 = 8;
+/// How many real copies of read-only files are kept.
+const COPIES_MAX: usize = 32;
 const ARGUMENT_ERRORS: [i32; 4] = [libc::EINVAL, libc::EEXIST, libc::EOVERFLOW, libc::EOPNOTSUPP];
 
 pub(super) struct MappedFile {
@@ -86,9 +89,8 @@ impl Sys<'_> {
             return errno(libc::ENODEV);
         }
         let Some(node) = opened.place.node() else {
-            let file = real(raw::memory_file())?;
-            real(file.write_all_at(&self.file(opened.id)?.copy, 0))?;
-            return portable(call, self.guest.map(call, &file, false));
+            let bytes = self.file(opened.id)?.copy.clone();
+            return self.map_copy(call, bytes);
         };
         if !self.process().files.mirrors.contains_key(&node) {
             self.drop_unused_mirrors();
@@ -113,6 +115,21 @@ impl Sys<'_> {
             }
         }
         Ok(address)
+    }
+
+    /// Maps a read-only file. A loader maps each library several times, at every start.
+    fn map_copy(&mut self, call: Call, bytes: Bytes) -> Outcome {
+        let is_same = |other: &Bytes| other.as_ptr_range() == bytes.as_ptr_range();
+        if let Some((_, file)) = self.mapped_copies.iter().find(|it| is_same(&it.0)) {
+            return portable(call, self.guest.map(call, file, false));
+        }
+        let file = real(raw::memory_file())?;
+        real(file.write_all_at(&bytes, 0))?;
+        let outcome = portable(call, self.guest.map(call, &file, false));
+        if self.is_isolated() && self.mapped_copies.len() < COPIES_MAX {
+            self.mapped_copies.push((bytes, file));
+        }
+        outcome
     }
 
     /// Closes the mirrors of files that can no longer change. Their mappings stay valid.

@@ -47,6 +47,14 @@ impl Inbox {
         self.packets.front()
     }
 
+    pub(super) fn joined(&self) -> Bytes {
+        match self.first() {
+            None => Bytes::new(),
+            Some((bytes, _)) if bytes.len() == self.len => bytes.clone(),
+            Some(_) => self.packets.iter().flat_map(|it| &it.0).copied().collect(),
+        }
+    }
+
     pub(super) fn pop(&mut self) {
         self.len -= self.packets.pop_front().map_or(0, |(bytes, _)| bytes.len());
     }

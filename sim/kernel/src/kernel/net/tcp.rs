@@ -4,6 +4,7 @@ use std::io::{ErrorKind, IoSlice};
 use std::ops::Range;
 use std::task::Waker;
 
+use bytes::Bytes;
 use mettle_world::host::Host;
 use mettle_world::net::{EndId, Network, Read, Write};
 
@@ -114,6 +115,22 @@ impl Kernel {
             socket.catch_up.get_or_insert_default().restart(unread, next_ns, within_ns);
             // The network reports the end of the stream again.
             socket.is_read_shut &= !std::mem::take(&mut socket.has_fin);
+            self.refresh(id);
+        }
+    }
+
+    /// Returns all unread bytes, if there are at most `most`, and a read after them would fail with EAGAIN.
+    pub(in crate::kernel) fn peek_unread(&self, id: ObjectId, most: usize) -> Option<Bytes> {
+        let object = self.objects.get(&id).filter(|it| !it.blocks())?;
+        let Kind::Socket(socket) = &object.kind else { return None };
+        let State::Connected(Connection { capacity, .. }) = socket.state else { return None };
+        let is_open = socket.error == 0 && !socket.is_read_shut;
+        (is_open && socket.inbox.bytes() < capacity.min(most + 1)).then(|| socket.inbox.joined())
+    }
+
+    pub(in crate::kernel) fn consume_unread(&mut self, id: ObjectId, len: usize) {
+        if let Ok(socket) = self.socket(id) {
+            socket.inbox.consume(len);
             self.refresh(id);
         }
     }
