@@ -19,7 +19,7 @@ use crate::lines::Lines;
 pub(crate) struct Traced {
     pub(crate) guest: RefCell<Guest>,
     pub(crate) lines: RefCell<Lines>,
-    /// Covers the calls and the output so far, so that the trace's hash shows a divergence without an event per call.
+    /// Covers the switches, calls and output so far, so that the trace's hash shows a divergence with few events.
     pub(crate) digest: Cell<u64>,
     pub(crate) breakpoints: RefCell<Option<Breakpoints>>,
     /// The requests that have no thread yet.

@@ -18,11 +18,13 @@ use mettle_world::host::{self, Host};
 
 use crate::breakpoints::{Breakpoints, Function};
 use crate::freeze::{Request, ThreadFreeze};
-use crate::guest::{Caller, NewThread, Pause, Traced};
+use crate::guest::{Caller, NewThread, Pause, Traced, mix};
 use crate::thread::{self, End};
 
 /// The size of a coroutine's stack, on which the kernel and the command's callbacks run.
 const STACK_BYTES: usize = 1 << 20;
+/// The least time between two records of the digest in the trace (ns).
+const RECORD_NS: u64 = 10_000_000;
 /// The longest delay of a connection that catches up (ns).
 const CATCH_UP_NS_MAX: u64 = 3_600_000_000_000;
 
@@ -73,6 +75,10 @@ pub struct Process {
     threads: BTreeMap<ThreadId, Coroutine<(), Pause, End>>,
     /// The thread that has the CPU, and the monotonic clock's reading at which it continues (ns).
     current: Option<(ThreadId, u64)>,
+    /// The thread that was drawn last.
+    latest: ThreadId,
+    /// When the digest is next due in the trace (ns).
+    record_ns: u64,
     timer: Timer,
     /// The reason for an escape that the next poll reports.
     failure: std::cell::Cell<Option<String>>,
@@ -101,6 +107,8 @@ impl Process {
             traced,
             threads,
             current: None,
+            latest: main,
+            record_ns: 0,
             timer,
             failure: None.into(),
         };
@@ -190,7 +198,7 @@ impl Process {
         }
     }
 
-    fn next_step(&self, context: &Context<'_>) -> Step {
+    fn next_step(&mut self, context: &Context<'_>) -> Step {
         let mut kernel = self.kernel.lock();
         if let Some(reason) = self.failure.take() {
             return Step::End(Err(reason));
@@ -212,7 +220,14 @@ impl Process {
         kernel.set_idle_task(self.id, None);
         kernel.settle();
         if let Some(thread) = kernel.draw_runnable(self.id) {
-            kernel.record_switch(thread, &self.traced().digest.get().to_le_bytes());
+            let now_ns = kernel.clocks.now_ns();
+            kernel.totals.switches += 1;
+            self.latest = thread;
+            self.traced().add_to_digest(mix(now_ns, thread as u64));
+            if self.record_ns <= now_ns {
+                self.record_ns = now_ns + RECORD_NS;
+                kernel.record_thread(self.id, thread, &self.traced().digest.get().to_le_bytes());
+            }
             return Step::Run(thread);
         }
         kernel.set_idle_task(self.id, Some(context.waker().clone()));
@@ -231,10 +246,7 @@ impl Process {
                 self.threads.remove(&id);
                 self.current = None;
             }
-            CoroutineResult::Return(End::Process(status)) => {
-                self.kernel.lock().record_switch(id, &traced.digest.get().to_le_bytes());
-                return Some(Ok(status));
-            }
+            CoroutineResult::Return(End::Process(status)) => return Some(Ok(status)),
             CoroutineResult::Return(End::Escape(reason)) => return Some(Err(reason)),
         }
         None
@@ -250,6 +262,7 @@ impl Process {
         }
         traced.lines.borrow_mut().flush();
         let mut kernel = self.kernel.lock();
+        kernel.record_thread(self.id, self.latest, &traced.digest.get().to_le_bytes());
         kernel.set_idle_task(self.id, None);
         if self.is_attached(&kernel) {
             end(&mut kernel, self.owner.host);

@@ -107,8 +107,13 @@ impl Kernel {
     /// Records a switch to thread `next` in the trace. The hash also covers `evidence`.
     pub fn record_switch(&mut self, next: ThreadId, evidence: &[u8]) {
         self.totals.switches += 1;
-        let member = self.processes[self.threads[&next].process].socket_owner.host.member();
-        let event = Event { verb: "thread", numbers: [next as u64, 0, 0] };
+        self.record_thread(self.threads[&next].process, next, evidence);
+    }
+
+    /// Like [`Kernel::record_switch`], but it counts no switch, and the thread may have ended.
+    pub fn record_thread(&self, process: ProcessId, thread: ThreadId, evidence: &[u8]) {
+        let member = self.processes[process].socket_owner.host.member();
+        let event = Event { verb: "thread", numbers: [thread as u64, 0, 0] };
         self.trace.record_bytes(now_ns(), member, Kind::Timer, event, evidence);
     }
 }
