@@ -28,6 +28,13 @@ pub const ETCDCTL: Need = Need {
 pub const CURL: Need =
     Need { what: "curl on PATH", is_met: || on_path("curl").is_some(), is_installed_by_ci: true };
 
+/// The Redis server, which runs only in the simulator.
+pub const REDIS: Need = Need {
+    what: "redis-server on PATH",
+    is_met: || on_path("redis-server").is_some(),
+    is_installed_by_ci: true,
+};
+
 /// Returns the path of the binary `name`, if it is on `PATH`.
 pub fn on_path(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;

@@ -9,8 +9,13 @@ const LINES_MAX: usize = 500;
 const SLOW: &str = "#[ignore = \"slow: `cargo ci all` runs it\"]";
 
 /// The test targets that use `mettle-testing` in place of libtest.
-const OWN_HARNESS: [&str; 4] =
-    ["server/tests/it/", "checker/cli/tests/", "sim/tests/", "sim/ptrace/tests/"];
+const OWN_HARNESS: [&str; 5] = [
+    "server/tests/it/",
+    "checker/cli/tests/",
+    "sim/tests/",
+    "sim/ptrace/tests/",
+    "sim/mettle/tests/traced/",
+];
 
 pub(super) fn check(source: &Source) -> Vec<Finding> {
     let mut findings = Vec::new();

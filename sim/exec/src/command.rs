@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use mettle_kernel::Event;
+use mettle_kernel::{Call, Event, Outcome};
 use mettle_ptrace::Program;
+
+use crate::channel::Channel;
 
 /// An executable, with everything that it finds on its machine.
 ///
@@ -17,6 +19,7 @@ pub struct Command {
     pub(crate) libraries: Vec<PathBuf>,
     pub(crate) on_line: Box<dyn FnMut(&str)>,
     pub(crate) on_event: Box<dyn FnMut(Event)>,
+    pub(crate) channel: Option<Channel>,
 }
 
 impl Command {
@@ -28,6 +31,7 @@ impl Command {
             libraries: Vec::new(),
             on_line: Box::new(|_| {}),
             on_event: Box::new(|_| {}),
+            channel: None,
         }
     }
 
@@ -64,6 +68,19 @@ impl Command {
     /// Receives each line of standard output and error. Lines are split at 16 KiB, and may have control characters.
     pub fn on_line(self, receive: impl FnMut(&str) + 'static) -> Command {
         Command { on_line: Box::new(receive), ..self }
+    }
+
+    /// Serves the system call `number` with `receive`. The program's handler of `signal` must make that call once and
+    /// no other. It runs at `Process::inspect`, and on the last thread to run before an escape or a fatal signal.
+    pub fn channel(
+        self,
+        number: i64,
+        signal: i32,
+        receive: impl FnMut(Call) -> Outcome + 'static,
+    ) -> Command {
+        let channel =
+            Channel { number, signal, receive: Box::new(receive), threads: BTreeMap::new() };
+        Command { channel: Some(channel), ..self }
     }
 
     /// Receives the events at which a fault can aim.

@@ -11,6 +11,7 @@ use mettle_ptrace::{Guest, ThreadId, Tuning};
 use twox_hash::XxHash3_128;
 
 use crate::breakpoints::Breakpoints;
+use crate::channel::Channel;
 use crate::files::View;
 use crate::freeze::Request;
 use crate::lines::Lines;
@@ -24,6 +25,7 @@ pub(crate) struct Traced {
     pub(crate) breakpoints: RefCell<Option<Breakpoints>>,
     /// The requests that have no thread yet.
     pub(crate) freezes: RefCell<Vec<Request>>,
+    pub(crate) channel: Option<RefCell<Channel>>,
     view: View,
     on_event: RefCell<Box<dyn FnMut(Event)>>,
     _tuning: Tuning,
@@ -35,11 +37,23 @@ impl Traced {
         view: View,
         lines: Lines,
         on_event: Box<dyn FnMut(Event)>,
+        channel: Option<Channel>,
         tuning: Tuning,
     ) -> Traced {
         let (guest, lines, on_event) = (guest.into(), lines.into(), on_event.into());
         let (digest, breakpoints, freezes) = Default::default();
-        Traced { guest, lines, digest, breakpoints, freezes, view, on_event, _tuning: tuning }
+        let channel = channel.map(RefCell::new);
+        Traced {
+            guest,
+            lines,
+            digest,
+            breakpoints,
+            freezes,
+            channel,
+            view,
+            on_event,
+            _tuning: tuning,
+        }
     }
 
     pub(crate) fn add_to_digest(&self, word: u64) {

@@ -40,7 +40,11 @@ impl Machines {
         clocks: Clocks,
         trace: Trace,
     ) -> Machines {
-        let kernel = Arc::new(KernelLock::new(streams, net, disk, clocks, trace));
+        Machines::on(Arc::new(KernelLock::new(streams, net, disk, clocks, trace)))
+    }
+
+    /// Shares the kernel of another backend.
+    pub fn on(kernel: Arc<KernelLock>) -> Machines {
         Machines { kernel, used: UsedFiles::default() }
     }
 
@@ -54,7 +58,7 @@ impl Machines {
         command: Command,
         sleep_until: impl Fn(u64) -> F + 'static,
     ) -> io::Result<Process> {
-        let Command { mut program, files, libraries, on_line, on_event } = command;
+        let Command { mut program, files, libraries, on_line, on_event, channel } = command;
         let view = View::new(files, libraries, self.used.clone())?;
         let not_booted = || io::Error::other(format!("{host} must be booted before each process"));
         let mut kernel = self.kernel.lock();
@@ -70,7 +74,7 @@ impl Machines {
             self.used.add(path)?;
         }
         let id = kernel.add_isolated_process(host).ok_or_else(not_booted)?;
-        let traced = Traced::new(guest, view, Lines::new(on_line), on_event, tuning);
+        let traced = Traced::new(guest, view, Lines::new(on_line), on_event, channel, tuning);
         drop(kernel);
         Ok(Process::new(self.kernel.clone(), id, traced, timer(sleep_until)))
     }

@@ -174,6 +174,19 @@ impl Process {
         }
     }
 
+    /// Makes a thread describe itself through the command's channel. That takes no time, and adds no event.
+    pub fn inspect(&self, thread: ThreadId) {
+        if let Some(traced) = &self.traced
+            && let Some(channel) = &traced.channel
+        {
+            let (channel, kernel) = (&mut *channel.borrow_mut(), self.kernel.lock());
+            let action = kernel.processes[self.id].signals.actions.get(&channel.signal);
+            if let Some(action) = action.filter(|it| it.has_handler()) {
+                with_memory(&**traced, || channel.inspect(&traced.guest, thread, *action));
+            }
+        }
+    }
+
     fn traced(&self) -> &Rc<Traced> {
         self.traced.as_ref().expect("the process has not ended")
     }
@@ -184,6 +197,9 @@ impl Process {
 
     fn add_thread(&mut self, NewThread { id, registers, exit_word }: NewThread) {
         let (kernel, traced) = (self.kernel.clone(), self.traced().clone());
+        if let Some(channel) = &traced.channel {
+            channel.borrow_mut().threads.insert(id, registers);
+        }
         match DefaultStack::new(STACK_BYTES) {
             Ok(stack) => {
                 let coroutine = Coroutine::with_stack(stack, move |yielder, ()| {
@@ -244,6 +260,9 @@ impl Process {
             CoroutineResult::Yield(Pause::Cloned(new)) => self.add_thread(new),
             CoroutineResult::Return(End::Thread) => {
                 self.threads.remove(&id);
+                if let Some(channel) = &traced.channel {
+                    channel.borrow_mut().threads.remove(&id);
+                }
                 self.current = None;
             }
             CoroutineResult::Return(End::Process(status)) => return Some(Ok(status)),
@@ -287,6 +306,9 @@ impl Future for Process {
                 }
             }
         };
+        if !matches!(result, Ok(ExitStatus::Code(_))) {
+            self.inspect(self.latest);
+        }
         self.finish(|kernel, host| {
             kernel.record_exit(host);
             kernel.exit(host);

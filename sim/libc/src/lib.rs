@@ -10,6 +10,7 @@
 //! | `raw` | the filter, the signal handler and the replaced libc symbols: all `unsafe` code |
 //! | `backend` | runs real threads on `mettle-kernel`, which has the meaning of each system call |
 //! | `world` | the harness's interface: starts, kills and pauses processes |
+//! | `command`, `isolated` | processes with their own memory, which `mettle-exec` traces |
 //! | `ordinary_threads` | waits for the process's other threads to sleep |
 //! | `stack` | trims backtraces to the frames of the system |
 //! | `tasks` | the executor for the harness's tasks |
@@ -18,7 +19,9 @@
 #![cfg(all(target_os = "linux", target_env = "gnu"))]
 
 mod backend;
+mod command;
 mod config;
+pub mod isolated;
 mod ordinary_threads;
 mod outcome;
 mod raw;
@@ -26,10 +29,11 @@ mod stack;
 mod tasks;
 mod world;
 
+pub use command::{Command, Executables};
 pub use config::Config;
 #[doc(inline)]
 pub use mettle_kernel::{CPUS, DATA_DIR, Event, ExitStatus, Totals};
 pub use outcome::{Escape, Exit, LogLine};
 pub use raw::{exit_now, fix_addresses};
 pub use stack::{ThreadStack, frames};
-pub use world::{World, current_host, scheduling_point};
+pub use world::{World, current_host, executables, scheduling_point};

@@ -1,6 +1,6 @@
 //! The stacks of simulated threads, trimmed to the frames of the system under test.
 
-use std::backtrace::Backtrace;
+use std::backtrace::{Backtrace, BacktraceStatus};
 use std::fmt;
 use std::sync::Arc;
 
@@ -46,6 +46,9 @@ impl fmt::Display for ThreadStack {
 /// Returns the innermost frames of the system, each as `function at file:line`, after the library function that it has
 /// called. This reads the program's symbols, so call it only after the run.
 pub fn frames(backtrace: &Backtrace) -> Vec<String> {
+    if backtrace.status() != BacktraceStatus::Captured {
+        return Vec::new();
+    }
     let mut frames = parse(&backtrace.to_string());
     let start = frames.iter().position(|frame| frame.contains("__rust_begin_short_backtrace"));
     frames.truncate(start.unwrap_or(frames.len()));
@@ -82,9 +85,16 @@ fn parse(text: &str) -> Vec<String> {
 
 fn is_simulator(frame: &str) -> bool {
     let kernel = mettle_kernel::SOURCE_FILE.trim_end_matches("lib.rs");
-    ["mettle_libc::", "mettle_kernel::", kernel, "_Unwind_", file!().trim_end_matches("stack.rs")]
-        .iter()
-        .any(|part| frame.contains(part))
+    [
+        "mettle_libc::",
+        "mettle_kernel::",
+        "mettle_ptrace::",
+        kernel,
+        "_Unwind_",
+        file!().trim_end_matches("stack.rs"),
+    ]
+    .iter()
+    .any(|part| frame.contains(part))
 }
 
 fn is_library(frame: &str) -> bool {

@@ -1,6 +1,7 @@
 //! The harness's interface to a simulated world: it starts, kills and pauses processes, and waits.
 
 use std::sync::Mutex;
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::task::Waker;
 use std::time::Duration;
@@ -14,14 +15,14 @@ use mettle_world::net::NetHandle;
 use mettle_world::stream::{FaultId, Streams};
 use mettle_world::trace::Trace;
 
-use crate::backend::{self, inspect, output, panic, scheduler, signal, threads};
+use crate::backend::{self, inspect, output, panic, scheduler, signal, threads, traced, wakeups};
+use crate::command::{Command, Executables};
 use crate::config::Config;
 use crate::outcome::{Escape, Exit, LogLine};
+use crate::raw::MAIN_STACK_BYTES;
 use crate::stack::ThreadStack;
 use crate::{ordinary_threads, raw, tasks};
 
-/// The stack size of a process's main thread, as on Linux.
-const MAIN_STACK_BYTES: usize = 8 << 20;
 /// Maximum size of the events that the trace retains, in bytes.
 const TRACE_BYTES: usize = 256 << 20;
 /// How often a stuck thread is asked for its stack.
@@ -79,12 +80,10 @@ impl World {
             if raw::is_in_world() { panic::on_panic(panic) } else { ordinary(panic) }
         }));
         let harness = std::thread::Builder::new().stack_size(MAIN_STACK_BYTES).spawn(move || {
-            let entered = ordinary_threads::await_sleep(stall_timeout).and_then(|()| {
-                raw::enter(backend::HANDLERS).map_err(|error| {
-                    Escape::new(format!("cannot install a seccomp filter: {error}"))
-                })
-            });
-            backend::end(entered.map(|()| tasks::run(main(world))))
+            backend::end(enter(stall_timeout).map(|()| {
+                tasks::run(main(world));
+                traced::end_all();
+            }))
         });
         // Dropping the handle would detach a thread that never takes libc's exit path.
         std::mem::forget(
@@ -133,6 +132,30 @@ impl World {
                 in_kernel(|sys| threads::exit_process(sys, reason, ExitStatus::Returned));
             })
             .expect("a simulated process starts");
+    }
+
+    /// Powers on `host` and starts an executable on it. `command` runs on an ordinary thread, while the world stands still.
+    pub fn start_command(&self, host: Host, command: impl FnOnce() -> Command + Send + 'static) {
+        threads::power_on(host);
+        traced::start(host, command, None);
+    }
+
+    /// Like [`World::start_command`], for a command that starts this very executable, and makes it call
+    /// [`isolated::run`](crate::isolated::run). `serve` answers its requests. It runs inside the kernel, and must not wait.
+    pub fn start_isolated(
+        &self,
+        host: Host,
+        command: impl FnOnce() -> Command + Send + 'static,
+        serve: impl FnMut(&[u8]) -> Vec<u8> + Send + 'static,
+    ) {
+        threads::power_on(host);
+        traced::start(host, command, Some(Box::new(serve)));
+    }
+
+    /// Lets a member's thread wake that of another member through memory. Otherwise that is an escape, unless it only
+    /// releases a lock.
+    pub fn allow_shared_wakeups(&self) {
+        wakeups::ARE_ALLOWED.store(true, Ordering::Relaxed);
     }
 
     /// Returns whether `host` has a process, even a paused one.
@@ -207,13 +230,24 @@ impl World {
     }
 }
 
+/// Makes the calling thread the harness.
+fn enter(stall_timeout: Duration) -> Result<(), Escape> {
+    raw::pin();
+    traced::spawn_tracer()
+        .map_err(|error| Escape::new(format!("cannot start a thread: {error}")))?;
+    ordinary_threads::await_sleep(stall_timeout)?;
+    raw::enter(backend::HANDLERS)
+        .map_err(|error| Escape::new(format!("cannot install a seccomp filter: {error}")))
+}
+
 /// Waits for the end of the run, on an ordinary thread. Only its first wait allocates, and the run starts after that.
 fn supervise(ended: &Receiver<Result<(), Escape>>, stall_timeout: Duration) -> Result<(), Escape> {
     loop {
         let before_ns = backend::now_ns();
         match ended.recv_timeout(stall_timeout) {
             Ok(result) => return result,
-            Err(RecvTimeoutError::Timeout) if backend::now_ns() > before_ns => {}
+            Err(RecvTimeoutError::Timeout)
+                if backend::now_ns() > before_ns || traced::is_running() => {}
             Err(_) => return Err(stalled(ended, stall_timeout)),
         }
     }
@@ -249,9 +283,17 @@ fn in_kernel<T>(work: impl FnOnce(&mut Sys) -> T) -> T {
     raw::forwarding(|| work(&mut backend::enter(me)))
 }
 
-/// Returns the host of the calling thread. Returns `None` outside a world, and in its harness and its observer.
+/// Describes what the traced processes have used, if there were any. Call it only after the run.
+pub fn executables() -> std::io::Result<Option<Executables>> {
+    traced::executables()
+}
+
+/// Returns the host of the calling thread, or of the request that it serves. Returns `None` outside a world, and in its
+/// harness and its observer.
 pub fn current_host() -> Option<Host> {
-    matches!(raw::simulated(), Some(1..)).then(|| in_kernel(|sys| sys.host()))
+    matches!(raw::simulated(), Some(1..))
+        .then(|| in_kernel(|sys| sys.host()))
+        .or_else(traced::requester)
 }
 
 /// Lets the harness's tasks run now if [`World::notify`] was called, so that a fault can start at this very place.

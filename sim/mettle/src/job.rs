@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::crash::Crash;
+use crate::executables::Executables;
 use crate::rules::Rules;
 
 /// The argument that makes a test a child.
@@ -96,6 +97,8 @@ pub(crate) struct Judged {
     pub(crate) events: [Vec<String>; 2],
     /// The abridged stacks of a hang or a panic, if they were wanted.
     pub(crate) stacks: Vec<String>,
+    /// Is present only if the stacks were wanted, because hashing takes time.
+    pub(crate) executables: Option<Executables>,
     /// The end of the setup, from which the plan's times count (ns).
     pub(crate) origin_ns: u64,
 }

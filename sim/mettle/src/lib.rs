@@ -38,10 +38,14 @@
 //! // In a function with `#[test]`:
 //! Sim::cluster(3, |node: Node| async move { Ok(my_kv::serve(node.addr(4000), node.data_dir()).await?) })
 //!     .clients::<Client>(4)
+//!     .isolated()
 //!     .faults("partition, power_loss")
 //!     .seeds(0..200)
 //!     .run();
 //! ```
+//!
+//! With [`Sim::isolated`], each node is a process with its own statics. [`Sim::commands`] runs executables in any
+//! language.
 //!
 //! A system without a linearizable model has [scripts](Sim::script), [invariants](Sim::invariant) and
 //! [final checks](Sim::final_check) instead. Its own code may use [`always!`], [`sometimes!`], [`probe!`] and
@@ -54,12 +58,14 @@ mod client;
 mod condition;
 mod crash;
 mod engine;
+mod executables;
 mod history;
 mod job;
 mod lead_up;
 pub mod models;
 mod node;
 mod planner;
+mod process;
 mod report;
 mod role;
 mod rules;
@@ -75,6 +81,8 @@ mod tools;
 mod verdict;
 
 pub use client::{Answer, Client, Engine, Error};
+#[doc(inline)]
+pub use mettle_libc::Command;
 pub use mettle_probes::{always, buggify, probe, sometimes};
 pub use mettle_search as search;
 pub use models::{Draw, Model};

@@ -12,9 +12,9 @@ use mettle_reports::commands::Commands;
 use mettle_reports::html::{Details, detailed_page_of_rows};
 use mettle_reports::program::{self, Program};
 use mettle_reports::timeline::{self, Annotation};
-use mettle_reports::verdict::Verdict;
 use mettle_world::trace::{Columns, Keep, Kind, Line, Topic, Trace};
 
+use crate::executables::{self, Executables};
 use crate::history::line;
 use crate::job::{Job, Judged, Output, read_part};
 use crate::models::Crashes;
@@ -35,8 +35,8 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
     } else {
         Keep::Kinds(LISTED.into())
     });
-    let mut ended = run::simulate(&job.plan, job.fork, system, trace.clone(), job.exported_crash)
-        .map_err(|escape| escape.to_string())?;
+    let mut ended =
+        run::simulate(job, system, trace.clone()).map_err(|escape| escape.to_string())?;
     if let Some(problem) = ended.state.misuse.take() {
         return Err(problem);
     }
@@ -69,8 +69,11 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
     let wants_stacks = output.has_stacks || output.report.is_some();
     let groups = if wants_stacks { ended.state.stacks.groups() } else { Vec::new() };
     let (stacks, origin_ns) = (stacks::abridged(&groups), ended.state.origin_ns.unwrap_or(0));
+    let executables = if wants_stacks { Executables::of_run()? } else { None };
+    verdict.notes.extend(executables.as_ref().and_then(Executables::note));
     let judged = Judged {
         verdict,
+        executables,
         strikes: strikes.collect(),
         crashes: ended.state.crashes.all.clone(),
         events,
@@ -78,7 +81,7 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
         origin_ns,
     };
     if let Some((directory, program)) = &output.report {
-        let report = Report { directory, program, job, verdict: &judged.verdict };
+        let report = Report { directory, program, job, judged: &judged };
         report
             .write(ended, rows, &lines, stacks::all(&groups))
             .map_err(|error| format!("cannot write {}: {error}", directory.display()))?;
@@ -124,7 +127,7 @@ struct Report<'a> {
     directory: &'a Path,
     program: &'a Program,
     job: &'a Job,
-    verdict: &'a Verdict,
+    judged: &'a Judged,
 }
 
 impl Report<'_> {
@@ -140,7 +143,7 @@ impl Report<'_> {
                 )
             }));
         }
-        if let Some(finding) = self.verdict.findings.first() {
+        if let Some(finding) = self.judged.verdict.findings.first() {
             details.focus_ns = lead_up::focus_ns(finding, state, rows);
             details.export = crash::last_before(&state.crashes.all, finding, None)
                 .map(|_| export_command(self.directory));
@@ -155,7 +158,8 @@ impl Report<'_> {
         lines: &[Line],
         stacks: Vec<String>,
     ) -> std::io::Result<()> {
-        let Report { directory, program, job: Job { plan, rules, .. }, verdict } = *self;
+        let Report { directory, program, job: Job { plan, rules, .. }, judged } = *self;
+        let verdict = &judged.verdict;
         let details = self.details(&state, &rows);
         write_program(directory, program)?;
         let write = |name: &str, text: &str| std::fs::write(directory.join(name), text);
@@ -172,6 +176,11 @@ impl Report<'_> {
         write(stacks::FILE, &listing(&mut stacks.into_iter()))?;
         write("plan.json", &plan.print())?;
         write(rules::FILE, &(serde_json::to_string_pretty(rules)? + "\n"))?;
+        match &judged.executables {
+            Some(used) => write(executables::FILE, &(serde_json::to_string_pretty(used)? + "\n"))?,
+            // The directory may have the report of an earlier form of the test.
+            None => drop(std::fs::remove_file(directory.join(executables::FILE))),
+        }
         write("verdict.json", &verdict.print())?;
         write("log.txt", &state.timeline.log)?;
         write("trace.txt", &listing(&mut lines.iter().map(Line::to_string)))?;

@@ -4,12 +4,12 @@ use std::mem::ManuallyDrop;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::{Error, Node};
+use crate::{Command, Error, Node};
 
 /// The role of a node whose test names none.
 pub(crate) const DEFAULT: &str = "node";
 
-/// A group of nodes that run the same function. [`Sim::roles`](crate::Sim::roles) makes a cluster of several.
+/// A group of nodes that run the same function or command. [`Sim::roles`](crate::Sim::roles) makes a cluster of several.
 #[must_use = "a role does nothing until it is part of a simulation"]
 #[derive(Clone)]
 pub struct Role {
@@ -17,7 +17,13 @@ pub struct Role {
     pub(crate) nodes: u32,
     pub(crate) joins_after: Duration,
     pub(crate) main_type: &'static str,
-    pub(crate) main: Arc<dyn Fn(Node) -> Result<(), Error> + Send + Sync>,
+    pub(crate) main: Main,
+}
+
+#[derive(Clone)]
+pub(crate) enum Main {
+    Function(Arc<dyn Fn(Node) -> Result<(), Error> + Send + Sync>),
+    Command(Arc<dyn Fn(Node) -> Command + Send + Sync>),
 }
 
 impl Role {
@@ -54,13 +60,35 @@ impl Role {
             nodes,
             joins_after: Duration::ZERO,
             main_type: std::any::type_name_of_val(&main),
-            main: Arc::new(main),
+            main: Main::Function(Arc::new(main)),
+        }
+    }
+
+    /// Creates `nodes` nodes that run an executable; see [`Sim::commands`](crate::Sim::commands).
+    pub fn command(
+        name: &'static str,
+        nodes: u32,
+        command: impl Fn(Node) -> Command + Send + Sync + 'static,
+    ) -> Role {
+        Role {
+            name,
+            nodes,
+            joins_after: Duration::ZERO,
+            main_type: std::any::type_name_of_val(&command),
+            main: Main::Command(Arc::new(command)),
         }
     }
 
     /// Starts these nodes only this long after the traffic has begun. That must be within its duration.
     pub fn joins_after(self, joins_after: Duration) -> Role {
         Role { joins_after, ..self }
+    }
+
+    pub(crate) fn run(&self, node: Node) -> Result<(), Error> {
+        match &self.main {
+            Main::Function(main) => main(node),
+            Main::Command(_) => unreachable!("a command runs none of the test's code"),
+        }
     }
 
     pub(crate) fn joins_later(&self) -> bool {

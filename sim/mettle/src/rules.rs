@@ -1,6 +1,6 @@
 //! The names of the checks, and what a test allows.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
@@ -49,6 +49,10 @@ pub(crate) struct Rules {
     pub(crate) file_system: FileSystem,
     /// The calls of `Sim::run` that precede this simulation in its test.
     pub(crate) earlier_runs: u32,
+    /// Whether each Rust node is a process of its own, and the variables that it then has.
+    pub(crate) is_isolated: bool,
+    pub(crate) environment: BTreeMap<String, String>,
+    pub(crate) allows_shared_wakeups: bool,
 }
 
 impl Rules {
@@ -74,6 +78,9 @@ impl Default for Rules {
             has_powersafe_overwrite: false,
             file_system: FileSystem::Posix,
             earlier_runs: 0,
+            is_isolated: false,
+            environment: BTreeMap::new(),
+            allows_shared_wakeups: false,
         }
     }
 }

@@ -158,6 +158,11 @@ pub(crate) fn require_limits(system: &System) -> Result<(), String> {
         )
     } else if let Some(role) = system.roles().iter().find(|role| role.nodes == 0) {
         format!("the role `{}` has no nodes", role.name)
+    } else if system.rules.is_isolated && system.is_engine() && !system.workload.has_format() {
+        "an isolated engine sends its replies to another process: set its model's `REPLY_FORMAT`"
+            .to_owned()
+    } else if !system.rules.is_isolated && !system.rules.environment.is_empty() {
+        "`.env()` needs `.isolated()`; a command has its own `env`".to_owned()
     } else if !system.is_engine() && system.roles().iter().all(Role::joins_later) {
         "all nodes join later: let at least one start at once".to_owned()
     } else {

@@ -4,9 +4,10 @@ use std::any::{Any, type_name};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::mem::ManuallyDrop;
-use std::panic::Location;
-use std::sync::Arc;
+use std::panic::{AssertUnwindSafe, Location, catch_unwind};
+use std::sync::{Arc, Weak};
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::engine::Opened;
@@ -33,6 +34,23 @@ pub(crate) struct Script {
 }
 
 impl Script {
+    pub(crate) fn run(&self, context: Context) {
+        let Context { script, harness, engine, .. } = context.clone();
+        harness.begin_script(script);
+        let main = || (self.main)(context).map_err(|error| error.to_string());
+        let result = if engine.is_some() {
+            // With `allow_panics`, a failed assertion would otherwise count as a crash of the engine.
+            catch_unwind(AssertUnwindSafe(main)).unwrap_or_else(|payload| {
+                let formatted = payload.downcast_ref::<String>().map(String::as_str);
+                let message = formatted.or(payload.downcast_ref().copied()).unwrap_or("no message");
+                Err(format!("panicked: {message}"))
+            })
+        } else {
+            main()
+        };
+        harness.end_script(script, result.err());
+    }
+
     /// Returns the check that its failure violates.
     pub(crate) fn check(&self) -> &'static str {
         match self.phase {
@@ -65,11 +83,15 @@ pub(crate) fn on_tokio<F: Future<Output = Result<(), Error>>>(
 
 /// The run, as a script uses it.
 pub(crate) trait Harness: Send + Sync {
+    fn begin_script(&self, script: usize);
+    fn end_script(&self, script: usize, error: Option<String>);
     fn time_is_up(&self) -> bool;
     /// Returns the JSON that each node has published.
     fn published(&self, key: &str) -> Vec<(u64, Arc<str>)>;
-    /// Returns `None` in a cluster.
-    fn enter_engine(&self, script: usize) -> Option<Arc<Opened>>;
+    fn remember(&self, key: String, json: String);
+    fn recall(&self, key: &str) -> Option<String>;
+    /// Returns false during a stop.
+    fn enter_engine(&self, script: usize) -> bool;
     fn leave_engine(&self, script: usize);
 }
 
@@ -78,6 +100,8 @@ pub(crate) trait Harness: Send + Sync {
 pub struct Context {
     pub(crate) first: Node,
     pub(crate) script: usize,
+    /// `None` in a cluster.
+    pub(crate) engine: Option<Weak<Opened>>,
     pub(crate) harness: Arc<dyn Harness>,
 }
 
@@ -104,12 +128,28 @@ impl Context {
         states.map(|(id, json)| Ok((id, serde_json::from_str(&json)?))).collect()
     }
 
+    /// Keeps a value for all scripts, where no crash affects it. The scripts of an [isolated](crate::Sim::isolated)
+    /// engine have no other such place. A run keeps at most 64 MiB of JSON.
+    pub fn remember(&self, key: &str, value: impl Serialize) -> Result<(), Error> {
+        self.harness.remember(key.to_owned(), serde_json::to_string(&value)?);
+        Ok(())
+    }
+
+    /// Returns what was last [remembered](Context::remember) under `key`. Fails if that is not a `T`.
+    pub fn recall<T: DeserializeOwned>(&self, key: &str) -> Result<Option<T>, Error> {
+        Ok(self.harness.recall(key).map(|json| serde_json::from_str(&json)).transpose()?)
+    }
+
     /// Makes one call of the open engine. During the traffic, it must return within the
     /// [deadline](crate::Sim::deadline). A graceful stop waits for it, and admits no further call.
     ///
     /// The test ends with an error if it has no engine of type `E`.
     pub fn with_engine<E: Any, T>(&self, call: impl FnOnce(&E) -> T) -> T {
-        let opened = self.harness.enter_engine(self.script);
+        let mut opened = self.engine.as_ref().and_then(Weak::upgrade);
+        while !self.harness.enter_engine(self.script) {
+            opened = None;
+            std::thread::park();
+        }
         let Some(engine) = opened.as_ref().and_then(|opened| opened.get()) else {
             self.first.harness.misuse(format!(
                 "`with_engine`: the test has no engine of type `{}`",

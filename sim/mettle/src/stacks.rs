@@ -47,7 +47,7 @@ impl Stacks {
         let blocked = equal
             .into_iter()
             .map(|((frames, ..), threads)| Group { title: title(&threads), frames });
-        panic.chain(blocked).collect()
+        panic.filter(|it| !it.frames.is_empty()).chain(blocked).collect()
     }
 }
 

@@ -1,7 +1,6 @@
 //! The system under test with its types erased, so that the rest of the crate is compiled only once.
 
 use std::marker::PhantomData;
-use std::sync::Weak;
 use std::time::Duration;
 
 use mettle_reports::verdict::Finding;
@@ -10,12 +9,12 @@ use serde_json::Value;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::condition::Condition;
-use crate::engine::{Open, Opened};
+use crate::engine::Open;
 use crate::history::{Record, Reply, text};
 use crate::models::Crashes;
 use crate::rules::Rules;
 use crate::script::{Phase, Script};
-use crate::{Answer, Client, Draw, Model, Node, Role, check};
+use crate::{Answer, Client, Draw, Model, Node, Role, check, role};
 
 pub(crate) type NewClient = fn(Vec<Node>) -> Box<dyn Caller>;
 
@@ -55,6 +54,14 @@ impl System {
             .or(self.roles().last())
     }
 
+    pub(crate) fn role_name(&self, member: Member) -> &'static str {
+        self.role_of(member).map_or(role::DEFAULT, |role| role.name)
+    }
+
+    pub(crate) fn joins_later(&self, member: Member) -> bool {
+        self.role_of(member).is_some_and(Role::joins_later)
+    }
+
     pub(crate) fn nodes(&self) -> u32 {
         self.roles()
             .iter()
@@ -91,6 +98,10 @@ pub(crate) trait Workload: Send + Sync {
     /// Returns whether an operation can change the state, and its partition.
     fn access(&self, op: &Value) -> (bool, u64);
     fn check(&self, history: &[Record], crashes: &Crashes) -> Option<Finding>;
+    /// Returns whether all its replies can be encoded.
+    fn has_format(&self) -> bool;
+    fn encode(&self, reply: &Reply) -> serde_json::Result<String>;
+    fn decode(&self, json: &str) -> serde_json::Result<Reply>;
 }
 
 /// The workload of a test without a model.
@@ -115,6 +126,18 @@ impl Workload for NoModel {
 
     fn check(&self, _: &[Record], _: &Crashes) -> Option<Finding> {
         None
+    }
+
+    fn has_format(&self) -> bool {
+        true
+    }
+
+    fn encode(&self, _: &Reply) -> serde_json::Result<String> {
+        unreachable!("a test without a model has no replies")
+    }
+
+    fn decode(&self, _: &str) -> serde_json::Result<Reply> {
+        unreachable!("a test without a model has no replies")
     }
 }
 
@@ -154,6 +177,19 @@ impl<M: Model> Workload for Erased<M> {
     fn check(&self, history: &[Record], crashes: &Crashes) -> Option<Finding> {
         check::linearizability::<M>(history, crashes)
     }
+
+    fn has_format(&self) -> bool {
+        M::REPLY_FORMAT.is_some()
+    }
+
+    fn encode(&self, reply: &Reply) -> serde_json::Result<String> {
+        let reply = reply.value.downcast_ref().expect("a reply has its model's type");
+        (M::REPLY_FORMAT.expect("the test was validated").encode)(reply)
+    }
+
+    fn decode(&self, json: &str) -> serde_json::Result<Reply> {
+        (M::REPLY_FORMAT.expect("the test was validated").decode)(json).map(Reply::new)
+    }
 }
 
 /// One client's access to the system.
@@ -162,7 +198,7 @@ pub(crate) trait Caller {
     /// Connects, unless it is connected.
     fn connect(&mut self, deadline: Duration) -> Result<(), String>;
     /// Drops the connection. The next one begins with the node `next`, or else with another node.
-    fn disconnect(&mut self, _next: Option<Member>) {}
+    fn disconnect(&mut self, next: Option<Member>);
     fn call(&mut self, op: &Value, deadline: Duration) -> Answer<Reply>;
 }
 
@@ -222,20 +258,5 @@ impl<C: Client> Caller for Remote<C> {
             }
             answer.map(Reply::new)
         })
-    }
-}
-
-/// A client within an engine's process. It cannot give up on a call.
-impl Caller for Weak<Opened> {
-    fn sleep(&mut self, duration: Duration) {
-        std::thread::sleep(duration);
-    }
-
-    fn connect(&mut self, _: Duration) -> Result<(), String> {
-        Ok(())
-    }
-
-    fn call(&mut self, op: &Value, _: Duration) -> Answer<Reply> {
-        self.upgrade().expect("no call begins during a stop").call(op)
     }
 }

@@ -10,8 +10,8 @@ mod fork;
 
 use std::hash::Hasher;
 
-use rand::{RngCore, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::{RngCore, SeedableRng};
 use serde::{Deserialize, Serialize};
 use siphasher::sip128::{Hasher128, SipHasher13};
 
@@ -202,7 +202,7 @@ pub use self::TimeKeyedRng as Dice;
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use rand::RngCore;
+    use rand_chacha::rand_core::RngCore;
 
     use super::*;
 

@@ -59,7 +59,12 @@ impl Thread<'_> {
             libc::SYS_getsockopt if [b.int(), c.int()] == [libc::SOL_TCP, libc::TCP_INFO] => {
                 errno(libc::ENOPROTOOPT)
             }
-            _ => self.sys.serve(call),
+            number => match &self.caller.traced.channel {
+                Some(channel) if channel.borrow().number == number => {
+                    (channel.borrow_mut().receive)(call)
+                }
+                _ => self.sys.serve(call),
+            },
         }
     }
 

@@ -1,6 +1,6 @@
 //! What a process can learn about itself and its machine. None of it depends on the real machine.
 
-use rand::RngCore;
+use rand_chacha::rand_core::RngCore;
 
 use super::io::Buffers;
 use super::process::FIRST_ID;

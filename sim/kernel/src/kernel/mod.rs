@@ -113,7 +113,7 @@ impl Kernel {
         NOW_NS.set(self.clocks.now_ns());
     }
 
-    /// Lets the processes that are not isolated read these real paths, and gives them the real `$TMPDIR`'s path.
+    /// Lets all processes read these real paths, and gives those that are not isolated the real `$TMPDIR`'s path.
     pub fn share_real_paths(&mut self, readable: &[PathBuf]) {
         self.mounts.share_real_paths(readable);
     }

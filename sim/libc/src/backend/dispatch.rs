@@ -7,7 +7,8 @@ use std::os::fd::AsRawFd;
 use mettle_kernel::{Arg, Call, Event, Failure, Guest, Outcome, Sys, errno, escape, unsupported};
 
 use super::{
-    HARNESS, end, end_with_escape, enter, output, panic, scheduler, shared_statics, signal, threads,
+    HARNESS, end, end_with_escape, enter, output, panic, scheduler, shared_statics, signal,
+    threads, wakeups,
 };
 use crate::outcome::Escape;
 use crate::raw;
@@ -50,6 +51,7 @@ fn serve(sys: &mut Sys, call: Call) -> Outcome {
         libc::SYS_write if shared_statics::wakes_ended_listener(sys, a.int(), c.size()) => {
             return Ok(c.size());
         }
+        libc::SYS_futex => return wakeups::futex(sys, call),
         libc::SYS_dup => shared_statics::unshare_pair(sys, a.int())?,
         libc::SYS_fcntl if matches!(b.int(), libc::F_DUPFD | libc::F_DUPFD_CLOEXEC) => {
             shared_statics::unshare_pair(sys, a.int())?;

@@ -6,6 +6,8 @@
 //! | `scheduler`, `threads` | real threads that take turns, and the time |
 //! | `panic`, `inspect` | panics and crashes, and the stacks of threads |
 //! | `signal`, `shared_statics` | signal handlers, and their limits while processes share statics |
+//! | `wakeups` | detects work that crosses nodes through memory |
+//! | `traced` | processes with their own memory |
 //! | `output` | the log and the observer |
 
 mod dispatch;
@@ -16,9 +18,12 @@ pub(crate) mod scheduler;
 mod shared_statics;
 pub(crate) mod signal;
 pub(crate) mod threads;
+#[cfg_attr(not(target_arch = "x86_64"), path = "traced/unsupported.rs")]
+pub(crate) mod traced;
+pub(crate) mod wakeups;
 
 use std::backtrace::Backtrace;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError, mpsc};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, mpsc};
 
 use mettle_kernel::process::{FIRST_ID, ProcessId, ThreadId};
 use mettle_kernel::{Kernel, KernelLock, Sys};
@@ -29,13 +34,13 @@ use mettle_world::net::NetHandle;
 
 use crate::config::Config;
 use crate::outcome::Escape;
-use crate::raw::{self, Handlers};
+use crate::raw::{self, Handlers, PanicHandlers};
 pub(crate) use scheduler::now_ns;
 
 /// The thread that runs the harness's tasks.
 const HARNESS: ThreadId = 0;
 
-static KERNEL: OnceLock<KernelLock> = OnceLock::new();
+static KERNEL: OnceLock<Arc<KernelLock>> = OnceLock::new();
 /// Receives the result of the run. The first one counts.
 static END: OnceLock<mpsc::Sender<Result<(), Escape>>> = OnceLock::new();
 
@@ -46,8 +51,7 @@ pub(crate) const HANDLERS: Handlers = Handlers {
     resolve: mettle_kernel::resolve,
     started: |thread| threads::start(&mut enter(thread)),
     id_of: |handle| threads::with_handle(handle).map(|id| FIRST_ID + id),
-    may_unwind: panic::may_unwind,
-    panicked: panic::panicked,
+    panics: PanicHandlers { may_unwind: panic::may_unwind, panicked: panic::panicked },
     crashed: panic::crashed,
     sampled: inspect::sampled,
 };
@@ -60,7 +64,9 @@ pub(crate) fn create(config: Config) -> Option<mpsc::Receiver<Result<(), Escape>
     let now = Now::new(now_ns);
     let net = NetHandle::new(streams, net, now.clone(), trace.clone());
     let disk = DiskHandle::new(streams, disk, now.clone(), trace.clone()).for_linux();
-    KERNEL.set(KernelLock::new(streams, net, disk, Clocks::new(now, trace.clone()), trace)).ok()?;
+    KERNEL
+        .set(KernelLock::new(streams, net, disk, Clocks::new(now, trace.clone()), trace).into())
+        .ok()?;
     let mut kernel = lock();
     kernel.share_real_paths(&readable);
     kernel.on_real_machine = |work| raw::forwarding(work);

@@ -24,7 +24,7 @@ const HOOK_CALLS_MAX: u32 = 10_000;
 const OUTPUT_BYTES_MAX: usize = 1000;
 /// After this time (ns), a hook counts as blocked.
 const HOOK_NS: u64 = 1_000_000_000;
-const NO_MESSAGE: &str = "a panic without a message";
+pub(crate) const NO_MESSAGE: &str = "a panic without a message";
 
 /// A panic of a thread that is under way.
 #[derive(Default)]
@@ -75,11 +75,15 @@ fn in_program<T>(problem: &str, work: impl FnOnce(&mut Sys) -> T) -> T {
     })
 }
 
-/// The panic hook. It returns, because a thread that ended here would keep the hook locked.
-pub(crate) fn on_panic(panic: &PanicHookInfo<'_>) {
+pub(crate) fn describe(panic: &PanicHookInfo<'_>) -> String {
     let place =
         panic.location().map_or_else(String::new, |at| format!("; at {}:{}", at.file(), at.line()));
-    let message = format!("{}{place}", panic.payload_as_str().unwrap_or(NO_MESSAGE));
+    format!("{}{place}", panic.payload_as_str().unwrap_or(NO_MESSAGE))
+}
+
+/// The panic hook. It returns, because a thread that ended here would keep the hook locked.
+pub(crate) fn on_panic(panic: &PanicHookInfo<'_>) {
+    let message = describe(panic);
     in_program(&format!("the simulator panicked: {message}"), |sys| {
         state().active.insert(sys.me, Panic { message: Some(message), ..Panic::default() });
     });
@@ -96,13 +100,16 @@ pub(super) fn may_unwind(is_caught: bool) -> bool {
             if !state().unwinds {
                 return false;
             }
-            state().caught += 1;
-            let message = panic_message(sys, None);
-            output::log(sys.host(), format!("caught a panic: {message}\n"));
+            count_caught(sys.host(), &panic_message(sys, None));
         }
         state().active.insert(sys.me, Panic { is_unwinding: true, ..Panic::default() });
         true
     })
+}
+
+pub(super) fn count_caught(host: Host, message: &str) {
+    state().caught += 1;
+    output::log(host, format!("caught a panic: {message}\n"));
 }
 
 pub(super) fn panicked(payload: Option<&str>) -> ! {

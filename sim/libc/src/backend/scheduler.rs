@@ -4,11 +4,11 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use mettle_kernel::Sys;
 use mettle_kernel::process::ThreadId;
 use mettle_kernel::scheduler::{CALL_NS, Deadline, Wait};
+use mettle_kernel::{Kernel, Sys};
 
-use super::{HARNESS, inspect, panic, signal, threads};
+use super::{HARNESS, inspect, panic, signal, threads, traced};
 use crate::raw;
 
 static NOW_NS: AtomicU64 = AtomicU64::new(0);
@@ -19,9 +19,9 @@ pub(crate) fn now_ns() -> u64 {
     NOW_NS.load(Ordering::Relaxed)
 }
 
-fn advance_to(sys: &Sys, at_ns: u64) {
+fn advance_to(kernel: &Kernel, at_ns: u64) {
     NOW_NS.store(at_ns, Ordering::Relaxed);
-    sys.read_time();
+    kernel.read_time();
 }
 
 /// Makes the harness run at the next system call of any thread.
@@ -39,11 +39,33 @@ pub(super) fn choose(sys: &mut Sys) -> ThreadId {
         {
             return HARNESS;
         }
+        let traced_ns = traced::due_ns(sys);
+        if traced_ns <= now_ns() {
+            sys.unlocked(traced::run);
+            continue;
+        }
         match sys.draw_runnable(process) {
             Some(next) => return next,
-            None => advance_to(sys, sys.next_due_ns(process)),
+            None => advance_to(sys, sys.next_due_ns(process).min(traced_ns)),
         }
     }
+}
+
+/// Advances the time for a traced process that is due at `at_ns`. Returns false if a simulated thread goes first.
+#[cfg(target_arch = "x86_64")]
+pub(super) fn skip_to(kernel: &mut Kernel, at_ns: u64) -> bool {
+    let harness = &kernel.threads[&HARNESS];
+    if HARNESS_HAS_WORK.load(Ordering::Relaxed) || harness.can_run(now_ns()) {
+        return false;
+    }
+    if now_ns() < at_ns {
+        let process = harness.process;
+        if kernel.next_due_ns(process) <= at_ns || kernel.draw_runnable(process).is_some() {
+            return false;
+        }
+        advance_to(kernel, at_ns);
+    }
+    true
 }
 
 pub(super) fn suspend(sys: &mut Sys) {

@@ -13,7 +13,7 @@ use mettle_kernel::signal::{Action, name};
 use mettle_kernel::{Kernel, Outcome, Sys};
 use mettle_world::host::Host;
 
-use super::{escape_if_any, locked, now_ns};
+use super::{escape_if_any, locked, now_ns, traced};
 use crate::outcome::Escape;
 use crate::raw::{self, Changes};
 
@@ -103,7 +103,7 @@ fn other_nodes(kernel: &Kernel, process: ProcessId) -> impl Iterator<Item = Proc
         .iter()
         .enumerate()
         .filter(|(_, it)| it.is_running && it.socket_owner.host.member().is_some());
-    nodes.map(|(id, _)| id).filter(move |id| *id != process)
+    nodes.map(|(id, _)| id).filter(move |id| *id != process && !traced::contains(*id))
 }
 
 pub(super) fn expect_exit(process: ProcessId, signal: i32) {

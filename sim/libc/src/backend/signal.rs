@@ -4,14 +4,16 @@ use mettle_kernel::signal::{Delivery, MANAGER, name};
 use mettle_kernel::{ExitStatus, Kernel, Sys};
 use mettle_world::host::Host;
 
-use super::{end_with_escape, panic, shared_statics, threads};
+use super::{end_with_escape, panic, shared_statics, threads, traced};
 use crate::outcome::Exit;
 use crate::raw;
 
 /// Sends a signal from outside to the process on `host`. Returns whether there is one, or the reason for an escape.
 pub(crate) fn send(kernel: &mut Kernel, host: Host, signal: i32) -> Result<bool, String> {
     let Some(process) = kernel.running_on(host) else { return Ok(false) };
-    shared_statics::resolve_shared_handler(kernel, process, signal)?;
+    if !traced::contains(process) {
+        shared_statics::resolve_shared_handler(kernel, process, signal)?;
+    }
     kernel.signal_process(process, signal)?;
     shared_statics::expect_exit(process, signal);
     Ok(true)

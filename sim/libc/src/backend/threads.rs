@@ -10,6 +10,7 @@ use mettle_world::host::{self, ClientNumber, Host};
 
 use super::{
     HARNESS, end_with_escape, lock, locked, output, panic, scheduler, shared_statics, signal,
+    wakeups,
 };
 use crate::outcome::Exit;
 use crate::raw::{self, Baton, Start};
@@ -51,18 +52,23 @@ pub(super) fn add_harness(kernel: &mut Kernel) {
     let host = Host::Client(ClientNumber::OPERATOR);
     let process = kernel.add_process(host::Process { host, incarnation: 0 }, 0);
     assert_eq!(kernel.add_thread(process), HARNESS);
-    let baton = Box::leak(Box::default());
+    let baton = Box::leak(Box::new(Baton::new()));
     locked(&THREADS).insert(HARNESS, RealThread { baton, handle: 0, has_started: false });
+}
+
+/// Returns the next process's identity on the network, and its incarnation on the disk.
+pub(crate) fn power_on(host: Host) -> (host::Process, u64) {
+    let kernel = lock();
+    assert!(kernel.running_on(host).is_none(), "{host} already runs a process");
+    locked(&STATUSES).remove(&host);
+    let disk_incarnation = host.member().map_or(0, |member| kernel.disk.boot(member));
+    (kernel.net.boot(host), disk_incarnation)
 }
 
 /// Powers on `host` and creates a process on it. The harness's next thread becomes its main thread.
 pub(crate) fn boot(host: Host) {
-    let mut kernel = lock();
-    assert!(kernel.running_on(host).is_none(), "{host} already runs a process");
-    locked(&STATUSES).remove(&host);
-    let disk_incarnation = host.member().map_or(0, |member| kernel.disk.boot(member));
-    let owner = kernel.net.boot(host);
-    *locked(&STARTING) = Some(kernel.add_process(owner, disk_incarnation));
+    let (owner, disk_incarnation) = power_on(host);
+    *locked(&STARTING) = Some(lock().add_process(owner, disk_incarnation));
 }
 
 /// Ends the process on `host` with `end`, and then its real threads.
@@ -70,6 +76,7 @@ pub(crate) fn end_process(kernel: &mut Kernel, host: Host, end: fn(&mut Kernel, 
     end(kernel, host);
     for (id, thread) in locked(&THREADS).extract_if(.., |id, _| !kernel.threads.contains_key(id)) {
         panic::forget(id);
+        wakeups::forget(id);
         thread.baton.kill();
     }
 }
@@ -77,7 +84,7 @@ pub(crate) fn end_process(kernel: &mut Kernel, host: Host, end: fn(&mut Kernel, 
 pub(super) fn create(sys: &mut Sys, start: &mut Start<'_>) -> Result<(), i32> {
     let process = locked(&STARTING).take().unwrap_or(sys.process_id());
     let id = sys.clone_thread(process).ok_or(libc::EAGAIN)?;
-    let baton = Box::leak(Box::default());
+    let baton = Box::leak(Box::new(Baton::new()));
     let (handle, real_id) = start(id, baton).inspect_err(|_| _ = sys.threads.remove(&id))?;
     sys.threads.entry(id).and_modify(|thread| thread.real_id = real_id);
     locked(&THREADS).insert(id, RealThread { baton, handle, has_started: false });
@@ -151,12 +158,16 @@ pub(super) fn remove_process(sys: &mut Sys, exit: Exit, status: ExitStatus) -> !
         end_with_escape(sys, "the harness exited or aborted".to_owned());
     }
     let host = sys.host();
-    locked(&STATUSES).insert(host, status);
     sys.record_exit(host);
-    output::report(host, Err(exit));
+    report_exit(host, exit, status);
     end_process(sys, host, Kernel::exit);
-    scheduler::wake_harness();
     leave(sys)
+}
+
+pub(super) fn report_exit(host: Host, exit: Exit, status: ExitStatus) {
+    locked(&STATUSES).insert(host, status);
+    output::report(host, Err(exit));
+    scheduler::wake_harness();
 }
 
 fn leave(sys: &mut Sys) -> ! {

@@ -55,11 +55,14 @@ fn program() -> Vec<sock_filter> {
     // The filter cannot read the flags of `clone3`. On this error, glibc falls back to `clone`.
     let unknown = decide(libc::SECCOMP_RET_ERRNO | libc::ENOSYS as u32);
     program.extend([when(BPF_JEQ, libc::SYS_clone3 as u32, 1), unknown]);
-    for (number, argument, flag) in
-        [(libc::SYS_mmap, 3, libc::MAP_ANONYMOUS), (libc::SYS_clone, 0, libc::CLONE_THREAD)]
-    {
+    for (number, argument, test, value) in [
+        (libc::SYS_mmap, 3, BPF_JSET, libc::MAP_ANONYMOUS),
+        (libc::SYS_clone, 0, BPF_JSET, libc::CLONE_THREAD),
+        // The tracer's SIGSEGV handler asks this, before it passes a crash on to the handler in `fault`.
+        (libc::SYS_prctl, 0, BPF_JEQ, libc::PR_GET_TSC),
+    ] {
         program.extend([when(BPF_JEQ, number as u32, 4), load(ARGUMENTS_AT + 8 * argument)]);
-        program.extend([when(BPF_JSET, flag as u32, 1), pass, trap]);
+        program.extend([when(test, value as u32, 1), pass, trap]);
     }
     program.push(trap);
     program

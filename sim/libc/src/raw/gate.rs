@@ -56,13 +56,17 @@ pub(crate) fn forward(call: Call) -> isize {
 }
 
 /// The right of one thread to run.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Baton(AtomicU32);
 
 const RUN: u32 = 1;
 const DIE: u32 = 2;
 
 impl Baton {
+    pub(crate) const fn new() -> Baton {
+        Baton(AtomicU32::new(0))
+    }
+
     /// Lets the thread run.
     pub(crate) fn pass(&self) {
         self.set(RUN);
@@ -145,16 +149,22 @@ pub fn fix_addresses() {
     unsafe { libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong) };
 }
 
-/// Prepares the calling thread, and so the threads that it creates, for running one at a time.
+/// Keeps the allocator from making calls that the filter traps.
 pub(super) fn prepare() {
-    // SAFETY: `mallopt` takes no pointer. An all-zero CPU set is valid, and the index is checked against its size.
+    // SAFETY: `mallopt` takes no pointer.
     unsafe {
         // To add or trim an arena, `malloc` reads files under /sys and /proc while it holds its locks.
         libc::mallopt(libc::M_ARENA_MAX, 1);
         libc::mallopt(libc::M_TRIM_THRESHOLD, i32::MAX);
         // That stops `malloc` from raising this threshold by itself.
         libc::mallopt(libc::M_MMAP_THRESHOLD, 32 << 20);
-        // A switch between threads is several times cheaper on one core.
+    }
+}
+
+/// Keeps the calling thread and those that it creates on one core, where a switch is several times cheaper.
+pub(crate) fn pin() {
+    // SAFETY: an all-zero CPU set is valid, and the index is checked against its size.
+    unsafe {
         if let Ok(cpu @ 0..1024) = usize::try_from(libc::sched_getcpu()) {
             let mut set: libc::cpu_set_t = std::mem::zeroed();
             libc::CPU_SET(cpu, &mut set);

@@ -12,9 +12,14 @@ unsafe extern "C" {
     static mut _end: u8;
 }
 
+/// Returns the address at which the program is loaded.
+pub(super) fn base() -> usize {
+    &raw const __executable_start as usize
+}
+
 /// Returns whether an instruction belongs to the program, and not to a shared library.
 pub(super) fn has_code(address: usize) -> bool {
-    (&raw const __executable_start as usize..&raw const _etext as usize).contains(&address)
+    (base()..&raw const _etext as usize).contains(&address)
 }
 
 /// Lets another thread call `std::process::exit`. It stores the address of its first caller's `errno` in a static, and

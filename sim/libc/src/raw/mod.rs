@@ -13,6 +13,7 @@ mod fault;
 mod filter;
 mod gate;
 mod image;
+pub(crate) mod message;
 mod signal;
 mod stack;
 mod symbols;
@@ -23,13 +24,19 @@ use std::cell::Cell;
 
 pub(crate) use fault::{CRASHES, sample_running_thread, set_running};
 pub(crate) use gate::{
-    Baton, die, forward, is_alive, is_nonblocking_pair, kill_process_after, real_thread_id, reserve,
+    Baton, die, forward, is_alive, is_nonblocking_pair, kill_process_after, pin, real_thread_id,
+    reserve,
 };
 pub use gate::{exit_now, fix_addresses};
 pub(crate) use image::Changes;
 use mettle_kernel::{Arg, Call};
 pub(crate) use signal::{real_handler, run_handler};
 pub(crate) use unwind::is_called_from;
+#[cfg(target_arch = "x86_64")]
+pub(crate) use unwind::{backtrace_of, panic_text};
+
+/// The stack size of a process's main thread, as on Linux.
+pub(crate) const MAIN_STACK_BYTES: usize = 8 << 20;
 
 thread_local! {
     // Neither has a destructor, so both are valid during the last system call of a thread.
@@ -51,14 +58,18 @@ pub(crate) struct Handlers {
     pub(crate) started: fn(thread: usize),
     /// Returns the `gettid` of the thread with this `pthread_t`, unless it has ended.
     pub(crate) id_of: fn(handle: libc::pthread_t) -> Option<usize>,
-    /// Returns whether the caller's panic may unwind.
-    pub(crate) may_unwind: fn(is_caught: bool) -> bool,
-    /// Ends the caller's process after a panic.
-    pub(crate) panicked: fn(message: Option<&str>) -> !,
+    pub(crate) panics: PanicHandlers,
     /// Ends the caller's process after a crash.
     pub(crate) crashed: fn(cause: &str) -> !,
     /// Ends the run with the stack of a thread that spins.
     pub(crate) sampled: fn(thread: usize) -> !,
+}
+
+pub(crate) struct PanicHandlers {
+    /// Returns whether the caller's panic may unwind.
+    pub(crate) may_unwind: fn(is_caught: bool) -> bool,
+    /// Ends the caller's process after a panic.
+    pub(crate) panicked: fn(message: Option<&str>) -> !,
 }
 
 /// Creates a real thread with the given id, which waits for its baton. Returns its handle and its real id.
@@ -66,6 +77,17 @@ pub(crate) type Start<'a> =
     dyn FnMut(usize, &'static Baton) -> Result<(libc::pthread_t, usize), i32> + 'a;
 
 static HANDLERS: std::sync::OnceLock<Handlers> = std::sync::OnceLock::new();
+
+/// Is set in an isolated process, which has no world of its own.
+static ISOLATED: std::sync::OnceLock<PanicHandlers> = std::sync::OnceLock::new();
+
+/// Makes all threads of this process report their panics, and their stacks on request.
+pub(crate) fn isolate(handlers: PanicHandlers) -> std::io::Result<()> {
+    ISOLATED.get_or_init(|| handlers);
+    // Every thread then counts as one of `std::thread`.
+    unwind::set_thread_main(0);
+    message::install()
+}
 
 fn handlers() -> &'static Handlers {
     HANDLERS.get().expect("the handlers are set before any thread is simulated")

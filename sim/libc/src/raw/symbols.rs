@@ -22,6 +22,7 @@ pub(super) fn keep() {
     std::hint::black_box([
         pthread_create as *const (),
         unwind::_Unwind_RaiseException as *const (),
+        unwind::backtrace as *const (),
     ]);
 }
 
@@ -38,6 +39,8 @@ macro_rules! real {
         function.expect("the program is linked dynamically against glibc")
     }};
 }
+
+pub(super) use real;
 
 /// Serves a system call as libc's wrapper would: an error sets `errno` and returns -1.
 unsafe fn call<const N: usize>(number: c_long, given: [usize; N]) -> isize {
@@ -163,6 +166,9 @@ unsafe extern "C" fn exit(code: c_int) -> ! {
         if simulated().is_some() {
             image::release_exit_guard();
             call(libc::SYS_exit_group, [code as usize]);
+        }
+        if let Some(handlers) = super::ISOLATED.get().filter(|_| std::thread::panicking()) {
+            (handlers.panicked)(None);
         }
         real!(c"exit" as fn(c_int) -> !)(code)
     }

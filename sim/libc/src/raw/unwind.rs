@@ -1,14 +1,21 @@
 //! The entry of the unwinder, where every panic arrives whatever its hook does, and walks over the caller's stack.
 
+use std::any::Any;
 use std::cell::Cell;
 use std::ffi::{c_int, c_void};
+use std::ptr::null_mut;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicPtr, Ordering};
 
-use super::{handlers, is_in_world};
+use super::symbols::real;
+use super::{ISOLATED, handlers, image, is_in_world};
 
 type Context = *mut c_void;
 /// An exception starts with its class.
 type Exception = *mut u64;
+type Visit = unsafe extern "C" fn(Context, *mut c_void) -> c_int;
+/// The place of an instruction in the executable.
+type Offset = [u8; 4];
 type Raise = unsafe extern "C-unwind" fn(Exception) -> c_int;
 
 // Values of the Itanium exception ABI.
@@ -18,10 +25,7 @@ const HANDLER_FOUND: c_int = 6;
 const RUST_CLASS: u64 = u64::from_ne_bytes(*b"MOZ\0RUST");
 
 unsafe extern "C" {
-    fn _Unwind_Backtrace(
-        visit: unsafe extern "C" fn(Context, *mut c_void) -> c_int,
-        state: *mut c_void,
-    ) -> c_int;
+    fn _Unwind_SetIP(frame: Context, address: usize);
     fn _Unwind_GetRegionStart(frame: Context) -> usize;
     fn _Unwind_GetCFA(frame: Context) -> *mut usize;
     fn _Unwind_GetIP(frame: Context) -> usize;
@@ -37,6 +41,8 @@ unsafe extern "C" {
 thread_local! {
     /// The address of the function that the thread was started with.
     static MAIN: Cell<usize> = const { Cell::new(0) };
+/// The frames that the next walk visits in place of the real ones.
+static FOREIGN: Cell<Option<*const [Offset]>> = const { Cell::new(None) };
 }
 
 /// The function that `std::thread` starts its threads with. The first simulated thread is one of them.
@@ -56,7 +62,55 @@ fn walk(mut visit: &mut dyn FnMut(Context) -> bool) {
         if visit(frame) { 0 } else { NORMAL_STOP }
     }
     // SAFETY: the state has the type that `step` expects.
-    unsafe { _Unwind_Backtrace(step, (&raw mut visit).cast()) };
+    unsafe { backtrace(step, (&raw mut visit).cast()) };
+}
+
+/// Writes the places of the caller's frames, except those in shared libraries, and returns their number.
+pub(super) fn offsets(frames: &mut [Offset]) -> usize {
+    let mut count = 0;
+    walk(&mut |frame| {
+        // SAFETY: the frame is valid during the visit.
+        let address = unsafe { _Unwind_GetIP(frame) };
+        if image::has_code(address) {
+            frames[count] = ((address - image::base()) as u32).to_ne_bytes();
+            count += 1;
+        }
+        count < frames.len()
+    });
+    count
+}
+
+/// Turns the [`offsets`] of another process of this executable into a backtrace. The standard library finds symbols
+/// only for frames that it has walked itself.
+#[cfg(target_arch = "x86_64")]
+pub(crate) fn backtrace_of(frames: &[Offset]) -> std::backtrace::Backtrace {
+    FOREIGN.set(Some(frames));
+    let backtrace = std::backtrace::Backtrace::force_capture();
+    FOREIGN.set(None);
+    backtrace
+}
+
+#[unsafe(export_name = "_Unwind_Backtrace")]
+pub(super) unsafe extern "C" fn backtrace(visit: Visit, state: *mut c_void) -> c_int {
+    // SAFETY: the function has the signature and the contract of libgcc's. `backtrace_of` borrows the frames meanwhile.
+    // Setting the address changes only the unwinder's copy of the first frame, at which the real walk ends.
+    unsafe {
+        let Some(frames) = FOREIGN.take() else {
+            return real!(c"_Unwind_Backtrace" as fn(Visit, *mut c_void) -> c_int)(visit, state);
+        };
+        walk(&mut |frame| {
+            for offset in &*frames {
+                _Unwind_SetIP(frame, image::base() + u32::from_ne_bytes(*offset) as usize);
+                visit(frame, state);
+            }
+            false
+        });
+        NORMAL_STOP
+    }
+}
+
+pub(crate) fn panic_text(payload: &dyn Any) -> Option<&str> {
+    payload.downcast_ref::<String>().map(String::as_str).or(payload.downcast_ref().copied())
 }
 
 /// Returns whether `function` has a frame on the caller's stack.
@@ -113,20 +167,14 @@ pub(super) unsafe extern "C-unwind" fn _Unwind_RaiseException(exception: Excepti
         let Some(raise) = std::mem::transmute::<*mut c_void, Option<Raise>>(address) else {
             libc::abort()
         };
-        if !is_in_world()
-            || *exception != RUST_CLASS
-            || (handlers().may_unwind)(is_caught(exception))
-        {
+        let Some(handlers) = is_in_world().then(|| &handlers().panics).or(ISOLATED.get()) else {
+            return raise(exception);
+        };
+        if *exception != RUST_CLASS || (handlers.may_unwind)(is_caught(exception)) {
             return raise(exception);
         }
         // Catching the panic here yields its payload before any destructor has run.
         let payload = std::panic::catch_unwind(|| raise(exception)).err();
-        let text = payload.as_ref().and_then(|payload| {
-            payload
-                .downcast_ref::<String>()
-                .map(String::as_str)
-                .or(payload.downcast_ref::<&str>().copied())
-        });
-        (handlers().panicked)(text)
+        (handlers.panicked)(payload.as_deref().and_then(|payload| panic_text(payload)))
     }
 }

@@ -6,7 +6,7 @@ use mettle_search::append::{Append, AppendOp, ReadValue, Text};
 use mettle_search::{Call, Lookahead};
 use serde::{Deserialize, Serialize};
 
-use super::{Draw, Model};
+use super::{Draw, Model, ReplyFormat};
 
 /// The model. A quarter of its operations read the whole log.
 #[derive(Clone, Copy, Debug)]
@@ -23,7 +23,7 @@ pub enum Op {
 }
 
 /// The reply to an [`Op`].
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
     /// The reply to an append.
     Done,
@@ -76,6 +76,8 @@ impl Model for Log {
     type Op = Op;
     type Reply = Reply;
     type Spec = Entries;
+
+    const REPLY_FORMAT: Option<ReplyFormat<Reply>> = Some(ReplyFormat::JSON);
 
     fn draw(draw: &mut Draw) -> Op {
         if draw.below(4) == 0 { Op::Read } else { Op::Append(draw.unique()) }

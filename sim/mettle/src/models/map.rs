@@ -3,7 +3,7 @@
 use mettle_search::register::{Register, RegisterOp};
 use serde::{Deserialize, Serialize};
 
-use super::{Draw, Model};
+use super::{Draw, Model, ReplyFormat};
 
 /// The model. Half of its operations are puts.
 #[derive(Clone, Copy, Debug)]
@@ -20,7 +20,7 @@ pub enum Op {
 }
 
 /// The reply to an [`Op`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
     /// The reply to a put.
     Done,
@@ -32,6 +32,8 @@ impl Model for Map {
     type Op = Op;
     type Reply = Reply;
     type Spec = Register;
+
+    const REPLY_FORMAT: Option<ReplyFormat<Reply>> = Some(ReplyFormat::JSON);
 
     fn draw(draw: &mut Draw) -> Op {
         let key = draw.below(draw.keys());

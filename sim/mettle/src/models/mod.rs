@@ -21,6 +21,9 @@ pub trait Model: 'static {
     /// The specification of one partition.
     type Spec: mettle_search::Model + Default;
 
+    /// How a reply leaves an [isolated](crate::Sim::isolated) engine, which needs `Some(ReplyFormat::JSON)`.
+    const REPLY_FORMAT: Option<ReplyFormat<Self::Reply>> = None;
+
     /// Draws an operation.
     fn draw(draw: &mut Draw) -> Self::Op;
 
@@ -46,6 +49,19 @@ pub trait Model: 'static {
     fn prepare(calls: &mut Vec<Call<<Self::Spec as mettle_search::Model>::Op>>, crashes: &Crashes) {
         let _ = (calls, crashes);
     }
+}
+
+/// The encoding of a model's replies between two processes.
+#[derive(Debug)]
+pub struct ReplyFormat<R> {
+    pub(crate) encode: fn(&R) -> serde_json::Result<String>,
+    pub(crate) decode: fn(&str) -> serde_json::Result<R>,
+}
+
+impl<R: Serialize + DeserializeOwned> ReplyFormat<R> {
+    /// JSON of at most 64 MiB. A reply must read back as it was written, which `Some(None)` and some floats do not.
+    pub const JSON: ReplyFormat<R> =
+        ReplyFormat { encode: serde_json::to_string, decode: |json| serde_json::from_str(json) };
 }
 
 /// The exits, kills and power losses of a run's nodes.

@@ -3,7 +3,7 @@
 use mettle_search::register::{self as spec, RegisterOp};
 use serde::{Deserialize, Serialize};
 
-use super::{Draw, Model};
+use super::{Draw, Model, ReplyFormat};
 
 /// A compare-and-set expects one of this many latest values, so that some succeed.
 const RECENT: u64 = 3;
@@ -25,7 +25,7 @@ pub enum Op {
 }
 
 /// The reply to an [`Op`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
     /// The reply to a read.
     Value(Option<u64>),
@@ -39,6 +39,8 @@ impl Model for Register {
     type Op = Op;
     type Reply = Reply;
     type Spec = spec::Register;
+
+    const REPLY_FORMAT: Option<ReplyFormat<Reply>> = Some(ReplyFormat::JSON);
 
     fn draw(draw: &mut Draw) -> Op {
         match draw.below(3) {

@@ -13,11 +13,10 @@ use serde_json::Value;
 
 use super::read_back::ReadBack;
 use crate::history::{Moment, Record, Reply};
+pub(super) use crate::process::FINAL;
 use crate::system::Workload;
 use crate::{Answer, Draw};
 
-/// The lane of the final operations, and of the reads after a restart. The clients' lanes have their numbers.
-pub(super) const FINAL: u16 = 0;
 /// The values of the final operations lie above this one, and those of a plan below.
 const FINAL_VALUES: u64 = 1_000_000_000;
 

@@ -4,7 +4,8 @@
 //! |---|---|
 //! | `state` | what the harness's tasks and the simulated threads share |
 //! | `nodes` | starts, stops and restarts the nodes' processes |
-//! | `engine` | the process of an engine |
+//! | `engine` | directs the process of an engine |
+//! | `isolated` | starts an isolated node, and answers its requests |
 //! | `setup`, `scripts`, `published`, `sites` | run the test's own code, its conditions, and the system's macros |
 //! | `lanes`, `read_back`, `traffic` | hold and issue the operations: planned, after each restart, and final |
 //! | `triggers`, `faults`, `crashes`, `stops` | connect the faults of `mettle-plans` to the kernel |
@@ -21,6 +22,7 @@ mod exits;
 mod faults;
 mod hangs;
 mod impairments;
+mod isolated;
 mod lanes;
 mod nodes;
 mod progress;
@@ -40,11 +42,11 @@ use std::time::Duration;
 use mettle_libc::{Config, Escape, LogLine, Totals, World};
 use mettle_plans::fault_budget::FaultBudget;
 use mettle_plans::inject::config::{disk_config, net_config, place_in_regions};
-use mettle_scenarios::Plan;
 use mettle_world::member::Member;
-use mettle_world::stream::{Fork, Streams};
+use mettle_world::stream::Streams;
 use mettle_world::trace::Trace;
 
+use crate::job::Job;
 use crate::rules::NO_PANIC;
 use crate::script::Phase;
 use crate::system::System;
@@ -60,6 +62,8 @@ struct Run {
     world: World,
     plan: Arc<Timetable>,
     system: Arc<System>,
+    /// Where in the test's source the system was defined.
+    site: Arc<str>,
     budget: FaultBudget,
     state: Arc<Mutex<State>>,
 }
@@ -72,14 +76,9 @@ pub(crate) struct Ended {
 }
 
 /// Runs the plan. Afterwards the process can only report and exit.
-pub(crate) fn simulate(
-    plan: &Plan,
-    fork: Option<Fork>,
-    system: &System,
-    trace: Trace,
-    exported_crash: Option<usize>,
-) -> Result<Ended, Escape> {
-    let streams = Streams::forked(plan.seed, fork);
+pub(crate) fn simulate(job: &Job, system: &System, trace: Trace) -> Result<Ended, Escape> {
+    let (plan, site) = (&job.plan, job.site.as_str().into());
+    let streams = Streams::forked(plan.seed, job.fork);
     let config = Config {
         streams,
         net: net_config(plan),
@@ -88,12 +87,12 @@ pub(crate) fn simulate(
         readable: system.rules.readable.clone(),
     };
     let mut state = State::new(plan, system);
-    state.crashes.wanted = exported_crash;
+    state.crashes.wanted = job.exported_crash;
     let state = Arc::new(Mutex::new(state));
     let (plan, system, shared) =
         (Arc::new(Timetable::new(plan.clone())), Arc::new(system.clone()), Arc::clone(&state));
     let budget = FaultBudget::new(plan.members, plan.unrestricted);
-    let main = move |world| Run { world, plan, system, budget, state: shared }.main();
+    let main = move |world| Run { world, plan, system, site, budget, state: shared }.main();
     let (totals, log) = World::run(config, STALL_TIMEOUT, main)?;
     let state = std::mem::take(&mut *state.lock().unwrap_or_else(PoisonError::into_inner));
     Ok(Ended { state, totals, log })
@@ -108,6 +107,9 @@ impl Run {
         mettle_probes::hook::install(Box::new(self.clone()));
         if self.system.rules.waived.contains(NO_PANIC) {
             self.world.unwind_panics();
+        }
+        if self.system.rules.allows_shared_wakeups {
+            self.world.allow_shared_wakeups();
         }
         if self.system.scripts_of(Phase::Setup).next().is_none() {
             // The faults come first, so that those that wait from time zero see the first start.

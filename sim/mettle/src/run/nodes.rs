@@ -15,9 +15,9 @@ use super::hangs::Pending;
 use super::impairments::DiskFaults;
 use super::stops::Stopping;
 use super::{Run, State};
+use crate::role::Main;
 use crate::scenario::STARTED;
-use crate::system::Shape;
-use crate::{Node, Role};
+use crate::{Node, Role, process};
 
 /// The time after which a process that exited by itself is started again (ns).
 const RESTART_NS: u64 = SECOND / 2;
@@ -100,18 +100,19 @@ impl Run {
     fn start(&self, member: Member) {
         self.complete_crash(member);
         self.process_starts(&mut self.state(), member);
-        let run = self.clone();
-        self.world.start(Host::Member(member), move || {
-            run.reach(STARTED, Some(member));
-            let result = if let Shape::Engine { open } = &run.system.shape {
-                run.drive_engine(member, open)
-            } else {
-                let role = run.system.role_of(member).expect("the plan fits the roles");
-                (role.main)(run.node(member)).map_err(|error| error.to_string())
-            };
-            run.state().node(member).stop.has_returned = result.is_ok();
-            result.err().unwrap_or_else(|| "its main function returned".to_owned())
-        });
+        let (run, node, host) = (self.clone(), self.node(member), Host::Member(member));
+        if let Some(Main::Command(command)) = self.system.role_of(member).map(|it| it.main.clone())
+        {
+            self.world.start_command(host, move || command(node));
+        } else if self.system.rules.is_isolated {
+            self.start_isolated(member);
+        } else {
+            return self.world.start(host, move || {
+                run.reach(STARTED, Some(member));
+                process::main(&run.system, &node, &(Arc::new(run.clone()) as _))
+            });
+        }
+        self.reach(STARTED, Some(member));
     }
 
     fn process_starts(&self, state: &mut State, member: Member) {

@@ -109,7 +109,7 @@ impl Run {
         let is_full = published.queued_bytes > QUEUE_MIB << 20;
         drop(state);
         if is_full {
-            self.misuse(format!("the nodes publish more than {QUEUE_MIB} MiB in {POLL:?}: publish less under {key:?}"));
+            self.record_misuse(format!("the nodes publish more than {QUEUE_MIB} MiB in {POLL:?}: publish less under {key:?}"));
         }
         self.world.trace.record(
             at_ns,

@@ -1,6 +1,5 @@
 //! Runs a test's setups, scripts and final checks, and checks that each ends well and in time.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,13 +11,14 @@ use mettle_world::trace::Kind;
 
 use super::Run;
 use crate::Context;
-use crate::engine::Opened;
 use crate::history::quote;
 use crate::rules::{NO_HANG, violation};
 use crate::script::{Harness, Phase};
 
 /// The time that the nodes get to listen, before a script calls them.
 const LISTEN: Duration = Duration::from_millis(100);
+/// Maximum size of what the scripts remember, in MiB.
+const REMEMBERED_MIB: usize = 64;
 
 fn host(script: usize) -> Host {
     Host::Client(ClientNumber::auxiliary(script as u16))
@@ -36,39 +36,16 @@ impl Run {
             let run = self.clone();
             self.world.start(host(script), move || {
                 std::thread::sleep(LISTEN.saturating_sub(Duration::from_nanos(run.world.now_ns())));
-                run.run_script(script);
+                let (first, harness) = (run.node(Member::first()), Arc::new(run.clone()));
+                run.system.scripts[script].run(Context { first, script, engine: None, harness });
                 String::new()
             });
         }
     }
 
-    pub(super) fn run_script(&self, index: usize) {
-        let (script, trace) = (&self.system.scripts[index], &self.world.trace);
-        let context = Context {
-            first: self.node(Member::first()),
-            script: index,
-            harness: Arc::new(self.clone()),
-        };
-        trace.record(self.world.now_ns(), None, Kind::Client, format_args!("{script} begins"));
-        let main = || (script.main)(context).map_err(|error| error.to_string());
-        let result = if self.system.is_engine() {
-            // With `allow_panics`, a failed assertion would otherwise count as a crash of the engine.
-            catch_unwind(AssertUnwindSafe(main)).unwrap_or_else(|payload| {
-                let formatted = payload.downcast_ref::<String>().map(String::as_str);
-                let message = formatted.or(payload.downcast_ref().copied()).unwrap_or("no message");
-                Err(format!("panicked: {message}"))
-            })
-        } else {
-            main()
-        };
-        trace.record(self.world.now_ns(), None, Kind::Client, format_args!("{script} ends"));
-        let state = &mut *self.state();
-        state.scripts.remove(&index);
-        match result {
-            Ok(()) => state.count_check(script.check()),
-            Err(error) => _ = self.report(state, self.script_failure(index, &error)),
-        }
-        self.world.notify();
+    fn trace_script(&self, index: usize, verb: &str) {
+        let (script, now_ns) = (&self.system.scripts[index], self.world.now_ns());
+        self.world.trace.record(now_ns, None, Kind::Client, format_args!("{script} {verb}"));
     }
 
     /// The quotes keep the error in the first clause, so that the shrinker preserves it.
@@ -113,6 +90,21 @@ impl Run {
 }
 
 impl Harness for Run {
+    fn begin_script(&self, script: usize) {
+        self.trace_script(script, "begins");
+    }
+
+    fn end_script(&self, script: usize, error: Option<String>) {
+        self.trace_script(script, "ends");
+        let state = &mut *self.state();
+        state.scripts.remove(&script);
+        match error {
+            None => state.count_check(self.system.scripts[script].check()),
+            Some(error) => _ = self.report(state, self.script_failure(script, &error)),
+        }
+        self.world.notify();
+    }
+
     fn time_is_up(&self) -> bool {
         self.is_healed(&self.state())
     }
@@ -121,15 +113,30 @@ impl Harness for Run {
         self.state().published.latest(key)
     }
 
-    fn enter_engine(&self, script: usize) -> Option<Arc<Opened>> {
-        while self.is_engine_stopping() {
-            std::thread::park();
+    fn remember(&self, key: String, json: String) {
+        let (mut state, key_bytes) = (self.state(), key.len());
+        let (values, bytes) = &mut state.remembered;
+        *bytes += key_bytes + json.len();
+        *bytes -= values.insert(key, json).map_or(0, |old| key_bytes + old.len());
+        if *bytes > REMEMBERED_MIB << 20 {
+            drop(state);
+            self.record_misuse(format!("the scripts remember more than {REMEMBERED_MIB} MiB"));
+        }
+    }
+
+    fn recall(&self, key: &str) -> Option<String> {
+        self.state().remembered.0.get(key).cloned()
+    }
+
+    fn enter_engine(&self, script: usize) -> bool {
+        if self.is_engine_stopping() {
+            return false;
         }
         let mut state = self.state();
         if self.system.is_engine() && self.system.scripts[script].phase == Phase::Traffic {
             state.pending.begin_in_script(script, self.world.now_ns());
         }
-        state.engine.upgrade()
+        true
     }
 
     fn leave_engine(&self, script: usize) {

@@ -13,7 +13,6 @@ use mettle_world::trace;
 
 use super::{Run, State};
 use crate::history::quote;
-use crate::node::Harness as _;
 use crate::rules::{ALWAYS, violation};
 
 #[derive(Default)]
@@ -55,9 +54,10 @@ impl Simulator for Run {
 
     fn buggify(&self, site: Site, probability: f64) -> bool {
         if !(0.0..=1.0).contains(&probability) {
-            self.misuse(format!(
+            self.record_misuse(format!(
                 "{site}: the probability is {probability}, and must be from 0 to 1"
             ));
+            return false;
         }
         let (host, now_ns, streams) = (host(), self.world.now_ns(), self.world.streams);
         let mut state = self.state();

@@ -1,7 +1,6 @@
 //! The state that the harness's tasks and the simulated threads share.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Weak;
 
 use mettle_plans::impairment::Impairments;
 use mettle_plans::inject::waiters::Waiters;
@@ -16,14 +15,12 @@ use super::Run;
 use super::crash_log::CrashLog;
 use super::errors::Service;
 use super::hangs::Pending;
-use super::lanes::Traffic;
+use super::lanes::{Step, Traffic};
 use super::nodes::NodeState;
 use super::published::Published;
 use super::sites::Sites;
 use super::triggers::Trap;
-use crate::engine::Opened;
 use crate::node::Harness;
-use crate::role::{self, Role};
 use crate::rules::violation;
 use crate::stacks::Stacks;
 use crate::system::System;
@@ -40,8 +37,10 @@ pub(crate) struct State {
     pub(crate) misuse: Option<String>,
     /// When the traffic began (ns), or `None` during the setup.
     pub(crate) origin_ns: Option<u64>,
-    /// The engine, once it is open. Its process holds one strong reference, and each call another.
-    pub(super) engine: Weak<Opened>,
+    /// The step and the record of each lane's call of an engine.
+    pub(super) engine_calls: BTreeMap<u16, (Step, usize)>,
+    /// The JSON that the scripts remember by key, and its size in bytes.
+    pub(super) remembered: (BTreeMap<String, String>, usize),
     /// The indexes of the scripts that should run now.
     pub(super) scripts: BTreeSet<usize>,
     pub(crate) published: Published,
@@ -137,15 +136,25 @@ impl Run {
         }
         ends_run
     }
+
+    /// Ends the test without a verdict, because it uses the API wrongly.
+    pub(super) fn record_misuse(&self, problem: String) {
+        let mut state = self.state();
+        if self.report(&mut state, violation("misuse", self.world.now_ns(), None, String::new())) {
+            state.misuse = Some(problem);
+        }
+        drop(state);
+        mettle_libc::scheduling_point();
+    }
 }
 
 impl Harness for Run {
     fn role(&self, member: Member) -> &'static str {
-        self.system.role_of(member).map_or(role::DEFAULT, |role| role.name)
+        self.system.role_name(member)
     }
 
     fn joins_later(&self, member: Member) -> bool {
-        self.system.role_of(member).is_some_and(Role::joins_later)
+        self.system.joins_later(member)
     }
 
     fn has_joined(&self, member: Member) -> bool {
@@ -165,11 +174,9 @@ impl Harness for Run {
     }
 
     fn misuse(&self, problem: String) -> ! {
-        let mut state = self.state();
-        if self.report(&mut state, violation("misuse", self.world.now_ns(), None, String::new())) {
-            state.misuse = Some(problem);
-        }
-        drop(state);
+        // The function that builds a command runs outside the simulation, where it cannot wait for the end.
+        assert!(mettle_libc::current_host().is_some(), "{problem}");
+        self.record_misuse(problem);
         loop {
             std::thread::park();
         }

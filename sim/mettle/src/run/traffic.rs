@@ -10,20 +10,15 @@ use super::errors::{Attempt, Failed};
 use super::lanes::{FINAL, Purpose, Step, client_host};
 use super::{Run, State};
 use crate::Answer;
+use crate::history::Reply;
+use crate::process::{Next, RETRY};
 use crate::rules::{NO_ERROR, NO_HANG};
 use crate::system::{Caller, Shape, TIMED_OUT};
 
-/// The pause before another attempt to connect, or at an operation that must succeed.
-pub(super) const RETRY: Duration = Duration::from_millis(100);
 /// The interval at which a write checks whether its data has been read back.
 const HOLD: Duration = Duration::from_millis(40);
 /// For this long after a node's restart, the reads try that node again instead of the next (ns).
 const LISTEN_NS: u64 = SECOND / 2;
-
-enum Next {
-    Call(Step),
-    Sleep(Duration),
-}
 
 impl Run {
     /// Starts a process for each client of a cluster.
@@ -53,7 +48,7 @@ impl Run {
     }
 
     /// Returns `None` at the end of the lane.
-    fn next(&self, lane: u16) -> Option<Next> {
+    pub(super) fn next(&self, lane: u16) -> Option<Next<Step>> {
         if self.is_engine_stopping() {
             return None;
         }
@@ -86,7 +81,7 @@ impl Run {
     }
 
     /// Works through a lane. Returns at its end, or with the error of an unknown outcome.
-    pub(super) fn drive(&self, lane: u16, caller: &mut dyn Caller) -> Option<String> {
+    fn drive(&self, lane: u16, caller: &mut dyn Caller) -> Option<String> {
         let (mut refusals, mut connected_for) = (0, None);
         loop {
             let step = match self.next(lane)? {
@@ -111,7 +106,9 @@ impl Run {
                 continue;
             }
             let pause = if lane == FINAL { RETRY } else { Duration::ZERO };
-            match self.perform(lane, caller, &step) {
+            let id = self.record_call(lane, &step);
+            let answer = caller.call(&step.op, Duration::from_nanos(step.deadline_ns));
+            match self.record_answer(lane, &step, id, answer) {
                 Answer::Ok(()) if step.is_write => refusals = 0,
                 Answer::Ok(()) => {}
                 Answer::DidNotHappen => {
@@ -149,12 +146,23 @@ impl Run {
         !(lane != FINAL && step.is_write && state.traffic.read_back.holds_back(step.partition))
     }
 
-    pub(super) fn perform(&self, lane: u16, caller: &mut dyn Caller, step: &Step) -> Answer<()> {
+    /// Returns the id of the new record.
+    pub(super) fn record_call(&self, lane: u16, step: &Step) -> usize {
         let (trace, op, began_ns) = (&self.world.trace, &*step.op, self.world.now_ns());
         let id = self.state().traffic.begin(lane, op.clone(), began_ns);
         self.state().pending.begin(lane, Some((step.clone(), id)), began_ns);
         trace.record(began_ns, None, Kind::Client, format_args!("#{id} calls {op}"));
-        let answer = caller.call(op, Duration::from_nanos(step.deadline_ns));
+        id
+    }
+
+    pub(super) fn record_answer(
+        &self,
+        lane: u16,
+        step: &Step,
+        id: usize,
+        answer: Answer<Reply>,
+    ) -> Answer<()> {
+        let (trace, began_ns) = (&self.world.trace, self.state().traffic.history[id].call.at_ns);
         let (outcome, text) = match &answer {
             Answer::Ok(reply) => (Answer::Ok(()), reply.text.as_str()),
             Answer::DidNotHappen => (Answer::DidNotHappen, "did not happen"),

@@ -16,7 +16,7 @@ use crate::rules::{NO_ERROR, NO_EXIT, NO_HANG, NO_PANIC, Rules};
 use crate::scenario::{Options, Source};
 use crate::system::{self, NoModel, Shape, System};
 use crate::tools::{self, Search, Test};
-use crate::{Client, Engine, Error, FileSystem, Node, Problem, Role, Summary, role};
+use crate::{Client, Command, Engine, Error, FileSystem, Node, Problem, Role, Summary, role};
 
 /// A cluster that has no clients yet. Continue with [`Cluster::clients`] or [`Cluster::without_model`].
 #[must_use = "a simulation does nothing until it is run"]
@@ -70,6 +70,18 @@ impl Sim {
         Sim::roles([Role::blocking(role::DEFAULT, nodes, main)])
     }
 
+    /// Creates a cluster whose nodes are unmodified executables, in any language. This needs x86-64 and ptrace.
+    ///
+    /// `command` is called at each start of a node, outside the simulation. It may read real files, but must give the
+    /// same result in each run.
+    #[track_caller]
+    pub fn commands(
+        nodes: u32,
+        command: impl Fn(Node) -> Command + Send + Sync + 'static,
+    ) -> Cluster {
+        Sim::roles([Role::command(role::DEFAULT, nodes, command)])
+    }
+
     /// Creates a cluster whose nodes have different roles, or join at different times. They are numbered in this order.
     #[track_caller]
     pub fn roles(roles: impl IntoIterator<Item = Role>) -> Cluster {
@@ -118,6 +130,28 @@ impl Sim {
 
     fn with_type(mut self, name: &'static str) -> Sim {
         self.0.types.push(name);
+        self
+    }
+
+    /// Makes each start of a Rust node or an engine a new process, with fresh statics. This needs x86-64 and ptrace.
+    ///
+    /// That process repeats the test's code up to this simulation, on its simulated machine. So it has its own copy of
+    /// every captured value, and shares no memory with other nodes, clients or conditions.
+    pub fn isolated(mut self) -> Sim {
+        self.0.system.rules.is_isolated = true;
+        self
+    }
+
+    /// Sets an environment variable in each [isolated](Sim::isolated) process, which inherits none. Reports record it.
+    pub fn env(mut self, name: &str, value: impl ToString) -> Sim {
+        self.0.system.rules.environment.insert(name.to_owned(), value.to_string());
+        self
+    }
+
+    /// Lets nodes that are not [isolated](Sim::isolated) wake each other's threads through memory, as with a channel in
+    /// place of the network. By default that is an error, because a shared thread pool would use the wrong disk.
+    pub fn allow_shared_wakeups(mut self) -> Sim {
+        self.0.system.rules.allows_shared_wakeups = true;
         self
     }
 

@@ -3,16 +3,14 @@
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::Write as _;
-use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use clap::{Args, Parser};
 use mettle_reports::program;
 use mettle_reports::verdict::{Status, Verdict};
 use mettle_scenarios::Plan;
 use mettle_scenarios::file::read_text;
 
+use super::arguments::Arguments;
 use super::export::Export;
 use super::failure::{EXIT_ERROR, describe, wanted};
 use super::runner::Runner;
@@ -21,110 +19,16 @@ use crate::job::Judged;
 use crate::rules::Rules;
 use crate::{FileSystem, planner, saved};
 
-/// Investigates the report of a simulation test, by starting the test program that it names
-#[derive(Parser)]
-#[command(name = "cargo mettle")]
-enum Command {
-    /// Run a report's plan again, and compare the result with the recorded one
-    Replay {
-        #[command(flatten)]
-        report: Report,
-        /// Print the last events before the violation
-        #[arg(long)]
-        before_violation: bool,
-    },
-    /// Find the smallest run that fails in the same way
-    Shrink(Limited),
-    /// Find when the failure became inevitable, and which faults caused it
-    Why(Limited),
-    /// Write a node's disk as it was after the last crash before the failure
-    Export(Export),
-    /// Save a report's plan to a small file, which a test can run with `.plan(FILE)`
-    Save {
-        /// The report directory
-        report: PathBuf,
-        /// A new file, such as tests/plans/lost-write.json
-        file: PathBuf,
-    },
-    /// Run the test with other seeds
-    Sweep {
-        /// Any report directory of the test, or the directory that holds them
-        report: PathBuf,
-        /// The seeds, such as 0..1000 (1000 excluded)
-        #[arg(long, value_parser = seeds)]
-        seeds: Range<u64>,
-        /// Start no more runs after this many seconds
-        #[arg(long, value_name = "S")]
-        max_seconds: Option<u64>,
-        /// Also try up to this many crash points of each seed
-        #[arg(long, value_name = "N")]
-        crash_points: Option<usize>,
-        /// Run each seed twice, and fail if the runs differ
-        #[arg(long)]
-        twice: bool,
-        /// Continue after a failure, group the failures, and shrink the first of each group
-        #[arg(long)]
-        keep_going: bool,
-        /// Replace the test's file-system profile: posix or journalled
-        #[arg(long, value_name = "PROFILE", value_parser = file_system)]
-        file_system: Option<FileSystem>,
-    },
-}
-
-impl Command {
-    fn into_report(self) -> PathBuf {
-        match self {
-            Command::Replay { report, .. }
-            | Command::Shrink(Limited { report, .. })
-            | Command::Why(Limited { report, .. }) => report.report,
-            Command::Sweep { report, .. }
-            | Command::Save { report, .. }
-            | Command::Export(Export { report, .. }) => report,
-        }
-    }
-}
-
-#[derive(Args)]
-struct Report {
-    /// The report directory
-    report: PathBuf,
-    /// Take the failure of this check instead of the first
-    #[arg(long)]
-    check: Option<String>,
-}
-
-#[derive(Args)]
-struct Limited {
-    #[command(flatten)]
-    report: Report,
-    /// Stop after this many seconds, with the result so far
-    #[arg(long, value_name = "S", default_value_t = 600)]
-    max_seconds: u64,
-}
-
-fn seeds(text: &str) -> Result<Range<u64>, &'static str> {
-    let ends =
-        text.split_once("..").and_then(|(first, end)| Some(first.parse().ok()?..end.parse().ok()?));
-    ends.ok_or("write a range, such as 0..1000")
-}
-
-fn file_system(text: &str) -> serde_json::Result<FileSystem> {
-    serde_json::from_value(text.into())
-}
-
-fn parse(arguments: Vec<OsString>) -> Result<Command, u8> {
-    Command::try_parse_from([OsString::from("cargo mettle")].into_iter().chain(arguments)).map_err(
-        |error| {
-            let is_help = error.print().is_ok() && !error.use_stderr();
-            if is_help { 0 } else { EXIT_ERROR }
-        },
-    )
+fn parse(arguments: Vec<OsString>) -> Result<Arguments, u8> {
+    Arguments::parse(arguments).map_err(|error| {
+        let is_help = error.print().is_ok() && !error.use_stderr();
+        if is_help { 0 } else { EXIT_ERROR }
+    })
 }
 
 /// Returns how many simulations precede the one that a command is for. [`main`] reports any error.
 pub(super) fn earlier_runs(arguments: Vec<OsString>) -> Option<u32> {
-    let command = Command::try_parse_from([OsString::new()].into_iter().chain(arguments)).ok()?;
-    Some(Rules::of_report(&command.into_report()).ok()??.earlier_runs)
+    Some(Rules::of_report(&Arguments::parse(arguments).ok()?.report()).ok()??.earlier_runs)
 }
 
 /// The main function of `cargo mettle`. Returns its exit code.
@@ -134,7 +38,7 @@ pub fn cargo_mettle() -> u8 {
     let arguments: Vec<OsString> =
         std::env::args_os().skip(1).skip_while(|argument| argument == "mettle").collect();
     let report = match parse(arguments.clone()) {
-        Ok(command) => command.into_report(),
+        Ok(command) => command.report(),
         Err(code) => return code,
     };
     let missing =
@@ -150,7 +54,7 @@ pub(super) fn main(test: Test, arguments: Vec<OsString>) -> u8 {
         Ok(command) => command,
         Err(code) => return code,
     };
-    let (text, code) = match Runner::new(test).and_then(|runner| runner.carry_out(command)) {
+    let (text, code) = match Runner::new(test).and_then(|runner| runner.carry_out(&command)) {
         Ok((text, status)) => (text, status.exit_code()),
         Err(problem @ Problem::Failed(_)) => (problem.to_string(), problem.exit_code()),
         Err(problem) => {
@@ -163,55 +67,42 @@ pub(super) fn main(test: Test, arguments: Vec<OsString>) -> u8 {
 }
 
 impl Runner {
-    fn carry_out(mut self, command: Command) -> Result<(String, Status), Problem> {
-        match command {
-            Command::Replay { report, before_violation } => self.replay(&report, before_violation),
-            Command::Shrink(Limited { report: Report { report, check }, max_seconds }) => {
-                let (plan, judged) = self.reproduce(&report)?;
-                let failure = self.shrink(
-                    plan,
-                    judged,
-                    check.as_deref(),
-                    &report,
-                    Duration::from_secs(max_seconds),
-                )?;
+    fn carry_out(mut self, arguments: &Arguments) -> Result<(String, Status), Problem> {
+        let (report, check) = (&arguments.report(), || arguments.get::<String>("check"));
+        let limit = || arguments.time_limit().expect("the limit has a default");
+        match &*arguments.verb {
+            "replay" => self.replay(report, check().as_deref(), arguments.has("before-violation")),
+            "shrink" => {
+                let (plan, judged) = self.reproduce(report)?;
+                let failure = self.shrink(plan, judged, check().as_deref(), report, limit())?;
                 Err(Problem::Failed(Box::new(failure)))
             }
-            Command::Why(Limited { report: Report { report, check }, max_seconds }) => {
-                let (plan, judged) = self.reproduce(&report)?;
-                let found = wanted(&judged.verdict, check.as_deref())?;
-                Ok((
-                    self.why(&plan, &judged, found, &report, Duration::from_secs(max_seconds))?,
-                    found.verdict,
-                ))
+            "why" => {
+                let (plan, judged) = self.reproduce(report)?;
+                let found = wanted(&judged.verdict, check().as_deref())?;
+                Ok((self.why(&plan, &judged, found, report, limit())?, found.verdict))
             }
-            Command::Export(request) => {
+            "export" => {
+                let request = Export::new(arguments);
                 let destination = request.destination()?;
-                let (plan, judged) = self.reproduce(&request.report)?;
+                let (plan, judged) = self.reproduce(report)?;
                 Ok((self.export(plan, &judged, &request, destination)?, Status::Pass))
             }
-            Command::Save { report, file } => {
-                Ok((self.save(&report, &program::resolve(&file))?, Status::Pass))
+            "save" => {
+                let file: PathBuf = arguments.get("FILE").expect("the file is required");
+                Ok((self.save(report, &program::resolve(&file))?, Status::Pass))
             }
-            Command::Sweep {
-                report: _,
-                seeds,
-                max_seconds,
-                crash_points,
-                twice,
-                keep_going,
-                file_system,
-            } => {
-                let rules = &mut self.test.system.rules;
-                rules.file_system = file_system.unwrap_or(rules.file_system);
-                let search = &mut self.test.search;
+            "sweep" => {
+                let (rules, search) = (&mut self.test.system.rules, &mut self.test.search);
+                rules.file_system = arguments.get("file-system").unwrap_or(rules.file_system);
                 (search.seeds, search.time_limit) =
-                    (Some(seeds), max_seconds.map(Duration::from_secs));
-                search.crash_points = crash_points.unwrap_or(search.crash_points);
-                search.twice |= twice;
-                search.keeps_going |= keep_going;
+                    (arguments.get("seeds"), arguments.time_limit());
+                search.crash_points = arguments.get("crash-points").unwrap_or(search.crash_points);
+                search.twice |= arguments.has("twice");
+                search.keeps_going |= arguments.has("keep-going");
                 Ok((self.sweep()?.to_string(), Status::Pass))
             }
+            verb => unreachable!("the grammar has no command `{verb}`"),
         }
     }
 
@@ -262,24 +153,27 @@ impl Runner {
 
     fn replay(
         &mut self,
-        Report { report, check }: &Report,
+        report: &Path,
+        check: Option<&str>,
         before_violation: bool,
     ) -> Result<(String, Status), Problem> {
         let (plan, recorded) = self.read(report)?;
-        let around_ns =
-            if before_violation { wanted(&recorded, check.as_deref())?.at_ns } else { None };
+        let around_ns = if before_violation { wanted(&recorded, check)?.at_ns } else { None };
         let mut judged = self.run(&self.job_around(plan, around_ns))?;
         if judged.verdict.trace_hash == recorded.trace_hash {
             // They include the result under the other profile.
             judged.verdict.notes = recorded.notes;
         }
         let (events, verdict) = (std::mem::take(&mut judged.events[0]), &judged.verdict);
-        let run = if verdict.trace_hash == recorded.trace_hash {
+        let mut run = if verdict.trace_hash == recorded.trace_hash {
             format!("the same as recorded, with hash {}", verdict.trace_hash)
         } else {
             "not the recorded one: the test program or the plan has changed".to_owned()
         };
-        let text = match wanted(verdict, check.as_deref()) {
+        if let Some(files) = judged.executables.as_ref().and_then(|it| it.changed_since(report)) {
+            run = format!("{run}; these files differ: {files}");
+        }
+        let text = match wanted(verdict, check) {
             Ok(finding) => format!(
                 "seed {} fails: {}",
                 verdict.seed,

@@ -3,11 +3,11 @@
 use std::io::ErrorKind;
 use std::path::PathBuf;
 
-use clap::Args;
 use mettle_reports::program;
 use mettle_scenarios::Plan;
 
 use super::Problem;
+use super::arguments::Arguments;
 use super::failure::wanted;
 use super::runner::Runner;
 use crate::crash::{Crash, last_before};
@@ -16,29 +16,21 @@ use crate::job::{Job, Judged};
 /// Maximum number of crashes that are listed without `--list`.
 const SHOWN_CRASHES: usize = 10;
 
-#[derive(Args)]
 pub(super) struct Export {
-    /// The report directory
-    pub(super) report: PathBuf,
-    /// A new or empty directory, which gets the contents of the node's data directory
-    #[arg(required_unless_present = "list")]
     dir: Option<PathBuf>,
-    /// Take this node's last crash before the failure, such as m2
-    #[arg(long, value_parser = node, conflicts_with = "crash")]
     node: Option<u32>,
-    /// Take the crash with this number in the list
-    #[arg(long, value_name = "N")]
     crash: Option<usize>,
-    /// Only list the crashes
-    #[arg(long, conflicts_with_all = ["dir", "node", "crash"])]
-    list: bool,
-}
-
-fn node(text: &str) -> Result<u32, &'static str> {
-    text.strip_prefix('m').unwrap_or(text).parse().map_err(|_| "write a node's name, such as m2")
 }
 
 impl Export {
+    pub(super) fn new(arguments: &Arguments) -> Export {
+        Export {
+            dir: arguments.get("DIR"),
+            node: arguments.get("node"),
+            crash: arguments.get("crash"),
+        }
+    }
+
     /// Returns the directory to write to, unless only the list is wanted.
     pub(super) fn destination(&self) -> Result<Option<PathBuf>, Problem> {
         let Some(path) = self.dir.as_deref().map(program::resolve) else { return Ok(None) };

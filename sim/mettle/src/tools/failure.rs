@@ -10,6 +10,7 @@ use super::printable_lines;
 use super::profile::PROFILE;
 use crate::check::LINEARIZABILITY;
 use crate::crash::last_before;
+use crate::executables::CPU;
 use crate::job::Judged;
 use crate::report::{command, commands, export_command};
 
@@ -114,11 +115,8 @@ pub(super) fn describe(
         let _ = writeln!(text, "\n  {}", stacks.join("\n  "));
     }
     let commands = commands(report);
-    let profile = verdict
-        .notes
-        .iter()
-        .find(|it| it.checker == PROFILE)
-        .map(|it| (PROFILE, it.reason.clone()));
+    let notes = verdict.notes.iter().map(|it| (&*it.checker, it.reason.clone()));
+    let notes: Vec<_> = notes.filter(|(label, _)| [PROFILE, CPU].contains(label)).collect();
     let mut last = vec![
         ("report", report.join("index.html").display().to_string()),
         ("replay", commands.again),
@@ -132,7 +130,7 @@ pub(super) fn describe(
     for what in verdict.not_checked() {
         let _ = write!(text, "\n  not checked: {what}");
     }
-    for (label, value) in rows.iter().chain(&profile).chain(&last) {
+    for (label, value) in rows.iter().chain(&notes).chain(&last) {
         let _ = write!(text, "\n  {label:<9}{value}");
     }
     text

@@ -11,8 +11,9 @@
 //! | `summary`, `failure` | describe the runs that passed, and the one that failed |
 //! | `shrink`, `why` | drive the searches of `mettle-plans` |
 //! | `divergence` | finds where two runs of one plan differ |
-//! | `command` | the commands of `cargo mettle` |
+//! | `arguments`, `command` | the commands of `cargo mettle` |
 
+mod arguments;
 mod cause;
 mod command;
 mod divergence;
@@ -36,9 +37,12 @@ use std::time::Duration;
 
 use mettle_checker::display::printable;
 use mettle_reports::program;
+use mettle_world::member::Member;
 
 use crate::FileSystem;
 use crate::job::{CHILD, Job, MARKER};
+use crate::process::isolated;
+use crate::process::request::NODE;
 use crate::scenario::{Options, Source};
 use crate::system::System;
 pub use command::cargo_mettle;
@@ -106,6 +110,12 @@ impl Test {
         match program::arguments() {
             None => Runner::new(self)?.with_seeds_from_environment()?.sweep(),
             Some(arguments) if arguments[0] == CHILD => self.child(),
+            Some(arguments) if arguments[0] == NODE => {
+                let number = arguments.get(2).and_then(|number| number.to_str()?.parse().ok());
+                let (site, member) =
+                    (self.site(), Member::new(number.expect("a node has a number")));
+                isolated::main(self.system, site, member)
+            }
             Some(arguments) => std::process::exit(command::main(self, arguments).into()),
         }
     }

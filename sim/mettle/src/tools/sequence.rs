@@ -7,6 +7,7 @@ use mettle_reports::program;
 use super::failure::EXIT_ERROR;
 use super::{command, say};
 use crate::job::CHILD;
+use crate::process::request::NODE;
 
 #[derive(Default)]
 struct Sequence {
@@ -32,7 +33,7 @@ impl Drop for Sequence {
 /// if this process was started for a later one.
 pub(super) fn enter(can_skip: bool) -> Option<u32> {
     let wanted = program::arguments().and_then(|arguments| match &arguments[..] {
-        [first, number] if first == CHILD => number.to_str()?.parse().ok(),
+        [first, number, ..] if first == CHILD || first == NODE => number.to_str()?.parse().ok(),
         _ => command::earlier_runs(arguments),
     });
     SEQUENCE.with(|Sequence { runs, is_searching }| {

@@ -1,6 +1,6 @@
 //! Computes the disk state after a process kill or a power loss.
 
-use rand::RngCore;
+use rand_chacha::rand_core::RngCore;
 use serde::{Deserialize, Serialize};
 
 use super::SECTOR;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use madsim::time::TimeHandle;
 use mettle_platform::{Clock, Entropy, Net, Platform};
-use rand::RngCore;
+use rand_chacha::rand_core::RngCore;
 use serde::{Deserialize, Serialize};
 
 use crate::clock::{Clocks, Now, SimClock};

@@ -65,8 +65,7 @@ pub(super) struct Layout {
 
 impl Default for Layout {
     fn default() -> Layout {
-        let points: Vec<String> = [DATA_DIR].into_iter().chain(TEMPORARY).map(Into::into).collect();
-        Layout { exits: vec![Vec::new(); points.len()], points, readable: Vec::new() }
+        Layout::new(&[], None, &[])
     }
 }
 
@@ -102,19 +101,23 @@ fn within<'p>(path: &'p str, directory: &str) -> Option<&'p str> {
 
 impl Mounts {
     pub(in crate::kernel) fn share_real_paths(&mut self, readable: &[PathBuf]) {
+        // A project that is built in a temporary directory gets an escape for its own files, as any other does.
+        let project = [std::env::current_dir(), std::env::current_exe()];
+        let project: Vec<String> = project.iter().flatten().map(normal).collect();
+        self.shared = Layout::new(readable, Some(std::env::temp_dir()), &project);
+        self.isolated = Layout::new(readable, None, &[]);
+    }
+}
+
+impl Layout {
+    fn new(readable: &[PathBuf], temp_dir: Option<PathBuf>, project: &[String]) -> Layout {
         let readable: Vec<String> = readable.iter().map(normal).collect();
-        let temporary = TEMPORARY.into_iter().map(PathBuf::from).chain([std::env::temp_dir()]);
+        let temporary = TEMPORARY.into_iter().map(PathBuf::from).chain(temp_dir);
         let mut points: Vec<String> = temporary.filter(|it| it.is_absolute()).map(normal).collect();
         points.retain(|point| !readable.iter().any(|it| within(point, it).is_some()));
         // The real machine's TMPDIR must not cover any part of the disk.
         points.retain(|point| !point.is_empty() && within(point, DATA_DIR).is_none());
         points.insert(DISK, DATA_DIR.to_owned());
-        // A project that is built in a temporary directory gets an escape for its own files, as any other does.
-        let project: Vec<String> = [std::env::current_dir(), std::env::current_exe()]
-            .iter()
-            .flatten()
-            .map(normal)
-            .collect();
         let exits = points.iter().enumerate().map(|(mount, point)| {
             let others =
                 readable.iter().chain(&points).chain(project.iter().filter(|_| mount != DISK));
@@ -122,7 +125,7 @@ impl Mounts {
                 .filter_map(|it| Some(within(it, point)?.split_terminator('/').next()?.to_owned()))
                 .collect()
         });
-        self.shared = Layout { exits: exits.collect(), points, readable };
+        Layout { exits: exits.collect(), points, readable }
     }
 }
 

@@ -13,7 +13,7 @@ use std::marker::PhantomData;
 use mettle_search::Call;
 use serde::{Deserialize, Serialize};
 
-use super::{Crashes, Draw, Model};
+use super::{Crashes, Draw, Model, ReplyFormat};
 use data::{HEADER_BYTES, VALUE_BYTES_MAX};
 pub use data::{Key, Value};
 use spec::Action;
@@ -76,7 +76,7 @@ pub enum Op {
 }
 
 /// The reply to an [`Op`].
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Reply {
     /// The reply to a write or a flush.
@@ -140,6 +140,8 @@ impl<O: Options> Model for Store<O> {
     type Op = Op;
     type Reply = Reply;
     type Spec = Spec;
+
+    const REPLY_FORMAT: Option<ReplyFormat<Reply>> = Some(ReplyFormat::JSON);
 
     fn draw(draw: &mut Draw) -> Op {
         match draw.below(20) {

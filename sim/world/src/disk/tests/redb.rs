@@ -8,7 +8,7 @@ use ::redb::{
     TableDefinition,
 };
 use mettle_platform::StateFile as _;
-use rand::RngCore;
+use rand_chacha::rand_core::RngCore;
 
 use super::*;
 use crate::clock::Now;

@@ -1,0 +1,170 @@
+//! Starts and polls one traced process, and reports its end as that of any other.
+
+use std::cell::RefCell;
+use std::io;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+
+use mettle_exec::Machines;
+use mettle_kernel::process::ProcessId;
+use mettle_kernel::{ExitStatus, signal};
+use mettle_world::host::Host;
+
+use super::agenda::{self, Due};
+use super::messages::Inbox;
+use crate::backend::{inspect, lock, output, threads};
+use crate::command::{Command, Server};
+use crate::outcome::{Escape, Exit};
+use crate::raw::{self, message};
+use crate::stack::ThreadStack;
+
+/// The number of lines of output in the reason for an exit.
+const QUOTED_LINES: usize = 2;
+
+pub(super) struct Process {
+    pub(super) id: ProcessId,
+    host: Host,
+    future: mettle_exec::Process,
+    due: Arc<Due>,
+    inbox: Rc<RefCell<Inbox>>,
+}
+
+fn locate(program: &Path) -> io::Result<PathBuf> {
+    if program.as_os_str().as_encoded_bytes().contains(&b'/') {
+        return Ok(program.to_owned());
+    }
+    let is_executable = |path: &PathBuf| {
+        path.metadata().is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0)
+    };
+    let directories = std::env::var_os("PATH").unwrap_or_default();
+    let found = std::env::split_paths(&directories).map(|it| it.join(program)).find(is_executable);
+    let name = program.to_string_lossy();
+    found.ok_or_else(|| io::Error::other(format!("cannot run {name:?}: it is not in PATH")))
+}
+
+fn convert(given: Command) -> io::Result<mettle_exec::Command> {
+    let name = given.program.file_name().unwrap_or_default().to_string_lossy();
+    let mut command = mettle_exec::Command::new(locate(&given.program)?).name(&name);
+    for (name, value) in &given.env {
+        if name.is_empty() || name.contains('=') {
+            return Err(io::Error::other(format!("{name:?} cannot name an environment variable")));
+        }
+        command = command.env(name, value);
+    }
+    for (path, contents) in given.files {
+        command = command.file(&path, contents);
+    }
+    Ok(given.libraries.into_iter().fold(command.args(given.args), mettle_exec::Command::libraries))
+}
+
+impl Process {
+    pub(super) fn start(
+        machines: &Machines,
+        host: Host,
+        command: Command,
+        server: Option<Server>,
+    ) -> io::Result<Process> {
+        let is_isolated = server.is_some();
+        let (inbox, due) = (Rc::new(RefCell::new(Inbox::new(host, server))), Arc::<Due>::default());
+        let (lines, messages, timer) = (inbox.clone(), inbox.clone(), due.clone());
+        let mut command = convert(command)?
+            .on_line(move |line| lines.borrow_mut().print(line))
+            .on_event(move |event| output::report(host, Ok(event)));
+        if is_isolated {
+            let receive = move |call| messages.borrow_mut().receive(call);
+            command = command.channel(message::NUMBER, message::STACK_SIGNAL, receive);
+        }
+        let future =
+            machines.spawn(host, command, move |at_ns| timer.clone().sleep_until(at_ns))?;
+        let id = lock().running_on(host).expect("the process has started");
+        agenda::add(id, due.clone());
+        Ok(Process { id, host, future, due, inbox })
+    }
+
+    /// Runs the process until it needs time to pass. Returns whether it still exists.
+    pub(super) fn step(&mut self) -> Result<bool, Escape> {
+        if !lock().processes[self.id].is_running {
+            return Ok(false);
+        }
+        self.due.clear();
+        let waker = Waker::from(self.due.clone());
+        let polled = Pin::new(&mut self.future).poll(&mut Context::from_waker(&waker));
+        let inbox = &mut *self.inbox.borrow_mut();
+        let (exit, status) = match (inbox.exit.take(), polled) {
+            (None, Poll::Pending) => return Ok(true),
+            (Some(asked), Poll::Pending) => {
+                let mut kernel = lock();
+                kernel.record_exit(self.host);
+                kernel.exit(self.host);
+                asked
+            }
+            (Some(asked), Poll::Ready(_)) => asked,
+            (None, Poll::Ready(result)) => {
+                let ended = result.map_err(|it| it.reason).and_then(|it| describe(inbox, it));
+                ended.map_err(|reason| self.escape(inbox, reason))?
+            }
+        };
+        threads::report_exit(self.host, exit, status);
+        Ok(false)
+    }
+
+    fn escape(&self, inbox: &mut Inbox, mut reason: String) -> Escape {
+        if !inbox.has_started {
+            reason = format!(
+                "an isolated node did not reach its simulation: {reason}; it repeats the test's earlier code on its \
+                 simulated machine, which has only the files of `.allow_reading()` and the variables of `.env()`\n    {}",
+                inbox.tail(usize::MAX).join("\n    ")
+            );
+        }
+        Escape { reason, host: Some(self.host), backtrace: Some(inbox.take_stack()) }
+    }
+
+    pub(super) fn stacks(&self) -> Vec<ThreadStack> {
+        let mut ids: Vec<_> = lock().threads.keys().copied().collect();
+        ids.retain(|id| lock().threads[id].process == self.id);
+        let stack = |id| {
+            self.future.inspect(id);
+            inspect::describe(&lock().threads[&id], self.inbox.borrow_mut().take_stack())
+        };
+        ids.into_iter().map(stack).collect()
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        agenda::remove(self.id);
+    }
+}
+
+/// Says why a process has ended. The error is the reason for an escape.
+fn describe(inbox: &mut Inbox, status: ExitStatus) -> Result<(Exit, ExitStatus), String> {
+    let (mut reason, has_crashed) = match status {
+        ExitStatus::Code(code) => (format!("exited with code {code}"), false),
+        ExitStatus::Signal(libc::SIGABRT) => ("the process aborted".to_owned(), true),
+        ExitStatus::Signal(number) => match raw::CRASHES.iter().find(|(it, _)| *it == number) {
+            Some((_, cause)) => ((*cause).to_owned(), true),
+            None => {
+                return Ok((
+                    Exit::Ended(format!("terminated by {}", signal::name(number))),
+                    status,
+                ));
+            }
+        },
+        other => return Err(format!("unknown kind of exit: {other:?}")),
+    };
+    if !inbox.has_started {
+        return Err(reason);
+    }
+    if let lines @ [_, ..] = &inbox.tail(QUOTED_LINES)[..] {
+        reason = format!("{reason}; its last output: {}", lines.join(" | "));
+    }
+    Ok(if has_crashed {
+        (Exit::Panicked(reason, inbox.take_stack().into()), ExitStatus::Panicked)
+    } else {
+        (Exit::Ended(reason), status)
+    })
+}

@@ -1,0 +1,73 @@
+//! Describes an executable that a host runs as a process of its own.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+/// An unmodified x86-64 Linux executable, with everything that it finds on its machine.
+///
+/// It runs under ptrace, and is trusted: the simulator is not a sandbox.
+#[must_use]
+#[derive(Clone, Debug)]
+#[cfg_attr(not(target_arch = "x86_64"), allow(dead_code, reason = "nothing can run it"))]
+pub struct Command {
+    pub(crate) program: PathBuf,
+    pub(crate) args: Vec<String>,
+    pub(crate) env: BTreeMap<String, String>,
+    pub(crate) files: BTreeMap<String, Vec<u8>>,
+    pub(crate) libraries: Vec<PathBuf>,
+}
+
+impl Command {
+    /// Describes a run with an empty environment. A name without a slash is searched in the test's `PATH`.
+    pub fn new(program: impl Into<PathBuf>) -> Command {
+        Command {
+            program: program.into(),
+            args: Vec::new(),
+            env: BTreeMap::new(),
+            files: BTreeMap::new(),
+            libraries: Vec::new(),
+        }
+    }
+
+    /// Adds an argument.
+    pub fn arg(self, arg: impl ToString) -> Command {
+        self.args([arg])
+    }
+
+    /// Adds several arguments.
+    pub fn args(mut self, args: impl IntoIterator<Item = impl ToString>) -> Command {
+        self.args.extend(args.into_iter().map(|arg| arg.to_string()));
+        self
+    }
+
+    /// Sets an environment variable.
+    pub fn env(mut self, name: &str, value: impl ToString) -> Command {
+        self.env.insert(name.to_owned(), value.to_string());
+        self
+    }
+
+    /// Adds a read-only file, at an absolute path outside `/data`, `/dev` and the temporary directories.
+    pub fn file(mut self, path: &str, contents: impl Into<Vec<u8>>) -> Command {
+        self.files.insert(path.to_owned(), contents.into());
+        self
+    }
+
+    /// Adds a real directory, whose shared libraries the program finds in place of the system's.
+    pub fn libraries(mut self, directory: impl Into<PathBuf>) -> Command {
+        self.libraries.push(directory.into());
+        self
+    }
+}
+
+/// Answers the requests of an [isolated](crate::isolated) process.
+pub(crate) type Server = Box<dyn FnMut(&[u8]) -> Vec<u8> + Send>;
+
+/// What the traced processes of a run depend on.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Executables {
+    /// The XXH3-128 hash of each program, loader and library, in hex.
+    pub hashes: BTreeMap<PathBuf, String>,
+    /// False if this machine cannot hide its CPU's model from them.
+    pub fixes_cpu: bool,
+}

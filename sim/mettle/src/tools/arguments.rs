@@ -1,0 +1,145 @@
+//! The command line of `cargo mettle`. It does without clap's macros, which every user would have to compile.
+
+use std::ffi::OsString;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
+
+use crate::FileSystem;
+
+/// A command, with the values of its options.
+pub(super) struct Arguments {
+    pub(super) verb: String,
+    values: ArgMatches,
+}
+
+impl Arguments {
+    pub(super) fn parse(arguments: Vec<OsString>) -> clap::error::Result<Arguments> {
+        let mut all = grammar().try_get_matches_from(arguments)?;
+        let (verb, values) = all.remove_subcommand().expect("a command is required");
+        Ok(Arguments { verb, values })
+    }
+
+    pub(super) fn get<T: Clone + Send + Sync + 'static>(&self, name: &str) -> Option<T> {
+        self.values.get_one(name).cloned()
+    }
+
+    pub(super) fn has(&self, flag: &str) -> bool {
+        self.values.get_flag(flag)
+    }
+
+    pub(super) fn report(&self) -> PathBuf {
+        self.get("REPORT").expect("every command has a report")
+    }
+
+    pub(super) fn time_limit(&self) -> Option<Duration> {
+        self.get("max-seconds").map(Duration::from_secs)
+    }
+}
+
+fn path(name: &'static str, help: &'static str) -> Arg {
+    Arg::new(name).help(help).value_parser(value_parser!(PathBuf))
+}
+
+fn flag(name: &'static str, help: &'static str) -> Arg {
+    Arg::new(name).long(name).help(help).action(ArgAction::SetTrue)
+}
+
+fn option(name: &'static str, value: &'static str, help: &'static str) -> Arg {
+    Arg::new(name).long(name).value_name(value).help(help)
+}
+
+fn command(verb: &'static str, about: &'static str) -> Command {
+    Command::new(verb).about(about).arg(path("REPORT", "The report directory").required(true))
+}
+
+fn grammar() -> Command {
+    let check = option("check", "CHECK", "Take the failure of this check instead of the first");
+    let limit = option("max-seconds", "S", "Stop after this many seconds, with the result so far");
+    let limited = [check.clone(), limit.value_parser(value_parser!(u64)).default_value("600")];
+    let commands = [
+        command(
+            "replay",
+            "Run a report's plan again, and compare the result with the recorded one",
+        )
+        .args([check, flag("before-violation", "Print the last events before the violation")]),
+        command("shrink", "Find the smallest run that fails in the same way").args(&limited),
+        command("why", "Find when the failure became inevitable, and which faults caused it")
+            .args(&limited),
+        export(),
+        command(
+            "save",
+            "Save a report's plan to a small file, which a test can run with `.plan(FILE)`",
+        )
+        .arg(path("FILE", "A new file, such as tests/plans/lost-write.json").required(true)),
+        sweep(),
+    ];
+    let about =
+        "Investigates the report of a simulation test, by starting the test program that it names";
+    Command::new("cargo mettle")
+        .bin_name("cargo mettle")
+        .no_binary_name(true)
+        .about(about)
+        .subcommand_required(true)
+        .arg_required_else_help(true)
+        .subcommands(commands)
+}
+
+fn export() -> Command {
+    command("export", "Write a node's disk as it was after the last crash before the failure").args(
+        [
+            path(
+                "DIR",
+                "A new or empty directory, which gets the contents of the node's data directory",
+            )
+            .required_unless_present("list"),
+            option("node", "NODE", "Take this node's last crash before the failure, such as m2")
+                .value_parser(node)
+                .conflicts_with("crash"),
+            option("crash", "N", "Take the crash with this number in the list")
+                .value_parser(value_parser!(usize)),
+            flag("list", "Only list the crashes").conflicts_with_all(["DIR", "node", "crash"]),
+        ],
+    )
+}
+
+fn sweep() -> Command {
+    Command::new("sweep").about("Run the test with other seeds").args([
+        path("REPORT", "Any report directory of the test, or the directory that holds them")
+            .required(true),
+        option("seeds", "SEEDS", "The seeds, such as 0..1000 (1000 excluded)")
+            .value_parser(seeds)
+            .required(true),
+        option("max-seconds", "S", "Start no more runs after this many seconds")
+            .value_parser(value_parser!(u64)),
+        option("crash-points", "N", "Also try up to this many crash points of each seed")
+            .value_parser(value_parser!(usize)),
+        flag("twice", "Run each seed twice, and fail if the runs differ"),
+        flag(
+            "keep-going",
+            "Continue after a failure, group the failures, and shrink the first of each group",
+        ),
+        option(
+            "file-system",
+            "PROFILE",
+            "Replace the test's file-system profile: posix or journalled",
+        )
+        .value_parser(file_system),
+    ])
+}
+
+fn node(text: &str) -> Result<u32, &'static str> {
+    text.strip_prefix('m').unwrap_or(text).parse().map_err(|_| "write a node's name, such as m2")
+}
+
+fn seeds(text: &str) -> Result<Range<u64>, &'static str> {
+    let ends =
+        text.split_once("..").and_then(|(first, end)| Some(first.parse().ok()?..end.parse().ok()?));
+    ends.ok_or("write a range, such as 0..1000")
+}
+
+fn file_system(text: &str) -> serde_json::Result<FileSystem> {
+    serde_json::from_value(text.into())
+}

@@ -1,0 +1,54 @@
+//! Nodes that are commands: their inputs, their exits, and mistakes in them.
+
+use mettle::{Command, Node, Role, Sim};
+
+use crate::support::{PTRACE, assert_has, brief, error, failure, sleep_ms};
+
+fn alone(command: fn(Node) -> Command) -> Sim {
+    brief(Sim::commands(1, command).without_model(), 1, &[])
+}
+
+#[test(needs(PTRACE))]
+fn a_command_gets_its_inputs_and_its_exit_is_explained() {
+    let sim = alone(|node| {
+        let script = "read line < /etc/greeting; echo $line $NAME; exit 3";
+        let shell = Command::new("sh").args(["-c", script]);
+        shell.env("NAME", node).file("/etc/greeting", "hello\n")
+    });
+    let failed = failure(sim, &["exited with code 3; its last output: hello m1"]);
+    let read = |name| std::fs::read_to_string(failed.report.join(name)).unwrap();
+    assert_has(&read("log.txt"), &["hello m1"]);
+    assert_has(&read("executables.json"), &["sh\": \"", "libc.so.6", "ld-linux"]);
+    let shows_cpu = read("executables.json").contains("\"hides_cpu_model\": false");
+    for text in [read("index.html"), failed.to_string()] {
+        assert_eq!(text.contains("cannot hide its CPU"), shows_cpu);
+    }
+}
+
+#[test(needs(PTRACE))]
+fn a_missing_program_is_named() {
+    error(alone(|_| Command::new("no-such-program")), &["\"no-such-program\": it is not in PATH"]);
+}
+
+#[test(needs(PTRACE))]
+fn a_fork_is_an_escape() {
+    error(alone(|_| Command::new("sh").args(["-c", "(:) & wait"])), &["m1: ", "a child process"]);
+}
+
+#[test(needs(PTRACE))]
+fn a_mistake_in_the_function_is_an_error() {
+    error(alone(|node| Command::new("sh").args(node.with_role("db"))), &["unknown role `db`"]);
+}
+
+#[test(needs(PTRACE))]
+#[allow(unsafe_code, reason = "the node must crash")]
+fn a_shared_node_can_crash_beside_a_command() {
+    let crashing = Role::blocking("rust", 1, |_| {
+        sleep_ms(100);
+        // SAFETY: the page is not mapped, so the thread ends here.
+        Err(unsafe { std::ptr::without_provenance::<u8>(8).read_volatile() }.to_string().into())
+    });
+    let sleeping = Role::command("sleep", 1, |_| Command::new("sleep").arg(1000));
+    let sim = Sim::roles([sleeping, crashing]).without_model();
+    failure(brief(sim, 2, &[]), &["m2 panicked: SIGSEGV"]);
+}

@@ -1,0 +1,16 @@
+//! Tests of the nodes that are processes of their own: isolated Rust nodes, and commands.
+#![allow(clippy::unwrap_used, reason = "the helpers are test code too")]
+
+#[macro_use]
+extern crate mettle_testing;
+
+mod commands;
+mod engines;
+mod failures;
+mod nodes;
+mod redis;
+mod support;
+
+fn main() -> std::process::ExitCode {
+    mettle_testing::main()
+}
