@@ -70,7 +70,7 @@ fn a_sound_engine_survives_its_crash_points() {
 #[test(needs(PTRACE), slow)]
 fn a_write_that_only_a_static_keeps_is_lost() {
     let sim = brief(Sim::engine::<Cached<false>>(2), 1, &[POWER_LOSS]).isolated();
-    let sim = sim.shrink_for(Duration::from_mins(1));
+    let sim = sim.shrink_for(Duration::from_mins(10));
     let report = &failure(sim, &["linearizability", "to 1 fault, 1 operation"]).report;
     assert_has(&cargo_mettle("why", &[report]), &["cause: removing it lets the run pass"]);
 

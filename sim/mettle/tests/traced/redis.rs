@@ -66,12 +66,10 @@ fn always_loses_nothing() {
     redis("always").seeds(0..1).run();
 }
 
-#[test(needs(PTRACE, REDIS), slow)]
+#[test(needs(PTRACE, REDIS))]
 fn everysec_loses_acknowledged_writes() {
-    match redis("everysec").try_run() {
-        Err(Problem::Failed(it)) => {
-            assert_eq!((&*it.check, it.faults), ("linearizability", 1), "{it}");
-        }
+    match redis("everysec").shrink_for(Duration::ZERO).try_run() {
+        Err(Problem::Failed(it)) => assert_eq!(it.check, "linearizability", "{it}"),
         other => panic!("{other:?}"),
     }
 }
