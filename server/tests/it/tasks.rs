@@ -304,14 +304,21 @@ async fn a_member_stops_in_every_phase_of_its_start() {
 #[tokio::main(flavor = "current_thread")]
 async fn a_member_stops_while_it_leaves_word_of_damage() {
     let dir = empty_dir("marker-hangs");
-    // An invalid state file counts as corruption only after bootstrap, so get a `members` file from a first run.
+    // An invalid state file counts as corruption only after bootstrap, so get the other files from a first run.
     let (first, later) = (start_in(&dir, FINE), empty_dir("marker-hangs-later"));
     let clock = first.platform.clock.clone();
     while !dir.join("members").exists() {
         assert!(!first.ended.is_finished(), "{:?}", first.ended.await);
         clock.sleep(Duration::from_millis(20)).await;
     }
-    std::fs::create_dir_all(&later).unwrap();
+    std::fs::create_dir_all(later.join("wal")).unwrap();
+    let segment = std::fs::read_dir(dir.join("wal"))
+        .unwrap()
+        .flatten()
+        .map(|it| it.file_name())
+        .min()
+        .unwrap();
+    std::fs::copy(dir.join("wal").join(&segment), later.join("wal").join(&segment)).unwrap();
     std::fs::copy(dir.join("members"), later.join("members")).unwrap();
     std::fs::write(later.join("state.redb"), [7; 8192]).unwrap();
     let served = start_in(&later, MARKER_HANGS);

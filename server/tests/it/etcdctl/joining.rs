@@ -30,6 +30,7 @@ fn an_added_member_starts_while_a_voter_is_down() {
     start(&mut cluster, 1);
     let (new, _) = cluster.declare_another();
     add(&cluster, new);
+    until(&cluster, 0, "member list", &cluster.peer_url(new));
     cluster.kill(1);
     start(&mut cluster, new);
 }
@@ -39,6 +40,8 @@ fn a_voter_that_was_down_does_not_vouch_for_an_added_member() {
     let mut cluster = started(2);
     let (new, _) = cluster.declare_another();
     add(&cluster, new);
+    // The leader responds one fsync before it announces the commit.
+    until(&cluster, 1, "member list", &cluster.peer_url(new));
     cluster.kill(0);
     start(&mut cluster, new);
     cluster.kill(1);
