@@ -235,7 +235,8 @@ fn enter(stall_timeout: Duration) -> Result<(), Escape> {
     raw::pin();
     traced::spawn_tracer()
         .map_err(|error| Escape::new(format!("cannot start a thread: {error}")))?;
-    ordinary_threads::await_sleep(stall_timeout)?;
+    // Give up before the supervisor does, which would blame a simulated thread.
+    ordinary_threads::await_sleep(stall_timeout / 2)?;
     raw::enter(backend::HANDLERS)
         .map_err(|error| Escape::new(format!("cannot install a seccomp filter: {error}")))
 }
