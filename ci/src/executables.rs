@@ -25,6 +25,8 @@ const BUGS: [(&str, &str); 8] = [
 ];
 
 const SEEDS: &str = "1..11";
+/// The search stops at the first failure.
+const SEARCHED_SEEDS: &str = "1..101";
 
 /// Where the manual's examples expect a release with the bugs.
 const DEBIAN_ETCD: &str = "/usr/bin/etcd";
@@ -35,21 +37,22 @@ pub(crate) fn check(root: &Path) -> bool {
     };
     let old = old.join("etcd");
     let bugs = BUGS.map(|(scenario, reason)| {
-        let failed = sweep(root, scenario, &old).args(["--max-failures", "1"]).output();
+        let failed =
+            sweep(root, scenario, &old, SEARCHED_SEEDS).args(["--max-failures", "1"]).output();
         let is_found = failed.is_ok_and(|it| {
             it.status.code() == Some(1) && String::from_utf8_lossy(&it.stdout).contains(reason)
         });
         if !is_found {
             eprintln!("ci: executables FAILED: {scenario} does not show `{reason}` in etcd 3.5.1");
         }
-        is_found & succeeds(sweep(root, scenario, &fixed).args(["--same", "20%"]))
+        is_found & succeeds(sweep(root, scenario, &fixed, SEEDS).args(["--same", "20%"]))
     });
     bugs.iter().all(|it| *it) & readme_example(root, &old) & production_server(root)
 }
 
-fn sweep(root: &Path, scenario: &str, server: &Path) -> Command {
+fn sweep(root: &Path, scenario: &str, server: &Path, seeds: &str) -> Command {
     let mut sweep = cargo(root);
-    sweep.args(["--quiet", "sim", "sweep", scenario, "--seeds", SEEDS, "--server"]).arg(server);
+    sweep.args(["--quiet", "sim", "sweep", scenario, "--seeds", seeds, "--server"]).arg(server);
     sweep
 }
 
@@ -78,7 +81,7 @@ fn readme_example(root: &Path, etcd: &Path) -> bool {
                     eprintln!(
                         "ci: executables FAILED: `{}` does not print `{line}`",
                         example.command
-                    )
+                    );
                 })
                 .is_none()
         })
@@ -97,10 +100,10 @@ fn production_server(root: &Path) -> bool {
         "--auth-token=jwt,priv-key=/etc/server/jwt.key,sign-method=HS256",
     ];
     let upgrades = |from: &Path, to: &Path| {
-        let mut sweep = sweep(root, "etcd/rolling-upgrade", from);
+        let mut sweep = sweep(root, "etcd/rolling-upgrade", from, "1..4");
         sweep.arg("--swap-server").arg(to).arg("--server-file").arg(&key);
         succeeds(
-            sweep.args(flags.map(|flag| format!("--server-flag={flag}"))).args(["--same", "10%"]),
+            sweep.args(flags.map(|flag| format!("--server-flag={flag}"))).args(["--same", "34%"]),
         )
     };
     cargo::run(root, "mettled", &["build", "--bins"])

@@ -6,6 +6,7 @@
 pub mod catalog;
 pub mod checks;
 pub mod directed;
+mod executable_probes;
 pub mod fault;
 pub mod file;
 pub mod invocation;

@@ -258,7 +258,7 @@ impl Plan {
         let mut named = self.faults.iter().flat_map(PlannedFault::probes);
         let unknown = named.find(|(probe, ..)| {
             !probes.contains(probe)
-                && !crate::fault::executable::is_probe(probe)
+                && !crate::executable_probes::is_probe(probe)
                 && retired::probe(probe).is_none()
         });
         let Some((probe, written, key)) = unknown else { return Ok(()) };

@@ -78,7 +78,7 @@ enum Command {
     Schema,
     /// Internal: run one plan read from stdin
     #[command(hide = true)]
-    Child(child::ChildArgs),
+    Child(Box<child::ChildArgs>),
 }
 
 impl Command {

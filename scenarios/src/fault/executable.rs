@@ -2,29 +2,11 @@
 
 use super::kind::{Kind, Lasts, ProcessState};
 use super::{FaultImpact, Group, registered};
+pub use crate::executable_probes::{FUNCTION, KERNEL_PROBES, is_probe};
 use crate::time::{Draw, MILLISECOND, SECOND};
-
-/// Begins a probe that is a breakpoint at a function.
-pub const FUNCTION: &str = "fn:";
-
-/// The probes that the simulated kernel reports.
-pub const KERNEL_PROBES: &[&str] = &[
-    "kernel:file_written",
-    "kernel:file_resized",
-    "kernel:name_changed",
-    "kernel:sync_started",
-    "kernel:sync_finished",
-    "kernel:sent_during_sync",
-    "kernel:connection_accepted",
-];
 
 /// The names of the faults.
 pub const FAULTS: &[&str] = &[FREEZE_THREAD.word, SUSPEND_UNEVENLY.word, SWAP_SERVER.word];
-
-/// Returns whether `name` is a probe that only an executable can reach.
-pub fn is_probe(name: &str) -> bool {
-    name.strip_prefix(FUNCTION).is_some_and(|it| !it.is_empty()) || KERNEL_PROBES.contains(&name)
-}
 
 const ONLY_SIMULATED: Option<&str> = Some("it needs an executable in the simulator");
 

@@ -28,7 +28,7 @@ impl<'s> Section<'s> {
     /// Rejects a probe that the server does not define. A retired probe gets a warning instead.
     pub(crate) fn known_probe(&self, found: &Located<&str>) -> Result<(), LoadError> {
         if self.source.probes.contains(&found.value)
-            || crate::fault::executable::is_probe(found.value)
+            || crate::executable_probes::is_probe(found.value)
         {
             return Ok(());
         }

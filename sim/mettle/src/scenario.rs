@@ -84,7 +84,9 @@ impl Default for Source {
 
 pub(crate) fn supported() -> Vec<&'static str> {
     let is_supported = |(family, kind): &(&fault::Family, &Kind)| {
-        FAMILIES.contains(&family.name) && !ONLY_METTLE.contains(&kind.word)
+        FAMILIES.contains(&family.name)
+            && !ONLY_METTLE.contains(&kind.word)
+            && !fault::executable::FAULTS.contains(&kind.word)
     };
     fault::all().filter(is_supported).map(|(_, kind)| kind.word).collect()
 }

@@ -18,9 +18,10 @@ pub(crate) const DIRECTED_TESTS: &[DirectedTest] = &[
 ];
 
 /// What no run of an executable checks.
-pub(crate) const NOT_CHECKED: [&str; 2] = [
+pub(crate) const NOT_CHECKED: [&str; 3] = [
     "Raft, WAL and leak invariants, which need the built-in server; availability gives only notes",
     "the JSON gateway, gzip, status queries, automatic compaction and Mettle's own limits",
+    "maintenance actions, arbiters and read replicas; damaged disks and torn sectors, unless `unrestricted`",
 ];
 
 impl Executables {

@@ -9,6 +9,7 @@ use mettle_reports::timeline::FaultSpan;
 use mettle_server::probe::{Follower, MemberStatus};
 use tokio::sync::oneshot;
 
+use crate::executable::is_in_process;
 use crate::host::Host;
 use crate::member::Member;
 use crate::observe::StatusTracker;
@@ -61,21 +62,28 @@ fn of_member(run: &RunContext, standings: &StatusTracker, member: Member) -> Mem
     // Leave the cells empty for a member that has not reported its status since it started.
     let has_status = !role.is_empty();
     let reported = |name, value| row(name, has_status, value);
+    // `Status` does not have these.
+    let internal = |name, value| row(name, has_status && is_in_process(), value);
     let unless_0 = |name, number: u64, unit: &str| row(name, number > 0, format!("{number}{unit}"));
     let rows = vec![
         row("process", true, run.cluster.process(member)),
         reported("role", format!("{role} t{term}")),
         reported("leader", standings.called(status.leader)),
-        reported("vote", standings.called(status.vote)),
-        reported("log", format!("{first}..{last}")),
-        reported("durable", status.durable.to_string()),
+        internal("vote", standings.called(status.vote)),
+        internal("log", format!("{first}..{last}")),
+        internal("durable", status.durable.to_string()),
         reported("commit", status.commit.to_string()),
         reported("applied", status.applied.to_string()),
         reported("revision", status.revision.to_string()),
         row("compacted", has_status && compact_revision > 0, compact_revision.to_string()),
-        reported("watchers", status.watchers.to_string()),
+        internal("watchers", status.watchers.to_string()),
         unless_0("unsynced", disk.unsynced_bytes, " B"),
-        unless_0("dirty dir", disk.unsynced_names as u64, " entries"),
+        // A journal commits names without a sync of their directory.
+        unless_0(
+            "dirty dir",
+            if is_in_process() { disk.unsynced_names as u64 } else { 0 },
+            " entries",
+        ),
         unless_0("damaged", disk.damaged_sectors as u64, " sectors"),
         row("clock", off_ns != 0, format!("{:+} ms", off_ns / 1_000_000)),
     ];

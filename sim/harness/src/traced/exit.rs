@@ -8,9 +8,10 @@ use crate::system::{Cause, Ended};
 const REASON_CHARS_MAX: usize = 400;
 
 /// What etcd prints when it is not, or not yet, in its cluster's member list.
-const NOT_A_MEMBER: [&str; 4] = [
+const NOT_A_MEMBER: [&str; 5] = [
     "removed from the cluster",
     "permanently removed",
+    "failed to find local ID",
     "cannot fetch cluster info",
     "error validating peerURLs",
 ];
@@ -53,11 +54,13 @@ impl Output {
     pub(super) fn explain(&self, status: ExitStatus, may_be_damaged: bool) -> Ended {
         let line = self.reason();
 
-        let (cause, for_good) = match () {
-            () if self.is_not_a_member => (Cause::Lost(FileClass::Wal), false),
-            () if may_be_damaged && !self.is_io_error() => (Cause::Lost(FileClass::Any), true),
+        let (cause, for_good) = if self.is_not_a_member && !self.is_io_error() {
+            (Cause::Lost(FileClass::Wal), false)
+        } else if may_be_damaged && !self.is_io_error() {
+            (Cause::Lost(FileClass::Any), true)
+        } else {
             // This explains the exit only if this very process has received an injected error.
-            () => (Cause::Error(FileClass::Any), false),
+            (Cause::Error(FileClass::Any), false)
         };
         let status = match status {
             ExitStatus::Signal(signal) => format!("signal {signal}"),
@@ -65,7 +68,11 @@ impl Output {
             _ => "exit".to_owned(),
         };
         let line: String = printable(&line).chars().take(REASON_CHARS_MAX).collect();
-        Ended { reason: format!("{status}: {line}"), cause, for_good }
+        Ended {
+            reason: if line.is_empty() { status } else { format!("{status}: {line}") },
+            cause,
+            for_good,
+        }
     }
 }
 

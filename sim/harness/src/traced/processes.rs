@@ -26,6 +26,9 @@ use crate::member::Member;
 use crate::observe::Observer;
 use crate::system::{CommandLine, Ended, MemberSpec};
 
+/// New members of etcd that start at the same instant each wait a second for every peer.
+const FIRST_START_GAP_NS: u64 = 100_000_000;
+
 thread_local! {
     static STATE: Cell<Option<&'static State>> = const { Cell::new(None) };
 }
@@ -118,6 +121,9 @@ pub(super) async fn run(
     stop: BoxFuture<'static, ()>,
 ) -> Result<(), Ended> {
     let (state, output) = (state(), Rc::<RefCell<Output>>::default());
+    if seat.life == 1 {
+        sleep_until(seat.member.index() as u64 * FIRST_START_GAP_NS).await;
+    }
     let failure = match state.supervise(&seat, &flags, output.clone(), stop).await {
         // After a graceful stop, etcd raises the signal again.
         Ok((ExitStatus::Code(0) | ExitStatus::Signal(libc::SIGTERM), true)) => return Ok(()),

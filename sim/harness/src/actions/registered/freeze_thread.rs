@@ -1,6 +1,8 @@
 //! Freezes one thread of an executable.
 
 use mettle_scenarios::plan::PlannedFault;
+use mettle_scenarios::time::SECOND;
+use tokio::sync::mpsc;
 
 use super::Action;
 use crate::effects::Effect;
@@ -13,11 +15,18 @@ pub(super) const ACTION: Action = Action {
     run: |run, planned, group| Box::pin(freeze(run, planned, group)),
 };
 
+/// The duration counts from the first freeze, because it takes a moment to find a busy thread.
 async fn freeze(run: &RunContext, planned: &PlannedFault, group: &[Member]) {
+    let (report, mut began) = mpsc::channel(1);
     let freeze = |member: &Member| {
-        let (ledger, id) = (run.ledger.clone(), planned.id);
-        freeze_thread(*member, move || ledger.effect(id, Effect::Seen))
+        let report = report.clone();
+        freeze_thread(*member, move || report.try_send(()).unwrap_or_default())
     };
     let _frozen: Vec<_> = group.iter().filter_map(freeze).collect();
-    run.sleep_until(planned.at_ns + planned.duration_ns).await;
+    tokio::select! {
+        biased;
+        _ = began.recv() => run.ledger.effect(planned.id, Effect::Seen),
+        () = run.sleep_until(planned.at_ns + SECOND) => return,
+    }
+    run.sleep_until(run.now_ns() + planned.duration_ns).await;
 }

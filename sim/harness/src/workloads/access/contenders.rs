@@ -214,7 +214,11 @@ impl Actor {
         let (what, needs) = (format!("Observe {}", self.lock_name()), || vec![Read(LOCK_SLOT)]);
         self.deadline_ns = self.deadline_ns.max(u64::from(ms) * MILLISECOND);
         let opened = call!(self, ElectionClient.observe, request.clone());
-        let mut responses = self.decided(&what, needs(), call_ns, opened)?.into_inner();
+        // etcd ends a denied stream with OK, so only a message proves that it was allowed.
+        let mut is_undecided = opened.is_ok() && !is_in_process();
+        let opened =
+            if is_undecided { opened } else { self.decided(&what, needs(), call_ns, opened) };
+        let mut responses = opened?.into_inner();
         let index = recorder.access(|it| {
             it.observed.push(Vec::new());
             it.observed.len() - 1
@@ -222,6 +226,9 @@ impl Actor {
         while self.now_ns() < until_ns {
             let next =
                 self.client.first(&mut responses, until_ns.saturating_sub(self.now_ns())).await?;
+            if std::mem::take(&mut is_undecided) {
+                self.decided(&what, needs(), call_ns, Ok(()))?;
+            }
             let (kv, call_ns) = (next.kv.unwrap_or_default(), self.now_ns());
             recorder.access(|it| it.observed.get_mut(index).map(|it| it.push(kv.create_revision)));
             self.delivered(&what, needs(), kv.mod_revision);
