@@ -111,6 +111,7 @@ async fn a_partial_state_file_is_corruption_only_under_its_final_name() {
     server::run(config.clone(), platform, begun).await.unwrap();
 
     std::fs::copy(&members, later.join("members")).unwrap();
+    std::fs::rename(first.join("wal"), later.join("wal")).unwrap();
     let platform = real::platform(&later).unwrap();
     let ended = server::run(config, platform, clock.sleep(Duration::from_mins(1))).await;
     assert!(matches!(ended, Err(Fatal::StartsAnew(_))), "{ended:?}");
