@@ -15,8 +15,25 @@ const ALIASES: [&str; 4] = ["alias", "aliases", "visible_alias", "visible_aliase
 /// The subcommand with which a program starts its own child processes.
 const INTERNAL: &str = "child";
 
+/// The released parser of `cargo mettle`, which now uses clap's builder.
+const CARGO_METTLE: &str = "mettle::tools::command::Command";
+
 pub(crate) fn compare(old: &Crates, new: &Crates) -> Vec<String> {
-    shapes::compare("argument", &all(old), &all(new))
+    let mut current = all(new);
+    current.insert(CARGO_METTLE.to_owned(), built(&crate::cargo_mettle::grammar()));
+    shapes::compare("argument", &all(old), &current)
+}
+
+/// Like [`arguments`], for a command that is not derived.
+fn built(command: &clap::Command) -> BTreeSet<String> {
+    let flags = command.get_arguments().filter_map(|it| Some(format!("--{}", it.get_long()?)));
+    let positional = (1..=command.get_positionals().count()).map(|it| format!("<{it}>"));
+    let mut found: BTreeSet<String> = flags.chain(positional).collect();
+    for inner in command.get_subcommands() {
+        found.extend(built(inner).iter().map(|it| format!("{} {it}", inner.get_name())));
+        found.insert(inner.get_name().to_owned());
+    }
+    found
 }
 
 pub(crate) fn all(crates: &Crates) -> Shapes {

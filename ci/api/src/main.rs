@@ -1,6 +1,9 @@
 //! `cargo ci all api`: compares the interfaces of a workspace with those of its releases. See docs/testing.md.
 
 mod attributes;
+#[allow(dead_code, reason = "only its grammar is needed")]
+#[path = "../../../sim/mettle/src/tools/arguments.rs"]
+mod cargo_mettle;
 mod commands;
 mod crates;
 mod exports;
@@ -23,6 +26,9 @@ use anyhow::{Result, bail};
 
 use crates::Crates;
 use tree::{Build, Tree};
+
+/// Stands in for the type that `cargo_mettle` imports.
+type FileSystem = serde_json::Value;
 
 const USAGE: &str = "usage: mettle-api-gate TARGET_DIR WORKSPACE RELEASE…
 Each RELEASE is a directory with the release's files in source/. The newest comes last.";
