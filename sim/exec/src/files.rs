@@ -132,6 +132,8 @@ impl View {
             .entry("/etc/hosts".into())
             .or_insert(format!("127.0.0.1 localhost\n{}", hosts.concat()).into());
         files.entry("/etc/nsswitch.conf".into()).or_insert("hosts: files\n".into());
+        // On a virtual machine with this device, AWS-LC seeds from the kernel. Its jitter source would trap for a second.
+        files.insert("/dev/sysgenid".into(), Bytes::from_static(&[0; 4]));
         Ok(View { files, directories, used })
     }
 
