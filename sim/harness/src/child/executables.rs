@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
+use mettle_checker::history;
 use mettle_scenarios::Plan;
 
+use super::stale_renewals;
 use crate::custom::Custom;
 use crate::error::HarnessError;
 use crate::executable::{Record, selected, support};
@@ -26,6 +28,15 @@ pub(super) fn prepare(
     let not_checked =
         support::NOT_CHECKED.into_iter().chain((!fixes_cpu).then_some(CPU_IS_VISIBLE));
     Ok((Custom { system: Arc::new(Traced), ..custom.clone() }, not_checked.collect()))
+}
+
+/// Withdraws the responses that etcd makes no promise about.
+pub(super) fn adapt_history(records: &mut [history::Record], model: &Model) {
+    let epochs_ns: Vec<_> = model.epochs().iter().map(|it| it.began_ns).collect();
+    if selected().is_some() && stale_renewals::make_unknown(records, &epochs_ns) {
+        model
+            .not_checked("renewals in a term that had ended, which etcd does not order".to_owned());
+    }
 }
 
 /// Returns the name of the system. It has no path, which may differ in a replay.

@@ -11,6 +11,7 @@ mod findings;
 mod report_dir;
 mod result;
 mod scope;
+mod stale_renewals;
 mod watchdog;
 
 use std::collections::BTreeMap;
@@ -157,6 +158,7 @@ fn run_and_check(
         start_revision: Some(1),
         ..Origin::default()
     };
+    executables::adapt_history(&mut outcome.records, ledger.model());
     let history = History { origin, records: std::mem::take(&mut outcome.records) };
     let evidence = Evidence { plan, records: &history.records, facts: &outcome.facts };
     for rule in &custom.invariants {

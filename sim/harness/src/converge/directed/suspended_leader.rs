@@ -7,7 +7,6 @@
 
 use super::deposed_leader::reads;
 use super::prelude::*;
-use crate::executable::is_in_process;
 use crate::traffic::LONGEST_TTL;
 
 /// The key that the successor writes.
@@ -34,14 +33,8 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
         test.break_link(peer, leader, LinkFault::Clog);
     }
     go_on_without(run, &mut client.beside(), leader, id).await;
-    // etcd renews without a quorum, and does not promise otherwise (etcd #13915).
-    let renewal = is_in_process().then_some(Request::LeaseKeepAlive(LeaseRequest { id }));
-    if renewal.is_none() {
-        run.model()
-            .not_checked("a renewal at a suspended leader, which etcd does not order".to_owned());
-    }
-    let of_the_lease = renewal.into_iter().chain([time_to_live(id, false)]);
-    let requests = of_the_lease.chain(reads(KEY)).map(|request| (leader, request));
+    let of_the_lease = [Request::LeaseKeepAlive(LeaseRequest { id }), time_to_live(id, false)];
+    let requests = of_the_lease.into_iter().chain(reads(KEY)).map(|request| (leader, request));
     join(call_all(client, requests, election_ns), test.resume_after(STEP, leader)).await;
     net.heal(test.fault);
     run.exempt_all_since(from_ns);
