@@ -3,7 +3,7 @@
 use mettle_scenarios::fault::executable::FAULTS;
 use mettle_scenarios::plan::PlannedFault;
 
-use crate::executable::{probes, selected};
+use crate::executable::{probes, selected, support};
 use crate::run_context::RunContext;
 use crate::traced::processes::has_probe;
 
@@ -16,6 +16,9 @@ pub(super) fn adapt(run: &RunContext, planned: &PlannedFault) -> Result<PlannedF
     };
     if let Some(reason) = executables.refusal(planned.fault.kind(), run.plan.unrestricted) {
         return Err(reason.to_owned());
+    }
+    if support::as_documented(planned) != *planned {
+        return Err(format!("{} with these options; see docs/etcd.md", support::UNDOCUMENTED));
     }
     let planned = probes::translate(planned.clone());
     if let Some(probe) = probes::needed(&planned).find(|it| !has_probe(it)) {

@@ -85,7 +85,7 @@ pub(super) fn describe(run: Finished<'_>, verdict: &mut Verdict) {
         if let Some(ended_ns) = epoch.ended_ns {
             let next_ns = epochs.get(index + 1).and_then(|(_, next)| next.opened_ns);
             let (from, to) = (time(ended_ns), time(next_ns.unwrap_or(outcome.timeline.end_ns)));
-            model.not_checked(format!("keys, watches, leases and availability between epochs, from {from} to {to}; marker keys and each member's WAL and messages were checked"));
+            model.not_checked(format!("keys, watches, leases and availability between epochs, from {from} to {to}; marker keys were checked"));
         }
     }
     for (member, time) in model.periods(Impairment::Stopped) {

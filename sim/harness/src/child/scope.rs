@@ -1,6 +1,6 @@
 //! Selects the checks that decide the verdict for a given system. Findings of other checks become notes.
 
-use mettle_checker::{CHECKERS, access};
+use mettle_checker::{CHECKERS, access, epochs};
 use mettle_reports::checks::anomaly;
 use mettle_scenarios::checks::Anomaly;
 
@@ -16,7 +16,7 @@ pub(super) enum Scope {
     Safety,
     /// Only the guarantees in etcd's API documentation. Used for real processes of other servers.
     Etcd,
-    /// Those guarantees, and no crash. Used for executables in the simulator, where the cause of each exit is known.
+    /// Those guarantees, a faithful restore, and no crash. Used for executables, where the cause of each exit is known.
     Executable,
 }
 
@@ -30,7 +30,10 @@ impl Scope {
             _ if is_basic => true,
             Scope::All => true,
             Scope::Safety => !is_of_service,
-            Scope::Executable => check == "members_stay_up" || Scope::Etcd.counts(check),
+            Scope::Executable => {
+                ["members_stay_up", epochs::DURABLE, epochs::SINGLE].contains(&check)
+                    || Scope::Etcd.counts(check)
+            }
             Scope::Etcd => {
                 ["hashes_agree", access::ALLOWED, access::EXCLUSIVE].contains(&check)
                     || (CHECKERS.contains(&check) && !BEYOND_ETCD.contains(&check))

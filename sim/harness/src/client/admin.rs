@@ -12,8 +12,18 @@ use mettle_api::health::{HealthCheckRequest, HealthCheckResponse, health_client:
 use tonic::{Status, Streaming};
 
 use super::{Client, Converted, timed};
+use crate::executable::has_peer_tls;
+#[cfg(madsim)]
+use crate::executable::with_peer_tls;
 use crate::host::peer_url;
 use crate::member::Member;
+
+/// Undoes `with_peer_tls`, so that the harness knows each member by one URL.
+fn without_tls<'a>(members: impl IntoIterator<Item = &'a mut pb::Member>) {
+    for url in members.into_iter().flat_map(|it| &mut it.peer_urls).filter(|_| has_peer_tls()) {
+        *url = url.replace("https://", "http://");
+    }
+}
 
 impl Client {
     fn maintenance(&self, member: Member) -> MaintenanceClient<Converted> {
@@ -74,7 +84,9 @@ impl Client {
         deadline_ns: u64,
     ) -> Result<pb::MemberListResponse, Status> {
         let request = timed(pb::MemberListRequest { linearizable }, deadline_ns);
-        Ok(self.cluster(member).member_list(request).await?.into_inner())
+        let mut list = self.cluster(member).member_list(request).await?.into_inner();
+        without_tls(&mut list.members);
+        Ok(list)
     }
 
     /// Looks up the id of `member` in the member list served by `at`.
@@ -120,8 +132,10 @@ impl Client {
         is_learner: bool,
         deadline_ns: u64,
     ) -> Result<pb::MemberAddResponse, Status> {
-        let added = pb::MemberAddRequest { peer_urls: vec![url.to_owned()], is_learner };
-        Ok(self.cluster(at).member_add(timed(added, deadline_ns)).await?.into_inner())
+        let added = pb::MemberAddRequest { peer_urls: vec![with_peer_tls(url)], is_learner };
+        let mut added = self.cluster(at).member_add(timed(added, deadline_ns)).await?.into_inner();
+        without_tls(added.members.iter_mut().chain(&mut added.member));
+        Ok(added)
     }
 
     /// Updates the peer URL of member `id` and returns the member list from the response.
@@ -133,8 +147,11 @@ impl Client {
         url: &str,
         deadline_ns: u64,
     ) -> Result<Vec<pb::Member>, Status> {
-        let updated = pb::MemberUpdateRequest { id, peer_urls: vec![url.to_owned()] };
-        Ok(self.cluster(at).member_update(timed(updated, deadline_ns)).await?.into_inner().members)
+        let updated = pb::MemberUpdateRequest { id, peer_urls: vec![with_peer_tls(url)] };
+        let mut list =
+            self.cluster(at).member_update(timed(updated, deadline_ns)).await?.into_inner();
+        without_tls(&mut list.members);
+        Ok(list.members)
     }
 
     /// Promotes learner `id` to voter and returns the member list from the response.

@@ -54,6 +54,16 @@ pub(crate) fn is_in_process() -> bool {
     cfg!(madsim) && selected().is_none()
 }
 
+pub(crate) fn has_peer_tls() -> bool {
+    selected().is_some_and(|it| it.has_flag("peer-auto-tls") || it.has_flag("peer-cert-file"))
+}
+
+/// Gives the peer URLs in `text` the scheme that the members use.
+#[cfg(madsim)]
+pub(crate) fn with_peer_tls(text: &str) -> String {
+    if has_peer_tls() { text.replace("http://", "https://") } else { text.to_owned() }
+}
+
 impl Executables {
     /// Makes this process test these executables, if there are any. Only the first choice counts.
     pub fn select(&self) -> Result<(), HarnessError> {
@@ -104,8 +114,16 @@ impl Executables {
         self.server_flag.iter().any(|it| it.trim_start_matches('-').split('=').next() == Some(name))
     }
 
-    pub(crate) fn has_peer_tls(&self) -> bool {
-        self.has_flag("peer-auto-tls") || self.has_flag("peer-cert-file")
+    /// Returns the program with the command `snapshot restore`.
+    pub(crate) fn restore_tool(&self) -> Option<PathBuf> {
+        let server = self.server.first()?;
+        if self.name().starts_with("mettled") {
+            return Some(server.clone());
+        }
+        ["etcdutl", "etcdctl"]
+            .map(|it| server.with_file_name(it))
+            .into_iter()
+            .find(|it| it.is_file())
     }
 }
 
@@ -137,6 +155,6 @@ mod tests {
         let chosen =
             Executables::from_arg_matches(&command.get_matches_from(words.split(' '))).unwrap();
         assert_eq!(chosen.args().join(" ".as_ref()), words);
-        assert!(chosen.has_peer_tls() && !chosen.has_flag("peer"));
+        assert!(chosen.has_flag("peer-auto-tls") && !chosen.has_flag("peer"));
     }
 }

@@ -1,8 +1,9 @@
 //! Decides which parts of a scenario apply to an executable: those that etcd has, and is designed to survive.
 
 use mettle_scenarios::directed::DirectedTest;
-use mettle_scenarios::fault::{self, Kind};
+use mettle_scenarios::fault::{self, Fault, Group, Kind, Maintenance, Target};
 use mettle_scenarios::number::Number;
+use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::{Plan, Scenario};
 
 use super::Executables;
@@ -21,24 +22,24 @@ pub(crate) const DIRECTED_TESTS: &[DirectedTest] = &[
 pub(crate) const NOT_CHECKED: [&str; 3] = [
     "Raft, WAL and leak invariants, which need the built-in server; availability gives only notes",
     "the JSON gateway, gzip, status queries, automatic compaction and Mettle's own limits",
-    "maintenance actions, arbiters and read replicas; damaged disks and torn sectors, unless `unrestricted`",
+    "recovery beyond etcd's manual, arbiters and read replicas; damaged disks and torn sectors, unless `unrestricted`",
 ];
+
+pub(crate) const UNDOCUMENTED: &str = "etcd's manual has no such procedure";
 
 impl Executables {
     /// Returns why a kind of fault is not injected. An `unrestricted` plan may damage the disks.
     pub(crate) fn refusal(&self, kind: &Kind, unrestricted: bool) -> Option<&'static str> {
-        let is_maintenance =
-            fault::named(kind.word).is_some_and(|(family, _)| family.name == "maintenance");
         match kind.word {
             "duplicate" | "reorder" => Some("it needs the framing of Mettle's peer messages"),
-            "alter_state" | "downgrade" | "snapshot_restore" | "request_burst" => {
-                Some("it needs the built-in server")
-            }
-            _ if is_maintenance => Some("its outcome is predicted from Mettle's manual"),
+            "alter_state" | "downgrade" | "snapshot_restore" | "request_burst"
+            | "recovery_drill" => Some("it needs the built-in server"),
+            "copy_data" | "put_back" | "mount_late" | "wipe_data" => Some(UNDOCUMENTED),
             "swap_server" => self.swap_server.is_none().then_some("it needs --swap-server"),
-            "replace_member" | "retire_member" | "move_member" => {
-                self.has_peer_tls().then_some("the operator's peer URLs have no TLS")
-            }
+            "restore_backup" => self
+                .restore_tool()
+                .is_none()
+                .then_some("it needs etcdutl or etcdctl beside --server"),
             word if kind.damages || ["corrupt_bytes", "torn_write"].contains(&word) => {
                 (!unrestricted).then_some(
                     "etcd does not promise to survive it; `unrestricted = true` injects it anyway",
@@ -57,7 +58,15 @@ impl Executables {
             .partition(|kind| self.refusal(kind, scenario.unrestricted).is_some());
         swarm.without.extend(refused.iter().map(|kind| kind.word.to_owned()));
         if swarm.only.is_empty() {
-            swarm.only = supported.iter().map(|kind| kind.word.to_owned()).collect();
+            // As for the built-in server, `maintenance_permille` draws the maintenance actions.
+            let is_drawn =
+                |word: &&str| fault::named(word).is_some_and(|(it, _)| it.name != "maintenance");
+            swarm.only = supported
+                .iter()
+                .map(|kind| kind.word)
+                .filter(is_drawn)
+                .map(str::to_owned)
+                .collect();
         }
         let Scenario { cluster, traffic, .. } = &mut scenario;
         for number in [&mut cluster.arbiter, &mut cluster.replicas, &mut traffic.cache_clients] {
@@ -72,6 +81,22 @@ impl Executables {
     }
 }
 
+/// Returns an action in the form that etcd's manual gives it. A disaster recovery stops every old member.
+pub(crate) fn as_documented(planned: &PlannedFault) -> PlannedFault {
+    let mut planned = planned.clone();
+    match &mut planned.fault {
+        Fault::Maintenance(Maintenance::SaveBackup { offline }) => *offline = false,
+        Fault::Maintenance(Maintenance::RestoreBackup { .. }) => {
+            planned.target = Target::Group(Group::All)
+        }
+        Fault::Maintenance(Maintenance::ForceNewCluster { keep_flag, stop_others }) => {
+            (*keep_flag, *stop_others) = (false, true);
+        }
+        _ => {}
+    }
+    planned
+}
+
 /// Rejects a plan that cannot run on an executable at all.
 pub(crate) fn check(plan: &Plan) -> Result<(), HarnessError> {
     let needs = [
@@ -79,7 +104,6 @@ pub(crate) fn check(plan: &Plan) -> Result<(), HarnessError> {
         (plan.has_roles(), "arbiters and read replicas"),
         (plan.traffic.cache_clients > 0, "cache clients"),
         (plan.traffic.weights.has_edge_cases(), "edge cases"),
-        (plan.has_maintenance(), "maintenance actions"),
     ];
     let Some((_, what)) = needs.into_iter().find(|(has, _)| *has) else { return Ok(()) };
     Err(HarnessError::Endpoints {

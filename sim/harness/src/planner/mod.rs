@@ -22,6 +22,9 @@ pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
         plants,
         &probes::drawn(),
     );
+    if scenario.swarm.is_some() {
+        plan.faults = plan.faults.iter().map(support::as_documented).collect();
+    }
     if let (Some(tests), Selection::Basic | Selection::All) =
         (&mut plan.directed_tests, &scenario.directed_tests)
     {

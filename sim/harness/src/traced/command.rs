@@ -7,7 +7,7 @@ use mettle_exec::Command;
 use mettle_scenarios::Plan;
 
 use crate::accounts::password;
-use crate::executable::Executables;
+use crate::executable::{Executables, with_peer_tls};
 use crate::host::{CLIENT_PORT, ClientNumber, Host, client_url};
 use crate::member::Member;
 use crate::system::{CommandLine, MemberSpec};
@@ -46,10 +46,8 @@ pub(super) fn member(
     flags: &CommandLine,
 ) -> io::Result<Command> {
     let mut args = flags.args(seat.member, seat.life);
-    if chosen.has_peer_tls() {
-        for arg in args.iter_mut().filter(|it| !it.contains("-client-urls")) {
-            *arg = arg.replace("http://", "https://");
-        }
+    for arg in args.iter_mut().filter(|it| !it.contains("-client-urls")) {
+        *arg = with_peer_tls(arg);
     }
     if chosen.has_flag("auto-tls")
         && let Some(urls) = args.iter_mut().find(|it| it.starts_with("--listen-client-urls"))
@@ -66,6 +64,20 @@ pub(super) fn member(
         command = command.file(&format!("/etc/server/{name}"), std::fs::read(file)?);
     }
     Ok(command)
+}
+
+pub(super) fn restore(
+    tool: &Path,
+    member: Member,
+    flags: &CommandLine,
+    snapshot: Vec<u8>,
+) -> Command {
+    let (path, mut args) = ("/etc/server/snapshot.db", flags.args(member, 1));
+    args.retain(|it| it.starts_with("--name") || it.starts_with("--initial-"));
+    base(tool)
+        .args(["snapshot", "restore", path, "--data-dir=/data"])
+        .args(args.iter().map(|it| with_peer_tls(it)))
+        .file(path, snapshot)
 }
 
 fn settings(seat: &MemberSpec) -> [(&'static str, String); 11] {

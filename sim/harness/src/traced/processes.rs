@@ -7,6 +7,7 @@ use std::io;
 use std::path::PathBuf;
 use std::pin::{Pin, pin};
 use std::rc::{Rc, Weak};
+use std::task::Poll;
 
 use madsim::time::TimeHandle;
 use mettle_exec::{Event, ExitStatus, Function, Machines, Process};
@@ -155,6 +156,41 @@ pub(crate) fn start_proxy(plan: &Plan) {
         };
         state.failure.send_replace(format!("the proxy has ended: {reason}"));
     });
+}
+
+/// Runs `snapshot restore` on a machine whose member is stopped. Returns whether it succeeded by `until_ns`.
+pub(crate) async fn restore(
+    environment: Environment,
+    member: Member,
+    flags: CommandLine,
+    snapshot: Vec<u8>,
+    until_ns: u64,
+) -> bool {
+    let run = async move || -> io::Result<bool> {
+        let tool = state().chosen.restore_tool().ok_or(io::ErrorKind::NotFound)?;
+        let command =
+            command::restore(&tool, member, &flags, snapshot).on_line(log_to(Rc::default()));
+        drop(environment.boot(member));
+        let mut process = state().machines.spawn(Host::Member(member), command, sleep_until)?;
+        let mut timeout = pin!(sleep_until(until_ns));
+        let status = poll_fn(|context| {
+            // The machine may lose power.
+            if !environment.is_alive(member) || timeout.as_mut().poll(context).is_ready() {
+                return Poll::Ready(None);
+            }
+            Pin::new(&mut process).poll(context).map(Some)
+        })
+        .await;
+        drop(process);
+        environment.kill(member);
+        Ok(matches!(status.transpose().map_err(io::Error::other)?, Some(ExitStatus::Code(0))))
+    };
+    // A process cannot move between threads, but the caller's future must be `Send`.
+    let task = madsim::task::spawn_local(async move { run().await });
+    task.await.expect("nothing aborts the task").unwrap_or_else(|error| {
+        state().failure.send_replace(format!("cannot run `snapshot restore`: {error}"));
+        false
+    })
 }
 
 impl State {

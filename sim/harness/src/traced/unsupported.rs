@@ -32,6 +32,10 @@ pub(super) async fn run(
     check_support().map(drop).map_err(Ended::own)
 }
 
+pub(crate) async fn restore<E>(_: E, _: Member, _: CommandLine, _: Vec<u8>, _: u64) -> bool {
+    false
+}
+
 pub(crate) fn has_probe(_: &str) -> bool {
     false
 }

@@ -51,6 +51,19 @@ impl Operator<'_> {
         }
     }
 
+    /// Tries to promote the member on a machine for as long as it is a learner.
+    pub(super) async fn keep_promoting(&self, member: Member) {
+        for attempt in 0.. {
+            self.client.pause(RETRY_NS).await;
+            let at = self.helper(member, attempt);
+            match self.member_at(at, member).await {
+                Ok(Some(listed)) if listed.is_learner => self.promote(at, listed.id).await,
+                Ok(_) => return,
+                Err(_) => {}
+            }
+        }
+    }
+
     fn gives_up_ns(&self) -> u64 {
         self.run.plan.duration_ns + if is_in_process() { 0 } else { self.run.plan.converge_ns }
     }

@@ -1,7 +1,9 @@
 //! Adds a member on a free machine, which may have hosted another member before.
 
 use super::site::Site;
+use crate::actions::operator::Operator;
 use crate::actions::operator::membership::{Change, Goal};
+use crate::executable::is_in_process;
 use crate::member::Member;
 use crate::model::Listed;
 use crate::oracle::Directory;
@@ -25,6 +27,13 @@ pub(super) async fn run(site: &mut Site, member: Member, as_learner: bool, absen
     site.run.cluster.joins(member);
     if !absent {
         site.start(&[member]);
+        // A learner of etcd serves no writes, and stays one until it is promoted.
+        if is_learner && !is_in_process() {
+            let (run, client) = (site.run.clone(), site.client.beside());
+            tokio::spawn(
+                async move { Operator { run: &run, client }.keep_promoting(member).await },
+            );
+        }
     }
     true
 }

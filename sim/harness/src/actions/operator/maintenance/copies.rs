@@ -7,6 +7,7 @@ use mettle_server::node::storage::snapshot::STATE_FILE_NEW;
 
 use super::markers::{Ack, DIGITS, PREFIX, key};
 use super::site::Site;
+use crate::executable::is_in_process;
 use crate::member::Member;
 use crate::model::Role;
 
@@ -25,7 +26,20 @@ impl Site {
         held
     }
 
+    /// Returns whether a member has a store to force a new cluster from.
+    pub(super) fn has_data(&self, member: Member) -> bool {
+        if is_in_process() {
+            !self.held_by(member).is_empty()
+        } else {
+            self.amnesia(member).is_none()
+        }
+    }
+
     fn search(&self, member: Member, is_wanted: impl Fn(&str) -> bool) -> BTreeSet<u32> {
+        // etcd does not promise to recover every write that is in its files.
+        if !is_in_process() {
+            return BTreeSet::new();
+        }
         let image = self.run.environment.disk.copy(member);
         let files = image.files().filter(|(path, _)| is_wanted(path));
         files.flat_map(|(_, bytes)| numbers(bytes)).collect()
@@ -33,6 +47,9 @@ impl Site {
 
     /// Checks that every acknowledged write is on some disk, unless the operator or a fault removed it.
     pub(super) fn check_copies(&mut self) {
+        if !is_in_process() {
+            return self.model().not_checked("which writes a forced new cluster keeps".to_owned());
+        }
         if Member::all(self.run.plan.members).any(|member| !self.run.atlas.is_whole(member)) {
             let what = "whether a write lost its last copy while a disk was damaged";
             self.model().not_checked(what.to_owned());

@@ -13,6 +13,7 @@ use super::SECOND_NS;
 use super::copies::committed;
 use super::markers::{Markers, key};
 use super::site::Site;
+use crate::executable::is_in_process;
 use crate::member::Member;
 use crate::model::Machine;
 use crate::oracle::Directory;
@@ -111,6 +112,12 @@ impl Site {
         witnessed: Option<Witnessed>,
     ) {
         super::epochs::end(&self.run);
+        let accounts = self.run.recorder.accounts();
+        if !is_in_process() && accounts.may_be_enabled() {
+            // etcd does not reject an older token, but waits for the log index in it.
+            accounts.root.renew();
+            accounts.app.renew();
+        }
         let overlaps = overlaps || self.markers.has_doubts();
         let reset = Reset { at_ns: self.now_ns(), start, member: member.map(u64::from), overlaps };
         self.markers.state().exposures.push(Exposure { reset, witnessed });

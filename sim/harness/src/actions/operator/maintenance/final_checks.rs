@@ -9,6 +9,7 @@ use mettle_scenarios::checks;
 use super::site::{Site, list_at, set_list};
 use super::{epochs, force_new_cluster, restore_backup};
 use crate::backup_file;
+use crate::executable::is_in_process;
 use crate::member::Member;
 use crate::model::{Machine, Role};
 use crate::oracle::{Directory, REMINDER_NS};
@@ -111,7 +112,7 @@ impl Site {
     fn check_explained(&self, silent: &[Member]) {
         let since_ns = self.now_ns().saturating_sub(REMINDER_NS);
         let exits = self.run.cluster.exits();
-        for &member in silent {
+        for &member in silent.iter().filter(|_| is_in_process()) {
             let waits = self.run.observer.has_explained_wait(member, since_ns);
             let refuses =
                 exits.iter().any(|exit| exit.member == u32::from(member) && exit.at_ns >= since_ns);
@@ -150,8 +151,7 @@ impl Site {
     /// with the one that holds the most writes. If every attempt fails, salvages that member's directory.
     async fn check_recoverable(&mut self) {
         let mut members = self.model().machines(|it| it.is_enabled && it.role == Role::Data);
-        members
-            .retain(|member| self.run.atlas.is_whole(*member) && !self.held_by(*member).is_empty());
+        members.retain(|member| self.run.atlas.is_whole(*member) && self.has_data(*member));
         members.sort_by_cached_key(|member| std::cmp::Reverse(self.held_by(*member).len()));
         for &member in &members {
             self.run.looked(checks::RECOVERABLE);
@@ -164,7 +164,9 @@ impl Site {
                 return;
             }
         }
-        let Some(&member) = members.first() else { return self.found_empty_cluster().await };
+        let Some(&member) = members.first().filter(|_| is_in_process()) else {
+            return self.found_empty_cluster().await;
+        };
         self.kill(&self.in_service());
         let salvaged = self.command(member, async |config, platform| {
             backup_file::salvage(&config, platform).await?.file.ok()

@@ -17,7 +17,7 @@ pub(super) async fn run(
     let has_quorum = !stop_others && site.must_refuse_force(member, calm_ns);
     site.stop(&if stop_others { site.in_service() } else { vec![member] }).await;
     site.run.sleep_until(site.now_ns() + site.action.duration_ns).await;
-    let (is_first, has_data) = (site.forced.insert(member), !site.held_by(member).is_empty());
+    let (is_first, has_data) = (site.forced.insert(member), site.has_data(member));
     let parent = site.model().open_epoch().filter(|_| site.amnesia(member).is_none());
     let inherited = parent.zip(site.run.observer.revision_of(member));
     let alone = [(member, site.flags(member).peer_url)];

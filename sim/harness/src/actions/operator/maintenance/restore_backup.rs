@@ -1,13 +1,15 @@
 //! Restores members from the latest snapshot, with the server's own code.
 
 use super::markers::PREFIX;
-use super::site::Site;
+use super::site::{Site, TIMEOUT};
 use super::{add_member, epochs, save_backup};
 use crate::backup_file::{RestoreOptions, read, restore};
+use crate::executable::is_in_process;
 use crate::member::Member;
 use crate::model::Role;
 use crate::oracle::Directory;
 use crate::system::CommandLine;
+use crate::traced::processes;
 
 pub(super) async fn run(site: &mut Site, group: &[Member], new_token: bool, alone: bool) -> bool {
     let with_role = |role| site.model().machines(|it| it.is_enabled && it.role == role);
@@ -40,10 +42,7 @@ pub(super) async fn run(site: &mut Site, group: &[Member], new_token: bool, alon
             it.flags =
                 CommandLine { cluster, token, existing: false, force: false, ..it.flags.clone() }
         });
-        let command = site.command(member, async move |config, platform| {
-            restore(&config, platform, &file, RestoreOptions::default()).await.ok()
-        });
-        failed.extend(command.await.is_none().then_some(member));
+        failed.extend((!restore_member(site, member, file).await).then_some(member));
     }
     let voters = site.model().listed_voters();
     let keeps_members =
@@ -59,9 +58,23 @@ pub(super) async fn run(site: &mut Site, group: &[Member], new_token: bool, alon
             site.markers.state().doubtful.retain(|it| !group.contains(it));
         }
     }
-    site.start_later(group).await;
+    // Only `mettled` detects an unfinished restore.
+    let started = group.iter().copied().filter(|it| is_in_process() || !failed.contains(it));
+    site.start_later(&started.collect::<Vec<_>>()).await;
     for replica in replicas {
         add_member::run(site, replica, true, false).await;
     }
     true
+}
+
+async fn restore_member(site: &Site, member: Member, file: Vec<u8>) -> bool {
+    if !is_in_process() {
+        let (environment, until_ns) =
+            (site.run.environment.clone(), site.now_ns() + TIMEOUT.as_nanos() as u64);
+        return processes::restore(environment, member, site.flags(member), file, until_ns).await;
+    }
+    let command = site.command(member, async move |config, platform| {
+        restore(&config, platform, &file, RestoreOptions::default()).await.ok()
+    });
+    command.await.is_some()
 }
