@@ -1,4 +1,12 @@
 //! Metrics in the Prometheus text format, under the names that etcd's dashboards and alerts use.
+//!
+//! Some differ from etcd's in ways that their help texts omit:
+//!
+//! - The buckets of the defragmentation and snapshot durations range from 1 ms to 8 s.
+//! - Request and apply durations omit reads of users and roles, which are not proposed. Membership changes, rejoins and
+//!   digest reports have the label `Unknown`.
+//! - The range duration includes waiting for memory, but neither `RangeStream` nor streaming a very large response.
+//! - Compactions that overlap count as one.
 
 mod copies;
 mod page;
