@@ -1,4 +1,8 @@
 //! The final summary of a sweep, as JSON and as text.
+//!
+//! `--json` prints the fields of [`Summary`], and two more: `groups`, the failures by check and kind of violation, and
+//! `page`, the path of the page. `coverage.matrix` is indexed as in `["auth"]["disk faults"]["watches"]`, with `any`
+//! for all features or faults.
 
 use std::collections::BTreeMap;
 
