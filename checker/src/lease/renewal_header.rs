@@ -6,6 +6,9 @@
 //!
 //! # Source
 //! etcd `v3rpc/lease.go`, `leaseKeepAlive`: the header is filled in before the renewal.
+//!
+//! An older etcd can violate this rule. Its leader renews without waiting for committed entries to be applied, so a
+//! follower may apply the revocation first.
 
 use super::collect::{Leases, revision};
 use super::describe::at;
