@@ -1,4 +1,7 @@
 //! `cargo ci all api`: compares the interfaces of a workspace with those of its releases. See docs/testing.md.
+//!
+//! `cargo-semver-checks` is not used, because it misses changed types and re-exports between crates. The JSON format of
+//! rustdoc is unstable, so a new toolchain may need new versions in this crate's manifest.
 
 mod attributes;
 #[allow(dead_code, reason = "only its grammar is needed")]

@@ -1,4 +1,7 @@
 //! `cargo ci mutants`: lists the mechanical changes to the server and the client that no swarm or unit test catches.
+//!
+//! One build has every mutant behind a run-time switch. Runs without a mutant show where each would have had a
+//! different value. A mutant then gets only those plans and, if they miss it, those unit tests.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "command-line output")]
 
 mod build;
