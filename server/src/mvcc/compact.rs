@@ -2,6 +2,8 @@
 //!
 //! History below the compact revision becomes unreadable immediately. It is then pruned from the index, and after that
 //! its records are removed from the file. Both phases run in steps, so that no write waits for more than one step.
+//!
+//! Steps follow time rather than log entries, or an idle cluster would never finish.
 
 use super::Writer;
 use super::memory::Memory;

@@ -3,6 +3,9 @@
 //! Clients that list in a tight loop would saturate every core. A write crosses several threads, and would wait for a
 //! core at each. So each page's response is delayed until its time slot, which also delays the request for the next
 //! page. A slot lasts the page's read time divided by the allowed CPU share.
+//!
+//! Pausing the reader threads instead would also delay small reads, watchers and snapshots. A byte rate would depend on
+//! the machine, and idle-priority readers would never finish on a busy one.
 
 use std::time::{Duration, Instant};
 

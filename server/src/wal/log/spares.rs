@@ -2,6 +2,8 @@
 //!
 //! Large writes are faster into blocks that are already allocated, and a rename is cheaper than a delete. A spare is
 //! always a segment that this process compacted from this WAL, so it contains only batches of earlier segments.
+//!
+//! A spare is not zeroed before reuse, because that would write every byte twice.
 
 use bytes::Bytes;
 
