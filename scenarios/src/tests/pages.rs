@@ -34,8 +34,8 @@ if no seed catches the bug, if an unlisted check reports it first, or if those s
 whose scenario is a regression plan is searched for only with `--scenario`.
 
 Each bug has either a [saved plan](../testing.md#saved-plans) that catches it, or a test of its fix, named in its row. For
-the latter, no run is known to catch the bug, and the checks are only expected to. The [track record](track-record.md)
-shows how many random runs it takes to catch each bug.
+the latter, no run is known to catch the bug, and the checks are only expected to. `cargo sim planted --starts 3`
+measures how many random runs it takes to catch each bug.
 
 | label | id | what the server does wrong | scenario | caught by | seeds |
 |---|---|---|---|---|---|

@@ -10,12 +10,8 @@
 //! | `start` | runs the search from one starting seed |
 //! | `shrink_catch` | shrinks the first run that catches a bug |
 //! | `statistics` | computes the median and 95th percentile |
-//! | `page`, `reference`, `etcd` | generate `docs/reference/track-record.md` |
 
 mod checkpoint;
-mod etcd;
-mod page;
-mod reference;
 mod shrink_catch;
 mod start;
 mod statistics;
@@ -99,7 +95,7 @@ pub(super) fn track_record(args: &PlantedArgs, starts: u64) -> Result<u8, Harnes
         rows.push(Row { bug, figures, measured });
     }
     if args.record {
-        page::write(&checkpoint)?;
+        write_table(&checkpoint)?;
     }
     console.object(&Object { scenario: &scenario.name, bugs: &rows })?;
     if stop.is_set() {
@@ -108,4 +104,19 @@ pub(super) fn track_record(args: &PlantedArgs, starts: u64) -> Result<u8, Harnes
     }
     let is_missed = |row: &Row| row.measured.starts.values().any(|start| start.caught.is_none());
     Ok(if rows.iter().any(is_missed) { Status::Broken.exit_code() } else { 0 })
+}
+
+/// Writes the table of all bugs measured so far beside the checkpoint file.
+fn write_table(checkpoint: &Checkpoint) -> Result<(), HarnessError> {
+    let mut lines = vec![statistics::HEAD.to_owned()];
+    for bug in Bug::all() {
+        let measured = checkpoint.measured(bug);
+        if !measured.starts.is_empty() {
+            lines.push(Figures::of(&measured).line(bug, &measured));
+        }
+    }
+    let path = checkpoint.path().with_extension("txt");
+    std::fs::create_dir_all(checkpoint::FOLDER)
+        .and_then(|()| std::fs::write(&path, lines.join("\n") + "\n"))
+        .map_err(|cause| HarnessError::MeasuredUnwritten { path, cause })
 }

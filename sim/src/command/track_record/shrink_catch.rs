@@ -18,7 +18,7 @@ pub(super) fn shrink_first_catch(
     let first = measured.starts.values().find_map(|start| start.caught.as_ref());
     let (Some(caught), None) = (first, &measured.small) else { return Ok(()) };
     let plan = plan_with(hunt.bug, hunt.scenario, caught.seed);
-    #[allow(clippy::disallowed_methods, reason = "the page shows real time")]
+    #[allow(clippy::disallowed_methods, reason = "it reports real time")]
     let begin = Instant::now();
     let shrunk = match shrink::of_plan(plan, &caught.checker, hunt.jobs) {
         Ok(shrunk) if !hunt.stop.is_set() => shrunk,

@@ -80,7 +80,7 @@ impl Figures {
     }
 
     /// Returns the comma-separated ids of the checks that caught the bug; empty if none did.
-    pub(super) fn caught_by(&self) -> String {
+    fn caught_by(&self) -> String {
         let ids = self.checkers.iter().map(|name| mettle_scenarios::checks::id(name));
         ids.collect::<Vec<_>>().join(", ")
     }
@@ -105,7 +105,7 @@ impl Figures {
 }
 
 /// Formats a value, or a dash if it was not measured.
-pub(super) fn or_dash(measured: Option<impl fmt::Display>) -> String {
+fn or_dash(measured: Option<impl fmt::Display>) -> String {
     measured.map_or_else(|| "-".to_owned(), |it| it.to_string())
 }
 
