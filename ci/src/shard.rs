@@ -1,13 +1,4 @@
-//! Parses the value of `--shard`, and divides work among shards.
-
-/// Returns the shard's number, counted from 1, and the number of shards.
-pub(crate) fn parse(text: &str) -> Result<(u64, u64), String> {
-    let numbers =
-        text.split_once('/').and_then(|(it, of)| Some((it.parse().ok()?, of.parse().ok()?)));
-    numbers.filter(|(number, of)| (1..=*of).contains(number)).ok_or_else(|| {
-        format!("invalid shard {text}: expected I/N with I from 1 to N, such as 1/4")
-    })
-}
+//! Divides work among shards.
 
 /// Returns the items that belong to a shard.
 pub(crate) fn share<T>(all: impl IntoIterator<Item = T>, (number, count): (u64, u64)) -> Vec<T> {

@@ -1,4 +1,4 @@
-//! `METTLE_SEEDS`, which replaces the fixed seeds of `cargo test`.
+//! Selects the seeds to run: `METTLE_SEEDS`, which replaces the fixed seeds of `cargo test`, and `--shard`.
 
 use std::ops::Range;
 use std::time::UNIX_EPOCH;
@@ -30,6 +30,14 @@ fn parse(text: &str, fresh: u64) -> Option<Range<u64>> {
         },
     };
     Some(seeds).filter(|seeds| !seeds.is_empty())
+}
+
+/// Parses `I/N` into a shard's number, counted from 1, and the number of shards.
+pub fn parse_shard(text: &str) -> Result<(u64, u64), String> {
+    text.split_once('/')
+        .and_then(|(number, of)| Some((number.parse().ok()?, of.parse().ok()?)))
+        .filter(|&(number, of)| (1..=of).contains(&number) && of <= 1_000_000)
+        .ok_or_else(|| format!("expected a shard I/N, such as 2/4, with I from 1 to N, not {text}"))
 }
 
 #[cfg(test)]

@@ -43,14 +43,7 @@ impl FromStr for Shard {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Shard, String> {
-        let wrong = || "expected a shard I/N, such as 2/4, with I from 1 to N".to_owned();
-        let (number, of) = text.split_once('/').ok_or_else(wrong)?;
-        let number: u64 = number.parse().map_err(|_| wrong())?;
-        let of: u64 = of.parse().map_err(|_| wrong())?;
-        if number == 0 || number > of || of > 1_000_000 {
-            return Err(wrong());
-        }
-        Ok(Shard { number, of })
+        mettle_scenarios::seeds::parse_shard(text).map(|(number, of)| Shard { number, of })
     }
 }
 

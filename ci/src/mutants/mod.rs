@@ -18,6 +18,7 @@ use std::path::Path;
 
 use anstream::{eprintln, println};
 use clap::Args;
+use mettle_scenarios::seeds::parse_shard;
 use siphasher::sip::SipHasher13;
 
 pub(crate) use build::{Build, build};
@@ -54,7 +55,7 @@ pub(crate) struct MutantsArgs {
     #[arg(long, value_name = "S", default_value_t = TEST_SECONDS)]
     test_seconds: u16,
     /// Test only shard I of N
-    #[arg(long, value_name = "I/N", default_value = "1/1", value_parser = crate::shard::parse)]
+    #[arg(long, value_name = "I/N", default_value = "1/1", value_parser = parse_shard)]
     shard: (u64, u64),
 }
 

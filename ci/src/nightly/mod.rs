@@ -27,6 +27,7 @@ use std::path::Path;
 use crate::mutants::{self, MutantsArgs};
 use clap::Args;
 use clock::Clock;
+use mettle_scenarios::seeds::parse_shard;
 use record::NightlyRun;
 
 /// The output directory, relative to the workspace root.
@@ -58,7 +59,7 @@ fn hours(text: &str) -> Result<f64, String> {
 }
 
 fn shard(text: &str) -> Result<String, String> {
-    crate::shard::parse(text).map(|_| text.to_owned())
+    parse_shard(text).map(|_| text.to_owned())
 }
 
 /// Returns this pod's shard in a Kubernetes Indexed Job. Completion indexes start at 0 and shards at 1.

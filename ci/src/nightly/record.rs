@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use mettle_reports::sweep::{Coverage, Failure};
+use mettle_scenarios::seeds::parse_shard;
 use serde::{Deserialize, Serialize};
 
 use crate::mutants::Score;
@@ -186,7 +187,7 @@ impl NightlyRun {
 
     /// Returns this shard's number, and the number of shards.
     pub(super) fn shard_of(&self) -> (u64, u64) {
-        self.shard.as_ref().and_then(|it| crate::shard::parse(it).ok()).unwrap_or((1, 1))
+        self.shard.as_ref().and_then(|it| parse_shard(it).ok()).unwrap_or((1, 1))
     }
 
     pub(super) fn is_green(&self) -> bool {

@@ -4,6 +4,7 @@ use std::io::{IsTerminal as _, stdout};
 
 use mettle_checker::display::fitted;
 use mettle_scenarios::planted::Bug;
+use mettle_scenarios::time::SECOND;
 use mettle_server::probe::NAMES;
 
 use super::load::load;
@@ -33,7 +34,7 @@ pub(crate) fn list(args: &ListArgs, console: Console) -> Result<u8, HarnessError
                 let line = format!(
                     "{:width$}  {:>3} s  {}{catches}",
                     scenario.name,
-                    scenario.duration_ns / 1_000_000_000,
+                    scenario.duration_ns / SECOND,
                     scenario.title,
                 );
                 console.text(&fitted(&line, columns));

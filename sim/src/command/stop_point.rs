@@ -4,12 +4,12 @@ use std::fs::File;
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 
+use mettle_scenarios::time::SECOND;
 use serde::Deserialize;
 
 use crate::error::HarnessError;
 use crate::trace::Stop;
 
-const SECOND_NS: u64 = 1_000_000_000;
 /// Events less than this far apart count as one simulation step (ns).
 const STEP_NS: u64 = 20_000;
 
@@ -22,7 +22,7 @@ struct Event {
 /// Returns a stop after the last event of the step that precedes `at_ns`. Very long traces are truncated; if the trace
 /// does not reach `at_ns`, returns a stop by time instead.
 pub(super) fn before(trace: &Path, at_ns: u64) -> Result<Stop, HarnessError> {
-    let is_recorded = |times: &[u64]| times.last().is_some_and(|last| at_ns - last < SECOND_NS);
+    let is_recorded = |times: &[u64]| times.last().is_some_and(|last| at_ns - last < SECOND);
     let times = times(trace, at_ns)?;
     let stop = if is_recorded(&times) {
         Stop::After(step_before(&times, at_ns))

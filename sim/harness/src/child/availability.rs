@@ -9,6 +9,7 @@ use mettle_checker::service::{
 };
 use mettle_reports::timeline::{Stop, Timeline, Topic};
 use mettle_scenarios::Plan;
+use mettle_scenarios::time::MILLISECOND;
 
 use crate::client::notices_silence_ns;
 use crate::effects::{numbers, of_member};
@@ -18,17 +19,15 @@ use crate::model::{Impairment, Model, Role};
 use crate::outcome::{Outcome, RejoiningMember};
 use crate::sabotage::sabotaged;
 
-const MILLISECOND_NS: u64 = 1_000_000;
-
 /// Maximum delay before the supervisor restarts a member that exited (ns).
-const RESTART_NS: u64 = 1_250 * MILLISECOND_NS;
+const RESTART_NS: u64 = 1_250 * MILLISECOND;
 
 /// Time allowed for a member to restore its log or state from its peers, once they are available (ns).
-const REPAIR_NS: u64 = 3_000 * MILLISECOND_NS;
+const REPAIR_NS: u64 = 3_000 * MILLISECOND;
 
 /// Transfer time allowed per MiB of a response (ns). HTTP/2 flow control sends one window per round trip, however fast
 /// the member is: with 2 ms of network latency, responses of 1 to 15 MiB take 75 to 110 ms per MiB.
-const MIB_NS: u64 = 100 * MILLISECOND_NS;
+const MIB_NS: u64 = 100 * MILLISECOND;
 
 /// Number of simulated TCP windows per MiB.
 const WINDOWS: u64 = 4;
@@ -254,7 +253,7 @@ fn behind_arbiter(plan: &Plan, outcome: &Outcome, records: &[Record]) -> Vec<Exe
 fn too_slow(plan: &Plan) -> Option<Exemption> {
     let latency = plan.network.longest_latency();
     let round_trip_ns = 2 * (latency.base_ns + latency.jitter_ns);
-    let is_slow = 10 * round_trip_ns > plan.cluster.election_ms * MILLISECOND_NS;
+    let is_slow = 10 * round_trip_ns > plan.cluster.election_ms * MILLISECOND;
     let what = "election timeout below ten round trips";
     is_slow.then(|| of_all(plan.members.into(), 0..u64::MAX, what, Impact::Slowdown))
 }
@@ -317,7 +316,7 @@ fn settings(plan: &Plan) -> ServiceSettings {
         latency_ns: required.latency_ns,
         usual_ns: required.usual_latency_ns,
         mib_ns: mib_ns(plan),
-        recovery_ns: required.recovery * plan.cluster.election_ms * MILLISECOND_NS,
+        recovery_ns: required.recovery * plan.cluster.election_ms * MILLISECOND,
         silence_ns: notices_silence_ns(plan.cluster.election_ms),
         pending_ns: required.pending_ns,
         // An arbiter that wins an election hands over, which is a second change.
@@ -339,23 +338,22 @@ fn mib_ns(plan: &Plan) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    const SECOND_NS: u64 = 1_000 * MILLISECOND_NS;
+    use mettle_scenarios::time::SECOND;
 
     fn fault_interval(start_s: u64, end_s: u64) -> Range<u64> {
-        start_s * SECOND_NS..end_s * SECOND_NS
+        start_s * SECOND..end_s * SECOND
     }
 
     /// Returns an exit at 10 s, after which the member is back at 60 s.
     fn stop(member: u32, last: bool) -> Stop {
-        let (at_ns, back_ns) = (10 * SECOND_NS, Some(60 * SECOND_NS));
+        let (at_ns, back_ns) = (10 * SECOND, Some(60 * SECOND));
         Stop { member, at_ns, back_ns, reason: String::new(), last, explained: true }
     }
 
     /// Returns when the exemption of a member that exited at 10 s ends (ms).
     fn exempt_until_ms(back_s: u64, obstacles: &[Range<u64>]) -> u64 {
-        let stop = Stop { back_ns: Some(back_s * SECOND_NS), ..stop(2, false) };
-        stopped(&stop, obstacles, 5 * SECOND_NS, false).interval.end / MILLISECOND_NS
+        let stop = Stop { back_ns: Some(back_s * SECOND), ..stop(2, false) };
+        stopped(&stop, obstacles, 5 * SECOND, false).interval.end / MILLISECOND
     }
 
     #[test]
@@ -374,12 +372,11 @@ mod tests {
     #[test]
     fn a_joining_member_counts_as_down_until_it_has_a_log() {
         let newcomer =
-            |began_ns| RejoiningMember { member: Member::new(2), at_ns: 5 * SECOND_NS, began_ns };
-        let back =
-            |began_ns| joins_late(&newcomer(began_ns), 60 * SECOND_NS).map(|stop| stop.back_ns);
-        assert_eq!(back(Some(6 * SECOND_NS)), None, "a normal start takes as long");
-        assert_eq!(back(Some(9 * SECOND_NS)), Some(Some(9 * SECOND_NS)));
-        assert_eq!(back(None), Some(Some(60 * SECOND_NS)), "the member never joined");
+            |began_ns| RejoiningMember { member: Member::new(2), at_ns: 5 * SECOND, began_ns };
+        let back = |began_ns| joins_late(&newcomer(began_ns), 60 * SECOND).map(|stop| stop.back_ns);
+        assert_eq!(back(Some(6 * SECOND)), None, "a normal start takes as long");
+        assert_eq!(back(Some(9 * SECOND)), Some(Some(9 * SECOND)));
+        assert_eq!(back(None), Some(Some(60 * SECOND)), "the member never joined");
     }
 
     #[test]

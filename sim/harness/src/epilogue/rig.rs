@@ -9,6 +9,7 @@ use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::lease_client::LeaseClient;
 use mettle_client::{Client, Error, Options};
 use mettle_platform::timeout;
+use mettle_scenarios::time::SECOND;
 use tonic::{Status, Streaming};
 
 use super::line::Line;
@@ -93,7 +94,7 @@ impl Rig {
         stream: Stream,
     ) -> Rig {
         let longest_ns = run.plan.service.latency_ns.max(run.election_ns() / 2);
-        let unit = Duration::from_secs(longest_ns.div_ceil(1_000_000_000));
+        let unit = Duration::from_secs(longest_ns.div_ceil(SECOND));
         let (host, env) = (run.client_env(TAP), run.client_env(CALLER));
         let direct = Line::new(&host, Host::Member(member), CLIENT_PORT).monitored(&host, unit / 2);
         let tap = Tap::start(&host, run.environment.net.clone(), direct.clone()).await;

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use mettle_checker::display::fitted;
+use mettle_scenarios::time::SECOND;
 
 use crate::member::Member;
 
@@ -52,7 +53,7 @@ pub struct Row {
 
 impl fmt::Display for StateDump {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (seconds, nanos) = (self.at_ns / 1_000_000_000, self.at_ns % 1_000_000_000);
+        let (seconds, nanos) = (self.at_ns / SECOND, self.at_ns % SECOND);
         let mut lines = vec![format!("at {seconds}.{nanos:09} s, after event {}", self.events)];
         lines.extend(self.table());
         for leader in self.members.iter().filter(|member| !member.followers.is_empty()) {

@@ -7,8 +7,8 @@
 use mettle_scenarios::settings::{
     DiskSettings, Latency, LimitSettings, NetworkSettings, Traffic, Values,
 };
+use mettle_scenarios::time::SECOND;
 
-const SECOND_NS: u64 = 1_000_000_000;
 /// The WAL's write unit, and the size of a segment header, in bytes.
 const PAGE: u64 = 4096;
 /// Per-entry overhead in addition to the value, in bytes.
@@ -18,7 +18,7 @@ const AROUND_VALUE: u64 = 100;
 const EVENTS_PER_WRITE: u64 = 12;
 
 /// Clients send in synchronized bursts only if a whole burst can be served within this time.
-const LONGEST_QUEUE_NS: u64 = SECOND_NS / 10;
+const LONGEST_QUEUE_NS: u64 = SECOND / 10;
 
 /// Approximate maximum number of operations per run. Ten short runs find more bugs than one run that is ten times as
 /// long. The cap lowers the request rate, but not the size of a burst.
@@ -43,7 +43,7 @@ pub(super) fn cap_load(
     let worth_ns = in_flight * duration_ns / operations;
     traffic.pace_ns = traffic.pace_ns.max(2 * all_ns).max(worth_ns);
     // Cap the open-loop rate at what a closed loop would reach. If it rounds down to 0, clients use a closed loop.
-    traffic.rate = traffic.rate.min(traffic.depth.max(1) * SECOND_NS / traffic.pace_ns.max(1));
+    traffic.rate = traffic.rate.min(traffic.depth.max(1) * SECOND / traffic.pace_ns.max(1));
     // The last request of a burst queues behind all the others.
     if all_ns > LONGEST_QUEUE_NS {
         traffic.together_ns = 0;
@@ -69,7 +69,7 @@ fn write_ns(
     let appends = limits.inflight_appends.min(limits.outbox_messages / 2);
     let in_flight = (in_append * appends).min(limits.outbox_bytes / 2 / bytes);
     let follower_ns = round_trip_ns / in_flight.max(1);
-    log_ns.max(follower_ns).max(loop_ns).min(SECOND_NS)
+    log_ns.max(follower_ns).max(loop_ns).min(SECOND)
 }
 
 fn mean_ns(latency: Latency) -> u64 {
@@ -98,7 +98,7 @@ mod tests {
         let values = Values { most: 16 << 10, ..Values::default() };
         let mut traffic =
             Traffic { clients, depth: 1, pace_ns: 50_000_000, values, ..Traffic::default() };
-        cap_load(&mut traffic, 20 * SECOND_NS, limits, &disk, &network);
+        cap_load(&mut traffic, 20 * SECOND, limits, &disk, &network);
         traffic.pace_ns / 1_000_000
     }
 

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::settings::{Calls, OpWeights, Traffic, Values};
+use mettle_scenarios::time::SECOND;
 
 use crate::client::Client;
 use crate::effects::Effect;
@@ -16,7 +17,6 @@ use crate::traffic::{ClientView, Generator, LaneNumber};
 
 /// Maximum number of extra writes in flight.
 const MOST_IN_FLIGHT: u16 = 256;
-const SECOND_NS: u64 = 1_000_000_000;
 
 /// A sequential client process, with at most one write in flight.
 struct Lane {
@@ -65,7 +65,7 @@ pub(super) async fn run(
         } else {
             run.recorder.count(Count::StartsSkipped);
         }
-        next_ns += SECOND_NS / u64::from(per_second);
+        next_ns += SECOND / u64::from(per_second);
         run.sleep_until(next_ns.min(end_ns)).await;
     }
     for call in calls {

@@ -5,9 +5,10 @@ use mettle_api::etcdserverpb::alarm_request::AlarmAction;
 use mettle_checker::history::{Blob, DeleteRangeRequest, Request, RequestOp};
 use mettle_scenarios::checks;
 use mettle_scenarios::plan::PlannedFault;
+use mettle_scenarios::time::SECOND;
 use tonic::{Code, Status};
 
-use super::{Operator, SECOND_NS};
+use super::Operator;
 use crate::executable::is_in_process;
 use crate::member::Member;
 use crate::stream::Stream;
@@ -16,7 +17,7 @@ use crate::trace::Kind;
 use crate::traffic::build::{put, txn};
 
 /// How long after a failed `Activate` call the alarm may still take effect (ns).
-const LINGERS_NS: u64 = 10 * SECOND_NS;
+const LINGERS_NS: u64 = 10 * SECOND;
 
 /// An alarm that was raised, or may have been.
 #[derive(Clone, Copy)]
@@ -43,7 +44,7 @@ impl Operator<'_> {
         resolved: &ResolvedTarget,
     ) -> bool {
         let (run, at) = (self.run, resolved.group[0]);
-        let Ok(status) = self.client.status(at, SECOND_NS).await else { return false };
+        let Ok(status) = self.client.status(at, SECOND).await else { return false };
         let id = status.header.unwrap_or_default().member_id;
         let Some(alarm) = self.raise(kind, at, id).await else { return false };
         if alarm.is_certain() {
@@ -64,7 +65,7 @@ impl Operator<'_> {
 
     /// Raises an alarm for the member `id`. Returns `None` if the server does not implement alarms.
     async fn raise(&self, kind: AlarmType, at: Member, id: u64) -> Option<Alarm> {
-        let raised = self.client.alarm(at, AlarmAction::Activate, kind, id, SECOND_NS).await;
+        let raised = self.client.alarm(at, AlarmAction::Activate, kind, id, SECOND).await;
         let lingers_until_ns = match raised {
             Ok(_) => 0,
             Err(status) if status.code() == Code::Unimplemented => return None,
@@ -84,7 +85,7 @@ impl Operator<'_> {
             }
             self.start_given_up();
             let disarm = AlarmAction::Deactivate;
-            let disarmed = self.client.alarm(member, disarm, kind, id, SECOND_NS / 2).await;
+            let disarmed = self.client.alarm(member, disarm, kind, id, SECOND / 2).await;
             match disarmed.as_ref().map_err(Status::message) {
                 Ok(_) if run.environment.now_ns() >= lingers_until_ns => {
                     #[cfg(madsim)]
@@ -94,7 +95,7 @@ impl Operator<'_> {
                 Ok(_) => {}
                 Err(why) => run.note(Kind::Fault, format_args!("the alarm is not disarmed: {why}")),
             }
-            self.client.pause(SECOND_NS / 20).await;
+            self.client.pause(SECOND / 20).await;
         }
         false
     }
@@ -120,7 +121,7 @@ impl Operator<'_> {
         let other =
             if kind == AlarmType::Nospace { AlarmType::Corrupt } else { AlarmType::Nospace };
         for query in [other, AlarmType::None] {
-            let response = self.client.alarm(at, AlarmAction::Get, query, 0, SECOND_NS).await;
+            let response = self.client.alarm(at, AlarmAction::Get, query, 0, SECOND).await;
             let Ok(response) = response else { return };
             let own = response.alarms.iter().filter(|alarm| alarm.member_id == id);
             let kinds: Vec<AlarmType> =
@@ -131,7 +132,7 @@ impl Operator<'_> {
             );
             run.verify(checks::ALARM_TYPE, is_expected, reason);
         }
-        let Ok(status) = self.client.status(at, SECOND_NS).await else { return };
+        let Ok(status) = self.client.status(at, SECOND).await else { return };
         let expected = format!("memberID:{id} alarm:{}", kind.as_str_name());
         // A member that restarted meanwhile may not have reapplied the alarm yet.
         if life == run.cluster.life(at) && !status.errors.iter().any(|it| it.contains(&expected)) {
@@ -151,7 +152,7 @@ impl Operator<'_> {
         let pages = [("/metrics", true, &*gauge), ("/health", false, "ALARM")];
         let readiness = (kind == AlarmType::Corrupt).then_some(("/readyz", false, name));
         for (path, must_succeed, text) in pages.into_iter().chain(readiness) {
-            if let Ok((succeeds, page)) = self.client.http_page(at, path, SECOND_NS).await
+            if let Ok((succeeds, page)) = self.client.http_page(at, path, SECOND).await
                 && self.run.cluster.life(at) == boot
             {
                 let is_shown = succeeds == must_succeed && page.contains(text);
@@ -163,7 +164,7 @@ impl Operator<'_> {
 
     /// Returns whether the member `at` lists the alarm, or `None` if the call fails.
     async fn lists(&self, at: Member, Alarm { kind, id, .. }: Alarm) -> Option<bool> {
-        let query = self.client.alarm(at, AlarmAction::Get, kind, 0, SECOND_NS).await;
+        let query = self.client.alarm(at, AlarmAction::Get, kind, 0, SECOND).await;
         query.ok().map(|response| response.alarms.iter().any(|alarm| alarm.member_id == id))
     }
 
@@ -180,7 +181,7 @@ impl Operator<'_> {
         let mut shape = self.run.environment.streams.open("put under alarm", id, 0);
         for member in self.run.model().serving() {
             let request = forbidden(alarm.kind, format!("alarm.{id:x}.{member}"), &mut shape);
-            let called = self.client.call(member, request, SECOND_NS / 2).await;
+            let called = self.client.call(member, request, SECOND / 2).await;
             if called.error().is_some_and(|error| error.contains(refusal)) {
                 self.run.looked(rule);
             }

@@ -3,8 +3,9 @@
 use futures_util::future::join_all;
 use mettle_api::etcdserverpb::Member as Listed;
 use mettle_scenarios::checks;
+use mettle_scenarios::time::SECOND;
 
-use super::{Operator, SECOND_NS};
+use super::Operator;
 use crate::member::Member;
 
 /// An acknowledged membership change.
@@ -45,7 +46,7 @@ impl Operator<'_> {
         }
         let others =
             self.run.model().members().into_iter().filter(|other| ![at, whose].contains(other));
-        let calls = others.map(async |it| (it, self.client.member_list(it, true, SECOND_NS).await));
+        let calls = others.map(async |it| (it, self.client.member_list(it, true, SECOND).await));
         let (change, defect) = match changed {
             Changed::Added(id) => (format!("the addition of {id:016x}"), "omits that member"),
             Changed::Removed(id) => (format!("the removal of {id:016x}"), "still has that member"),

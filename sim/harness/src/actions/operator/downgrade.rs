@@ -8,10 +8,11 @@ use std::time::Duration;
 use mettle_api::etcdserverpb::downgrade_request::DowngradeAction;
 use mettle_scenarios::checks;
 use mettle_scenarios::plan::PlannedFault;
+use mettle_scenarios::time::SECOND;
 use mettle_server::wal;
 use tonic::Code;
 
-use super::{Operator, SECOND_NS};
+use super::Operator;
 use crate::member::Member;
 use crate::model::Impairment;
 use crate::observe::{Segment, WalSource as _};
@@ -51,18 +52,18 @@ impl Operator<'_> {
     }
 
     fn has_time(&self) -> bool {
-        self.run.environment.now_ns() + SECOND_NS < self.run.plan.duration_ns
+        self.run.environment.now_ns() + SECOND < self.run.plan.duration_ns
     }
 
     /// Enables or cancels the downgrade, and retries until that is confirmed. Returns `false` if it never is.
     async fn switches(&self, action: DowngradeAction) -> bool {
         for at in self.run.model().endpoints().into_iter().cycle().take_while(|_| self.has_time()) {
-            let response = self.client.downgrade(at, action, EARLIER, SECOND_NS).await;
+            let response = self.client.downgrade(at, action, EARLIER, SECOND).await;
             match response.map_err(|status| status.code()) {
                 // `FailedPrecondition` means that an earlier attempt succeeded.
                 Ok(_) | Err(Code::FailedPrecondition) => return true,
                 Err(Code::Unimplemented) => break,
-                Err(_) => self.client.pause(SECOND_NS / 10).await,
+                Err(_) => self.client.pause(SECOND / 10).await,
             }
         }
         false
@@ -70,7 +71,7 @@ impl Operator<'_> {
 
     /// Checks that a member rejects a second downgrade while one is enabled.
     async fn check_downgrade_enabled(&self, at: Member) {
-        match self.client.downgrade(at, DowngradeAction::Validate, EARLIER, SECOND_NS).await {
+        match self.client.downgrade(at, DowngradeAction::Validate, EARLIER, SECOND).await {
             Ok(_) => self.run.broken(
                 checks::DOWNGRADE_KNOWN,
                 format!("{at} validated a second downgrade while one is enabled"),
@@ -85,14 +86,14 @@ impl Operator<'_> {
     /// Waits until a member has a leader and reports the downgraded storage version.
     async fn await_downgraded_storage(&self, member: Member) -> bool {
         while self.has_time() {
-            let status = self.client.status(member, SECOND_NS).await;
+            let status = self.client.status(member, SECOND).await;
             if status
                 .is_ok_and(|reported| reported.storage_version == EARLIER && reported.leader != 0)
             {
                 self.check_wal_format(member);
                 return true;
             }
-            self.client.pause(SECOND_NS / 10).await;
+            self.client.pause(SECOND / 10).await;
         }
         false
     }

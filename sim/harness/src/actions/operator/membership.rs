@@ -2,10 +2,11 @@
 
 use mettle_api::etcdserverpb::{Member as Listed, MemberAddResponse};
 use mettle_scenarios::checks;
+use mettle_scenarios::time::SECOND;
 use tonic::Status;
 
+use super::Operator;
 use super::change_visibility::Changed;
-use super::{Operator, SECOND_NS};
 use crate::host::{moved_peer_url, peer_url};
 use crate::member::Member;
 use crate::model::Role;
@@ -13,7 +14,7 @@ use crate::trace::Kind;
 
 /// Errors that guarantee that a change was not applied. The first is not caused by the request itself.
 const REFUSALS: [&str; 3] = ["unhealthy cluster", "not enough started", "too many learner"];
-const CALL_TIMEOUT_NS: u64 = 3 * SECOND_NS;
+const CALL_TIMEOUT_NS: u64 = 3 * SECOND;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Goal<'a> {
@@ -83,7 +84,7 @@ impl Operator<'_> {
                     format_args!("{member} is not changed yet: {}", status.message()),
                 ),
             }
-            self.client.pause(SECOND_NS / 10).await;
+            self.client.pause(SECOND / 10).await;
         }
         false
     }
@@ -215,7 +216,7 @@ impl Operator<'_> {
             return;
         };
         self.run.looked(checks::PROMOTION_READY);
-        if self.client.member_promote(at, learner.id, SECOND_NS).await.is_ok() {
+        if self.client.member_promote(at, learner.id, SECOND).await.is_ok() {
             let reason =
                 format!("{at} promoted the learner {:016x}, which has never started", learner.id);
             self.run.broken(checks::PROMOTION_READY, reason);

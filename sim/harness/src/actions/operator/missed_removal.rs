@@ -2,8 +2,9 @@
 //! exits instead of serving stale data forever.
 
 use mettle_scenarios::checks;
+use mettle_scenarios::time::SECOND;
 
-use super::{Operator, SECOND_NS};
+use super::Operator;
 use crate::member::Member;
 use crate::model::Impairment;
 use crate::stream::FaultId;
@@ -12,7 +13,7 @@ use crate::stream::FaultId;
 const FORGET_AFTER_ELECTIONS: u64 = 2;
 
 /// A member that serves clients must have contacted its peers within this time plus one election timeout (ns).
-const CONTACT_NS: u64 = 2 * SECOND_NS;
+const CONTACT_NS: u64 = 2 * SECOND;
 
 impl Operator<'_> {
     /// Randomly decides whether to kill a member before its removal. If so, returns when this step began.
@@ -31,7 +32,7 @@ impl Operator<'_> {
             return None;
         }
         // A linearizable `MemberList` ensures that the member knows its peers and their URLs.
-        self.client.member_list(member, true, SECOND_NS).await.ok()?;
+        self.client.member_list(member, true, SECOND).await.ok()?;
         run.cluster.kill(member, id).then_some(since_ns)
     }
 
@@ -47,7 +48,7 @@ impl Operator<'_> {
         let mut serves_since_ns = None;
         while run.cluster.running().contains(&member) {
             let sent_ns = run.environment.now_ns();
-            let serves = self.client.status(member, SECOND_NS).await.is_ok();
+            let serves = self.client.status(member, SECOND).await.is_ok();
             if !self.is_only_fault(id, since_ns) {
                 return;
             }
@@ -57,14 +58,14 @@ impl Operator<'_> {
                     return self.still_serves(member, sent_ns - first_ns).await;
                 }
             }
-            self.client.pause(SECOND_NS / 10).await;
+            self.client.pause(SECOND / 10).await;
         }
         run.looked(checks::REMOVED_EXITS);
     }
 
     /// Reports that the removed member still serves, provided that a quorum was available to reject it.
     async fn still_serves(&self, member: Member, for_ns: u64) {
-        if self.client.member_list(self.helper(member, 0), true, SECOND_NS).await.is_ok() {
+        if self.client.member_list(self.helper(member, 0), true, SECOND).await.is_ok() {
             self.run.looked(checks::REMOVED_EXITS);
             let for_ms = for_ns / 1_000_000;
             let reason = format!(

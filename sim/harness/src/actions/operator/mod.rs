@@ -34,8 +34,6 @@ use crate::member::Member;
 use crate::run_context::RunContext;
 use crate::target::ResolvedTarget;
 
-const SECOND_NS: u64 = 1_000_000_000;
-
 /// Performs the action and waits for it to finish.
 pub(super) async fn run(
     run: &RunContext,

@@ -2,9 +2,10 @@
 
 use mettle_scenarios::checks::HANDED_OVER;
 use mettle_scenarios::plan::PlannedFault;
+use mettle_scenarios::time::SECOND;
 use tonic::Status;
 
-use super::{Operator, SECOND_NS};
+use super::Operator;
 use crate::target::ResolvedTarget;
 
 impl Operator<'_> {
@@ -23,7 +24,7 @@ impl Operator<'_> {
         }
         let transferee = candidates[stream.below(candidates.len() as u64) as usize];
         let deadline_ns = self.run.plan.traffic.deadline_ns;
-        let transferee_id = self.client.listed_id(leader, transferee, SECOND_NS).await?;
+        let transferee_id = self.client.listed_id(leader, transferee, SECOND).await?;
         let before = self.client.status(leader, deadline_ns).await?;
         let order = self.client.move_leader(leader, transferee_id, deadline_ns);
         self.run.judge_handover(leader, transferee, order).await?;

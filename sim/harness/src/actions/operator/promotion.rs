@@ -1,14 +1,15 @@
 //! Waits for a new learner to become a voter, and checks its promotion.
 
 use mettle_scenarios::checks;
+use mettle_scenarios::time::SECOND;
 
-use super::{Operator, SECOND_NS};
+use super::Operator;
 use crate::executable::is_in_process;
 use crate::member::Member;
 use crate::model::Impairment;
 
 /// Retry interval for a manual promotion (ns). It is short because the leader soon promotes the learner automatically.
-const RETRY_NS: u64 = SECOND_NS / 5;
+const RETRY_NS: u64 = SECOND / 5;
 
 impl Operator<'_> {
     /// Waits until the member is listed as a voter, or the workload ends. Until then, neither the observer nor the
@@ -46,7 +47,7 @@ impl Operator<'_> {
                 Some(learner) if by_hand => {
                     self.promote(self.helper(member, attempt), learner.id).await;
                 }
-                _ => self.client.pause(SECOND_NS).await,
+                _ => self.client.pause(SECOND).await,
             }
         }
     }
@@ -70,9 +71,9 @@ impl Operator<'_> {
 
     /// Retries `MemberPromote` for about a second. A successful response must not list the member as a learner.
     async fn promote(&self, at: Member, id: u64) {
-        let until_ns = self.run.environment.now_ns() + SECOND_NS;
+        let until_ns = self.run.environment.now_ns() + SECOND;
         while self.run.environment.now_ns() < until_ns.min(self.gives_up_ns()) {
-            if let Ok(members) = self.client.member_promote(at, id, SECOND_NS).await {
+            if let Ok(members) = self.client.member_promote(at, id, SECOND).await {
                 let is_learner = members.iter().any(|member| member.id == id && member.is_learner);
                 let reason = format!(
                     "{at} promoted {id:016x}, but its response still lists a learner: {members:?}"

@@ -2,9 +2,10 @@
 //! with an empty disk.
 
 use mettle_scenarios::plan::PlannedFault;
+use mettle_scenarios::time::SECOND;
 
+use super::Operator;
 use super::membership::{Change, Goal};
-use super::{Operator, SECOND_NS};
 use crate::disk::FileClass;
 use crate::effects::Effect;
 use crate::member::Member;
@@ -15,7 +16,7 @@ use crate::stream::FaultId;
 const LATE: u64 = 5;
 
 /// How long to wait for a removed member to exit by itself (ns).
-const EXIT_TIMEOUT_NS: u64 = 10 * SECOND_NS;
+const EXIT_TIMEOUT_NS: u64 = 10 * SECOND;
 
 impl Operator<'_> {
     /// Kills a member as if its machine had failed, replaces it, and starts the new one after the fault's duration.
@@ -39,7 +40,7 @@ impl Operator<'_> {
         } else if is_removed {
             let until_ns = self.run.environment.now_ns() + EXIT_TIMEOUT_NS;
             while cluster.running().contains(&member) && self.run.environment.now_ns() < until_ns {
-                self.client.pause(SECOND_NS / 10).await;
+                self.client.pause(SECOND / 10).await;
             }
         }
         if !is_removed || !cluster.take_down(member, id) {

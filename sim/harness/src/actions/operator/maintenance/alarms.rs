@@ -5,8 +5,8 @@ use std::sync::Mutex;
 
 use mettle_api::etcdserverpb::AlarmType;
 use mettle_api::etcdserverpb::alarm_request::AlarmAction;
+use mettle_scenarios::time::SECOND;
 
-use super::SECOND_NS;
 use crate::client::Client;
 use crate::member::Member;
 use crate::run_context::RunContext;
@@ -30,7 +30,7 @@ pub(super) async fn disarm_again(run: &RunContext, client: &Client, at: Member, 
     for (kind, id) in alarms {
         let refusal = if kind == AlarmType::Corrupt { "corrupt cluster" } else { "space exceeded" };
         if error.contains(refusal)
-            && client.alarm(at, AlarmAction::Deactivate, kind, id, SECOND_NS).await.is_ok()
+            && client.alarm(at, AlarmAction::Deactivate, kind, id, SECOND).await.is_ok()
         {
             run.note(
                 Kind::Fault,

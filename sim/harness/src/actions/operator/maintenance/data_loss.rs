@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use mettle_checker::epochs::{Reset, Start};
 use mettle_checker::history::Blob;
+use mettle_scenarios::time::SECOND;
 
-use super::SECOND_NS;
 use super::copies::committed;
 use super::markers::{Markers, key};
 use super::site::Site;
@@ -20,9 +20,9 @@ use crate::oracle::Directory;
 use crate::run_context::RunContext;
 
 /// Window before an action in which a witness must have acknowledged a write, and no fault may be active (ns).
-const BEFORE_NS: u64 = 3 * SECOND_NS;
+const BEFORE_NS: u64 = 3 * SECOND;
 /// Time that a witness needs, after the affected members restart, to stop them or bring them up to date (ns).
-const AFTER_NS: u64 = 6 * SECOND_NS;
+const AFTER_NS: u64 = 6 * SECOND;
 
 /// Records that a member has lost durable state, because its directory is new or was replaced.
 #[derive(Clone, Copy, Debug)]

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use futures_util::future::join_all;
 use mettle_checker::epochs::DURABLE;
 use mettle_checker::history::{RangeRequest, Request};
+use mettle_scenarios::time::SECOND;
 
 use super::markers::{Markers, key, read};
 use super::site::{POLL, list_at, set_list};
@@ -113,7 +114,7 @@ pub(super) async fn open(
     let is_due = || (model.epoch() == index && model.open_epoch().is_none()).then_some(());
     let read_all = async |revision| {
         let all = Request::Range(RangeRequest { revision, ..all_keys() });
-        (run.recorder.next_id(), client.beside().call(at, all, 3 * super::SECOND_NS).await)
+        (run.recorder.next_id(), client.beside().call(at, all, 3 * SECOND).await)
     };
     is_due()?;
     // A store at revision 1 would imply that there are no leases either.

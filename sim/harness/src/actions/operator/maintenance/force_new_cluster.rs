@@ -1,9 +1,10 @@
 //! Restarts a member with `--force-new-cluster`. The action takes effect if the member then acknowledges a write.
 
 use mettle_scenarios::checks;
+use mettle_scenarios::time::SECOND;
 
+use super::epochs;
 use super::site::{POLL, RETRY_NS, Site, list_at};
-use super::{SECOND_NS, epochs};
 use crate::member::Member;
 use crate::oracle::Row;
 
@@ -13,7 +14,7 @@ pub(super) async fn run(
     keep_flag: bool,
     stop_others: bool,
 ) -> bool {
-    let calm_ns = site.now_ns().saturating_sub(SECOND_NS);
+    let calm_ns = site.now_ns().saturating_sub(SECOND);
     let has_quorum = !stop_others && site.must_refuse_force(member, calm_ns);
     site.stop(&if stop_others { site.in_service() } else { vec![member] }).await;
     site.run.sleep_until(site.now_ns() + site.action.duration_ns).await;

@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use mettle_checker::history::{Blob, RangeRequest, Request, RequestOp, Response};
+use mettle_scenarios::time::SECOND;
 
 use super::data_loss::Exposure;
-use super::{SECOND_NS, alarms, epochs};
+use super::{alarms, epochs};
 use crate::client::Client;
 use crate::host::ClientNumber;
 use crate::member::Member;
@@ -144,7 +145,7 @@ impl Markers {
         client: &Client,
         member: Member,
     ) -> Option<Ack> {
-        let (call_ns, deadline_ns) = (client.now_ns(), run.plan.traffic.deadline_ns.max(SECOND_NS));
+        let (call_ns, deadline_ns) = (client.now_ns(), run.plan.traffic.deadline_ns.max(SECOND));
         let mut ack = Ack { number: 0, member, cluster: 0, entry: None, call_ns, return_ns: 0 };
         if run.model().machine(member).role == Role::Arbiter {
             ack.cluster =
@@ -186,7 +187,7 @@ impl Markers {
 
 /// Returns the markers that a linearizable read finds.
 pub(super) async fn read(client: &Client, member: Member) -> Option<Vec<Blob>> {
-    let called = client.beside().call(member, Request::Range(all_keys()), 2 * SECOND_NS).await;
+    let called = client.beside().call(member, Request::Range(all_keys()), 2 * SECOND).await;
     let Response::Range(range) = called.response()? else { return None };
     Some(range.kvs.iter().map(|kv| kv.key.clone()).collect())
 }

@@ -25,9 +25,9 @@ use std::time::Duration;
 
 use mettle_scenarios::fault::{Fault, Group, Maintenance, Target};
 use mettle_scenarios::plan::PlannedFault;
+use mettle_scenarios::time::SECOND;
 use tokio::sync::{OwnedRwLockReadGuard, RwLock};
 
-use super::SECOND_NS;
 use crate::actions::{needs, skip, start, struck};
 use crate::effects::Effect;
 use crate::member::Member;
@@ -165,7 +165,7 @@ pub(crate) async fn conclude(run: &RunContext) -> Option<Convergence> {
     site.markers.stop();
     let result = Box::pin(site.conclude()).await.err();
     for member in run.model().members() {
-        run.model().restore(member, Impairment::Displaced, site.now_ns() + 5 * SECOND_NS);
+        run.model().restore(member, Impairment::Displaced, site.now_ns() + 5 * SECOND);
     }
     result
 }

@@ -4,6 +4,7 @@
 //! a member serves or is refused, but only a drill can demand that it waits.
 
 use mettle_scenarios::checks;
+use mettle_scenarios::time::SECOND;
 
 use super::site::Site;
 use crate::member::Member;
@@ -72,7 +73,7 @@ impl Site {
         for (member, at_ns) in displaced {
             if at_ns < since_ns && self.run.atlas.is_whole(member) && self.must_serve(member) {
                 self.markers.state().displaced.remove(&member);
-                let seconds = limit_ns / super::SECOND_NS;
+                let seconds = limit_ns / SECOND;
                 let reason = format!(
                     "{member} does not serve {seconds} s after the last fault, although it has a quorum"
                 );

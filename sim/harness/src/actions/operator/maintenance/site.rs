@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use mettle_platform::{Platform, timeout};
 use mettle_scenarios::plan::PlannedFault;
+use mettle_scenarios::time::SECOND;
 use mettle_server::config::Config;
 
-use super::SECOND_NS;
 use super::data_loss::Amnesia;
 use super::markers::Markers;
 use crate::actions::operator::Operator;
@@ -31,7 +31,7 @@ const STOPPED: FaultId = FaultId(u32::MAX - 16);
 /// The time allowed for a graceful stop, a download or an offline command.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the operator retries a request (ns).
-pub(super) const RETRY_NS: u64 = 5 * SECOND_NS;
+pub(super) const RETRY_NS: u64 = 5 * SECOND;
 pub(super) const POLL: Duration = Duration::from_millis(50);
 
 pub(super) struct DataCopy {
@@ -213,7 +213,7 @@ pub(super) async fn list_at(
     client: &Client,
     at: Member,
 ) -> Option<BTreeMap<Member, Listed>> {
-    let members = client.member_list(at, true, SECOND_NS).await.ok()?.members;
+    let members = client.member_list(at, true, SECOND).await.ok()?.members;
     let listed = members.into_iter().filter_map(|mut member| {
         let machine = Member::all(run.plan.members).find(|it| is_on(&member, *it))?;
         Some((machine, Listed { url: member.peer_urls.pop()?, is_learner: member.is_learner }))
