@@ -70,10 +70,10 @@ pub struct Diagnostic {
 impl Diagnostic {
     /// Creates a diagnostic for the byte range `span` of `source`.
     pub(crate) fn at(file: &str, source: &str, span: Range<usize>, problem: String) -> Diagnostic {
-        let start = floor_char(source, span.start);
+        let start = source.floor_char_boundary(span.start);
         let begin = source[..start].rfind('\n').map_or(0, |at| at + 1);
         let end = source[start..].find('\n').map_or(source.len(), |at| start + at);
-        let stop = floor_char(source, span.end).clamp(start, end.max(start));
+        let stop = source.floor_char_boundary(span.end).clamp(start, end.max(start));
         let problem = if problem.len() > 2 * MAX_QUOTED_CHARS {
             excerpt(&problem, 0, 2 * MAX_QUOTED_CHARS)
         } else {
@@ -165,42 +165,15 @@ pub(crate) fn excerpt(text: &str, from: usize, most: usize) -> String {
     format!("{before}{shown}{after}")
 }
 
-fn floor_char(source: &str, at: usize) -> usize {
-    let mut at = at.min(source.len());
-    while !source.is_char_boundary(at) {
-        at -= 1;
-    }
-    at
-}
-
 /// Returns the entry of `words` closest to `wrong`, if the edit distance is at most a third of the length.
 pub fn nearest<'w>(wrong: &str, words: &[&'w str]) -> Option<&'w str> {
     let wrong = excerpt(wrong, 0, MAX_QUOTED_CHARS).to_lowercase();
-    let (distance, word) =
-        words.iter().map(|word| (edit_distance(&wrong, &word.to_lowercase()), *word)).min()?;
+    let (distance, word) = words
+        .iter()
+        .map(|word| (strsim::osa_distance(&wrong, &word.to_lowercase()), *word))
+        .min()?;
     let limit = (wrong.chars().count().max(word.chars().count()) / 3).max(1);
     (distance <= limit).then_some(word)
-}
-
-/// Returns the edit distance, counting insertions, deletions, substitutions and swaps of adjacent characters.
-fn edit_distance(a: &str, b: &str) -> usize {
-    let (a, b): (Vec<char>, Vec<char>) = (a.chars().collect(), b.chars().collect());
-    let mut rows = vec![vec![0; b.len() + 1]; a.len() + 1];
-    for i in 0..=a.len() {
-        for j in 0..=b.len() {
-            rows[i][j] = if i == 0 || j == 0 {
-                i + j
-            } else {
-                let replaced = rows[i - 1][j - 1] + usize::from(a[i - 1] != b[j - 1]);
-                let mut best = replaced.min(rows[i - 1][j] + 1).min(rows[i][j - 1] + 1);
-                if i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1] {
-                    best = best.min(rows[i - 2][j - 2] + 1);
-                }
-                best
-            };
-        }
-    }
-    rows[a.len()][b.len()]
 }
 
 #[cfg(test)]

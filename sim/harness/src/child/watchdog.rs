@@ -14,6 +14,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use nix::sys::resource::{UsageWho, getrusage};
+use nix::sys::time::TimeValLike as _;
+
 use super::{ChildResult, send_result};
 use crate::error::{EXIT_HARNESS, HarnessError};
 use crate::trace::Trace;
@@ -115,15 +118,9 @@ impl Watchdog {
 }
 
 /// Returns the CPU time that this process has used, in seconds.
-#[allow(unsafe_code, reason = "std has no CPU time")]
 fn cpu_seconds() -> f64 {
-    // SAFETY: `rusage` consists of integers, for which all-zero bytes are valid.
-    let mut usage: libc::rusage = unsafe { std::mem::zeroed() };
-    // SAFETY: the pointer is to a live local of the right type.
-    let failed = unsafe { libc::getrusage(libc::RUSAGE_SELF, &raw mut usage) };
-    assert_eq!(failed, 0, "getrusage of this process cannot fail");
-    let seconds = |time: libc::timeval| time.tv_sec as f64 + time.tv_usec as f64 / 1e6;
-    seconds(usage.ru_utime) + seconds(usage.ru_stime)
+    let usage = getrusage(UsageWho::RUSAGE_SELF).expect("getrusage of this process cannot fail");
+    (usage.user_time() + usage.system_time()).num_microseconds() as f64 / 1e6
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use std::time::Duration;
 use mettle_reports::timeline::Stop;
 use mettle_scenarios::Plan;
 use mettle_scenarios::settings::ClusterSettings;
+use nix::sys::signal::Signal;
 
 use super::cleanup;
 use super::environment::Environment;
@@ -61,7 +62,7 @@ struct MemberProcess {
 }
 
 impl MemberProcess {
-    fn signal(&self, number: libc::c_int) -> bool {
+    fn signal(&self, number: Signal) -> bool {
         self.child.as_ref().is_some_and(|child| signal(child, number))
     }
 }
@@ -223,7 +224,7 @@ impl Cluster {
             let Some(child) = process.child.as_ref().filter(|_| !process.is_stopping) else {
                 return false;
             };
-            process.is_stopping = signal(child, libc::SIGTERM);
+            process.is_stopping = signal(child, Signal::SIGTERM);
             process.held_by.insert(fault);
             process.is_stopping
         })
@@ -232,7 +233,7 @@ impl Cluster {
     /// Sends SIGSTOP. Returns `false` if the process is not running.
     pub fn pause(&self, member: Member, fault: FaultId) -> bool {
         self.with(member, |process| {
-            let frozen = process.signal(libc::SIGSTOP);
+            let frozen = process.signal(Signal::SIGSTOP);
             if frozen {
                 process.frozen_by.insert(fault);
                 self.note(member, format_args!("is paused"));
@@ -245,7 +246,7 @@ impl Cluster {
     pub fn resume(&self, member: Member, fault: FaultId) {
         self.with(member, |process| {
             let is_last = process.frozen_by.remove(&fault) && process.frozen_by.is_empty();
-            if is_last && process.signal(libc::SIGCONT) {
+            if is_last && process.signal(Signal::SIGCONT) {
                 self.note(member, format_args!("resumes"));
             }
         });
@@ -290,7 +291,7 @@ impl Cluster {
             process.held_by.clear();
             process.ended.clear();
             if !std::mem::take(&mut process.frozen_by).is_empty() {
-                process.signal(libc::SIGCONT);
+                process.signal(Signal::SIGCONT);
             }
         });
         self.boot_again(member);

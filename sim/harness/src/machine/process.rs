@@ -7,6 +7,8 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use mettle_scenarios::settings::ClusterSettings;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 
 use super::orphans::end_with_parent;
 use super::ports::MemberAddresses;
@@ -78,8 +80,6 @@ impl Server {
 }
 
 /// Sends a signal to a child process that has not been reaped.
-#[allow(unsafe_code, reason = "std sends SIGKILL only")]
-pub(super) fn signal(child: &Child, signal: libc::c_int) -> bool {
-    // SAFETY: `kill` accesses no memory. The child has not been reaped, so its PID cannot have been reused.
-    unsafe { libc::kill(child.id() as libc::pid_t, signal) == 0 }
+pub(super) fn signal(child: &Child, signal: Signal) -> bool {
+    kill(Pid::from_raw(child.id() as i32), signal).is_ok()
 }
