@@ -24,8 +24,10 @@ pub(crate) enum Part {
     Api,
     /// The fuzz targets compile
     FuzzTargets,
-    /// Slow unit tests, model checking, and the long tests with real processes
+    /// Slow unit tests, and the long tests with real processes
     Slow,
+    /// Model checking, one iteration of the microbenchmarks, and clippy on what `cargo test` does not compile
+    Extras,
     /// The differential tests against etcd, repeated with etcd 3.5
     Etcd,
     /// A rolling upgrade from each release under load, a rollback, and that release's example
@@ -79,11 +81,14 @@ impl Part {
             Part::FuzzTargets => ["checker/fuzz/Cargo.toml", "server/fuzz/Cargo.toml"]
                 .iter()
                 .all(|manifest| cargo::fuzz_targets(root, manifest)),
-            Part::Slow => cargo::slow_tests(
-                root,
-                &["--tests"],
-                GROUPS.map(|it| ["--skip", it]).as_flattened(),
-            ),
+            Part::Slow => {
+                cargo::slow_tests(
+                    root,
+                    &["--tests"],
+                    GROUPS.map(|it| ["--skip", it]).as_flattened(),
+                ) & cargo::slow_tests(root, &["--test", "conversion"], &[])
+            }
+            Part::Extras => cargo::extras(root),
             Part::Etcd => tools::with_etcd_3_5(root),
             Part::Upgrade => upgrade::check(root),
             Part::Plans => released_plans::check(root),

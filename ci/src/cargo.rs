@@ -27,14 +27,17 @@ pub(crate) fn output(root: &Path, args: &[&str]) -> Option<Vec<u8>> {
     output.status.success().then_some(output.stdout)
 }
 
-/// Runs clippy on all targets, and on the simulated build of the crates that have `cfg(madsim)` code.
+/// The targets that `cargo test` compiles. Must match `.ci/run`.
+const TESTED: [&str; 4] = ["--lib", "--bins", "--tests", "--examples"];
+
+/// Runs clippy on what `cargo test` compiles, and on the simulated build of the crates that have `cfg(madsim)` code.
 pub(crate) fn clippy(root: &Path) -> bool {
-    let clippy = ["clippy", "--all-targets"];
+    let clippy = [&["clippy"][..], &TESTED].concat();
     let deny = ["--", "-D", "warnings"];
     // `.ci/run` sets clippy as the compiler wrapper, so that one pass both lints the code and builds the tests.
     let plain =
         if std::env::var_os("RUSTC_WORKSPACE_WRAPPER").is_some_and(|it| it == "clippy-driver") {
-            vec!["build", "--workspace", "--all-targets"]
+            [&["build", "--workspace"][..], &TESTED].concat()
         } else {
             [&clippy[..], &["--workspace"], &deny].concat()
         };
@@ -43,6 +46,22 @@ pub(crate) fn clippy(root: &Path) -> bool {
         ["--target", "host-tuple", "--config", SIMULATED_FLAGS, "-p", "mettle-platform"];
     run(root, "clippy, plain", &plain)
         && run(root, "clippy, simulated", &[&clippy[..], &simulated, &SIMULATED, &deny].concat())
+}
+
+/// Lints what `cargo test` does not compile. Runs the tests that need stateright, and each criterion benchmark once.
+pub(crate) fn extras(root: &Path) -> bool {
+    let clippy = "clippy --workspace --all-features";
+    let test = "test --all-features -p mettle-server -p mettle-search -p mettle-check";
+    let steps = [
+        ("clippy, all features", clippy, "--tests -- -D warnings"),
+        // Unlike `--all-targets`, a pattern includes the targets with `test = false` or `bench = false`.
+        ("clippy, all programs", clippy, "--test * --bench * -- -D warnings"),
+        ("model checking", test, "--lib -- --include-ignored consensus::tests::model:: stateright"),
+        ("benchmarks", test, "--bench store_and_raft --bench wall_time --bench parsers"),
+    ];
+    steps.map(|(what, command, targets)| {
+        run(root, what, &command.split(' ').chain(targets.split(' ')).collect::<Vec<_>>())
+    }) == [true; 4]
 }
 
 /// The crates whose unit tests also run in the simulated build.

@@ -1,10 +1,6 @@
 //! Tests the search against brute force and stateright's tester, on random register histories.
 
 use proptest::prelude::*;
-use stateright::semantics::register::{
-    Register as StaterightRegister, RegisterOp as Op, RegisterRet as Ret,
-};
-use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
 
 use super::register::{Register, RegisterOp};
 use super::*;
@@ -54,7 +50,13 @@ fn calls(unknown: bool) -> impl Strategy<Value = Vec<Call<RegisterOp>>> {
 }
 
 /// Returns stateright's verdict, or `None` for compare-and-sets and indeterminate operations.
+#[cfg(feature = "stateright")]
 fn stateright_verdict(calls: &[Call<RegisterOp>]) -> Option<bool> {
+    use stateright::semantics::register::{
+        Register as StaterightRegister, RegisterOp as Op, RegisterRet as Ret,
+    };
+    use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
+
     let mut events: Vec<(u64, bool, usize)> = Vec::new();
     for (place, call) in calls.iter().enumerate() {
         events.push((call.call, false, place));
@@ -179,6 +181,7 @@ proptest! {
     }
 
     #[test]
+    #[cfg(feature = "stateright")]
     fn stateright_agrees(calls in calls(false)) {
         let plain: Vec<_> = calls
             .into_iter()

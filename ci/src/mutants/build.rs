@@ -91,7 +91,7 @@ fn read_sources(root: &Path) -> Result<BTreeMap<String, String>, String> {
 
 fn build_tests(root: &Path) -> Result<Compiled<Vec<Binary>>, String> {
     let mut command = cargo(root);
-    command.args(["test", "--no-run", "--workspace", "--lib"]);
+    command.args(["test", "--no-run", "--workspace", "--lib", "--features", "stateright"]);
     command.env("METTLE_EMPTY", target(root).join("mutants/src/empty.rs"));
     let binary = |(name, program): (String, PathBuf)| {
         let (_, directory) = CRATES.iter().find(|it| it.0 == name)?;

@@ -5,7 +5,7 @@ mod fixture;
 mod invariants;
 mod kinds;
 mod member;
-#[cfg(not(madsim))]
+#[cfg(feature = "stateright")]
 mod model;
 mod paper;
 #[cfg(planted)]

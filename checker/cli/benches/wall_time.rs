@@ -1,4 +1,4 @@
-//! Benchmarks the time to check a history: `cargo bench -p mettle-check --bench judge`.
+//! Benchmarks the time to check a history: `cargo bench -p mettle-check --features criterion --bench wall_time`.
 
 mod shapes;
 #[path = "../tests/it/string_histories.rs"]

@@ -1,5 +1,5 @@
 //! Prints the CPU time and memory that checking each history takes:
-//! `cargo bench -p mettle-check --bench weigh [-- PART_OF_A_NAME]`.
+//! `cargo bench -p mettle-check --bench cpu_and_memory [-- PART_OF_A_NAME]`.
 //!
 //! The time is this process's CPU time, to reduce noise from other load. It is the minimum of five runs; each run
 //! averages short checks over at least 50 ms. The memory columns are the peak resident set size during the first check,
@@ -35,26 +35,26 @@ fn main() {
         let before = resident("VmRSS:");
         let history = legal(shape);
         let own = resident("VmRSS:").saturating_sub(before);
-        weigh(&name, own, || check(black_box(&history), &Options::default()).verdict.name());
+        measure(&name, own, || check(black_box(&history), &Options::default()).verdict.name());
     }
     for (processes, operations) in REGISTERS {
         let name = format!("register, {operations} ops, {processes} processes");
         if wants(&name) {
             let calls = register(processes, operations);
-            weigh(&name, 0, || {
+            measure(&name, 0, || {
                 let found = search(&Register::default(), black_box(&calls), &Limits::default());
                 outcome(&found.outcome)
             });
         }
     }
     for (name, calls) in few_values().into_iter().filter(|(name, _)| wants(name)) {
-        weigh(&name, 0, || {
+        measure(&name, 0, || {
             outcome(&search(&Register::default(), black_box(&calls), &Limits::default()).outcome)
         });
     }
     let strings = strings().into_iter().map(|(name, input)| (name, vec![input]));
     for (name, inputs) in strings.chain(recorded()).filter(|(name, _)| wants(name)) {
-        weigh(name, 0, || {
+        measure(name, 0, || {
             let reports = inputs.iter().map(|input| judge(input, &Options::default()));
             let verdicts: BTreeSet<&str> = reports.map(|report| report.verdict.name()).collect();
             if verdicts.len() > 1 { "several" } else { verdicts.into_iter().next().unwrap_or("") }
@@ -71,7 +71,7 @@ fn outcome(outcome: &mettle_search::Outcome) -> &'static str {
     }
 }
 
-fn weigh(name: &str, own: u64, judge: impl Fn() -> &'static str) {
+fn measure(name: &str, own: u64, run: impl Fn() -> &'static str) {
     let _ = fs::write("/proc/self/clear_refs", "5"); // Resets the peak resident set size.
     let mut verdict = "";
     let mut least = u64::MAX;
@@ -80,7 +80,7 @@ fn weigh(name: &str, own: u64, judge: impl Fn() -> &'static str) {
         // The CPU time counter has a resolution of a few milliseconds.
         let (start, mut times) = (processor_ns(), 0);
         while times == 0 || processor_ns() - start < 50_000_000 {
-            verdict = judge();
+            verdict = run();
             times += 1;
             if run == 0 && times == 1 {
                 peak = resident("VmHWM:");

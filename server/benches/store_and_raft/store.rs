@@ -62,7 +62,7 @@ struct Filled {
 
 impl Filled {
     fn new(name: &str, is_redb: bool) -> Filled {
-        let dir = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("rooms-{name}"));
+        let dir = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("store-{name}"));
         let _ = std::fs::remove_dir_all(&dir);
         let file = real::platform(&dir).unwrap().disk.state_file("state").unwrap();
         let identity = Identity { cluster_id: 1, member_id: 2 };

@@ -1,5 +1,5 @@
 //! Benchmarks reading a history in the NDJSON and binary formats:
-//! `cargo bench -p mettle-check --bench read`.
+//! `cargo bench -p mettle-check --features criterion --bench parsers`.
 
 #[path = "../../tests/it/world/mod.rs"]
 mod world;
