@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use mettle_scenarios::Plan;
+use mettle_scenarios::probes;
 
 use crate::cargo::{output, target};
 use crate::releases::{RELEASES, WITHOUT_AUTH, export};
@@ -14,7 +15,7 @@ use crate::tools::succeeds;
 pub(crate) fn check(root: &Path) -> bool {
     let Some(listing) = output(root, &["sim", "list", "--probes"]) else { return false };
     let listing = String::from_utf8_lossy(&listing);
-    let probes: Vec<&str> = listing.lines().map(str::trim).collect();
+    let probes: Vec<&str> = listing.lines().map(str::trim).map(probes::id).collect();
     let mut failures = 0;
     for commit in RELEASES.iter().chain([&WITHOUT_AUTH]) {
         let directory = target(root).join("released-plans").join(commit);

@@ -14,6 +14,7 @@ pub mod needs;
 pub mod number;
 pub mod plan;
 pub mod planted;
+pub mod probes;
 pub mod scenario;
 pub mod seeds;
 pub mod settings;

@@ -204,7 +204,7 @@ impl Plan {
         let limits = limits.iter().filter_map(Value::as_object).flat_map(|limits| limits.keys());
         let (retired, mut warnings): (Vec<&String>, Vec<String>) =
             limits.filter_map(|key| Some((key, retired::key("[limits]", key)?))).unzip();
-        let plan: Plan = match version {
+        let mut plan: Plan = match version {
             // Parsing directly from the text keeps the exact line and column of an error.
             VERSION if build.is_none() && retired.is_empty() => {
                 serde_json::from_str(text).map_err(malformed)?
@@ -246,6 +246,9 @@ impl Plan {
                 "correct the value; a plan has the same limits as a scenario",
             )
         })?;
+        for planned in &mut plan.faults {
+            planned.rename_probes(|name| crate::probes::resolve(name, probes));
+        }
         plan.check_probes(file, text, probes)?;
         let named = plan.faults.iter().flat_map(PlannedFault::probes);
         warnings
@@ -271,7 +274,7 @@ impl Plan {
         let place = text.match_indices(&written).find(after_key);
         let span = place.map_or(0..0, |(at, written)| at..at + written.len());
         Err(Diagnostic::at(file, text, span, format!("unknown probe `{probe}`"))
-            .allowed(probe, probes)
+            .allowed(probe, &crate::probes::names(probes))
             .remedy("use one of the allowed values, or run the plan with the build that wrote it")
             .into())
     }
@@ -336,6 +339,24 @@ impl PlannedFault {
     /// Returns the event that the fault waits for, if any.
     pub fn trigger(&self) -> Option<&Trigger> {
         self.start.as_ref()?.after.as_ref()
+    }
+
+    /// Returns a copy for display, which has the [names](crate::probes) of its probes instead of their ids.
+    #[must_use]
+    pub fn with_probe_names(&self) -> PlannedFault {
+        let mut shown = self.clone();
+        shown.rename_probes(crate::probes::name);
+        shown
+    }
+
+    fn rename_probes(&mut self, rename: impl Fn(&str) -> &str) {
+        let replace = |probe: &mut String| *probe = String::from(rename(probe));
+        if let Fault::Process(ProcessFault::CrashAt { probe, .. }) = &mut self.fault {
+            replace(probe);
+        }
+        if let Some(Start { after: Some(Trigger::Probe(probe)), .. }) = &mut self.start {
+            replace(probe);
+        }
     }
 
     /// Returns each probe that the fault refers to: its name, its JSON value, and its quoted JSON key.

@@ -4,7 +4,7 @@ pub use mettle_platform::hook::*;
 #[cfg(test)]
 pub use tests::reached;
 
-/// All probe names, sorted. `probe!` rejects any other name at compile time.
+/// The ids of all probes, sorted. `probe!` rejects any other probe at compile time.
 pub const NAMES: &[&str] = &[
     "append left out, storage is behind",
     "arbiter discards entries that a data member lacks",
@@ -191,6 +191,21 @@ pub const NAMES: &[&str] = &[
 
 pub use mettle_platform::hook::is_one_of;
 
+/// The id and the name of each renamed probe.
+const RENAMED: &[(&str, &str)] = &include!("probe/renamed.txt");
+
+/// Returns the id under which a probe is reported. It is the name, unless the probe was renamed.
+pub const fn id(name: &str) -> &str {
+    let mut index = 0;
+    while index < RENAMED.len() {
+        if is_one_of(&[RENAMED[index].1], name) {
+            return RENAMED[index].0;
+        }
+        index += 1;
+    }
+    name
+}
+
 /// Returns the unit test, or the path of the scenario, that covers a probe which sweeps seldom or never reach.
 pub fn covering_test(probe: &str) -> Option<&'static str> {
     COVERED.lines().find_map(|row| row.strip_prefix(probe)?.strip_prefix(": "))
@@ -233,11 +248,10 @@ pub const PLANTED: &str = include_str!("probe/planted.txt");
 #[macro_export]
 macro_rules! probe {
     ($name:literal) => {{
-        const _: () = assert!(
-            $crate::probe::is_known($name),
-            "the probe name must be listed in probe::NAMES"
-        );
-        $crate::probe::reached($name)
+        const ID: &str = $crate::probe::id($name);
+        const _: () =
+            assert!($crate::probe::is_known(ID), "the probe name must be listed in probe::NAMES");
+        $crate::probe::reached(ID)
     }};
 }
 

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use mettle_checker::display::xml as escaped;
 use mettle_reports::sweep::page::{self, list};
+use mettle_scenarios::probes;
 
 use super::record::{NightlyRun, Outcome, Part};
 use crate::mutants::Score;
@@ -182,10 +183,11 @@ fn parts(nightly: &NightlyRun) -> String {
 
 fn unreached(nightly: &NightlyRun) -> String {
     let unreached = &nightly.sweep.unreached;
+    let probes = unreached.probes.iter().map(|id| probes::name(id).to_owned()).collect();
     let lists = [
         ("Faults without any effect", &unreached.faults_without_effect),
         ("Faults that never fired", &unreached.faults),
-        ("Probes never reached", &unreached.probes),
+        ("Probes never reached", &probes),
         ("Limits never reached", &unreached.limits),
         ("gRPC methods never called", &unreached.methods),
         ("History checks never exercised", &unreached.guarantees),

@@ -9,7 +9,7 @@ use mettle_page::scene::{Scene, Stage};
 use mettle_page::{Fault, Finding, Meanwhile, Page};
 use mettle_scenarios::checks::id;
 use mettle_scenarios::directed::DirectedTest;
-use mettle_scenarios::{Plan, fault as table};
+use mettle_scenarios::{Plan, fault as table, probes};
 use serde::Serialize;
 
 use super::messages::{Messages, near};
@@ -25,7 +25,7 @@ use crate::verdict::{self, TimelineEvent, Verdict};
 struct Run<'a> {
     #[serde(flatten)]
     timeline: &'a Timeline,
-    probes: &'a BTreeMap<String, u64>,
+    probes: BTreeMap<&'a str, u64>,
     /// The events that led to each check's first finding, by check name.
     courses: BTreeMap<&'a str, Vec<TimelineEvent>>,
     /// The id of each failed check, by its long name.
@@ -70,7 +70,7 @@ pub(super) fn collect<'a>(
     let faults = timeline.faults.iter().map(fault);
     let run = Run {
         timeline,
-        probes: &verdict.probes,
+        probes: verdict.probes.iter().map(|(id, hits)| (probes::name(id), *hits)).collect(),
         courses: courses(verdict, timeline, history),
         ids: verdict.findings.iter().map(|it| (&*it.checker, id(&it.checker))).collect(),
         not_checked: verdict.not_checked().collect(),

@@ -60,7 +60,7 @@ impl Trigger {
             return Ok(Some(Trigger::Fault(name.value.to_owned())));
         }
         let Some(found) = section.string("after")? else { return Ok(None) };
-        let Ok(trigger) = found.value.parse::<Trigger>() else {
+        let Ok(mut trigger) = found.value.parse::<Trigger>() else {
             let Some(value) = found.value.strip_prefix("state:") else {
                 return Err(section.unknown_word("trigger", &found, &Trigger::words()));
             };
@@ -71,8 +71,8 @@ impl Trigger {
                 &states,
             ));
         };
-        if let Some(probe) = trigger.probe() {
-            section.known_probe(&Located { value: probe, span: found.span })?;
+        if let Trigger::Probe(probe) = &mut trigger {
+            *probe = section.known_probe(&Located { value: probe, span: found.span })?;
         }
         Ok(Some(trigger))
     }

@@ -5,6 +5,7 @@ use toml::de::DeValue;
 
 use super::{Located, Section};
 use crate::error::LoadError;
+use crate::probes;
 
 impl<'s> Section<'s> {
     /// Reads a required string that is not blank.
@@ -25,25 +26,24 @@ impl<'s> Section<'s> {
         Ok(found.value.to_owned())
     }
 
-    /// Rejects a probe that the server does not define. A retired probe gets a warning instead.
-    pub(crate) fn known_probe(&self, found: &Located<&str>) -> Result<(), LoadError> {
-        if self.source.probes.contains(&found.value)
-            || crate::executable_probes::is_probe(found.value)
-        {
-            return Ok(());
+    /// Returns a probe's id, or rejects a probe that the server does not define. A retired probe gets a warning instead.
+    pub(crate) fn known_probe(&self, found: &Located<&str>) -> Result<String, LoadError> {
+        let id = probes::resolve(found.value, self.source.probes);
+        if self.source.probes.contains(&id) || crate::executable_probes::is_probe(id) {
+            return Ok(id.to_owned());
         }
-        if let Some(warning) = crate::retired::probe(found.value) {
+        if let Some(warning) = crate::retired::probe(id) {
             self.warn(self.source.complain(found.span.clone(), warning));
-            return Ok(());
+            return Ok(id.to_owned());
         }
-        Err(self.unknown_word("probe", found, self.source.probes))
+        Err(self.unknown_word("probe", found, &probes::names(self.source.probes)))
     }
 
     /// Reads the name of a probe that the server defines.
     pub(crate) fn probe(&self, key: &str) -> Result<String, LoadError> {
         let name = self.required(key)?;
         match self.string(key)? {
-            Some(found) => self.known_probe(&found).map(|()| name),
+            Some(found) => self.known_probe(&found),
             None => Ok(name),
         }
     }

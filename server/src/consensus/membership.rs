@@ -147,7 +147,7 @@ impl Core {
         if self.membership == Membership::default()
             && let Some(membership) = self.log.first_membership_of(self.config.id)
         {
-            probe!("consensus newcomer finds itself in the log");
+            probe!("consensus new member adopts its first membership");
             self.membership = membership.clone();
         }
     }
@@ -183,7 +183,7 @@ impl Core {
         leader.leaving.retain(|id| {
             let is_told = progress.get(id).is_none_or(|gone| gone.sent_commit >= removed_at);
             if is_told {
-                probe!("consensus removed follower let go");
+                probe!("consensus removed follower notified");
                 progress.remove(id);
             }
             !is_told
@@ -194,7 +194,7 @@ impl Core {
     pub(super) fn drop_removed_members(&mut self) {
         let leader = self.role_state.expect_leader();
         for id in std::mem::take(&mut leader.leaving) {
-            probe!("consensus removed follower given up");
+            probe!("consensus removed follower dropped without notice");
             leader.progress.remove(&id);
         }
     }

@@ -134,7 +134,7 @@ impl Progress {
                 self.probe(self.matched + 1);
             }
             ProgressState::Probe { paused } if rejected + 1 == self.next => {
-                probe!("consensus leader steps further back");
+                probe!("consensus leader retries an earlier index");
                 *paused = false;
                 self.next = rejected.min(hint + 1).max(self.matched + 1);
             }

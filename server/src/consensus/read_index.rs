@@ -237,7 +237,7 @@ impl Core {
             if from == self.config.id {
                 self.drop_read(context);
             } else {
-                probe!("consensus former leader leaves a follower's read");
+                probe!("consensus former leader drops a follower's read");
             }
         }
     }

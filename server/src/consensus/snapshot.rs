@@ -57,7 +57,7 @@ impl Core {
         let last_index = self.log.last_index();
         let RoleState::Leader(leader) = &mut self.role_state else { return };
         if let Some(follower) = leader.progress.get_mut(&member) {
-            probe!("consensus follower forgotten");
+            probe!("consensus follower progress reset");
             *follower = Progress { active: follower.active, ..Progress::new(last_index) };
         }
         self.check_after_event();

@@ -78,7 +78,7 @@ impl Core {
         if is_overtaken {
             // A member has rejoined with a higher term from a failed election, which forces a new election. The
             // deposed leader is the best candidate, so expire its election timer: it campaigns on the next tick.
-            probe!("consensus leader overtaken by a term without one");
+            probe!("consensus leader deposed by a failed election");
             self.election_elapsed_ticks = self.randomized_timeout_ticks;
         }
         true

@@ -88,7 +88,7 @@ impl Core {
         let Some(transfer) = &mut leader.transfer else { return };
         transfer.ticks += 1;
         if transfer.ticks >= self.config.election_timeout_ticks {
-            probe!("consensus transfer given up");
+            probe!("consensus leadership transfer aborted");
             self.stall.last_target = transfer.to;
             leader.transfer = None;
         }

@@ -22,8 +22,13 @@ fn sources(dir: &Path, texts: &mut String) {
 fn every_listed_probe_name_is_used() {
     let mut texts = String::new();
     sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), &mut texts);
+    let sites = texts.split("probe!(\"").skip(1).filter_map(|rest| rest.split_once("\")"));
+    let used: Vec<&str> = sites.map(|(name, _)| id(name)).collect();
     for name in NAMES {
-        assert!(texts.contains(&format!("probe!(\"{name}\")")), "no probe! uses the name {name}");
+        assert!(used.contains(name), "no probe! uses the name {name}");
+    }
+    for (known, name) in RENAMED {
+        assert!(is_known(known) && !is_known(name) && id(name) == *known, "{name}");
     }
     assert!(contains("abc", "bc") && contains("abc", "") && !contains("abc", "ca"));
     assert!(NAMES.is_sorted() && is_known("log cut") && !is_known("log cutt"));

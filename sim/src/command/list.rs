@@ -4,6 +4,7 @@ use std::io::{IsTerminal as _, stdout};
 
 use mettle_checker::display::fitted;
 use mettle_scenarios::planted::Bug;
+use mettle_scenarios::probes;
 use mettle_scenarios::time::SECOND;
 use mettle_server::probe::NAMES;
 
@@ -16,7 +17,7 @@ use crate::error::HarnessError;
 /// Prints one line per scenario. Invalid files are reported at the end.
 pub(crate) fn list(args: &ListArgs, console: Console) -> Result<u8, HarnessError> {
     if args.probes {
-        console.text(&NAMES.join("\n"));
+        console.text(&probes::names(NAMES).join("\n"));
         return Ok(0);
     }
     let files = catalog().all()?;

@@ -22,7 +22,10 @@ pub(super) fn adapt(run: &RunContext, planned: &PlannedFault) -> Result<PlannedF
     }
     let planned = probes::translate(planned.clone());
     if let Some(probe) = probes::needed(&planned).find(|it| !has_probe(it)) {
-        return Err(format!("the executable has no probe `{probe}`"));
+        return Err(format!(
+            "the executable has no probe `{}`",
+            mettle_scenarios::probes::name(probe)
+        ));
     }
     Ok(planned)
 }

@@ -12,7 +12,7 @@ use crate::run_context::RunContext;
 /// Waits until a fault is due. Returns it with its actual start time, or `None` if its trigger never fires.
 pub(crate) async fn begin(run: &RunContext, planned: PlannedFault) -> Option<PlannedFault> {
     let Some(at_ns) = due(run, &planned).await else {
-        let trigger = planned.trigger().map(|it| format!("`{it}`"));
+        let trigger = planned.with_probe_names().trigger().map(|it| format!("`{it}`"));
         let awaited = trigger.as_deref().unwrap_or("the previous step");
         let reason = format!("it was still waiting for {awaited} or its delay when its time ended");
         run.ledger.explain(planned.id, &reason);

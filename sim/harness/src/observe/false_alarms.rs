@@ -3,6 +3,7 @@
 //! Members recover from such problems, for example by reopening the stream, so clients rarely notice a false alarm.
 
 use mettle_scenarios::checks;
+use mettle_scenarios::probes;
 
 use super::check::{Check, Context, Event};
 use super::violation::{MaybeViolation, report_if};
@@ -38,6 +39,7 @@ impl Check for FaultFreePeriod {
         report_if(!self.is_over && ALARMS.contains(&probe), checks::NO_FALSE_ALARM, || {
             self.is_over = true;
             let member = at.member;
+            let probe = probes::name(probe);
             format!("{member} reached the probe \"{probe}\" before any fault was injected")
         })
     }

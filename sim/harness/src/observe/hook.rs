@@ -16,6 +16,7 @@ use mettle_platform::BoxFuture;
 use mettle_scenarios::Plan;
 use mettle_scenarios::fault::{MemberState, Trigger};
 use mettle_scenarios::planted::Plant;
+use mettle_scenarios::probes;
 use mettle_server::probe::{self, Fact, Hook, MemberStatus, RaftEvent, StatePart, TracedMessage};
 
 use super::check::Event;
@@ -224,7 +225,9 @@ fn enters(waited: &RunEvent, entered: StateSet) -> bool {
 impl Hook for Observer {
     fn probe(&self, name: &'static str) {
         let Some(member) = self.current_member() else { return self.spare_probe(name) };
-        self.trace(member, Topic::Probe, format_args!("{name}"));
+        // Probes are frequent, so look up the name only if it is printed.
+        let shown = std::fmt::from_fn(|f| f.write_str(probes::name(name)));
+        self.trace(member, Topic::Probe, format_args!("{shown}"));
         self.check_copy(member, |_| Moment::at_probe(name));
         let now_ns = self.0.environment.now_ns();
         let mut state = self.state();

@@ -7,6 +7,7 @@ use mettle_checker::history::REFUSALS;
 use mettle_reports::sweep::page::list;
 use mettle_scenarios::checks;
 use mettle_scenarios::fault::MemberState;
+use mettle_scenarios::probes;
 use mettle_server::api::{method_probes, refusal_probes};
 use mettle_server::probe::{NAMES, covering_test};
 use serde::Serialize;
@@ -130,7 +131,10 @@ impl Unreached {
     pub(super) fn lines(&self, runs: u64) -> Vec<String> {
         let mut probes = self.probes.clone();
         probes.retain(|name| !self.refusals.contains(name));
-        let tested = probes.extract_if(.., |name| covering_test(name).is_some()).collect();
+        let mut tested: Vec<_> = probes.extract_if(.., |id| covering_test(id).is_some()).collect();
+        for probe in probes.iter_mut().chain(&mut tested) {
+            *probe = String::from(probes::name(probe));
+        }
         let all = [
             ("guarantees without a case", &self.guarantees),
             ("run-time checks without a case", &self.rules),

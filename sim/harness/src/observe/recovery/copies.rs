@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use mettle_scenarios::Plan;
 use mettle_scenarios::checks::{self, Cases};
+use mettle_scenarios::probes;
 use mettle_server::identity::Identity;
 use mettle_server::limits::StoreLimits;
 use mettle_server::node::storage::snapshot::STATE_FILE;
@@ -168,6 +169,7 @@ impl Copies {
         let (disk, cases) = (Arc::new(MemoryDisk::new(files)), &mut self.cases);
         let restart = Restart { disk, identity: *identity, limits: *limits, log, state, cases };
         self.violation = restart.check(extent).err().map(|(check, reason)| {
+            let name = probes::name(name);
             (check, format!("after a power loss at this moment ({name}), {member} {reason}"))
         });
     }
