@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::error::{LoadError, nearest};
 use crate::reader::Layers;
+use crate::retired;
 use crate::scenario::{CheckScript, Scenario, name_of, read, text_of};
 use crate::settings::MEMBERS_MAX;
 
@@ -90,6 +91,10 @@ impl<'a> Catalog<'a> {
         let all: Vec<&Path> = all.iter().map(PathBuf::as_path).collect();
         let names = [word.to_owned(), word.replace(RENAMED.0, RENAMED.1)];
         if let Some(found) = names.iter().map(|name| named(name, &all)).find(|it| !it.is_empty()) {
+            return Ok(found);
+        }
+        if let Some(Ok(found)) = retired::scenario(path).map(|it| self.find(&it.to_string_lossy()))
+        {
             return Ok(found);
         }
         unreadable(match suggestion(word, &all) {

@@ -24,7 +24,7 @@ const SAMPLE: &[&str] = &[
     "faults/stalled-tasks",
     "faults/altered-state",
     "faults/leader-partition",
-    "faults/cuts",
+    "faults/partition-shapes",
     "faults/corrupt-bytes",
     "faults/ways-to-lose-power",
     "faults/disk-errors",
@@ -37,7 +37,7 @@ const SAMPLE: &[&str] = &[
     "faults/operator-force-left-in-flags",
     "faults/operator-partial-restore",
     "swarm/damage",
-    "swarm/tight",
+    "swarm/tiny-queues",
     "swarm/everything",
 ];
 

@@ -23,7 +23,7 @@ pub(super) fn run_twice(scenario: &Path, seed: u64) -> Result<(), Failed> {
 /// Checks that the server rejects a request whose body never completes. The history checker would accept a timeout.
 pub(super) fn refuses_a_slow_request() -> Result<(), Failed> {
     let mut run = Command::new(simulator()?);
-    run.arg("run").arg(root().join("scenarios/traffic/impatience.toml"));
+    run.arg("run").arg(root().join("scenarios/traffic/timeouts-and-cancels.toml"));
     let ended = output(run.args(["--seed", "1", "--json"]))?;
     let probe = r#""refused a request that came too slowly":1"#;
     let is_reached = String::from_utf8_lossy(&ended.stdout).contains(probe);
