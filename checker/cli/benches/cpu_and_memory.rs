@@ -71,7 +71,7 @@ fn outcome(outcome: &mettle_search::Outcome) -> &'static str {
     }
 }
 
-fn measure(name: &str, own: u64, run: impl Fn() -> &'static str) {
+fn measure(name: &str, own: u64, decide: impl Fn() -> &'static str) {
     let _ = fs::write("/proc/self/clear_refs", "5"); // Resets the peak resident set size.
     let mut verdict = "";
     let mut least = u64::MAX;
@@ -80,7 +80,7 @@ fn measure(name: &str, own: u64, run: impl Fn() -> &'static str) {
         // The CPU time counter has a resolution of a few milliseconds.
         let (start, mut times) = (processor_ns(), 0);
         while times == 0 || processor_ns() - start < 50_000_000 {
-            verdict = run();
+            verdict = decide();
             times += 1;
             if run == 0 && times == 1 {
                 peak = resident("VmHWM:");
