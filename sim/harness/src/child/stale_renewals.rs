@@ -36,8 +36,14 @@ mod tests {
     fn only_a_renewal_after_a_higher_term_of_its_epoch_is_unknown() {
         let mut records = [(10, 2), (20, 3), (30, 2), (40, 3), (60, 2)].map(|(ns, raft_term)| {
             let header = Header { raft_term, ..Header::default() };
-            Record::called(ns, 1, 1, ns - 1, Request::LeaseKeepAlive(LeaseRequest { id: 7 }))
-                .ok(ns, Response::LeaseKeepAlive(LeaseKeepAliveResponse { header, id: 7, ttl: 5 }))
+            Record::called(ns, 1, 1, ns - 1, Request::LeaseKeepAlive(LeaseRequest { id: 7 })).ok(
+                ns,
+                Response::LeaseKeepAlive(LeaseKeepAliveResponse {
+                    header: Some(header),
+                    id: 7,
+                    ttl: 5,
+                }),
+            )
         });
         assert!(make_unknown(&mut records, &[0, 50]));
         assert_eq!(
