@@ -110,7 +110,7 @@ impl SafetyChecker {
     }
 
     /// Returns the recorded leaders, commits and reads, which the model checker includes when it compares states.
-    #[cfg(not(madsim))]
+    #[cfg(feature = "stateright")]
     pub(super) fn history(&self) -> impl std::hash::Hash + PartialEq + '_ {
         (&self.leaders, &self.committed, &self.reads)
     }
