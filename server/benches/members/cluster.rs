@@ -255,6 +255,11 @@ impl Cluster {
         (0..self.members.len()).map(|n| self.process(n).cpu()).sum()
     }
 
+    /// Returns the bytes that all members combined have written to disk.
+    pub(crate) fn written(&self) -> u64 {
+        (0..self.members.len()).map(|n| self.process(n).written()).sum()
+    }
+
     pub(crate) fn process(&self, n: usize) -> Process {
         Process::new(self.child(n).id())
     }

@@ -19,6 +19,11 @@ impl Process {
         Duration::from_secs_f64(ticks as f64 / procfs::ticks_per_second() as f64)
     }
 
+    /// Returns the bytes written to disk so far.
+    pub(crate) fn written(&self) -> u64 {
+        self.0.io().unwrap().write_bytes
+    }
+
     /// Returns the resident set size in bytes.
     pub(crate) fn memory(&self) -> u64 {
         self.0.status().unwrap().vmrss.expect("the member's process has exited") * 1024

@@ -60,6 +60,7 @@ impl Restored<'_> {
             cpu_us: self.cpu.as_secs_f64() * 1e6 / f64::from(ROUNDS),
             latencies: Latencies::of(self.latencies),
             syncs_per_call: 0.0,
+            written_kb: 0.0,
         }
     }
 }

@@ -21,6 +21,16 @@ pub(crate) struct Figures {
     pub(crate) latencies: Latencies,
     /// WAL fsyncs on the leader per request.
     pub(crate) syncs_per_call: f64,
+    /// Kilobytes written to disk per request, summed over all members.
+    pub(crate) written_kb: f64,
+}
+
+/// The resources that a cluster has used so far.
+struct Usage {
+    cpu: Duration,
+    written: u64,
+    /// WAL fsyncs on the leader.
+    syncs: u64,
 }
 
 /// A cluster with its clients and its measurements for the current row.
@@ -34,8 +44,7 @@ struct Measurement<'a> {
 }
 
 impl Measurement<'_> {
-    /// Returns the cluster's CPU time and the leader's WAL fsync count so far.
-    fn spent(&self) -> (Duration, u64) {
+    fn usage(&self) -> Usage {
         let mut connection = TcpStream::connect(self.cluster.client_addr(self.leader)).unwrap();
         let request = "GET /metrics HTTP/1.1\r\nhost: m1\r\nconnection: close\r\n\r\n";
         connection.write_all(request.as_bytes()).unwrap();
@@ -43,17 +52,19 @@ impl Measurement<'_> {
         connection.read_to_string(&mut metrics).unwrap();
         let name = "etcd_disk_wal_fsync_duration_seconds_count ";
         let syncs = metrics.lines().find_map(|line| line.strip_prefix(name));
-        (self.cluster.cpu(), syncs.expect("/metrics has no WAL fsync count").parse().unwrap())
+        let syncs = syncs.expect("/metrics has no WAL fsync count").parse().unwrap();
+        Usage { cpu: self.cluster.cpu(), written: self.cluster.written(), syncs }
     }
 
-    fn figures(self, (cpu_before, syncs_before): (Duration, u64)) -> Figures {
-        let (cpu, syncs) = self.spent();
+    fn figures(self, before: Usage) -> Figures {
+        let Usage { cpu, written, syncs } = self.usage();
         let calls = self.latencies.len() as f64;
         Figures {
             calls_per_second: calls / self.took.as_secs_f64(),
-            cpu_us: cpu.saturating_sub(cpu_before).as_secs_f64() * 1e6 / calls,
+            cpu_us: cpu.saturating_sub(before.cpu).as_secs_f64() * 1e6 / calls,
             latencies: Latencies::of(self.latencies),
-            syncs_per_call: (syncs - syncs_before) as f64 / calls,
+            syncs_per_call: (syncs - before.syncs) as f64 / calls,
+            written_kb: (written - before.written) as f64 / 1e3 / calls,
         }
     }
 }
@@ -73,8 +84,8 @@ pub(crate) async fn measure(clusters: &[Cluster], load: Load, duration: Duration
             took: Duration::ZERO,
         });
     }
-    // CPU time and fsyncs are also counted during the other servers' rounds, so that deferred work is included.
-    let before: Vec<(Duration, u64)> = servers.iter().map(Measurement::spent).collect();
+    // Usage is also counted during the other servers' rounds, so that deferred work is included.
+    let before: Vec<Usage> = servers.iter().map(Measurement::usage).collect();
     let mut order: Vec<usize> = (0..servers.len()).collect();
     for _ in 0..ROUNDS {
         for &n in &order {

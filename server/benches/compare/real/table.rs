@@ -7,8 +7,8 @@ use super::load::Load;
 use super::rounds::{Figures, ROUNDS};
 use super::targets;
 
-const HEAD: &str = "| members | workload | clients | CPU (µs) | CPU ratio | requests/s | throughput ratio | median (ms) | p99 (ms) | fsyncs |
-|--:|---|--:|--:|--:|--:|--:|--:|--:|--:|";
+const HEAD: &str = "| members | workload | clients | CPU (µs) | CPU ratio | requests/s | throughput ratio | median (ms) | p99 (ms) | fsyncs | written (kB) |
+|--:|---|--:|--:|--:|--:|--:|--:|--:|--:|--:|";
 
 /// The comparison of `mettled` with one etcd version.
 pub(crate) struct Table {
@@ -51,8 +51,9 @@ impl Display for Row {
         write!(f, "| {:.0} : {:.0} ", mettled.calls_per_second, etcd.calls_per_second)?;
         write!(f, "| {:.2} ", self.calls_ratio())?;
         write!(f, "| {:.2} : {:.2} ", ms(mettled.latencies.median), ms(etcd.latencies.median))?;
-        write!(f, "| {:.1} : {:.1} ", ms(mettled.latencies.p99), ms(etcd.latencies.p99))?;
-        write!(f, "| {:.2} : {:.2} |", mettled.syncs_per_call, etcd.syncs_per_call)
+        write!(f, "| {:.2} : {:.2} ", ms(mettled.latencies.p99), ms(etcd.latencies.p99))?;
+        write!(f, "| {:.2} : {:.2} ", mettled.syncs_per_call, etcd.syncs_per_call)?;
+        write!(f, "| {:.1} : {:.1} |", mettled.written_kb, etcd.written_kb)
     }
 }
 
@@ -66,12 +67,13 @@ The servers and the clients share one machine. For each row, each server gets {s
 Absolute figures depend on the machine, so compare the ratios.
 
 - **Workloads**: `put` writes a 256-byte value. `compare and swap` is the transaction that Kubernetes uses: it writes only if the key is unchanged. `linearizable range` reads one key. `lease grant` creates a lease, and `lease keep-alive` renews one on the client's stream. `snapshot of 100 MB` streams a store of 50,000 values, as `etcdctl snapshot save` does. Every response is checked.
-- **Restore**: compares `mettled snapshot restore` with `etcdctl snapshot restore`. Each tool restores its own server's snapshot once per round, and only the tool is measured. The server is then started on the result and its keys are counted. This row does not count fsyncs, and is omitted unless `etcdctl` is in the same directory as `etcd`.
+- **Restore**: compares `mettled snapshot restore` with `etcdctl snapshot restore`. Each tool restores its own server's snapshot once per round, and only the tool is measured. The server is then started on the result and its keys are counted. This row counts neither fsyncs nor bytes, and is omitted unless `etcdctl` is in the same directory as `etcd`.
 - **Watchers**: 1,000 watchers watch one key over 10 connections to the leader. One client puts 256 bytes, waits until every watcher has received the event, and repeats. Each event counts as a request, and its latency is measured from when the put is sent. Every event is checked.
 - **Clients**: each client has one request in flight. Clients share four connections, assigned to the members round-robin starting with the leader, so a single client talks to the leader.
 - **CPU**: CPU time per request, summed over all members, including background work between rounds. A ratio below 1 favours `mettled`.
 - **Throughput**: a ratio above 1 favours `mettled`.
 - **Fsyncs**: WAL fsyncs on the leader per request.
+- **Written**: bytes written to disk per request, summed over all members (`write_bytes` in `/proc/PID/io`).
 - **Keep-alive**: `mettled` confirms leadership with a quorum before it acknowledges a renewal. With three members and one client, that costs one round trip to the followers per request.
 - **Targets**: listed below the table. The first three apply to put, compare and swap, and range at 16, 64 and 256 clients. The lease target applies to all grant and keep-alive rows. A row that misses a target is shown as `workload members/clients (ratio)`.
 "
