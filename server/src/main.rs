@@ -133,16 +133,13 @@ mod real {
         }
         // Hold the data directory lock until the state file is closed.
         let _lock = platform.disk.clone();
-        let runtime = runtime::start().map_err(|error| format!("start the runtime: {error}"))?;
         let version = env!("CARGO_PKG_VERSION");
         tracing::info!(version, name = config.name, kind = ?config.kind(), data_dir = %data_dir.display(), "starting");
-        // Run on a worker thread, where other tasks can wake the event loop without a thread switch.
         let member =
             server::run_with_access(config, access, platform, stop.clone().wait(), Some(listening));
-        let ended =
-            runtime.block_on(runtime.spawn(member)).expect("the panic hook aborts the process");
         // All data is already durable, but a cleanly closed state file opens faster next time.
-        runtime.shutdown_timeout(CLOSING_MAX);
+        let ended = runtime::run(member, CLOSING_MAX)
+            .map_err(|error| format!("start the runtime: {error}"))?;
         match ended {
             Ok(()) => Ok(ExitCode::SUCCESS),
             Err(error @ Fatal::StartsAnew(_)) => Ok(start_again(&error, &stop)),
