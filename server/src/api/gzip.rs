@@ -25,7 +25,7 @@ use crate::platform::BoxFuture;
 use crate::transport::is_grpc;
 use messages::{Direction, recoded};
 
-const ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
+pub(super) const ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
 const GZIP: HeaderValue = HeaderValue::from_static("gzip");
 
 /// Middleware that decompresses requests and compresses responses for calls that use gzip.

@@ -43,6 +43,7 @@ mod require_leader;
 mod response;
 mod response_budget;
 mod status;
+mod unary;
 mod validate;
 mod versions;
 mod watch;
@@ -166,9 +167,7 @@ pub fn routes(
 ) -> Counted<Deadline<RequireLeader<Limit<Gzip<KvFastPath>>>>> {
     // `LimitLayer` rejects oversized messages before tonic does, because tonic's error text differs from etcd's.
     let limit = node.config().max_request_bytes.saturating_add(OVERHEAD_BYTES);
-    let kv = |can_stream| {
-        KvServer::new(kv::Kv::new(node.clone(), can_stream)).max_decoding_message_size(limit)
-    };
+    let kv = |can_stream| kv::Kv::new(node.clone(), can_stream);
     let watch = watch::WatchService::new(node.clone(), limit);
     let cluster = ClusterServer::new(cluster::Cluster::new(node.clone()));
     let maintenance = MaintenanceServer::new(maintenance::Maintenance::new(node.clone()));
@@ -177,7 +176,7 @@ pub fn routes(
     let concurrency = concurrency::Concurrency::new(node.clone());
     let reflection = reflection::service().max_decoding_message_size(limit);
     // The JSON gateway needs fully materialized responses, so this KV service does not stream them.
-    let routes = Routes::new(kv(false))
+    let routes = Routes::new(KvServer::new(kv(false)).max_decoding_message_size(limit))
         .add_service(watch)
         .add_service(cluster.max_decoding_message_size(limit))
         .add_service(lease.max_decoding_message_size(limit))
@@ -206,7 +205,7 @@ pub fn routes(
         .merge(http::routes(node, calls))
         .fallback(unserved)
         .layer(from_fn(options));
-    let routes = KvFastPath::new(kv(true), Routes::from(routes).prepare());
+    let routes = KvFastPath::new(kv(true), limit, Routes::from(routes).prepare());
     let routes = Gzip::new(routes, limit);
     let routes = LimitLayer::new(limit, calls.received_bytes().clone()).layer(routes);
     let routes = RequireLeader::new(routes, node.clone());
