@@ -14,9 +14,9 @@ mod rules;
 
 use std::sync::Arc;
 
+use http::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
 use mettle_api::Call;
 use tonic::Request;
-use tonic::metadata::AsciiMetadataValue;
 
 use super::Refusal;
 use crate::auth::{Access, AuthState, Caller, Owner, Policy};
@@ -30,22 +30,23 @@ const PROPOSALS_MAX: usize = 8;
 /// A request's auth token and TLS session. It has no `Debug`, so that it cannot be logged by accident.
 #[derive(Clone, Default)]
 pub(super) struct Credentials {
-    token: Option<AsciiMetadataValue>,
+    token: Option<HeaderValue>,
     /// The client's connection. `None` for gateway requests, which cannot authenticate by certificate.
     session: Option<TlsSession>,
 }
 
 /// Splits a request into its credentials and its message.
 pub(super) fn open<T>(request: Request<T>) -> (Credentials, T) {
-    let metadata = request.metadata();
-    let token = metadata.get("token").or_else(|| metadata.get("authorization")).cloned();
+    static TOKEN: HeaderName = HeaderName::from_static("token");
+    let headers: &HeaderMap = request.metadata().as_ref();
+    let token = headers.get(&TOKEN).or_else(|| headers.get(AUTHORIZATION)).cloned();
     let session = request.extensions().get::<TlsSession>().cloned();
     (Credentials { token, session }, request.into_inner())
 }
 
 impl Credentials {
     fn token(&self) -> Option<&[u8]> {
-        let token = self.token.as_ref()?.as_encoded_bytes();
+        let token = self.token.as_ref()?.as_bytes();
         Some(token.strip_prefix(b"Bearer ").unwrap_or(token))
     }
 

@@ -226,7 +226,7 @@ struct Call {
 impl Call {
     /// Records the gRPC status from response headers or trailers. Returns whether there was one.
     fn look(&mut self, headers: &HeaderMap) -> bool {
-        let Some(status) = headers.get("grpc-status") else { return false };
+        let Some(status) = headers.get(Status::GRPC_STATUS) else { return false };
         let code = status.to_str().ok().and_then(|code| code.parse().ok());
         self.code = code.filter(|code| *code < CODES.len()).unwrap_or(UNKNOWN);
         true

@@ -154,7 +154,7 @@ impl kv_server::Kv for Kv {
         let (done, extensions) = if is_read_only(&request) {
             let _share = self.admit_read(request.encoded_len())?;
             let timer = self.node.meters().request(Operation::ReadonlyTxn);
-            let read = self.read_txn(TxnRequest::try_from(request.clone())?).await;
+            let read = Box::pin(self.read_txn(TxnRequest::try_from(request.clone())?)).await;
             timer.finish(read.is_ok());
             permit.confirm(Call::Txn(&request)).await?;
             read?

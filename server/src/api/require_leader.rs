@@ -9,7 +9,7 @@ use std::task::{Context, Poll};
 
 use futures_util::future::{Either, FutureExt as _, Ready, ready};
 use futures_util::stream::{self, BoxStream, Stream, StreamExt as _};
-use http::{HeaderMap, Request, Response};
+use http::{HeaderMap, HeaderName, Request, Response};
 use tonic::Status;
 use tonic::body::Body;
 use tower_service::Service;
@@ -24,7 +24,8 @@ const LEADERLESS_CHECKS: u32 = 3;
 
 /// Returns whether a call requires a leader (clientv3's `WithRequireLeader`).
 pub(super) fn asks(headers: &HeaderMap) -> bool {
-    headers.get("hasleader").is_some_and(|value| value == "true")
+    static NAME: HeaderName = HeaderName::from_static("hasleader");
+    headers.get(&NAME).is_some_and(|value| value == "true")
 }
 
 /// Returns whether calls that require a leader are rejected.

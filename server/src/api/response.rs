@@ -5,7 +5,7 @@ use std::sync::Arc;
 use mettle_api::etcdserverpb::ResponseHeader;
 
 use super::status::Refusal;
-use crate::mvcc::{ApplyResult, Store};
+use crate::mvcc::{ApplyResult, Store, StoreError};
 use crate::node::event::Event;
 use crate::node::{Handle, NodeStatus};
 use crate::planted;
@@ -57,14 +57,17 @@ pub(super) async fn read_on<T: Send + 'static>(
 /// Unwraps a store result. On a corrupt record, waits for its repair and returns `None`. An unrecoverable store error
 /// stops the member.
 pub(super) async fn trusted<T>(node: &Handle, found: ApplyResult<T>) -> Result<Option<T>, Refusal> {
-    let error = match found {
-        Ok(answer) => return Ok(Some(answer?)),
-        Err(error) => error,
-    };
+    match found {
+        Ok(answer) => Ok(Some(answer?)),
+        // Boxed so that this rarely used future does not enlarge the future of every read.
+        Err(error) => Box::pin(wait_for_repair(node, error)).await.map(|()| None),
+    }
+}
+
+async fn wait_for_repair(node: &Handle, error: StoreError) -> Result<(), Refusal> {
     let mended = node.shared().mended(error.into());
-    // Boxed so that this rarely used future does not enlarge the future of every read.
-    match Box::pin(timeout(&*node.platform().clock, node.request_timeout(), mended)).await {
-        Ok(Ok(())) => Ok(None),
+    match timeout(&*node.platform().clock, node.request_timeout(), mended).await {
+        Ok(Ok(())) => Ok(()),
         Ok(Err(fatal)) => {
             let _ = node.shared().inbox.send(Event::Fatal(fatal)).await;
             Err(Refusal::Stopped)

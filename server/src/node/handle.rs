@@ -7,6 +7,7 @@ mod propose;
 mod shared;
 
 use std::collections::BTreeSet;
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -185,14 +186,13 @@ impl Handle {
     }
 
     async fn ask<T>(&self, event: Event, answer: oneshot::Receiver<T>) -> Result<T, NodeError> {
+        // `reserve` and `pin!` keep the future small: an async function stores each argument twice.
         let work = async {
-            self.0.inbox.send(event).await.map_err(|_| NodeError::Stopped)?;
+            self.0.inbox.reserve().await.map_err(|_| NodeError::Stopped)?.send(event);
             answer.await.map_err(|_| NodeError::Stopped)
         };
-        timeout(&*self.0.platform.clock, self.request_timeout(), work)
-            .await
-            .inspect_err(|_| probe!("request timed out"))
-            .unwrap_or(Err(NodeError::Timeout))
+        let answered = timeout(&*self.0.platform.clock, self.request_timeout(), pin!(work)).await;
+        answered.inspect_err(|_| probe!("request timed out")).unwrap_or(Err(NodeError::Timeout))
     }
 
     /// Returns the timeout for a request that has no deadline of its own.

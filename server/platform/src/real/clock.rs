@@ -1,9 +1,7 @@
 //! The system's clocks, and tokio's timers.
 #![expect(clippy::disallowed_methods, reason = "this module implements the platform's clock")]
 
-use std::future::Future;
 use std::pin::Pin;
-use std::task::{Context, Poll};
 use std::time::{Instant, SystemTime};
 
 use crate::{Clock, Sleep};
@@ -21,7 +19,7 @@ impl Clock for RealClock {
     }
 
     fn sleep_until(&self, deadline: Instant) -> Pin<Box<dyn Sleep>> {
-        Box::pin(RealSleep(Box::pin(tokio::time::sleep_until(deadline.into()))))
+        Box::pin(tokio::time::sleep_until(deadline.into()))
     }
 
     fn cores(&self) -> usize {
@@ -29,18 +27,8 @@ impl Clock for RealClock {
     }
 }
 
-struct RealSleep(Pin<Box<tokio::time::Sleep>>);
-
-impl Future for RealSleep {
-    type Output = ();
-
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
-        self.0.as_mut().poll(context)
-    }
-}
-
-impl Sleep for RealSleep {
-    fn reset(mut self: Pin<&mut Self>, deadline: Instant) {
-        self.0.as_mut().reset(deadline.into());
+impl Sleep for tokio::time::Sleep {
+    fn reset(self: Pin<&mut Self>, deadline: Instant) {
+        tokio::time::Sleep::reset(self, deadline.into());
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
-use http::{HeaderMap, Request, Response};
+use http::{HeaderMap, HeaderName, Request, Response};
 use http_body::{Body as _, Frame, SizeHint};
 use tonic::{Status, body::Body};
 use tower_service::Service;
@@ -27,7 +27,8 @@ pub(super) const REFUSED: &str = "refused a call whose deadline has passed";
 /// # Source
 /// gRPC over HTTP/2, `Timeout`: up to 8 digits and a unit.
 pub fn grpc_timeout(headers: &HeaderMap) -> Option<Duration> {
-    let text = headers.get("grpc-timeout")?.to_str().ok()?;
+    static NAME: HeaderName = HeaderName::from_static("grpc-timeout");
+    let text = headers.get(&NAME)?.to_str().ok()?;
     let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     if digits.len() > 8 || !digits.bytes().all(|digit| digit.is_ascii_digit()) {
         return None;

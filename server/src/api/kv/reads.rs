@@ -55,12 +55,22 @@ impl Kv {
         {
             let bytes = found.kvs.iter().map(|kv| kv.value.len() as u64).sum();
             let room = if bytes > small_bytes {
-                Some(ResponsePermit::wait(node, bytes).await?)
+                Some(Box::pin(ResponsePermit::wait(node, bytes)).await?)
             } else {
                 None
             };
             return Ok((found, extensions(room)));
         }
+        // Boxed so that this large future does not enlarge that of a cached read.
+        Box::pin(self.read_uncached(request, piece_bytes)).await
+    }
+
+    async fn read_uncached(
+        &self,
+        request: RangeRequest,
+        piece_bytes: u64,
+    ) -> Result<(RangeResponse, Extensions), Status> {
+        let (node, small_bytes) = (&self.node, piece_bytes / SMALL_PARTS);
         let (asked, reader, encodes) = (request.clone(), node.clone(), self.can_stream);
         let long_bytes = LONG_PIECES * piece_bytes;
         // Returns the response (and its read time, if it took a memory permit), or else the permit size to wait for.
