@@ -17,6 +17,9 @@ impl Store {
         let RangeRequest { range, revision, count_only, .. } = request;
         let readable = self.try_readable()?;
         let view = readable.view();
+        if let Some(found) = view.get_cached(request) {
+            return Some(self.check_not_failed().map(|()| Ok(found)));
+        }
         let is_current = *revision <= 0;
         let is_key_cached = if range.is_single() {
             view.is_key_cached(&range.key, if is_current { i64::MAX } else { *revision })
@@ -37,6 +40,17 @@ impl Store {
 }
 
 impl View<'_> {
+    /// Serves the most common range, the current value of one cached key, with one lookup in the index and the cache.
+    fn get_cached(&self, request: &RangeRequest) -> Option<RangeResponse> {
+        let RangeRequest { range, revision, count_only, keys_only, .. } = request;
+        if !range.is_single() || *revision > 0 || *count_only || *keys_only || has_bounds(request) {
+            return None;
+        }
+        let entry = self.current(&range.key)?;
+        let kvs = vec![self.values.get(entry.revision)?.into_kv(entry.revision.main)];
+        Some(RangeResponse { revision: self.revision, kvs, more: false, count: 1 })
+    }
+
     /// Returns whether the key's record at `revision` is cached, or the key does not exist.
     fn is_key_cached(&self, key: &[u8], revision: i64) -> bool {
         let found = self.index.get(key, revision);

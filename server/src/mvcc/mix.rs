@@ -19,8 +19,16 @@ impl std::hash::Hasher for Mixer {
         for piece in bytes.chunks(8) {
             let mut number = [0; 8];
             number[..piece.len()].copy_from_slice(piece);
-            self.0 = mixed([self.0 ^ u64::from_le_bytes(number)]);
+            self.write_u64(u64::from_le_bytes(number));
         }
+    }
+
+    fn write_u32(&mut self, number: u32) {
+        self.write_u64(number.into());
+    }
+
+    fn write_u64(&mut self, number: u64) {
+        self.0 = mixed([self.0 ^ number]);
     }
 
     fn finish(&self) -> u64 {

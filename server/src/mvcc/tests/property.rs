@@ -215,6 +215,9 @@ impl Pair {
             Step::Apply(bodies) => self.apply(&bodies),
             Step::Range(request) => {
                 assert_eq!(self.store().range(&request).unwrap(), self.model.range(&request));
+                if let Some(inline) = self.store().range_at_once(&request) {
+                    assert_eq!(inline.unwrap(), self.model.range(&request));
+                }
             }
             Step::ReadTxn(request) if request.is_read_only() => {
                 let expected = self.model.read_txn(&request);
