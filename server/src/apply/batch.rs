@@ -34,10 +34,11 @@ impl Batch {
         let news = &entries[entries.partition_point(|entry| entry.index <= applied)..];
         let mark = |entry: &Entry| AppliedMark { index: entry.index, term: entry.term };
         let is_keyless = store.limits().is_keyless;
-        let decoded = news.iter().map(|entry| {
-            Ok::<_, StoreError>((mark(entry), DecodedEntry::read(entry, is_keyless)?))
-        });
-        Ok(Batch { decoded: decoded.collect::<Result<_, StoreError>>()?, is_brief: false })
+        let mut decoded = Vec::with_capacity(news.len());
+        for entry in news {
+            decoded.push((mark(entry), DecodedEntry::read(entry, is_keyless)?));
+        }
+        Ok(Batch { decoded, is_brief: false })
     }
 
     /// Decodes entries if they are few and can be applied from memory alone, which avoids a switch to a blocking

@@ -68,7 +68,9 @@ impl Batch {
         }
         let before = store.revision();
         let outcome = store.write(self.is_brief, |writer| {
-            let mut outcome = Outcome::default();
+            let count = self.decoded.len();
+            let mut outcome =
+                Outcome { answers: Vec::with_capacity(count), events: Vec::with_capacity(count) };
             let mut timer = store.meters.as_deref().map(Meters::batch);
             for (mark, decoded) in &self.decoded {
                 let answered = outcome.answers.len();

@@ -42,8 +42,7 @@ impl Draft {
     /// Writes the header with proposal id `id` and returns the encoded command.
     pub fn named(self, id: ProposalId) -> Bytes {
         let Draft { header, mut image, body_at, body_crc } = self;
-        let header =
-            postcard::to_stdvec(&Header { id, ..header }).expect("a header always serializes");
+        let header = encoding::behind(0, &Header { id, ..header });
         let start = body_at - header.len() - PREFIX;
         image[start] = VERSION;
         image[start + PREFIX..body_at].copy_from_slice(&header);

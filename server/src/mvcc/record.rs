@@ -1,6 +1,7 @@
 //! The on-disk record of one change, and the checksummed ("sealed") encoding of all stored values.
 
 use std::fmt;
+use std::ops::Deref;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -37,8 +38,11 @@ impl fmt::Display for Revision {
 /// One change of one key. A tombstone has version 0 and no value. Key and value are either owned or borrowed from a
 /// read buffer ([`Record::look`]).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(bound(serialize = "B: Deref<Target = [u8]>"))]
 pub(crate) struct Record<B = Bytes> {
+    #[serde(serialize_with = "crate::encoding::at_once")]
     pub(crate) key: B,
+    #[serde(serialize_with = "crate::encoding::at_once")]
     pub(crate) value: B,
     pub(crate) create_revision: i64,
     pub(crate) version: i64,
@@ -46,10 +50,6 @@ pub(crate) struct Record<B = Bytes> {
 }
 
 impl Record {
-    pub(crate) fn tombstone(key: Bytes) -> Record {
-        Record { key, value: Bytes::new(), create_revision: 0, version: 0, lease: 0 }
-    }
-
     /// Returns the record of a live key-value pair.
     pub(crate) fn of(kv: &KeyValue) -> Record {
         let KeyValue { key, value, create_revision, version, lease, .. } = kv.clone();
@@ -67,9 +67,10 @@ impl Record {
         }
     }
 
-    /// Encodes the record for storage, prefixed with a checksum over the revision and the record.
-    pub(crate) fn seal(&self, revision: Revision) -> Vec<u8> {
-        seal(&salt(revision), self)
+    /// Decodes a record that was just sealed, without verifying or copying it.
+    pub(crate) fn of_new(sealed: &Bytes) -> Record {
+        let record = postcard::from_bytes::<Record<&[u8]>>(&sealed[4..]);
+        record.expect("a sealed record decodes").within(sealed)
     }
 
     /// Returns this record's outline. `sealed` must be the output of [`Record::seal`] for the same revision.
@@ -105,7 +106,16 @@ impl Record<&[u8]> {
     }
 }
 
-impl<B> Record<B> {
+impl<B: Default + Deref<Target = [u8]>> Record<B> {
+    pub(crate) fn tombstone(key: B) -> Record<B> {
+        Record { key, value: B::default(), create_revision: 0, version: 0, lease: 0 }
+    }
+
+    /// Encodes the record for storage, prefixed with a checksum over the revision and the record.
+    pub(crate) fn seal(&self, revision: Revision) -> Vec<u8> {
+        seal(&salt(revision), self)
+    }
+
     pub(crate) fn is_tombstone(&self) -> bool {
         self.version == 0
     }

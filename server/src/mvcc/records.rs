@@ -49,7 +49,7 @@ impl Records {
     }
 
     /// Appends a record, which must be newer than all others.
-    pub(crate) fn add(&mut self, revision: Revision, sealed: Vec<u8>) {
+    pub(crate) fn add(&mut self, revision: Revision, sealed: Bytes) {
         let mut recent = self.recent.write().expect("lock poisoned");
         assert_eq!(recent.len(), self.count, "only the newest view may add records");
         let last = recent.last().map(|(last, _)| *last);
@@ -59,7 +59,7 @@ impl Records {
         );
         self.bytes += sealed.len();
         self.count += 1;
-        recent.push((revision, sealed.into()));
+        recent.push((revision, sealed));
     }
 
     /// Returns the records not yet written to the backend.

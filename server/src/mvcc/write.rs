@@ -246,31 +246,30 @@ impl Writer<'_> {
         }
         let prev_kv = read.map(|entry| self.view().kv(&entry)).transpose()?;
         let mut put = Record {
-            key: request.key.clone(),
-            value: request.value.clone(),
+            key: &request.key[..],
+            value: &request.value[..],
             create_revision: before.map_or(main, |entry| entry.create_revision),
             version: before.map_or(1, |entry| entry.version + 1),
             lease: request.lease,
         };
         if let Some(kv) = &prev_kv {
             if request.ignore_value {
-                put.value = kv.value.clone();
+                put.value = &kv.value;
             }
             if request.ignore_lease {
                 put.lease = kv.lease;
             }
         }
-        if planted!("nondeterministic_apply") && self.misreads(&put.key) {
-            put.value.truncate(put.value.len().saturating_sub(1));
+        if planted!("nondeterministic_apply") && self.misreads(put.key) {
+            put.value = &put.value[..put.value.len().saturating_sub(1)];
         }
-        let kv = put.clone().into_kv(main);
         let told = match before {
             Some(entry) if entry.revision.main == main => {
-                self.view().kv_before(&put.key, put.version, main)?
+                self.view().kv_before(&request.key, put.version, main)?
             }
             _ => prev_kv.clone(),
         };
-        self.add(put, Event { kind: EventKind::Put, kv, prev_kv: told });
+        self.add(&put, EventKind::Put, told);
         Ok(PutResponse { revision: main, prev_kv: prev_kv.filter(|_| request.prev_kv) })
     }
 
@@ -297,27 +296,27 @@ impl Writer<'_> {
     fn delete(&mut self, entry: IndexEntry) -> Result<KeyValue, StoreError> {
         let main = self.memory.state.revision + 1;
         let prev_kv = self.view().kv(&entry)?;
-        // Copy the key: a slice of the old record would keep its value in memory for as long as the tombstone.
-        let key = Bytes::copy_from_slice(&prev_kv.key);
+        let key = &prev_kv.key;
         let is_changed_twice = entry.revision.main == main;
         // Planted bug: the event's `prev_kv` is the value from earlier in the same transaction.
         let is_changed_twice =
             if planted!("prev_kv_from_inside_txn") { false } else { is_changed_twice };
         let told = if is_changed_twice {
-            self.view().kv_before(&key, 0, main)?
+            self.view().kv_before(key, 0, main)?
         } else {
             Some(prev_kv.clone())
         };
-        let kv = KeyValue { key: key.clone(), mod_revision: main, ..KeyValue::default() };
-        let event = Event { kind: EventKind::Delete, kv, prev_kv: told };
-        self.add(Record::tombstone(key), event);
+        self.add(&Record::tombstone(&key[..]), EventKind::Delete, told);
         Ok(prev_kv)
     }
 
-    fn add(&mut self, added: Record, event: Event) {
+    fn add(&mut self, added: &Record<&[u8]>, kind: EventKind, prev_kv: Option<KeyValue>) {
         let sub = u32::try_from(self.events.len()).expect("a request has fewer changes than 2^32");
         let revision = Revision { main: self.memory.state.revision + 1, sub };
-        let sealed = added.seal(revision);
+        // The write buffer, the cache and the event share one allocation.
+        let sealed = Bytes::from(added.seal(revision));
+        let added = Record::of_new(&sealed);
+        let event = Event { kind, kv: added.clone().into_kv(revision.main), prev_kv };
         self.memory.leases.attach(&added.key, added.lease);
         self.memory.index.add(&added.key, IndexEntry::of(&added.outline(revision, &sealed)));
         self.memory.records.add(revision, sealed);

@@ -176,7 +176,6 @@ fn coalesce(mut bytes: Range<u32>, next: impl Iterator<Item = Range<u32>>) -> Ra
 }
 
 /// A builder for a segment.
-#[derive(Default)]
 pub(super) struct SegmentBuilder {
     places: Offsets,
     records: Vec<u8>,
@@ -184,6 +183,12 @@ pub(super) struct SegmentBuilder {
 }
 
 impl SegmentBuilder {
+    /// Reserves space for `bytes` of records and their outlines. Growing would copy them into new pages repeatedly.
+    pub(super) fn with_capacity(bytes: usize) -> SegmentBuilder {
+        let records = Vec::with_capacity(bytes + bytes / 4);
+        SegmentBuilder { places: Offsets::default(), records, outlines: Vec::new() }
+    }
+
     /// Appends a record, which must be newer than the others.
     pub(super) fn add(&mut self, outline: &Outline<'_>, sealed: &[u8]) {
         self.outlines = postcard::to_extend(outline, std::mem::take(&mut self.outlines))

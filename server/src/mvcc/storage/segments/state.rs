@@ -130,7 +130,8 @@ impl State {
         let State { tables, space, .. } = self;
         let file = Arc::clone(&tables.file);
         let mut left = tables.segments.bytes_of(old.clone());
-        let (mut draft, mut new) = (SegmentBuilder::default(), Vec::new());
+        let mut draft = SegmentBuilder::with_capacity(left.min(self.segment_bytes) as usize);
+        let mut new = Vec::new();
         // Verify records that come from the file, so that corruption is not copied.
         let are_new = old.start >= tables.segments.buffered().start;
         let mut add = |revision: Revision, sealed: &[u8]| {
