@@ -67,7 +67,7 @@ impl Memory {
         if gone.len() < step {
             self.pruning = None;
         } else {
-            probe!("index forgets in another step");
+            probe!("index compaction takes another step");
         }
         self.forgotten = self.forgotten.take().and_then(|forgotten| forgotten.with(&gone));
         self.awaiting_removal.extend(gone.iter().map(|entry| entry.revision));

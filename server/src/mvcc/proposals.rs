@@ -58,7 +58,7 @@ impl Proposals {
         }
         let is_new = window.admit(id.sequence);
         if !is_new {
-            probe!("proposal came twice");
+            probe!("duplicate proposal ignored");
         }
         window.check_invariants();
         if planted!("duplicate_proposal_applied") {

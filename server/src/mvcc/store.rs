@@ -258,7 +258,7 @@ impl Store {
         let is_too_much = memory.records.recent_bytes() > self.limits.unstored_bytes;
         drop(memory);
         if is_too_much && !is_brief {
-            probe!("batch leaves too much unstored");
+            probe!("batch exceeds the limit of unflushed bytes");
             self.store_some()?;
         }
         Ok(value)

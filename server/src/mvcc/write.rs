@@ -242,7 +242,7 @@ impl Writer<'_> {
         let is_needed = self.wants_previous || request.needs_previous();
         let read = before.filter(|entry| is_needed || self.view().is_in_memory(entry));
         if read != before {
-            probe!("value before a put is not read");
+            probe!("put does not read the previous value");
         }
         let prev_kv = read.map(|entry| self.view().kv(&entry)).transpose()?;
         let mut put = Record {

@@ -127,7 +127,7 @@ impl EventLoop {
                         probe!("event loop found its inbox full");
                     }
                     if taken == turn_events {
-                        probe!("event loop took a full turn");
+                        probe!("event loop reached its batch limit");
                         if planted!("busy_loop_drops_event") {
                         turn.truncate(turn_events - 1);
                         }

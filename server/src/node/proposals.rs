@@ -152,7 +152,7 @@ impl Proposals {
     fn recall(&mut self) {
         for waiting in self.waiting.values_mut() {
             if std::mem::take(&mut waiting.is_submitted) {
-                probe!("proposal handed out again");
+                probe!("proposal resubmitted");
                 self.idle += 1;
             }
         }
@@ -202,7 +202,7 @@ impl Proposals {
         let left = self.waiting.values().filter(|waiting| waiting.reply.is_closed());
         let left: Vec<u64> = left.map(|waiting| waiting.id.sequence).collect();
         for sequence in left {
-            probe!("proposal left by its caller");
+            probe!("proposal abandoned by its caller");
             self.remove(sequence);
         }
         self.check_invariants();

@@ -169,7 +169,7 @@ impl Reads {
         self.waiting += round.waiters.len();
         round.retry_in_ticks = round.retry_in_ticks.saturating_sub(1);
         if round.waiters.is_empty() {
-            probe!("read round left by all its callers");
+            probe!("read round abandoned by all its callers");
             self.round = None;
         } else if round.retry_in_ticks == 0 && !round.contexts.is_empty() {
             probe!("read index asked again");

@@ -73,7 +73,7 @@ impl PeerAddress {
         let said = self.counts.own_url().filter(|url| is_due && is_secure(url) == is_encrypted);
         *tried = said.and_then(reach).unwrap_or(self.listed);
         if *tried != self.listed {
-            probe!("peer looked for where it says that it is");
+            probe!("peer dialled at its advertised URL");
         }
     }
 }

@@ -195,7 +195,7 @@ impl<I: Inbox> PeerService<I> {
         let (member, wanted) = (speaker.identity.member_id, speaker.beginning.life);
         let life = self.register.life_of(member);
         if wanted.incarnation != 0 && wanted != life {
-            probe!("peer asks to be taken in anew");
+            probe!("peer asks to rejoin");
             self.give(Received::Rejoins { member, life: wanted }).await?;
         }
         Ok(life)
@@ -217,7 +217,7 @@ impl<I: Inbox> PeerService<I> {
         }
         check_commands(&message.body)?;
         if !self.register.heard(&message, from.life) {
-            probe!("message of an earlier life refused");
+            probe!("message of an earlier incarnation refused");
             return Err(Status::failed_precondition("the sender has restarted or was removed"));
         }
         Ok(message)

@@ -50,7 +50,7 @@ impl SnapshotReceiver {
         if let Some(coming) = &*last
             && (coming.sending, &coming.message) == (sending, &message)
         {
-            probe!("snapshot goes on over another connection");
+            probe!("snapshot resumes on another connection");
             return (coming.clone(), None);
         }
         let (taker, chunks) = mpsc::channel(CHUNKS_MAX);

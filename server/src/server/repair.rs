@@ -134,7 +134,7 @@ impl<'a> Repair<'a> {
                 dir.set_aside(false).await?;
             }
             dir.remove_state().await?;
-            probe!("state made anew from the log");
+            probe!("state rebuilt from the log");
             tracing::warn!("the state file was damaged: rebuilding it from the WAL");
             return Ok(RepairMethod::StateFromLog);
         }
@@ -168,7 +168,7 @@ impl<'a> Repair<'a> {
         let (mut reminder, mut progress) = (Reminder::default(), Progress::default());
         for request in 0.. {
             if !differs && self.repairs_records(start, &mut progress).await? {
-                probe!("damaged records mended at a start");
+                probe!("damaged records repaired at startup");
                 return Ok(RepairMethod::RecordsFromPeer);
             }
             reminder.say(self.platform.clock.now(), self.config.kind(), &Wait::State);
@@ -248,7 +248,7 @@ impl<'a> Repair<'a> {
         // In this term the old incarnation may have voted for any candidate.
         let hard_state = HardState { term, vote: self.identity.member_id, commit: index };
         begin_log(self.config, self.platform, self.identity, life, hard_state).await?;
-        probe!("member taken in anew");
+        probe!("member rejoined with a new incarnation");
         tracing::warn!(%life, index, "rejoined the cluster with a new incarnation");
         dir.clear(&Marker::FINDINGS).await
     }
@@ -284,7 +284,7 @@ impl<'a> Repair<'a> {
         let found = others(&*self.platform.net, &roster.members, member_id);
         if roster.cluster_id == cluster_id && is_of_it && !found.is_empty() && found != self.others
         {
-            probe!("lost member learns who the others are by now");
+            probe!("recovering member updates its peer list");
             self.others = found;
         }
     }
@@ -319,7 +319,7 @@ impl<'a> Repair<'a> {
         let fits = kind_check::check(&store, &[]);
         blocking(&platform.disk, move || drop(store)).await;
         if !is_acceptable {
-            probe!("state of another will not do");
+            probe!("peer's state rejected");
             return Ok(None);
         }
         fits?;
@@ -333,7 +333,7 @@ impl<'a> Repair<'a> {
 
     async fn put_in_place(&self) -> Result<(), Fatal> {
         snapshot::put_in_place(&self.platform.disk).await?;
-        probe!("member takes the state of another");
+        probe!("member installs a peer's state");
         Ok(())
     }
 }

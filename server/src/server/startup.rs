@@ -341,7 +341,7 @@ impl<'a> Startup<'a> {
                 identity_lookup::current(self.platform, identity, &peers, &responses, callers).await
                 && members != local.members
             {
-                probe!("lost member learns who the others are by now");
+                probe!("recovering member updates its peer list");
                 local.members = members;
             }
         }
@@ -391,7 +391,7 @@ impl<'a> Startup<'a> {
             (Decision::Removed(by), ..) => return Err(Fatal::Removed { by }),
             (Decision::NotForced(why), ..) => return Err(Fatal::NotForced(why)),
             (Decision::DiskLost(peer, life), ..) => {
-                probe!("member without its disk does not begin");
+                probe!("wiped member does not bootstrap");
                 Known::of_cluster(known.identity, local.members).keep_members(disk).await?;
                 return Err(Fatal::DiskLost { peer, life });
             }
@@ -409,7 +409,7 @@ impl<'a> Startup<'a> {
                 self.dir.mark(&[Marker::Forced]).await?;
             }
             Decision::Resume { floor, term } => {
-                probe!("old copy resumes");
+                probe!("member resumes from an old data directory");
                 tracing::warn!(
                     index = floor.index,
                     "no quorum has intact data: resuming from an old copy to elect the voter with the newest log"

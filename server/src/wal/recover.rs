@@ -153,7 +153,7 @@ impl Reader<'_> {
             self.end.crc = header.prev_crc;
         } else if header.first_sequence != self.end.sequence + 1 || header.prev_crc != self.end.crc
         {
-            probe!("wal segments do not join");
+            probe!("wal segments not contiguous");
             let damage =
                 Damage::SegmentChain { wants: header.first_sequence, ends: self.end.sequence };
             return Err(self.corrupt(number, 0, damage));

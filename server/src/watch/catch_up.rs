@@ -257,7 +257,7 @@ impl Hub {
     ) {
         let stream = self.streams.get_mut(&name.0).expect("the watcher's stream is open");
         if !stream.may_be_fed(&self.limits) {
-            probe!("watcher not fed for want of room");
+            probe!("watch events deferred, stream is full");
             return;
         }
         let mut pending = changes.peekable();

@@ -233,7 +233,7 @@ impl Hub {
                 if stream.has_capacity(&self.limits) {
                     stream.push(watch_id, self.revision, WatchBody::Progress);
                 } else {
-                    probe!("watch progress left out for want of room");
+                    probe!("watch progress skipped, stream is full");
                 }
             }
         }
@@ -282,7 +282,7 @@ impl Hub {
         }
         if self.lacking == revision && stream.watchers[&name.1].request.prev_kv {
             // The watcher was created while this revision was being applied, so `prev_kv` was not loaded.
-            probe!("watcher reads the value before from the store");
+            probe!("watcher reads prev_kv from the store");
         } else if stream.has_capacity(&self.limits) {
             stream.push_events(name.1, revision, events, &self.limits);
             return;

@@ -62,7 +62,7 @@ impl StateFile for ChecksummedFile {
                 UNKNOWN => known.store(found, Ordering::Relaxed),
                 known if known == found => {}
                 known => {
-                    probe!("block of the state file is not what it was");
+                    probe!("state file block fails its checksum");
                     let why =
                         format!("block {number} has checksum {found:08x}, expected {known:08x}");
                     return Err(io::Error::new(ErrorKind::InvalidData, why));

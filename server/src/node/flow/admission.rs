@@ -71,7 +71,7 @@ impl Intake {
     /// Adjusts the throttle; called on every tick.
     pub(crate) fn tick(&mut self) {
         if self.is_behind() {
-            probe!("log is behind, proposals wait before it");
+            probe!("log is behind, proposals throttled");
             self.is_limited = true;
         } else if self.is_limited {
             let taken: usize = self.taken.iter().map(|taken| taken.share.bytes()).sum();
@@ -116,7 +116,7 @@ impl Intake {
     pub(crate) fn share(&self, bytes: usize) -> Option<BytePermit> {
         let share = self.allowance.take(bytes);
         if share.is_none() {
-            probe!("proposal held back, the log has taken enough");
+            probe!("proposal delayed by the throttle");
         }
         share
     }

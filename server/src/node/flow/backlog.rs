@@ -33,7 +33,7 @@ impl Backlog {
         let MessageBody::Append { entries, .. } = &message.body else { return false };
         let should_drop = self.bytes >= self.bytes_max && !entries.is_empty();
         if should_drop {
-            probe!("append left out, storage is behind");
+            probe!("append dropped, storage is behind");
         }
         should_drop
     }

@@ -35,7 +35,7 @@ impl Handle {
         body: &Body,
     ) -> Result<Result<Applied, Rejected>, NodeError> {
         if body.grows() && !self.has_space() {
-            probe!("write refused for want of space");
+            probe!("write refused, no space");
             return Ok(Err(Rejected::NoSpace));
         }
         if body.grows() && self.is_over_quota() {

@@ -55,7 +55,7 @@ impl Shared {
         if !may_mend || !self.findings.await_repair(revision).await {
             return Err(met);
         }
-        probe!("damaged record mended for a reader");
+        probe!("damaged record repaired for a reader");
         Ok(())
     }
 }

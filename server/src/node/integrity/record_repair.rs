@@ -61,7 +61,7 @@ pub(crate) async fn segment(
         );
         return Ok(None);
     }
-    probe!("damaged records mended");
+    probe!("damaged records repaired");
     report_repaired(shared, Some((first, last)));
     Ok(Some(last))
 }

@@ -85,7 +85,7 @@ async fn state(
         let upto = step(shared, last, STEP_BYTES).await?;
         let store = shared.store();
         if !reading(disk, move || store.is_file_whole(last, upto)).await? {
-            probe!("damaged part of the state written anew");
+            probe!("damaged part of the state rewritten");
             let after = last.map(tracing::field::display);
             tracing::warn!(
                 after,
@@ -170,7 +170,7 @@ async fn log(shared: &Shared, findings: &mut mpsc::Receiver<Finding>) -> Result<
                 // The segment was truncated away and may have been recycled while it was being read.
                 continue;
             }
-            probe!("damaged segment left behind");
+            probe!("scrub found a damaged wal segment");
             tracing::warn!(
                 path,
                 offset,

@@ -209,7 +209,7 @@ impl Lessor {
         let seen = due.filter_map(|(id, end)| Some((id, as_known(id, end.granted)?.mark())));
         let seen: Vec<_> = seen.take(EXPIRIES_MAX.saturating_sub(self.ending.len())).collect();
         for &(id, mark) in &seen {
-            probe!("lease ran out");
+            probe!("lease expired");
             let expired = (id, mark);
             let expired = if planted!("expiry_batch_names_last_lease") {
                 seen[seen.len() - 1]

@@ -79,7 +79,7 @@ pub async fn ask(
         match judge(peers.len() + 1, &answers) {
             Verdict::Begin => break,
             Verdict::Known(peer) => {
-                probe!("member without its disk does not begin");
+                probe!("wiped member does not bootstrap");
                 let life = answers[&peer].life;
                 return Err(Fatal::DiskLost { peer, life });
             }

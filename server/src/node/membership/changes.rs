@@ -211,7 +211,7 @@ impl Membership {
         };
         let learners = &node.core.membership().learners;
         let Some(&learner) = learners.iter().find(has_caught_up) else { return };
-        probe!("learner promoted by itself");
+        probe!("learner promoted automatically");
         let change = node.shared.member_change(MemberChangeKind::Promote(learner));
         let proposal = self.promoter.propose(change);
         node.proposals.join(proposal);

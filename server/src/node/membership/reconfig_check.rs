@@ -46,7 +46,7 @@ impl Shared {
         if is_safe(&change.kind, &voters, needed) {
             return Ok(());
         }
-        probe!("membership change refused for want of connections");
+        probe!("membership change refused, too few peers connected");
         let missing = voters.iter().filter(|(_, connected)| **connected < Some(needed));
         let missing: Vec<String> = missing.map(|(id, _)| format!("{id:x}")).collect();
         tracing::warn!(

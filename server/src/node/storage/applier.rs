@@ -248,7 +248,7 @@ fn lend(shared: &Arc<Shared>, reply: oneshot::Sender<mpsc::Receiver<Bytes>>, tas
         if reply.send(chunks).is_err() {
             return Ok(());
         }
-        probe!("state lent");
+        probe!("state sent to a recovering peer");
         mended(&shared, read.await).await
     });
 }

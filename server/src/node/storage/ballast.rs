@@ -99,7 +99,7 @@ impl Ballast {
         let _filled = is_full.then(|| self.filling.lock().expect("lock poisoned"));
         let mut is_held = self.held();
         if is_full && std::mem::take(&mut *is_held) {
-            probe!("disk full, ballast given up");
+            probe!("disk full, ballast released");
             tracing::warn!("the disk is full: rejecting writes until space is available");
             let _ = self.file.set_len(0);
             self.given_up.notify_one();

@@ -59,7 +59,7 @@ impl Storage {
             return;
         }
         if cuts && let Some(mark) = node.mark_at(index) {
-            probe!("log cut for a downgrade");
+            probe!("log truncated for a downgrade");
             let _ = node.writer.send(wal_writer::Job::Cut(mark));
         }
         let _ = node.writer.send(wal_writer::Job::Follow(setting));

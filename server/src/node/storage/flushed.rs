@@ -65,7 +65,7 @@ impl Context {
         probe::storage(probe::StorageEvent::Flushed(index));
         self.core.compact(index);
         let _ = self.writer.send(wal_writer::Job::Cut(mark));
-        probe!("log cut");
+        probe!("log truncated");
         true
     }
 

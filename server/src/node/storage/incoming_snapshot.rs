@@ -51,7 +51,7 @@ impl Storage {
             probe!("snapshot not wanted");
             let _ = snapshot.reply.send(false);
         } else if is_busy {
-            probe!("snapshot gives way to a later one");
+            probe!("snapshot preempted by a later one");
             self.temp_file.incoming = None;
             if let Some(before) = self.temp_file.next.replace(snapshot) {
                 let _ = before.reply.send(false);
@@ -75,7 +75,7 @@ impl Storage {
         }
         let Some((incoming, _)) = &self.temp_file.incoming else { return };
         if !node.wants(incoming) {
-            probe!("snapshot overtaken while it comes");
+            probe!("snapshot obsolete during its transfer");
             self.temp_file.incoming = None;
         }
     }

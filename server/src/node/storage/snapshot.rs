@@ -100,7 +100,7 @@ pub(crate) async fn read(
                 Ok(None) => break Ok(()),
                 Ok(Some(chunk)) => {
                     if sender.send(chunk).await.is_err() {
-                        probe!("snapshot export broken off");
+                        probe!("snapshot export aborted");
                         break Ok(());
                     }
                 }

@@ -94,7 +94,7 @@ impl Repair<'_> {
             Err(error) if is_damage(&error) => return Ok(false),
             checked => checked?,
         };
-        probe!("state whole after all");
+        probe!("state intact on a second check");
         tracing::warn!(index, "the state file is intact on a second check: keeping it");
         Ok(true)
     }

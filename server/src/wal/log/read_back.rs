@@ -48,7 +48,7 @@ impl Wal {
             let read = crc32c::crc32c(&self.checked("read", &path, bytes)?);
             if read != written {
                 self.poisoned = true;
-                probe!("wal write not kept");
+                probe!("wal read-back mismatch");
                 let damage = Damage::NotKept { written, read };
                 return Err(WalError::Corrupt { path, offset, damage });
             }

@@ -104,7 +104,7 @@ impl Superblock {
         let mut has_both = true;
         for (at, copy) in COPIES.into_iter().zip(Superblock::read_copies(file)?) {
             if copy != Some(*self) {
-                probe!("copy of the state's mark written anew");
+                probe!("superblock copy rewritten");
                 self.write(file, at)?;
                 has_both = false;
             }

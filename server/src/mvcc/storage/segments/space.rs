@@ -163,7 +163,7 @@ impl Space {
             let extent = self.spare.take_last(left).expect("some blocks are spare");
             left -= extent.len();
             if extent.end == self.end || file.punch_hole(extent.begin, extent.len())? {
-                probe!("free space of the state given back");
+                probe!("free space of the state file released");
                 self.holes.add(extent);
             } else {
                 self.is_without_holes = true;

@@ -99,7 +99,7 @@ impl State {
         // Choose again, because a commit may have changed the segment indexes.
         let Some(old) = choose(self) else { return Ok(Copied::Nothing) };
         let last = self.tables.segments[old.end - 1].last;
-        probe!("segments of the state written anew");
+        probe!("state segments rewritten");
         match self.rewrite_with(old, whole) {
             Err(StoreError::Storage(error))
                 if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) =>
