@@ -87,7 +87,7 @@ pub(crate) fn as_documented(planned: &PlannedFault) -> PlannedFault {
     match &mut planned.fault {
         Fault::Maintenance(Maintenance::SaveBackup { offline }) => *offline = false,
         Fault::Maintenance(Maintenance::RestoreBackup { .. }) => {
-            planned.target = Target::Group(Group::All)
+            planned.target = Target::Group(Group::All);
         }
         Fault::Maintenance(Maintenance::ForceNewCluster { keep_flag, stop_others }) => {
             (*keep_flag, *stop_others) = (false, true);
