@@ -47,7 +47,11 @@ pub(crate) fn check(root: &Path) -> bool {
         }
         is_found & succeeds(sweep(root, scenario, &fixed, SEEDS).args(["--same", "20%"]))
     });
-    bugs.iter().all(|it| *it) & readme_example(root, &old) & production_server(root)
+    let documented = ["etcd/maintenance", "etcd/paused-renewal"]
+        .map(|scenario| succeeds(&mut sweep(root, scenario, &fixed, "1..4")));
+    bugs.iter().chain(&documented).all(|it| *it)
+        & readme_example(root, &old)
+        & production_server(root)
 }
 
 fn sweep(root: &Path, scenario: &str, server: &Path, seeds: &str) -> Command {
