@@ -114,6 +114,11 @@ impl Executables {
         self.server_flag.iter().any(|it| it.trim_start_matches('-').split('=').next() == Some(name))
     }
 
+    /// Returns whether `--auth-token` selects JWTs. The plan's `signed_tokens` does not apply.
+    pub(crate) fn has_jwt(&self) -> bool {
+        self.has_flag("auth-token") && self.server_flag.iter().any(|it| it.contains("jwt,"))
+    }
+
     /// Returns the program with the command `snapshot restore`.
     pub(crate) fn restore_tool(&self) -> Option<PathBuf> {
         let server = self.server.first()?;

@@ -15,7 +15,7 @@ use tonic::Status;
 
 use crate::accounts::{is_denial, password};
 use crate::client::{Client, Credentials};
-use crate::executable::is_in_process;
+use crate::executable::{Executables, is_in_process, selected};
 use crate::host::ClientNumber;
 use crate::member::Member;
 use crate::run_context::RunContext;
@@ -238,7 +238,8 @@ impl Actor {
         Attempt {
             what: self.describe(what),
             user: self.user.map(|user| (user, self.password)),
-            is_signed: self.run.plan.limits.signed_tokens == 1,
+            is_signed: selected()
+                .map_or(self.run.plan.limits.signed_tokens == 1, Executables::has_jwt),
             needs,
             is_allowed: true,
             since_ns,
