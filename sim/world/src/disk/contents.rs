@@ -99,6 +99,7 @@ impl FileContents {
         self.cached.apply(&change);
         self.forgotten = false;
         self.was_emptied |= matches!(change, Change::SetLen(0));
+        let change = self.with_redirtied_bytes(change);
         if !self.damaged.is_empty() {
             self.replace_damage(&change);
         }
@@ -106,6 +107,18 @@ impl FileContents {
         let before_ns = self.unsynced.back().map_or(0, |last| last.issued_ns);
         let issued_ns = issued_ns.max(before_ns);
         self.unsynced.push_back(Unsynced { ordinal, issued_ns, change, writeback: None });
+    }
+
+    /// Linux writes back whole sectors at least, so a write also saves what a failed sync left in them. Mettle's
+    /// server must not rely on that, so dense files are exempt.
+    fn with_redirtied_bytes(&self, change: Change) -> Change {
+        let is_write = matches!(&change, Change::Write { bytes, .. } if !bytes.is_empty());
+        if !(is_write && self.diverged && self.cached.sparse().is_some()) {
+            return change;
+        }
+        let Range { start, end } = change.replaced();
+        let sectors = start / SECTOR * SECTOR..end.next_multiple_of(SECTOR);
+        Change::Write { offset: sectors.start, bytes: self.cached.read(sectors).into() }
     }
 
     fn replace_damage(&mut self, change: &Change) {
@@ -239,4 +252,19 @@ impl FileContents {
 /// Splits a byte range at sector boundaries.
 pub(super) fn sectors(offset: u64, len: u64) -> impl Iterator<Item = Range<u64>> {
     pieces(offset..offset + len, SECTOR)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_append_saves_only_its_own_sector_of_a_failed_sync() {
+        let mut file = FileContents::new(FileClass::Wal, Data::Sparse(Box::default()));
+        file.change(1, 0, Change::Write { offset: SECTOR - 2, bytes: b"abcd".to_vec().into() });
+        file.forget_unsynced(0);
+        file.change(2, 0, Change::Write { offset: SECTOR + 2, bytes: b"e".to_vec().into() });
+        file.sync(3);
+        assert_eq!(file.durable.read(SECTOR - 2..2 * SECTOR), b"\0\0cde");
+    }
 }
