@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use mettle_scenarios::checks;
 
 use super::site::{Site, list_at, set_list};
-use super::{epochs, force_new_cluster, restore_backup};
+use super::{change_url, epochs, force_new_cluster, restore_backup};
 use crate::backup_file;
 use crate::executable::is_in_process;
 use crate::member::Member;
@@ -29,6 +29,9 @@ impl Site {
         let (serving, silent) = loop {
             let (mut silent, gone) = (self.in_service(), run.cluster.gone());
             let serving = self.probe(&silent).await;
+            if !is_in_process() && change_url::finish_late(self).await {
+                continue;
+            }
             // The converge phase decides whether damage excuses a member that stays down.
             silent.retain(|it| !serving.contains_key(it) && !gone.contains(it));
             self.check_displaced();
