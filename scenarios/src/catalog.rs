@@ -45,9 +45,9 @@ fn walk(folder: &Path, files: &mut Vec<PathBuf>) -> Result<(), LoadError> {
     Ok(())
 }
 
-/// Resolves a path or scenario name to files under `root`. See [`Catalog::find`].
+/// Resolves a path or scenario name to existing files under `root`. See [`Catalog::find`].
 pub fn find(root: &Path, word: &str) -> Result<Vec<PathBuf>, LoadError> {
-    Catalog { root, built_in: &[] }.find(word)
+    Catalog { root, built_in: &[] }.files(word)
 }
 
 /// The scenarios and plans that a command can name: files on disk, and files built into the binary.
@@ -74,7 +74,19 @@ impl<'a> Catalog<'a> {
     }
 
     /// Resolves a path, or a name such as `faults/standard` or `faults`, to scenario files.
+    ///
+    /// A former name resolves to the former path, which the catalog can read, so reports keep the requested name.
     pub fn find(self, word: &str) -> Result<Vec<PathBuf>, LoadError> {
+        let (mut files, requested) = (self.files(word)?, Path::new(word).with_extension("toml"));
+        if let [file] = &mut files[..]
+            && retired::scenario(&requested).is_some_and(|renamed| file.ends_with(renamed))
+        {
+            file.set_file_name(requested.file_name().unwrap_or_default());
+        }
+        Ok(files)
+    }
+
+    fn files(self, word: &str) -> Result<Vec<PathBuf>, LoadError> {
         let unreadable = |reason| Err(LoadError::Unreadable { file: word.to_owned(), reason });
         let path = Path::new(word);
         if path.is_file() {
@@ -93,7 +105,7 @@ impl<'a> Catalog<'a> {
         if let Some(found) = names.iter().map(|name| named(name, &all)).find(|it| !it.is_empty()) {
             return Ok(found);
         }
-        if let Some(Ok(found)) = retired::scenario(path).map(|it| self.find(&it.to_string_lossy()))
+        if let Some(Ok(found)) = retired::scenario(path).map(|it| self.files(&it.to_string_lossy()))
         {
             return Ok(found);
         }
@@ -148,7 +160,10 @@ impl<'a> Catalog<'a> {
     }
 
     fn built_in(self, path: &Path) -> Option<&'a str> {
-        let (_, text) = self.built_in.iter().find(|(known, _)| Path::new(known) == path)?;
+        let text = match self.built_in.iter().find(|(known, _)| Path::new(known) == path) {
+            Some(&(_, text)) => text,
+            None => self.built_in(&retired::scenario(path)?)?,
+        };
         (!path.exists()).then_some(text)
     }
 }
@@ -276,6 +291,19 @@ mod tests {
         assert!(catalog.find("x/onw").unwrap_err().to_string().contains(one));
         assert_eq!(catalog.load(Path::new(one), &[], &[]).unwrap().name, "x/one");
         assert_eq!(catalog.read(Path::new("scenarios/x/plan.json")).unwrap(), "{}");
+    }
+
+    #[test]
+    fn a_renamed_scenario_has_the_requested_name() {
+        let built_in =
+            [("scenarios/swarm/tiny-queues.toml", "title = 't'\nwhy = 'w'\n[cluster]\n")];
+        let catalog = Catalog { root: Path::new("/no/such/directory"), built_in: &built_in };
+        for name in ["swarm/tight", "swarm/tiny-queues"] {
+            for word in [name.to_owned(), format!("scenarios/{name}.toml")] {
+                let files = catalog.find(&word).unwrap();
+                assert_eq!(catalog.load(&files[0], &[], &[]).unwrap().name, name);
+            }
+        }
     }
 
     #[test]
