@@ -17,7 +17,13 @@ use crate::error::HarnessError;
 /// Prints one line per scenario. Invalid files are reported at the end.
 pub(crate) fn list(args: &ListArgs, console: Console) -> Result<u8, HarnessError> {
     if args.probes {
-        console.text(&probes::names(NAMES).join("\n"));
+        let mut names = probes::names(NAMES);
+        // Scripts may look for a former name, and expect each line to be one valid name.
+        if !stdout().is_terminal() {
+            names.extend(NAMES.iter().copied().filter(|&id| probes::name(id) != id));
+            names.sort_unstable();
+        }
+        console.text(&names.join("\n"));
         return Ok(0);
     }
     let files = catalog().all()?;

@@ -49,7 +49,8 @@ pub(super) fn skip_unwitnessed(
     let is_missing = group.iter().any(|member| run.environment.disk.has_lied(*member))
         && is_missing_within(run, planned.id, RECONNECT_NS, down_ns + RECONNECT_NS);
     if is_missing {
-        let reason = "another fault may disrupt the peers that could detect the lost writes";
+        // Scripts may match this released text.
+        let reason = "another fault may strike those who remember what the member promised";
         super::skip(run, planned, reason);
     }
     is_missing
