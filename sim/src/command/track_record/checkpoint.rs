@@ -11,7 +11,7 @@ use super::super::sweep::{count, hash, hash_of, hash_of_build};
 use crate::error::HarnessError;
 
 /// Directory of the checkpoint files, one per scenario, relative to the workspace root.
-pub(super) const FOLDER: &str = "target/planted";
+const FOLDER: &str = "target/planted";
 
 /// Version of the file format.
 const VERSION: u32 = 1;

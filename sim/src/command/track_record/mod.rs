@@ -16,6 +16,8 @@ mod shrink_catch;
 mod start;
 mod statistics;
 
+use std::path::Path;
+
 use mettle_reports::verdict::Status;
 use mettle_scenarios::planted::Bug;
 use serde::Serialize;
@@ -106,17 +108,16 @@ pub(super) fn track_record(args: &PlantedArgs, starts: u64) -> Result<u8, Harnes
     Ok(if rows.iter().any(is_missed) { Status::Broken.exit_code() } else { 0 })
 }
 
-/// Writes the table of all bugs measured so far beside the checkpoint file.
+/// Writes the measurements so far as a Markdown table.
 fn write_table(checkpoint: &Checkpoint) -> Result<(), HarnessError> {
-    let mut lines = vec![statistics::HEAD.to_owned()];
-    for bug in Bug::all() {
+    let mut lines = vec![statistics::PAGE_HEAD.to_owned()];
+    for bug in Bug::all().filter(|bug| !bug.is_regression()) {
         let measured = checkpoint.measured(bug);
-        if !measured.starts.is_empty() {
-            lines.push(Figures::of(&measured).line(bug, &measured));
-        }
+        lines.push(Figures::of(&measured).page_row(bug, &measured));
     }
-    let path = checkpoint.path().with_extension("txt");
-    std::fs::create_dir_all(checkpoint::FOLDER)
+    let folder = Path::new("docs/reference");
+    let path = folder.join("track-record.md");
+    std::fs::create_dir_all(folder)
         .and_then(|()| std::fs::write(&path, lines.join("\n") + "\n"))
         .map_err(|cause| HarnessError::MeasuredUnwritten { path, cause })
 }

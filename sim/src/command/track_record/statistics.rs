@@ -15,6 +15,11 @@ use super::checkpoint::{Measured, Start};
 pub(super) const HEAD: &str = "bug  starts median    p95   CPU s  smallest run                 \
                                caught by: description";
 
+/// Title and column headings for [`Figures::page_row`].
+pub(super) const PAGE_HEAD: &str = "# Planted bug track record\n\n\
+    | bug | description | runs: median | runs: p95 | starts | CPU s | caught by | smallest run | shrink time |\n\
+    |---|---|--:|--:|--:|--:|---|---|--:|";
+
 /// The number of runs in the search from one starting seed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Runs {
@@ -83,6 +88,21 @@ impl Figures {
     fn caught_by(&self) -> String {
         let ids = self.checkers.iter().map(|name| mettle_scenarios::checks::id(name));
         ids.collect::<Vec<_>>().join(", ")
+    }
+
+    /// Formats the statistics as one row of a Markdown table.
+    pub(super) fn page_row(&self, bug: Bug, measured: &Measured) -> String {
+        format!(
+            "| {bug} | {} | {} | {} | {} | {:.0} | {} | {} | {} |",
+            bug.wrong(),
+            or_dash(self.median),
+            or_dash(self.percentile_95),
+            self.starts,
+            self.cpu_seconds,
+            self.caught_by(),
+            or_dash(measured.small.as_ref()),
+            or_dash(measured.small.as_ref().map(|small| format!("{:.0} s", small.seconds))),
+        )
     }
 
     /// Formats the statistics as one table row for the terminal.
