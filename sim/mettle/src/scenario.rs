@@ -97,7 +97,7 @@ pub(crate) fn require_supported(word: &str) -> Result<(), String> {
         return Ok(());
     }
     Err(match (fault::named(word), nearest(word, &supported)) {
-        (Some(_), _) => format!("the fault `{word}` applies only to Mettle's own server"),
+        (Some(_), _) => format!("the fault `{word}` is not supported for your own system"),
         (None, Some(similar)) => format!("unknown fault `{word}`: did you mean `{similar}`?"),
         (None, None) => format!("unknown fault `{word}`; allowed: {}", supported.join(", ")),
     })
@@ -305,10 +305,12 @@ pub(crate) mod tests {
             faults("kill, power_los"),
             "unknown fault `power_los`: did you mean `power_loss`?"
         );
-        assert_eq!(
-            faults("stall_task"),
-            "the fault `stall_task` applies only to Mettle's own server"
-        );
+        for word in ["stall_task", "freeze_thread"] {
+            assert_eq!(
+                faults(word),
+                format!("the fault `{word}` is not supported for your own system")
+            );
+        }
         assert!(error(Source::default(), 129).starts_with("a simulation has 1 to 128 nodes"));
         let text =
             |rest: &str| Source::Scenario(format!("title = 't'\nwhy = 'w'\n[cluster]\n{rest}"));
