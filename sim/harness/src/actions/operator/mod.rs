@@ -2,6 +2,8 @@
 
 mod alarm;
 #[cfg(madsim)]
+mod capabilities;
+#[cfg(madsim)]
 mod change_visibility;
 #[cfg(madsim)]
 mod downgrade;

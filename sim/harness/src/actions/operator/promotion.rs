@@ -4,7 +4,7 @@ use mettle_scenarios::checks;
 use mettle_scenarios::time::SECOND;
 
 use super::Operator;
-use crate::executable::is_in_process;
+use super::capabilities::server;
 use crate::member::Member;
 use crate::model::Impairment;
 
@@ -17,8 +17,7 @@ impl Operator<'_> {
     pub(super) async fn until_it_votes(&self, member: Member) {
         let run = self.run;
         let mut stream = run.environment.streams.open("by hand", u32::from(member).into(), 0);
-        // etcd never promotes a learner by itself.
-        let by_hand = stream.below(2) == 0 || !is_in_process();
+        let by_hand = stream.below(2) == 0 || !server().promotes_learners;
         for attempt in (0..).take_while(|_| run.environment.now_ns() < self.gives_up_ns()) {
             self.start_given_up();
             let sent_ns = run.environment.now_ns();
@@ -66,7 +65,8 @@ impl Operator<'_> {
     }
 
     fn gives_up_ns(&self) -> u64 {
-        self.run.plan.duration_ns + if is_in_process() { 0 } else { self.run.plan.converge_ns }
+        self.run.plan.duration_ns
+            + if server().promotes_learners { 0 } else { self.run.plan.converge_ns }
     }
 
     /// Retries `MemberPromote` for about a second. A successful response must not list the member as a learner.

@@ -2,8 +2,8 @@
 
 use super::site::Site;
 use crate::actions::operator::Operator;
+use crate::actions::operator::capabilities::server;
 use crate::actions::operator::membership::{Change, Goal};
-use crate::executable::is_in_process;
 use crate::member::Member;
 use crate::model::Listed;
 use crate::oracle::Directory;
@@ -28,7 +28,7 @@ pub(super) async fn run(site: &mut Site, member: Member, as_learner: bool, absen
     if !absent {
         site.start(&[member]);
         // A learner of etcd serves no writes, and stays one until it is promoted.
-        if is_learner && !is_in_process() {
+        if is_learner && !server().promotes_learners {
             let (run, client) = (site.run.clone(), site.client.beside());
             tokio::spawn(
                 async move { Operator { run: &run, client }.keep_promoting(member).await },

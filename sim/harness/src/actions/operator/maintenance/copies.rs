@@ -7,7 +7,7 @@ use mettle_server::node::storage::snapshot::STATE_FILE_NEW;
 
 use super::markers::{Ack, DIGITS, PREFIX, key};
 use super::site::Site;
-use crate::executable::is_in_process;
+use crate::actions::operator::capabilities::server;
 use crate::member::Member;
 use crate::model::Role;
 
@@ -28,7 +28,7 @@ impl Site {
 
     /// Returns whether a member has a store to force a new cluster from.
     pub(super) fn has_data(&self, member: Member) -> bool {
-        if is_in_process() {
+        if server().recovers_stored_writes {
             !self.held_by(member).is_empty()
         } else {
             self.amnesia(member).is_none()
@@ -36,8 +36,7 @@ impl Site {
     }
 
     fn search(&self, member: Member, is_wanted: impl Fn(&str) -> bool) -> BTreeSet<u32> {
-        // etcd does not promise to recover every write that is in its files.
-        if !is_in_process() {
+        if !server().recovers_stored_writes {
             return BTreeSet::new();
         }
         let image = self.run.environment.disk.copy(member);
@@ -47,7 +46,7 @@ impl Site {
 
     /// Checks that every acknowledged write is on some disk, unless the operator or a fault removed it.
     pub(super) fn check_copies(&mut self) {
-        if !is_in_process() {
+        if !server().recovers_stored_writes {
             return self.model().not_checked("which writes a forced new cluster keeps".to_owned());
         }
         if Member::all(self.run.plan.members).any(|member| !self.run.atlas.is_whole(member)) {

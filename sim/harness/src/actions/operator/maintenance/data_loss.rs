@@ -13,7 +13,7 @@ use mettle_scenarios::time::SECOND;
 use super::copies::committed;
 use super::markers::{Markers, key};
 use super::site::Site;
-use crate::executable::is_in_process;
+use crate::actions::operator::capabilities::server;
 use crate::member::Member;
 use crate::model::Machine;
 use crate::oracle::Directory;
@@ -113,8 +113,7 @@ impl Site {
     ) {
         super::epochs::end(&self.run);
         let accounts = self.run.recorder.accounts();
-        if !is_in_process() && accounts.may_be_enabled() {
-            // etcd does not reject an older token, but waits for the log index in it.
+        if !server().rejects_stale_tokens && accounts.may_be_enabled() {
             accounts.root.renew();
             accounts.app.renew();
         }

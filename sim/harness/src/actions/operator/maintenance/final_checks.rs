@@ -8,8 +8,8 @@ use mettle_scenarios::checks;
 
 use super::site::{Site, list_at, set_list};
 use super::{change_url, epochs, force_new_cluster, restore_backup};
+use crate::actions::operator::capabilities::server;
 use crate::backup_file;
-use crate::executable::is_in_process;
 use crate::member::Member;
 use crate::model::{Machine, Role};
 use crate::oracle::{Directory, REMINDER_NS};
@@ -29,7 +29,7 @@ impl Site {
         let (serving, silent) = loop {
             let (mut silent, gone) = (self.in_service(), run.cluster.gone());
             let serving = self.probe(&silent).await;
-            if !is_in_process() && change_url::finish_late(self).await {
+            if !server().tolerates_stale_peer_url && change_url::finish_late(self).await {
                 continue;
             }
             // The converge phase decides whether damage excuses a member that stays down.
@@ -115,7 +115,7 @@ impl Site {
     fn check_explained(&self, silent: &[Member]) {
         let since_ns = self.now_ns().saturating_sub(REMINDER_NS);
         let exits = self.run.cluster.exits();
-        for &member in silent.iter().filter(|_| is_in_process()) {
+        for &member in silent.iter().filter(|_| server().explains_waits) {
             let waits = self.run.observer.has_explained_wait(member, since_ns);
             let refuses =
                 exits.iter().any(|exit| exit.member == u32::from(member) && exit.at_ns >= since_ns);
@@ -167,7 +167,7 @@ impl Site {
                 return;
             }
         }
-        let Some(&member) = members.first().filter(|_| is_in_process()) else {
+        let Some(&member) = members.first().filter(|_| server().has_linked_tools) else {
             return self.found_empty_cluster().await;
         };
         self.kill(&self.in_service());

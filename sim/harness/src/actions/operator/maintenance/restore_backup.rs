@@ -3,8 +3,8 @@
 use super::markers::PREFIX;
 use super::site::{Site, TIMEOUT};
 use super::{add_member, epochs, save_backup};
+use crate::actions::operator::capabilities::server;
 use crate::backup_file::{RestoreOptions, read, restore};
-use crate::executable::is_in_process;
 use crate::member::Member;
 use crate::model::Role;
 use crate::oracle::Directory;
@@ -58,8 +58,10 @@ pub(super) async fn run(site: &mut Site, group: &[Member], new_token: bool, alon
             site.markers.state().doubtful.retain(|it| !group.contains(it));
         }
     }
-    // Only `mettled` detects an unfinished restore.
-    let started = group.iter().copied().filter(|it| is_in_process() || !failed.contains(it));
+    let started = group
+        .iter()
+        .copied()
+        .filter(|it| server().detects_unfinished_restore || !failed.contains(it));
     site.start_later(&started.collect::<Vec<_>>()).await;
     for replica in replicas {
         add_member::run(site, replica, true, false).await;
@@ -68,7 +70,7 @@ pub(super) async fn run(site: &mut Site, group: &[Member], new_token: bool, alon
 }
 
 async fn restore_member(site: &Site, member: Member, file: Vec<u8>) -> bool {
-    if !is_in_process() {
+    if !server().has_linked_tools {
         let (environment, until_ns) =
             (site.run.environment.clone(), site.now_ns() + TIMEOUT.as_nanos() as u64);
         return processes::restore(environment, member, site.flags(member), file, until_ns).await;

@@ -12,10 +12,10 @@ use mettle_server::config::Config;
 use super::data_loss::Amnesia;
 use super::markers::Markers;
 use crate::actions::operator::Operator;
+use crate::actions::operator::capabilities::server;
 use crate::actions::operator::membership::{Change, Goal, is_on};
 use crate::client::Client;
 use crate::disk::Image;
-use crate::executable::is_in_process;
 use crate::host::ClientNumber;
 use crate::member::Member;
 use crate::model::{Impairment, Listed, Model};
@@ -116,8 +116,7 @@ impl Site {
 
     /// Changes the membership. Returns `None` after a timeout, although the change may still take effect.
     pub(super) async fn change(&mut self, change: Change, goal: Goal<'_>) -> Option<Change> {
-        // etcd refuses a change until its members have been connected for five seconds.
-        let retry_ns = if is_in_process() { RETRY_NS } else { 2 * RETRY_NS };
+        let retry_ns = if server().reconfigures_at_once { RETRY_NS } else { 2 * RETRY_NS };
         let mut change = Change { until_ns: Some(self.now_ns() + retry_ns), ..change };
         self.refresh().await;
         let operator = Operator { run: &self.run, client: self.client.beside() };
