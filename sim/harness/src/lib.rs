@@ -2,6 +2,13 @@
 //!
 //! It starts the members, drives clients and faults, checks invariants while the run goes on, and passes the recorded
 //! history to the checker. With `cfg(madsim)` the members run in [`mettle_world`]; without it they are real processes.
+//!
+//! # Build time
+//!
+//! `cargo sim` optimises this crate, but not `mettle-sim`. An async function is compiled in the crate that holds its
+//! nearest caller that is neither async, generic nor `#[inline]`. The calls from [`child::child`] to the phases of a
+//! run are `#[inline]`, so the large futures of faults, directed tests and drills are compiled in `mettle-sim`,
+//! unoptimised. To keep a hot future optimised, box or spawn it in a plain function.
 
 mod accounts;
 mod actions;

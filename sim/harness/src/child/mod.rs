@@ -94,6 +94,7 @@ struct TestChild {
 }
 
 /// Runs the plan on standard input inside a re-executed test binary, then exits the process.
+#[inline] // see "Build time" in the crate docs
 pub fn child_of_test(arguments: Vec<OsString>, custom: &Custom) -> ! {
     // libtest may have printed a partial line, and the result must be on a line of its own.
     let _ = writeln!(std::io::stdout());
@@ -106,6 +107,7 @@ pub fn child_of_test(arguments: Vec<OsString>, custom: &Custom) -> ! {
 }
 
 /// Runs the plan on standard input.
+#[inline] // see "Build time" in the crate docs
 pub fn child(args: &ChildArgs, custom: &Custom) -> Result<u8, HarnessError> {
     let mut text = String::new();
     std::io::stdin().read_to_string(&mut text).map_err(|cause| HarnessError::NoPlan { cause })?;
@@ -122,6 +124,7 @@ pub fn child(args: &ChildArgs, custom: &Custom) -> Result<u8, HarnessError> {
     Ok(0)
 }
 
+#[inline] // see "Build time" in the crate docs
 fn run_and_check(
     plan: &Plan,
     args: &ChildArgs,
@@ -300,6 +303,7 @@ const STEPS_WHEN_BROKEN: u64 = 1_000_000;
 
 #[cfg(madsim)]
 #[allow(clippy::unnecessary_wraps, reason = "the variant for real processes can fail")]
+#[inline] // see "Build time" in the crate docs
 fn simulate(
     plan: &Plan,
     args: &ChildArgs,

@@ -70,7 +70,7 @@ use std::time::Duration;
 use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_checker::history::{Outcome, Request, Response, RpcError};
 use mettle_platform::transport::{Channel, Dial, never_sent};
-use mettle_platform::{Clock, Net, timeout};
+use mettle_platform::{BoxFuture, Clock, Net, timeout};
 use tonic::{Status, Streaming, metadata::MetadataValue};
 
 use crate::host::{ClientNumber, HTTP_PORT, Host};
@@ -340,7 +340,18 @@ impl Client {
         self.place.trace.record(self.now_ns(), None, Kind::Client, words);
     }
 
-    async fn send(
+    /// Boxes [`Client::exchange`], so that it is compiled once, and optimised.
+    fn send<'a>(
+        &'a self,
+        member: Member,
+        request: &'a Request,
+        deadline_ns: u64,
+        in_other_form: bool,
+    ) -> BoxFuture<'a, Result<tonic::Response<Response>, Status>> {
+        Box::pin(self.exchange(member, request, deadline_ns, in_other_form))
+    }
+
+    async fn exchange(
         &self,
         member: Member,
         request: &Request,

@@ -20,6 +20,7 @@ type Script = for<'a> fn(&'a mut Test<'_>, &'a mut Client) -> BoxFuture<'a, Outc
 
 macro_rules! scripts {
     (anywhere { $($any:ident => $a:ident::$f:ident,)* } simulated { $($sim:ident => $s:ident::$g:ident,)* }) => {
+        #[inline] // see "Build time" in the crate docs
         fn script(test: DirectedTest) -> Option<Script> {
             match test {
                 $(DirectedTest::$any => Some(|test, client| Box::pin(super::$a::$f(test, client))),)*
@@ -71,9 +72,8 @@ scripts! {
     }
 }
 
-/// Checks a test's declared needs. Returns its script, and its stream after the draw that selects the test.
-pub(super) fn prepare(run: &RunContext, test: DirectedTest) -> Outcome<(Script, Stream)> {
-    let script = script(test).ok_or(Abort::Needs("a simulated cluster"))?;
+/// Checks a test's declared needs. Returns its stream after the draw that selects the test.
+pub(super) fn prepare(run: &RunContext, test: DirectedTest) -> Outcome<Stream> {
     let is_supported = run.custom.system.has_hashes()
         || matches!(test, DirectedTest::BareQuorum | DirectedTest::LaggingLeaseReader);
     require(is_supported, "a system with etcd's maintenance API")?;
@@ -95,7 +95,7 @@ pub(super) fn prepare(run: &RunContext, test: DirectedTest) -> Outcome<(Script, 
     }
     let mut stream = run.environment.streams_now().open(test.stream(), 0, 0);
     test.is_drawn(run.all_voters().len() as u32, &mut stream);
-    Ok((script, stream))
+    Ok(stream)
 }
 
 impl Attempt<'_> {
@@ -119,7 +119,8 @@ impl Attempt<'_> {
 
     async fn run_test(&mut self, client: &mut Client, name: DirectedTest) -> Outcome {
         let run = self.run;
-        let (script, stream) = prepare(run, name)?;
+        let script = script(name).ok_or(Abort::Needs("a simulated cluster"))?;
+        let stream = prepare(run, name)?;
         // An arbiter leads only until it has handed over.
         let until_ns = run.now_ns() + 4 * run.election_ns();
         while run.observer.leader().is_some_and(|it| run.role_of(it) == Role::Arbiter)

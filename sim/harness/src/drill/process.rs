@@ -11,7 +11,6 @@ use mettle_server::api::AccessConfig;
 use mettle_server::auth::AuthConfig;
 use mettle_server::config::Config;
 use mettle_server::limits::Limits;
-use mettle_server::server;
 use tokio::sync::Notify;
 
 use super::Drill;
@@ -20,7 +19,7 @@ use crate::host::{CLIENT_PORT, Host};
 use crate::member::Member;
 use crate::model::Role;
 use crate::oracle::Directory;
-use crate::system::{config, with_root_certificates};
+use crate::system::{config, run_server, with_root_certificates};
 
 pub(super) const POLL_NS: u64 = 100_000_000;
 /// The supervisor starts a member at most this often (ns).
@@ -90,9 +89,8 @@ impl Drill {
                     ..AuthConfig::default()
                 };
                 let access = AccessConfig { auth, ..AccessConfig::default() };
-                let running =
-                    server::run_with_access(config, access, platform, stop.notified(), None);
-                let ended = Box::pin(running).await;
+                let stop = Box::pin(async move { stop.notified().await });
+                let ended = run_server(config, access, platform, stop).await;
                 environment.kill(member);
                 exit.get_or_init(|| {
                     ended.map_or_else(|it| it.to_string(), |()| "stopped".to_owned())

@@ -11,8 +11,8 @@ use futures_util::StreamExt as _;
 use http::{HeaderMap, Request, Response};
 use http_body_util::{BodyExt as _, BodyStream, StreamBody};
 use mettle_client::{Client, Options};
-use mettle_platform::BoxFuture;
 use mettle_platform::transport::{Channel, Settings, serve};
+use mettle_platform::{BoxFuture, Listener};
 use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
 use tonic::Status;
 use tonic::body::Body;
@@ -91,14 +91,13 @@ impl Tap {
         let tap = Tap { member, net, state: Arc::default(), events: Arc::default(), port: 0 };
         for port in PORTS {
             let listener = env.net.listen(address(port)).await.expect("the port is free");
-            tokio::spawn(serve(
-                listener,
-                Tap { port, ..tap.clone() },
-                env.clock.clone(),
-                Settings::client_api(),
-            ));
+            Tap { port, ..tap.clone() }.spawn(listener, env);
         }
         tap
+    }
+
+    fn spawn(self, listener: Box<dyn Listener>, env: &ClientEnv) {
+        tokio::spawn(serve(listener, self, env.clock.clone(), Settings::client_api()));
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

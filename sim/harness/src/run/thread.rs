@@ -64,11 +64,13 @@ struct Collected {
 }
 
 /// Runs a plan. Call it at most once per process, because the server's hook can be set only once.
+#[inline] // see "Build time" in the crate docs
 pub fn run(plan: &Plan, options: RunOptions) -> Outcome {
     run_with_ledger(plan, options).0
 }
 
 /// Like [`run`], and also returns the ledger with the cluster model.
+#[inline] // see "Build time" in the crate docs
 pub(crate) fn run_with_ledger(plan: &Plan, options: RunOptions) -> (Outcome, FaultLedger) {
     let log = server_log::install(options.log.as_deref(), options.tape, options.trace.window());
     let (collected, trace) = (Arc::<Collected>::default(), options.trace.clone());
@@ -103,6 +105,7 @@ pub(crate) fn run_with_ledger(plan: &Plan, options: RunOptions) -> (Outcome, Fau
     (outcome, collected.run.get().map(|run| run.ledger.clone()).unwrap_or_default())
 }
 
+#[inline] // see "Build time" in the crate docs
 fn simulate(plan: Arc<Plan>, options: RunOptions, taping: WorkloadRecorder, collected: &Collected) {
     leak::before_the_run();
     let trace = options.trace.clone();

@@ -33,6 +33,16 @@ pub const METTLE: &str = "mettle";
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Mettle;
 
+/// Runs a server until `stop` completes. All callers share this one compiled copy of its future.
+pub(crate) fn run_server(
+    config: Config,
+    access: AccessConfig,
+    platform: Platform,
+    stop: BoxFuture<'static, ()>,
+) -> BoxFuture<'static, Result<(), Fatal>> {
+    Box::pin(server::run_with_access(config, access, platform, stop, None))
+}
+
 impl System for Mettle {
     fn name(&self) -> String {
         METTLE.to_owned()
@@ -68,9 +78,7 @@ impl System for Mettle {
             let shares_port = config.listen_client_http.is_empty();
             platform.net = super::certificate::with_root_certificates(platform.net, shares_port);
         }
-        Box::pin(async move {
-            server::run_with_access(config, access, platform, stop, None).await.map_err(ended)
-        })
+        Box::pin(async move { run_server(config, access, platform, stop).await.map_err(ended) })
     }
 
     fn id(&self, seat: &MemberSpec) -> u64 {

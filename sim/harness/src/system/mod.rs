@@ -13,6 +13,8 @@ pub(crate) use certificate::is_http_apart;
 #[cfg(madsim)]
 pub(crate) use certificate::with_root_certificates;
 pub use command_line::CommandLine;
+#[cfg(madsim)]
+pub(crate) use mettle::run_server;
 pub use mettle::{METTLE, Mettle, NOTE_AFTER, config};
 pub use service_rules::WithServiceRules;
 

@@ -29,6 +29,7 @@ type Lane = Arc<Mutex<VecDeque<Step>>>;
 #[derive(Default)]
 struct Fences(Mutex<BTreeMap<usize, i64>>);
 
+#[inline] // see "Build time" in the crate docs
 fn start(run: &RunContext, tasks: &mut Tasks<'_>) {
     let relay = run.client(RELAY);
     Member::all(run.plan.members).for_each(|it| tasks.background(relay.beside().relay(it)));

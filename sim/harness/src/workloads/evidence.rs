@@ -3,27 +3,27 @@
 use mettle_checker::history::{Blob, WatchCreateRequest};
 use mettle_scenarios::time::MILLISECOND;
 
-use super::Workload;
+use super::{Tasks, Workload};
 use crate::client::{Client, WatchOver, WatchSession};
 use crate::host::ClientNumber;
 use crate::member::Member;
 use crate::model::Role;
 use crate::run_context::RunContext;
 
-pub(super) const WORKLOAD: Workload = Workload {
-    is_requested: |plan| plan.traffic.evidence,
-    start: |run, tasks| {
-        for member in run.model().machines(|it| it.role != Role::Arbiter) {
-            let number = ClientNumber::evidence(member);
-            let mut first = Some(run.direct_client(number));
-            tasks.background(run.each_epoch(move |run| {
-                let client = first.take().unwrap_or_else(|| run.direct_client(number));
-                let recorder = run.recorder.clone();
-                watch_all(run, client, member, move |revision| recorder.delivered(member, revision))
-            }));
-        }
-    },
-};
+pub(super) const WORKLOAD: Workload =
+    Workload { is_requested: |plan| plan.traffic.evidence, start };
+
+fn start(run: &RunContext, tasks: &mut Tasks<'_>) {
+    for member in run.model().machines(|it| it.role != Role::Arbiter) {
+        let number = ClientNumber::evidence(member);
+        let mut first = Some(run.direct_client(number));
+        tasks.background(run.each_epoch(move |run| {
+            let client = first.take().unwrap_or_else(|| run.direct_client(number));
+            let recorder = run.recorder.clone();
+            watch_all(run, client, member, move |revision| recorder.delivered(member, revision))
+        }));
+    }
+}
 
 /// Watches all keys on one member until the run ends.
 pub(super) async fn watch_all(

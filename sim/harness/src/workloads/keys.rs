@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 
 use super::choices::{another, drawn};
 use super::schedule::{self, Start, Taker};
-use super::{Workload, operation_counts, racing};
+use super::{Tasks, Workload, operation_counts, racing};
 use crate::client::Client;
 use crate::host::ClientNumber;
 use crate::member::Member;
@@ -26,14 +26,14 @@ use crate::recorder::{CallResult, Count};
 use crate::run_context::RunContext;
 use crate::traffic::{ClientView, Generator, LaneNumber, Operation, Own, Source, When};
 
-pub(super) const WORKLOAD: Workload = Workload {
-    is_requested: |plan| plan.traffic.clients > 0,
-    start: |run, tasks| {
-        for number in 1..=run.plan.traffic.clients as u16 {
-            tasks.foreground(operate(run.clone(), ClientNumber::traffic(number)));
-        }
-    },
-};
+pub(super) const WORKLOAD: Workload =
+    Workload { is_requested: |plan| plan.traffic.clients > 0, start };
+
+fn start(run: &RunContext, tasks: &mut Tasks<'_>) {
+    for number in 1..=run.plan.traffic.clients as u16 {
+        tasks.foreground(operate(run.clone(), ClientNumber::traffic(number)));
+    }
+}
 
 /// Maximum number of operations in flight per open-loop client.
 const MOST_IN_FLIGHT: u16 = 256;

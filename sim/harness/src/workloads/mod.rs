@@ -98,6 +98,7 @@ impl Tasks<'_> {
 }
 
 /// Starts the plan's workloads. Returns the tasks that end with the traffic.
+#[inline] // see "Build time" in the crate docs
 pub(crate) fn start(run: &RunContext, spawn: Spawn<'_>) -> Vec<JoinHandle<()>> {
     let mut tasks = Tasks { spawn, awaited: Vec::new() };
     for workload in ALL.iter().filter(|it| (it.is_requested)(&run.plan)) {

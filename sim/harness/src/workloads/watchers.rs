@@ -1,22 +1,22 @@
 //! Watch clients. Each opens one stream after another, with several watchers per stream.
 
-use super::Workload;
 use super::choices::{LastWatch, Opening, begin};
 use super::racing;
+use super::{Tasks, Workload};
 use crate::client::{Act, Client, TimedAct, WatchSession};
 use crate::host::ClientNumber;
 use crate::run_context::RunContext;
 use crate::sabotage::sabotaged;
 use crate::traffic::{WatchPlan, Watcher, Watches};
 
-pub(super) const WORKLOAD: Workload = Workload {
-    is_requested: |plan| plan.traffic.watchers > 0,
-    start: |run, tasks| {
-        for number in 0..run.plan.traffic.watchers as u16 {
-            tasks.foreground(watch(run.clone(), number));
-        }
-    },
-};
+pub(super) const WORKLOAD: Workload =
+    Workload { is_requested: |plan| plan.traffic.watchers > 0, start };
+
+fn start(run: &RunContext, tasks: &mut Tasks<'_>) {
+    for number in 0..run.plan.traffic.watchers as u16 {
+        tasks.foreground(watch(run.clone(), number));
+    }
+}
 
 /// Pause between two streams (ns).
 const PAUSE_NS: u64 = 50_000_000;

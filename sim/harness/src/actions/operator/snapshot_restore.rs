@@ -14,8 +14,8 @@ use mettle_platform::transport::{Channel, Settings};
 use mettle_platform::{Platform, timeout};
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::{Plan, checks};
+use mettle_server::api::AccessConfig;
 use mettle_server::config::{Config, InitialMember};
-use mettle_server::server;
 use tokio::sync::oneshot;
 use tonic::Status;
 
@@ -27,7 +27,7 @@ use crate::host::{PEER_PORT, peer_url};
 use crate::member::Member;
 use crate::run_context::RunContext;
 use crate::stream::FaultId;
-use crate::system::config;
+use crate::system::{config, run_server};
 
 /// Member number of the first spare machine. Each fault uses its own.
 const FIRST_SPARE: u32 = 50;
@@ -97,8 +97,12 @@ async fn serve(
         drop(stop);
         response
     };
-    let member =
-        Box::pin(server::run(config.clone(), platform.clone(), async { drop(stopped.await) }));
+    let member = run_server(
+        config.clone(),
+        AccessConfig::default(),
+        platform.clone(),
+        Box::pin(async { drop(stopped.await) }),
+    );
     let (ended, response) = futures_util::future::join(member, reading).await;
     ended.map_err(|fatal| format!("the restored member exited: {fatal}"))?;
     response

@@ -44,7 +44,7 @@ impl Isolation {
     /// Picks the member at random, if the plan includes this test and all members are running.
     pub fn drawn(run: &RunContext) -> Option<Isolation> {
         let test = DirectedTest::IsolatedMember;
-        let (_, mut stream) = crate::converge::script::prepare(run, test).ok()?;
+        let mut stream = crate::converge::script::prepare(run, test).ok()?;
         Isolation::among_all(run, &mut stream)
             .ok()
             .filter(|_| crate::planner::directed_tests(&run.plan).contains(&test))

@@ -43,8 +43,7 @@ pub(super) fn config(rig: &Rig) -> ProxyConfig {
     }
 }
 
-/// Starts a proxy, and returns a connection to it once it is healthy.
-pub(super) async fn start(rig: &Rig, config: ProxyConfig) -> Checked<Line> {
+fn spawn(rig: &Rig, config: ProxyConfig) {
     let (env, options) =
         (rig.run.client_env(PROXY), Options { request_timeout: 5 * rig.unit, ..rig.options() });
     ClientProcesses::of(rig.run.model()).start(&rig.run.environment.net, PROXY, move || {
@@ -57,6 +56,11 @@ pub(super) async fn start(rig: &Rig, config: ProxyConfig) -> Checked<Line> {
         }
         .boxed()
     });
+}
+
+/// Starts a proxy, and returns a connection to it once it is healthy.
+pub(super) async fn start(rig: &Rig, config: ProxyConfig) -> Checked<Line> {
+    spawn(rig, config);
     rig.pause(1).await;
     let line = connect(rig);
     rig.same("health of the proxy", &line.page("/health").await?.0, &StatusCode::OK)?;

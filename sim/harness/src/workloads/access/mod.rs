@@ -41,6 +41,7 @@ pub(super) const WORKLOAD: Workload = Workload { is_requested: |plan| plan.traff
 /// The steps that a client has yet to begin.
 type Queue = Mutex<VecDeque<(Step, Operation)>>;
 
+#[inline] // see "Build time" in the crate docs
 fn start(run: &RunContext, tasks: &mut Tasks<'_>) {
     run.model().reserve_keys();
     run.model().expect_users();
