@@ -32,6 +32,10 @@ impl Row {
         self.mettled.calls_per_second / self.etcd.calls_per_second
     }
 
+    pub(crate) fn written_ratio(&self) -> f64 {
+        self.mettled.written_kb / self.etcd.written_kb
+    }
+
     pub(crate) fn median_ratio(&self) -> f64 {
         self.mettled.latencies.median.div_duration_f64(self.etcd.latencies.median)
     }
@@ -75,7 +79,7 @@ Absolute figures depend on the machine, so compare the ratios.
 - **Fsyncs**: WAL fsyncs on the leader per request.
 - **Written**: bytes written to disk per request, summed over all members (`write_bytes` in `/proc/PID/io`).
 - **Keep-alive**: `mettled` confirms leadership with a quorum before it acknowledges a renewal. With three members and one client, that costs one round trip to the followers per request.
-- **Targets**: listed below the table. The first three apply to put, compare and swap, and range at 16, 64 and 256 clients. The lease target applies to all grant and keep-alive rows. A row that misses a target is shown as `workload members/clients (ratio)`.
+- **Targets**: listed below the table. The first three apply to put, compare and swap, and range at 16, 64 and 256 clients, and the fourth to those at 64. The lease target applies to all grant and keep-alive rows. A row that misses a target is shown as `workload members/clients (ratio)`.
 "
     );
     for Table { version, rows } in tables {
