@@ -226,6 +226,8 @@ impl ProxyFlags {
             }
             let state = Arc::new(State::new(self.setup(), client, real::clock()));
             tokio::spawn(super::serve_all(Arc::clone(&state), clients, monitoring));
+            // Scripts for etcd's proxy wait for this line.
+            tracing::info!("started gRPC proxy");
             stop.wait().await;
             tracing::info!("stopping: waiting for the calls in flight");
             state.setup.drain.run(&*state.clock, DRAIN_TIMEOUT).await;
