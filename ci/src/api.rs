@@ -27,7 +27,7 @@ pub(crate) fn check(root: &Path) -> bool {
         gate.arg("--target-dir").arg(target(root));
         gate
     };
-    let test = ["test", "--quiet", "--lib", "-p", "mettle-scenarios", "-p", "mettle-reports", "--"];
+    let test = ["test", "--quiet", "--lib", "--"];
     cargo::run(root, "generated files", &[&test[..], &GENERATED].concat())
         & succeeds(gate("clippy").args(["--all-targets", "--", "-D", "warnings"]))
         & succeeds(&mut gate("test"))

@@ -30,6 +30,11 @@ pub(crate) fn output(root: &Path, args: &[&str]) -> Option<Vec<u8>> {
 /// The targets that `cargo test` compiles. Must match `.ci/run`.
 const TESTED: [&str; 4] = ["--lib", "--bins", "--tests", "--examples"];
 
+/// Builds the debug binaries. With `--tests`, the features match those of `cargo test`, so nothing is recompiled.
+pub(crate) fn binaries(root: &Path) -> bool {
+    run(root, "binaries", &["build", "--bins", "--tests"])
+}
+
 /// Runs clippy on what `cargo test` compiles, and on the simulated build of the crates that have `cfg(madsim)` code.
 pub(crate) fn clippy(root: &Path) -> bool {
     let clippy = [&["clippy"][..], &TESTED].concat();

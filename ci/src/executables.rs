@@ -110,7 +110,7 @@ fn production_server(root: &Path) -> bool {
             sweep.args(flags.map(|flag| format!("--server-flag={flag}"))).args(["--same", "34%"]),
         )
     };
-    cargo::run(root, "mettled", &["build", "--bins"])
+    cargo::binaries(root)
         && std::fs::write(&key, "a key that only simulated members use").is_ok()
         && upgrades(&released, &current) & upgrades(&current, &released)
 }

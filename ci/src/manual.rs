@@ -22,7 +22,7 @@ const MIN_COMMANDS: usize = 10;
 
 /// Builds the binaries and runs every page. Returns whether all examples behaved as quoted.
 pub(crate) fn check(root: &Path) -> bool {
-    if !cargo::run(root, "manual", &["build", "--bins"]) {
+    if !cargo::binaries(root) {
         return false;
     }
     let result = run_pages(root).and_then(|count| match count {

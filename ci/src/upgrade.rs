@@ -81,17 +81,23 @@ fn passes(root: &Path, name: &str, program: &Path) -> bool {
 
 /// Builds the commit in `scratch`, moves its `mettled` to `program`, and removes `scratch`.
 ///
-/// The build has its own target directory. In a shared directory Cargo would give the old crates the file names of the
-/// current crates, and overwrite `debug/mettled`.
+/// The releases share a target directory for their dependencies. Their own crates are cleaned first, because Cargo
+/// gives them the same file names in every release.
 fn build(root: &Path, commit: &str, scratch: &Path, program: &Path) -> bool {
     anstream::eprintln!("ci: building mettled of commit {commit}");
-    let target = scratch.join("target");
+    let target = directory(root, "released-builds");
+    let mut clean = cargo(root);
+    clean.args(["clean", "--quiet", "--workspace"]);
     let mut compile = cargo(root);
     compile.args(["build", "--locked", "--package", "mettle-server", "--bin", "mettled"]);
-    compile.arg("--manifest-path").arg(scratch.join("Cargo.toml")).arg("--target-dir").arg(&target);
+    for command in [&mut clean, &mut compile] {
+        command.arg("--manifest-path").arg(scratch.join("Cargo.toml"));
+        command.arg("--target-dir").arg(&target);
+    }
     compile.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false");
     compile.env_remove("RUSTC_WORKSPACE_WRAPPER");
     let is_built = export(root, commit, scratch)
+        && succeeds(&mut clean)
         && succeeds(&mut compile)
         && std::fs::rename(target.join("debug/mettled"), program).is_ok();
     let _ = std::fs::remove_dir_all(scratch);
