@@ -74,6 +74,10 @@ fn readme_example(root: &Path, etcd: &Path) -> bool {
     let readme = std::fs::read_to_string(root.join("README.md")).unwrap_or_default();
     let section = readme.split("\n## ").find(|it| it.contains(DEBIAN_ETCD)).unwrap_or_default();
     let examples = transcript::examples(section);
+    // A report of another release would give the new one another name.
+    for report in section.split_whitespace().filter(|it| it.starts_with("target/reports/etcd-")) {
+        let _ = std::fs::remove_dir_all(root.join(report));
+    }
     !examples.is_empty()
         && examples.iter().all(|example| {
             let words = example.command.split_whitespace().skip(1);

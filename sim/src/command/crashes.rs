@@ -7,7 +7,7 @@ use mettle_scenarios::fault::{Fault, OPERATIONS_COUNTER, ProcessFault, RECOVERY_
 use serde::Serialize;
 
 use super::load::one_scenario;
-use super::report_dir::{absolute, report_folder};
+use super::report_dir::{absolute, disambiguate, report_folder};
 use super::repro;
 use super::sweep::count;
 use crate::args::CrashesArgs;
@@ -149,6 +149,7 @@ impl Search<'_> {
         let (Point { member, operation, again, .. }, policy) = (point, point.policy());
         let mut report = report_folder(&job.plan);
         report.as_mut_os_string().push(format!("-m{member}-{operation}-{again}-{policy}"));
+        let report = disambiguate(report);
         job.report = Some(absolute(&report)?);
         job.commands = Some(repro::commands(&report, &repro::kept(&report.join("plan.json"))));
         let (reason, exit_code) = match parent::run(&job).verdict {

@@ -2,7 +2,7 @@
 
 use std::path::{Component, Path, PathBuf};
 
-use mettle_harness::executable::selected;
+use mettle_harness::executable::{Record, selected};
 use mettle_reports::html::{self, PageAddition};
 use mettle_scenarios::Plan;
 use mettle_scenarios::planted::Plant;
@@ -47,6 +47,17 @@ pub(super) fn saved_plan_report_dir(file: &Path, extra_plants: &[Plant]) -> Path
         _ => [above, own].join("-"),
     };
     Path::new(REPORTS).join(planted(folder, extra_plants))
+}
+
+/// Appends a hash of the tested executables if `folder` holds a report of others. Releases share their file name.
+pub(super) fn disambiguate(mut folder: PathBuf) -> PathBuf {
+    if let Some(executables) = selected()
+        && let Ok(Some(record)) = Record::read(&folder)
+        && let Some(hash) = record.hash_if_different(executables)
+    {
+        folder.as_mut_os_string().push(format!("-{hash}"));
+    }
+    folder
 }
 
 /// Fails if the directory is neither empty nor an earlier report.

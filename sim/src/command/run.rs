@@ -10,7 +10,7 @@ use mettle_scenarios::planted::Plant;
 
 use super::load::{load_plan, one_scenario};
 use super::output::show;
-use super::report_dir::{absolute, is_free, report_folder, saved_plan_report_dir};
+use super::report_dir::{absolute, disambiguate, is_free, report_folder, saved_plan_report_dir};
 use super::{repro, shrink};
 use crate::args::RunArgs;
 use crate::console::{self, Console};
@@ -43,7 +43,7 @@ pub(crate) fn run(args: &RunArgs) -> Result<u8, HarnessError> {
     }
     let plan = planner::plan(&scenario, seed, &args.plant);
     check_plants(&plan)?;
-    let report = args.report_dir.clone().unwrap_or_else(|| report_folder(&plan));
+    let report = args.report_dir.clone().unwrap_or_else(|| disambiguate(report_folder(&plan)));
     let repro = repro::scenario(&path, &plan);
     finish(plan, &report, &repro, args, console)
 }
@@ -66,7 +66,7 @@ fn run_plan(args: &RunArgs, console: Console) -> Result<u8, HarnessError> {
         report.as_mut_os_string().push(format!("-seed-{seed}"));
         again = format!("{again} --seed {seed}");
     }
-    let report = args.report_dir.clone().unwrap_or(report);
+    let report = args.report_dir.clone().unwrap_or_else(|| disambiguate(report));
     finish(plan, &report, &repro::planted(again, &args.plant), args, console)
 }
 

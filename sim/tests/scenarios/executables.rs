@@ -63,13 +63,17 @@ pub(super) fn tests() -> [Test; 2] {
 
 fn changed_file_is_refused() -> Result<(), Failed> {
     let workspace = Workspace::new("changed file")?;
-    workspace.write("key", "old")?;
-    workspace.run(
-        "run etcd/applied-twice --server etcd --server-file key --seed 1 --report-dir report",
-        0,
-    )?;
-    workspace.write("key", "new")?;
-    let error = workspace.run("replay report", 4)?.err;
+    let run = "run etcd/applied-twice --server etcd --server-file key --seed 1";
+    let report = "target/reports/etcd-applied-twice-1-etcd";
+    // Only a run with the same files replaces the report.
+    for (key, suffix) in [("old", "/"), ("old", "/"), ("new", "-")] {
+        workspace.write("key", key)?;
+        let output = workspace.run(run, 0)?.out;
+        if !output.contains(&format!("{report}{suffix}")) {
+            return Err(output.into());
+        }
+    }
+    let error = workspace.run(&format!("replay {report}"), 4)?.err;
     if !error.contains("key is missing, or is not the file that the report recorded") {
         return Err(error.into());
     }

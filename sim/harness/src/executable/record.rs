@@ -40,6 +40,15 @@ impl Record {
         record.map(Some).map_err(|cause| HarnessError::Path { path, cause })
     }
 
+    /// Returns a short hash of `executables`, unless their programs and files have the recorded contents.
+    pub fn hash_if_different(&self, executables: &Executables) -> Option<String> {
+        let recorded: String =
+            self.executables.files().filter_map(|it| self.hashes.get(it).cloned()).collect();
+        let given: String = executables.files().filter_map(|it| hash(it)).collect();
+        (given != recorded)
+            .then(|| format!("{:08x}", XxHash3_128::oneshot(given.as_bytes()) as u32))
+    }
+
     /// Returns the files that are missing here, or differ from the recorded ones.
     pub fn changed_files(&self) -> impl Iterator<Item = &PathBuf> {
         self.hashes

@@ -30,7 +30,7 @@ use mettle_server::probe::NAMES;
 
 use super::load::parse_plan;
 use super::recorded;
-use super::report_dir::{folder_of, report_folder};
+use super::report_dir::{disambiguate, folder_of, report_folder};
 use super::shipped::catalog;
 use crate::args::ShrinkArgs;
 use crate::console::Console;
@@ -144,5 +144,5 @@ pub(crate) fn read(path: &Path, probes: &[&str]) -> Result<Plan, HarnessError> {
 /// Returns the default output directory for a plan.
 fn folder(plan: &Plan) -> PathBuf {
     let report = report_folder(plan);
-    Path::new(FOLDER).join(report.file_name().unwrap_or_default())
+    disambiguate(Path::new(FOLDER).join(report.file_name().unwrap_or_default()))
 }

@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use indicatif::{ProgressBar, ProgressStyle};
 use mettle_reports::verdict::Status;
 
-use super::report_dir::{absolute, report_below};
+use super::report_dir::{absolute, disambiguate, report_below};
 use super::{determinism, repro};
 use crate::args::{Seeds, SweepArgs};
 use crate::console::{self, Console};
@@ -191,7 +191,7 @@ fn pairs(inputs: usize, seeds: Seeds, shard: Shard) -> impl Iterator<Item = (usi
 /// a different environment.
 fn one(story: &SweepInput, seed: u64, args: &SweepArgs) -> Ended {
     let (plan, again) = story.plan(seed, &args.plant);
-    let report = report_below(args.report_dir.as_deref(), &plan);
+    let report = disambiguate(report_below(args.report_dir.as_deref(), &plan));
     let mut job = RunJob::new(plan);
     let first = parent::run(&job);
     let passed = first.verdict.as_ref().is_ok_and(|verdict| verdict.verdict == Status::Pass);
