@@ -8,6 +8,7 @@ use mettle_harness::system::METTLE;
 use mettle_reports::verdict::Verdict;
 use mettle_scenarios::Plan;
 
+use super::repro;
 use crate::console::warn;
 use crate::error::HarnessError;
 use crate::parent::{self, RunJob};
@@ -52,6 +53,23 @@ pub(super) fn select_system(path: &Path, force: bool) -> Result<(), HarnessError
         });
     }
     record.executables.select()
+}
+
+/// Rejects the plan of a report on executables if `--server` is missing. A pass of the built-in server would look like
+/// a fix.
+pub(super) fn require_server(plan: &Path) -> Result<(), HarnessError> {
+    let Some(report) = report_at(plan).filter(|_| selected().is_none()) else { return Ok(()) };
+    let Some(record) = Record::read(report)? else { return Ok(()) };
+    Err(HarnessError::Endpoints {
+        reason: format!(
+            "{} is from a run of an executable, but --server is missing",
+            plan.display()
+        ),
+        remedy: format!(
+            "pass `{}`; to test the built-in server, copy the plan out of its report",
+            repro::flags(&record.executables)
+        ),
+    })
 }
 
 /// Reruns a report's plan and compares the result with the recorded verdict. `path` is the report directory or its

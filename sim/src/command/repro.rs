@@ -40,10 +40,14 @@ pub(super) fn typed() -> String {
 
 /// Returns the `run` command for a saved plan.
 pub(super) fn kept(file: &Path) -> String {
-    let args = selected().into_iter().flat_map(Executables::args);
-    args.fold(format!("{} run {}", sim(), quoted(file)), |command, arg| {
-        command + " " + &shell_word(&arg.to_string_lossy())
-    })
+    let server = selected().map_or_else(String::new, |it| format!(" {}", flags(it)));
+    format!("{} run {}{server}", sim(), quoted(file))
+}
+
+/// Returns the flags that select these executables.
+pub(super) fn flags(executables: &Executables) -> String {
+    let words = executables.args().into_iter().map(|arg| shell_word(&arg.to_string_lossy()));
+    words.collect::<Vec<_>>().join(" ")
 }
 
 /// Returns the `cargo test` command that runs a plan in a library test.

@@ -11,7 +11,7 @@ use mettle_scenarios::planted::Plant;
 use super::load::{load_plan, one_scenario};
 use super::output::show;
 use super::report_dir::{absolute, disambiguate, is_free, report_folder, saved_plan_report_dir};
-use super::{repro, shrink};
+use super::{recorded, repro, shrink};
 use crate::args::RunArgs;
 use crate::console::{self, Console};
 use crate::error::HarnessError;
@@ -52,6 +52,7 @@ pub(crate) fn run(args: &RunArgs) -> Result<u8, HarnessError> {
 /// to check that the plan still catches the bug that it was saved for.
 fn run_plan(args: &RunArgs, console: Console) -> Result<u8, HarnessError> {
     let file = &args.scenario;
+    recorded::require_server(Path::new(file))?;
     let mut plan = load_plan(file)?;
     plan.seed = args.seed.unwrap_or(plan.seed);
     plan.plants.extend(&args.plant);

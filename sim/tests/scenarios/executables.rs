@@ -23,6 +23,7 @@ pub(super) static SESSION: Session = Session {
             words: "run etcd/applied-twice --server etcd --seed 1 --report-dir report",
             code: 0,
             expected: &[
+                Stdout("server     executable 3."),
                 Stdout("crash at 1 of 1"),
                 Stdout("not checked Raft"),
                 File("report/server.json", "\"hashes\""),
@@ -30,10 +31,16 @@ pub(super) static SESSION: Session = Session {
             ],
         },
         Line { words: "replay report", code: 0, expected: &[Stdout("same hash and same verdict")] },
+        Line { words: "run report/plan.json", code: 4, expected: &[Stderr("pass `--server ")] },
+        Line {
+            words: "sweep report/plan.json --seeds 1..2",
+            code: 4,
+            expected: &[Stderr("pass `--server ")],
+        },
         Line {
             words: "run etcd/applied-twice --seed 1",
             code: 3,
-            expected: &[Stdout("it needs --server")],
+            expected: &[Stdout("it needs --server"), Stdout("server     built-in mettled")],
         },
         Line {
             words: "run etcd/applied-twice --server no-such-etcd",

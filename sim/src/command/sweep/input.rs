@@ -7,7 +7,7 @@ use mettle_scenarios::planted::Plant;
 use mettle_scenarios::{Plan, Scenario, name_of};
 
 use super::super::load::{load_plan, scenarios};
-use super::super::repro;
+use super::super::{recorded, repro};
 use crate::error::HarnessError;
 use crate::planner;
 
@@ -38,6 +38,7 @@ pub(super) fn inputs(words: &[String]) -> Result<Vec<SweepInput>, HarnessError> 
         })
         .collect();
     for file in plans {
+        recorded::require_server(Path::new(&file))?;
         let (source, path) = (Source::Plan(Box::new(load_plan(&file)?)), PathBuf::from(file));
         all.push(SweepInput { name: name_of(&path), path, source });
     }

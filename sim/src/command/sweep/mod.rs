@@ -21,6 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use indicatif::{ProgressBar, ProgressStyle};
 use mettle_reports::verdict::Status;
 
+use super::output::tested_server;
 use super::report_dir::{absolute, disambiguate, report_below};
 use super::{determinism, repro};
 use crate::args::{Seeds, SweepArgs};
@@ -83,7 +84,9 @@ pub(crate) fn sweep(args: &SweepArgs) -> Result<u8, HarnessError> {
     }
     let hint =
         tally.hint(args.keep.is_some()).filter(|_| written.is_ok()).map(|it| format!("  {it}"));
-    let object = output::show(&tally, summary, hint.as_slice(), &page, console);
+    let mut notices = vec![format!("  server: {}", tested_server(None))];
+    notices.extend(hint);
+    let object = output::show(&tally, summary, &notices, &page, console);
     tally.write_junit(args.junit.as_ref())?;
     written?;
     console.object(&object)?;
