@@ -60,10 +60,11 @@ pub(super) static SESSION: Session = Session {
     ],
 };
 
-pub(super) fn tests() -> [Test; 2] {
+pub(super) fn tests() -> [Test; 3] {
     [
         Test::new(format!("executables::{}", SESSION.name), || SESSION.run()),
         Test::new("executables::a replay refuses a changed file", changed_file_is_refused),
+        Test::new("executables::an unsynced WAL has data to lose", unsynced_wal_is_lost),
     ]
     .map(|test| test.needs(&[ETCD, PTRACE]))
 }
@@ -83,6 +84,27 @@ fn changed_file_is_refused() -> Result<(), Failed> {
     let error = workspace.run(&format!("replay {report}"), 4)?.err;
     if !error.contains("key is missing, or is not the file that the report recorded") {
         return Err(error.into());
+    }
+    workspace.remove()
+}
+
+const UNSYNCED: &str = "
+title = 't'
+why = 'w'
+cluster = { members = 1, heartbeat = '50ms', election = '250ms' }
+traffic = { duration = '3s', clients = 2, pace = '40ms', watchers = 0, weights = { put = 1 } }
+floor = { ok_operations = 10 }
+fault = [
+    { kind = 'power_loss', keep = 'none', at = '1s', for = '100ms', after = 'state:unsynced' },
+    { kind = 'power_loss', keep = 'none', at = '2s', for = '100ms', after = 'probe:wal written, not yet synced' },
+]";
+
+fn unsynced_wal_is_lost() -> Result<(), Failed> {
+    let workspace = Workspace::new("unsynced WAL")?;
+    workspace.write("unsynced.toml", UNSYNCED)?;
+    let output = workspace.run("run unsynced.toml --server etcd --seed 1", 0)?.out;
+    if !output.contains("power loss 2 of 2 (2 with effect)") {
+        return Err(output.into());
     }
     workspace.remove()
 }

@@ -5,6 +5,9 @@ use mettle_scenarios::fault::executable::{KERNEL_PROBES, is_probe};
 use mettle_scenarios::fault::{Fault, MemberState, ProcessFault, Task, Trigger};
 use mettle_scenarios::plan::PlannedFault;
 
+/// Only `(*WAL).sync` calls this, after it has flushed its buffer to the file.
+const WAL_WRITTEN: &str = "fn:fileutil.Fdatasync";
+
 /// The built-in server's probes, each with the place where etcd does the same.
 const COUNTERPARTS: &[(&str, &str)] = &[
     ("compaction applied", "fn:(*store).scheduleCompaction"),
@@ -17,7 +20,7 @@ const COUNTERPARTS: &[(&str, &str)] = &[
     ("snapshot in place", "fn:(*watchableStore).Restore"),
     ("snapshot sent", "fn:(*EtcdServer).sendMergedSnap"),
     ("state defragmented", "fn:backend.defragdb"),
-    ("wal written, not yet synced", "fn:(*WAL).sync"),
+    ("wal written, not yet synced", WAL_WRITTEN),
 ];
 
 /// Returns the probes at which a swarm aims its faults.
@@ -45,7 +48,7 @@ fn of_state(state: MemberState) -> Option<&'static str> {
         MemberState::Candidate => "fn:(*raft).becomeCandidate",
         MemberState::NewLeader => "fn:(*raft).becomeLeader",
         MemberState::Uncommitted => "fn:(*raft).appendEntry",
-        MemberState::Unsynced => of_task(Task::WalWriter),
+        MemberState::Unsynced => WAL_WRITTEN,
         MemberState::Unapplied => of_task(Task::Applier),
         MemberState::Probing => "fn:(*Progress).MaybeDecrTo",
         MemberState::SendingSnapshot => of_task(Task::SnapshotSender),
