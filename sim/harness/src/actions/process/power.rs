@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use madsim::time::TimeHandle;
-use mettle_scenarios::fault::{Crash, Group, Target};
+use mettle_scenarios::fault::{Crash, Fault, Group, ProcessFault, Target};
 use mettle_scenarios::plan::PlannedFault;
 
 use crate::actions::witness::skip_unwitnessed;
 use crate::clock;
+use crate::disk::Volume;
 use crate::effects::Effect;
-use crate::executable::support;
+use crate::executable::{is_in_process, support};
 use crate::member::Member;
 use crate::observe::{RunEvent, Trap, TrapTarget};
 use crate::run_context::RunContext;
@@ -22,8 +23,18 @@ pub(super) async fn power_loss(
     run: &RunContext,
     planned: &PlannedFault,
     resolved: &ResolvedTarget,
-    loss: Loss,
+    mut loss: Loss,
 ) {
+    // An executable may never sync some directory, and these faults need file data.
+    if !is_in_process()
+        && matches!(
+            planned.fault,
+            Fault::Process(ProcessFault::LostUnsynced | ProcessFault::TornWrite)
+        )
+    {
+        loss.has_data_to_lose =
+            |disks, member| disks.with(member, Volume::standing).unsynced_bytes > 0;
+    }
     let sleep_until = |at_ns: u64| async move {
         clock::until(&TimeHandle::current(), at_ns).await;
     };
