@@ -181,7 +181,7 @@ impl Pairs {
     pub(super) fn line(&self) -> Option<String> {
         let Pairs { states, possible_states, faults } = self;
         (states + faults > 0).then(|| {
-            format!("pairs: {states} of {possible_states} of a fault and a member's state, {faults} of two faults")
+            format!("combinations tested: fault during a member state {states} of {possible_states}, fault during another fault {faults}")
         })
     }
 }
@@ -261,7 +261,10 @@ mod tests {
         let seen = ["kill during state:candidate", "kill during pause", "kill bytes"]
             .map(|it| (format!("fault {it}"), 9));
         let line = Pairs::of(&seen.into(), 2).line().unwrap();
-        assert_eq!(line, "pairs: 1 of 20 of a fault and a member's state, 1 of two faults");
+        assert_eq!(
+            line,
+            "combinations tested: fault during a member state 1 of 20, fault during another fault 1"
+        );
     }
 
     #[test]

@@ -54,7 +54,7 @@ pub(in super::super) struct Summary {
     pub(super) missing: Vec<String>,
     pub(super) build: Build,
     pub(in super::super) coverage: Coverage,
-    /// The empty cells of the matrix that no declared need explains.
+    /// The empty cells of the matrix that no exclusion explains.
     pub(super) gaps: Vec<String>,
 }
 
