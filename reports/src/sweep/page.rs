@@ -115,11 +115,12 @@ fn matrix(coverage: &Coverage) -> String {
     let needs = dimensions::NEEDS.map(|([one, other], why)| format!("{one} and {other}: {why}"));
     format!(
         "<section><h2>Matrix</h2><p class=\"quiet\">A cell counts the cases of a check family in the runs that had a \
-         feature, or in which a fault fired. An empty cell is a declared need (n/a) or a gap.</p>{}{}\
+         feature, or in which a fault fired. An empty cell is an exclusion (n/a) or a gap. \
+         The list omits gaps inside a wider one.</p>{}{}\
          <h3>Cases by feature</h3>{}<h3>Cases by fault</h3>{}{}\
          <h3>Runs by feature and fault</h3>{}<h3>Runs with two features</h3>{}</section>\n",
         list("Gaps", &coverage.gaps()),
-        list("Declared needs", &needs),
+        list("Exclusions", &needs),
         table(coverage, &features, &columns, |feature, check| [feature, ANY, check]),
         by_fault(ANY),
         joined(used.map(|it| details(&format!("Only runs with {it}"), &by_fault(it)))),

@@ -5,7 +5,6 @@ use std::path::Path;
 use mettle_checker::display::printable;
 use mettle_checker::history::{self, Limits};
 use mettle_harness::executable::selected;
-use mettle_harness::system::METTLE;
 use mettle_reports::commands::Commands;
 use mettle_reports::summary::RunSummary;
 use mettle_reports::text::{self, Palette, Screen};
@@ -39,26 +38,19 @@ pub(super) fn show(
         history::read_file(&report.join("history.ndjson"), Limits::default()).ok()
     };
     let screen = Screen { palette: Palette::coloured(), width: console::width() };
-    let page = text::page(&summary, history.as_ref(), &screen);
-    let server = tested_server(verdict.system.as_deref());
-    // The label is dimmed, as in the other rows.
-    let row = format!("\n  \x1b[2mserver     \x1b[0m{}\n", printable(&server));
-    let page = page.replacen('\n', &row, 1);
+    let mut page = text::page(&summary, history.as_ref(), &screen);
+    if let (Some(executables), Some(system)) = (selected(), &verdict.system) {
+        let server = format!("{system} ({})", repro::flags(executables));
+        // The label is dimmed, as in the other rows.
+        let row = format!("\n  \x1b[2mserver     \x1b[0m{}\n", printable(&server));
+        page = page.replacen('\n', &row, 1);
+    }
     let page = match std::path::absolute(report) {
         Ok(folder) if console::is_terminal() => linked(&page, report, &folder),
         _ => page,
     };
     console.styled_or(page.trim_end(), &text::one_line(&summary, &screen));
     console.object(&summary.line())
-}
-
-/// Describes what this process tests. `system` is a verdict's name for it, which has an executable's version.
-pub(super) fn tested_server(system: Option<&str>) -> String {
-    match (selected(), system) {
-        (Some(it), _) => format!("{} ({})", system.unwrap_or("executable"), repro::flags(it)),
-        (None, Some(METTLE) | None) => "built-in mettled".to_owned(),
-        (None, Some(other)) => other.to_owned(),
-    }
 }
 
 /// Turns the path of the HTML report into a terminal hyperlink (OSC 8). `folder` is the absolute form of `report`. The

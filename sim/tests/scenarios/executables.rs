@@ -40,7 +40,7 @@ pub(super) static SESSION: Session = Session {
         Line {
             words: "run etcd/applied-twice --seed 1",
             code: 3,
-            expected: &[Stdout("it needs --server"), Stdout("server     built-in mettled")],
+            expected: &[Stdout("it needs --server")],
         },
         Line {
             words: "run etcd/applied-twice --server no-such-etcd",

@@ -19,9 +19,9 @@ mod tally;
 use std::collections::{BTreeMap, BTreeSet};
 
 use indicatif::{ProgressBar, ProgressStyle};
+use mettle_harness::executable::selected;
 use mettle_reports::verdict::Status;
 
-use super::output::tested_server;
 use super::report_dir::{absolute, disambiguate, report_below};
 use super::{determinism, repro};
 use crate::args::{Seeds, SweepArgs};
@@ -84,8 +84,8 @@ pub(crate) fn sweep(args: &SweepArgs) -> Result<u8, HarnessError> {
     }
     let hint =
         tally.hint(args.keep.is_some()).filter(|_| written.is_ok()).map(|it| format!("  {it}"));
-    let mut notices = vec![format!("  server: {}", tested_server(None))];
-    notices.extend(hint);
+    let server = selected().map(|it| format!("  server: executable ({})", repro::flags(it)));
+    let notices: Vec<String> = server.into_iter().chain(hint).collect();
     let object = output::show(&tally, summary, &notices, &page, console);
     tally.write_junit(args.junit.as_ref())?;
     written?;

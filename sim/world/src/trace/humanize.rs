@@ -12,6 +12,7 @@ pub(super) fn plain(event: &str) -> String {
         let name = strip_repeated_prefix(&spaced(name), event);
         let fields: Vec<String> = fields.split(", ").filter_map(field).collect();
         let said = match &fields[..] {
+            [] if name == "effect" => "no effect".to_owned(),
             [] => name,
             fields => format!("{name} ({})", fields.join(", ")),
         };
