@@ -50,6 +50,11 @@ pub fn find(root: &Path, word: &str) -> Result<Vec<PathBuf>, LoadError> {
     Catalog { root, built_in: &[] }.files(word)
 }
 
+/// Returns the present name of the scenario, if [`Catalog::find`] returned `path` for a former name.
+pub fn renamed_to(path: &Path) -> Option<String> {
+    retired::scenario(path).filter(|_| !path.exists()).as_deref().map(name_of)
+}
+
 /// The scenarios and plans that a command can name: files on disk, and files built into the binary.
 ///
 /// A file on disk takes precedence over a built-in file with the same path.
