@@ -181,7 +181,7 @@ impl Pairs {
     pub(super) fn line(&self) -> Option<String> {
         let Pairs { states, possible_states, faults } = self;
         (states + faults > 0).then(|| {
-            format!("combinations tested: fault during a member state {states} of {possible_states}, fault during another fault {faults}")
+            format!("pairs: {states} of {possible_states} of a fault and a member's state, {faults} of two faults (combinations tested)")
         })
     }
 }
@@ -263,7 +263,7 @@ mod tests {
         let line = Pairs::of(&seen.into(), 2).line().unwrap();
         assert_eq!(
             line,
-            "combinations tested: fault during a member state 1 of 20, fault during another fault 1"
+            "pairs: 1 of 20 of a fault and a member's state, 1 of two faults (combinations tested)"
         );
     }
 
