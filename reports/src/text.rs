@@ -82,9 +82,22 @@ pub struct Screen {
 /// Renders the report, ending with a newline. With `history`, evidence operations are described in full. Without it,
 /// only their record ids are listed.
 pub fn page(summary: &RunSummary, history: Option<&History>, screen: &Screen) -> String {
+    page_with_server(summary, None, history, screen)
+}
+
+/// Like [`page`], with a row for `server`, which describes the tested executable.
+pub fn page_with_server(
+    summary: &RunSummary,
+    server: Option<&str>,
+    history: Option<&History>,
+    screen: &Screen,
+) -> String {
     let mut page = Page { text: String::new(), screen };
     let verdict = &summary.verdict;
     page.head(verdict);
+    if let Some(server) = server {
+        page.unwrapped("server", server);
+    }
     let Some((first, further)) = verdict.findings.split_first() else {
         page.figures(summary);
         page.not_checked(verdict, usize::MAX);

@@ -3,7 +3,7 @@
 
 use expect_test::expect;
 
-use super::{Palette, Screen, one_line, page};
+use super::{Palette, Screen, one_line, page, page_with_server};
 use crate::fixture::{broken, history, passed};
 use crate::verdict::{Finding, Status};
 
@@ -24,6 +24,14 @@ fn a_pass_fits_a_dozen_lines() {
           report     target/reports/faults-leader-partition-7/index.html
     "#]]
     .assert_eq(&page);
+}
+
+#[test]
+fn the_server_is_the_first_row() {
+    for summary in [passed(), broken()] {
+        let page = page_with_server(&summary, Some("etcd"), None, &PLAIN);
+        assert_eq!(page.lines().nth(1), Some("  server     etcd"));
+    }
 }
 
 #[test]

@@ -38,13 +38,10 @@ pub(super) fn show(
         history::read_file(&report.join("history.ndjson"), Limits::default()).ok()
     };
     let screen = Screen { palette: Palette::coloured(), width: console::width() };
-    let mut page = text::page(&summary, history.as_ref(), &screen);
-    if let (Some(executables), Some(system)) = (selected(), &verdict.system) {
-        let server = format!("{system} ({})", repro::flags(executables));
-        // The label is dimmed, as in the other rows.
-        let row = format!("\n  \x1b[2mserver     \x1b[0m{}\n", printable(&server));
-        page = page.replacen('\n', &row, 1);
-    }
+    let server = selected()
+        .zip(verdict.system.as_deref())
+        .map(|(executables, system)| format!("{system} ({})", repro::flags(executables)));
+    let page = text::page_with_server(&summary, server.as_deref(), history.as_ref(), &screen);
     let page = match std::path::absolute(report) {
         Ok(folder) if console::is_terminal() => linked(&page, report, &folder),
         _ => page,
