@@ -1,5 +1,7 @@
 //! Simulates the register. The correct version must pass, and the planted bug must be found, shrunk and reported.
 
+use std::time::Duration;
+
 use mettle_platform::hook::Fact;
 use mettle_platform::{BoxFuture, Platform};
 use mettle_sim::history::{Blob, PutRequest, RangeRequest, Request};
@@ -63,6 +65,9 @@ impl Invariant for NothingForgotten {
     }
 }
 
+/// Lets shrinking finish even on a busy machine. Only then is its result deterministic.
+const SHRINK_LIMIT: Duration = Duration::from_hours(1);
+
 const POWER: &str = r#"
 title = "The power fails in a register"
 why = "What was acknowledged must still be there."
@@ -95,7 +100,7 @@ fn the_register_survives_power_losses() {
 fn clients_see_that_a_member_forgets_to_sync() {
     let members = Members { forget_to_sync: true };
     let simulation = mettle_sim::scenario(POWER).system(members).workload(|_| PutsAndGets);
-    let failure = simulation.seeds(0..50).find().expect("a write is lost");
+    let failure = simulation.seeds(0..50).shrink_for(SHRINK_LIMIT).find().expect("a write is lost");
     println!("{failure}");
     let smallest = failure.smallest.expect("it was made small");
     assert!(smallest.faults <= 2 && smallest.operations <= 4, "{failure}");
@@ -110,6 +115,7 @@ fn the_invariant_sees_that_a_member_forgets_to_sync() {
         .workload(|_| PutsAndGets)
         .invariant(NothingForgotten)
         .seeds(0..3)
+        .shrink_for(SHRINK_LIMIT)
         .find()
         .expect("a member forgets what it accepted");
     assert_eq!(failure.checker, "observe.accepted_values_survive", "{failure}");
