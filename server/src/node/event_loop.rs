@@ -168,6 +168,7 @@ impl EventLoop {
         self.node.proposals.tick();
         self.flow.tick();
         self.membership.rejoins.tick(self.node.core.role() == Role::Leader);
+        self.membership.changes.tick(self.node.leads());
         self.membership.copies.tick(&self.node, self.membership.rejoins.leads_for());
         self.publish_health();
         self.membership.promote_learner(&mut self.node);

@@ -33,6 +33,24 @@ pub(crate) struct Changes {
     considered: Option<(ProposalId, u32)>,
     /// The commit index when that change arrived. Under load, no follower stays level with the current one.
     commit: Index,
+    /// Whether that change was submitted since the last tick, as every pending change is.
+    is_pending: bool,
+}
+
+impl Changes {
+    /// Stops validating a change that is no longer pending here, so that it does not block the next one.
+    pub(crate) fn tick(&mut self, leads: bool) {
+        if planted!("abandoned_change_blocks_others") {
+            return;
+        }
+        if !std::mem::take(&mut self.is_pending) || !leads {
+            self.considered = None;
+        }
+    }
+
+    fn submitted(&mut self, id: ProposalId) {
+        self.is_pending |= self.considered.is_some_and(|(first, _)| first == id);
+    }
 }
 
 impl Membership {
@@ -43,6 +61,7 @@ impl Membership {
     /// removed leader and wait for an election timeout.
     pub(crate) fn must_wait(&mut self, node: &mut Context, command: &Bytes) -> bool {
         let Some((id, change)) = Command::member_change(command) else { return false };
+        self.changes.submitted(id);
         let (term, index) = self.changes.last;
         let is_applied = term != node.core.status().term || index <= node.applied;
         if !is_applied || !node.core.may_change_membership() {
@@ -78,11 +97,12 @@ impl Membership {
         change: &MemberChange,
     ) -> bool {
         let (now, timeout_ticks) = (self.rejoins.leads_for(), node.liveness_timeout_ticks());
-        // The client of the change being validated may have disconnected.
+        // A removal of the leader may wait so long for a successor that the responses are stale.
         let is_current = |since: u32| since <= now && now - since <= 2 * timeout_ticks;
         let considered = self.changes.considered.filter(|(_, since)| is_current(*since));
         if considered.is_none() {
             self.changes.commit = node.core.status().commit;
+            self.changes.is_pending = true;
         }
         let (first, since) = considered.unwrap_or((id, now));
         self.changes.considered = Some((first, since));
@@ -278,5 +298,28 @@ impl Context {
             let needs_tls = self.shared.config.own_peer_url().is_some_and(|url| is_secure(&url));
             self.peers.call_back(to, &self.shared.traffic, needs_tls);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_pending_change_blocks_the_next_one() {
+        let [first, next] = [1, 2].map(|sequence| ProposalId { member: 1, boot: 1, sequence });
+        let blocks = |pending: &[ProposalId], leads: bool| {
+            let considered = Some((first, 0));
+            let mut changes = Changes { considered, is_pending: true, ..Changes::default() };
+            changes.tick(true);
+            for id in pending {
+                changes.submitted(*id);
+            }
+            changes.tick(leads);
+            changes.considered.is_some()
+        };
+        assert!(blocks(&[first, next], true));
+        assert!(!blocks(&[next], true), "its client gave up");
+        assert!(!blocks(&[first], false), "the leader stepped down");
     }
 }

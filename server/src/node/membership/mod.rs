@@ -20,6 +20,6 @@ use self::rejoin::Admissions;
 pub(crate) struct Membership {
     pub(super) rejoins: Admissions,
     pub(super) copies: CopyMonitor,
-    changes: Changes,
+    pub(super) changes: Changes,
     promoter: Promoter,
 }
