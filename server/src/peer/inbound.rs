@@ -382,12 +382,14 @@ impl<I: Inbox> Peer for PeerService<I> {
     ) -> Result<Response<LeaseResponse>, Status> {
         let (request, mut replies) = (request.into_inner(), Vec::new());
         self.requester(request.head)?;
+        let received_at = self.clock.now();
         for lease::LeaseQuery { id, renews } in lease::questions(&request)? {
             let (reply, time) = oneshot::channel();
             self.give(Received::AsksLessor { id, renews, reply }).await?;
             replies.push(time);
         }
-        lease::answer(&request, &lease::replies(&*self.clock, replies).await).map(Response::new)
+        let answers = lease::replies(&*self.clock, received_at, replies).await;
+        lease::answer(&request, &answers).map(Response::new)
     }
 
     async fn records(

@@ -3,7 +3,7 @@
 //! Queries and results travel as checksummed batches. Older versions know only the single-lease fields of the two
 //! messages, so this module falls back to those fields, both as client and as server.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
@@ -25,7 +25,8 @@ pub const LEASE_QUESTIONS_MAX: usize = 256;
 /// Upper bound on the encoded size of one query, including its share of the batch overhead.
 const QUERY_BYTES: usize = 12;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a batch's first result waits for the others, since a renewal may have to wait for the log.
+/// How long a batch's first result waits for the others, beyond one quorum round. The wait is limited because a
+/// renewal may have to wait for the log.
 const BATCH_LINGER: Duration = Duration::from_millis(50);
 
 /// A renewal or TTL lookup of one lease.
@@ -128,19 +129,35 @@ pub(super) fn questions(request: &LeaseRequest) -> Result<Vec<LeaseQuery>, Statu
     })
 }
 
-/// Waits for the lessor's first reply, then briefly for the others.
+/// Waits for the lessor's first result, then briefly for the others. The follower retries those that are left out.
 pub(super) async fn replies(
     clock: &dyn Clock,
+    received_at: Instant,
     replies: Vec<oneshot::Receiver<Found>>,
 ) -> Vec<Option<Found>> {
     let mut answers = vec![None; replies.len()];
     let mut open = FuturesUnordered::new();
     for (answer, reply) in answers.iter_mut().zip(replies) {
-        open.push(async move { *answer = reply.await.ok() });
+        open.push(async move {
+            *answer = reply.await.ok();
+            answer.is_some()
+        });
     }
-    open.next().await;
-    let _ = timeout(clock, BATCH_LINGER, open.count()).await;
+    // A full queue drops a query at once, which says nothing about when the others are due.
+    while open.next().await == Some(false) {}
+    let first_took = clock.now().saturating_duration_since(received_at);
+    let _ = timeout(clock, linger(first_took), open.count()).await;
     answers
+}
+
+/// Returns how long to wait for the rest of a batch. The lessor may have started a quorum round before it had all the
+/// queries, so the rest needs another round, which takes about as long as the first result did.
+fn linger(first_took: Duration) -> Duration {
+    if planted!("lease_batch_ignores_round_trip") {
+        return BATCH_LINGER;
+    }
+    // Leave time for the response to reach the follower.
+    BATCH_LINGER + first_took.min(REQUEST_TIMEOUT.saturating_sub(first_took) / 2)
 }
 
 /// Encodes the results in the format that the request used.

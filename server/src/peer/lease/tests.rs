@@ -69,5 +69,28 @@ async fn a_reply_that_does_not_come_is_left_out() {
     let clock = crate::platform::real::platform(&std::env::temp_dir()).unwrap().clock;
     let ((_silent, slow), (reply, quick)) = (oneshot::channel(), oneshot::channel());
     reply.send(None).unwrap();
-    assert_eq!(replies(&*clock, vec![slow, quick]).await, [None, Some(None)]);
+    assert_eq!(replies(&*clock, clock.now(), vec![slow, quick]).await, [None, Some(None)]);
+}
+
+#[tokio::test]
+async fn a_dropped_query_does_not_cut_its_batch_short() {
+    let clock = crate::platform::real::platform(&std::env::temp_dir()).unwrap().clock;
+    let ((unsent, dropped), (reply, slow)) = (oneshot::channel(), oneshot::channel());
+    drop(unsent);
+    let lessor = async {
+        clock.sleep(2 * BATCH_LINGER).await;
+        reply.send(None).unwrap();
+    };
+    let (answers, ()) = tokio::join!(replies(&*clock, clock.now(), vec![dropped, slow]), lessor);
+    assert_eq!(answers, [None, Some(None)]);
+}
+
+#[test]
+fn a_batch_waits_for_a_second_round_within_the_request_timeout() {
+    for round in [1, 52, 600].map(Duration::from_millis) {
+        assert!(linger(round) > round);
+    }
+    for round in [900, 1800].map(Duration::from_millis) {
+        assert!(round + linger(round) < REQUEST_TIMEOUT);
+    }
 }
