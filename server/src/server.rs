@@ -256,7 +256,7 @@ async fn begin(
     };
     let member = Running::start(components, storage);
     member.introduce(witnesses);
-    member.watch_callers(port.callers().clone());
+    member.watch_callers(port.callers().clone(), known.logged);
     member.serve_clients(listeners.client, listeners.metrics, access.http);
     Ok((member, inbox))
 }

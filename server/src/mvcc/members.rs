@@ -23,6 +23,11 @@ pub struct Members {
 }
 
 impl Members {
+    /// Returns whether `id` is listed as a current or a removed member.
+    pub(crate) fn mentions(&self, id: u64) -> bool {
+        self.known.contains_key(&id) || self.removed.contains(&id)
+    }
+
     /// Returns the current members, or the initial members `founders` if the membership has never changed.
     fn or(&self, founders: &[MemberRecord]) -> BTreeMap<u64, MemberRecord> {
         if self.known.is_empty() {
@@ -131,6 +136,11 @@ impl Cluster {
 
     /// Returns the members after `changes`, some of which may be applied already. Empty if there never was a change.
     pub fn members_after(&self, changes: &[MemberChange]) -> Vec<MemberRecord> {
+        self.replay_changes(changes).known.into_values().collect()
+    }
+
+    /// Like [`Cluster::members_after`], but also returns the removed ids.
+    pub(crate) fn replay_changes(&self, changes: &[MemberChange]) -> Members {
         let mut after = self.clone();
         for change in changes {
             // The leader appends an update of peer URLs even if it is invalid.
@@ -139,7 +149,7 @@ impl Cluster {
                 after.change_members(change);
             }
         }
-        after.members.known.into_values().collect()
+        after.members
     }
 
     /// Applies a change that has already been validated.
@@ -263,6 +273,16 @@ mod tests {
         let back = changed(&mut cluster, MemberChangeKind::Add(record(3, false)));
         assert_eq!(back, Err(Rejected::MemberNotFound), "removed members need a new id");
         changed(&mut cluster, MemberChangeKind::Add(record(4, false))).unwrap();
+    }
+
+    #[test]
+    fn replayed_changes_mention_removed_members() {
+        use MemberChangeKind::{Add, Remove};
+
+        let changes = [Add(record(4, true)), Remove(4), Remove(3)].map(change);
+        let members = cluster(3).replay_changes(&changes);
+        assert!(members.known.keys().eq([&1, &2]));
+        assert!((1..=4).all(|id| members.mentions(id)) && !members.mentions(5));
     }
 
     #[test]

@@ -15,7 +15,7 @@ use crate::command::{Command, MemberChange, MemberChangeKind, MemberRecord, Prop
 use crate::config::{self, Config};
 use crate::consensus::types::{Entry, Membership, NodeId, Payload};
 use crate::identity::Identity;
-use crate::mvcc::Store;
+use crate::mvcc::{Members, Store};
 use crate::node::Fatal;
 use crate::node::membership::initial_members::{founders, membership, others};
 use crate::node::membership::members_file::MembersFile;
@@ -38,6 +38,8 @@ pub(super) struct Known {
     pub(super) identity: Identity,
     /// Empty until they are read from the store or fetched from a peer.
     members: Vec<MemberRecord>,
+    /// The store's current and removed members, after the changes in the WAL.
+    pub(super) logged: Members,
     /// Whether the member was added to a running cluster instead of being an initial member.
     pub(super) joins: bool,
     /// The initial members, if this member is known to be one. Unlike `members`, they are never updated.
@@ -49,7 +51,8 @@ pub(super) struct Known {
 impl Known {
     fn new(identity: Identity, members: Vec<MemberRecord>, joins: bool) -> Known {
         let founders = if joins { Vec::new() } else { members.clone() };
-        Known { identity, members, joins, founders, is_alone_without_header: false }
+        let logged = Members::default();
+        Known { identity, members, logged, joins, founders, is_alone_without_header: false }
     }
 
     /// Determines the identity from the WAL header, the `members` file and the flags, without opening the store.
@@ -183,9 +186,12 @@ impl Known {
         let applied = if planted!("reused_peer_url_rejected") { 0 } else { applied };
         let unapplied = &log[log.partition_point(|entry| entry.index <= applied)..];
         let pending = pending_changes(unapplied, commit, |id| store.is_past(id));
-        let members = cluster.members_after(&pending);
-        if !members.is_empty() {
-            self.members = members;
+        self.logged = cluster.replay_changes(&pending);
+        if planted!("removed_member_taken_for_rival") {
+            self.logged.removed.clear();
+        }
+        if !self.logged.known.is_empty() {
+            self.members = self.logged.known.values().cloned().collect();
         }
         if !cluster.membership.voters.is_empty() {
             return Ok(cluster.membership.clone());

@@ -10,7 +10,7 @@ use super::identity_lookup::has_urls;
 use crate::command::{Lineage, MemberRecord};
 use crate::config::Config;
 use crate::identity::Identity;
-use crate::mvcc::Cluster;
+use crate::mvcc::Members;
 use crate::node::membership::initial_members::others;
 use crate::node::{Fatal, Handle};
 use crate::peer::{self, Caller, Callers, Condition, PeerHello, Roster, reach};
@@ -37,7 +37,9 @@ pub(super) struct RivalSearch<'a> {
     pub(super) platform: &'a Platform,
     pub(super) identity: Identity,
     pub(super) members: &'a [MemberRecord],
-    pub(super) cluster: &'a Cluster,
+    pub(super) applied: &'a Members,
+    /// The members according to the WAL at startup. After a crash, `applied` lags until the WAL is replayed.
+    pub(super) logged: &'a Members,
     pub(super) lineage: &'a Lineage,
 }
 
@@ -45,15 +47,16 @@ impl RivalSearch<'_> {
     /// Returns whether `caller` is neither a current nor a removed member, and may be in this member's real cluster.
     fn is_stranger(&self, caller: &Caller) -> bool {
         let Identity { cluster_id, member_id } = caller.identity;
+        let lists = [self.applied, self.logged];
         if cluster_id != self.identity.cluster_id {
             // Flags that list only this member yield a different cluster id. After a restore or a membership change,
             // the difference is deliberate.
-            return !self.lineage.is_restored() && self.cluster.members.known.is_empty();
+            return !self.lineage.is_restored() && lists.iter().all(|it| it.known.is_empty());
         }
         let theirs =
             caller.history.as_ref().map(|history| history.lineage.clone()).unwrap_or_default();
         !self.members.iter().any(|member| member.id == member_id)
-            && !self.cluster.members.removed.contains(&member_id)
+            && !lists.iter().any(|it| it.mentions(member_id))
             && !self.lineage.was_forced_from(&theirs)
     }
 
@@ -116,22 +119,12 @@ pub(super) fn url_successor(config: &Config, assumed: Identity, local: &Local) -
 }
 
 /// Stops the member if it is the only voter and another cluster that lists it connects.
-pub(super) async fn watch(handle: Handle, callers: Callers) -> Result<(), Fatal> {
+pub(super) async fn watch(handle: Handle, callers: Callers, logged: Members) -> Result<(), Fatal> {
+    let logged = if planted!("added_voter_taken_for_rival") { Members::default() } else { logged };
     let (config, platform, identity) = (handle.config(), handle.platform(), handle.identity());
     loop {
         callers.arrival().await;
-        let mut callers = callers.take();
-        // After a restart, the applied members may lack one whose addition is in the WAL.
-        let is_in_wal = |caller: &Caller| {
-            caller.identity.cluster_id == identity.cluster_id
-                && handle.shared().members.iter().any(|it| it.id == caller.identity.member_id)
-        };
-        callers.retain(|it| {
-            if planted!("added_voter_taken_for_rival") {
-                return true;
-            }
-            !is_in_wal(it)
-        });
+        let callers = callers.take();
         for _ in 0..ATTEMPTS {
             let report = handle.shared().register.own().report().clone();
             let (cluster, lineage) = (handle.store().cluster(), &report.history.lineage);
@@ -140,7 +133,8 @@ pub(super) async fn watch(handle: Handle, callers: Callers) -> Result<(), Fatal>
                 platform,
                 identity,
                 members: &report.members,
-                cluster: &cluster,
+                applied: &cluster.members,
+                logged: &logged,
                 lineage,
             };
             let voters = report.members.iter().filter(|member| !member.is_learner);

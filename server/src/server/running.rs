@@ -18,6 +18,7 @@ use crate::consensus::types::NodeId;
 use crate::identity::Identity;
 use crate::limits::{DRAIN_TIMEOUT, LEASES_ASKED_MAX};
 use crate::meters::Meters;
+use crate::mvcc::Members;
 use crate::node::event::Event;
 use crate::node::event_loop::EventLoop;
 use crate::node::flow::range_pacing::RangePacer;
@@ -138,10 +139,10 @@ impl Running {
     }
 
     /// Spawns the task that stops a single-member cluster if another cluster lists this member.
-    pub(super) fn watch_callers(&self, callers: Callers) {
+    pub(super) fn watch_callers(&self, callers: Callers, logged: Members) {
         self.tasks.spawn_lasting(
             "rival cluster detector",
-            rival_cluster::watch(self.handle.clone(), callers),
+            rival_cluster::watch(self.handle.clone(), callers, logged),
         );
     }
 

@@ -366,7 +366,8 @@ impl<'a> Startup<'a> {
             platform,
             identity,
             members: &local.members,
-            cluster: &cluster,
+            applied: &cluster.members,
+            logged: &known.logged,
             lineage,
         };
         // Two clusters may list the same member. Switch again only to one with a leader, to avoid flapping.
