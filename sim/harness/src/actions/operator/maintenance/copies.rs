@@ -1,9 +1,10 @@
-//! Finds the disks that hold a write. It searches the raw files for the key, so it relies on no server file format.
+//! Finds the disks that hold a write. It searches the raw files for the key, except for temporary and freed space.
 
 use std::collections::BTreeSet;
 
 use mettle_scenarios::checks;
 use mettle_server::node::storage::snapshot::STATE_FILE_NEW;
+use mettle_server::wal::{self, Scan};
 
 use super::markers::{Ack, DIGITS, PREFIX, key};
 use super::site::Site;
@@ -14,8 +15,7 @@ use crate::model::Role;
 impl Site {
     /// Returns the writes found in the files that the member would open at startup.
     pub(super) fn held_by(&self, member: Member) -> BTreeSet<u32> {
-        let mut held =
-            self.search(member, |path| path.matches('/').count() <= 1 && *path != *STATE_FILE_NEW);
+        let mut held = self.search(member, |path| path.matches('/').count() <= 1);
         // A rejected proposal also has the key, but only the acknowledged entry counts.
         let (epoch, end) = (self.model().epochs().len() - 1, self.run.observer.log_end(member));
         for ack in self.markers.acks() {
@@ -41,7 +41,7 @@ impl Site {
         }
         let image = self.run.environment.disk.copy(member);
         let files = image.files().filter(|(path, _)| is_wanted(path));
-        files.flat_map(|(_, bytes)| numbers(bytes)).collect()
+        files.flat_map(|(path, bytes)| numbers(in_use(path, bytes))).collect()
     }
 
     /// Checks that every acknowledged write is on some disk, unless the operator or a fault removed it.
@@ -100,10 +100,44 @@ pub(super) fn committed(held: &BTreeSet<u32>, acks: &[Ack]) -> Vec<u32> {
     held().filter(|ack| ack.return_ns < last_call_ns).map(|ack| ack.number).collect()
 }
 
+/// Returns the part of a file that can hold a copy. Temporary files, spare WAL segments and the stale end of a recycled
+/// segment cannot: neither recovery nor salvage uses them, and startup discards them.
+fn in_use<'a>(path: &str, bytes: &'a [u8]) -> &'a [u8] {
+    if path == STATE_FILE_NEW {
+        return &[];
+    }
+    let Some((wal::DIR, name)) = path.split_once('/') else { return bytes };
+    let number = name.strip_suffix(".wal").and_then(|hex| u64::from_str_radix(hex, 16).ok());
+    let Some(number) = number else { return &[] };
+    let mut scan = Scan::default();
+    scan.read(number, bytes);
+    &bytes[..scan.recycled_end().unwrap_or(bytes.len())]
+}
+
 fn numbers(bytes: &[u8]) -> impl Iterator<Item = u32> {
     let keys =
         bytes.windows(PREFIX.len() + DIGITS).filter(|window| window[0] == PREFIX.as_bytes()[0]);
     keys.filter_map(|window| {
         str::from_utf8(window.strip_prefix(PREFIX.as_bytes())?).ok()?.parse().ok()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{in_use, numbers};
+
+    #[test]
+    fn spare_and_temporary_files_hold_no_copy() {
+        for (path, is_copy) in [
+            ("state.redb", true),
+            ("wal/000000000000002a.wal", true),
+            ("set-aside/1/wal/000000000000002a.wal", true),
+            ("state.new", false),
+            ("wal/000000000000002a.wal.new", false),
+            ("wal/000000000000002a.wal.spare", false),
+        ] {
+            let found = numbers(in_use(path, b"..!w/000017..")).next();
+            assert_eq!(found, is_copy.then_some(17), "{path}");
+        }
+    }
 }
