@@ -30,6 +30,7 @@ impl Core {
             Some(kind) => self.kinds.insert(id, kind),
             None => self.kinds.remove(&id),
         };
+        self.recheck_transfer_target();
     }
 
     /// Returns the kind of member `id`.

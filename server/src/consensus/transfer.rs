@@ -6,7 +6,7 @@
 
 use super::core::{Core, RoleState};
 use super::types::{MessageBody, NodeId};
-use crate::probe;
+use crate::{planted, probe};
 
 /// A leadership transfer in progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -80,6 +80,17 @@ impl Core {
         if leader.progress.get(&to).is_some_and(|follower| holds_all(follower.matched)) {
             self.send(to, MessageBody::TimeoutNow);
         }
+    }
+
+    /// Cancels a transfer whose target cannot take over. A peer's kind is unknown until it connects.
+    pub(super) fn recheck_transfer_target(&mut self) {
+        let RoleState::Leader(leader) = &self.role_state else { return };
+        let Some(Transfer { to, .. }) = leader.transfer else { return };
+        if self.kind_of(to).rules().is_copy || planted!("transfer_to_arbiter_continues") {
+            return;
+        }
+        probe::fact(probe::Fact::Other { what: "cancels transfer", number: to });
+        self.role_state.expect_leader().transfer = None;
     }
 
     /// Advances the transfer timer by one tick, and aborts the transfer after an election timeout.

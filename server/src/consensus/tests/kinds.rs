@@ -1,6 +1,7 @@
 //! Tests of follower commit and of the arbiter, on a cluster whose members have announced their kinds.
 
 use super::cluster::{Cluster, ELECTION_TIMEOUT_TICKS, Setup};
+use crate::consensus::types::MemberKind;
 use crate::consensus::{Held, MembershipChange, MessageBody, NodeId, Role, TransferError};
 
 /// Returns a cluster that member 1 leads.
@@ -132,7 +133,7 @@ fn a_failed_transfer_is_retried_with_another_target() {
     let mut cluster = led(3, None);
     let first = cluster.core(1).successor().unwrap();
     // Only the target takes itself for an arbiter, so it answers heartbeats but ignores `TimeoutNow`.
-    cluster.core(first).set_kind(first, Some(crate::consensus::types::MemberKind::Arbiter));
+    cluster.core(first).set_kind(first, Some(MemberKind::Arbiter));
     cluster.core(1).transfer(first).unwrap();
     cluster.pass(ELECTION_TIMEOUT_TICKS * 3 / 2);
     assert!(!cluster.core(1).hands_over());
@@ -147,6 +148,19 @@ fn an_arbiter_is_no_transfer_target() {
     let term = cluster.core(3).status().term;
     cluster.core(3).step(super::cluster::message(1, 3, term, MessageBody::TimeoutNow));
     assert_eq!(cluster.core(3).role(), Role::Follower);
+}
+
+#[test]
+fn a_transfer_ends_when_its_target_announces_that_it_is_an_arbiter() {
+    for (kind, continues) in [(MemberKind::Data, true), (MemberKind::Arbiter, false)] {
+        let mut cluster = with_lagging_member();
+        cluster.core(1).set_kind(2, None);
+        cluster.core(1).transfer(2).unwrap();
+        cluster.core(1).set_kind(3, Some(MemberKind::Arbiter));
+        assert!(cluster.core(1).hands_over(), "only the target's kind matters");
+        cluster.core(1).set_kind(2, Some(kind));
+        assert_eq!(cluster.core(1).hands_over(), continues);
+    }
 }
 
 #[test]

@@ -5,7 +5,7 @@ use mettle_server::probe::{Fact, MessageKind, RaftEvent};
 
 use super::{Cases, Event, MaybeViolation, report_if};
 
-/// The transfer that the member began within the last election timeout, if it still leads.
+/// The transfer that the member began within the last election timeout, if it still leads and has not cancelled it.
 #[derive(Debug, Default)]
 pub(super) struct TransferChecks(Option<Transfer>);
 
@@ -24,7 +24,9 @@ impl TransferChecks {
                 cases.add(checks::TRANSFER_BOUNDS, true);
                 self.0 = Some(Transfer { to: number, ticks: 0, last: None });
             }
-            Event::Fact(Fact::SteppedDown { .. }) => self.0 = None,
+            Event::Fact(
+                Fact::SteppedDown { .. } | Fact::Other { what: "cancels transfer", .. },
+            ) => self.0 = None,
             Event::Raft(RaftEvent::Says(sent)) if sent.word == MessageKind::TimeoutNow => {
                 let is_stray = self.0.as_ref().is_none_or(|it| it.to != sent.peer);
                 return report_if(is_stray, checks::TRANSFER_BOUNDS, || {
@@ -69,5 +71,15 @@ mod tests {
         assert!(holds(&[tick(9), order(2), tick(9), tick(9), tick(10)]));
         assert!(!holds(&[order(3)]) && !holds(&[tick(9), tick(10)]));
         assert!(!holds(&[tick(9), tick(9), tick(9), tick(9), order(2)]));
+    }
+
+    #[test]
+    fn a_cancelled_transfer_frees_the_log_and_has_no_target() {
+        let mut checks = TransferChecks(Some(Transfer { to: 2, ticks: 0, last: Some(9) }));
+        let mut holds = |event: Event<'_>| checks.on(event, &mut Cases::default()).is_none();
+        let grown = RaftEvent::Tick(RaftState { last: 10, election_ticks: 3, ..FOLLOWS });
+        assert!(holds(Event::Fact(Fact::Other { what: "cancels transfer", number: 2 })));
+        assert!(holds(Event::Raft(&grown)));
+        assert!(!holds(Event::Raft(&RaftEvent::Says(message(2, 5, MessageKind::TimeoutNow)))));
     }
 }
