@@ -131,6 +131,7 @@ impl DataDir {
         if DataDir::read(&self.disk).await?.has_state() { Err(Fatal::LogLost) } else { Ok(()) }
     }
 
+    /// The removal is durable only after the next sync of the WAL directory.
     pub(super) async fn remove_log(&self) -> Result<(), Fatal> {
         for path in self.log_paths().await? {
             remove_if_there(&self.disk, &path).await?;
@@ -143,8 +144,21 @@ impl DataDir {
         self.sync("").await
     }
 
-    /// Removes the `members` file, the known-peers file, and all markers that block startup.
+    /// Durably removes the store, the WAL, the `members` and known-peers files, and all markers that block startup.
     pub(super) async fn forget_member(&mut self) -> Result<(), Fatal> {
+        self.remove_state().await?;
+        self.remove_log().await?;
+        // A WAL that returned after a power loss would override the identity in the next `members` file.
+        let synced = if planted!("wal_removal_not_synced") {
+            Ok(())
+        } else {
+            self.disk.sync_dir(wal::DIR).await
+        };
+        if let Err(error) = synced
+            && error.kind() != ErrorKind::NotFound
+        {
+            return Err(Fatal::io("sync the WAL directory")(error));
+        }
         for name in [members_file::FILE, known_peers_file::FILE] {
             remove_if_there(&self.disk, name).await?;
         }

@@ -439,8 +439,6 @@ impl<'a> Startup<'a> {
         if local.has_data {
             self.dir.set_aside(true).await?;
         }
-        self.dir.remove_state().await?;
-        self.dir.remove_log().await?;
         self.dir.forget_member().await?;
         Known::of_cluster(rival.identity, rival.members).keep_members(&*self.platform.disk).await
     }
@@ -467,8 +465,6 @@ impl<'a> Startup<'a> {
             if has_state {
                 self.dir.set_aside(true).await?;
             }
-            self.dir.remove_log().await?;
-            self.dir.remove_state().await?;
             self.dir.forget_member().await
         };
         emptied.await.err().unwrap_or(Fatal::StartsAnew(Box::new(fatal)))
