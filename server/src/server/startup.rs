@@ -114,7 +114,10 @@ impl<'a> Startup<'a> {
             self.repairs.found(means, began);
             self.dir.clear(&[Marker::StateLost, Marker::StateDiffers]).await?;
         }
+        let is_leaving = self.dir.has(Marker::Superseded) && !is_forced;
         let opened = match self.open(&config, &mut known, is_suspect).await {
+            // An interrupted `join` leaves only some of the files. The next one sets them aside.
+            Err(fatal) if is_leaving && fatal.loss().is_some() => None,
             // An empty WAL cannot rebuild the store, so only a rejoin repairs this member.
             Err(fatal)
                 if is_kept
@@ -125,7 +128,7 @@ impl<'a> Startup<'a> {
             }
             opened => opened?,
         };
-        let stored = self.classify(opened.as_ref());
+        let stored = self.classify(opened.as_ref(), is_leaving);
         let members = match &opened {
             Some(_) => known.members(self.config, self.platform, Some(self.port)).await?.to_vec(),
             None => self.members(&mut known).await?,
@@ -142,7 +145,7 @@ impl<'a> Startup<'a> {
             incarnation: opened.as_ref().map_or(0, |opened| opened.life().incarnation),
             history: opened.as_ref().map(Opened::history).unwrap_or_default(),
             members,
-            has_data: opened.as_ref().is_some_and(Opened::has_data),
+            has_data: opened.as_ref().map_or(is_leaving, Opened::has_data),
             is_forced,
         };
         Ok(Found { known, founders, opened, local })
@@ -187,7 +190,7 @@ impl<'a> Startup<'a> {
             .is_ok_and(|(_, log)| log.is_fresh())
     }
 
-    fn classify(&self, opened: Option<&Opened>) -> Stored {
+    fn classify(&self, opened: Option<&Opened>, is_leaving: bool) -> Stored {
         let marked = [
             (Marker::Superseded, Stored::Superseded),
             (Marker::Removed, Stored::Removed),
@@ -195,6 +198,7 @@ impl<'a> Startup<'a> {
             (Marker::Forked, Stored::Forked),
         ];
         match opened {
+            None if is_leaving => Stored::Superseded,
             None => Stored::Lost,
             Some(opened) if opened.is_fresh() => Stored::Empty,
             Some(_) => marked
@@ -353,13 +357,14 @@ impl<'a> Startup<'a> {
     }
 
     async fn find_rival(&self, Found { known, opened, local, .. }: &Found) -> Option<Rival> {
-        let opened = opened
-            .as_ref()
-            .filter(|_| local.is_alone() || local.stored == Stored::Empty && !known.joins)?;
+        let may_join = local.is_alone() || local.stored == Stored::Empty && !known.joins;
+        if !may_join || local.stored == Stored::Lost {
+            return None;
+        }
         if local.is_alone() && !self.config.listen_peer.is_empty() {
             self.platform.clock.sleep(peer::dial_period(self.config.election_timeout)).await;
         }
-        let (cluster, lineage) = (opened.cluster(), &local.history.lineage);
+        let cluster = opened.as_ref().map(Opened::cluster).unwrap_or_default();
         let (config, platform, identity) = (self.config, self.platform, known.identity);
         let search = RivalSearch {
             config,
@@ -368,7 +373,7 @@ impl<'a> Startup<'a> {
             members: &local.members,
             applied: &cluster.members,
             logged: &known.logged,
-            lineage,
+            lineage: &local.history.lineage,
         };
         // Two clusters may list the same member. Switch again only to one with a leader, to avoid flapping.
         let is_better =
@@ -436,6 +441,9 @@ impl<'a> Startup<'a> {
     async fn join(&mut self, local: &Local, rival: Rival) -> Result<(), Fatal> {
         tracing::warn!(identity = %rival.identity, "joining another cluster that lists this member's peer URL");
         self.joined = Some(rival.has_leader);
+        if local.stored == Stored::Intact {
+            self.dir.mark(&[Marker::Superseded]).await?;
+        }
         if local.has_data {
             self.dir.set_aside(true).await?;
         }
@@ -478,3 +486,7 @@ fn log_ids(identity: Identity) {
         "determined the member and cluster ids"
     );
 }
+
+#[cfg(not(madsim))]
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,40 @@
+//! Tests of how startup classifies a data directory.
+
+use super::*;
+use crate::consensus::types::HardState;
+use crate::flags;
+use crate::platform::real::{Security, Syncs, secure_platform};
+use crate::server::storage::begin_log;
+
+#[tokio::test]
+async fn a_join_resumes_after_a_crash_that_left_only_the_wal() {
+    let mut config = flags::read(std::iter::empty::<String>(), []).unwrap().flags.config().unwrap();
+    config.wal_segment_bytes = 64 << 10;
+    let folder = std::env::temp_dir().join(format!("mettle-half-joined-{}", std::process::id()));
+    drop(std::fs::remove_dir_all(&folder));
+    let platform = secure_platform(&folder, Security::default(), Syncs::Skipped).unwrap();
+    let boot = BootId { incarnation: 7, boot: 1 };
+    let compacted = HardState { term: 1, vote: 0, commit: 5 };
+    begin_log(&config, &platform, config.identity().unwrap(), boot, compacted).await.unwrap();
+    let (port, repairs) = (PeerPort::new(platform.clock.clone()), Repairs::default());
+    let mut startup = Startup {
+        config: &config,
+        platform: &platform,
+        port: &port,
+        repairs: &repairs,
+        dir: DataDir::read(&platform.disk).await.unwrap(),
+        reminder: Reminder::default(),
+        joined: None,
+    };
+    assert!(matches!(Box::pin(startup.examine(false)).await, Err(Fatal::StateBehindLog { .. })));
+
+    startup.dir.mark(&[Marker::Superseded]).await.unwrap();
+
+    assert!(matches!(Box::pin(startup.examine(true)).await, Err(Fatal::StateBehindLog { .. })));
+    let local = Box::pin(startup.examine(false)).await.unwrap().local;
+    assert!(local.has_data, "the remaining files must be set aside");
+    let with = |rival| decide(&local, Some(&PeerResponses { rival, ..PeerResponses::default() }));
+    assert!(matches!(with(None), Decision::Wait(_)));
+    assert_eq!(with(Some(true)), Decision::Join);
+    std::fs::remove_dir_all(&folder).unwrap();
+}
