@@ -141,7 +141,7 @@ pub enum Fatal {
         /// The index after which the WAL starts.
         start: u64,
     },
-    /// The only voter has a state file, but no WAL.
+    /// The data directory has been used, but the WAL is missing or empty.
     #[error("there is a state file but no WAL: the WAL was lost, or its disk is not mounted")]
     LogLost,
     /// The WAL is lost, and the other members cannot form a quorum to readmit this one.

@@ -46,13 +46,23 @@ pub(super) struct Known {
     pub(super) founders: Vec<MemberRecord>,
     /// Whether the `members` file names this member as the only voter, and no WAL header could be read.
     pub(super) is_alone_without_header: bool,
+    /// Whether the `members` file shows that this initial member has applied a membership change.
+    pub(super) has_applied_change: bool,
 }
 
 impl Known {
     fn new(identity: Identity, members: Vec<MemberRecord>, joins: bool) -> Known {
         let founders = if joins { Vec::new() } else { members.clone() };
         let logged = Members::default();
-        Known { identity, members, logged, joins, founders, is_alone_without_header: false }
+        Known {
+            identity,
+            members,
+            logged,
+            joins,
+            founders,
+            is_alone_without_header: false,
+            has_applied_change: false,
+        }
     }
 
     /// Determines the identity from the WAL header, the `members` file and the flags, without opening the store.
@@ -85,7 +95,9 @@ impl Known {
             let joins = founders.is_empty();
             let voters = members.iter().filter(|it| !it.is_learner).map(|it| it.id);
             let is_alone_without_header = owner.is_none() && voters.eq([identity.member_id]);
-            return Ok(Known { is_alone_without_header, ..Known::new(identity, founders, joins) });
+            let has_applied_change = !joins && members != founders;
+            let known = Known::new(identity, founders, joins);
+            return Ok(Known { is_alone_without_header, has_applied_change, ..known });
         }
         // Many deployments pass `--initial-cluster-state existing` to initial members too.
         let is_founder = owner.is_some() && config.identity().ok() == owner;

@@ -83,6 +83,10 @@ impl Opened {
             // Even if the store came from a snapshot, the member has voted or acknowledged entries that this WAL lacks.
             return Err(Fatal::LogBehindState { applied, last: 0 });
         }
+        if is_fresh && known.has_applied_change && !planted!("grown_cluster_founded_again") {
+            // The store stays empty until its first checkpoint, but the `members` file is written at once.
+            return Err(Fatal::LogLost);
+        }
         let start = recovered.snapshot.index;
         if applied < start {
             if planted!("members_from_wal_without_state") {

@@ -38,3 +38,28 @@ async fn a_join_resumes_after_a_crash_that_left_only_the_wal() {
     assert_eq!(with(Some(true)), Decision::Join);
     std::fs::remove_dir_all(&folder).unwrap();
 }
+
+#[tokio::test]
+async fn an_empty_wal_is_lost_if_the_members_file_shows_a_change() {
+    let mut config = flags::read(std::iter::empty::<String>(), []).unwrap().flags.config().unwrap();
+    config.wal_segment_bytes = 64 << 10;
+    for has_grown in [false, true] {
+        let name = format!("mettle-grown-{}-{has_grown}", std::process::id());
+        let folder = std::env::temp_dir().join(name);
+        drop(std::fs::remove_dir_all(&folder));
+        let platform = secure_platform(&folder, Security::default(), Syncs::Skipped).unwrap();
+        let declared = Known::find(&config, &platform).await.unwrap();
+        let mut file = MembersFile::of_founders(declared.identity, declared.founders);
+        if has_grown {
+            let peer_urls = vec!["http://127.0.0.1:22380".to_owned()];
+            file.members.push(MemberRecord { id: 2, peer_urls, ..file.founders[0].clone() });
+        }
+        file.write(&*platform.disk).await.unwrap();
+        let mut known = Known::find(&config, &platform).await.unwrap();
+
+        let error = Box::pin(Opened::open(&config, &platform, &mut known)).await.err();
+
+        assert_eq!(error.map(|it| it.loss()), has_grown.then_some(Some(Loss::Log)));
+        std::fs::remove_dir_all(&folder).unwrap();
+    }
+}
