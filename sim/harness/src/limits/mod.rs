@@ -9,6 +9,7 @@ use mettle_server::flags::visit_bounds;
 
 use crate::executable::is_in_process;
 use crate::stream::Streams;
+pub(crate) use table::FAULT_WRITES_MAX;
 use table::{Drawn, LIMITS, PROBES};
 
 /// Begins the name of each probe that the server's `at_limit!` reports.
@@ -114,6 +115,17 @@ mod tests {
                 value
             });
             assert_ne!(values[0], values[1], "{name}");
+        }
+    }
+
+    #[test]
+    fn the_calls_of_a_fault_fit_among_the_waiting_reads() {
+        let limit = LIMITS.iter().find(|(name, _)| *name == "bound-waiting-reads");
+        let Some((_, Drawn::Within(range))) = limit else { panic!("the limit has no range") };
+        let least = |text: &str| range(&test_plan(text)).unwrap().0;
+        for (kind, calls) in [("write_burst", 256), ("overload", 256), ("request_burst", 96)] {
+            let fault = format!("[[fault]]\nkind = '{kind}'\nat = '1s'");
+            assert_eq!(least(&fault), least("") + calls, "{kind}");
         }
     }
 

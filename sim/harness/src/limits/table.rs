@@ -10,6 +10,9 @@ const KIB: u64 = 1 << 10;
 /// With authentication, each keep-alive of a batch may wait for a read index.
 const BATCH: u64 = mettle_server::limits::PILE_MAX as u64;
 
+/// Maximum number of writes that one fault has in flight.
+pub(crate) const FAULT_WRITES_MAX: u16 = 256;
+
 /// Where a limit gets its value.
 pub(super) enum Drawn {
     /// From this key of `[limits]`.
@@ -48,7 +51,11 @@ pub(super) const LIMITS: &[(&str, Drawn)] = &[
     ),
     (
         "bound-waiting-reads",
-        Within(|plan| concurrent_calls(plan).map(|it| (it + BATCH, it + BATCH + 16))),
+        // Any call, even a write, may wait for a read index before it is authorized.
+        Within(|plan| {
+            let calls = concurrent_calls(plan)? + calls_of_faults(plan) + BATCH;
+            Some((calls, calls + 16))
+        }),
     ),
     (
         "bound-inbox-bytes",
@@ -155,6 +162,16 @@ fn compared_bytes(plan: &Plan) -> u64 {
 /// Returns a bound on the calls in flight, with room for the clients of other workloads. An open loop has none.
 fn concurrent_calls(plan: &Plan) -> Option<u64> {
     (plan.traffic.rate == 0).then_some(plan.traffic.clients * plan.traffic.depth.max(1) + 48)
+}
+
+/// Returns room for the calls that faults add to the workload's. Triggers can make any of them overlap.
+fn calls_of_faults(plan: &Plan) -> u64 {
+    let calls = plan.faults.iter().map(|planned| match planned.fault.word() {
+        "write_burst" | "overload" => u64::from(FAULT_WRITES_MAX),
+        "request_burst" => 96,
+        _ => 0,
+    });
+    calls.sum()
 }
 
 /// Returns whether every member keeps its data and its place in the cluster.

@@ -10,13 +10,11 @@ use mettle_scenarios::time::SECOND;
 use crate::client::Client;
 use crate::effects::Effect;
 use crate::host::ClientNumber;
+use crate::limits::FAULT_WRITES_MAX;
 use crate::recorder::Count;
 use crate::run_context::RunContext;
 use crate::target::ResolvedTarget;
 use crate::traffic::{ClientView, Generator, LaneNumber};
-
-/// Maximum number of extra writes in flight.
-const MOST_IN_FLIGHT: u16 = 256;
 
 /// A sequential client process, with at most one write in flight.
 struct Lane {
@@ -44,7 +42,7 @@ pub(super) async fn run(
     };
     let first = run.client_beside(ClientNumber::OVERLOADER);
     let free: Arc<Mutex<BTreeMap<u16, Lane>>> = Arc::default();
-    let (mut lanes, mut calls) = (0..MOST_IN_FLIGHT, Vec::new());
+    let (mut lanes, mut calls) = (0..FAULT_WRITES_MAX, Vec::new());
     let mut next_ns = from_ns;
     while next_ns < end_ns {
         let ready = free.lock().expect("no holder panics").pop_first();

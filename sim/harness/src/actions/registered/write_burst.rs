@@ -6,6 +6,7 @@ use mettle_scenarios::plan::PlannedFault;
 use super::Action;
 use crate::effects::Effect;
 use crate::host::ClientNumber;
+use crate::limits::FAULT_WRITES_MAX;
 use crate::member::Member;
 use crate::run_context::RunContext;
 
@@ -13,13 +14,14 @@ pub(super) const ACTION: Action =
     Action { name: "write_burst", run: |run, planned, group| Box::pin(send(run, planned, group)) };
 
 /// The possible numbers of writes: from fewer than the workload sends during a partition, to more.
-const WRITES: [usize; 6] = [16, 128, 256, 256, 256, 256];
+const WRITES: [u16; 6] =
+    [16, 128, FAULT_WRITES_MAX, FAULT_WRITES_MAX, FAULT_WRITES_MAX, FAULT_WRITES_MAX];
 
 async fn send(run: &RunContext, planned: &PlannedFault, group: &[Member]) {
     let mut stream = run.environment.streams.open("write_burst", planned.id.into(), 0);
     let writes = WRITES[stream.below(WRITES.len() as u64) as usize];
     let client = run.client_beside(ClientNumber::OVERLOADER);
-    let members = group.iter().cycle().take(writes);
+    let members = group.iter().cycle().take(usize::from(writes));
     let calls = members.map(|member| client.put_in_vain(*member, run.plan.traffic.deadline_ns));
     run.ledger.effect(planned.id, Effect::Seen);
     tokio::select! {
