@@ -20,8 +20,9 @@ use tonic::Request;
 
 use super::Refusal;
 use crate::auth::{Access, AuthState, Caller, Owner, Policy};
-use crate::command::{AuthError, Body, Proposable, Rejected};
+use crate::command::{AuthChange, AuthError, Body, Proposable, Rejected};
 use crate::node::Handle;
+use crate::planted;
 use crate::platform::TlsSession;
 
 /// Maximum number of times that a write is proposed, if the policy keeps changing before it is applied.
@@ -216,13 +217,24 @@ impl Permit<'_> {
             let state = self.node.store().auth();
             let next = self.credentials.identify(self.node, &state)?;
             let next = for_command(next, state.policy(), &body);
-            if next == caller {
+            if next == caller && is_rejection_final(state.policy(), &body) {
                 return Err(error.into());
             }
             caller = next;
         }
         Err(AuthError::OldRevision.into())
     }
+}
+
+/// Returns whether a command that was rejected with `UserEmpty` or `OldRevision` would be rejected again under
+/// `policy`, with the same caller. Authentication may have been disabled since the command's place in the log.
+fn is_rejection_final(policy: &Policy, body: &Body) -> bool {
+    if planted!("denied_after_auth_disabled") {
+        return true;
+    }
+    // For a new user without a name, `UserEmpty` is not about the caller.
+    policy.is_enabled
+        || matches!(body, Body::Auth(AuthChange::AddUser { user, .. }) if user.is_empty())
 }
 
 /// Returns the caller to record in a command. As in etcd, a signed token from an older auth revision is rejected only
@@ -232,4 +244,22 @@ fn for_command(caller: Caller, policy: &Policy, body: &Body) -> Caller {
         return Caller { revision: policy.revision, ..caller };
     }
     caller
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::LeaseRevoke;
+
+    #[test]
+    fn a_rejected_command_is_retried_once_auth_is_disabled() {
+        let add = |user: &str| AuthChange::AddUser { user: user.to_owned(), password: None };
+        let revoke = LeaseRevoke { id: 1 }.into_body();
+        let mut policy = Policy::default();
+        assert!(!is_rejection_final(&policy, &revoke));
+        assert!(!is_rejection_final(&policy, &add("app").into_body()));
+        assert!(is_rejection_final(&policy, &add("").into_body()));
+        policy.is_enabled = true;
+        assert!(is_rejection_final(&policy, &revoke));
+    }
 }
