@@ -107,6 +107,13 @@ async fn join(
     let [own, first] = found(done);
     let own = own.expect("a transaction reads its own put");
     let is_first = first.is_some_and(|first| first.create_revision == own.create_revision);
+    // A member that had not applied `AuthEnable` took the caller for anonymous. After a denial it stays so, and `wait`
+    // fails, which deletes the key.
+    let permit = if is_first || permit.policy().is_enabled {
+        permit
+    } else {
+        authorize(node, credentials, call).await.unwrap_or(permit)
+    };
     Ok((QueueView { range: queue, owner: permit.owner() }, own, is_first.then_some(revision)))
 }
 
