@@ -373,7 +373,8 @@ impl<I: Inbox> Peer for PeerService<I> {
         self.give(Received::AsksMembers { reply }).await?;
         let unknown = |_| Status::unavailable("the member list is not known yet");
         let roster = roster.await.map_err(unknown)?;
-        Ok(Response::new(members::answer(request.into_inner(), &roster)?))
+        let has_leader = self.register.own().report().condition == Condition::Serving;
+        members::answer(request.into_inner(), &roster, has_leader)
     }
 
     async fn lease(

@@ -69,6 +69,7 @@ pub use known_peers::{FirstIncarnations, KnownPeers};
 pub use lease::{LEASE_QUESTIONS_MAX, LeaseQuery, LeaseTime};
 pub use links::Spawn;
 pub use listener::{PeerListener, RecordSource};
+pub(crate) use members::query as query_members;
 pub use members::{Roster, ask as ask_members, supports_auth};
 pub use records::{RECORDS_MAX, RecordCopies, RecordName, ask as ask_records};
 pub use registry::{BootState, PeerRegistry, RejectReason};

@@ -27,7 +27,8 @@ use crate::{planted, probe, wal};
 
 /// Delay between two rounds of member list requests.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
-/// Startup fails after this many responses that do not list this member. A peer may not have applied the addition yet.
+/// Startup fails after this many responses that do not list this member, from peers that have a leader. Even
+/// such a peer may not have applied the addition yet.
 const RESPONSES_MAX: u32 = 50;
 /// Rounds to wait for a peer to connect if the flags name no other member.
 const ROUNDS_FOR_CALLERS: u32 = 3;
@@ -424,11 +425,13 @@ async fn ask(
         let dialling =
             callers.into_iter().filter_map(|caller| reach(&*platform.net, &[caller.url]));
         for other in named.iter().copied().chain(dialling).collect::<Vec<_>>() {
-            let Ok(Roster { cluster_id, members }) = peer::ask_members(platform, other).await
+            let Ok((Roster { cluster_id, members }, has_leader)) =
+                peer::query_members(platform, other).await
             else {
                 continue;
             };
-            answers += 1;
+            let counts = if planted!("joiner_trusts_leaderless_peer") { true } else { has_leader };
+            answers += u32::from(counts);
             let is_own = |member: &&MemberRecord| {
                 has_urls(member, &urls)
                     || kept == Some(Identity { cluster_id, member_id: member.id })
