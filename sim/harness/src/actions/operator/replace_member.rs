@@ -5,10 +5,11 @@ use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::time::SECOND;
 
 use super::Operator;
-use super::membership::{Change, Goal};
+use super::membership::{Change, Goal, is_on};
 use crate::disk::FileClass;
 use crate::effects::Effect;
 use crate::member::Member;
+use crate::model::{Impairment, Role};
 use crate::observe::Damage;
 use crate::stream::FaultId;
 
@@ -73,6 +74,16 @@ impl Operator<'_> {
         run.environment.disk.wipe(id, member);
         run.cluster.joins(member);
         let is_replaced = self.change(place, Goal::Added).await;
+        if !is_replaced && self.is_addition_blocked(member).await {
+            let model = run.model();
+            model.update(member, |it| (it.is_enabled, it.listed) = (false, None));
+            model.set_impaired(member, Impairment::Stopped, true, run.environment.now_ns());
+            model.not_checked(format!(
+                "the replacement of {member}, which an absent member blocked"
+            ));
+            run.cluster.release(member, id);
+            return false;
+        }
         if place.is_learner {
             run.ledger.learns(member, run.environment.now_ns());
         }
@@ -84,5 +95,26 @@ impl Operator<'_> {
         run.ledger.effect(planned.id, Effect::Started { member, since_ns });
         run.cluster.release(member, id);
         is_replaced
+    }
+
+    /// Returns whether the cluster lists no member on this machine, and may refuse to add one because the operator
+    /// has stopped or displaced another. An absent learner blocks only a replica, which cannot join as a voter.
+    async fn is_addition_blocked(&self, member: Member) -> bool {
+        let (model, now_ns) = (self.run.model(), self.run.environment.now_ns());
+        let is_replica = model.machine(member).role == Role::Replica;
+        let mut absent = model.machines(|_| true);
+        absent.retain(|it| {
+            !model.machine(*it).is_enabled
+                || model.is_impaired(*it, &[Impairment::Displaced], now_ns)
+        });
+        let mut asked = model.serving();
+        asked.retain(|it| *it != member && !absent.contains(it));
+        for at in asked {
+            let Ok(list) = self.client.member_list(at, true, 3 * SECOND).await else { continue };
+            let mut counted = list.members.iter().filter(|it| is_replica || !it.is_learner);
+            return !list.members.iter().any(|it| is_on(it, member))
+                && counted.any(|it| absent.iter().any(|machine| is_on(it, *machine)));
+        }
+        false
     }
 }
