@@ -3,6 +3,8 @@
 //! A joining member cannot compute its own id, which depends on the time at which it was added. It fetches the member
 //! list from a peer and finds itself by its peer URLs. On later starts it reads its id from the WAL.
 
+mod damaged_header;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -49,6 +51,8 @@ pub(super) struct Known {
     pub(super) is_alone_without_header: bool,
     /// Whether the `members` file shows that this initial member has applied a membership change.
     pub(super) has_applied_change: bool,
+    /// Whether there is no `members` file, and the flags declare a new cluster with other ids than the stored ones.
+    pub(super) overrides_flags: bool,
 }
 
 impl Known {
@@ -63,15 +67,16 @@ impl Known {
             founders,
             is_alone_without_header: false,
             has_applied_change: false,
+            overrides_flags: false,
         }
     }
 
     /// Determines the identity from the WAL header, the `members` file and the flags, without opening the store.
     ///
     /// On a restart the flags may list other members than at first, or none, so the `members` file takes precedence.
-    /// Without that file, the member id comes from the peer URLs and the token, and the cluster id from the WAL.
+    /// Without that file, the WAL's ids still hold: the flags hash to other ids once a peer URL has changed.
     pub(super) async fn find(config: &Config, platform: &Platform) -> Result<Known, Fatal> {
-        Known::find_through(config, platform, None).await
+        Known::find_through(config, platform, None, false).await
     }
 
     /// Builds the value from a member list. This is an initial member if the listed ids hash to the cluster id.
@@ -82,11 +87,13 @@ impl Known {
         Known::new(identity, members, joins)
     }
 
-    /// Like [`Known::find`], but a joining member also queries the peers that connect to `port`.
+    /// Like [`Known::find`], but a joining member also queries the peers that connect to `port`. If the directory
+    /// `has_state`, other headers can stand in for a damaged WAL header.
     pub(super) async fn find_through(
         config: &Config,
         platform: &Platform,
         port: Option<&PeerPort>,
+        has_state: bool,
     ) -> Result<Known, Fatal> {
         let owner = wal::owner(&*platform.disk).await.map_err(Fatal::io("read the WAL header"))?;
         if let Some(MembersFile { founders, identity: kept, members }) =
@@ -115,10 +122,33 @@ impl Known {
             return Ok(known);
         }
         let declared = config.identity()?;
-        match owner.filter(|owner| owner.member_id == declared.member_id && *owner != declared) {
-            Some(identity) => Ok(Known::new(identity, Vec::new(), false)),
-            None => Ok(Known::new(declared, founders(config), false)),
+        let owner = match owner {
+            None if has_state => damaged_header::owner(platform, config.limits.store).await,
+            owner => owner,
+        };
+        let owner = if planted!("flags_override_wal_identity") { None } else { owner };
+        Ok(match owner.filter(|owner| *owner != declared) {
+            Some(owner) => Known { overrides_flags: true, ..Known::new(owner, Vec::new(), true) },
+            None => Known::new(declared, founders(config), false),
+        })
+    }
+
+    /// Recognises an initial member that looked like an added one without its `members` file, and restores that file.
+    /// Fills in an empty `initial` membership, since no entry will name those voters.
+    pub(super) async fn recover_founders(
+        &mut self,
+        disk: &dyn Disk,
+        initial: &mut Membership,
+    ) -> Result<(), Fatal> {
+        if !self.joins || !self.is_founder_among(&self.members) {
+            return Ok(());
         }
+        if initial.voters.is_empty() {
+            *initial = membership(&self.members);
+        }
+        self.joins = false;
+        self.founders.clone_from(&self.members);
+        self.keep(disk, false).await
     }
 
     /// Writes the initial members to the `members` file, at the first start or if the file is missing.
@@ -167,7 +197,11 @@ impl Known {
         }
         self.members = MembersFile::read(&*platform.disk).await.unwrap_or_default().members;
         if self.members.is_empty() {
-            self.members = ask(config, platform, Some(self.identity), port).await?.members;
+            let listed = ask(config, platform, Some(self.identity), port).await?;
+            if listed.identity.cluster_id != self.identity.cluster_id {
+                return Err(wrong_identity(listed.identity, self.identity));
+            }
+            self.members = listed.members;
         }
         if planted!("empty_foreign_disk_accepted") {
             return Ok(&self.members);
@@ -229,7 +263,7 @@ impl Known {
             && !Known::of_cluster(self.identity, members.to_vec()).joins
     }
 
-    fn is_another(&self, config: &Config) -> Fatal {
+    pub(super) fn is_another(&self, config: &Config) -> Fatal {
         match config.identity() {
             Ok(expected) => wrong_identity(expected, self.identity),
             Err(error) => error.into(),

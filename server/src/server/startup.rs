@@ -94,7 +94,8 @@ impl<'a> Startup<'a> {
 
     /// Repairs a damaged store, and opens the WAL and the store if they can be trusted.
     async fn examine(&mut self, is_forced: bool) -> Result<Found, Fatal> {
-        let mut known = Known::find_through(self.config, self.platform, Some(self.port)).await?;
+        let (port, has_state) = (Some(self.port), self.dir.has_state());
+        let mut known = Known::find_through(self.config, self.platform, port, has_state).await?;
         log_ids(known.identity);
         let founders = known.clone();
         let config = Config { joins: known.joins, ..self.config.clone() };
@@ -115,7 +116,7 @@ impl<'a> Startup<'a> {
             self.dir.clear(&[Marker::StateLost, Marker::StateDiffers]).await?;
         }
         let is_leaving = self.dir.has(Marker::Superseded) && !is_forced;
-        let opened = match self.open(&config, &mut known, is_suspect).await {
+        let mut opened = match self.open(&config, &mut known, is_suspect).await {
             // An interrupted `join` leaves only some of the files. The next one sets them aside.
             Err(fatal) if is_leaving && fatal.loss().is_some() => None,
             // An empty WAL cannot rebuild the store, so only a rejoin repairs this member.
@@ -130,9 +131,12 @@ impl<'a> Startup<'a> {
         };
         let stored = self.classify(opened.as_ref(), is_leaving);
         let members = match &opened {
-            Some(_) => known.members(self.config, self.platform, Some(self.port)).await?.to_vec(),
+            Some(_) => known.members(self.config, self.platform, port).await?.to_vec(),
             None => self.members(&mut known).await?,
         };
+        if let Some(Opened { stored, .. }) = opened.as_mut().filter(|it| !it.is_fresh()) {
+            known.recover_founders(&*self.platform.disk, &mut stored.snapshot.membership).await?;
+        }
         let enrollment = match &opened {
             Some(opened) if opened.is_removed() => Enrollment::Removed,
             _ if self.config.joins => Enrollment::Joining,

@@ -87,6 +87,10 @@ impl Opened {
             // The store stays empty until its first checkpoint, but the `members` file is written at once.
             return Err(Fatal::LogLost);
         }
+        if is_fresh && known.overrides_flags {
+            // This member has never run, so no membership change explains the difference.
+            return Err(known.is_another(config));
+        }
         let start = recovered.snapshot.index;
         if applied < start {
             if planted!("members_from_wal_without_state") {

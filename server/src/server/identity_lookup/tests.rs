@@ -10,7 +10,7 @@ use crate::mvcc::Cluster;
 use crate::peer::history::tests::history;
 use crate::peer::{PeerStatus, Report};
 use crate::platform::{BoxFuture, Listener, Net, Stream, real};
-use crate::server::storage::Opened;
+use crate::server::storage::{Opened, open_log};
 
 fn record(id: NodeId) -> MemberRecord {
     let peer_addr = ([127, 0, 0, 1], id as u16).into();
@@ -131,4 +131,34 @@ fn committed_url_updates_in_the_wal_count_at_startup() {
     let changes = pending_changes(&log, 6, |id| id.sequence == 1);
     let moved = MemberRecord { peer_urls: vec!["new".to_owned()], ..record(1) };
     assert_eq!(Cluster::default().members_after(&changes), [moved, record(2)]);
+}
+
+#[tokio::test]
+async fn a_moved_founder_without_a_members_file_keeps_its_ids_and_voters() {
+    let mut config = flags::read(std::iter::empty::<String>(), []).unwrap().flags.config().unwrap();
+    config.wal_segment_bytes = 64 << 10;
+    let identity = Identity { cluster_id: config::cluster_id(vec![1, 2]), member_id: 1 };
+    let folder = std::env::temp_dir().join(format!("mettle-moved-{}", std::process::id()));
+    drop(std::fs::remove_dir_all(&folder));
+    let host = real::secure_platform(&folder, real::Security::default(), real::Syncs::Skipped);
+    let platform = Platform { net: Arc::new(Refusing::default()), ..host.unwrap() };
+    drop(open_log(&config, &platform, identity).await.unwrap());
+
+    let mut known = Known::find(&config, &platform).await.unwrap();
+    assert_eq!((known.identity, known.joins), (identity, true));
+    let error = Box::pin(Opened::open(&config, &platform, &mut known)).await.err().unwrap();
+    assert!(error.to_string().contains("belongs to"), "an unused WAL is refused: {error}");
+
+    std::fs::write(folder.join("wal/0000000000000001.wal"), "damaged").unwrap();
+    let from_state = Known::find_through(&config, &platform, None, true).await.unwrap();
+    assert_eq!(from_state.identity, identity);
+
+    for (peer, voters) in [(3, vec![]), (2, vec![1, 2])] {
+        let mut initial = Membership::default();
+        known.members = vec![record(1), record(peer)];
+        known.recover_founders(&*platform.disk, &mut initial).await.unwrap();
+        assert_eq!(initial.voters, voters);
+    }
+    assert_eq!(Known::find(&config, &platform).await.unwrap().founders, known.members);
+    std::fs::remove_dir_all(&folder).unwrap();
 }
