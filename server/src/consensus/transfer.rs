@@ -86,7 +86,10 @@ impl Core {
     pub(super) fn recheck_transfer_target(&mut self) {
         let RoleState::Leader(leader) = &self.role_state else { return };
         let Some(Transfer { to, .. }) = leader.transfer else { return };
-        if self.kind_of(to).rules().is_copy || planted!("transfer_to_arbiter_continues") {
+        if self.kind_of(to).rules().is_copy {
+            return;
+        }
+        if planted!("transfer_to_arbiter_continues") {
             return;
         }
         probe::fact(probe::Fact::Other { what: "cancels transfer", number: to });

@@ -144,21 +144,22 @@ impl DataDir {
         self.sync("").await
     }
 
+    /// A WAL that returned after a power loss would override the identity in the next `members` file.
+    async fn sync_log_removal(&self) -> Result<(), Fatal> {
+        if planted!("wal_removal_not_synced") {
+            return Ok(());
+        }
+        match self.disk.sync_dir(wal::DIR).await {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            synced => synced.map_err(Fatal::io("sync the WAL directory")),
+        }
+    }
+
     /// Durably removes the store, the WAL, the `members` and known-peers files, and all markers that block startup.
     pub(super) async fn forget_member(&mut self) -> Result<(), Fatal> {
         self.remove_state().await?;
         self.remove_log().await?;
-        // A WAL that returned after a power loss would override the identity in the next `members` file.
-        let synced = if planted!("wal_removal_not_synced") {
-            Ok(())
-        } else {
-            self.disk.sync_dir(wal::DIR).await
-        };
-        if let Err(error) = synced
-            && error.kind() != ErrorKind::NotFound
-        {
-            return Err(Fatal::io("sync the WAL directory")(error));
-        }
+        self.sync_log_removal().await?;
         for name in [members_file::FILE, known_peers_file::FILE] {
             remove_if_there(&self.disk, name).await?;
         }

@@ -464,8 +464,9 @@ async fn ask(
             else {
                 continue;
             };
-            let counts = if planted!("joiner_trusts_leaderless_peer") { true } else { has_leader };
-            answers += u32::from(counts);
+            let has_leader =
+                if planted!("joiner_trusts_leaderless_peer") { true } else { has_leader };
+            answers += u32::from(has_leader);
             let is_own = |member: &&MemberRecord| {
                 has_urls(member, &urls)
                     || kept == Some(Identity { cluster_id, member_id: member.id })

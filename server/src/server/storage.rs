@@ -83,7 +83,9 @@ impl Opened {
             // Even if the store came from a snapshot, the member has voted or acknowledged entries that this WAL lacks.
             return Err(Fatal::LogBehindState { applied, last: 0 });
         }
-        if is_fresh && known.has_applied_change && !planted!("grown_cluster_founded_again") {
+        let is_lost = is_fresh && known.has_applied_change;
+        let is_lost = if planted!("grown_cluster_founded_again") { false } else { is_lost };
+        if is_lost {
             // The store stays empty until its first checkpoint, but the `members` file is written at once.
             return Err(Fatal::LogLost);
         }
