@@ -9,6 +9,7 @@ mod decision;
 mod identity_lookup;
 mod kind_check;
 mod listeners;
+mod machine_check;
 mod offline;
 mod repair;
 mod restore;

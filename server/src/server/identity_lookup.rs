@@ -322,7 +322,7 @@ impl Known {
     }
 }
 
-fn wrong_identity(expected: Identity, found: Identity) -> Fatal {
+pub(super) fn wrong_identity(expected: Identity, found: Identity) -> Fatal {
     WalError::WrongIdentity { path: wal::DIR.to_owned(), expected, found }.into()
 }
 

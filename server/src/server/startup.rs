@@ -8,11 +8,11 @@ use futures_util::future::join_all;
 use super::data_dir::{DataDir, Marker};
 use super::decision::{Decision, Enrollment, Local, PeerResponses, Stored, decide};
 use super::identity_lookup::{self, Known, has_moved};
-use super::kind_check;
 use super::listeners::PeerPort;
 use super::repair::{Rejoining, Repair};
 use super::rival_cluster::{Rival, RivalSearch, url_successor};
 use super::storage::{Opened, open_log};
+use super::{kind_check, machine_check};
 use crate::command::MemberRecord;
 use crate::config::Config;
 use crate::consensus::types::NodeId;
@@ -232,12 +232,14 @@ impl<'a> Startup<'a> {
         let (mut heard, mut rival, mut repair) =
             (PeerResponses::default(), None, self.repair(&found.known));
         let mut rejoining = Rejoining::new();
-        let began = self.platform.clock.now();
+        let (began, identity) = (self.platform.clock.now(), found.known.identity);
         if decision == Decision::Ask {
             self.show(&found).await;
             if found.opened.is_none() {
                 repair.open_own(&self.dir).await?;
             }
+        } else {
+            machine_check::ask(self.config, self.platform, identity, &found.local).await?;
         }
         for round in 0u32.. {
             match &decision {
@@ -273,6 +275,7 @@ impl<'a> Startup<'a> {
             let wanted =
                 rejoining.request(&heard).filter(|_| matches!(decision, Decision::Repair(_)));
             self.survey(&mut found, &mut heard, wanted).await;
+            machine_check::check(self.config, identity, &found.local, &heard)?;
             // A silent voter is the better witness, so give it time to respond.
             if self.platform.clock.now() - began < 2 * self.config.election_timeout {
                 heard.awaited_by.clear();
@@ -280,7 +283,7 @@ impl<'a> Startup<'a> {
             rival = self
                 .find_rival(&found)
                 .await
-                .or_else(|| url_successor(self.config, found.known.identity, &found.local));
+                .or_else(|| url_successor(self.config, identity, &found.local));
             heard.rival = rival.as_ref().map(|rival| rival.has_leader);
             decision = decide(&found.local, Some(&heard));
         }
