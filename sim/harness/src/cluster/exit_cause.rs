@@ -1,4 +1,4 @@
-//! Decides whether a disk fault or the operator explains an exit. Each explains only the kinds of exit that it can cause.
+//! Decides whether a fault or the operator explains an exit. Each explains only the kinds of exit that it can cause.
 
 use crate::disk::{DiskEffect, FileClass};
 use crate::system::Cause;
@@ -45,6 +45,32 @@ impl DiskImpact {
             Cause::Hung => now.stalled > before.stalled || now.slowed > before.slowed,
             Cause::Own => false,
         }
+    }
+}
+
+/// The pauses that began after a stop request. They are measured on the member's monotonic clock, like its shutdown
+/// timeout, so a suspend does not count.
+#[derive(Debug, Default)]
+pub(super) struct ShutdownPauses {
+    since_ns: Option<u64>,
+    total_ns: u64,
+}
+
+impl ShutdownPauses {
+    /// What remains of the 9 s timeout after 2 s for calls in flight, 4 s for a successor and 1 s for the flush.
+    const SLACK_NS: u64 = 2_000_000_000;
+
+    pub(super) fn begin(&mut self, clock_ns: u64) {
+        self.since_ns = Some(clock_ns);
+    }
+
+    pub(super) fn end(&mut self, clock_ns: u64) {
+        self.total_ns += self.since_ns.take().map_or(0, |since| clock_ns.saturating_sub(since));
+    }
+
+    /// Returns whether the pauses can have caused the process to exit for the reason `end`.
+    pub(super) fn explain(&self, end: Cause) -> bool {
+        end == Cause::Hung && self.total_ns > Self::SLACK_NS
     }
 }
 
@@ -102,6 +128,21 @@ mod tests {
         let stalled = DiskEffect { stalled: 1, ..DiskEffect::default() };
         assert_eq!(explained(&impact(FileClass::Any, stalled)), [Cause::Hung]);
         assert!(explained(&impact(FileClass::Any, DiskEffect::default())).is_empty());
+    }
+
+    #[test]
+    fn long_pauses_explain_only_a_shutdown_timeout() {
+        const SECOND: u64 = 1_000_000_000;
+        let mut pauses = ShutdownPauses::default();
+        pauses.end(10 * SECOND);
+        assert!(!pauses.explain(Cause::Hung), "the pause began before the stop request");
+        pauses.begin(11 * SECOND);
+        pauses.end(13 * SECOND);
+        assert!(!pauses.explain(Cause::Hung), "there was enough time left");
+        pauses.begin(14 * SECOND);
+        pauses.end(15 * SECOND);
+        let causes: Vec<_> = ENDS.into_iter().filter(|end| pauses.explain(*end)).collect();
+        assert_eq!(causes, [Cause::Hung]);
     }
 
     #[test]

@@ -40,6 +40,7 @@ use crate::observe::Observer;
 use crate::stream::FaultId;
 use crate::system::{CommandLine, MemberSpec, System};
 use crate::trace::Kind;
+use exit_cause::ShutdownPauses;
 use supervisor::Event;
 
 /// Maximum number of times per minute that the supervisor restarts a member that exited.
@@ -79,6 +80,7 @@ struct MemberProcess {
     stop: Option<oneshot::Sender<()>>,
     /// The boot number of the process that received a stop request.
     stopping_boot: Option<u64>,
+    shutdown_pauses: ShutdownPauses,
     /// The configuration for the next boot.
     seat: MemberSpec,
     /// The fault that is removing this member from the cluster, which makes an exit expected.
@@ -132,6 +134,7 @@ impl MemberProcess {
             next,
             stop: None,
             stopping_boot: None,
+            shutdown_pauses: ShutdownPauses::default(),
             seat,
             retired_by: None,
         }
@@ -196,6 +199,7 @@ impl Cluster {
         }
         member.condition = Condition::Up;
         member.frozen_by.clear();
+        member.shutdown_pauses = ShutdownPauses::default();
         member.life += 1;
         for (fault, (_, before)) in &mut member.disk_faults {
             *before = self.0.environment.disk.effect_on(number, *fault);

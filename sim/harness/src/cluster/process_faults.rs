@@ -149,7 +149,11 @@ impl Cluster {
 
     /// Pauses the process and also stops its monotonic clock, like a machine suspend.
     pub fn suspend(&self, number: Member, fault: FaultId) -> bool {
-        self.freeze(number, fault, Some(self.0.environment.clock.monotonic(Host::Member(number))))
+        self.freeze(number, fault, Some(self.monotonic_ns(number)))
+    }
+
+    fn monotonic_ns(&self, number: Member) -> u64 {
+        self.0.environment.clock.monotonic(Host::Member(number))
     }
 
     fn freeze(&self, number: Member, fault: FaultId, shown_ns: Option<u64>) -> bool {
@@ -160,6 +164,9 @@ impl Cluster {
         if member.frozen_by.is_empty() {
             self.note(number, format_args!("is paused"));
             self.0.handle.pause(member.node);
+            if member.stopping_boot == Some(member.life) {
+                member.shutdown_pauses.begin(self.monotonic_ns(number));
+            }
         }
         member.frozen_by.insert(fault, shown_ns);
         // A planned fault records its own impairment. That of a directed test ends with the test.
@@ -179,6 +186,7 @@ impl Cluster {
             self.0.environment.clock.rewind(Host::Member(number), shown_ns);
         }
         if member.frozen_by.is_empty() {
+            member.shutdown_pauses.end(self.monotonic_ns(number));
             self.note(number, format_args!("resumes"));
             self.0.handle.resume(member.node);
         }
@@ -222,6 +230,7 @@ impl Cluster {
         }
         member.restarts.clear();
         if !std::mem::take(&mut member.frozen_by).is_empty() {
+            member.shutdown_pauses.end(self.monotonic_ns(number));
             self.note(number, format_args!("resumes"));
             self.0.handle.resume(member.node);
         }

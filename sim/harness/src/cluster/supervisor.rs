@@ -77,9 +77,10 @@ impl Cluster {
         if !last {
             member.restarts.push(now_ns);
         }
+        let by_pause = member.shutdown_pauses.explain(cause);
         drop(member);
         self.note(number, format_args!("exited: {reason}"));
-        let explained = by_operator || by_disk;
+        let explained = by_operator || by_disk || by_pause;
         let exit =
             Stop { member: number.into(), at_ns: now_ns, back_ns: None, reason, last, explained };
         self.0.exits.lock().expect("no holder panics").push(exit);

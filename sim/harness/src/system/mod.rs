@@ -141,7 +141,7 @@ pub enum Cause {
     Damaged(FileClass),
     /// Files of this class have lost data, or belong to another member.
     Lost(FileClass),
-    /// A graceful stop timed out because the disk did not respond.
+    /// A graceful stop timed out because the disk did not respond or the process was paused.
     Hung,
     /// No disk fault can cause this exit.
     Own,
