@@ -220,6 +220,7 @@ impl EventLoop {
             Event::Stop => {
                 let timeout_ticks = self.node.liveness_timeout_ticks();
                 self.node.stopping.begin(&mut self.node.core, timeout_ticks);
+                self.node.stopping.limit_wait(self.node.shared.config.heartbeat_interval);
             }
             Event::Stopped | Event::Fatal(_) => unreachable!("`run` handles these events"),
         }

@@ -1,8 +1,13 @@
 //! Graceful shutdown: a leader transfers leadership before it stops, so that clients do not wait for an election.
 
+use std::time::Duration;
+
 use crate::consensus::Core;
 use crate::consensus::types::Role;
-use crate::probe;
+use crate::{planted, probe};
+
+/// Longest wait before the flush. With the 2 s drain, it leaves 3 s of the shutdown timeout for the disk.
+const WAIT_MAX: Duration = Duration::from_secs(4);
 
 /// The phase of a graceful shutdown.
 #[derive(Debug, Default)]
@@ -36,6 +41,17 @@ impl Stopping {
     pub(super) fn linger(&mut self, ticks: u32) {
         if matches!(self, Stopping::No) {
             *self = Stopping::Lingers { ticks_left: ticks };
+        }
+    }
+
+    /// Shortens the wait to fit the shutdown timeout, which does not grow with the election timeout.
+    pub(super) fn limit_wait(&mut self, tick: Duration) {
+        if planted!("handover_outlasts_shutdown") {
+            return;
+        }
+        if let Stopping::HandsOver { ticks_left } | Stopping::Lingers { ticks_left } = self {
+            let ticks_max = WAIT_MAX.as_nanos() / tick.as_nanos().max(1);
+            *ticks_left = u32::try_from(ticks_max).unwrap_or(u32::MAX).min(*ticks_left);
         }
     }
 
