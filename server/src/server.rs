@@ -111,7 +111,7 @@ pub async fn run_with_access(
         stop.await;
         clock.now()
     }));
-    let Err(end) = run_until(config, access, platform, &mut stop, listening).await else {
+    let Err(end) = Box::pin(run_until(config, access, platform, &mut stop, listening)).await else {
         tracing::info!("stopped");
         return Ok(());
     };

@@ -77,7 +77,14 @@ fn is_informed(report: &Report, local: &Local) -> bool {
 
 fn is_skipped() -> bool {
     // This check would mask the other two planted bugs.
-    planted!("stale_foreign_disk_accepted", "foreign_disk_accepted", "empty_foreign_disk_accepted")
+    if planted!(
+        "stale_foreign_disk_accepted",
+        "foreign_disk_accepted",
+        "empty_foreign_disk_accepted"
+    ) {
+        return true;
+    }
+    false
 }
 
 #[cfg(not(madsim))]
