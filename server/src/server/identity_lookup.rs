@@ -189,7 +189,13 @@ impl Known {
         }
         self.members = MembersFile::read(&*platform.disk).await.unwrap_or_default().members;
         if self.members.is_empty() {
-            let listed = ask(config, platform, Some(self.identity), port).await?;
+            // Unless a peer lists the stored ids, the flags are wrong, and `member add` would not help.
+            let mismatch = self.overrides_flags.then(|| self.is_another(config));
+            if let Some(error) = &mismatch {
+                tracing::warn!(%error, "the flags do not match the stored ids: querying the peers");
+            }
+            let asked = ask(config, platform, Some(self.identity), port).await;
+            let listed = asked.map_err(|unlisted| mismatch.unwrap_or(unlisted))?;
             if listed.identity.cluster_id != self.identity.cluster_id {
                 return Err(wrong_identity(listed.identity, self.identity));
             }

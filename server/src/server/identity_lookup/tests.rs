@@ -148,6 +148,8 @@ async fn a_moved_founder_without_a_members_file_keeps_its_ids_and_voters() {
     assert_eq!((known.identity, known.joins), (identity, true));
     let error = Box::pin(Opened::open(&config, &platform, &mut known)).await.err().unwrap();
     assert!(error.to_string().contains("belongs to"), "an unused WAL is refused: {error}");
+    let error = Box::pin(known.members(&config, &platform, None)).await.unwrap_err();
+    assert!(error.to_string().contains("cluster token"), "no peer lists the stored ids: {error}");
 
     std::fs::write(folder.join("wal/0000000000000001.wal"), "damaged").unwrap();
     let from_state = Known::find_through(&config, &platform, None, true).await.unwrap();
