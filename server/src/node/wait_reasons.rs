@@ -16,7 +16,8 @@ pub(crate) enum Wait {
     )]
     Leader { silent: Vec<NodeId> },
     #[error(
-        "waiting to reach the cluster to join: start a member listed in --initial-cluster, or correct that flag"
+        "waiting to reach the cluster to join: no reachable peer lists this member. Start the members in \
+         --initial-cluster, or check that flag and `etcdctl member list`"
     )]
     Cluster,
     #[error(
