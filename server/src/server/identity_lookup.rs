@@ -232,9 +232,6 @@ impl Known {
         let unapplied = &log[log.partition_point(|entry| entry.index <= applied)..];
         let pending = pending_changes(unapplied, commit, |id| store.is_past(id));
         self.logged = cluster.replay_changes(&pending);
-        if planted!("removed_member_taken_for_rival") {
-            self.logged.removed.clear();
-        }
         if !self.logged.known.is_empty() {
             self.members = self.logged.known.values().cloned().collect();
         }

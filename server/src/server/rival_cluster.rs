@@ -55,8 +55,14 @@ impl RivalSearch<'_> {
         }
         let theirs =
             caller.history.as_ref().map(|history| history.lineage.clone()).unwrap_or_default();
+        let is_listed = lists.iter().any(|it| it.mentions(member_id));
+        let is_listed = if planted!("removed_member_taken_for_rival") {
+            self.logged.known.contains_key(&member_id) || self.applied.removed.contains(&member_id)
+        } else {
+            is_listed
+        };
         !self.members.iter().any(|member| member.id == member_id)
-            && !lists.iter().any(|it| it.mentions(member_id))
+            && !is_listed
             && !self.lineage.was_forced_from(&theirs)
     }
 
