@@ -86,6 +86,10 @@ impl Volume {
         let permitted = permitted.and_then(|class| {
             self.allocate_within(caller.now_ns, file, offset, end).map(|()| class)
         });
+        // Only a WAL write ends a disk-full period: a member that waits for space still writes its other files.
+        if matches!(permitted, Ok(FileClass::Wal)) {
+            self.last_full_ns = None;
+        }
         let result = permitted.map(|class| match self.landing(class) {
             Landing::Right => self.change(file, at_ns, Change::Write { offset, bytes }),
             Landing::Nowhere(id) => {

@@ -113,15 +113,15 @@ impl Volume {
 
     /// Records that a write failed with ENOSPC.
     pub(super) fn note_full(&mut self, now_ns: u64) {
-        match self.full.last_mut() {
-            Some(last) if now_ns < last.end + FULL_ANEW_AFTER_NS => last.end = now_ns,
-            _ => self.full.push(now_ns..now_ns),
+        let last_ns = self.last_full_ns.replace(now_ns);
+        if last_ns.is_none_or(|last_ns| now_ns >= last_ns + FULL_ANEW_AFTER_NS) {
+            self.full.push(now_ns);
         }
     }
 
     /// Returns the start time of each disk-full period (ns). One fault can cause several, long after its injection.
     pub fn filled(&self) -> Vec<u64> {
-        self.full.iter().map(|time| time.start).collect()
+        self.full.clone()
     }
 
     /// Returns the free space in bytes, or `u64::MAX` if no fault limits it.

@@ -120,8 +120,10 @@ pub struct Volume {
     pub(super) changes: u64,
     /// Intervals of operations whose fault-free latency was at least [`STALL_NS`] (ns).
     stalls: Vec<Range<u64>>,
-    /// Disk-full periods, each from its first ENOSPC to its last (ns).
-    pub(super) full: Vec<Range<u64>>,
+    /// The first ENOSPC of each disk-full period (ns).
+    pub(super) full: Vec<u64>,
+    /// The latest ENOSPC (ns), unless a WAL write has succeeded since.
+    pub(super) last_full_ns: Option<u64>,
     /// WAL reads that bypassed the page cache.
     pub(super) reads_back: u64,
     /// Paths that this process opened for storage jobs, and whether each had non-durable bytes at that time.
@@ -172,6 +174,7 @@ impl Volume {
             changes: 0,
             stalls: Vec::new(),
             full: Vec::new(),
+            last_full_ns: None,
             reads_back: 0,
             opened_ahead: BTreeMap::new(),
         };

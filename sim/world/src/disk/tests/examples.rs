@@ -266,6 +266,21 @@ fn a_new_disk_full_period_starts_after_two_seconds() {
 }
 
 #[test]
+fn a_wal_write_ends_a_disk_full_period() {
+    let mut fixture = Fixture::new(1);
+    fixture.disk.create_dir(fixture.caller(), "wal").result.unwrap();
+    let (wal, state) = (fixture.open("wal/1"), fixture.open("state"));
+    fixture.disk.inject(fixture.now, FAULT, DiskFault::Full { quota_bytes: 150 });
+    for (at_ms, written) in [(3_000, state), (4_000, wal), (5_000, state), (6_000, state)] {
+        fixture.now = at_ms * MS;
+        assert_eq!(errno(fixture.write(wal, 0, &[1; 200])), Some(libc::ENOSPC));
+        fixture.disk.set_len(fixture.caller(), wal, 0).result.unwrap();
+        fixture.write(written, 0, &[1]).unwrap();
+    }
+    assert_eq!(fixture.disk.filled(), [3_000 * MS, 5_000 * MS]);
+}
+
+#[test]
 fn a_stalled_disk_completes_nothing_until_it_is_healed() {
     let mut fixture = Fixture::new(1);
     let file = fixture.open("state");
