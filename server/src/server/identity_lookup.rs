@@ -115,7 +115,7 @@ impl Known {
         }
         let declared = config.identity()?;
         let owner = match owner {
-            None if has_state => damaged_header::owner(platform, config.limits.store).await,
+            None if has_state => damaged_header::owner(platform, config.limits.store).await?,
             owner => owner,
         };
         let owner = if planted!("flags_override_wal_identity") { None } else { owner };

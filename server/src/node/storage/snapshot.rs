@@ -189,7 +189,7 @@ pub(crate) async fn install(shared: &Shared, mut store: Store) -> Result<Arc<Sto
 /// Some pages may exist only in the page cache. If the process was killed before its `fdatasync`, syncing now makes
 /// them durable. If an `fdatasync` failed, they are marked clean but are not on disk, so they must be evicted. Nothing
 /// is rewritten in place, because a power loss during that write could corrupt intact data.
-async fn ensure_durable(file: &dyn File) -> Result<(), Fatal> {
+pub(crate) async fn ensure_durable(file: &dyn File) -> Result<(), Fatal> {
     if planted!("state_opened_from_page_cache") {
         return Ok(());
     }

@@ -4,23 +4,36 @@ use std::sync::Arc;
 
 use crate::identity::Identity;
 use crate::limits::StoreLimits;
-use crate::node::storage::snapshot::STATE_FILE;
+use crate::node::Fatal;
+use crate::node::storage::snapshot::{STATE_FILE, ensure_durable};
 use crate::platform::{Open, Platform, StateFile, blocking};
-use crate::{mvcc, wal};
+use crate::{mvcc, planted, wal};
 
 /// Returns the identity in a later segment or in the state file. Returns `None` if there is no WAL, because a state
 /// file on its own may be a copy from another member.
-pub(super) async fn owner(platform: &Platform, limits: StoreLimits) -> Option<Identity> {
+pub(super) async fn owner(
+    platform: &Platform,
+    limits: StoreLimits,
+) -> Result<Option<Identity>, Fatal> {
     let disk = &platform.disk;
-    let segments = wal::segment_paths(&**disk).await.ok()?;
+    let segments = wal::segment_paths(&**disk).await.unwrap_or_default();
     if segments.is_empty() {
-        return None;
+        return Ok(None);
     }
     if let Some(identity) = wal::salvage::owner(&**disk).await {
-        return Some(identity);
+        return Ok(Some(identity));
     }
     // `state_file` would create a missing file.
-    disk.open(STATE_FILE, Open::Existing).await.ok()?;
+    let Ok(existing) = disk.open(STATE_FILE, Open::Existing).await else { return Ok(None) };
+    if planted!("identity_read_from_page_cache") {
+        return Ok(state_owner(platform, limits).await);
+    }
+    ensure_durable(&*existing).await?;
+    Ok(state_owner(platform, limits).await)
+}
+
+async fn state_owner(platform: &Platform, limits: StoreLimits) -> Option<Identity> {
+    let disk = &platform.disk;
     let file: Arc<dyn StateFile> = Arc::from(disk.state_file(STATE_FILE).ok()?);
     blocking(disk, move || mvcc::salvage::owner(&file, limits)).await
 }
