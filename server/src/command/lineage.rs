@@ -18,6 +18,10 @@ use crate::planted;
 
 /// Maximum number of terms in a lineage. The first term and the most recent ones are kept.
 const TENURES_MAX: usize = 24;
+/// The low bits of a forced term's nonce if the log's first marker was not known to be committed, so that the other
+/// members may have replaced it. It is in the nonce because earlier releases must store and forward it.
+const UNCOMMITTED_ROOT: u64 = 0xa5_5a_a5;
+const TAG_MASK: u64 = 0xff_ff_ff;
 
 /// One leader's term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,6 +84,15 @@ impl Lineage {
             .encode()
     }
 
+    /// Like [`Lineage::begin`], for `--force-new-cluster` on a log that is committed up to `commit`.
+    pub(crate) fn force(&mut self, term: u64, index: u64, nonce: u64, commit: u64) -> Bytes {
+        let is_uncommitted = self.tenures.first().is_some_and(|root| root.index > commit);
+        let is_uncommitted =
+            if planted!("force_trusts_uncommitted_marker") { false } else { is_uncommitted };
+        let nonce = if is_uncommitted { (nonce & !TAG_MASK) | UNCOMMITTED_ROOT } else { nonce };
+        self.begin(LeaderTerm { term, index, nonce, is_forced: true })
+    }
+
     /// Returns the attributes that store this lineage. Those of a later `term` replace them.
     pub(crate) fn attributes(&self, term: u64) -> Attributes {
         let mut name = String::new();
@@ -102,9 +115,11 @@ impl Lineage {
 
     /// Returns whether `--force-new-cluster` forked this history from `other`.
     pub fn was_forced_from(&self, other: &Lineage) -> bool {
-        // A member that was forced before it had any leader has no term in common with its peers.
+        // A member that was forced before its first commit may have no term in common with its peers.
+        let is_early = |it: &LeaderTerm| it.is_forced && (it.nonce & TAG_MASK) == UNCOMMITTED_ROOT;
         let shares_root = other.tenures.first().is_none_or(|root| {
             self.tenures.first().is_some_and(|own| own == root || own.is_forced)
+                || self.tenures.iter().any(is_early)
         });
         if planted!("early_force_leaves_two_clusters")
             && self.tenures.first().is_some_and(|own| own.is_forced)
@@ -136,6 +151,22 @@ mod tests {
         assert_eq!((lineage.tenures.len(), lineage.tenures[0]), (TENURES_MAX, tenure(1)));
         assert!(!lineage.lacks(&tenure(2)) && !lineage.lacks(&tenure(40)));
         assert!(lineage.lacks(&LeaderTerm { nonce: 0, ..tenure(40) }));
+    }
+
+    #[test]
+    fn only_a_committed_first_term_separates_a_forced_member_from_its_peers() {
+        let led_in = |term| Lineage {
+            origin: 99,
+            tenures: vec![LeaderTerm { term, index: 3, nonce: term, is_forced: false }],
+            forgotten: 0,
+        };
+        for (commit, is_related) in [(2, true), (3, false)] {
+            let forced = Lineage::in_command(&led_in(3).force(4, 5, 77, commit)).unwrap();
+            assert!(forced.was_forced_from(&led_in(3)) && !forced.was_forced_from(&forced));
+            assert_eq!(forced.was_forced_from(&led_in(2)), is_related);
+            assert_eq!(forced.was_forced_from(&led_in(4)), is_related);
+            assert!(!forced.was_forced_from(&Lineage { origin: 98, ..led_in(4) }));
+        }
     }
 
     #[test]

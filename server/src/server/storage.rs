@@ -7,9 +7,7 @@ use futures_util::future::join;
 
 use super::identity_lookup::{Known, changes_in};
 use super::kind_check;
-use crate::command::{
-    Body, Command, Header, LeaderTerm, Lineage, MemberChangeKind, MemberRecord, ProposalId,
-};
+use crate::command::{Body, Command, Header, Lineage, MemberChangeKind, MemberRecord, ProposalId};
 use crate::config::Config;
 use crate::consensus::types::{
     AppendBatch, AppendToken, Entry, HardState, MemberKind, Membership, NodeId, Payload,
@@ -116,8 +114,8 @@ impl Opened {
     pub(super) async fn force(&mut self, known: &mut Known, nonce: u64) -> Result<(), Fatal> {
         let (own, change) = known.stand_alone();
         let (term, index) = (self.stored.hard_state.term + 1, self.last_index() + 1);
-        let marker =
-            self.history().lineage.begin(LeaderTerm { term, index, nonce, is_forced: true });
+        let History { mut lineage, committed, .. } = self.history();
+        let marker = lineage.force(term, index, nonce, committed.index);
         let mut entries = vec![Entry { index, term, payload: Payload::Command(marker) }];
         entries.extend(change.map(|change| {
             let id = ProposalId { member: Lineage::SLOT, boot: term, sequence: 2 };
