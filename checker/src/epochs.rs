@@ -127,6 +127,10 @@ impl<'h> Epochs<'h> {
             );
             return Err(Verdict::broken(DURABLE, reason, vec![id]));
         }
+        // The original epoch needs no reset, even if a reset precedes its first response.
+        if self.all.is_empty() {
+            self.begin(seen, None);
+        }
         let is_due = |reset: &&Reset| reset.member == Some(member) && reset.at_ns <= call_ns;
         let due = unused.iter().position(is_due);
         let fitting = || (0..self.all.len()).rev().filter(|place| self.fits(*place, seen));
@@ -145,7 +149,6 @@ impl<'h> Epochs<'h> {
                 self.begin(seen, Some(unused.remove(reset)))
             }
             (None, Some(place), _) => place,
-            (None, None, None) if self.all.is_empty() => self.begin(seen, None),
             (None, None, None) => return Err(self.violation(seen, fitting().next())),
         };
         let epoch = &mut self.all[place];

@@ -94,3 +94,14 @@ fn an_empty_epoch_does_not_take_the_responses_of_an_overlapping_one() {
     assert!(matches!(verdict((2, "e", "abce")), Verdict::Legal));
     assert!(matches!(verdict((2, "e", "abe")), Verdict::Broken(_)));
 }
+
+#[test]
+fn the_original_epoch_may_first_respond_after_a_reset() {
+    let (old, forced, resets) = ((2, "a", "a"), (1, "b", "b"), [force(0, 1, "")]);
+    for [first, second] in [[old, forced], [forced, old]] {
+        assert_eq!(broken(&[first, second, (2, "c", "ac"), (1, "d", "bd")], &resets), None);
+        assert_eq!(broken(&[first, second, (1, "c", "c")], &resets), Some(DURABLE));
+        assert_eq!(broken(&[first, second], &[]), Some(DURABLE));
+    }
+    assert_eq!(broken(&[forced, (1, "c", "bc"), (1, "d", "bd")], &resets), Some(DURABLE));
+}
