@@ -17,9 +17,15 @@ pub(crate) enum Wait {
     Leader { silent: Vec<NodeId> },
     #[error(
         "waiting to reach the cluster to join: no reachable peer lists this member. Start the members in \
-         --initial-cluster, or check that flag and `etcdctl member list`"
+         --initial-cluster, or correct that flag. If this member was never added, run `etcdctl member add` once the \
+         cluster has a leader"
     )]
     Cluster,
+    #[error(
+        "waiting for a member list: the stored ids do not match the flags, and no reachable peer lists this member. \
+         Restart with the original --initial-cluster and --initial-cluster-token, or start the other members"
+    )]
+    IdMismatch,
     #[error(
         "the WAL is empty: waiting for more members before the first start; unreachable voters: {silent:x?}. Start \
          them with the same --initial-cluster and token"
@@ -91,7 +97,9 @@ impl Wait {
                     rules.fork_remedy
                 )
             }
-            Wait::Cluster | Wait::State | Wait::Superseded | Wait::Rival => String::new(),
+            Wait::Cluster | Wait::IdMismatch | Wait::State | Wait::Superseded | Wait::Rival => {
+                String::new()
+            }
         }
     }
 }

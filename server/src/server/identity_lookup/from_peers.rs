@@ -38,6 +38,11 @@ async fn peers_to_query(config: &Config, platform: &Platform) -> Vec<SocketAddr>
     others.iter().filter_map(|urls| reach(&*platform.net, urls)).collect()
 }
 
+/// Returns the warning to repeat while no peer lists this member.
+pub(super) fn wait_reason(config: &Config, kept: Option<Identity>) -> Wait {
+    if kept.is_some() && kept != config.identity().ok() { Wait::IdMismatch } else { Wait::Cluster }
+}
+
 /// Polls the peers until one lists this member, by its peer URLs or by its stored identity `kept`. The latter is needed
 /// because an SRV record may spell the URL differently from the flags.
 pub(super) async fn ask(
@@ -51,7 +56,7 @@ pub(super) async fn ask(
     let (mut answers, mut reminder) = (0, Reminder::default());
     for round in 0u32.. {
         if round > 0 {
-            reminder.say(platform.clock.now(), config.kind(), &Wait::Cluster);
+            reminder.say(platform.clock.now(), config.kind(), &wait_reason(config, kept));
         }
         // Also query peers that have connected, since all members in the flags may have been replaced.
         let callers = port.map(|port| port.callers().take()).unwrap_or_default();

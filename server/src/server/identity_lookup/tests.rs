@@ -33,6 +33,18 @@ impl Net for Refusing {
 }
 
 #[test]
+fn the_wait_for_a_member_list_names_the_likely_mistake() {
+    let config = flags::read(std::iter::empty::<String>(), []).unwrap().flags.config().unwrap();
+    let other = Identity { cluster_id: 9, member_id: 1 };
+    for (kept, is_mismatch) in [(None, false), (config.identity().ok(), false), (Some(other), true)]
+    {
+        let warning = from_peers::wait_reason(&config, kept).to_string();
+        assert_eq!(warning.contains("--initial-cluster-token"), is_mismatch, "{warning}");
+        assert_eq!(warning.contains("member add"), !is_mismatch, "{warning}");
+    }
+}
+
+#[test]
 fn the_founders_outlast_a_change_of_the_members() {
     let identity = Identity { cluster_id: config::cluster_id(vec![1, 2]), member_id: 1 };
     let mut known = Known::of_cluster(identity, vec![record(1), record(2)]);
