@@ -64,6 +64,8 @@ struct Inner {
 struct State {
     rules: Rules,
     standings: StatusTracker,
+    /// The likely machine of each voter whose id was unknown when a leader reported it.
+    inferred_voters: BTreeMap<u64, Member>,
     leftovers: Leftovers,
     messages: Messages,
     probes: BTreeMap<&'static str, u64>,
