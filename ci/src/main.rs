@@ -69,7 +69,7 @@ enum Action {
     Compare(compare::CompareArgs),
     /// Measure `mettled` with many keys, watchers and large values, and write docs/reference/scale.md
     Scale {
-        /// Run and rewrite only these parts: keys, scrambled, large, watchers, values, absence, leases, connections
+        /// Run and rewrite only these sections of the page, such as keys,watchers
         #[arg(long, value_name = "A,B")]
         parts: Option<String>,
     },
