@@ -24,8 +24,9 @@ const NO_HOST: &str = "-";
 
 /// The log filter for reports.
 const REPORT_FILTER: &str = "mettle_server=info";
-/// Maximum size of the log in a report, in bytes.
+/// The log in a report ends with the line that passes this size.
 const REPORT_BYTES_MAX: usize = 1 << 20;
+const TRUNCATED: &str = "the log is truncated at 1 MiB; `replay --only log` prints all of it";
 
 /// Installs the log subscriber. It prints the lines that match `shown` and `window` to standard error, and also
 /// captures the log if `has_report` is set.
@@ -68,8 +69,12 @@ impl CapturedLog {
 impl io::Write for CapturedLog {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         let mut lines = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if lines.len() + line.len() <= REPORT_BYTES_MAX {
+        if lines.len() <= REPORT_BYTES_MAX {
             lines.extend_from_slice(line);
+            if lines.len() > REPORT_BYTES_MAX {
+                let columns = Columns { at_ns: now_ns(), place: NO_HOST, topic: Topic::Log };
+                writeln!(lines, "{columns}WARN  report {TRUNCATED}")?;
+            }
         }
         Ok(line.len())
     }
@@ -77,6 +82,10 @@ impl io::Write for CapturedLog {
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
+}
+
+fn now_ns() -> u64 {
+    TimeHandle::try_current().map_or(0, |time| time.elapsed().as_nanos() as u64)
 }
 
 struct Line(Window);
@@ -92,7 +101,7 @@ where
         mut to: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
-        let at_ns = TimeHandle::try_current().map_or(0, |time| time.elapsed().as_nanos() as u64);
+        let at_ns = now_ns();
         let host = host(context).unwrap_or_else(|| NO_HOST.to_owned());
         let member = host.strip_prefix('m').and_then(|number| number.parse().ok());
         if !self.0.shows(at_ns, member.map(Member::new), Topic::Log) {
@@ -118,4 +127,22 @@ where
     let fields = extensions.get::<FormattedFields<N>>()?;
     let (_, name) = fields.split_once("name=\"")?;
     Some(name.split('"').next()?.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+
+    use super::*;
+
+    #[test]
+    fn a_truncated_log_ends_with_one_warning() {
+        let (mut log, line) = (CapturedLog::default(), "x".repeat(1023) + "\n");
+        for _ in 0..2000 {
+            log.write_all(line.as_bytes()).unwrap();
+        }
+        let text = log.take();
+        let rest: Vec<_> = text.lines().skip(1025).collect();
+        assert!(matches!(rest[..], [last] if last.ends_with(TRUNCATED)), "{rest:?}");
+    }
 }

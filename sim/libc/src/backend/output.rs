@@ -36,6 +36,11 @@ pub(super) fn log(host: Host, text: String) {
     lines.push(line);
     if *bytes > LOG_BYTES_MAX {
         *bytes -= lines.drain(..lines.len().div_ceil(2)).map(|line| size(&line)).sum::<usize>();
+        let at_ns = lines.first().map_or_else(now_ns, |first| first.at_ns);
+        let text = "WARN: the log passed 8 MiB, so all hosts' earlier output is dropped\n".into();
+        let warning = LogLine { at_ns, host, text };
+        *bytes += size(&warning);
+        lines.insert(0, warning);
     }
 }
 
