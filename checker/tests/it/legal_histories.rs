@@ -70,6 +70,25 @@ fn long_histories() {
     }
 }
 
+/// These seeds take millions of steps if the latest call is always tried first.
+#[test]
+fn an_unlucky_order_of_candidates_is_abandoned() {
+    for seed in [2, 7] {
+        let history = legal(Shape {
+            seed,
+            processes: 20,
+            operations: 8_600,
+            keys: 100,
+            unknown_per_mille: 300,
+            watchers: 0,
+            simple: true,
+            ..Shape::default()
+        });
+        let options = Options { steps: 1_000_000, ..Options::default() };
+        assert_eq!(check(&history, &options).verdict, Verdict::Legal, "seed {seed}");
+    }
+}
+
 /// The search that assigns revisions to writes of unknown outcome must never prune all valid assignments.
 #[test]
 fn requests_of_every_kind() {

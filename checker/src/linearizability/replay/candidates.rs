@@ -7,7 +7,6 @@
 //! * a later revision needs it (`pruning`): responses reveal how often a key was put between two
 //!   revisions, and which value was written at another unclaimed revision.
 
-use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use super::Replay;
@@ -54,9 +53,10 @@ impl Replay<'_, '_> {
             ChoicePoint::new(hole, pool, true)
         } else {
             let mut gathered = self.gather(hole, self.in_time(hole));
-            gathered
-                .ranked
-                .sort_unstable_by_key(|(fit, worth, number)| (*fit, *worth, Reverse(*number)));
+            let direction = if self.reversals == 1 { 1 } else { -1 };
+            gathered.ranked.sort_unstable_by_key(|(fit, worth, number)| {
+                (*fit, *worth, direction * i64::from(*number))
+            });
             let mut pool: Vec<u32> = gathered.ranked.iter().map(|(_, _, number)| *number).collect();
             self.prefer_shown_later(hole, &mut pool);
             let mut point = ChoicePoint::new(hole, pool, false);

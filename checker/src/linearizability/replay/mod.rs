@@ -92,6 +92,8 @@ pub(crate) struct Replay<'a, 'b> {
     contradictions: u64,
     /// Number of backjumps so far.
     backjumps: u64,
+    /// How often the order of equally ranked candidates was reversed.
+    reversals: u64,
     /// The result of bipartite matching. Computed once, if the search backjumps often.
     survey: Option<Survey>,
     deepest: Option<Failure>,
@@ -125,6 +127,7 @@ impl<'a, 'b> Replay<'a, 'b> {
             looks: Cell::new(0),
             contradictions: 0,
             backjumps: 0,
+            reversals: 0,
             survey: None,
             deepest: None,
             applied: 0,
@@ -181,6 +184,9 @@ impl<'a, 'b> Replay<'a, 'b> {
             if let Err(conflicts) = done {
                 if !conflicts.is_empty() && self.should_run_matching() {
                     self.start_again();
+                    continue;
+                }
+                if !conflicts.is_empty() && self.reverse_if_stuck() {
                     continue;
                 }
                 if self.has_dead_end() || !self.backjump(conflicts) {

@@ -8,6 +8,9 @@ use crate::model::Span;
 /// Number of backjumps after which bipartite matching is likely cheaper than continuing the search.
 const BACKJUMPS_BEFORE_MATCHING: u64 = 32;
 
+/// Number of backjumps after which the search restarts with the opposite order of candidates.
+const BACKJUMPS_PER_ORDER: u64 = 256;
+
 impl Replay<'_, '_> {
     /// Tries the remaining candidates of the last choice point, until one agrees with the evidence.
     /// If none does, removes the choice point and returns its conflict set.
@@ -131,10 +134,29 @@ impl Replay<'_, '_> {
 
     /// Undoes every choice and computes the matching that guides the next attempt.
     pub(super) fn start_again(&mut self) {
+        self.undo_choices();
+        self.survey = Some(self.survey());
+    }
+
+    /// Restarts with the opposite order of candidates if the search is thrashing, and returns whether it did.
+    ///
+    /// Each order has histories on which it takes a hundred times longer than the other. The second reversal is the
+    /// last, so a history that needs an exhaustive search loses only two short attempts.
+    pub(super) fn reverse_if_stuck(&mut self) -> bool {
+        let is_stuck = self.reversals < 2
+            && self.backjumps >= BACKJUMPS_PER_ORDER * (self.reversals + 1)
+            && self.choice_points.iter().any(|point| !point.narrowed);
+        if is_stuck {
+            self.reversals += 1;
+            self.undo_choices();
+        }
+        is_stuck
+    }
+
+    fn undo_choices(&mut self) {
         self.keep_points(0);
         self.store.undo_to(self.first_hole - 1);
         (self.demand, self.contradictions) = (None, 0);
-        self.survey = Some(self.survey());
     }
 
     /// Returns whether the matching proved that no order exists, and records the revision that lacks a writer.
