@@ -266,13 +266,13 @@ fn too_few_are_left(members: u32, stops: &[Stop]) -> bool {
     members - (lost.len() as u32) < members / 2 + 1
 }
 
-/// Returns the downtimes of peers that are no longer restarted, or nothing if the remaining peers are a majority of
-/// all peers. A member that has lost its log needs the consent of such a majority to rejoin.
+/// Returns the downtimes of peers that are no longer restarted, or nothing if the remaining peers are a quorum.
+/// A member that has lost its log cannot vote, so its peers must elect a leader and readmit it on their own.
 fn peer_downtimes(members: u32, stop: &Stop, stops: &[Stop]) -> Vec<Range<u64>> {
     let away = stops.iter().filter(|other| other.last && other.member != stop.member);
     let away: Vec<_> = away.map(|other| other.at_ns..other.back_ns.unwrap_or(u64::MAX)).collect();
     let others = members as usize - 1;
-    if others.saturating_sub(away.len()) > others / 2 { Vec::new() } else { away }
+    if others.saturating_sub(away.len()) > members as usize / 2 { Vec::new() } else { away }
 }
 
 /// Treats a member that starts without a log as down for as long as it waits for its peers.
@@ -357,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_without_its_log_waits_for_a_majority_of_peers() {
+    fn a_member_without_its_log_waits_for_a_quorum_of_peers() {
         let away = |members, stops: &[Stop]| peer_downtimes(members, &stop(3, false), stops).len();
         assert_eq!(away(3, &[stop(2, true), stop(3, false)]), 1);
         assert_eq!(
@@ -365,6 +365,7 @@ mod tests {
             0,
             "m2 restarts by itself, and m3 is the waiting member"
         );
+        assert_eq!(away(4, &[stop(2, true)]), 1, "two peers are not a quorum of four");
         assert_eq!(away(5, &[stop(2, true)]), 0, "three of the four peers are up");
         assert_eq!(away(5, &[stop(1, true), stop(2, true)]), 2);
     }
