@@ -140,7 +140,7 @@ impl Replay<'_, '_> {
 
     /// Restarts with the opposite order of candidates if the search is thrashing, and returns whether it did.
     ///
-    /// Each order has histories on which it takes a hundred times longer than the other. The second reversal is the
+    /// Each order has histories on which it takes many times longer than the other. The second reversal is the
     /// last, so a history that needs an exhaustive search loses only two short attempts.
     pub(super) fn reverse_if_stuck(&mut self) -> bool {
         let is_stuck = self.reversals < 2
