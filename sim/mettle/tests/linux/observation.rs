@@ -136,3 +136,22 @@ fn sixty_four_nodes_have_names_addresses_and_disks() {
         );
     }
 }
+
+#[test]
+fn a_full_log_keeps_its_end_after_one_warning() {
+    fn print_20_mib() {
+        for number in 0..320 {
+            let line = format!("{number}{}\n", " ".repeat(64 << 10));
+            std::io::stderr().write_all(line.as_bytes()).unwrap();
+        }
+    }
+    let [notes] = in_children(|_| {
+        let main = |world| async move { start(&world, M1, print_20_mib).await };
+        let (_, log) = World::run(config(0), Duration::from_secs(10), main).unwrap();
+        assert!(log.iter().map(|line| line.text.len()).sum::<usize>() <= 8 << 20);
+        log.iter().map(|line| &line.text[..30]).map(str::trim).for_each(note);
+    });
+    let (warning, kept) = notes.split_first().unwrap();
+    assert!(warning.starts_with("WARN: the log passed 8 MiB") && kept.len() >= 60, "{notes:?}");
+    assert_eq!(kept, (320 - kept.len()..320).map(|it| it.to_string()).collect::<Vec<_>>());
+}
