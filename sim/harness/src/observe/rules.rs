@@ -65,8 +65,8 @@ pub struct Rules {
     pub(super) model: Model,
     /// Whether members may have different histories, so that each can be compared only with itself.
     is_between_epochs: bool,
-    /// The highest index that may have been committed before the epoch began.
-    inherited_index: u64,
+    /// The highest index that may have been committed before the epoch began. `None` in the first epoch.
+    inherited_index: Option<u64>,
     /// The highest term of the epoch in which a member has campaigned.
     campaign_term: u64,
     #[cfg(madsim)]
@@ -107,11 +107,11 @@ impl Rules {
         self.safety(now_ns, member, fact, media);
         // A forced member appends and commits the removal of its peers before Raft starts.
         if matches!(fact, Fact::Applied { .. })
-            && self.inherited_index > 0
+            && let Some(inherited) = self.inherited_index
             && self.committed.is_empty()
         {
             let last = self.durable.log_of(media, member).map_or(0, |log| log.last);
-            self.inherited_index = self.inherited_index.max(last);
+            self.inherited_index = Some(inherited.max(last));
         }
         let broken = match fact {
             Fact::BecameLeader { term } => self.leader(now_ns, member, term),

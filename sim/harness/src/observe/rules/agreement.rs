@@ -106,7 +106,7 @@ impl Rules {
     pub(super) fn apply(&mut self, member: Member, index: u64, revision: i64) -> MaybeViolation {
         self.applied_by.insert(member, (index, revision));
         let committed = self.committed.last_key_value().map_or(0, |(index, _)| *index);
-        if index > committed.max(self.inherited_index) {
+        if index > committed.max(self.inherited_index.unwrap_or(0)) {
             let reason = format!(
                 "{member} applied entry {index}, but the highest committed index is {committed}"
             );

@@ -36,7 +36,7 @@ impl Rules {
         }
         let ends =
             self.model.voters().into_iter().filter_map(|it| self.durable.readable(media, it));
-        self.inherited_index = ends.map(|it| it.log.last).max().unwrap_or(0);
+        self.inherited_index = Some(ends.map(|it| it.log.last).max().unwrap_or(0));
     }
 
     /// Returns the index of the entry that created `revision`, if it is known.

@@ -125,3 +125,16 @@ fn a_repaired_disk_must_hold_promises_again() {
     rules.hear(0, M2, Fact::Voted { term: 3, candidate: 1 }, &disks);
     assert_eq!(rules.take().1[0].rule, checks::VOTE_DURABLE);
 }
+
+#[test]
+fn a_member_forced_with_an_empty_wal_may_apply_what_it_appended() {
+    let is_reported = |inherited_index, index| {
+        let mut rules = Rules { inherited_index, ..Fixture::new().rules };
+        let disks = Disks::of([&[101, 22], &[], &[]]);
+        rules.hear(0, M1, Fact::Applied { index, revision: 2 }, &disks);
+        rules.take().1.iter().any(|it| it.rule == checks::APPLIED_COMMITTED)
+    };
+    assert!(!is_reported(Some(0), 2));
+    assert!(is_reported(Some(0), 3), "the entry is not in the WAL");
+    assert!(is_reported(None, 2), "the first epoch inherits nothing");
+}
