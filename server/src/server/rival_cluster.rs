@@ -61,9 +61,23 @@ impl RivalSearch<'_> {
         } else {
             is_listed
         };
-        !self.members.iter().any(|member| member.id == member_id)
-            && !is_listed
-            && !self.lineage.was_forced_from(&theirs)
+        let is_known = is_listed || self.members.iter().any(|member| member.id == member_id);
+        (!is_known || self.duplicates_own_id(caller)) && !self.lineage.was_forced_from(&theirs)
+    }
+
+    /// Returns whether `caller` is another process with this member's id. The flags yield the id of the initial member
+    /// at these URLs, which may have moved.
+    fn duplicates_own_id(&self, caller: &Caller) -> bool {
+        if planted!("lone_member_ignores_own_id") {
+            return false;
+        }
+        // A member dials itself if a peer's listed URL leads to it.
+        let is_own_url = self.config.own_peer_url().as_ref() == Some(&caller.url)
+            || self
+                .members
+                .iter()
+                .any(|it| it.id == self.identity.member_id && it.peer_urls.contains(&caller.url));
+        caller.identity == self.identity && !is_own_url
     }
 
     /// Returns the identity under which the given cluster lists this member, if it does.
