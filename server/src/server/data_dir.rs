@@ -5,6 +5,7 @@
 use std::io::ErrorKind;
 use std::sync::Arc;
 
+use crate::consensus::types::SafetyViolation;
 use crate::node::membership::members_file::{self, MembersFile};
 use crate::node::storage::snapshot::{STATE_FILE, remove_if_there};
 use crate::node::{Fatal, Loss, membership::known_peers_file};
@@ -238,12 +239,18 @@ pub(super) enum End {
 pub(super) async fn write_markers(end: End, declared: usize, disk: &Arc<dyn Disk>) -> Fatal {
     let is_starting = matches!(end, End::Starting(_));
     let (End::Starting(fatal) | End::Running(fatal)) = end;
+    // The leader's heartbeat can reveal an old copy before a peer rejects it. At startup, the same error means that the
+    // files contradict each other.
+    let is_old_copy =
+        !is_starting && matches!(fatal, Fatal::Broken(SafetyViolation::LostEntries { .. }));
+    let is_old_copy = if planted!("old_copy_marked_as_damaged") { false } else { is_old_copy };
     let markers: &[Marker] = match (&fatal, fatal.loss()) {
         (Fatal::Removed { .. }, _) if !is_starting => &[Marker::Removed],
         (Fatal::Forked, _) => &[Marker::Forked],
         // The marker file, if one is needed, has already been written.
         (Fatal::Superseded { .. }, _) => &[],
         (Fatal::Disowned { .. }, _) => &[Marker::LogLost],
+        _ if is_old_copy => &[Marker::LogLost],
         (Fatal::Differs { .. }, _) => &[Marker::StateDiffers],
         (_, None) => return fatal,
         (_, Some(Loss::State)) => &[Marker::StateLost],
@@ -263,4 +270,36 @@ pub(super) async fn write_markers(end: End, declared: usize, disk: &Arc<dyn Disk
         tracing::warn!(%error, "failed to write the corruption marker file");
     }
     if matches!(fatal, Fatal::Removed { .. }) { fatal } else { Fatal::StartsAnew(Box::new(fatal)) }
+}
+
+#[cfg(not(madsim))]
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::platform::real::{Security, Syncs, secure_platform};
+
+    #[tokio::test]
+    async fn an_old_copy_gets_the_same_marker_however_it_is_detected() {
+        let short = || Fatal::Broken(SafetyViolation::LostEntries { known: 69, last: 60 });
+        let rejected = Fatal::Disowned { by: 2, why: String::new() };
+        for (case, end, voters, marker) in [
+            ("rejection", End::Running(rejected), 3, Marker::LogLost),
+            ("heartbeat", End::Running(short()), 3, Marker::LogLost),
+            ("two-voters", End::Running(short()), 2, Marker::LogLost),
+            ("inconsistent", End::Starting(short()), 3, Marker::LogUnread),
+        ] {
+            let name = format!("mettle-old-copy-marker-{}-{case}", std::process::id());
+            let folder = std::env::temp_dir().join(name);
+            drop(std::fs::remove_dir_all(&folder));
+            let platform = secure_platform(&folder, Security::default(), Syncs::Skipped).unwrap();
+
+            let fatal = write_markers(end, voters, &platform.disk).await;
+
+            assert!(matches!(fatal, Fatal::StartsAnew(_)), "{case}: {fatal}");
+            let dir = DataDir::read(&platform.disk).await.unwrap();
+            let found: Vec<_> = Marker::FINDINGS.into_iter().filter(|it| dir.has(*it)).collect();
+            assert_eq!(found, [marker], "{case}");
+            std::fs::remove_dir_all(&folder).unwrap();
+        }
+    }
 }
