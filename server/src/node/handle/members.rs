@@ -96,6 +96,16 @@ impl Handle {
         }) || matches!(self.propose(Rejoin { member, life }).await, Ok(Ok(_)))
     }
 
+    /// Corrects the list that peers see, once this member has caught up. The list from startup may include a change
+    /// that a later leader discarded, and only an applied change would replace it.
+    fn retract_discarded_change(&self) {
+        // Lock first, so that this cannot overwrite the list of a change that is applied meanwhile.
+        let mut report = self.0.register.own().report();
+        if self.store().cluster().members.known.is_empty() {
+            report.members = self.0.initial_members().to_vec();
+        }
+    }
+
     /// Publishes this member's name and client URLs through the log, and retries until they are applied.
     pub(crate) async fn publish(self) {
         // Clients that discover their endpoints from the member list must not find an arbiter.
@@ -116,6 +126,7 @@ impl Handle {
                 && (self.store().cluster().published.get(&own.member) == Some(&own)
                     || matches!(self.propose(own.clone()).await, Ok(Ok(()))))
             {
+                self.retract_discarded_change();
                 tracing::info!("ready to serve client requests");
                 return;
             }

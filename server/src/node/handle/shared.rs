@@ -19,6 +19,7 @@ use crate::node::lease::lessor::{LessorMessage, LessorRequest};
 use crate::node::metrics::Metrics;
 use crate::node::storage::ballast::Ballast;
 use crate::peer::{BootState, ByteBudget, PeerRegistry, Peers, Traffic};
+use crate::planted;
 use crate::platform::Platform;
 use crate::watch::Hub;
 
@@ -56,9 +57,9 @@ pub(crate) struct Shared {
     pub(crate) status: RwLock<NodeStatus>,
     /// Whether the member is healthy: there is a leader, and committed entries are being applied.
     pub(crate) serves: watch::Sender<bool>,
-    /// The cluster's members when this process started, with the changes in its WAL.
+    /// The cluster's members when this process started, with the changes in its WAL, which may never commit.
     pub(crate) members: Vec<MemberRecord>,
-    /// The initial members, for rewriting a `members` file that has become unreadable.
+    /// The initial members; empty if this member joined a running cluster.
     pub(crate) founders: Vec<MemberRecord>,
 }
 
@@ -68,10 +69,18 @@ impl Shared {
         Arc::clone(&self.store.read().expect("lock poisoned"))
     }
 
+    /// Returns the members to assume until the store has a list. A joining member has only the one from its start.
+    pub(crate) fn initial_members(&self) -> &[MemberRecord] {
+        if planted!("uncommitted_change_stays_listed") {
+            return &self.members;
+        }
+        if self.config.joins { &self.members } else { &self.founders }
+    }
+
     /// Builds a membership change that carries this member's validation settings.
     pub(crate) fn member_change(&self, kind: MemberChangeKind) -> MemberChange {
         let Config { is_strict, learners_max, joins, .. } = self.config;
-        let founders = if joins { Vec::new() } else { self.members.clone() };
+        let founders = if joins { Vec::new() } else { self.initial_members().to_vec() };
         MemberChange { kind, founders, is_strict, learners_max }
     }
 
@@ -80,7 +89,7 @@ impl Shared {
         let cluster = self.store().cluster();
         let known = &cluster.members.known;
         if known.is_empty() {
-            return (!self.config.joins).then(|| self.members.clone());
+            return (!self.config.joins).then(|| self.initial_members().to_vec());
         }
         Some(known.values().cloned().collect())
     }

@@ -277,8 +277,8 @@ impl Context {
         self.shared.register.remove(&members.removed);
         let listed = members.known.values().cloned().collect();
         let before = std::mem::replace(&mut self.shared.register.own().report().members, listed);
-        let is_added =
-            |id: &NodeId| before.iter().chain(&self.shared.members).all(|it| it.id != *id);
+        let earlier = before.iter().chain(&self.shared.members).chain(&self.shared.founders);
+        let is_added = |id: &NodeId| earlier.clone().all(|it| it.id != *id);
         self.shared
             .register
             .acquaintances()

@@ -224,7 +224,7 @@ fn export(shared: &Arc<Shared>, wanted: Export, tasks: &Tasks) {
         let (mut mark, chunks, read) = snapshot::read(&shared, is_keyless).await?;
         if mark.membership.voters.is_empty() {
             // The store has no membership until the first change, so use the initial members.
-            mark.membership = initial_members::membership(&shared.members);
+            mark.membership = initial_members::membership(shared.initial_members());
         }
         let (ok, read) = tokio::join!(peers.send_snapshot(to, term, mark, chunks), read);
         if ok {
