@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::command::{LeaderTerm, Lineage};
 use crate::consensus::types::{Index, Term};
+use crate::planted;
 
 /// A log position, ordered as Raft compares candidates' logs: by term, then by index.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -83,6 +84,16 @@ impl History {
             && !self.is_forked_from(other)
     }
 
+    /// Returns whether this log began differently from `other`, so that its member ignores a removal recorded there.
+    pub(crate) fn ignores_removal_by(&self, other: &Lineage) -> bool {
+        if planted!("forced_restore_ignores_old_cluster") {
+            return false;
+        }
+        let roots = self.committed_tenures().next().zip(other.tenures.first());
+        (self.lineage.began_otherwise(other) || roots.is_some_and(|(own, theirs)| own != theirs))
+            && !other.was_forced_from(&self.lineage)
+    }
+
     /// Returns whether the log starts from a restored snapshot and no leader has committed anything since.
     pub fn is_fresh_restore(&self) -> bool {
         self.lineage.is_restored() && self.committed_tenures().next().is_none()
@@ -110,6 +121,21 @@ pub(crate) mod tests {
     }
 
     const ROOT: (Term, Index, u64) = (1, 2, 11);
+
+    #[test]
+    fn a_forced_member_cannot_remove_peers_whose_logs_began_differently() {
+        let forced = |markers: &[(Term, Index, u64)], origin| {
+            let mut lineage = Lineage { origin, ..history(markers, 50).lineage };
+            lineage.tenures.push(LeaderTerm { term: 3, index: 51, nonce: 33, is_forced: true });
+            lineage
+        };
+        let old = history(&[ROOT], 90);
+        assert!(old.ignores_removal_by(&forced(&[], 99)));
+        assert!(old.ignores_removal_by(&forced(&[(1, 2, 12)], Lineage::EMPTY)));
+        assert!(!old.ignores_removal_by(&forced(&[], Lineage::EMPTY)));
+        assert!(!old.ignores_removal_by(&forced(&[ROOT], Lineage::EMPTY)));
+        assert!(!old.ignores_removal_by(&old.lineage));
+    }
 
     #[test]
     fn a_log_that_lags_or_has_an_uncommitted_tail_is_of_the_same_history() {

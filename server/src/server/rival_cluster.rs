@@ -65,6 +65,17 @@ impl RivalSearch<'_> {
         (!is_known || self.duplicates_own_id(caller)) && !self.lineage.was_forced_from(&theirs)
     }
 
+    /// Returns whether `caller` is a stranger, or a former member that will not accept its removal.
+    fn may_be_rival(&self, caller: &Caller) -> bool {
+        let Identity { cluster_id, member_id } = caller.identity;
+        // Only a restored member yields to former members: it waits, where another would set its data aside.
+        let ignores_removal = self.lineage.is_restored()
+            && cluster_id == self.identity.cluster_id
+            && self.members.iter().all(|it| it.id != member_id)
+            && caller.history.as_ref().is_some_and(|it| it.ignores_removal_by(self.lineage));
+        ignores_removal || self.is_stranger(caller)
+    }
+
     /// Returns whether `caller` is another process with this member's id. The flags yield the id of the initial member
     /// at these URLs, which may have moved.
     fn duplicates_own_id(&self, caller: &Caller) -> bool {
@@ -102,7 +113,7 @@ impl RivalSearch<'_> {
 
     /// Fetches the member list from each unknown caller, and returns the first cluster that lists this member.
     pub(super) async fn find(&self, callers: &[Caller]) -> Option<Rival> {
-        for caller in callers.iter().filter(|caller| self.is_stranger(caller)) {
+        for caller in callers.iter().filter(|caller| self.may_be_rival(caller)) {
             let Some(addr) = reach(&*self.platform.net, std::slice::from_ref(&caller.url)) else {
                 continue;
             };
@@ -119,7 +130,10 @@ impl RivalSearch<'_> {
                     .contains_key(&to)
             {
                 let has_leader = report.is_none_or(|report| report.condition == Condition::Serving);
-                return Some(Rival { identity, members: roster.members, has_leader });
+                // Former members without a quorum must not stop the member that was forced to replace them.
+                if has_leader || self.is_stranger(caller) {
+                    return Some(Rival { identity, members: roster.members, has_leader });
+                }
             }
         }
         None
@@ -160,7 +174,7 @@ pub(super) async fn watch(handle: Handle, callers: Callers, logged: Members) -> 
             let voters = report.members.iter().filter(|member| !member.is_learner);
             let is_alone = voters.map(|member| member.id).eq([identity.member_id]);
             let Some(stranger) =
-                callers.iter().find(|caller| is_alone && search.is_stranger(caller))
+                callers.iter().find(|caller| is_alone && search.may_be_rival(caller))
             else {
                 break;
             };
