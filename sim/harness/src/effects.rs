@@ -247,6 +247,22 @@ impl FaultLedger {
         }
     }
 
+    /// Exempts a link while its members detect that a connection is corrupt. A flipped bit can take effect long after its
+    /// fault: a lost HTTP/2 window update stalls the sender only once the old window is used up.
+    #[cfg(madsim)]
+    pub(crate) fn exempt_corrupted(&self, net: &crate::net::NetHandle, election_ms: u64) {
+        /// The time allowed to detect the stall and close the connection, in election timeouts.
+        const DETECTION: u64 = 4;
+        let detection_ns = DETECTION * election_ms * mettle_scenarios::time::MILLISECOND;
+        for ([from, to], time) in net.corrupted_connections() {
+            let (Some(from), Some(to)) = (from.member(), to.member()) else { continue };
+            let time = time.start.max(time.end.saturating_sub(detection_ns))..time.end;
+            let scope = Scope::links(numbers(&[from]), numbers(&[to]));
+            let exemption = of_member(from, time, "corrupted connection", Impact::Slowdown);
+            self.exempt(Exemption { scope, ..exemption });
+        }
+    }
+
     /// Exempts a leader at the moment its disk becomes full. The fault leaves some free space at first, so the time
     /// allowed for an election counts from that moment and not from the start of the fault.
     #[cfg(madsim)]

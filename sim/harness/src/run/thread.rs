@@ -297,6 +297,7 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
         let disks = &run.environment.disk;
         outcome.faults = run.ledger.counts(&plan.faults, &run.recorder, disks, &started);
         run.ledger.stalled(disks, plan.members);
+        run.ledger.exempt_corrupted(&run.environment.net, plan.cluster.election_ms);
         let damaged = Member::all(plan.members).flat_map(|member| {
             run.observer.starts_without_wal(member).into_iter().map(move |at_ns| (member, at_ns))
         });

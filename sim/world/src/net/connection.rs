@@ -308,6 +308,7 @@ impl Network {
 
     /// Shuts down the write side of this end by sending a FIN.
     pub fn shut(&mut self, now_ns: u64, id: EndId) {
+        self.record_close(now_ns, id);
         let Some(end) = self.end(id) else { return };
         if end.shut || end.gone || end.error.is_some() {
             return;
@@ -321,6 +322,7 @@ impl Network {
 
     /// Closes this end. As on Linux, closing with unread data sends a RST.
     pub fn close(&mut self, now_ns: u64, id: EndId) {
+        self.record_close(now_ns, id);
         let Some(end) = self.end(id) else { return };
         let unread =
             end.arrivals.iter().any(|segment| matches!(segment.payload, Payload::Bytes(_)));

@@ -30,6 +30,9 @@ impl Network {
         let bytes = if let Payload::Bytes(bytes) = &mut payload { Some(bytes) } else { None };
         let transit = self.link(from, to).transit(now_ns, &config, bytes);
         for (fault, effect) in transit.effects {
+            if effect.bits_flipped > 0 {
+                self.corrupted.since_ns.entry(id.connection).or_insert(now_ns);
+            }
             self.credit(fault, |sum| sum.add(&effect));
         }
         if transit.delay_ns > user_timeout_ns {

@@ -71,6 +71,11 @@ impl NetHandle {
         self.with(|network, now_ns| network.reset(now_ns, id, a, b, how))
     }
 
+    /// Returns [`Network::corrupted_connections`] after a run, or nothing if a panic left the network locked.
+    pub fn corrupted_connections(&self) -> Vec<([Host; 2], std::ops::Range<u64>)> {
+        self.network.try_lock().map(|it| it.corrupted_connections()).unwrap_or_default()
+    }
+
     /// Returns the effects of fault `id` so far.
     pub fn effect(&self, id: FaultId) -> NetEffect {
         self.with(|network, _| network.effect(id))

@@ -26,6 +26,7 @@
 #[cfg(madsim)]
 mod adapter;
 mod connection;
+mod corruption;
 mod datagram;
 mod delivery;
 mod dial;
@@ -70,6 +71,7 @@ pub struct Network {
     machines: BTreeMap<Host, Machine>,
     links: BTreeMap<(Host, Host), Link>,
     connections: Connections,
+    corrupted: corruption::Corrupted,
     effects: BTreeMap<FaultId, NetEffect>,
     /// Tasks to wake at the end of the current step.
     wakes: Vec<Waker>,
@@ -126,6 +128,7 @@ impl Network {
             machines: BTreeMap::new(),
             links: BTreeMap::new(),
             connections: Connections::default(),
+            corrupted: corruption::Corrupted::default(),
             effects: BTreeMap::new(),
             wakes: Vec::new(),
             wakeups: Vec::new(),

@@ -347,6 +347,28 @@ fn corruption_flips_one_bit() {
 }
 
 #[test]
+fn a_corrupted_connection_is_listed_if_closed_after_its_fault() {
+    let listed = |ppm: u32, before_close: fn(&mut Network)| {
+        let mut fixture = Fixture::new(1);
+        fixture.now = S;
+        fixture.net.inject(S, CUT, A, B, LinkFault::Corrupt { ppm });
+        fixture.write(fixture.a, &[0; 64]);
+        before_close(&mut fixture.net);
+        fixture.net.close(3 * S, fixture.a);
+        fixture.net.close(4 * S, fixture.b);
+        fixture.net.corrupted_connections()
+    };
+    assert_eq!(listed(MILLION, |net| net.heal(2 * S, CUT)), [([A, B], S..3 * S)]);
+    assert!(listed(0, |net| net.heal(2 * S, CUT)).is_empty());
+    assert!(listed(MILLION, |_| ()).is_empty());
+    let killed = listed(MILLION, |net| {
+        net.heal(2 * S, CUT);
+        net.kill(2 * S, B);
+    });
+    assert!(killed.is_empty());
+}
+
+#[test]
 fn peer_messages_are_copied_and_overtaken() {
     let mut fixture = Fixture::new(1);
     let message = |n: u8| Bytes::copy_from_slice(&[n]);
