@@ -61,7 +61,7 @@ pub(crate) enum Wait {
     )]
     Superseded,
     #[error(
-        "this member was restored as a single-member cluster, but a cluster with the same id is still running and \
+        "this member's data is of a single-member cluster, but a cluster with the same id is still running and \
          lists it. Stop the other members, or restore with a new --initial-cluster-token"
     )]
     Rival,

@@ -90,6 +90,7 @@ impl History {
             return false;
         }
         let roots = self.committed_tenures().next().zip(other.tenures.first());
+        let roots = if planted!("forced_member_ignores_empty_quorum") { None } else { roots };
         (self.lineage.began_otherwise(other) || roots.is_some_and(|(own, theirs)| own != theirs))
             && !other.was_forced_from(&self.lineage)
     }

@@ -71,6 +71,8 @@ pub(super) struct PeerResponses {
     pub(super) awaited_by: BTreeSet<NodeId>,
     /// `Some` if an unknown cluster has connected to this member and lists it; `true` if that cluster has a leader.
     pub(super) rival: Option<bool>,
+    /// Whether that cluster connected through a peer that this member had removed.
+    pub(super) was_rival_removed: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -141,7 +143,9 @@ pub(super) fn decide(local: &Local, heard: Option<&PeerResponses>) -> Decision {
             })
         }
         _ if local.is_forced => force(local, heard),
-        (Stored::Intact, Some(true)) if local.history.lineage.is_restored() => {
+        (Stored::Intact, Some(true))
+            if heard.was_rival_removed || local.history.lineage.is_restored() =>
+        {
             Decision::Wait(Wait::Rival)
         }
         (Stored::Intact, Some(false)) if local.history.lineage.is_restored() => Decision::Start,

@@ -29,6 +29,8 @@ pub(super) struct Rival {
     pub(super) identity: Identity,
     pub(super) members: Vec<MemberRecord>,
     pub(super) has_leader: bool,
+    /// Whether this member had removed the peer that represents it. Only the operator can then choose a history.
+    pub(super) was_removed: bool,
 }
 
 /// The local state needed to search for a rival cluster.
@@ -68,9 +70,7 @@ impl RivalSearch<'_> {
     /// Returns whether `caller` is a stranger, or a former member that will not accept its removal.
     fn may_be_rival(&self, caller: &Caller) -> bool {
         let Identity { cluster_id, member_id } = caller.identity;
-        // Only a restored member yields to former members: it waits, where another would set its data aside.
-        let ignores_removal = self.lineage.is_restored()
-            && cluster_id == self.identity.cluster_id
+        let ignores_removal = cluster_id == self.identity.cluster_id
             && self.members.iter().all(|it| it.id != member_id)
             && caller.history.as_ref().is_some_and(|it| it.ignores_removal_by(self.lineage));
         ignores_removal || self.is_stranger(caller)
@@ -131,8 +131,14 @@ impl RivalSearch<'_> {
             {
                 let has_leader = report.is_none_or(|report| report.condition == Condition::Serving);
                 // Former members without a quorum must not stop the member that was forced to replace them.
-                if has_leader || self.is_stranger(caller) {
-                    return Some(Rival { identity, members: roster.members, has_leader });
+                let was_removed = !self.is_stranger(caller);
+                if has_leader || !was_removed {
+                    return Some(Rival {
+                        identity,
+                        members: roster.members,
+                        has_leader,
+                        was_removed,
+                    });
                 }
             }
         }
@@ -149,6 +155,7 @@ pub(super) fn url_successor(config: &Config, assumed: Identity, local: &Local) -
         identity: Identity { member_id: owner.id, ..assumed },
         members: local.members.clone(),
         has_leader: false,
+        was_removed: false,
     })
 }
 
@@ -181,7 +188,7 @@ pub(super) async fn watch(handle: Handle, callers: Callers, logged: Members) -> 
             match search.find(&callers).await {
                 Some(rival) if rival.has_leader || !lineage.is_restored() => {
                     probe!("lone member finds its cluster");
-                    if !lineage.is_restored() {
+                    if !lineage.is_restored() && !rival.was_removed {
                         DataDir::read(&platform.disk).await?.mark(&[Marker::Superseded]).await?;
                     }
                     return Err(Fatal::Superseded { by: stranger.identity.member_id });

@@ -285,6 +285,7 @@ impl<'a> Startup<'a> {
                 .await
                 .or_else(|| url_successor(self.config, identity, &found.local));
             heard.rival = rival.as_ref().map(|rival| rival.has_leader);
+            heard.was_rival_removed = rival.as_ref().is_some_and(|rival| rival.was_removed);
             decision = decide(&found.local, Some(&heard));
         }
         repair.close_own().await;

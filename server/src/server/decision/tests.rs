@@ -150,3 +150,13 @@ fn a_peer_is_foreign_by_its_history_or_else_by_the_incarnation_that_it_knows() {
         assert_eq!(statuses.map(|it| is_foreign(own, &(it, report.clone()))), expected, "{case}");
     }
 }
+
+#[test]
+fn a_lone_member_keeps_its_data_from_peers_that_it_removed() {
+    let with = |was_rival_removed| {
+        let peers =
+            PeerResponses { rival: Some(true), was_rival_removed, ..PeerResponses::default() };
+        decide(&local(Stored::Intact, 1), Some(&peers))
+    };
+    assert_eq!((with(true), with(false)), (Decision::Wait(Wait::Rival), Decision::Join));
+}
