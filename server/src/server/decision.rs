@@ -69,10 +69,22 @@ pub(super) struct PeerResponses {
     pub(super) responses: BTreeMap<NodeId, Response>,
     /// The peers that have run since this member was added, and have never seen it start.
     pub(super) awaited_by: BTreeSet<NodeId>,
-    /// `Some` if an unknown cluster has connected to this member and lists it; `true` if that cluster has a leader.
-    pub(super) rival: Option<bool>,
-    /// Whether that cluster connected through a peer that this member had removed.
-    pub(super) was_rival_removed: bool,
+    pub(super) rival: Option<RivalState>,
+}
+
+/// The state of another cluster that has connected to this member and lists it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RivalState {
+    Leaderless,
+    Serving,
+    /// It serves, with peers that this member had removed. Only the operator can choose a history.
+    FormerPeers,
+}
+
+impl RivalState {
+    pub(super) fn has_leader(self) -> bool {
+        self != RivalState::Leaderless
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -134,7 +146,7 @@ pub(super) fn decide(local: &Local, heard: Option<&PeerResponses>) -> Decision {
         || local.voters().filter(|id| *id != local.id && !responses.contains_key(id)).collect();
     let removed_by =
         responses.iter().find(|(_, (standing, _))| standing.is_removed).map(|(id, _)| *id);
-    match (local.stored, heard.rival) {
+    match (local.stored, heard.rival.map(RivalState::has_leader)) {
         (Stored::Empty, Some(_)) => Decision::Join,
         (Stored::Empty, None) => {
             first_start(local, heard).unwrap_or_else(|| match local.enrollment {
@@ -144,7 +156,8 @@ pub(super) fn decide(local: &Local, heard: Option<&PeerResponses>) -> Decision {
         }
         _ if local.is_forced => force(local, heard),
         (Stored::Intact, Some(true))
-            if heard.was_rival_removed || local.history.lineage.is_restored() =>
+            if heard.rival == Some(RivalState::FormerPeers)
+                || local.history.lineage.is_restored() =>
         {
             Decision::Wait(Wait::Rival)
         }
@@ -235,7 +248,7 @@ fn force(local: &Local, heard: &PeerResponses) -> Decision {
             "the WAL is missing or damaged. Use the flag on another member, or save this member's data with `mettled \
              snapshot save --salvage` and restore that",
         )
-    } else if running >= local.quorum() || heard.rival == Some(true) {
+    } else if running >= local.quorum() || heard.rival.is_some_and(RivalState::has_leader) {
         Decision::NotForced(
             "the other members are running and have a quorum, so there would be two clusters. Stop them first, or \
              start without the flag",

@@ -2,16 +2,19 @@
 //!
 //! Such a member knows no peer to query, but the members of that cluster keep connecting to its peer URL.
 
-use std::time::Duration;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use super::data_dir::{DataDir, Marker};
-use super::decision::{Local, Stored};
+use super::decision::{Decision, Local, RivalState, Stored};
 use super::identity_lookup::has_urls;
 use crate::command::{Lineage, MemberRecord};
 use crate::config::Config;
+use crate::consensus::types::NodeId;
 use crate::identity::Identity;
 use crate::mvcc::Members;
 use crate::node::membership::initial_members::others;
+use crate::node::wait_reasons::Wait;
 use crate::node::{Fatal, Handle};
 use crate::peer::{self, Caller, Callers, Condition, PeerHello, Roster, reach};
 use crate::platform::Platform;
@@ -22,15 +25,39 @@ const DEFAULT_TOKEN: &str = "etcd-cluster";
 /// How often to try querying a peer that has connected. It will not connect again once its stream is accepted.
 const ATTEMPTS: u32 = 5;
 const RETRY_AFTER: Duration = Duration::from_millis(200);
+/// For how many election timeouts a rival counts as serving after it last had a leader. This covers a split vote.
+const LEADER_GRACE: u32 = 5;
 
 /// Another cluster that lists this member.
 pub(super) struct Rival {
     /// This member's identity in that cluster.
     pub(super) identity: Identity,
     pub(super) members: Vec<MemberRecord>,
-    pub(super) has_leader: bool,
-    /// Whether this member had removed the peer that represents it. Only the operator can then choose a history.
-    pub(super) was_removed: bool,
+    pub(super) state: RivalState,
+}
+
+/// Keeps a member that waits for a rival from starting during that cluster's elections.
+#[derive(Default)]
+pub(super) struct RivalGrace {
+    /// When the rival's leader was last seen.
+    seen_at: Option<Instant>,
+}
+
+impl RivalGrace {
+    /// Returns `decision`, unless it would end the wait too soon.
+    pub(super) fn apply(
+        &mut self,
+        decision: Decision,
+        now: Instant,
+        election_timeout: Duration,
+    ) -> Decision {
+        if decision == Decision::Wait(Wait::Rival) {
+            self.seen_at = Some(now);
+        }
+        let is_recent = self.seen_at.is_some_and(|at| now < at + LEADER_GRACE * election_timeout);
+        let is_recent = if planted!("wait_ends_during_rival_election") { false } else { is_recent };
+        if is_recent { Decision::Wait(Wait::Rival) } else { decision }
+    }
 }
 
 /// The local state needed to search for a rival cluster.
@@ -111,8 +138,25 @@ impl RivalSearch<'_> {
         Some(Identity { cluster_id: *cluster_id, member_id: own.id })
     }
 
-    /// Fetches the member list from each unknown caller, and returns the first cluster that lists this member.
-    pub(super) async fn find(&self, callers: &[Caller]) -> Option<Rival> {
+    /// Classifies the cluster of `caller`. Former peers without a leader are no rival: they must not stop the member
+    /// that was forced to replace them.
+    fn state_of(&self, caller: &Caller, roster: &Roster, has_leader: bool) -> Option<RivalState> {
+        let is_removed = |member: &MemberRecord| {
+            [self.applied, self.logged].iter().any(|it| it.removed.contains(&member.id))
+        };
+        // The caller may be a member that the former peers have added since.
+        let lists_removed =
+            roster.cluster_id == self.identity.cluster_id && roster.members.iter().any(is_removed);
+        let lists_removed =
+            if planted!("forced_member_joins_former_peers") { false } else { lists_removed };
+        if lists_removed || !self.is_stranger(caller) {
+            return has_leader.then_some(RivalState::FormerPeers);
+        }
+        Some(if has_leader { RivalState::Serving } else { RivalState::Leaderless })
+    }
+
+    /// Fetches the member list from each unknown caller. Returns the first whose cluster lists this member.
+    pub(super) async fn find(&self, callers: &[Caller]) -> Option<(NodeId, Rival)> {
         for caller in callers.iter().filter(|caller| self.may_be_rival(caller)) {
             let Some(addr) = reach(&*self.platform.net, std::slice::from_ref(&caller.url)) else {
                 continue;
@@ -130,15 +174,8 @@ impl RivalSearch<'_> {
                     .contains_key(&to)
             {
                 let has_leader = report.is_none_or(|report| report.condition == Condition::Serving);
-                // Former members without a quorum must not stop the member that was forced to replace them.
-                let was_removed = !self.is_stranger(caller);
-                if has_leader || !was_removed {
-                    return Some(Rival {
-                        identity,
-                        members: roster.members,
-                        has_leader,
-                        was_removed,
-                    });
+                if let Some(state) = self.state_of(caller, &roster, has_leader) {
+                    return Some((to, Rival { identity, members: roster.members, state }));
                 }
             }
         }
@@ -154,8 +191,7 @@ pub(super) fn url_successor(config: &Config, assumed: Identity, local: &Local) -
     (local.stored == Stored::Empty && owner.id != assumed.member_id).then(|| Rival {
         identity: Identity { member_id: owner.id, ..assumed },
         members: local.members.clone(),
-        has_leader: false,
-        was_removed: false,
+        state: RivalState::Leaderless,
     })
 }
 
@@ -163,38 +199,51 @@ pub(super) fn url_successor(config: &Config, assumed: Identity, local: &Local) -
 pub(super) async fn watch(handle: Handle, callers: Callers, logged: Members) -> Result<(), Fatal> {
     let logged = if planted!("added_voter_taken_for_rival") { Members::default() } else { logged };
     let (config, platform, identity) = (handle.config(), handle.platform(), handle.identity());
+    // The callers still to query, each with its remaining attempts.
+    let mut pending = BTreeMap::new();
     loop {
-        callers.arrival().await;
-        let callers = callers.take();
-        for _ in 0..ATTEMPTS {
-            let report = handle.shared().register.own().report().clone();
-            let (cluster, lineage) = (handle.store().cluster(), &report.history.lineage);
-            let search = RivalSearch {
-                config,
-                platform,
-                identity,
-                members: &report.members,
-                applied: &cluster.members,
-                logged: &logged,
-                lineage,
-            };
-            let voters = report.members.iter().filter(|member| !member.is_learner);
-            let is_alone = voters.map(|member| member.id).eq([identity.member_id]);
-            let Some(stranger) =
-                callers.iter().find(|caller| is_alone && search.may_be_rival(caller))
-            else {
-                break;
-            };
-            match search.find(&callers).await {
-                Some(rival) if rival.has_leader || !lineage.is_restored() => {
-                    probe!("lone member finds its cluster");
-                    if !lineage.is_restored() && !rival.was_removed {
-                        DataDir::read(&platform.disk).await?.mark(&[Marker::Superseded]).await?;
-                    }
-                    return Err(Fatal::Superseded { by: stranger.identity.member_id });
+        if pending.is_empty() {
+            callers.arrival().await;
+        }
+        pending
+            .extend(callers.take().into_iter().map(|it| (it.identity.member_id, (it, ATTEMPTS))));
+        let report = handle.shared().register.own().report().clone();
+        let (cluster, lineage) = (handle.store().cluster(), &report.history.lineage);
+        let search = RivalSearch {
+            config,
+            platform,
+            identity,
+            members: &report.members,
+            applied: &cluster.members,
+            logged: &logged,
+            lineage,
+        };
+        let voters = report.members.iter().filter(|member| !member.is_learner);
+        let is_alone = voters.map(|member| member.id).eq([identity.member_id]);
+        pending.retain(|_, (caller, attempts)| {
+            *attempts > 0 && is_alone && search.may_be_rival(caller)
+        });
+        if pending.is_empty() {
+            continue;
+        }
+        let mut due = Vec::new();
+        for (caller, attempts) in pending.values_mut() {
+            *attempts -= 1;
+            due.push(caller.clone());
+        }
+        match search.find(&due).await {
+            Some((by, Rival { state, .. })) if state.has_leader() || !lineage.is_restored() => {
+                probe!("lone member finds its cluster");
+                if !lineage.is_restored() && state != RivalState::FormerPeers {
+                    DataDir::read(&platform.disk).await?.mark(&[Marker::Superseded]).await?;
                 }
-                _ => platform.clock.sleep(RETRY_AFTER).await,
+                return Err(Fatal::Superseded { by });
             }
+            _ => platform.clock.sleep(RETRY_AFTER).await,
         }
     }
 }
+
+#[cfg(not(madsim))]
+#[cfg(test)]
+mod tests;

@@ -1,29 +1,25 @@
 //! Startup: examines the data directory, queries the peers, and carries out the decision of [`decide`].
 
-use std::collections::BTreeMap;
-use std::time::Duration;
+mod peers;
 
-use futures_util::future::join_all;
+use std::time::Duration;
 
 use super::data_dir::{DataDir, Marker};
 use super::decision::{Decision, Enrollment, Local, PeerResponses, Stored, decide};
-use super::identity_lookup::{self, Known, has_moved};
+use super::identity_lookup::Known;
 use super::listeners::PeerPort;
 use super::repair::{Rejoining, Repair};
-use super::rival_cluster::{Rival, RivalSearch, url_successor};
+use super::rival_cluster::{Rival, RivalGrace, url_successor};
 use super::storage::{Opened, open_log};
 use super::{kind_check, machine_check};
 use crate::command::MemberRecord;
 use crate::config::Config;
-use crate::consensus::types::NodeId;
-use crate::identity::{BootId, Identity};
+use crate::identity::Identity;
 use crate::mvcc::StoreError;
 use crate::node::integrity::repair_stats::{RepairMethod, Repairs};
-use crate::node::membership::initial_members::others;
 use crate::node::membership::members_file::MembersFile;
 use crate::node::wait_reasons::Reminder;
-use crate::node::{Fatal, Loss, membership::known_peers_file};
-use crate::peer::{self, BootState, Condition, PeerHello, Report};
+use crate::node::{Fatal, Loss};
 use crate::platform::{Platform, blocking};
 use crate::probe::{Fact, fact};
 use crate::{planted, probe};
@@ -231,7 +227,7 @@ impl<'a> Startup<'a> {
         let mut decision = decide(&found.local, None);
         let (mut heard, mut rival, mut repair) =
             (PeerResponses::default(), None, self.repair(&found.known));
-        let mut rejoining = Rejoining::new();
+        let (mut rejoining, mut grace) = (Rejoining::new(), RivalGrace::default());
         let (began, identity) = (self.platform.clock.now(), found.known.identity);
         if decision == Decision::Ask {
             self.show(&found).await;
@@ -284,109 +280,12 @@ impl<'a> Startup<'a> {
                 .find_rival(&found)
                 .await
                 .or_else(|| url_successor(self.config, identity, &found.local));
-            heard.rival = rival.as_ref().map(|rival| rival.has_leader);
-            heard.was_rival_removed = rival.as_ref().is_some_and(|rival| rival.was_removed);
-            decision = decide(&found.local, Some(&heard));
+            heard.rival = rival.as_ref().map(|rival| rival.state);
+            let (now, timeout) = (self.platform.clock.now(), self.config.election_timeout);
+            decision = grace.apply(decide(&found.local, Some(&heard)), now, timeout);
         }
         repair.close_own().await;
         self.act(decision, found, &heard, rival).await
-    }
-
-    /// Publishes on the peer port why this member is not taking part in Raft yet.
-    async fn show(&self, Found { known, opened, local, .. }: &Found) {
-        let condition = match local.stored {
-            Stored::Empty => Condition::Empty,
-            Stored::OldCopy => Condition::OldCopy,
-            _ => Condition::Waiting,
-        };
-        let term = opened.as_ref().map_or(0, |opened| opened.stored.hard_state.term);
-        let report = Report {
-            condition,
-            term,
-            history: local.history.clone(),
-            members: local.members.clone(),
-        };
-        self.port.show(
-            known.identity,
-            report,
-            known_peers_file::read(&*self.platform.disk, known.identity).await,
-        );
-    }
-
-    /// Queries all peers concurrently. `wanted` names the one that also receives a rejoin request.
-    async fn survey(
-        &self,
-        found: &mut Found,
-        heard: &mut PeerResponses,
-        wanted: Option<(NodeId, BootId)>,
-    ) {
-        let (identity, local) = (found.known.identity, &mut found.local);
-        // An intact sole voter decides without its learners, so an unreachable one must not delay it.
-        let is_decided = local.stored == Stored::Intact && !local.is_forced;
-        let is_decided = if planted!("sole_voter_waits_for_learner") { false } else { is_decided };
-        if is_decided {
-            return;
-        }
-        let peers = others(&*self.platform.net, &local.members, local.id);
-        let ask = async |(&to, &addr)| {
-            let life =
-                wanted.filter(|(asked, _)| *asked == to).map(|(_, life)| life).unwrap_or_default();
-            let own = PeerHello { identity, beginning: BootState { life, ..BootState::default() } };
-            Some((to, peer::query(self.platform, own, to, addr).await.ok()?))
-        };
-        let mut responses = BTreeMap::new();
-        for (from, reply) in join_all(peers.iter().map(ask)).await.into_iter().flatten() {
-            heard.awaited_by.extend(reply.is_awaited.then_some(from));
-            responses.insert(from, (reply.status, reply.report));
-        }
-        let should_refresh = matches!(local.stored, Stored::Empty | Stored::Lost | Stored::OldCopy);
-        let should_refresh =
-            if planted!("wiped_member_asks_known_only") { false } else { should_refresh };
-        if should_refresh {
-            // For an initial member without data, `find_rival` examines the unknown peers that have connected.
-            let is_founder = local.stored == Stored::Empty && !found.known.joins;
-            let callers = self
-                .port
-                .callers()
-                .take_if(|it| !is_founder || has_moved(it, identity, &local.members));
-            if let Some(members) =
-                identity_lookup::current(self.platform, identity, &peers, &responses, callers).await
-                && members != local.members
-            {
-                probe!("recovering member updates its peer list");
-                local.members = members;
-            }
-        }
-        // Earlier responses stay valid for a member without data, which has not voted or acknowledged anything since.
-        if local.stored != Stored::Empty {
-            heard.responses.clear();
-        }
-        heard.responses.extend(responses);
-    }
-
-    async fn find_rival(&self, Found { known, opened, local, .. }: &Found) -> Option<Rival> {
-        let may_join = local.is_alone() || local.stored == Stored::Empty && !known.joins;
-        if !may_join || local.stored == Stored::Lost {
-            return None;
-        }
-        if local.is_alone() && !self.config.listen_peer.is_empty() {
-            self.platform.clock.sleep(peer::dial_period(self.config.election_timeout)).await;
-        }
-        let cluster = opened.as_ref().map(Opened::cluster).unwrap_or_default();
-        let (config, platform, identity) = (self.config, self.platform, known.identity);
-        let search = RivalSearch {
-            config,
-            platform,
-            identity,
-            members: &local.members,
-            applied: &cluster.members,
-            logged: &known.logged,
-            lineage: &local.history.lineage,
-        };
-        // Two clusters may list the same member. Switch again only to one with a leader, to avoid flapping.
-        let is_better =
-            |rival: &Rival| self.joined.is_none_or(|had_leader| !had_leader && rival.has_leader);
-        search.find(&self.port.callers().take()).await.filter(is_better)
     }
 
     async fn act(
@@ -448,7 +347,7 @@ impl<'a> Startup<'a> {
     /// Sets any data aside, clears the data directory, and initializes it for this member's identity in `rival`.
     async fn join(&mut self, local: &Local, rival: Rival) -> Result<(), Fatal> {
         tracing::warn!(identity = %rival.identity, "joining another cluster that lists this member's peer URL");
-        self.joined = Some(rival.has_leader);
+        self.joined = Some(rival.state.has_leader());
         if local.stored == Stored::Intact {
             self.dir.mark(&[Marker::Superseded]).await?;
         }

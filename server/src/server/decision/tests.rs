@@ -35,7 +35,7 @@ fn at(condition: Condition, commit: u64) -> Response {
     peer(condition, history(&[ROOT], commit))
 }
 
-fn decided(local: &Local, responses: &[Response], rival: Option<bool>) -> Decision {
+fn decided(local: &Local, responses: &[Response], rival: Option<RivalState>) -> Decision {
     decide(
         local,
         Some(&PeerResponses {
@@ -55,9 +55,12 @@ fn an_intact_member_of_several_asks_no_peer() {
 #[test]
 fn a_lone_member_yields_to_a_cluster_that_lists_it() {
     assert_eq!(decided(&local(Stored::Empty, 1), &[], None), Decision::Start);
-    assert_eq!(decided(&local(Stored::Empty, 1), &[], Some(false)), Decision::Join);
-    assert_eq!(decided(&local(Stored::Intact, 1), &[], Some(true)), Decision::Join);
-    for rival in [None, Some(false)] {
+    assert_eq!(
+        decided(&local(Stored::Empty, 1), &[], Some(RivalState::Leaderless)),
+        Decision::Join
+    );
+    assert_eq!(decided(&local(Stored::Intact, 1), &[], Some(RivalState::Serving)), Decision::Join);
+    for rival in [None, Some(RivalState::Leaderless)] {
         assert_eq!(
             decided(&local(Stored::Superseded, 1), &[], rival),
             Decision::Wait(Wait::Superseded)
@@ -65,8 +68,8 @@ fn a_lone_member_yields_to_a_cluster_that_lists_it() {
     }
     let mut restored = local(Stored::Intact, 1);
     restored.history.lineage.origin = 99;
-    assert_eq!(decided(&restored, &[], Some(true)), Decision::Wait(Wait::Rival));
-    assert_eq!(decided(&restored, &[], Some(false)), Decision::Start);
+    assert_eq!(decided(&restored, &[], Some(RivalState::Serving)), Decision::Wait(Wait::Rival));
+    assert_eq!(decided(&restored, &[], Some(RivalState::Leaderless)), Decision::Start);
 }
 
 #[test]
@@ -153,10 +156,6 @@ fn a_peer_is_foreign_by_its_history_or_else_by_the_incarnation_that_it_knows() {
 
 #[test]
 fn a_lone_member_keeps_its_data_from_peers_that_it_removed() {
-    let with = |was_rival_removed| {
-        let peers =
-            PeerResponses { rival: Some(true), was_rival_removed, ..PeerResponses::default() };
-        decide(&local(Stored::Intact, 1), Some(&peers))
-    };
-    assert_eq!((with(true), with(false)), (Decision::Wait(Wait::Rival), Decision::Join));
+    let decision = decided(&local(Stored::Intact, 1), &[], Some(RivalState::FormerPeers));
+    assert_eq!(decision, Decision::Wait(Wait::Rival));
 }

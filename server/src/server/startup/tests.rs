@@ -3,7 +3,9 @@
 use super::*;
 use crate::consensus::types::HardState;
 use crate::flags;
+use crate::identity::BootId;
 use crate::platform::real::{Security, Syncs, secure_platform};
+use crate::server::decision::RivalState;
 use crate::server::storage::begin_log;
 
 #[tokio::test]
@@ -35,7 +37,7 @@ async fn a_join_resumes_after_a_crash_that_left_only_the_wal() {
     assert!(local.has_data, "the remaining files must be set aside");
     let with = |rival| decide(&local, Some(&PeerResponses { rival, ..PeerResponses::default() }));
     assert!(matches!(with(None), Decision::Wait(_)));
-    assert_eq!(with(Some(true)), Decision::Join);
+    assert_eq!(with(Some(RivalState::Serving)), Decision::Join);
     std::fs::remove_dir_all(&folder).unwrap();
 }
 
