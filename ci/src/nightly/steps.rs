@@ -7,7 +7,7 @@ use clap::ValueEnum as _;
 use serde::de::DeserializeOwned;
 
 use super::record::{Outcome, Part};
-use super::terminal;
+use super::{OUTPUT_DIR, terminal};
 use crate::all;
 use crate::cargo::cargo;
 use crate::tune::tune;
@@ -133,10 +133,22 @@ pub(super) fn processes(root: &Path, are_built: bool) -> Part {
             let success = output.status.success();
             part.outcome = if success { Outcome::Pass } else { Outcome::Fail };
             part.note = test_summary(&String::from_utf8_lossy(&output.stdout));
+            if !success {
+                part.note = format!("{}\n{}", part.note, save_output(root, &output));
+            }
         }
         Err(cause) => part.note = format!("cannot start cargo: {cause}"),
     }
     part
+}
+
+/// Saves the output of failed tests, since a rerun may pass. Returns a line that says where it is.
+fn save_output(root: &Path, output: &Output) -> String {
+    let path = format!("{OUTPUT_DIR}/reports/processes.log");
+    match std::fs::write(root.join(&path), [&output.stdout[..], &output.stderr].concat()) {
+        Ok(()) => format!("output: {path}"),
+        Err(cause) => format!("cannot write {path}: {cause}"),
+    }
 }
 
 /// Runs every part of `cargo ci all` except `swarm`, which the nightly sweep covers.
@@ -168,6 +180,20 @@ mod tests {
         let text = "running 2 tests\ntest a    ... ok\ntest b    ... FAILED\n\n\
                     test result: FAILED. 1 passed; 1 failed; finished in 0.1s\n";
         assert_eq!(test_summary(text), "test b ... FAILED\nFAILED. 1 passed; 1 failed");
+    }
+
+    #[test]
+    fn a_failure_keeps_its_output() {
+        let root = std::env::temp_dir().join(format!("mettle-nightly-log-{}", std::process::id()));
+        std::fs::create_dir_all(root.join(OUTPUT_DIR).join("reports")).unwrap();
+        std::fs::write(root.join("Cargo.toml"), "broken manifest").unwrap();
+
+        let part = processes(&root, true);
+
+        assert_eq!(part.outcome, Outcome::Fail);
+        let (_, path) = part.note.split_once("output: ").unwrap();
+        assert!(std::fs::read_to_string(root.join(path)).unwrap().contains("broken manifest"));
+        std::fs::remove_dir_all(&root).unwrap();
     }
 
     #[test]
