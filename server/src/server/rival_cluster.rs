@@ -39,8 +39,9 @@ pub(super) struct Rival {
 /// Keeps a member that waits for a rival from starting during that cluster's elections.
 #[derive(Default)]
 pub(super) struct RivalGrace {
-    /// When the rival's leader was last seen.
-    seen_at: Option<Instant>,
+    is_waiting: bool,
+    /// When the first query failed to find the rival's leader. That query alone may take longer than the grace.
+    missing_since: Option<Instant>,
 }
 
 impl RivalGrace {
@@ -52,9 +53,11 @@ impl RivalGrace {
         election_timeout: Duration,
     ) -> Decision {
         if decision == Decision::Wait(Wait::Rival) {
-            self.seen_at = Some(now);
+            *self = RivalGrace { is_waiting: true, missing_since: None };
+            return decision;
         }
-        let is_recent = self.seen_at.is_some_and(|at| now < at + LEADER_GRACE * election_timeout);
+        let since = *self.missing_since.get_or_insert(now);
+        let is_recent = self.is_waiting && now < since + LEADER_GRACE * election_timeout;
         let is_recent = if planted!("wait_ends_during_rival_election") { false } else { is_recent };
         if is_recent { Decision::Wait(Wait::Rival) } else { decision }
     }

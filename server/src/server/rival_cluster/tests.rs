@@ -52,8 +52,9 @@ fn a_wait_outlasts_an_election_of_the_rival() {
         (1, wait(), wait()),
         (5, Decision::Start, wait()),
         (6, wait(), wait()),
-        (10, Decision::Start, wait()),
-        (11, Decision::Start, Decision::Start),
+        (20, Decision::Start, wait()),
+        (24, Decision::Start, wait()),
+        (25, Decision::Start, Decision::Start),
     ] {
         assert_eq!(
             grace.apply(decided, start + timeouts * timeout, timeout),
