@@ -97,7 +97,7 @@ impl Promises {
         })
     }
 
-    /// Releases a member from the votes and acknowledgements of an epoch that has ended.
+    /// Releases a member from its votes and acknowledgements so far.
     pub(super) fn release(&mut self) {
         let Promises { survived, next, is_exempt, .. } = *self;
         *self = Promises { survived, next, is_exempt, ..Promises::default() };
@@ -156,6 +156,8 @@ impl Promises {
     pub(super) fn takes_part(&mut self) -> MaybeViolation {
         self.is_back = false;
         let forgot = self.forgot.take()?;
+        // The loss is legal if the epoch has ended since the member started, and its terms may then repeat.
+        self.release();
         let reason = format!("rejoined after losing durable state in a restart: {forgot}");
         Some((checks::PROMISES_KEPT, reason))
     }

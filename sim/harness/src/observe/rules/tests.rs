@@ -138,3 +138,23 @@ fn a_member_forced_with_an_empty_wal_may_apply_what_it_appended() {
     assert!(is_reported(Some(0), 3), "the entry is not in the WAL");
     assert!(is_reported(None, 2), "the first epoch inherits nothing");
 }
+
+#[test]
+fn a_wiped_member_may_start_before_its_epoch_ends() {
+    let violations = |has_ended, index| -> Vec<&'static str> {
+        let Fixture { mut rules, disks: empty, .. } = Fixture::new();
+        let old = Disks::of([&[201, 11, 12, 13], &[], &[]]);
+        rules.hear(0, M1, Fact::Acknowledged { term: 1, index: 3 }, &old);
+        rules.disk_damaged(M1, Damage::Once, &old);
+        rules.starts(M1, &empty);
+        rules.is_between_epochs = has_ended;
+        let recovered = Fact::Recovered { term: 0, vote: 0, start: 0, last: 0, digest: 0 };
+        rules.hear(0, M1, recovered, &empty);
+        let new = Disks::of([&[201, 11], &[], &[]]);
+        rules.hear(0, M1, Fact::Acknowledged { term: 1, index }, &new);
+        rules.take().1.iter().map(|it| it.rule).collect()
+    };
+    assert_eq!(violations(true, 1), Vec::<&str>::new());
+    assert_eq!(violations(true, 2), [checks::ACKNOWLEDGED_DURABLE]);
+    assert_eq!(violations(false, 1), [checks::PROMISES_KEPT]);
+}
