@@ -38,10 +38,12 @@ pub(super) struct Rival {
 
 /// Keeps a member that waits for a rival from starting during that cluster's elections.
 #[derive(Default)]
-pub(super) struct RivalGrace {
-    is_waiting: bool,
+pub(super) enum RivalGrace {
+    #[default]
+    NoRival,
+    HasLeader,
     /// When the first query failed to find the rival's leader. That query alone may take longer than the grace.
-    missing_since: Option<Instant>,
+    LeaderlessSince(Instant),
 }
 
 impl RivalGrace {
@@ -53,11 +55,16 @@ impl RivalGrace {
         election_timeout: Duration,
     ) -> Decision {
         if decision == Decision::Wait(Wait::Rival) {
-            *self = RivalGrace { is_waiting: true, missing_since: None };
+            *self = RivalGrace::HasLeader;
             return decision;
         }
-        let since = *self.missing_since.get_or_insert(now);
-        let is_recent = self.is_waiting && now < since + LEADER_GRACE * election_timeout;
+        let since = match *self {
+            RivalGrace::NoRival => return decision,
+            RivalGrace::HasLeader => now,
+            RivalGrace::LeaderlessSince(since) => since,
+        };
+        *self = RivalGrace::LeaderlessSince(since);
+        let is_recent = now < since + LEADER_GRACE * election_timeout;
         let is_recent = if planted!("wait_ends_during_rival_election") { false } else { is_recent };
         if is_recent { Decision::Wait(Wait::Rival) } else { decision }
     }
