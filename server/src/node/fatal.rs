@@ -135,7 +135,8 @@ pub enum Fatal {
     /// The store is corrupt and can be rebuilt neither from the WAL nor from a peer.
     #[error(
         "the state file is damaged, the WAL starts after index {start}, and there is no other member to copy the \
-         state from: restore a backup, or save the intact data with `mettled snapshot save --salvage`"
+         state from: start a peer if there is one, restore a backup, or save the intact data with \
+         `mettled snapshot save --salvage`"
     )]
     StateLost {
         /// The index after which the WAL starts.

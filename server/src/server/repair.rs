@@ -18,6 +18,7 @@
 //! [`Rejoin`]: crate::command::Rejoin
 
 mod local_store;
+mod sources;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -25,6 +26,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use local_store::Progress;
+use sources::Discovery;
 use tokio::sync::mpsc;
 
 use super::data_dir::{DataDir, Marker};
@@ -40,6 +42,7 @@ use crate::mvcc::{AppliedMark, Store};
 use crate::node::integrity::markers_in;
 use crate::node::integrity::repair_stats::RepairMethod;
 use crate::node::membership::initial_members::others;
+use crate::node::membership::members_file::MembersFile;
 use crate::node::wait_reasons::{Reminder, Wait};
 use crate::node::{Fatal, storage::snapshot};
 use crate::peer::{
@@ -148,11 +151,21 @@ impl<'a> Repair<'a> {
         let report =
             Report { condition: Condition::Waiting, history: own.clone(), ..Report::default() };
         self.port.show(self.identity, report, FirstIncarnations::new());
+        // Without that file the peers come from the flags, which may predate every other member.
+        let uses_callers = !is_alone && MembersFile::read(&*self.platform.disk).await.is_none();
+        let uses_callers = if planted!("state_repair_trusts_flags") { false } else { uses_callers };
+        let discovery = uses_callers.then(|| Discovery {
+            named: self.others.keys().copied().collect(),
+            last_boot: (self.identity.member_id, log.life),
+        });
+        if uses_callers {
+            self.wait_for_caller(&own).await;
+        }
         let means = if self.others.is_empty() || is_alone {
             let is_intact = !differs && self.is_own_state_usable(dir, start).await?;
             if is_intact { Ok(RepairMethod::StateKept) } else { Err(Fatal::StateLost { start }) }
         } else {
-            self.state_from_peers(dir, differs, start, &own).await
+            self.state_from_peers(dir, differs, start, &own, discovery.as_ref()).await
         };
         self.close_own().await;
         means
@@ -164,9 +177,13 @@ impl<'a> Repair<'a> {
         differs: bool,
         start: u64,
         own: &History,
+        discovery: Option<&Discovery>,
     ) -> Result<RepairMethod, Fatal> {
         let (mut reminder, mut progress) = (Reminder::default(), Progress::default());
         for request in 0.. {
+            if discovery.is_some() {
+                self.add_callers(own);
+            }
             if !differs && self.repairs_records(start, &mut progress).await? {
                 probe!("damaged records repaired at startup");
                 return Ok(RepairMethod::RecordsFromPeer);
@@ -179,7 +196,9 @@ impl<'a> Repair<'a> {
             }
             let (to, addr) = self.other(request).await;
             let is_acceptable = |store: &Store| {
-                store.applied().index >= start && !own.is_forked_from(&history_of(store))
+                store.applied().index >= start
+                    && !own.is_forked_from(&history_of(store))
+                    && discovery.is_none_or(|it| it.trusts(to, own, store.cluster().lives()))
             };
             if self.fetch(BootId::default(), to, addr, is_acceptable).await?.is_some() {
                 self.close_own().await;
@@ -256,37 +275,6 @@ impl<'a> Repair<'a> {
     fn speaker(&self, life: BootId) -> PeerHello {
         let beginning = BootState { life, ..BootState::default() };
         PeerHello { identity: self.identity, beginning }
-    }
-
-    /// Returns the peer for request number `attempt`, in round-robin order. After the first round, each round also
-    /// refreshes the member list from one peer: a known member may have been replaced by one that is now the leader.
-    async fn other(&mut self, attempt: u32) -> (NodeId, SocketAddr) {
-        let others = self.others.len() as u32;
-        let (round, turn) = (attempt / others, attempt % others);
-        let should_refresh = round > 0 && round % others == turn;
-        let should_refresh =
-            if planted!("wiped_member_asks_known_only") { false } else { should_refresh };
-        if should_refresh {
-            self.learn_from(self.at(turn).1).await;
-        }
-        self.at(turn % self.others.len() as u32)
-    }
-
-    fn at(&self, turn: u32) -> (NodeId, SocketAddr) {
-        let other = self.others.iter().nth(turn as usize);
-        other.map(|(&to, &addr)| (to, addr)).expect("the turn is less than the number of peers")
-    }
-
-    async fn learn_from(&mut self, addr: SocketAddr) {
-        let Identity { cluster_id, member_id } = self.identity;
-        let Ok(roster) = peer::ask_members(self.platform, addr).await else { return };
-        let is_of_it = roster.members.iter().any(|member| member.id == member_id);
-        let found = others(&*self.platform.net, &roster.members, member_id);
-        if roster.cluster_id == cluster_id && is_of_it && !found.is_empty() && found != self.others
-        {
-            probe!("recovering member updates its peer list");
-            self.others = found;
-        }
     }
 
     /// Fetches a peer's snapshot into the temporary state file. Returns its history if `is_acceptable` accepts it.
