@@ -216,6 +216,13 @@ impl Cluster {
         self.0.handle.restart(member.node);
     }
 
+    /// Starts a process other than the server on a stopped member's machine.
+    pub(crate) fn start_command(&self, number: Member) -> Platform {
+        // A killed leader never reports that it stepped down, and its machine now has a live process again.
+        self.0.observer.end_leadership(number);
+        self.0.environment.boot(number)
+    }
+
     /// Starts a member after `delay`, unless it was started or taken down by a fault in the meantime.
     pub fn boot_after(&self, number: Member, delay: Duration) {
         let life = self.member(number).life;

@@ -118,6 +118,17 @@ fn a_kill_that_ends_does_not_boot_a_machine_without_power() {
 }
 
 #[test]
+fn a_command_on_a_killed_leaders_machine_is_not_a_leader() {
+    story(|story| async move {
+        let (cluster, observer) = (&story.cluster, &story.cluster.0.observer);
+        assert!(observer.in_office().contains_key(&M1));
+        assert!(cluster.kill(M1, FIRST));
+        let _platform = cluster.start_command(M1);
+        assert!(story.environment.is_alive(M1) && observer.in_office().is_empty());
+    });
+}
+
+#[test]
 fn a_pause_lasts_as_long_as_the_longest_of_those_that_overlap() {
     story(|story| async move {
         let cluster = &story.cluster;

@@ -137,7 +137,7 @@ impl Rules {
         self.note(now_ns, broken);
         match fact {
             Fact::BecameLeader { term } => drop(self.in_office.insert(member, (term, now_ns))),
-            Fact::SteppedDown { .. } => drop(self.in_office.remove(&member)),
+            Fact::SteppedDown { .. } => self.end_leadership(member),
             _ => {}
         }
         self.promise(now_ns, member, fact, media);
@@ -176,9 +176,13 @@ impl Rules {
         !self.is_between_epochs || OF_ONE_MEMBER.contains(&rule)
     }
 
+    pub(super) fn end_leadership(&mut self, member: Member) {
+        self.in_office.remove(&member);
+    }
+
     /// Resets a member's per-incarnation state before it starts, and notes the WAL contents that it must recover.
     pub fn starts(&mut self, member: Member, media: &dyn WalSource) {
-        self.in_office.remove(&member);
+        self.end_leadership(member);
         self.committed_by.remove(&member);
         self.checks.begin_process(member);
         let promises = self.promises.entry(member).or_default();

@@ -168,6 +168,11 @@ impl Observer {
         wake(state, Some(member), |waited| enters(waited, entered));
     }
 
+    /// Records that a member's server has ended, so it is no longer a leader.
+    pub(crate) fn end_leadership(&self, member: Member) {
+        self.state().rules.end_leadership(member);
+    }
+
     /// Sets the boot number of a member that has just started. A cancelled restart skips a number.
     pub(crate) fn set_boot(&self, member: Member, boot: u64) {
         self.state().standings.boots.insert(member, boot as u32);

@@ -199,7 +199,7 @@ impl Site {
         command: impl AsyncFnOnce(Config, &Platform) -> Option<T>,
     ) -> Option<T> {
         let config = self.flags(member).config(member, 1, config(&self.run.plan, member, 1));
-        let platform = self.run.environment.boot(member);
+        let platform = self.run.cluster.start_command(member);
         let done = timeout(&*platform.clock, TIMEOUT, Box::pin(command(config, &platform))).await;
         self.run.environment.kill(member);
         done.ok().flatten()
