@@ -74,6 +74,8 @@ struct MemberProcess {
     refused: bool,
     /// The member's disk faults, each with its target files and its effect counters at the last boot.
     disk_faults: BTreeMap<FaultId, (FileClass, DiskEffect)>,
+    /// Whether the operator put back an old copy of its files, and no exit has revealed that yet.
+    has_old_copy: bool,
     /// Passes the arguments of the next boot to the node's root task.
     next: Arc<Mutex<Option<BootArgs>>>,
     /// Requests a graceful stop of the running process. `None` once used.
@@ -131,6 +133,7 @@ impl MemberProcess {
             restarts: Vec::new(),
             refused: false,
             disk_faults: BTreeMap::new(),
+            has_old_copy: false,
             next,
             stop: None,
             stopping_boot: None,

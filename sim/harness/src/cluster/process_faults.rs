@@ -204,6 +204,12 @@ impl Cluster {
         self.member(number).disk_faults.insert(fault, (files, DiskEffect::default()));
     }
 
+    /// Records whether a member's new files are an old copy. That explains one exit for a lost WAL, even after the
+    /// member has served: the only peer that remembers its acknowledgements may connect late.
+    pub(crate) fn set_old_copy(&self, number: Member, is_old_copy: bool) {
+        self.member(number).has_old_copy = is_old_copy;
+    }
+
     /// Forgets a fault whose damage is repaired: it explains no further exit. Does nothing for an unknown fault.
     pub fn forget_disk_fault(&self, number: Member, fault: FaultId) {
         self.member(number).disk_faults.remove(&fault);

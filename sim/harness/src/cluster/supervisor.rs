@@ -10,6 +10,7 @@ use super::{Cluster, Condition, STARTS_PER_MINUTE_MAX};
 use crate::disk::FileClass;
 use crate::member::Member;
 use crate::model::Impairment;
+use crate::observe::Damage;
 use crate::sabotage::sabotaged;
 use crate::system::{Cause, Ended};
 
@@ -78,9 +79,15 @@ impl Cluster {
             member.restarts.push(now_ns);
         }
         let by_pause = member.shutdown_pauses.explain(cause);
+        let by_old_copy =
+            cause == Cause::Lost(FileClass::Wal) && std::mem::take(&mut member.has_old_copy);
         drop(member);
+        if by_old_copy && !is(Impairment::Displaced) {
+            // The disk counted as repaired once the member served, but now it must replace its WAL.
+            self.0.observer.disk_damaged(number, Damage::Once);
+        }
         self.note(number, format_args!("exited: {reason}"));
-        let explained = by_operator || by_disk || by_pause;
+        let explained = by_operator || by_disk || by_pause || by_old_copy;
         let exit =
             Stop { member: number.into(), at_ns: now_ns, back_ns: None, reason, last, explained };
         self.0.exits.lock().expect("no holder panics").push(exit);

@@ -14,7 +14,7 @@ use crate::disk::{DiskFault, FailedSync, FileClass, Keep, PowerLoss};
 use crate::environment::EnvironmentConfig;
 use crate::planner;
 use crate::stream::Streams;
-use crate::system::Mettle;
+use crate::system::{Cause, Ended, Mettle};
 use crate::trace::{Keep as KeepLines, Trace};
 
 /// Environment variable that marks the subprocess of a test.
@@ -125,6 +125,23 @@ fn a_command_on_a_killed_leaders_machine_is_not_a_leader() {
         assert!(cluster.kill(M1, FIRST));
         let _platform = cluster.start_command(M1);
         assert!(story.environment.is_alive(M1) && observer.in_office().is_empty());
+    });
+}
+
+#[test]
+fn an_old_copy_explains_one_rejection_and_no_other_exit() {
+    story(|story| async move {
+        let (cluster, rejection) = (&story.cluster, Cause::Lost(FileClass::Wal));
+        cluster.set_old_copy(M1, true);
+        for cause in [Cause::Own, rejection, rejection] {
+            story.environment.kill(M1);
+            cluster.0.handle.kill(cluster.member(M1).node);
+            let ended = Err(Ended { reason: String::new(), cause, for_good: false });
+            drop(cluster.0.events.send(Event::Ended { member: M1, life: cluster.life(M1), ended }));
+            story.wait(3000 * MS).await;
+        }
+        let explained: Vec<_> = cluster.exits().iter().map(|it| it.explained).collect();
+        assert_eq!(explained, [false, true, false]);
     });
 }
 

@@ -10,6 +10,7 @@ pub(super) async fn run(site: &mut Site, group: &[Member]) -> bool {
     super::epochs::end(&site.run);
     site.removing(|site| group.iter().for_each(|it| site.replace(*it, &site.copies[it].image)));
     for member in group {
+        site.run.cluster.set_old_copy(*member, true);
         site.forget(*member, Directory::WalLost, Some(site.copies[member].voters));
         let resets = site.markers.state().exposures.len();
         if site.copies[member].resets != Some(resets) {

@@ -181,6 +181,7 @@ impl Site {
     pub(super) fn replace(&self, member: Member, image: &Image) {
         self.run.observer.disk_damaged(member, Damage::Once);
         self.markers.displace(&self.run, member);
+        self.run.cluster.set_old_copy(member, false);
         self.run.environment.disk.roll_back(FaultId(self.action.id), member, image);
     }
 
