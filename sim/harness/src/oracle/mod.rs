@@ -124,6 +124,15 @@ impl Situation {
         {
             return Some(false);
         }
+        // A lost state needs a source that has applied up to the start of its WAL. Without a leader no source catches
+        // up, and a stopped member may be the only one that is far enough.
+        let needs_repair = with(&[StateLost]) > 0 && with(&[Intact]) + new < self.quorum();
+        let is_stopped_source = |it: &Node| {
+            it.is_data_voter() && !it.is_running && it.history == history && it.directory == Intact
+        };
+        if needs_repair && self.nodes.values().any(is_stopped_source) {
+            return None;
+        }
         let source = if self.nodes.values().all(|it| it.directory == New) { New } else { Intact };
         let copies = self.running(history, |it| it.role == Role::Data && it.directory == source);
         (copies > 0).then_some(true)

@@ -1,6 +1,6 @@
 //! The oracle against examples from the manual.
 
-use super::Directory::{Intact, New, OldCopy, WalLost, Wiped};
+use super::Directory::{Intact, New, OldCopy, StateLost, WalLost, Wiped};
 use super::*;
 
 /// Returns `voters` data members, of which the first run on these directories.
@@ -24,6 +24,15 @@ fn a_repair_needs_a_quorum_of_the_others() {
     assert_eq!(first(2, &[WalLost, Intact]), Some(Row::WalLostWaits));
     assert_eq!(first(3, &[OldCopy, Intact]), Some(Row::OldCopyWaits));
     assert_eq!(first(3, &[OldCopy, Intact, OldCopy]), Some(Row::OldCopyResumes));
+}
+
+#[test]
+fn a_lost_state_without_a_leader_may_need_a_stopped_source() {
+    let first = |voters, running: &[Directory]| cluster(voters, running).predict(Member::first());
+    assert_eq!(first(3, &[StateLost, Intact]), None);
+    assert_eq!(first(3, &[StateLost, Intact, StateLost]), Some(Row::StateLost));
+    assert_eq!(first(5, &[StateLost, Intact, Intact, Intact]), Some(Row::StateLost));
+    assert_eq!(first(3, &[StateLost]), Some(Row::StateLostWaits));
 }
 
 #[test]
