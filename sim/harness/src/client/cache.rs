@@ -230,6 +230,10 @@ impl CacheClient {
                 self.process = self.recorder.indirect_process();
                 CallResult::Refused(described(error))
             }
+            // Policy changes can overtake every attempt. As for a direct client, that is a response and no outage.
+            Err(Error::Failed(status)) if status.message().ends_with("auth store is old") => {
+                CallResult::Refused(error_answer(&status))
+            }
             Err(error) => CallResult::NeverSent(described(error)),
         };
         self.recorder.ended(id, self.now_ns(), &ending);
