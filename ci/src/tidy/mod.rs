@@ -70,13 +70,14 @@ fn all(root: &Path) -> Vec<Finding> {
     findings
 }
 
-/// Reads every Rust file in the repository, sorted by path.
+/// Reads every Rust file in the repository that is not generated, sorted by path.
 fn sources(root: &Path) -> Vec<Source> {
     let read = |path: PathBuf| {
         let text = std::fs::read_to_string(root.join(&path)).ok()?;
         Some(Source { path: path.to_string_lossy().into_owned(), text })
     };
-    files(root, "rs").into_iter().filter_map(read).collect()
+    let is_written = |path: &PathBuf| !path.starts_with("server/api/src/generated");
+    files(root, "rs").into_iter().filter(is_written).filter_map(read).collect()
 }
 
 /// Returns the sorted paths, relative to `root`, of all files with this extension outside build output.

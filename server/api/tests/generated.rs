@@ -1,6 +1,11 @@
-//! Compiles the `.proto` files with protox, so that the build does not need `protoc`.
+//! Checks that `src/generated` matches the `.proto` files. `UPDATE_EXPECT=1 cargo test -p mettle-api` rewrites it.
+//!
+//! The code is committed so that a build does not have to compile a protobuf compiler first.
 
+use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::fmt::Write as _;
+use std::fs;
 use std::path::Path;
 
 use prost::Message as _;
@@ -18,11 +23,37 @@ const PROTOS: [&str; 7] = [
 /// The packages of etcd's client API.
 const CLIENT_PACKAGES: [&str; 3] = ["etcdserverpb", "v3lockpb", "v3electionpb"];
 
-fn main() -> Result<(), Box<dyn std::error::Error>> {
-    println!("cargo:rerun-if-changed=proto");
+type Fallible<T = ()> = Result<T, Box<dyn std::error::Error>>;
+
+#[test]
+fn the_generated_code_is_current() -> Fallible {
+    let committed = Path::new("src/generated");
+    let fresh = Path::new(env!("CARGO_TARGET_TMPDIR")).join("generated-api");
+    generate(if std::env::var_os("UPDATE_EXPECT").is_some() { committed } else { &fresh })?;
+    if std::env::var_os("UPDATE_EXPECT").is_none() {
+        let is_current = contents(committed)? == contents(&fresh)?;
+        assert!(is_current, "run `UPDATE_EXPECT=1 cargo test -p mettle-api --test generated`");
+    }
+    Ok(())
+}
+
+fn contents(directory: &Path) -> Fallible<BTreeMap<OsString, Vec<u8>>> {
+    let mut files = BTreeMap::new();
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        files.insert(entry.file_name(), fs::read(entry.path())?);
+    }
+    Ok(files)
+}
+
+/// Replaces the contents of `out` with the code and the descriptors of the `.proto` files.
+fn generate(out: &Path) -> Fallible {
     let files = protox::compile(PROTOS, ["proto"])?;
-    let descriptors = Path::new(&std::env::var("OUT_DIR")?).join("descriptors.bin");
-    std::fs::write(descriptors, files.encode_to_vec())?;
+    if out.exists() {
+        fs::remove_dir_all(out)?;
+    }
+    fs::create_dir_all(out)?;
+    fs::write(out.join("descriptors.bin"), files.encode_to_vec())?;
     let mut variants = String::new();
     for file in files.file.iter().filter(|file| CLIENT_PACKAGES.contains(&file.package())) {
         for method in file.service.iter().flat_map(|service| &service.method) {
@@ -33,8 +64,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     let about = "/// A request of etcd's client API, with one variant for each RPC.";
     let call = format!("{about}\n#[derive(Clone, Copy)]\npub enum Call<'a> {{\n{variants}}}\n");
-    std::fs::write(Path::new(&std::env::var("OUT_DIR")?).join("call.rs"), call)?;
+    fs::write(out.join("call.rs"), call)?;
     tonic_prost_build::configure()
+        .out_dir(out)
         .build_transport(false)
         .bytes(".")
         .btree_map(".grpc.health.v1")
@@ -42,22 +74,17 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .message_attribute(".grpc.health.v1.HealthListResponse", "#[non_exhaustive]")
         .codec_path("crate::codec::SmallBuffers")
         .compile_fds(files)?;
-    make_optional("grpc.health.v1", "Health", "list")
+    make_optional(&out.join("grpc.health.v1.rs"), "Health", "list")
 }
 
 /// Gives one method of a generated service trait a default body, so that implementations without it still compile.
 /// tonic's `generate_default_stubs` would also remove the trait's associated stream types.
-fn make_optional(
-    package: &str,
-    service: &str,
-    method: &str,
-) -> Result<(), Box<dyn std::error::Error>> {
-    let path = Path::new(&std::env::var("OUT_DIR")?).join(format!("{package}.rs"));
-    let mut code = std::fs::read_to_string(&path)?;
+fn make_optional(path: &Path, service: &str, method: &str) -> Fallible {
+    let mut code = fs::read_to_string(path)?;
     let mut at = 0;
     for text in [&*format!("pub trait {service}:"), &format!("async fn {method}("), ";"] {
-        at += code[at..].find(text).ok_or_else(|| format!("{package}.rs lacks `{text}`"))?;
+        at += code[at..].find(text).ok_or_else(|| format!("{} lacks `{text}`", path.display()))?;
     }
     code.replace_range(at..=at, r#" { drop(request); Err(tonic::Status::unimplemented("")) }"#);
-    Ok(std::fs::write(path, code)?)
+    Ok(fs::write(path, code)?)
 }
