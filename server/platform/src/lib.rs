@@ -12,6 +12,7 @@
 //!
 //! **Time**: [`Clock::now`] is the member's own monotonic clock, and [`Clock::wall`] its wall clock.
 
+mod durable_log;
 pub mod hook;
 #[cfg(not(madsim))]
 pub mod real;
@@ -30,6 +31,7 @@ use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::oneshot;
 
+pub use durable_log::DurableLog;
 pub use session::TlsSession;
 
 /// The boxed future type that the platform traits return.

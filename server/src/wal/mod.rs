@@ -51,6 +51,7 @@
 //! - After a failed write or sync the on-disk state is unknown, so the WAL is poisoned and rejects further operations.
 //! - Recovery either fails or returns a prefix of the appended batches that includes everything `sync` acknowledged.
 
+mod durable_log;
 mod error;
 mod layout;
 mod log;
