@@ -70,11 +70,13 @@ pub(crate) fn extras(root: &Path) -> bool {
 }
 
 /// The crates whose unit tests also run in the simulated build.
-const SIMULATED: [&str; 10] = [
+const SIMULATED: [&str; 12] = [
     "-p",
     "mettle-world",
     "-p",
     "mettle-plans",
+    "-p",
+    "mettle-observe",
     "-p",
     "mettle-harness",
     "-p",

@@ -1,10 +1,9 @@
 //! Custom invariants that a test supplies. They are checked after each run.
 
 use mettle_checker::history::Record;
-use mettle_platform::hook::Fact;
 use mettle_scenarios::Plan;
 
-use crate::member::Member;
+pub use mettle_observe::check::ReportedFact;
 
 /// A property that must hold in every run.
 pub trait Invariant: Send + Sync + 'static {
@@ -24,17 +23,6 @@ pub struct Evidence<'a> {
     pub records: &'a [Record],
     /// The internal events that members reported, in time order.
     pub facts: &'a [ReportedFact],
-}
-
-/// An internal event that a member reported through the simulator hook.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ReportedFact {
-    /// Time of the event (ns).
-    pub at_ns: u64,
-    /// The reporting member.
-    pub member: Member,
-    /// The event.
-    pub fact: Fact,
 }
 
 /// A violation of an invariant.

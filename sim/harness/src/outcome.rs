@@ -16,6 +16,7 @@ use crate::invariant::ReportedFact;
 use crate::member::Member;
 use crate::trace::Line;
 
+pub use mettle_observe::violation::Violation;
 pub use state_dump::{MemberDump, Row, StateDump};
 
 /// Everything that one run produced.
@@ -93,17 +94,6 @@ pub struct RejoiningMember {
     pub at_ns: u64,
     /// When it had a usable WAL again (ns), if ever. A member that joins must first reach its peers.
     pub began_ns: Option<u64>,
-}
-
-/// A violation detected during the run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Violation {
-    /// The name of the violated check, such as `one leader per term`.
-    pub rule: &'static str,
-    /// A human-readable description.
-    pub reason: String,
-    /// Time of the violation (ns).
-    pub at_ns: u64,
 }
 
 /// A panic inside a member's code.

@@ -213,8 +213,12 @@ impl Cluster {
         let (stop, stop_requested) = oneshot::channel();
         member.stop = Some(stop);
         let seat = MemberSpec { life: member.life, ..member.seat.clone() };
-        *member.next.lock().expect("no holder panics") =
-            Some(BootArgs { seat, flags, platform, stop: stop_requested });
+        *member.next.lock().expect("no holder panics") = Some(BootArgs {
+            seat,
+            flags: CommandLine::from_flags(flags),
+            platform,
+            stop: stop_requested,
+        });
         self.note(number, format_args!("starts (boot {})", member.life));
         self.0.handle.restart(member.node);
     }
@@ -263,7 +267,7 @@ impl Cluster {
 
     /// Sets the member's flags, from its next start on.
     pub fn set_command_line(&self, number: Member, flags: CommandLine) {
-        self.model().update(number, |it| it.flags = flags);
+        self.model().update(number, |it| it.flags = flags.into_flags());
     }
 
     /// Registers a new member id for a member with the observer.

@@ -90,7 +90,8 @@ fn story<F: Future<Output = ()>>(body: impl FnOnce(Fixture) -> F + Send + 'stati
             let trace = Trace::new(KeepLines::Nothing);
             let (streams, config) = (Streams::new(1), EnvironmentConfig::default());
             let environment = Environment::new(streams, config, trace);
-            let observer = Observer::new(environment.clone(), &plan, system.log_reader());
+            let observer =
+                crate::observe::new_observer(environment.clone(), &plan, system.log_reader());
             let cluster = Cluster::start(&system, &plan, environment.clone(), &observer);
             let story = Fixture { cluster, environment };
             story.wait(3000 * MS).await;

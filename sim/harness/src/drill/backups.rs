@@ -10,9 +10,9 @@ use super::{Drill, MACHINES, Outcome, with_urls};
 use crate::backup_file::{self, RestoreOptions};
 use crate::disk::FileClass;
 use crate::member::Member;
+use crate::model::Flags as CommandLine;
 use crate::model::Role;
 use crate::oracle::{Directory, Node};
-use crate::system::CommandLine;
 
 /// A snapshot file, the options to restore it with, and what the restored members must serve.
 #[derive(Clone)]

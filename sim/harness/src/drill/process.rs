@@ -68,7 +68,7 @@ impl Drill {
         (limits.healthy_after, limits.note_after) = (election, super::contents::CHECKPOINT);
         // These would take most of the CPU time of an idle cluster.
         (limits.checks, limits.scrub_after) = (usual.checks, usual.scrub_after);
-        self.flags[&member].config(member, 1, tuned)
+        crate::system::parse_flags(&self.flags[&member], member, 1, tuned)
     }
 
     fn boot(&mut self, member: Member) {

@@ -21,7 +21,7 @@ use crate::executable::is_in_process;
 use crate::fault_budget::FaultBudget;
 use crate::host::ClientNumber;
 use crate::member::Member;
-use crate::observe::Observer;
+use crate::observe::new_observer;
 use crate::outcome::{Convergence, EventHash, Outcome, Panic, RejoiningMember};
 use crate::recorder::Recorder;
 use crate::run_context::RunContext;
@@ -136,7 +136,7 @@ fn start(plan: Arc<Plan>, options: RunOptions, taping: WorkloadRecorder) -> RunC
     if !is_in_process() {
         processes::mount(&mut environment);
     }
-    let observer = Observer::new(environment.clone(), &plan, custom.system.log_reader());
+    let observer = new_observer(environment.clone(), &plan, custom.system.log_reader());
     if !is_in_process() {
         processes::start(&environment, &observer, &plan);
     }

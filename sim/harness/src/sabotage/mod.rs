@@ -57,8 +57,8 @@ pub fn enabled() -> &'static [String] {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn the_sabotages_of_the_world_are_listed() {
-        for name in mettle_world::sabotage::NAMES {
+    fn the_sabotages_of_the_world_and_the_observer_are_listed() {
+        for name in mettle_world::sabotage::NAMES.iter().chain(mettle_observe::sabotage::NAMES) {
             assert!(super::NAMES.contains(name), "{name}");
         }
     }

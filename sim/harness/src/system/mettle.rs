@@ -15,10 +15,11 @@ use mettle_server::mvcc::StoreError;
 use mettle_server::node::Fatal;
 use mettle_server::probe::NAMES;
 use mettle_server::server;
-use mettle_server::wal::{Scan, WalError};
+use mettle_server::wal::WalError;
 
 use super::signer::HashSigner;
-use super::{Cause, CommandLine, DurableLog, Ended, LogReader, MemberSpec, Process, System};
+use super::wal_scan::WalScan;
+use super::{Cause, CommandLine, Ended, LogReader, MemberSpec, Process, System};
 use crate::disk::FileClass;
 use crate::host::{CLIENT_PORT, HTTP_PORT, Host, PEER_PORT, client_url};
 use crate::member::Member;
@@ -91,66 +92,11 @@ impl System for Mettle {
     }
 
     fn log_reader(&self) -> Option<LogReader> {
-        Some(|| Box::new(Scan::default()))
+        Some(|| Box::<WalScan>::default())
     }
 
     fn has_hashes(&self) -> bool {
         true
-    }
-}
-
-impl DurableLog for Scan {
-    fn read(&mut self, number: u64, bytes: &[u8]) {
-        Scan::read(self, number, bytes);
-    }
-
-    fn segment(&self) -> Option<u64> {
-        Scan::segment(self)
-    }
-
-    fn recycled_end(&self) -> Option<usize> {
-        Scan::recycled_end(self)
-    }
-
-    fn start(&self) -> u64 {
-        Scan::start(self)
-    }
-
-    fn last(&self) -> u64 {
-        Scan::last(self)
-    }
-
-    fn vote(&self) -> (u64, u64) {
-        let state = self.hard_state();
-        (state.term, state.vote)
-    }
-
-    fn commit(&self) -> Option<u64> {
-        Some(self.hard_state().commit)
-    }
-
-    fn is_damaged(&self, number: u64, bytes: &[u8]) -> bool {
-        Scan::is_damaged(self, number, bytes)
-    }
-
-    fn premature(&self) -> Option<u64> {
-        Scan::premature(self)
-    }
-
-    fn is_sealed(&self) -> bool {
-        Scan::is_sealed(self)
-    }
-
-    fn is_wary(&self) -> bool {
-        true
-    }
-
-    fn digest(&self) -> u32 {
-        Scan::digest(self)
-    }
-
-    fn entry(&self, index: u64) -> Option<(u64, u32)> {
-        Scan::entry(self, index)
     }
 }
 

@@ -10,7 +10,8 @@ use crate::accounts::password;
 use crate::executable::{Executables, with_peer_tls};
 use crate::host::{CLIENT_PORT, ClientNumber, Host, client_url};
 use crate::member::Member;
-use crate::system::{CommandLine, MemberSpec};
+use crate::model::Flags as CommandLine;
+use crate::system::MemberSpec;
 
 /// The client port with TLS, which only the proxy uses. The simulated clients have no TLS.
 const TLS_PORT: u16 = 2377;

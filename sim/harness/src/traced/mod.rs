@@ -24,7 +24,7 @@ pub(crate) struct Traced;
 
 impl System for Traced {
     fn run(&self, seat: MemberSpec, _: Platform, stop: BoxFuture<'static, ()>) -> Process {
-        Box::pin(processes::run(CommandLine::of(&seat), seat, stop))
+        Box::pin(processes::run(CommandLine::of(&seat).into_flags(), seat, stop))
     }
 
     fn run_with_flags(
@@ -34,7 +34,7 @@ impl System for Traced {
         _: Platform,
         stop: BoxFuture<'static, ()>,
     ) -> Process {
-        Box::pin(processes::run(flags, seat, stop))
+        Box::pin(processes::run(flags.into_flags(), seat, stop))
     }
 
     fn probes(&self) -> &'static [&'static str] {

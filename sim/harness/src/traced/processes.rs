@@ -24,8 +24,9 @@ use crate::environment::Environment;
 use crate::executable::{Executables, probes, selected};
 use crate::host::{ClientNumber, Host};
 use crate::member::Member;
+use crate::model::Flags as CommandLine;
 use crate::observe::Observer;
-use crate::system::{CommandLine, Ended, MemberSpec};
+use crate::system::{Ended, MemberSpec};
 
 /// New members of etcd that start at the same instant each wait a second for every peer.
 const FIRST_START_GAP_NS: u64 = 100_000_000;

@@ -6,7 +6,8 @@ use std::io;
 use mettle_platform::BoxFuture;
 
 use crate::member::Member;
-use crate::system::{CommandLine, Ended, MemberSpec};
+use crate::model::Flags as CommandLine;
+use crate::system::{Ended, MemberSpec};
 
 pub(crate) fn check_support() -> io::Result<bool> {
     Err(io::Error::other("executables run only in the simulated build, on x86-64 Linux with glibc"))

@@ -5,9 +5,9 @@ use crate::actions::operator::Operator;
 use crate::actions::operator::capabilities::server;
 use crate::actions::operator::membership::{Change, Goal};
 use crate::member::Member;
+use crate::model::Flags as CommandLine;
 use crate::model::Listed;
 use crate::oracle::Directory;
-use crate::system::CommandLine;
 
 pub(super) async fn run(site: &mut Site, member: Member, as_learner: bool, absent: bool) -> bool {
     site.kill(&[member]);

@@ -6,9 +6,9 @@ use super::{add_member, epochs, save_backup};
 use crate::actions::operator::capabilities::server;
 use crate::backup_file::{RestoreOptions, read, restore};
 use crate::member::Member;
+use crate::model::Flags as CommandLine;
 use crate::model::Role;
 use crate::oracle::Directory;
-use crate::system::CommandLine;
 use crate::traced::processes;
 
 pub(super) async fn run(site: &mut Site, group: &[Member], new_token: bool, alone: bool) -> bool {

@@ -18,12 +18,13 @@ use crate::client::Client;
 use crate::disk::Image;
 use crate::host::ClientNumber;
 use crate::member::Member;
+use crate::model::Flags as CommandLine;
 use crate::model::{Impairment, Listed, Model};
 use crate::observe::Damage;
 use crate::oracle::Directory;
 use crate::run_context::RunContext;
 use crate::stream::FaultId;
-use crate::system::{CommandLine, config};
+use crate::system::{config, parse_flags};
 use crate::trace::Kind;
 
 /// The reserved fault id that keeps a process down while the operator has stopped it.
@@ -199,7 +200,7 @@ impl Site {
         member: Member,
         command: impl AsyncFnOnce(Config, &Platform) -> Option<T>,
     ) -> Option<T> {
-        let config = self.flags(member).config(member, 1, config(&self.run.plan, member, 1));
+        let config = parse_flags(&self.flags(member), member, 1, config(&self.run.plan, member, 1));
         let platform = self.run.cluster.start_command(member);
         let done = timeout(&*platform.clock, TIMEOUT, Box::pin(command(config, &platform))).await;
         self.run.environment.kill(member);

@@ -1,0 +1,85 @@
+//! Checks that an arbiter keeps the entries that a data member lacks, and that no leader hands over to it.
+//!
+//! A discarded entry is missed only if the data members then fail in turn.
+
+use std::collections::BTreeMap;
+
+use mettle_platform::hook::{Fact, MessageKind, RaftEvent};
+use mettle_scenarios::checks;
+use mettle_world::member::Member;
+
+use crate::check::{Check, Context, Event};
+use crate::model::{Impairment, Role};
+use crate::violation::{MaybeViolation, report_if};
+
+/// The highest index that each machine has ever held. An arbiter cannot know of a later loss.
+#[derive(Debug, Default)]
+pub(crate) struct ArbiterDuties(BTreeMap<Member, u64>);
+
+impl Check for ArbiterDuties {
+    fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
+        let (member, model) = (at.member, at.model);
+        let lacks = |it: &Member, index| self.0.get(it) < Some(&index);
+        let (index, lacking) = match event {
+            Event::Fact(
+                Fact::Acknowledged { index, .. }
+                | Fact::Committed { index, .. }
+                | Fact::Recovered { last: index, .. },
+            ) => {
+                let held = self.0.entry(member).or_default();
+                *held = index.max(*held);
+                return None;
+            }
+            Event::Raft(RaftEvent::Hears(_, it)) if it.word == MessageKind::TimeoutNow => {
+                let is_arbiter = model.machines(|it| it.role == Role::Arbiter).contains(&member);
+                return report_if(is_arbiter, checks::TRANSFER_BOUNDS, || {
+                    format!("the arbiter {member} was told to take over the leadership")
+                });
+            }
+            Event::Fact(Fact::Other { what: "arbiter overflows", number }) => {
+                let data = model.machines(|it| it.role == Role::Data);
+                (
+                    number,
+                    data.iter().all(|it| lacks(it, number)).then(|| "every data member".to_owned()),
+                )
+            }
+            Event::Fact(Fact::Other { what: "arbiter truncates", number }) => {
+                model.epoch()?;
+                // The arbiter may act on a report from before such a member joined.
+                let joined =
+                    [Impairment::ChangingMembership, Impairment::Displaced, Impairment::Stopped];
+                let is_owed = |it: &Member| *it != member && !model.is_impaired(*it, &joined, 0);
+                let lacking =
+                    model.voters().into_iter().find(|it| lacks(it, number) && is_owed(it));
+                (number, lacking.map(|it| it.to_string()))
+            }
+            _ => return None,
+        };
+        at.cases.add(checks::ARBITER_RETAINS, true);
+        let lacking = lacking?;
+        let reason = format!(
+            "the arbiter {member} discarded its log up to entry {index}, which {lacking} lacks"
+        );
+        Some((checks::ARBITER_RETAINS, reason))
+    }
+
+    fn reports_once(&self) -> bool {
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::{Fixture, M1, M2};
+
+    #[test]
+    fn an_arbiter_keeps_what_a_voter_lacks() {
+        let mut run = Fixture::new();
+        run.rules.model.set_voters(0, vec![M1, M2]);
+        run.rules.check(0, M2, Event::Fact(Fact::Acknowledged { term: 1, index: 7 }), &run.disks);
+        let truncates = |number| [Fact::Other { what: "arbiter truncates", number }];
+        assert!(run.facts(&truncates(7)).is_empty());
+        assert_eq!(run.facts(&truncates(8)), [checks::ARBITER_RETAINS]);
+    }
+}

@@ -1,0 +1,49 @@
+//! Checks that a member uses the last configuration that it knows to be committed, also after a restart or a snapshot.
+//!
+//! A member with the wrong voters computes the wrong quorums. Clients rarely notice while those quorums still overlap.
+
+use std::collections::BTreeMap;
+
+use mettle_platform::hook::Fact;
+use mettle_scenarios::checks;
+
+use crate::check::{Check, Context, Event};
+use crate::violation::{MaybeViolation, report_if};
+
+/// The checksum of the configuration after each committed membership change, by log index.
+#[derive(Debug, Default)]
+pub(crate) struct CommittedConfigs(BTreeMap<u64, u32>);
+
+impl Check for CommittedConfigs {
+    fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
+        if let Event::Fact(Fact::ChangesMembers { index, members }) = event {
+            self.0.insert(index, members);
+        }
+        let Event::Fact(Fact::GoesBy { commit, members }) = event else { return None };
+        // Nothing is checked before the first change, when joining and initial members may disagree.
+        let (index, changed) = self.0.range(..=commit).next_back()?;
+        report_if(*changed != members, checks::MEMBERS_COMMITTED, || {
+            format!(
+                "{} has commit index {commit}, but its voters and learners differ from those of \
+                 the membership change at index {index}",
+                at.member
+            )
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::Fixture;
+
+    #[test]
+    fn the_last_committed_change_counts() {
+        let mut run = Fixture::new();
+        let change = |index, members| Fact::ChangesMembers { index, members };
+        assert!(run.facts(&[change(5, 50), change(9, 90)]).is_empty());
+        let mut holds = |commit, members| run.facts(&[Fact::GoesBy { commit, members }]).is_empty();
+        assert!(holds(4, 1) && holds(5, 50) && holds(8, 50) && holds(9, 90));
+        assert!(!holds(5, 1) && !holds(8, 90) && !holds(12, 50));
+    }
+}

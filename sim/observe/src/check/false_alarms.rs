@@ -1,0 +1,46 @@
+//! Checks that no member reports a problem with a peer before the first fault of a run.
+//!
+//! Members recover from such problems, for example by reopening the stream, so clients rarely notice a false alarm.
+
+use mettle_scenarios::checks;
+use mettle_scenarios::probes;
+
+use crate::check::{Check, Context, Event};
+use crate::model::Impairment;
+use crate::violation::{MaybeViolation, report_if};
+
+/// Probes that a member can reach only because of a fault.
+pub(super) const ALARMS: [&str; 5] = [
+    "peer stream silent",
+    "command damaged between members",
+    "message of an earlier life refused",
+    "peer with another disk refused",
+    "peer asks to be taken in anew",
+];
+
+/// The time before the first fault.
+#[derive(Debug, Default)]
+pub(crate) struct FaultFreePeriod {
+    is_over: bool,
+}
+
+impl Check for FaultFreePeriod {
+    fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
+        let Event::Probe(probe) = event else { return None };
+        if !self.is_over && 4 * at.settings.latency_ns >= at.settings.election_ns {
+            let why =
+                "false alarms about peers, because at this latency a healthy one can seem silent";
+            at.model.not_checked(why.to_owned());
+            self.is_over = true;
+        }
+        self.is_over = self.is_over || at.model.is_any_impaired(&[Impairment::Targeted], 0);
+        // Each probe before the first fault exercises this check.
+        at.cases.add(checks::NO_FALSE_ALARM, !self.is_over);
+        report_if(!self.is_over && ALARMS.contains(&probe), checks::NO_FALSE_ALARM, || {
+            self.is_over = true;
+            let member = at.member;
+            let probe = probes::name(probe);
+            format!("{member} reached the probe \"{probe}\" before any fault was injected")
+        })
+    }
+}

@@ -1,0 +1,37 @@
+//! Checks that a member takes its disk for full only if it was. No client may be writing when it is mistaken.
+
+use mettle_scenarios::checks;
+
+use crate::check::{Check, Context, Event};
+use crate::model::Impairment;
+use crate::violation::{MaybeViolation, report_if};
+
+#[derive(Debug, Default)]
+pub(crate) struct FullDisk;
+
+impl Check for FullDisk {
+    fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
+        let Event::Probe("disk full, ballast given up" | "disk has space again") = event else {
+            return None;
+        };
+        at.cases.add(checks::FULL_DISK, true);
+        let was_full = at.model.is_impaired(at.member, &[Impairment::NoSpace], 0);
+        report_if(!was_full, checks::FULL_DISK, || {
+            format!("{} took its disk for full, although it never was", at.member)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::{Fixture, M1};
+
+    #[test]
+    fn only_a_disk_that_was_full_has_space_again() {
+        let (mut run, events) = (Fixture::new(), [Event::Probe("disk has space again")]);
+        assert_eq!(run.check(events), [checks::FULL_DISK]);
+        run.rules.model.impair(M1, Impairment::NoSpace, 0);
+        assert!(run.check(events).is_empty());
+    }
+}

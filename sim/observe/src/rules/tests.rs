@@ -1,0 +1,160 @@
+//! Tests that each check accepts a legal sequence of facts and rejects a minimal illegal one.
+
+use super::*;
+use crate::fixture::{Disks, Fixture, M1, M2};
+
+fn broken(facts: &[(u32, Fact)]) -> Vec<&'static str> {
+    let mut rules = Rules::default();
+    for (at, (member, fact)) in facts.iter().enumerate() {
+        rules.hear(at as u64, Member::of(*member), *fact, &Disks::default());
+    }
+    rules.take().1.into_iter().map(|v| v.rule).collect()
+}
+
+#[test]
+fn a_legal_sequence_has_no_violation() {
+    let facts = [
+        (1, Fact::Voted { term: 1, candidate: 1 }),
+        (2, Fact::Voted { term: 1, candidate: 1 }),
+        (1, Fact::BecameLeader { term: 1 }),
+        (1, Fact::Committed { index: 1, term: 1, crc: 7 }),
+        (2, Fact::Committed { index: 1, term: 1, crc: 7 }),
+        (1, Fact::Applied { index: 1, revision: 2 }),
+        (2, Fact::Applied { index: 1, revision: 2 }),
+        (2, Fact::BecameLeader { term: 2 }),
+    ];
+    assert_eq!(broken(&facts), Vec::<&str>::new());
+}
+
+#[test]
+fn two_leaders_of_one_term() {
+    let facts = [(1, Fact::BecameLeader { term: 3 }), (2, Fact::BecameLeader { term: 3 })];
+    assert_eq!(broken(&facts), [checks::ONE_LEADER]);
+}
+
+#[test]
+fn two_votes_in_one_term() {
+    let facts = [
+        (1, Fact::Voted { term: 3, candidate: 2 }),
+        (1, Fact::Voted { term: 3, candidate: 2 }),
+        (1, Fact::Voted { term: 3, candidate: 9 }),
+    ];
+    assert_eq!(broken(&facts), [checks::ONE_VOTE]);
+}
+
+#[test]
+fn committed_entries_differ() {
+    let facts = [
+        (1, Fact::Committed { index: 4, term: 1, crc: 7 }),
+        (2, Fact::Committed { index: 4, term: 2, crc: 7 }),
+        (3, Fact::Committed { index: 4, term: 1, crc: 8 }),
+    ];
+    assert_eq!(broken(&facts), [checks::COMMITTED_EQUAL, checks::COMMITTED_EQUAL]);
+}
+
+#[test]
+fn a_follower_commits_too_far_or_waits_too_briefly() {
+    let facts = [
+        (2, Fact::Vouched { index: 3 }),
+        (2, Fact::Committed { index: 4, term: 1, crc: 7 }),
+        (2, Fact::Waits { ticks: 9, timeout_ticks: 10 }),
+    ];
+    assert_eq!(broken(&facts), [checks::COMMITS_COMPARED, checks::TIMEOUTS_IN_RANGE]);
+}
+
+#[test]
+fn applied_too_early_or_with_different_revisions() {
+    let facts = [
+        (1, Fact::Applied { index: 1, revision: 2 }),
+        (1, Fact::Committed { index: 2, term: 1, crc: 7 }),
+        (1, Fact::Applied { index: 2, revision: 3 }),
+        (2, Fact::Applied { index: 2, revision: 4 }),
+    ];
+    assert_eq!(broken(&facts), [checks::APPLIED_COMMITTED, checks::APPLIED_EQUAL]);
+}
+
+#[test]
+fn a_state_differs_after_a_restart() {
+    let facts = [
+        (1, Fact::Digested { index: 7, digest: 1 }),
+        (2, Fact::Digested { index: 7, digest: 1 }),
+        (1, Fact::Digested { index: 8, digest: 2 }),
+        (1, Fact::StandsAt { index: 7 }),
+        (1, Fact::Digested { index: 7, digest: 3 }),
+    ];
+    assert_eq!(broken(&facts), [checks::STATES_EQUAL]);
+}
+
+#[test]
+fn states_that_differ_name_the_part() {
+    let mut rules = Rules::default();
+    rules.state_parts(&[("keys", 1), ("leases", 2)]);
+    assert_eq!(rules.digest(M1, 7, 1), None);
+    rules.state_parts(&[("keys", 1), ("leases", 3)]);
+    let (_, reason) = rules.digest(M2, 7, 2).unwrap();
+    assert_eq!(reason, "m1 and m2 have different states after entry 7; they differ in: leases");
+}
+
+#[test]
+fn hashes_differ() {
+    let facts = [
+        (1, Fact::Hashed { revision: 64, compact_revision: 7, hash: 1 }),
+        (2, Fact::Hashed { revision: 64, compact_revision: 9, hash: 2 }),
+        (3, Fact::Hashed { revision: 64, compact_revision: 7, hash: 1 }),
+        (3, Fact::Hashed { revision: 64, compact_revision: 9, hash: 1 }),
+    ];
+    assert_eq!(broken(&facts), [checks::HASHES_EQUAL]);
+}
+
+#[test]
+fn a_check_without_a_case_has_no_count() {
+    let mut rules = Rules::default();
+    assert_eq!(rules.examined(), BTreeMap::new());
+    rules.hear(0, M1, Fact::BeginsNewLog, &Disks::default());
+    assert_eq!(rules.examined(), BTreeMap::from([(checks::PROMISES_KEPT, 1)]));
+}
+
+#[test]
+fn a_repaired_disk_must_hold_promises_again() {
+    let Fixture { mut rules, disks, .. } = Fixture::new();
+    rules.disk_damaged(M2, Damage::FromNowOn, &disks);
+    rules.hear(0, M2, Fact::BeginsNewLog, &disks);
+    rules.hear(0, M2, Fact::Voted { term: 3, candidate: 1 }, &disks);
+    assert_eq!(rules.take().1, []);
+    rules.disk_repaired(M2);
+    rules.hear(0, M2, Fact::Voted { term: 3, candidate: 1 }, &disks);
+    assert_eq!(rules.take().1[0].rule, checks::VOTE_DURABLE);
+}
+
+#[test]
+fn a_member_forced_with_an_empty_wal_may_apply_what_it_appended() {
+    let is_reported = |inherited_index, index| {
+        let mut rules = Rules { inherited_index, ..Fixture::new().rules };
+        let disks = Disks::of([&[101, 22], &[], &[]]);
+        rules.hear(0, M1, Fact::Applied { index, revision: 2 }, &disks);
+        rules.take().1.iter().any(|it| it.rule == checks::APPLIED_COMMITTED)
+    };
+    assert!(!is_reported(Some(0), 2));
+    assert!(is_reported(Some(0), 3), "the entry is not in the WAL");
+    assert!(is_reported(None, 2), "the first epoch inherits nothing");
+}
+
+#[test]
+fn a_wiped_member_may_start_before_its_epoch_ends() {
+    let violations = |has_ended, index| -> Vec<&'static str> {
+        let Fixture { mut rules, disks: empty, .. } = Fixture::new();
+        let old = Disks::of([&[201, 11, 12, 13], &[], &[]]);
+        rules.hear(0, M1, Fact::Acknowledged { term: 1, index: 3 }, &old);
+        rules.disk_damaged(M1, Damage::Once, &old);
+        rules.starts(M1, &empty);
+        rules.is_between_epochs = has_ended;
+        let recovered = Fact::Recovered { term: 0, vote: 0, start: 0, last: 0, digest: 0 };
+        rules.hear(0, M1, recovered, &empty);
+        let new = Disks::of([&[201, 11], &[], &[]]);
+        rules.hear(0, M1, Fact::Acknowledged { term: 1, index }, &new);
+        rules.take().1.iter().map(|it| it.rule).collect()
+    };
+    assert_eq!(violations(true, 1), Vec::<&str>::new());
+    assert_eq!(violations(true, 2), [checks::ACKNOWLEDGED_DURABLE]);
+    assert_eq!(violations(false, 1), [checks::PROMISES_KEPT]);
+}

@@ -1,0 +1,26 @@
+//! The result of a check.
+
+use serde::Serialize;
+
+/// A violation detected during the run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Violation {
+    /// The name of the violated check, such as `one leader per term`.
+    pub rule: &'static str,
+    /// A human-readable description.
+    pub reason: String,
+    /// Time of the violation (ns).
+    pub at_ns: u64,
+}
+
+/// A violation, if there is one: the check and the message.
+pub(crate) type MaybeViolation = Option<(&'static str, String)>;
+
+/// Reports a violation of `rule` if `is_broken`.
+pub(crate) fn report_if(
+    is_broken: bool,
+    rule: &'static str,
+    reason: impl FnOnce() -> String,
+) -> MaybeViolation {
+    is_broken.then(|| (rule, reason()))
+}
