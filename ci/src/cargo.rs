@@ -70,13 +70,15 @@ pub(crate) fn extras(root: &Path) -> bool {
 }
 
 /// The crates whose unit tests also run in the simulated build.
-const SIMULATED: [&str; 12] = [
+const SIMULATED: [&str; 14] = [
     "-p",
     "mettle-world",
     "-p",
     "mettle-plans",
     "-p",
     "mettle-observe",
+    "-p",
+    "mettle-cluster",
     "-p",
     "mettle-harness",
     "-p",

@@ -3,9 +3,12 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::invariant::Invariant;
+use mettle_cluster::generator::Workloads;
+use mettle_cluster::run::Subject;
+use mettle_cluster::target::Target;
+use mettle_cluster::verdict::invariant::Invariant;
+
 use crate::system::{METTLE, Mettle, System};
-use crate::workload::Workloads;
 
 /// Simulation inputs supplied as Rust code instead of in the serializable `Plan`. Defaults to Mettle's server alone.
 #[derive(Clone)]
@@ -29,6 +32,11 @@ impl Custom {
         let has_own_code = self.workloads.is_some() || !self.invariants.is_empty();
         let own = if has_own_code { ", with a test's own workload or invariants" } else { "" };
         self.system.name() + own
+    }
+
+    /// Returns the test's own workload and invariants, for a run on `target`.
+    pub(crate) fn subject(&self, target: Arc<dyn Target>) -> Subject {
+        Subject { target, workloads: self.workloads.clone(), invariants: self.invariants.clone() }
     }
 }
 

@@ -3,60 +3,34 @@
 //! It starts the members, drives clients and faults, checks invariants while the run goes on, and passes the recorded
 //! history to the checker. With `cfg(madsim)` the members run in [`mettle_world`]; without it they are real processes.
 //!
-//! # Build time
-//!
-//! `cargo sim` optimises this crate, but not `mettle-sim`. An async function is compiled in the crate that holds its
-//! nearest caller that is neither async, generic nor `#[inline]`. The calls from [`child::child`] to the phases of a
-//! run are `#[inline]`, so the large futures of faults, directed tests and drills are compiled in `mettle-sim`,
-//! unoptimised. To keep a hot future optimised, box or spawn it in a plain function.
+//! This crate has the public API, and everything that calls Mettle's server. The run itself is in the internal crates
+//! `mettle-cluster` and `mettle-observe`, which a change to the server therefore does not recompile.
 
-mod accounts;
-mod actions;
-#[cfg(madsim)]
-mod admin_calls;
-mod backup_file;
 pub mod child;
-pub mod client;
 #[cfg(madsim)]
 pub mod cluster;
 pub mod converge;
 pub mod custom;
-pub mod digest;
-#[cfg(madsim)]
-mod drill;
-pub mod effects;
-#[cfg(not(madsim))]
-mod endpoints;
-#[cfg(madsim)]
-mod epilogue;
-pub mod error;
 pub mod executable;
 pub mod fault;
-pub mod fault_counters;
-pub mod invariant;
-pub mod limits;
-pub mod machine;
-mod model;
+mod forward;
 pub mod observe;
-mod oracle;
-pub mod outcome;
 pub mod planner;
-pub mod recorder;
-pub mod response_coverage;
+mod reexports;
 pub mod run;
 pub mod run_context;
-pub mod sabotage;
-mod salt;
+mod server;
 pub mod system;
-mod traced;
-pub mod traffic;
-pub mod workload;
-mod workloads;
+mod targets;
 
 pub use mettle_plans::{fault_budget, target};
 #[cfg(madsim)]
 pub use mettle_world::environment;
 pub use mettle_world::{clock, disk, host, member, net, stream, trace};
+pub use reexports::{
+    client, digest, effects, error, fault_counters, invariant, limits, machine, outcome, recorder,
+    response_coverage, sabotage, traffic, workload,
+};
 
 // Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]

@@ -3,16 +3,13 @@
 //! It also counts probes, enables planted bugs, and triggers faults that wait for a probe.
 
 #[cfg(madsim)]
-pub use mettle_observe::observer::{Observer, Trap, TrapTarget};
+mod observer;
+
+#[cfg(madsim)]
+pub use mettle_observe::observer::{Trap, TrapTarget};
 pub use mettle_observe::rules::{ALWAYS_EXAMINED, Rules};
 pub use mettle_observe::status::StatusTracker;
-#[cfg(madsim)]
-pub(crate) use mettle_observe::status::{LeakContext, Replaced};
-#[cfg(not(madsim))]
-pub(crate) use mettle_observe::status::{is_polled, status_of};
 pub use mettle_observe::wait::RunEvent;
-#[cfg(not(madsim))]
-pub(crate) use mettle_observe::wait::{Waits, wake_all as tell};
 pub use mettle_observe::wal::{Damage, Durable, Segment, WalSource};
 pub use mettle_scenarios::checks::{
     ACKNOWLEDGED_DURABLE, APPLIED_COMMITTED, APPLIED_DURABLE, APPLIED_EQUAL, APPLIED_IN_ORDER,
@@ -21,21 +18,8 @@ pub use mettle_scenarios::checks::{
     RECOVERY_WHOLE, STATES_EQUAL, VOTE_DURABLE,
 };
 
-/// Creates the observer and installs it as the servers' hook, which can be done only once per process.
 #[cfg(madsim)]
-pub(crate) fn new_observer(
-    environment: crate::environment::Environment,
-    plan: &mettle_scenarios::Plan,
-    log_reader: Option<crate::system::LogReader>,
-) -> Observer {
-    let options = mettle_observe::observer::Options {
-        log_reader,
-        recovery: Some(std::sync::Arc::new(crate::system::ServerRecovery::new(plan))),
-        is_polled: !crate::executable::is_in_process(),
-        is_only_counted: crate::limits::is_only_counted,
-    };
-    Observer::new(environment, plan, options)
-}
+pub use observer::Observer;
 
 // Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]

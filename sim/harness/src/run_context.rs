@@ -6,35 +6,31 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use mettle_platform::BoxFuture;
+use mettle_cluster::client::Client;
+use mettle_cluster::client::recorder::Recorder;
+use mettle_cluster::context;
+use mettle_cluster::context::ledger::{FaultLedger, Span};
+use mettle_cluster::generator::WorkloadRecorder;
+#[cfg(not(madsim))]
+use mettle_cluster::target::real::{Cluster, Environment, Observer};
+use mettle_plans::fault_budget::FaultBudget;
+use mettle_plans::target::{ClusterView, ResolvedTarget};
 pub use mettle_scenarios::checks::HANDED_OVER;
-use mettle_scenarios::fault::{Fault, NetworkFault, Reset, Trigger};
 use mettle_scenarios::plan::{Plan, PlannedFault};
-use mettle_scenarios::{checks, time::MILLISECOND};
+#[cfg(madsim)]
+use mettle_world::environment::Environment;
+use mettle_world::host::ClientNumber;
+use mettle_world::member::Member;
+use mettle_world::trace::Kind;
 use tonic::Status;
 
-use crate::client::{self, Client, ClientEnv, Dialect, Transport};
 #[cfg(madsim)]
 use crate::cluster::Cluster;
 use crate::custom::Custom;
-use crate::effects::{FaultLedger, Span, target_name};
-#[cfg(madsim)]
-use crate::environment::Environment;
-use crate::executable::is_in_process;
-use crate::fault_budget::FaultBudget;
-use crate::host::ClientNumber;
-#[cfg(not(madsim))]
-use crate::machine::{Cluster, Environment, Observer};
-use crate::member::Member;
-use crate::model::{Machine, Model};
+use crate::forward::forward;
 #[cfg(madsim)]
 use crate::observe::Observer;
-use crate::observe::RunEvent;
-use crate::recorder::{Breach, Recorder};
-use crate::stream::FaultId;
-use crate::target::{ClusterView, ResolvedTarget};
-use crate::trace::Kind;
-use crate::traffic::WorkloadRecorder;
+use crate::targets;
 
 /// The components of a run. Clones share the same state.
 #[derive(Clone)]
@@ -62,123 +58,44 @@ pub struct RunContext {
 }
 
 impl RunContext {
-    pub(crate) fn model(&self) -> &Model {
-        self.ledger.model()
-    }
-
-    /// Returns the time on the global clock.
-    pub(crate) fn now_ns(&self) -> u64 {
-        self.environment.now_ns()
-    }
-
-    /// Returns whether clients add the edge cases that only the simulated Mettle is known to support.
-    pub(crate) fn has_edge_cases(&self) -> bool {
-        cfg!(madsim) && self.plan.traffic.weights.has_edge_cases() && self.custom.is_mettle()
-    }
-
-    pub(crate) fn election_ns(&self) -> u64 {
-        self.plan.cluster.election_ms * MILLISECOND
-    }
-
-    /// Runs `task` in each epoch until it completes in one. It is cancelled when its epoch ends.
-    pub(crate) fn each_epoch<F, T>(&self, task: T) -> BoxFuture<'static, ()>
-    where
-        F: Future<Output = ()> + Send,
-        T: FnMut(RunContext) -> F + Send + 'static,
-    {
-        self.clone().each_epoch_until(false, task)
-    }
-
-    /// Like [`RunContext::each_epoch`], but does not wait for an epoch beyond the end of the traffic.
-    pub(crate) fn each_epoch_of_traffic<F, T>(&self, task: T) -> BoxFuture<'static, ()>
-    where
-        F: Future<Output = ()> + Send,
-        T: FnMut(RunContext) -> F + Send + 'static,
-    {
-        self.clone().each_epoch_until(true, task)
-    }
-
-    fn each_epoch_until<F, T>(self, ends_with_traffic: bool, mut task: T) -> BoxFuture<'static, ()>
-    where
-        F: Future<Output = ()> + Send,
-        T: FnMut(RunContext) -> F + Send + 'static,
-    {
-        Box::pin(async move {
-            loop {
-                let epoch = self.model().open_epoch();
-                tokio::select! {
-                    biased;
-                    () = self.model().epoch_changes(epoch) => {}
-                    () = async { task(self.clone()).await }, if epoch.is_some() => return,
-                    () = self.sleep_until(u64::MAX), if epoch.is_none() && ends_with_traffic => return,
-                }
-            }
-        })
+    pub(crate) fn inner(&self) -> context::RunContext {
+        let RunContext {
+            plan,
+            environment,
+            observer,
+            cluster,
+            recorder,
+            ledger,
+            atlas,
+            taping,
+            custom,
+            shared,
+        } = self.clone();
+        #[cfg(madsim)]
+        let (observer, cluster) = (observer.inner().clone(), cluster.inner().clone());
+        context::RunContext {
+            plan,
+            environment,
+            observer,
+            cluster,
+            recorder,
+            ledger,
+            budget: atlas,
+            workload_recorder: taping,
+            target: targets::implied(&custom),
+            workloads: custom.workloads,
+            shared,
+        }
     }
 
     /// Sleeps until `at_ns` on the global clock, but no later than the end of the workload.
     pub async fn sleep_until(&self, at_ns: u64) {
-        let at_ns = at_ns.min(self.plan.duration_ns);
-        let now_ns = self.now_ns();
-        if at_ns > now_ns {
-            self.sleep_ns(at_ns - now_ns).await;
-        }
+        self.inner().sleep_until(at_ns).await;
     }
 
     /// Sleeps for at least 1 ms on the global clock, which clock faults do not affect.
     pub async fn sleep(&self, duration: Duration) {
         self.environment.sleep(duration).await;
-    }
-
-    pub(crate) async fn sleep_ns(&self, duration_ns: u64) {
-        self.sleep(Duration::from_nanos(duration_ns)).await;
-    }
-
-    /// Returns whether members send watch progress notifications within a second or two. A real server takes minutes.
-    pub fn has_early_notices(&self) -> bool {
-        is_in_process()
-    }
-
-    /// Returns the time until which watchers stay connected (ns). It exceeds the longest converge phase, including the
-    /// directed tests.
-    pub fn listens_until_ns(&self) -> u64 {
-        self.plan.duration_ns + 4 * self.plan.converge_ns
-    }
-
-    /// Returns whether the plan damages a disk that stays in use. A member that an operator replaces gets a new disk.
-    #[cfg(madsim)]
-    pub fn plan_damages_disks(&self) -> bool {
-        let mut faults = self.plan.faults.iter().map(|planned| &planned.fault);
-        faults.any(|fault| fault.damages() && !matches!(fault, Fault::Operator(_)))
-    }
-
-    /// Returns whether faults have left no quorum of undamaged disks, as only an unrestricted plan allows.
-    pub(crate) fn lacks_intact_quorum(&self) -> bool {
-        let voters = self.model().listed_voters();
-        2 * voters.iter().filter(|it| self.atlas.is_whole(**it)).count() <= voters.len()
-    }
-
-    /// Exempts members from the availability checks from `from_ns` until now, because of the current directed test.
-    pub fn exempt_since(&self, members: &[Member], from_ns: u64) {
-        self.ledger.froze(members, from_ns, self.now_ns());
-    }
-
-    /// Counts one evaluation of a check that could have failed, for coverage reporting.
-    pub fn looked(&self, rule: &'static str) {
-        self.recorder.looked(rule);
-    }
-
-    /// Reports a violation of a check at the current time.
-    pub fn broken(&self, rule: &'static str, reason: String) {
-        self.recorder.broken(Breach { rule, reason, at_ns: self.now_ns() });
-    }
-
-    /// Counts a case of a check, and reports a violation unless it holds.
-    pub(crate) fn verify(&self, check: &'static str, holds: bool, reason: String) {
-        self.looked(check);
-        if !holds {
-            self.broken(check, reason);
-        }
     }
 
     /// Awaits a `MoveLeader` call. If it succeeds, checks that the transferee has been elected.
@@ -188,142 +105,36 @@ impl RunContext {
         transferee: Member,
         order: impl Future<Output = Result<(), Status>>,
     ) -> Result<(), Status> {
-        // With real processes the observer only polls, so it lags and can miss terms.
-        let is_checked = is_in_process() && self.observer.leader() == Some(leader);
-        let before = self.observer.leader_changes();
-        order.await?;
-        // After two elections, the transferee may have won and lost leadership again.
-        let elections = self.observer.leader_changes() - before;
-        if is_checked && elections < 2 {
-            let reason = format!(
-                "MoveLeader succeeded on {leader}, but the transferee {transferee} has not been elected"
-            );
-            self.verify(checks::HANDED_OVER, self.observer.leader() == Some(transferee), reason);
-        }
-        Ok(())
+        self.inner().check_transfer(leader, transferee, order).await
     }
 
-    /// Adds a line to the trace. The text becomes part of the event hash.
-    pub fn note(&self, kind: Kind, text: std::fmt::Arguments<'_>) {
-        self.environment.trace.record(self.now_ns(), None, kind, text);
-    }
-
-    /// Returns the current state of the members, for resolving a fault's target.
-    pub fn view(&self) -> ClusterView {
-        ClusterView {
-            streams: self.environment.streams,
-            members: self.model().machines(Machine::is_in_use),
-            running: self.cluster.running(),
-            leader: self.observer.leader(),
-            struck: Vec::new(),
-        }
-    }
-
-    /// Records that a fault starts, and fires the triggers that wait for it.
-    pub fn fault_begins(&self, planned: &PlannedFault, resolved: &ResolvedTarget) -> Span {
-        let (id, name) = (planned.id, planned.fault.word());
-        let target = target_name(planned, resolved);
-        self.note(Kind::Fault, format_args!("{id} {name} begins: {target}"));
+    forward! {
+        /// Returns whether members send watch progress notifications within a second or two. A real server takes minutes.
+        fn has_early_notices() -> bool;
+        /// Returns the time until which watchers stay connected (ns). It exceeds the longest converge phase, including the
+        /// directed tests.
+        fn listens_until_ns() -> u64;
+        /// Returns whether the plan damages a disk that stays in use. A member that an operator replaces gets a new disk.
         #[cfg(madsim)]
-        {
-            // A crash has already stopped its targets.
-            let members = [&self.cluster.running()[..], &resolved.group].concat();
-            self.ledger.count_pairs(name, &self.observer.states_of(&members), self.now_ns());
-        }
-        let span = self.ledger.fired(planned, resolved, self.now_ns());
-        self.observer.happened(&RunEvent::Began(id));
-        self.observer.happened(&RunEvent::Rare);
-        if let Some(name) = &planned.name {
-            self.observer.happened(&RunEvent::Trigger(Trigger::Fault(name.clone())));
-        }
-        span
-    }
-
-    /// Records that a fault is healed, and fires the triggers that wait for that.
-    pub fn fault_ends(&self, planned: &PlannedFault, span: Span) {
-        let (id, name) = (planned.id, planned.fault.word());
-        self.note(Kind::Fault, format_args!("{id} {name} ends"));
-        // Operations that started on a slow disk finish late, so the exemption lasts until they complete.
-        let slow_until_ns = match planned.fault {
-            Fault::Disk(_) => self.environment.disk.effect(FaultId(id)).slow_until_ns,
-            _ => 0,
-        };
-        let now_ns = self.now_ns();
-        self.ledger.healed(span, now_ns.max(slow_until_ns));
-        if let Fault::Network(NetworkFault::Reset { how: Reset::HalfOpen | Reset::Silent }) =
-            planned.fault
-        {
-            let silence_ns = client::notices_silence_ns(self.plan.cluster.election_ms);
-            self.ledger.noticed(span, now_ns + silence_ns);
-        }
-        self.observer.happened(&RunEvent::Ended(id));
-        self.observer.happened(&RunEvent::Rare);
-    }
-
-    /// Returns a client on a host that it shares with other clients of the same number. Unlike [`RunContext::client`],
-    /// this does not reboot the host, which would close its connections.
-    pub fn client_beside(&self, number: ClientNumber) -> Client {
-        let mut shared = self.shared.lock().expect("no holder panics");
-        shared.entry(number).or_insert_with(|| self.client(number)).beside()
-    }
-
-    /// Like [`RunContext::client`], for a client or watcher of the workload, which draws its route and credentials.
-    pub(crate) fn workload_client(&self, number: ClientNumber) -> Client {
-        let mut stream = self.environment.streams.open("client proxy", number.get().into(), 0);
-        let uses_proxy =
-            cfg!(madsim) && stream.below(1000) < self.plan.traffic.calls.proxy_permille;
-        let mut client = if uses_proxy {
-            self.client(number).through_proxy()
-        } else {
-            self.direct_client(number)
-        };
-        if stream.below(2) == 0 {
-            client.set_credentials(client::Credentials::App);
-        }
-        client
-    }
-
-    /// Like [`RunContext::client`], for a client that draws its transport.
-    pub(crate) fn direct_client(&self, number: ClientNumber) -> Client {
-        let calls = &self.plan.traffic.calls;
-        let mut stream = self.environment.streams.open("client transport", number.get().into(), 0);
-        let mut uses = |permille| is_in_process() && stream.below(1000) < permille;
-        let transport = match (uses(calls.json_permille), uses(calls.gzip_permille)) {
-            (true, _) => Transport::Json(Dialect::default()),
-            (false, true) => Transport::Gzip,
-            (false, false) => Transport::Grpc,
-        };
-        let transport = match transport {
-            Transport::Json(_) if self.has_edge_cases() => {
-                Transport::Json(Dialect::draw(&mut stream))
-            }
-            Transport::Gzip if self.has_edge_cases() && stream.below(2) == 0 => {
-                Transport::PartlyGzip
-            }
-            transport => transport,
-        };
-        self.client(number).using(transport)
-    }
-
-    /// Boots the host for the client `number`, and returns a client on it.
-    pub fn client(&self, number: ClientNumber) -> Client {
-        Client::new(self.client_env(number), number, self.plan.members, self.recorder.clone())
-            .with_model(self.model().clone())
-            .with_edge_cases(self.has_edge_cases())
-    }
-
-    /// Boots the host for the client `number`.
-    pub(crate) fn client_env(&self, number: ClientNumber) -> ClientEnv {
-        let platform = self.environment.client_platform(number);
-        let environment = self.environment.clone();
-        ClientEnv {
-            net: platform.net,
-            clock: platform.clock,
-            now_ns: Arc::new(move || environment.now_ns()),
-            trace: self.environment.trace.clone(),
-            election_ms: self.plan.cluster.election_ms,
-            // The plan's limits do not apply to real processes.
-            is_http_apart: is_in_process() && crate::system::is_http_apart(&self.plan),
-        }
+        fn plan_damages_disks() -> bool;
+        /// Exempts members from the availability checks from `from_ns` until now, because of the current directed test.
+        fn exempt_since(members: &[Member], from_ns: u64);
+        /// Counts one evaluation of a check that could have failed, for coverage reporting.
+        fn looked(rule: &'static str) = count_case;
+        /// Reports a violation of a check at the current time.
+        fn broken(rule: &'static str, reason: String) = violate;
+        /// Adds a line to the trace. The text becomes part of the event hash.
+        fn note(kind: Kind, text: std::fmt::Arguments<'_>);
+        /// Returns the current state of the members, for resolving a fault's target.
+        fn view() -> ClusterView;
+        /// Records that a fault starts, and fires the triggers that wait for it.
+        fn fault_begins(planned: &PlannedFault, resolved: &ResolvedTarget) -> Span;
+        /// Records that a fault is healed, and fires the triggers that wait for that.
+        fn fault_ends(planned: &PlannedFault, span: Span);
+        /// Returns a client on a host that it shares with other clients of the same number. Unlike [`RunContext::client`],
+        /// this does not reboot the host, which would close its connections.
+        fn client_beside(number: ClientNumber) -> Client;
+        /// Boots the host for the client `number`, and returns a client on it.
+        fn client(number: ClientNumber) -> Client;
     }
 }

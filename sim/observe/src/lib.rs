@@ -11,6 +11,7 @@
 #![doc(hidden)]
 
 pub mod check;
+pub mod digest;
 #[cfg(test)]
 mod fixture;
 pub mod model;

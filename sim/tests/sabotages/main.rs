@@ -90,7 +90,7 @@ fn detector_of(name: &str) -> Detector {
         }
         "a sync takes effect at once" => Test("disk::tests::examples::"),
         "every member has served again" => {
-            Test("effects::tests::an_effect_may_turn_out_when_the_run_is_over")
+            Test("ledger::tests::an_effect_may_turn_out_when_the_run_is_over")
         }
         "every end is explained" => Test(
             "cluster::tests::a_member_that_ends_by_itself_starts_again_and_its_end_needs_a_fault_\

@@ -7,15 +7,18 @@ use std::future::Future;
 use std::process::Command;
 
 use madsim::runtime::Runtime;
+use madsim::time::TimeHandle;
+use mettle_platform::{BoxFuture, Platform};
 use mettle_server::probe::NAMES;
+use mettle_world::disk::{DiskFault, FailedSync, FileClass, Keep, PowerLoss};
+use mettle_world::environment::EnvironmentConfig;
+use mettle_world::stream::Streams;
+use mettle_world::trace::{Keep as KeepLines, Trace};
+use tokio::sync::{Mutex, mpsc};
 
 use super::*;
-use crate::disk::{DiskFault, FailedSync, FileClass, Keep, PowerLoss};
-use crate::environment::EnvironmentConfig;
 use crate::planner;
-use crate::stream::Streams;
-use crate::system::{Cause, Ended, Mettle};
-use crate::trace::{Keep as KeepLines, Trace};
+use crate::system::{Cause, Ended, LogReader, MemberSpec, Mettle, Process};
 
 /// Environment variable that marks the subprocess of a test.
 const ALONE: &str = "METTLE_TEST_ALONE";
@@ -29,6 +32,34 @@ const SECOND: FaultId = FaultId(2);
 struct Fixture {
     cluster: Cluster,
     environment: Environment,
+    observer: Observer,
+    /// Makes the running process exit.
+    exit: mpsc::UnboundedSender<Ended>,
+}
+
+/// Mettle's server, which also exits on request.
+struct Interruptible(Arc<Mutex<mpsc::UnboundedReceiver<Ended>>>);
+
+impl System for Interruptible {
+    fn run(&self, spec: MemberSpec, platform: Platform, stop: BoxFuture<'static, ()>) -> Process {
+        let (server, exits) = (Mettle.run(spec, platform, stop), self.0.clone());
+        Box::pin(async move {
+            let mut exits = exits.lock().await;
+            tokio::select! {
+                biased;
+                Some(ended) = exits.recv() => Err(ended),
+                result = server => result,
+            }
+        })
+    }
+
+    fn id(&self, spec: &MemberSpec) -> u64 {
+        Mettle.id(spec)
+    }
+
+    fn log_reader(&self) -> Option<LogReader> {
+        Mettle.log_reader()
+    }
 }
 
 impl Fixture {
@@ -86,14 +117,14 @@ fn story<F: Future<Output = ()>>(body: impl FnOnce(Fixture) -> F + Send + 'stati
             let text = "title = 't'\nwhy = 'w'\n[cluster]\nmembers = 1\n";
             let scenario = mettle_scenarios::parse("x", "test/x", text, NAMES).unwrap();
             let plan = Arc::new(planner::plan(&scenario, 1, &[]));
-            let system: Arc<dyn System> = Arc::new(Mettle);
+            let (exit, exits) = mpsc::unbounded_channel();
+            let system: Arc<dyn System> = Arc::new(Interruptible(Arc::new(Mutex::new(exits))));
             let trace = Trace::new(KeepLines::Nothing);
             let (streams, config) = (Streams::new(1), EnvironmentConfig::default());
             let environment = Environment::new(streams, config, trace);
-            let observer =
-                crate::observe::new_observer(environment.clone(), &plan, system.log_reader());
+            let observer = Observer::new(environment.clone(), &plan, system.log_reader());
             let cluster = Cluster::start(&system, &plan, environment.clone(), &observer);
-            let story = Fixture { cluster, environment };
+            let story = Fixture { cluster, environment, observer, exit };
             story.wait(3000 * MS).await;
             assert!(story.runs() && story.acts().await, "the member must be healthy at the start");
             body(story).await;
@@ -121,10 +152,10 @@ fn a_kill_that_ends_does_not_boot_a_machine_without_power() {
 #[test]
 fn a_command_on_a_killed_leaders_machine_is_not_a_leader() {
     story(|story| async move {
-        let (cluster, observer) = (&story.cluster, &story.cluster.0.observer);
+        let (cluster, observer) = (&story.cluster, &story.observer);
         assert!(observer.in_office().contains_key(&M1));
         assert!(cluster.kill(M1, FIRST));
-        let _platform = cluster.start_command(M1);
+        let _platform = cluster.inner().start_command(M1);
         assert!(story.environment.is_alive(M1) && observer.in_office().is_empty());
     });
 }
@@ -133,12 +164,9 @@ fn a_command_on_a_killed_leaders_machine_is_not_a_leader() {
 fn an_old_copy_explains_one_rejection_and_no_other_exit() {
     story(|story| async move {
         let (cluster, rejection) = (&story.cluster, Cause::Lost(FileClass::Wal));
-        cluster.set_old_copy(M1, true);
+        cluster.inner().set_old_copy(M1, true);
         for cause in [Cause::Own, rejection, rejection] {
-            story.environment.kill(M1);
-            cluster.0.handle.kill(cluster.member(M1).node);
-            let ended = Err(Ended { reason: String::new(), cause, for_good: false });
-            drop(cluster.0.events.send(Event::Ended { member: M1, life: cluster.life(M1), ended }));
+            story.exit.send(Ended { reason: String::new(), cause, for_good: false }).unwrap();
             story.wait(3000 * MS).await;
         }
         let explained: Vec<_> = cluster.exits().iter().map(|it| it.explained).collect();
@@ -203,7 +231,7 @@ fn a_restart_scheduled_for_an_earlier_boot_does_nothing() {
 #[test]
 fn a_member_that_ends_by_itself_starts_again_and_its_end_needs_a_fault_to_explain_it() {
     story(|story| async move {
-        let Fixture { cluster, environment } = &story;
+        let Fixture { cluster, environment, .. } = &story;
         // This fault is not registered with the supervisor, so the exit is unexplained.
         story.break_syncs(FIRST);
         assert!(cluster.kill(M1, SECOND));
@@ -227,11 +255,11 @@ fn a_member_that_ends_by_itself_starts_again_and_its_end_needs_a_fault_to_explai
 #[test]
 fn a_member_that_exits_too_often_stays_down_until_the_faults_end() {
     story(|story| async move {
-        let Fixture { cluster, environment } = &story;
+        let Fixture { cluster, environment, .. } = &story;
         story.break_syncs(FIRST);
         assert!(cluster.kill(M1, SECOND));
         cluster.release(M1, SECOND);
-        let ends = story.ends(STARTS_PER_MINUTE_MAX + 1).await;
+        let ends = story.ends(members::STARTS_PER_MINUTE_MAX + 1).await;
         let last: Vec<bool> = ends.iter().map(|end| end.last).collect();
         assert_eq!(last, [false, false, false, false, false, true]);
         assert_eq!(cluster.gone(), [M1]);
@@ -246,7 +274,7 @@ fn a_member_that_exits_too_often_stays_down_until_the_faults_end() {
 #[test]
 fn a_member_that_cannot_trust_its_disk_stays_down_for_good() {
     story(|story| async move {
-        let Fixture { cluster, environment } = &story;
+        let Fixture { cluster, environment, .. } = &story;
         assert!(cluster.kill(M1, SECOND));
         // Corrupt the WAL. There is no peer to repair it from.
         cluster.disk_fault(M1, FIRST, FileClass::Wal);

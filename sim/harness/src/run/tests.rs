@@ -3,12 +3,12 @@
 //! The server's hook can be set only once per process, so a single test makes all the assertions.
 
 use mettle_server::probe::NAMES;
+use mettle_world::trace::{Keep, Trace};
 
 use super::*;
 use crate::custom::Custom;
 use crate::outcome::Convergence;
 use crate::planner;
-use crate::trace::{Keep, Trace};
 
 const SCENARIO: &str = "
 title = 'A member is killed'

@@ -1,12 +1,12 @@
 //! The command line from which a simulated member boots.
 
+use mettle_observe::model::Flags;
 use mettle_server::config::Config;
-use mettle_server::flags;
+use mettle_world::host::{moved_peer_url, peer_url};
+use mettle_world::member::Member;
 
 use super::MemberSpec;
-use crate::host::{moved_peer_url, peer_url};
-use crate::member::Member;
-use crate::model::Flags;
+use crate::server::parse_flags;
 
 /// The flags that set a member's identity and its cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,22 +58,5 @@ impl CommandLine {
     pub(crate) fn into_flags(self) -> Flags {
         let CommandLine { peer_url, cluster, existing, token, force } = self;
         Flags { peer_url, cluster, existing, token, force }
-    }
-}
-
-/// See [`CommandLine::config`].
-pub(crate) fn parse_flags(flags: &Flags, member: Member, start: u64, tuned: Config) -> Config {
-    let started = flags::read(flags.args(member, start), []).expect("the flags are valid");
-    let parsed = started.flags.config().expect("the flags are valid");
-    Config {
-        name: parsed.name,
-        listen_client: parsed.listen_client,
-        listen_peer: parsed.listen_peer,
-        advertise_client_urls: parsed.advertise_client_urls,
-        initial_cluster: parsed.initial_cluster,
-        initial_cluster_token: parsed.initial_cluster_token,
-        joins: parsed.joins,
-        stands_alone: parsed.stands_alone,
-        ..tuned
     }
 }

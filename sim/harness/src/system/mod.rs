@@ -3,40 +3,26 @@
 //! A [`System`] runs one member on a [`Platform`], and declares which checks it supports. [`Mettle`] is the built-in
 //! implementation. The server must implement the part of etcd's API that the scenario's workload uses.
 
-mod certificate;
 mod command_line;
 mod mettle;
-#[cfg(madsim)]
-mod recovery;
 mod service_rules;
-mod signer;
-mod wal_scan;
 
-pub(crate) use certificate::is_http_apart;
-#[cfg(madsim)]
-pub(crate) use certificate::with_root_certificates;
-pub use command_line::CommandLine;
-#[cfg(madsim)]
-pub(crate) use command_line::parse_flags;
-#[cfg(madsim)]
-pub(crate) use mettle::run_server;
-pub use mettle::{METTLE, Mettle, NOTE_AFTER, config};
-pub use mettle_observe::wal::{DurableLog, LogReader};
-#[cfg(madsim)]
-pub(crate) use recovery::ServerRecovery;
-pub use service_rules::WithServiceRules;
-
-use std::fmt;
 use std::net::SocketAddr;
-use std::pin::Pin;
 use std::sync::Arc;
 
+use mettle_cluster::target::Boot;
+pub use mettle_cluster::target::limits::LEASE_CHECKPOINT_MAX as NOTE_AFTER;
+pub use mettle_cluster::target::{Cause, Ended, Process};
+pub use mettle_observe::wal::{DurableLog, LogReader};
 use mettle_platform::{BoxFuture, Platform};
 use mettle_scenarios::Plan;
+use mettle_world::host::{CLIENT_PORT, Host, PEER_PORT};
+use mettle_world::member::Member;
 
-use crate::disk::FileClass;
-use crate::host::{CLIENT_PORT, Host, PEER_PORT};
-use crate::member::Member;
+pub use crate::server::config;
+pub use command_line::CommandLine;
+pub use mettle::{METTLE, Mettle};
+pub use service_rules::WithServiceRules;
 
 /// A server that can run in the simulator.
 pub trait System: Send + Sync + 'static {
@@ -87,9 +73,6 @@ pub trait System: Send + Sync + 'static {
     }
 }
 
-/// The future of a member's process. It stays on the simulation thread, so it need not be `Send`.
-pub type Process = Pin<Box<dyn Future<Output = Result<(), Ended>>>>;
-
 /// The identity and start options of one member.
 #[derive(Clone, Debug)]
 pub struct MemberSpec {
@@ -110,6 +93,12 @@ pub struct MemberSpec {
 }
 
 impl MemberSpec {
+    pub(crate) fn of(boot: &Boot) -> MemberSpec {
+        let Boot { member, number, joins, has_moved, is_downgraded, quota_bytes, .. } = *boot;
+        let plan = boot.plan.clone();
+        MemberSpec { member, plan, joins, has_moved, is_downgraded, quota_bytes, life: number }
+    }
+
     /// Returns the member's client address.
     pub fn client_addr(&self) -> SocketAddr {
         SocketAddr::new(Host::Member(self.member).ip(), CLIENT_PORT)
@@ -120,47 +109,6 @@ impl MemberSpec {
         let addr = |member| SocketAddr::new(Host::Member(member).ip(), PEER_PORT);
         Member::all(self.plan.members).map(addr).collect()
     }
-}
-
-/// The reason why a member exited on its own.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ended {
-    /// A human-readable description.
-    pub reason: String,
-    /// The kind of disk fault that can explain the exit.
-    pub cause: Cause,
-    /// Whether the member cannot trust its disk, and so must not be restarted.
-    pub for_good: bool,
-}
-
-impl Ended {
-    /// Creates an exit that no disk fault explains.
-    pub fn own(reason: impl fmt::Display) -> Ended {
-        Ended { reason: reason.to_string(), cause: Cause::Own, for_good: false }
-    }
-}
-
-/// The kind of disk fault that can explain a member's exit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cause {
-    /// An I/O operation on files of this class failed.
-    Error(FileClass),
-    /// Files of this class are corrupt.
-    Damaged(FileClass),
-    /// Files of this class have lost data, or belong to another member.
-    Lost(FileClass),
-    /// A graceful stop timed out because the disk did not respond or the process was paused.
-    Hung,
-    /// No disk fault can cause this exit.
-    Own,
-}
-
-/// Plans a scenario for [`Mettle`] that has `settings` after its `[cluster]` line.
-#[cfg(test)]
-pub(crate) fn test_plan(settings: &str) -> Plan {
-    let text = format!("title = 't'\nwhy = 'w'\n[cluster]\n{settings}\n");
-    let scenario = mettle_scenarios::parse("x", "test/x", &text, Mettle.probes()).unwrap();
-    crate::planner::plan(&scenario, 1, &[])
 }
 
 // Aliases for renamed items, kept for backward compatibility.

@@ -1,0 +1,158 @@
+//! Runs the planned actions: faults, with one module per family, and operator steps, with one module each.
+//!
+//! Each planned fault runs as its own task. The task waits for the fault's start time and trigger, resolves the target
+//! (the current leader, a random follower), checks the fault budget, and injects the fault. It heals the fault after
+//! its duration, or when the workload ends. The [ledger](crate::context::ledger) counts which faults were armed,
+//! fired and had an effect.
+//!
+//! Each family has a module of the same name in `scenarios/src/fault/`, which defines the faults' names and valid
+//! targets. The module here, or in [`mettle_plans::inject`], injects and heals them, and defines what counts as
+//! an effect.
+
+#[cfg(madsim)]
+pub(crate) mod admin_calls;
+mod client;
+#[cfg(madsim)]
+mod client_process;
+#[cfg(madsim)]
+mod disk;
+#[cfg(madsim)]
+mod image;
+mod needs;
+pub(crate) mod operator;
+mod process;
+mod registered;
+#[cfg(madsim)]
+mod repair;
+mod shared;
+mod start;
+mod witness;
+
+use mettle_observe::model::Machine;
+#[cfg(madsim)]
+use mettle_plans::inject::clock;
+pub(crate) use mettle_plans::inject::start::involved as struck;
+use mettle_plans::inject::{cut, link, network};
+use mettle_plans::target::ResolvedTarget;
+use mettle_scenarios::fault::Fault;
+use mettle_scenarios::plan::PlannedFault;
+use mettle_world::trace::Kind;
+
+use crate::context::RunContext;
+
+/// Starts a task for each planned action.
+pub(crate) fn start_all(context: &RunContext) -> Vec<tokio::task::JoinHandle<()>> {
+    let start = |planned: &PlannedFault| {
+        #[cfg(madsim)]
+        operator::maintenance::prepare(context, planned);
+        tokio::spawn(run(context.clone(), planned.clone()))
+    };
+    context.plan.faults.iter().map(start).collect()
+}
+
+/// Runs one planned fault from its trigger until it is healed.
+pub async fn run(run: RunContext, planned: PlannedFault) {
+    let planned = match run.target.adapt(&run.plan, &planned) {
+        Ok(adapted) => adapted,
+        Err(reason) => {
+            run.model().not_checked(format!("the fault `{}`: {reason}", planned.fault.word()));
+            return skip(&run, &planned, &reason);
+        }
+    };
+    #[cfg(madsim)]
+    if let Fault::Maintenance(action) = planned.fault {
+        return Box::pin(operator::maintenance::run(run, planned, action)).await;
+    }
+    let Some(planned) = start::begin(&run, planned).await else { return };
+    #[cfg(madsim)]
+    let turn = operator::maintenance::shared_turn(&run, &planned).await;
+    if run.environment.streams.has_forked(run.environment.now_ns()) {
+        return;
+    }
+    #[cfg(madsim)]
+    if let Some(group) = planned.target.client() {
+        return client_process::run(&run, &planned, group).await;
+    }
+    let resolved = match resolve(&run, &planned) {
+        Ok(resolved) => resolved,
+        Err(reason) => return skip(&run, &planned, &reason),
+    };
+    #[cfg(madsim)]
+    let began_ns = run.environment.now_ns();
+    match &planned.fault {
+        fault if fault.registered().is_some() => registered::run(&run, &planned, &resolved).await,
+        Fault::Network(fault) => network::run(&run, &planned, &resolved, fault).await,
+        Fault::Cut(fault) => cut::run(&run, &planned, &resolved, fault).await,
+        Fault::Link(fault) => link::run(&run, &planned, &resolved, fault).await,
+        Fault::Process(fault) => process::run(&run, &planned, &resolved, fault).await,
+        Fault::Client(fault) => client::run(&run, &planned, &resolved, fault).await,
+        Fault::Maintenance(_) => unreachable!("maintenance actions returned above"),
+        Fault::Operator(act) => Box::pin(operator::run(&run, &planned, &resolved, *act)).await,
+        #[cfg(madsim)]
+        Fault::Disk(fault) => disk::run(&run, &planned, &resolved, fault).await,
+        #[cfg(madsim)]
+        Fault::Image(fault) => image::run(&run, &planned, &resolved, fault).await,
+        #[cfg(madsim)]
+        Fault::Clock(fault) => {
+            clock::run(&run, &run.environment.clock, &planned, &resolved, fault).await;
+        }
+        #[cfg(not(madsim))]
+        Fault::Disk(_) | Fault::Image(_) | Fault::Clock(_) => {
+            unreachable!("`can_do` rejects this fault for real processes")
+        }
+    }
+    #[cfg(madsim)]
+    drop(turn);
+    #[cfg(madsim)]
+    repair::watch(&run, &planned, &resolved.group, began_ns).await;
+}
+
+/// Adds what the actions have recorded to the outcome.
+#[cfg(madsim)]
+pub(crate) fn collect(run: &RunContext, outcome: &mut crate::outcome::Outcome) {
+    operator::maintenance::collect(run, outcome);
+}
+
+/// Records that a fault is skipped. `reason` goes into the trace, and so into the event hash.
+pub(crate) fn skip(run: &RunContext, planned: &PlannedFault, reason: &str) {
+    run.note(Kind::Fault, format_args!("{} is skipped: {reason}", planned.id));
+    run.ledger.skip(planned.id, reason);
+}
+
+/// Resolves the fault's target in the current cluster state, or returns the reason to skip the fault.
+fn resolve(run: &RunContext, planned: &PlannedFault) -> Result<ResolvedTarget, String> {
+    let kind = planned.fault.kind();
+    let mut view = run.view();
+    view.struck = struck(run, planned);
+    if kind.targets.strikes_stopped {
+        let gone = run.cluster.gone();
+        view.running = view.members.iter().copied().filter(|m| !gone.contains(m)).collect();
+    }
+    let candidates = view.running.clone();
+    if planned.fault.damages() {
+        let voters = run.model().listed_voters().len();
+        run.budget.resize(voters);
+        view.running = run.budget.open_to(&view.running);
+        // Without its data, such a member would found a cluster of its own. `wipe_data` covers that.
+        view.running.retain(|member| {
+            let Machine { flags, listed, .. } = run.model().machine(*member);
+            listed.is_some()
+                && !flags.force
+                && (flags.existing || flags.cluster.len().max(1) >= voters)
+        });
+    }
+    let no_target = || {
+        if view.running.len() < candidates.len() {
+            "the fault budget allows no more damaged copies".to_owned()
+        } else {
+            format!("{}: no member matches the target", planned.target)
+        }
+    };
+    let resolved = view.resolve_fault(planned, &candidates).ok_or_else(no_target)?;
+    needs::check(run, planned, &resolved.group)?;
+    if planned.fault.damages() {
+        let empty = needs::without_data(run);
+        run.budget.damage(&resolved.group, &empty).map_err(|too_many| too_many.to_string())?;
+    }
+    Ok(resolved)
+}

@@ -1,0 +1,220 @@
+//! Decides which operator actions may start a new epoch (a history that lacks some acknowledged writes), and which
+//! writes must survive into it.
+//!
+//! A restore and `--force-new-cluster` always may. A wipe or a restored old copy may only if the members that lack a
+//! write can form a quorum. Even then the write must survive if a *witness*, a member that holds it, stayed reachable.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use mettle_checker::epochs::{Reset, Start};
+use mettle_checker::history::Blob;
+use mettle_observe::model::Machine;
+use mettle_scenarios::time::SECOND;
+use mettle_world::member::Member;
+
+use super::copies::committed;
+use super::markers::{Markers, key};
+use super::site::Site;
+use crate::action::operator::oracle::Directory;
+use crate::context::RunContext;
+
+/// Window before an action in which a witness must have acknowledged a write, and no fault may be active (ns).
+const BEFORE_NS: u64 = 3 * SECOND;
+/// Time that a witness needs, after the affected members restart, to stop them or bring them up to date (ns).
+const AFTER_NS: u64 = 6 * SECOND;
+
+/// Records that a member has lost durable state, because its directory is new or was replaced.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Amnesia {
+    since_ns: u64,
+    /// A lower bound on the number of voters in the directory's member list. `None` for a new directory.
+    voters: Option<usize>,
+    /// The worst that the directory can be. An old copy may lack a WAL.
+    pub(super) directory: Directory,
+}
+
+impl Amnesia {
+    pub(super) const FOUNDER: Amnesia =
+        Amnesia { since_ns: 0, voters: None, directory: Directory::New };
+}
+
+#[derive(Clone)]
+pub(super) struct Exposure {
+    reset: Reset,
+    witnessed: Option<Witnessed>,
+}
+
+/// Writes that must survive an action because a witness holds them, unless another fault occurs at about that time.
+#[derive(Clone)]
+struct Witnessed {
+    writes: Vec<Blob>,
+    action: u32,
+    until_ns: u64,
+    /// The members that run on an old copy of their data directory. They must catch up before `until_ns`.
+    copies: Vec<Member>,
+}
+
+impl Site {
+    pub(super) fn forget(&mut self, member: Member, directory: Directory, voters: Option<usize>) {
+        self.amnesia.insert(member, Amnesia { since_ns: self.now_ns(), voters, directory });
+        // If this member was forced into a new cluster but has not served yet, its writes need not survive.
+        let pending = |reset: &&mut Reset| {
+            reset.member == Some(member.into())
+                && self.markers.served_since(member, reset.at_ns).is_none()
+        };
+        let mut exposures = std::mem::take(&mut self.markers.state().exposures);
+        for reset in exposures.iter_mut().map(|exposure| &mut exposure.reset).filter(pending) {
+            (reset.member, reset.start) = (None, Start::Keeping(BTreeSet::new()));
+        }
+        self.markers.state().exposures = exposures;
+    }
+
+    pub(super) fn amnesia(&self, member: Member) -> Option<Amnesia> {
+        let amnesia = self.amnesia.get(&member).copied();
+        amnesia.filter(|amnesia| self.markers.served_since(member, amnesia.since_ns).is_none())
+    }
+
+    /// Returns whether a member is in the middle of a rejoin, which voids its old WAL even if that reappears intact.
+    pub(super) fn is_rejoining(&self, member: Member) -> bool {
+        self.run.observer.rejoin_proposed(member).is_some_and(|proposed_ns| {
+            self.amnesia.get(&member).is_none_or(|it| it.since_ns <= proposed_ns)
+                && self.markers.served_since(member, proposed_ns).is_none()
+        })
+    }
+
+    fn voters(&self) -> usize {
+        self.model().listed_voters().len()
+    }
+
+    /// Returns whether an action may have lost data, and the cluster has not been whole since.
+    pub(super) fn has_lost_data(&self) -> bool {
+        self.markers.has_doubts() && !self.markers.state().exposures.is_empty()
+    }
+
+    /// Returns a lower bound on the number of voters in a member's configuration: the smallest size of the cluster
+    /// since shortly before the member last served.
+    pub(super) fn fewest_voters(&self, member: Member) -> usize {
+        let last = self.markers.acks().into_iter().rfind(|ack| ack.member == member);
+        let last_ns = last.map_or(0, |ack| ack.call_ns);
+        let fewest =
+            self.model().fewest_voters(last_ns.saturating_sub(BEFORE_NS)).min(self.voters());
+        let put_back = self.amnesia(member).and_then(|amnesia| amnesia.voters);
+        // Once an action may have lost data, the member may be in a different cluster than the operator assumes.
+        if self.has_lost_data() { 1 } else { put_back.map_or(fewest, |it| it.min(fewest)) }
+    }
+
+    fn expose(
+        &mut self,
+        start: Start,
+        member: Option<Member>,
+        overlaps: bool,
+        witnessed: Option<Witnessed>,
+    ) {
+        super::epochs::end(&self.run);
+        let accounts = self.run.recorder.accounts();
+        if !self.run.capabilities().rejects_stale_tokens && accounts.may_be_enabled() {
+            accounts.root.renew();
+            accounts.app.renew();
+        }
+        let overlaps = overlaps || self.markers.has_doubts();
+        let reset = Reset { at_ns: self.now_ns(), start, member: member.map(u64::from), overlaps };
+        self.markers.state().exposures.push(Exposure { reset, witnessed });
+        self.markers.doubt(&self.run);
+    }
+
+    pub(super) fn expose_forced(&mut self, member: Member) {
+        let held = self.held_by(member);
+        let acks = self.markers.acks().into_iter().filter(|ack| held.contains(&ack.number));
+        let kept = acks.map(|ack| key(ack.number)).collect();
+
+        self.expose(Start::Keeping(kept), Some(member), true, None);
+    }
+
+    /// Records a restore. `overlaps` means that the old and new voters differ, so both clusters can have a quorum.
+    pub(super) fn expose_restored(&mut self, group: &[Member], saved: Vec<Blob>, overlaps: bool) {
+        let is_lagging = |member: &Member| self.fewest_voters(*member) < self.voters();
+        let overlaps = overlaps || self.in_service().iter().chain(group).any(is_lagging);
+        self.expose(Start::Snapshot(saved), None, overlaps, None);
+    }
+
+    /// Records the data loss that is permitted after an action has replaced the directories of `group`.
+    pub(super) fn assess(&mut self, group: &[Member]) {
+        let amnesiacs: BTreeMap<_, _> =
+            self.amnesia.keys().filter_map(|it| Some((*it, self.amnesia(*it)?))).collect();
+        let is_amnesiac = |member: &Member| amnesiacs.contains_key(member);
+        let (model, voters) = (self.model().clone(), self.model().listed_voters());
+        let forced: Vec<_> = group.iter().copied().filter(|it| self.flags(*it).force).collect();
+        for member in forced {
+            self.expose_forced(member);
+        }
+        let quorum = |(member, amnesia): (&Member, &Amnesia)| {
+            let flags = self.flags(*member);
+            let founders = if flags.existing { self.voters() } else { flags.cluster.len() };
+            amnesia.voters.unwrap_or(usize::MAX).min(founders.max(1)) / 2 + 1
+        };
+        let Some(quorum) = amnesiacs.iter().map(quorum).min().filter(|_| !group.is_empty()) else {
+            return;
+        };
+        let copies: Vec<_> =
+            amnesiacs.iter().filter(|(_, it)| it.voters.is_some()).map(|(it, _)| *it).collect();
+        // Intact members detect an empty directory, but may form a quorum with an old copy.
+        let accomplices = Member::all(self.run.plan.members).filter(|member| {
+            is_amnesiac(member) || !copies.is_empty() && model.machine(*member).listed.is_some()
+        });
+        let held: Vec<_> = accomplices.map(|member| self.held_by(member)).collect();
+        let acks = self.markers.acks();
+        let is_kept =
+            |number: &u32| held.iter().filter(|held| !held.contains(number)).count() < quorum;
+        let kept: BTreeSet<_> =
+            acks.iter().map(|ack| ack.number).filter(is_kept).map(key).collect();
+        let (now_ns, running) = (self.now_ns(), self.run.cluster.running());
+        let is_witness = |member: &&Member| {
+            running.contains(member)
+                && !is_amnesiac(member)
+                && self.markers.served_since(**member, now_ns.saturating_sub(BEFORE_NS)).is_some()
+        };
+        if kept.len() == acks.len() && amnesiacs.len() < quorum {
+            // Markers only sample the log. A voter that is no witness may lack later entries, and fork the history
+            // with an old copy. No marker may be lost, but a member may end up outside the cluster.
+            if !copies.is_empty() && voters.iter().filter(|it| !is_witness(it)).count() >= quorum {
+                self.markers.doubt(&self.run);
+            }
+            return;
+        }
+        // A witness connects only to the peer URLs in its own member list.
+        let is_listed =
+            |Machine { listed, flags, .. }| listed.is_some_and(|it| it.url == flags.peer_url);
+        let is_plain =
+            !self.has_lost_data() && amnesiacs.keys().all(|it| is_listed(model.machine(*it)));
+        let witnesses = voters.iter().filter(|it| is_plain && is_witness(it));
+        let held = witnesses.flat_map(|member| committed(&self.held_by(*member), &acks));
+        let (writes, action) = (held.map(key).collect(), self.action.id);
+        let until_ns = now_ns + self.action.duration_ns + AFTER_NS;
+        let witnessed = Witnessed { writes, action, until_ns, copies };
+        // Each disjoint quorum can start its own epoch, for example each empty member whose flags list only itself.
+        for _ in 0..(group.len() / quorum).max(1) {
+            self.expose(Start::Keeping(kept.clone()), None, true, Some(witnessed.clone()));
+        }
+    }
+}
+
+/// Returns the resets. A witness's writes must survive if no other action disturbed it, and the old copies caught up.
+pub(super) fn resets(run: &RunContext, markers: &Markers) -> Vec<Reset> {
+    let (exposures, spans) = (markers.state().exposures.clone(), run.ledger.spans());
+    let reset = |Exposure { mut reset, witnessed }| {
+        if let (Start::Keeping(kept), Some(Witnessed { writes, action, until_ns, copies })) =
+            (&mut reset.start, witnessed)
+        {
+            let mut others = spans.iter().filter(|it| it.id != action && it.start_ns < until_ns);
+            let is_disturbed =
+                others.any(|it| it.end_ns.is_none_or(|ns| ns + BEFORE_NS > reset.at_ns));
+            let has_caught_up =
+                |it| markers.served_since(it, reset.at_ns).is_some_and(|ns| ns < until_ns);
+            if !is_disturbed && copies.into_iter().all(has_caught_up) {
+                kept.extend(writes);
+            }
+        }
+        reset
+    };
+    exposures.into_iter().map(reset).collect()
+}

@@ -1,0 +1,209 @@
+//! The operator's final checks. After all faults, each member must serve or log why it cannot.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use mettle_observe::model::{Machine, Role};
+use mettle_scenarios::checks;
+use mettle_world::member::Member;
+
+use super::site::{Site, list_at, set_list};
+use super::{change_url, epochs, force_new_cluster, restore_backup};
+use crate::action::operator::oracle::{Directory, REMINDER_NS};
+use crate::outcome::Convergence;
+
+/// Time allowed for separated members to reconnect.
+const RECONNECT_TIME: Duration = Duration::from_secs(4);
+
+impl Site {
+    /// Returns `Ok` if one cluster is left in an open epoch.
+    pub(super) async fn conclude(&mut self) -> Result<(), Convergence> {
+        let (run, began_ns) = (self.run.clone(), self.now_ns());
+        run.cluster.raise_all();
+        if run.model().epoch().is_none() {
+            run.sleep(RECONNECT_TIME).await;
+        }
+        let (serving, silent) = loop {
+            let (mut silent, gone) = (self.in_service(), run.cluster.gone());
+            let serving = self.probe(&silent).await;
+            if !self.run.capabilities().tolerates_stale_peer_url
+                && change_url::finish_late(self).await
+            {
+                continue;
+            }
+            // The converge phase decides whether damage excuses a member that stays down.
+            silent.retain(|it| !serving.contains_key(it) && !gone.contains(it));
+            self.check_displaced();
+            let waited_ns = self.now_ns() - began_ns;
+            match silent.iter().find(|it| self.must_serve(**it)) {
+                Some(member) if waited_ns > run.plan.converge_ns => {
+                    let reason = format!(
+                        "{member} does not serve writes, although the operator left it a quorum"
+                    );
+                    return Err(self.failure(true, reason));
+                }
+                None if silent.is_empty() || waited_ns > REMINDER_NS => break (serving, silent),
+                _ => run.sleep(Duration::from_secs(1)).await,
+            }
+        };
+        self.check_copies();
+        self.check_one_cluster(&serving).await;
+        self.check_explained(&silent);
+        if serving.keys().all(|it| run.model().machine(*it).role == Role::Arbiter) {
+            self.check_recoverable().await;
+        } else {
+            self.abandon(&silent);
+        }
+        self.keep_one_cluster().await
+    }
+
+    /// Stops the machines outside the first cluster that serves, and opens its epoch.
+    async fn keep_one_cluster(&self) -> Result<(), Convergence> {
+        let Site { run, client, markers, .. } = self;
+        let candidates = run.model().machines(|it| it.is_enabled && it.role != Role::Arbiter);
+        for at in candidates.repeat(5) {
+            if run.model().machine(at).is_enabled
+                && let Some((listed, outsiders)) = epochs::survey(run, client, markers, at).await
+                && !outsiders.contains(&at)
+            {
+                set_list(run, &listed);
+                if run.model().epoch().is_none() {
+                    self.abandon(&outsiders);
+                    epochs::begin(run, None);
+                }
+                epochs::open(run, client, markers, at).await;
+                if run.model().open_epoch().is_some() {
+                    if outsiders.is_empty() {
+                        markers.make_whole(run);
+                    }
+                    return Ok(());
+                }
+            }
+            run.sleep(Duration::from_secs(1)).await;
+        }
+        let reason = "the operator's actions left no cluster that serves".to_owned();
+        let is_owed =
+            !markers.has_doubts() && candidates.first().is_some_and(|it| self.must_serve(*it));
+        Err(self.failure(is_owed, reason))
+    }
+
+    /// A failure to serve is a violation only if service is owed, and a quorum of disks is intact.
+    fn failure(&self, is_owed: bool, reason: String) -> Convergence {
+        if is_owed && !self.run.lacks_intact_quorum() {
+            Convergence::Missed { reason }
+        } else {
+            Convergence::NotOwed { reason }
+        }
+    }
+
+    fn abandon(&self, members: &[Member]) {
+        for member in members {
+            self.model().not_checked(format!(
+                "the final state of {member}, which the operator's actions left outside the cluster"
+            ));
+        }
+        self.kill(members);
+    }
+
+    /// Sends a write to each member. Returns those that acknowledge it, with their cluster ids.
+    async fn probe(&self, members: &[Member]) -> BTreeMap<Member, u64> {
+        let writes = members.iter().map(|it| self.markers.write(&self.run, &self.client, *it));
+        join_all(writes).await.into_iter().flatten().map(|ack| (ack.member, ack.cluster)).collect()
+    }
+
+    fn check_explained(&self, silent: &[Member]) {
+        let since_ns = self.now_ns().saturating_sub(REMINDER_NS);
+        let exits = self.run.cluster.exits();
+        for &member in silent.iter().filter(|_| self.run.capabilities().explains_waits) {
+            let waits = self.run.observer.has_explained_wait(member, since_ns);
+            let refuses =
+                exits.iter().any(|exit| exit.member == u32::from(member) && exit.at_ns >= since_ns);
+            let reason =
+                format!("{member} is running but accepts no writes, and has not logged why");
+            self.run.verify(checks::SAYS_WHY, waits || refuses, reason);
+        }
+    }
+
+    /// Checks that no member serves as a single-member cluster while a cluster with the same id lists it.
+    async fn check_one_cluster(&self, serving: &BTreeMap<Member, u64>) {
+        let mut lists = BTreeMap::new();
+        for &member in serving.keys() {
+            let listed = list_at(&self.run, &self.client, member).await;
+            lists.extend(listed.map(|listed| (member, listed)));
+        }
+        for (lone, _) in lists.iter().filter(|(_, listed)| listed.len() == 1) {
+            let url = &self.flags(*lone).peer_url;
+            let rival = lists.iter().find(|(other, listed)| {
+                *other != lone
+                    && serving[other] == serving[lone]
+                    && listed.iter().any(|(_, it)| it.url == *url)
+            });
+            self.run.count_case(checks::ONE_CLUSTER);
+            if let Some((other, _)) = rival {
+                let reason = format!(
+                    "{lone} serves as a single-member cluster, while {other} serves a cluster with the same id that \
+                     lists {lone} as a member"
+                );
+                self.run.violate(checks::ONE_CLUSTER, reason);
+            }
+        }
+    }
+
+    /// Follows the documented disaster recovery: stops all members and tries `--force-new-cluster` on each, starting
+    /// with the one that holds the most writes. If every attempt fails, salvages that member's directory.
+    async fn check_recoverable(&mut self) {
+        let mut members = self.model().machines(|it| it.is_enabled && it.role == Role::Data);
+        members.retain(|member| self.run.budget.is_whole(*member) && self.has_data(*member));
+        members.sort_by_cached_key(|member| std::cmp::Reverse(self.held_by(*member).len()));
+        for &member in &members {
+            self.run.count_case(checks::RECOVERABLE);
+            // `--force-new-cluster` takes effect again only after a start without it.
+            self.kill(&self.in_service());
+            self.model().update(member, |it| it.flags.force = false);
+            self.start(&[member]);
+            self.run.sleep(Duration::from_secs(1)).await;
+            if force_new_cluster::run(self, member, false, true).await {
+                return;
+            }
+        }
+        let Some(&member) = members.first().filter(|_| self.run.capabilities().has_linked_tools)
+        else {
+            return self.found_empty_cluster().await;
+        };
+        self.kill(&self.in_service());
+        let salvaged = self.command(member, async |settings, platform| {
+            self.run.tools().salvage(settings, platform).await?.file.ok()
+        });
+        self.backup = salvaged.await.map(|file| (file, None));
+        if restore_backup::run(self, &[member], true, true).await {
+            self.run.sleep(RECONNECT_TIME).await;
+        }
+        if self.probe(&[member]).await.is_empty() {
+            self.run.violate(
+                checks::RECOVERABLE,
+                format!("no member serves, and neither --force-new-cluster nor --salvage recovers {member}"),
+            );
+        }
+    }
+
+    /// Starts over after the operator has discarded every copy, so that the final checks still have a cluster.
+    async fn found_empty_cluster(&mut self) {
+        let members = self.model().machines(|it| it.is_enabled && it.role == Role::Data);
+        let is_intact = members.iter().all(|it| self.run.budget.is_whole(*it));
+        let Some(&member) = members.first().filter(|_| is_intact) else { return };
+        self.abandon(&self.in_service());
+        epochs::end(&self.run);
+        self.discard(&[member], Directory::Intact);
+        let alone = vec![(member, self.flags(member).peer_url)];
+        self.expose_restored(&[member], Vec::new(), true);
+        self.declare(&alone);
+        self.model().update(member, |Machine { flags, .. }| {
+            (flags.cluster, flags.token) = (alone, Some("empty".to_owned()));
+            (flags.existing, flags.force) = (false, false);
+        });
+        epochs::begin(&self.run, None);
+        self.start(&[member]);
+        self.run.sleep(RECONNECT_TIME).await;
+    }
+}

@@ -1,0 +1,197 @@
+//! Markers: keys that are written once and never deleted. Each response lists them all, and so shows which history a
+//! member serves, even while there are two.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use mettle_checker::history::{Blob, RangeRequest, Request, RequestOp, Response};
+use mettle_observe::model::{Impairment, Role};
+use mettle_scenarios::time::SECOND;
+use mettle_world::host::ClientNumber;
+use mettle_world::member::Member;
+
+use super::data_loss::Exposure;
+use super::{alarms, epochs};
+use crate::client::Client;
+use crate::context::RunContext;
+use crate::generator::build::{get, put, txn};
+
+/// Every marker begins with this, and ends with [`DIGITS`] digits.
+pub(crate) const PREFIX: &str = "!w/";
+pub(super) const DIGITS: usize = 6;
+const HOST: ClientNumber = ClientNumber::auxiliary(90);
+/// Mean pause between a machine's requests (ns). It limits the number of keys, and so the size of the responses.
+const PACE_NS: u64 = 400_000_000;
+
+pub(super) fn key(number: u32) -> Blob {
+    Blob::from(format!("{PREFIX}{number:0DIGITS$}"))
+}
+
+/// An acknowledged marker.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Ack {
+    pub(super) number: u32,
+    pub(super) member: Member,
+    pub(super) cluster: u64,
+    /// The epoch and the index of its log entry, if they are known.
+    pub(super) entry: Option<(usize, u64)>,
+    pub(super) call_ns: u64,
+    pub(super) return_ns: u64,
+}
+
+#[derive(Default)]
+pub(super) struct Markers(Mutex<State>);
+
+#[derive(Default)]
+pub(super) struct State {
+    sent: u32,
+    is_stopped: bool,
+    acks: Vec<Ack>,
+    /// The call and return times of the requests that show a member to be in a working cluster (ns).
+    served: BTreeMap<Member, Vec<(u64, u64)>>,
+    /// When the operator last displaced each member that has not served since (ns).
+    pub(super) displaced: BTreeMap<Member, u64>,
+    /// The machines that may have another history or member list than the operator assumes.
+    pub(super) doubtful: BTreeSet<Member>,
+    /// The members to which a change has timed out, and may still apply.
+    pub(super) changing: Vec<Member>,
+    pub(super) exposures: Vec<Exposure>,
+}
+
+impl Markers {
+    /// Starts one client per machine, and the task that begins and opens epochs.
+    pub(super) fn start(run: &RunContext) -> Arc<Markers> {
+        run.model().reserve_keys();
+        let markers = run.model().shared(Markers::default);
+        for member in Member::all(run.plan.members) {
+            tokio::spawn(markers.clone().client(run.clone(), run.client_beside(HOST), member));
+        }
+        tokio::spawn(epochs::advance(run.clone(), run.client_beside(HOST), markers.clone()));
+        markers
+    }
+
+    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().expect("no holder panics")
+    }
+
+    pub(super) fn has_started(&self) -> bool {
+        self.state().sent > 0
+    }
+
+    pub(super) fn stop(&self) {
+        self.state().is_stopped = true;
+    }
+
+    pub(super) fn is_stopped(&self) -> bool {
+        self.state().is_stopped
+    }
+
+    /// Returns the acknowledged markers, in response order.
+    pub(super) fn acks(&self) -> Vec<Ack> {
+        self.state().acks.clone()
+    }
+
+    /// Returns when a member first served a request that was sent at `since_ns` or later.
+    pub(super) fn served_since(&self, member: Member, since_ns: u64) -> Option<u64> {
+        self.state().served.get(&member)?.iter().find(|it| it.0 >= since_ns).map(|it| it.1)
+    }
+
+    /// Records that a member may refuse to run or wait, until it serves again.
+    pub(super) fn displace(&self, run: &RunContext, member: Member) {
+        let now_ns = run.environment.now_ns();
+        self.state().displaced.insert(member, now_ns);
+        run.model().set_impaired(member, Impairment::Displaced, true, now_ns);
+    }
+
+    /// Suspends the predictions until the cluster is whole again.
+    pub(super) fn doubt(&self, run: &RunContext) {
+        self.state().doubtful = Member::all(run.plan.members).collect();
+    }
+
+    pub(super) fn has_doubts(&self) -> bool {
+        !self.state().doubtful.is_empty()
+    }
+
+    /// Records that the machines in service share one history and the operator's member list.
+    pub(super) fn make_whole(&self, run: &RunContext) {
+        let mut state = self.state();
+        state.doubtful.clear();
+        for member in state.changing.drain(..) {
+            run.model().restore(member, Impairment::ChangingMembership, run.now_ns());
+        }
+    }
+
+    fn served(&self, run: &RunContext, member: Member, call_ns: u64) {
+        let (mut state, model, now_ns) = (self.state(), run.model(), run.environment.now_ns());
+        state.served.entry(member).or_default().push((call_ns, now_ns));
+        let is_member = model.machine(member).is_member();
+        if is_member && state.displaced.get(&member).is_some_and(|ns| *ns < call_ns) {
+            state.displaced.remove(&member);
+            model.restore(member, Impairment::Displaced, now_ns);
+            if run.budget.is_whole(member) {
+                run.observer.disk_repaired(member);
+            }
+        }
+        let is_changing = model.is_impaired(member, &[Impairment::ChangingMembership], call_ns);
+        if is_member && !is_changing && model.voters().contains(&member) {
+            run.observer.has_vote(member, true);
+        }
+    }
+
+    /// Writes a new marker through a member. An arbiter is asked for the member list instead, and has no number.
+    pub(super) async fn write(
+        &self,
+        run: &RunContext,
+        client: &Client,
+        member: Member,
+    ) -> Option<Ack> {
+        let (call_ns, deadline_ns) = (client.now_ns(), run.plan.traffic.deadline_ns.max(SECOND));
+        let mut ack = Ack { number: 0, member, cluster: 0, entry: None, call_ns, return_ns: 0 };
+        if run.model().machine(member).role == Role::Arbiter {
+            ack.cluster =
+                client.member_list(member, true, deadline_ns).await.ok()?.header?.cluster_id;
+        } else {
+            self.state().sent += 1;
+            ack.number = self.state().sent;
+            let write = RequestOp::Put(put(key(ack.number), key(ack.number)));
+            let request = Request::Txn(txn(vec![write, RequestOp::Range(all_keys())]));
+            let called = client.beside().call(member, request, deadline_ns).await;
+            if let Some(error) = called.error() {
+                Box::pin(alarms::disarm_again(run, client, member, &error)).await;
+            }
+            let header = called.response()?.header()?;
+            let entry = run.model().epoch().zip(run.observer.index_of(header.revision));
+            ack = Ack { cluster: header.cluster_id, entry, return_ns: client.now_ns(), ..ack };
+            self.state().acks.push(ack);
+        }
+        self.served(run, member, call_ns);
+        Some(ack)
+    }
+
+    async fn client(self: Arc<Markers>, run: RunContext, client: Client, member: Member) {
+        let mut stream = run.environment.streams.open("maintenance client", member.into(), 0);
+        while !self.is_stopped() {
+            let machine = run.model().machine(member);
+            let is_served = if !machine.is_enabled || !run.environment.is_alive(member) {
+                false
+            } else if machine.role != Role::Arbiter && stream.below(4) == 0 {
+                read(&client, member).await.is_some()
+            } else {
+                self.write(&run, &client, member).await.is_some()
+            };
+            // Retry quickly after a failure, so that requests reach a member just after it starts.
+            client.pause(1 + stream.below(if is_served { 2 * PACE_NS } else { PACE_NS / 3 })).await;
+        }
+    }
+}
+
+/// Returns the markers that a linearizable read finds.
+pub(super) async fn read(client: &Client, member: Member) -> Option<Vec<Blob>> {
+    let called = client.beside().call(member, Request::Range(all_keys()), 2 * SECOND).await;
+    let Response::Range(range) = called.response()? else { return None };
+    Some(range.kvs.iter().map(|kv| kv.key.clone()).collect())
+}
+
+fn all_keys() -> RangeRequest {
+    RangeRequest { range_end: "!w0".into(), keys_only: true, ..get(PREFIX.into()) }
+}

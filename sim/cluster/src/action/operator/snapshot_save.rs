@@ -1,0 +1,34 @@
+//! Saves a snapshot, and checks that it is valid and matches a range read at its revision.
+
+use mettle_scenarios::checks;
+use mettle_world::member::Member;
+
+use super::Operator;
+use crate::client::snapshot;
+
+impl Operator<'_> {
+    /// Downloads a snapshot from a member and compares it with a range read. Returns the file if it is complete.
+    pub(super) async fn save(&mut self, from: Member) -> Option<Vec<u8>> {
+        let deadline_ns = self.run.plan.traffic.deadline_ns;
+        let pieces = self.client.snapshot(from, deadline_ns).await.ok()?;
+        let saved = snapshot::download(pieces).await.ok()?;
+        let (revision, held) = match self.run.tools().read_snapshot(saved.clone()) {
+            Ok(read) => read,
+            Err(why) => {
+                let reason = format!("cannot read the snapshot from {from}: {why}");
+                self.run.verify(checks::BACKUP_CONTENT, false, reason);
+                return Some(saved);
+            }
+        };
+        let expected = snapshot::expected(&mut self.client, from, revision, deadline_ns).await;
+        if let Some(keys) = expected {
+            let (read_keys, saved_keys) = (keys.len(), held.len());
+            let reason = format!(
+                "the snapshot from {from} ({saved_keys} keys) differs from a range read at its revision {revision} \
+                 ({read_keys} keys)"
+            );
+            self.run.verify(checks::BACKUP_CONTENT, keys == held, reason);
+        }
+        Some(saved)
+    }
+}

@@ -1,0 +1,467 @@
+//! The recording client: calls the real gRPC API, records every response, and never retries.
+//!
+//! Only this module writes the history. The client records an operation before sending the request, and completes the
+//! record when the call returns. Timestamps use simulated time, not the client's own clock.
+//!
+//! An outcome is `fail` only if the request was definitely never sent, or if the error is on the checker's list of
+//! definite failures. As in Jepsen, an unknown outcome retires the logical process, and the client continues under a
+//! new process id.
+
+pub(crate) mod accounts;
+mod admin;
+#[cfg(madsim)]
+mod cache;
+mod connection;
+mod credentials;
+mod from_wire;
+#[cfg(madsim)]
+mod invalid_arguments;
+mod json_dialect;
+mod lease;
+#[cfg(madsim)]
+mod malformed;
+#[cfg(madsim)]
+mod other_protocols;
+#[cfg(madsim)]
+mod processes;
+mod range_stream;
+#[cfg(madsim)]
+mod raw;
+pub mod recorder;
+#[cfg(madsim)]
+mod relay;
+#[cfg(madsim)]
+mod slow_reader;
+pub(crate) mod snapshot;
+#[cfg(test)]
+mod tests;
+mod to_wire;
+mod transport;
+#[cfg(madsim)]
+mod unrecorded;
+mod watch;
+mod watch_progress;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use mettle_api::etcdserverpb::kv_client::KvClient;
+use mettle_checker::history::{Outcome, Request, Response, RpcError};
+use mettle_observe::model::Model;
+use mettle_platform::transport::{Channel, Dial, never_sent};
+use mettle_platform::{BoxFuture, Clock, Net, timeout};
+use mettle_world::host::{CLIENT_PORT, ClientNumber, HTTP_PORT, Host};
+use mettle_world::member::Member;
+use mettle_world::trace::{Kind, Topic, Trace};
+use tonic::{Status, Streaming, metadata::MetadataValue};
+
+#[cfg(madsim)]
+pub(crate) use self::{
+    cache::{CacheClient, Route, cache_options},
+    processes::ClientProcesses,
+    raw::watch_request,
+    relay::RELAY,
+    slow_reader::Reading,
+    to_wire::range as range_to_wire,
+};
+#[cfg(madsim)]
+pub use self::{
+    invalid_arguments::{Refusal, WRONG},
+    malformed::{MalformedRequest, UNBUILT, UNFIT},
+    other_protocols::{Form, REFLECTION},
+};
+use crate::client::recorder::{CallResult, Count};
+use crate::generator::CallTimeout;
+use crate::target::Capabilities;
+pub use connection::notices_silence_ns;
+pub(crate) use credentials::Credentials;
+pub(crate) use from_wire::key_value;
+pub(crate) use json_dialect::Dialect;
+use recorder::Recorder;
+use transport::Converted;
+pub(crate) use transport::Transport;
+pub use watch::{Act, TimedAct, WatchSession};
+pub use watch_progress::{WatchOver, WatcherProgress};
+
+/// The environment that a client runs in.
+#[derive(Clone)]
+pub struct ClientEnv {
+    /// The client's sockets.
+    pub net: Arc<dyn Net>,
+    /// The client's own clock, used for deadlines and sleeps.
+    pub clock: Arc<dyn Clock>,
+    /// Returns the reference time for history timestamps (ns), which clock faults do not affect.
+    pub now_ns: Arc<dyn Fn() -> u64 + Send + Sync>,
+    /// The trace in which calls are recorded.
+    pub trace: Trace,
+    /// The cluster's election timeout (ms).
+    pub election_ms: u64,
+    /// Whether members serve the JSON gateway on a separate port.
+    pub is_http_apart: bool,
+}
+
+impl ClientEnv {
+    fn channel(&self, host: Host, port: u16) -> Channel {
+        let ClientEnv { net, clock, election_ms, .. } = self.clone();
+        let to = SocketAddr::new(host.ip(), port);
+        Channel::new(net, clock, to, connection::settings(election_ms))
+    }
+}
+
+/// One sequential logical process on a client host, with that host's channel to each member.
+pub struct Client {
+    place: ClientEnv,
+    number: ClientNumber,
+    recorder: Recorder,
+    process: u64,
+    channels: Vec<Channel>,
+    /// Channels to each member's JSON gateway. Same as `channels` unless the gateway has its own port.
+    gateways: Vec<Channel>,
+    /// The transport of the calls and watches in the history.
+    transport: Transport,
+    /// Whether requests also take their less common forms on the wire.
+    has_edge_cases: bool,
+    /// What the members support.
+    server: Capabilities,
+    /// Knows which machines serve clients.
+    model: Option<Model>,
+    /// The channel to the proxy, if the calls and watches in the history go through it.
+    proxy: Option<Channel>,
+    credentials: Credentials,
+    /// Why the server last cancelled a watcher of this client.
+    pub(crate) cancel_reason: String,
+}
+
+impl Client {
+    /// Creates client `number`, on host `Host::Client(number)`, for a cluster of size `members`.
+    pub fn new(place: ClientEnv, number: ClientNumber, members: u32, recorder: Recorder) -> Client {
+        let to_each = |port| -> Vec<Channel> {
+            Member::all(members).map(|member| place.channel(Host::Member(member), port)).collect()
+        };
+        let channels = to_each(CLIENT_PORT);
+        let gateways = if place.is_http_apart { to_each(HTTP_PORT) } else { channels.clone() };
+        Client {
+            place,
+            number,
+            process: recorder.process(),
+            recorder,
+            channels,
+            gateways,
+            transport: Transport::Grpc,
+            has_edge_cases: false,
+            server: if cfg!(madsim) { Capabilities::BUILT_IN } else { Capabilities::default() },
+            model: None,
+            proxy: None,
+            credentials: Credentials::Root,
+            cancel_reason: String::new(),
+        }
+    }
+
+    /// Sends the calls and watches of the history only to machines that are in use and store keys.
+    pub(crate) fn with_model(self, model: Model) -> Client {
+        Client { model: Some(model), ..self }
+    }
+
+    /// Sends the calls and watches of the history to the proxy, whichever member they name.
+    pub(crate) fn through_proxy(self) -> Client {
+        let proxy = Some(self.place.channel(Host::Client(ClientNumber::PROXY), CLIENT_PORT));
+        Client { proxy, process: self.recorder.indirect_process(), ..self }
+    }
+
+    /// Returns whether the proxy chooses the member that serves this client.
+    pub(crate) fn is_indirect(&self) -> bool {
+        self.proxy.is_some()
+    }
+
+    /// Names the receiver of a call to `member`.
+    pub(crate) fn destination(&self, member: Member) -> String {
+        if self.is_indirect() { "the proxy".to_owned() } else { member.to_string() }
+    }
+
+    fn new_process(&self) -> u64 {
+        if self.is_indirect() { self.recorder.indirect_process() } else { self.recorder.process() }
+    }
+
+    /// Returns `member`, or a data member instead of an arbiter or an unused machine.
+    fn serving(&self, member: Member) -> Member {
+        match self.model.as_ref().map(Model::endpoints) {
+            Some(known) if !known.contains(&member) => known[self.process as usize % known.len()],
+            _ => member,
+        }
+    }
+
+    pub(crate) fn calling(self, server: Capabilities) -> Client {
+        Client { server, ..self }
+    }
+
+    pub(crate) fn with_edge_cases(self, has_edge_cases: bool) -> Client {
+        Client { has_edge_cases, ..self }
+    }
+
+    pub(crate) fn using(self, transport: Transport) -> Client {
+        Client { transport, ..self }
+    }
+
+    /// Returns a new logical process on the same host, which shares this client's connections.
+    #[must_use]
+    pub fn beside(&self) -> Client {
+        Client {
+            place: self.place.clone(),
+            recorder: self.recorder.clone(),
+            process: self.new_process(),
+            channels: self.channels.clone(),
+            gateways: self.gateways.clone(),
+            proxy: self.proxy.clone(),
+            model: self.model.clone(),
+            credentials: self.credentials.clone(),
+            cancel_reason: String::new(),
+            ..*self
+        }
+    }
+
+    /// Returns the reference time used for history timestamps (ns).
+    pub fn now_ns(&self) -> u64 {
+        (self.place.now_ns)()
+    }
+
+    /// Sleeps for `duration_ns` on the client's clock.
+    pub async fn pause(&self, duration_ns: u64) {
+        self.place.clock.sleep(Duration::from_nanos(duration_ns)).await;
+    }
+
+    /// Returns the recorder that holds the history.
+    pub fn recorder(&self) -> &Recorder {
+        &self.recorder
+    }
+
+    /// Returns the connection id for the history, unique across all clients and members.
+    fn connection(&self, member: Member, dial: Dial) -> u64 {
+        u64::from(self.number.get()) << 40 | u64::from(member) << 32 | dial.0
+    }
+
+    /// Returns the connection to `member`, for calls that the history does not record.
+    pub(crate) fn channel(&self, member: Member) -> Converted {
+        Converted(self.channels[member.index()].clone(), Transport::Grpc, self.token(true))
+    }
+
+    /// Returns the connection to `member` in this client's transport.
+    pub(crate) fn converted(&self, member: Member) -> Converted {
+        let channels = if self.transport.is_json() { &self.gateways } else { &self.channels };
+        let channel = self.proxy.as_ref().unwrap_or(&channels[member.index()]).clone();
+        Converted(channel, self.transport, self.token(self.takes_certificate()))
+    }
+
+    /// Sends `request` to `member` once, records it in the history and returns the outcome.
+    pub async fn call(&mut self, member: Member, request: Request, deadline_ns: u64) -> Called {
+        self.call_for(member, request, CallTimeout::of(deadline_ns)).await
+    }
+
+    /// Like [`Client::call`], but may abandon the call in flight as `patience` specifies. An abandoned call has an
+    /// unknown outcome.
+    pub async fn call_for(
+        &mut self,
+        member: Member,
+        request: Request,
+        patience: CallTimeout,
+    ) -> Called {
+        let (op, member) = (request.op().name(), self.serving(member));
+        let id = self.recorder.called(self.process, member, self.now_ns(), request.clone());
+        let presented = self.present(member);
+        let is_local = matches!(&request, Request::Range(range) if range.serializable);
+        let may_fail = patience.abandoned_ns.is_some()
+            || is_local && presented.is_new() && !self.is_indirect();
+        self.recorder.waits(id, patience.deadline_ns, may_fail);
+        self.note(format_args!("{} calls {id} {op} at {member}", self.number));
+        // Every second request takes its other form: a range is streamed, and a comparison omits a zero operand.
+        let sending = self.send(member, &request, patience.deadline_ns, id.is_multiple_of(2));
+        let answer = match patience.abandoned_ns {
+            None => sending.await,
+            Some(after_ns) => self.within(after_ns, sending).await.unwrap_or_else(|| {
+                self.recorder.count(Count::Abandoned);
+                Err(Status::cancelled("the client dropped the call"))
+            }),
+        };
+        let ending = match answer.map(opened) {
+            Ok((response, dial)) => {
+                if matches!(response, Response::Put(_) | Response::Range(_)) && !is_local {
+                    self.accepted(&presented);
+                }
+                // The proxy may switch members, so its reads on one connection need not be monotonic.
+                if self.proxy.is_none() {
+                    self.recorder.connected(id, self.connection(member, dial));
+                }
+                CallResult::Answered(response)
+            }
+            Err(status) => {
+                self.rejected(&presented, op, status.message());
+                failure(&status)
+            }
+        };
+        let outcome = self.recorder.ended(id, self.now_ns(), &ending);
+        let said = match &ending {
+            CallResult::Answered(_) => "",
+            CallResult::NeverSent(error) | CallResult::Refused(error) => &error.code,
+        };
+        self.note(format_args!("{} has {id} {outcome:?} {said}", self.number));
+        if outcome == Outcome::Unknown {
+            self.process = self.new_process();
+        }
+        Called { outcome, ending }
+    }
+
+    /// Records a write that a call to the Lock or Election service may make. Returns the function to call with
+    /// whether it may have been made. The response reveals neither its revision nor its latency.
+    pub(crate) fn implied(&self, member: Member, request: Request) -> impl FnOnce(bool) + use<> {
+        let (recorder, call_ns) = (self.recorder.clone(), self.now_ns());
+        let id = recorder.called(self.new_process(), member, call_ns, request);
+        recorder.waits(id, 0, true);
+        move |is_possible| {
+            let error = error_answer(&Status::cancelled("implied by a lock or an election"));
+            let ending = if is_possible { CallResult::Refused } else { CallResult::NeverSent };
+            recorder.ended(id, call_ns, &ending(error));
+        }
+    }
+
+    /// Describes a call that is not in the history, for the event list that a replay prints.
+    pub(crate) fn list(&self, member: Member, line: std::fmt::Arguments<'_>) {
+        self.place.trace.tell(self.now_ns(), Some(member), Topic::Rpc, line);
+    }
+
+    /// Waits up to `limit_ns` for the next message of a stream.
+    pub(crate) async fn first<T>(
+        &self,
+        stream: &mut Streaming<T>,
+        limit_ns: u64,
+    ) -> Result<T, Status> {
+        let next = self.within(limit_ns, stream.message()).await;
+        next.unwrap_or(Ok(None))?.ok_or_else(|| Status::deadline_exceeded("no message arrived"))
+    }
+
+    /// Returns the result of `work`, unless it takes longer than `limit_ns` on the client's clock.
+    pub(crate) async fn within<T>(
+        &self,
+        limit_ns: u64,
+        work: impl Future<Output = T>,
+    ) -> Option<T> {
+        timeout(&*self.place.clock, Duration::from_nanos(limit_ns), Box::pin(work)).await.ok()
+    }
+
+    fn note(&self, words: std::fmt::Arguments<'_>) {
+        self.place.trace.record(self.now_ns(), None, Kind::Client, words);
+    }
+
+    /// Boxes [`Client::exchange`], so that it is compiled once, and optimised.
+    fn send<'a>(
+        &'a self,
+        member: Member,
+        request: &'a Request,
+        deadline_ns: u64,
+        in_other_form: bool,
+    ) -> BoxFuture<'a, Result<tonic::Response<Response>, Status>> {
+        Box::pin(self.exchange(member, request, deadline_ns, in_other_form))
+    }
+
+    async fn exchange(
+        &self,
+        member: Member,
+        request: &Request,
+        deadline_ns: u64,
+        in_other_form: bool,
+    ) -> Result<tonic::Response<Response>, Status> {
+        let values = self.recorder.values();
+        let mut kv = KvClient::new(self.converted(member)).max_decoding_message_size(usize::MAX);
+        Ok(match request {
+            Request::Range(range) if in_other_form && self.can_stream(range) => {
+                let reading = self.stream_range(&mut kv, to_wire::range(range), deadline_ns);
+                let late = || Status::deadline_exceeded("the RangeStream call timed out");
+                let response = self.within(deadline_ns, reading).await.ok_or_else(late)??;
+                response.map(|it| Response::Range(from_wire::range(it, values)))
+            }
+            Request::Range(range) => {
+                let response = kv.range(timed(to_wire::range(range), deadline_ns)).await?;
+                response.map(|it| Response::Range(from_wire::range(it, values)))
+            }
+            Request::Put(put) => {
+                let response = kv.put(timed(to_wire::put(put), deadline_ns)).await?;
+                response.map(|it| Response::Put(from_wire::put(it, values)))
+            }
+            Request::DeleteRange(keys) => {
+                let response =
+                    kv.delete_range(timed(to_wire::delete_range(keys), deadline_ns)).await?;
+                response.map(|it| Response::DeleteRange(from_wire::delete_range(it, values)))
+            }
+            Request::Compact(compact) => {
+                let response = kv.compact(timed(to_wire::compact(compact), deadline_ns)).await?;
+                response.map(|it| Response::Compact(from_wire::compact(it)))
+            }
+            Request::Txn(txn) => {
+                let mut txn = to_wire::txn(txn);
+                if in_other_form && self.has_edge_cases {
+                    to_wire::omit_zero_operands(&mut txn);
+                }
+                let mut response = kv.txn(timed(txn, deadline_ns)).await?;
+                let txn = from_wire::txn(std::mem::take(response.get_mut()), values);
+                let empty = "the transaction response contains an empty operation response";
+                let txn = txn.ok_or_else(|| Status::internal(empty))?;
+                response.map(|_| Response::Txn(txn))
+            }
+            _ => lease::send(self.converted(member), request, deadline_ns).await?,
+        })
+    }
+}
+
+/// The result of a recorded call.
+#[derive(Debug)]
+pub struct Called {
+    /// The outcome recorded in the history.
+    pub outcome: Outcome,
+    /// The response or error.
+    pub ending: CallResult,
+}
+
+impl Called {
+    /// Returns the response, if the call succeeded.
+    pub fn response(&self) -> Option<&Response> {
+        match &self.ending {
+            CallResult::Answered(response) => Some(response),
+            CallResult::NeverSent(_) | CallResult::Refused(_) => None,
+        }
+    }
+
+    /// Returns the error as `code: message`, if the call failed.
+    pub fn error(&self) -> Option<String> {
+        match &self.ending {
+            CallResult::Answered(_) => None,
+            CallResult::NeverSent(error) | CallResult::Refused(error) => {
+                Some(format!("{}: {}", error.code, error.message))
+            }
+        }
+    }
+}
+
+/// Splits a response into its message and the connection that it arrived on.
+fn opened<T>(answer: tonic::Response<T>) -> (T, Dial) {
+    let dial = answer.extensions().get().copied();
+    (answer.into_inner(), dial.expect("the channel tags every response with its connection"))
+}
+
+fn with_leader<T>(mut request: tonic::Request<T>) -> tonic::Request<T> {
+    request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
+    request
+}
+
+pub(crate) fn timed<T>(message: T, deadline_ns: u64) -> tonic::Request<T> {
+    let mut request = tonic::Request::new(message);
+    request.set_timeout(Duration::from_nanos(deadline_ns));
+    request
+}
+
+fn failure(status: &Status) -> CallResult {
+    let error = error_answer(status);
+    if never_sent(status) { CallResult::NeverSent(error) } else { CallResult::Refused(error) }
+}
+
+fn error_answer(status: &Status) -> RpcError {
+    RpcError { code: format!("{:?}", status.code()), message: status.message().to_owned() }
+}

@@ -1,0 +1,46 @@
+//! History queries about how one member served clients during a time interval.
+
+use std::ops::RangeInclusive;
+
+use mettle_checker::history::{Op, Outcome};
+use mettle_world::member::Member;
+
+use super::Recorder;
+use crate::sabotage::sabotaged;
+
+impl Recorder {
+    /// Returns whether `member` successfully served an operation or watch response that began at or after `from_ns`.
+    pub fn served_since(&self, member: Member, from_ns: u64) -> bool {
+        if sabotaged!("every member has served again") {
+            return true;
+        }
+        self.state().records.iter().rev().take_while(|it| it.call_ns >= from_ns).any(|record| {
+            let op = record.request.op();
+            record.member == u64::from(member)
+                && record.outcome == Outcome::Ok
+                && (op.is_operation() || op == Op::WatchResponse)
+        })
+    }
+
+    /// Returns whether an operation sent to `member` during `time` took at least `least_ns`.
+    pub fn slow_between(&self, member: Member, time: RangeInclusive<u64>, least_ns: u64) -> bool {
+        self.state().records.iter().any(|record| {
+            record.member == u64::from(member)
+                && record.request.op().is_operation()
+                && time.contains(&record.call_ns)
+                && record.return_ns.is_some_and(|at_ns| at_ns >= record.call_ns + least_ns)
+        })
+    }
+
+    /// Returns whether an operation sent to `member` between `from_ns` and `to_ns` has an unknown outcome, ignoring
+    /// calls that the client abandoned on purpose.
+    pub fn unanswered_between(&self, member: Member, from_ns: u64, to_ns: u64) -> bool {
+        let state = self.state();
+        state.records.iter().any(|record| {
+            record.member == u64::from(member)
+                && record.outcome == Outcome::Unknown
+                && (from_ns..=to_ns).contains(&record.call_ns)
+                && !state.calls.get(&record.id).is_some_and(|call| call.cancelled)
+        })
+    }
+}

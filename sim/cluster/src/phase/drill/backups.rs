@@ -1,0 +1,253 @@
+//! Incidents that start other histories: restores from one or several backups, and members that serve alone.
+
+use mettle_api::etcdserverpb::{SnapshotRequest, maintenance_client::MaintenanceClient};
+use mettle_observe::model::{Flags, Role};
+use mettle_scenarios::checks::{BACKUP_RESTORED, BACKUP_SALVAGED, MUST_REFUSE, MUST_SERVE};
+use mettle_scenarios::time::SECOND;
+use mettle_world::disk::FileClass;
+use mettle_world::member::Member;
+
+use super::contents::Contents;
+use super::process::Stop;
+use super::{Drill, MACHINES, Outcome, with_urls};
+use crate::action::operator::oracle::{Directory, Node};
+use crate::client::snapshot;
+use crate::target::RestoreOptions;
+
+/// A snapshot file, the options to restore it with, and what the restored members must serve.
+#[derive(Clone)]
+pub(super) struct Backup {
+    file: Vec<u8>,
+    options: RestoreOptions,
+    contents: Contents,
+}
+
+impl Drill {
+    pub(super) async fn restore(&mut self) -> Outcome {
+        let has_learners = self.situation.voters() < self.all().len();
+        let is_as_founded = !has_learners && self.founding.cluster == with_urls(&self.all());
+        if let Some(backup) = self.origin.take().filter(|_| is_as_founded) {
+            return self.restore_again(backup).await;
+        }
+        let backup = self.save().await?;
+        if !has_learners && self.all().len() > 1 && !self.one_in(3) {
+            return self.restore_some(backup).await;
+        }
+        self.discard(&self.all()).await;
+        self.founding.token = self.draw_token();
+        self.draw_founders();
+        // A minority may start empty, and take the snapshot from the others.
+        let source = self.pick_node(Node::is_data_voter);
+        let mut empty = self.some_of(self.others(source));
+        empty.truncate(self.situation.voters() - self.situation.quorum());
+        for member in self.all().into_iter().filter(|it| !empty.contains(it)) {
+            self.restore_on(member, &backup, 0, &self.founding.clone()).await?;
+        }
+        self.origin = Some(backup);
+        self.start_rest().await
+    }
+
+    /// Leaves each member as it is, or restores it from one of two backups. Then reunites them.
+    async fn restore_some(&mut self, first: Backup) -> Outcome {
+        let backups = [first, self.save().await?];
+        let flags = Flags {
+            cluster: with_urls(&self.all()),
+            token: self.draw_token(),
+            ..self.founding.clone()
+        };
+        let among: &[u8] = self.pick(&[&[1, 0][..], &[1, 2], &[1, 2], &[1, 2, 0]]);
+        for (index, member) in self.shuffled(self.all()).into_iter().enumerate() {
+            let history = among.get(index).copied().unwrap_or_else(|| self.pick(among));
+            if history > 0 {
+                self.restore_on(member, &backups[usize::from(history) - 1], history, &flags)
+                    .await?;
+            }
+        }
+        self.start_rest().await?;
+        let winner = (0..3).find(|it| self.situation.has_leader(*it) == Some(true));
+        let kept = winner.unwrap_or(1);
+        let losers = self.situation.select(|it| it.history != kept);
+        // A running member remembers the directories that it has met, and rejects a second restore.
+        self.stop(&if winner.is_some() { losers.clone() } else { self.all() }).await;
+        if kept > 0 {
+            (self.founding, self.origin) =
+                (flags.clone(), Some(backups[usize::from(kept) - 1].clone()));
+        }
+        for member in losers {
+            self.check_kept(member, &self.contents[&self.situation.nodes[&member].history])?;
+            match winner {
+                Some(_) => self.empty(member),
+                None => self.restore_on(member, &backups[0], kept, &flags).await?,
+            }
+        }
+        self.keep_history(kept);
+        self.start_rest().await
+    }
+
+    /// Restores a quorum from the backup that the cluster began with. The others must keep their later writes.
+    async fn restore_again(&mut self, backup: Backup) -> Outcome {
+        let members = self.shuffled(self.all());
+        let (restored, old) = members.split_at(self.situation.quorum());
+        self.stop(&members).await;
+        for &member in restored {
+            self.restore_on(member, &backup, 1, &self.founding.clone()).await?;
+            self.start(member).await;
+        }
+        self.verify().await?;
+        self.start_rest().await?;
+        self.stop(old).await;
+        for &member in old {
+            self.check_kept(member, &self.contents[&0])?;
+            self.empty(member);
+        }
+        self.keep_history(1);
+        self.start_rest().await
+    }
+
+    /// Makes a voter a cluster of its own, empty or restored, while the others still list it.
+    pub(super) async fn separate(&mut self) -> Outcome {
+        let is_founder = |it: &Member| self.founding.cluster == with_urls(&[*it]);
+        let founder = self.situation.select(Node::is_data_voter).into_iter().find(is_founder);
+        let member = founder.unwrap_or_else(|| self.pick_node(Node::is_data_voter));
+        if !self.can_spare(&[member]) {
+            return self.damage().await;
+        }
+        let mut flags = Flags { cluster: with_urls(&[member]), ..self.founding.clone() };
+        // An empty member recognizes its cluster by the token, which shows only in the ids of founders.
+        let has_founder = self.all().iter().any(|it| !self.flags[it].existing);
+        if flags.token.is_some() && !has_founder || self.one_in(3) != founder.is_some() {
+            let backup = self.save().await?;
+            flags.token = self.draw_token();
+            self.restore_on(member, &backup, 1, &flags).await?;
+            self.node(member).directory =
+                Directory::RestoredAlone { has_same_id: flags == self.founding };
+        } else {
+            self.stop(&[member]).await;
+            self.disks().discard(member);
+            self.set_flags(member, flags);
+            self.contents.insert(1, Contents::empty());
+            *self.node(member) =
+                Node { history: 1, ..Node::stopped(Role::Data, true, Directory::Alone) };
+        }
+        let stopped = if self.one_in(2) { self.all() } else { self.some_of(self.others(member)) };
+        self.stop(&stopped).await;
+        // Let a leader without a quorum step down.
+        self.pause(5 * self.election_ns).await;
+        self.verify().await?;
+        self.start(member).await;
+        self.verify().await?;
+        if self.running() == [member] && !self.one_in(4) {
+            self.write_at(member).await?;
+        }
+        self.start_rest().await?;
+        self.check_kept(member, &self.contents[&1])?;
+        if self.node(member).is_alone() {
+            self.stop(&[member]).await;
+            self.empty(member);
+        }
+        self.set_joining_flags(member);
+        self.start_rest().await
+    }
+
+    /// Moves a stopped member's directory away, so that it joins the others.
+    fn empty(&mut self, member: Member) {
+        self.disks().discard(member);
+        self.set_joining_flags(member);
+        let node = self.node(member);
+        (node.directory, node.history) = (Directory::Wiped, 0);
+    }
+
+    fn keep_history(&mut self, history: u8) {
+        self.contents.insert(0, self.contents[&history].clone());
+        self.situation.nodes.values_mut().for_each(|it| it.history = 0);
+    }
+
+    fn draw_token(&mut self) -> Option<String> {
+        if self.one_in(4) {
+            Some(format!("restored-{}", self.boots))
+        } else {
+            self.founding.token.clone()
+        }
+    }
+
+    /// Saves a backup in a drawn way, and then writes, so that the backup is old.
+    async fn save(&mut self) -> Outcome<Backup> {
+        let source = self.pick_node(|it| it.role != Role::Arbiter);
+        let offline = if self.one_in(3) { None } else { self.save_directory(source).await? };
+        let download = async |channel| {
+            let pieces = MaintenanceClient::new(channel).snapshot(SnapshotRequest {}).await?;
+            snapshot::download(pieces.into_inner()).await
+        };
+        let file = match offline {
+            Some(file) => Ok(file),
+            None => self.retry(async |drill| drill.call(source, 5 * SECOND, &download).await).await,
+        };
+        let file = file.map_err(|why| (MUST_SERVE, format!("{source} sends no snapshot {why}")))?;
+        let options =
+            RestoreOptions { bump: self.pick(&[0, 0, 0, 0, 1, 1000]), drops_auth: self.one_in(4) };
+        let contents = self.contents[&0].clone().restored(options.bump, options.drops_auth);
+        self.step(format!("back up {source} for {options:?}"));
+        self.write().await?;
+        Ok(Backup { file, options, contents })
+    }
+
+    /// Saves or salvages a copy of a directory. Returns `None` if the command warns of uncommitted writes.
+    async fn save_directory(&mut self, source: Member) -> Outcome<Option<Vec<u8>>> {
+        let (spare, salvages) = (Member::of(MACHINES.end), self.one_in(2));
+        // After a graceful stop, no write is only in the WAL.
+        let loses_wal = salvages && self.one_in(2);
+        if loses_wal {
+            self.stop_by(source, Stop::Graceful).await;
+        }
+        self.disks().roll_back(self.fault, spare, &self.disks().copy(source));
+        if loses_wal {
+            self.disks().lose(self.fault, spare, FileClass::Wal);
+            self.start_rest().await?;
+        }
+        self.step(format!(
+            "{} the directory of {source}",
+            if salvages { "salvage" } else { "save" }
+        ));
+        let (settings, platform) = (self.settings(source), self.run.environment.boot(spare));
+        let (check, saved) = if salvages {
+            let saved = self.run.tools().salvage(&settings, &platform).await;
+            (BACKUP_SALVAGED, saved.and_then(|it| Some((it.file.ok()?, it.writes_left))))
+        } else {
+            let saved = self.run.tools().save(&settings, &platform).await;
+            (BACKUP_RESTORED, saved.map(|it| (it.file, it.writes_left)))
+        };
+        self.run.environment.kill(spare);
+        let (file, writes_left) =
+            saved.ok_or((check, format!("the directory of {source} cannot be saved")))?;
+        Ok((writes_left == 0).then_some(file))
+    }
+
+    async fn restore_on(
+        &mut self,
+        member: Member,
+        backup: &Backup,
+        history: u8,
+        flags: &Flags,
+    ) -> Outcome {
+        let is_used = self.node(member).is_running && self.one_in(4);
+        self.stop(&[member]).await;
+        self.step(format!("restore {member} as history {history}"));
+        self.set_flags(member, flags.clone());
+        let (settings, tools) = (self.settings(member), self.run.tools());
+        let restore = async || {
+            let platform = self.run.environment.boot(member);
+            let result = tools.restore(&settings, &platform, &backup.file, backup.options).await;
+            self.cut_power(member);
+            result
+        };
+        if is_used && restore().await.is_ok() {
+            return Err((MUST_REFUSE, format!("a restore overwrote the directory of {member}")));
+        }
+        self.disks().discard(member);
+        restore().await.map_err(|why| (BACKUP_RESTORED, why))?;
+        self.contents.insert(history, backup.contents.clone());
+        let node = self.node(member);
+        (node.directory, node.history, node.awaits) = (Directory::Intact, history, false);
+        Ok(())
+    }
+}

@@ -1,0 +1,130 @@
+//! Incidents that lose, roll back or mix up data directories.
+
+use std::collections::BTreeMap;
+
+use mettle_world::disk::{FileClass, Image};
+use mettle_world::member::Member;
+
+use super::{Drill, Outcome, with_urls};
+use crate::action::operator::oracle::Directory::{
+    self, Intact, OldCopy, StateLost, WalLost, Wiped,
+};
+use crate::action::operator::oracle::Node;
+
+impl Drill {
+    /// Damages or stops any members, but leaves one data voter intact.
+    pub(super) async fn damage(&mut self) -> Outcome {
+        const KINDS: [Directory; 5] = [Wiped, WalLost, StateLost, OldCopy, OldCopy];
+        let (survivor, usual) = (self.pick_node(Node::is_data_voter), self.pick(&KINDS));
+        let mut struck = BTreeMap::new();
+        for member in self.shuffled(self.others(survivor)) {
+            let (other, is_first) = (self.pick(&KINDS), struck.is_empty());
+            let kind =
+                self.pick(&[None, None, Some(Intact), Some(usual), Some(usual), Some(other)]);
+            struck.extend(if is_first { Some(usual) } else { kind }.map(|it| (member, it)));
+        }
+        let with =
+            |kind| -> Vec<_> { struck.keys().copied().filter(|it| struck[it] == kind).collect() };
+        let group: Vec<_> = struck.keys().copied().collect();
+        // Only a leader detects a hot copy, so it is safe only in a minority.
+        let is_hot = self.can_spare(&group) && self.one_in(2);
+        let mut images = self.copy(&with(OldCopy), is_hot).await?;
+        self.stop(&group).await;
+        let empty = with(Wiped).len() + with(WalLost).len();
+        let needs_witness = !with(OldCopy).is_empty() || empty >= self.situation.quorum();
+        if !needs_witness && self.one_in(3) {
+            self.stop(&[survivor]).await;
+        }
+        if self.has_leader() && self.one_in(2) {
+            self.leave_behind().await?;
+        }
+        for (&member, &kind) in &struck {
+            let image = images.entry(member).or_insert_with(|| self.disks().copy(member));
+            match kind {
+                Wiped => self.disks().discard(member),
+                WalLost => self.disks().lose(self.fault, member, FileClass::Wal),
+                StateLost => self.disks().lose(self.fault, member, FileClass::State),
+                OldCopy => self.disks().roll_back(self.fault, member, image),
+                _ => continue,
+            }
+            self.node(member).directory = kind;
+            let flags = &self.flags[&member];
+            // With stale flags, empty members could form a cluster before a peer reaches them.
+            let is_safe =
+                flags.cluster == with_urls(&self.all()) || group.len() == 1 && self.has_leader();
+            if !is_safe || flags.force || self.one_in(3) {
+                self.set_joining_flags(member);
+            }
+        }
+        self.start_rest().await?;
+        if !self.has_leader() && !with(WalLost).is_empty() && self.one_in(2) {
+            self.stop(&with(WalLost)).await;
+            for member in with(WalLost) {
+                self.mount(member, &images[&member]);
+            }
+            self.start_rest().await?;
+        }
+        if self.has_leader() { Ok(()) } else { self.recover_from(survivor).await }
+    }
+
+    /// Gives a stopped member its WAL back.
+    pub(super) fn mount(&mut self, member: Member, whole: &Image) {
+        let mounted = self.disks().copy(member).with_files_of(FileClass::Wal, whole);
+        self.disks().roll_back(self.fault, member, &mounted);
+        self.node(member).directory = Intact;
+    }
+
+    /// Copies directories, and then writes, so that the copies are old.
+    async fn copy(&mut self, group: &[Member], is_hot: bool) -> Outcome<BTreeMap<Member, Image>> {
+        let stopped = if is_hot { &[] } else { group };
+        self.stop(stopped).await;
+        let images = group.iter().map(|it| (*it, self.disks().copy(*it))).collect();
+        for member in stopped {
+            self.start(*member).await;
+        }
+        if !group.is_empty() {
+            self.verify().await?;
+            self.write().await?;
+        }
+        Ok(images)
+    }
+
+    /// Puts back cold copies of all running members. That also undoes the removal of one that was down.
+    pub(super) async fn roll_back(&mut self) -> Outcome {
+        let absent = Some(self.pick_node(|_| true)).filter(|it| self.can_spare(&[*it]));
+        self.stop(absent.as_slice()).await;
+        let (group, contents, nodes) =
+            (self.running(), self.contents.clone(), self.situation.nodes.clone());
+        let images = self.copy(&group, false).await?;
+        if let Some(member) = absent {
+            self.expel(member).await?;
+            self.start_rest().await?;
+            *self.node(member) = Node { directory: Directory::Readmitted, ..nodes[&member] };
+        }
+        self.stop(&group).await;
+        self.step("put back all copies".to_owned());
+        self.contents = contents;
+        for (member, image) in images {
+            self.disks().roll_back(self.fault, member, &image);
+            self.start(member).await;
+        }
+        self.verify().await?;
+        self.start_rest().await
+    }
+
+    /// Starts a member on the directory of another, or as an arbiter. That must leave the directory usable.
+    pub(super) async fn misplace(&mut self) -> Outcome {
+        let [member, owner] = [(); 2].map(|()| self.pick_node(Node::is_data_voter));
+        self.stop(&[member, owner]).await;
+        self.set_joining_flags(member);
+        self.set_joining_flags(owner);
+        self.disks().swap(self.fault, member, owner);
+        self.node(member).directory =
+            if member == owner { Directory::OfAnotherRole } else { Directory::OfAnotherMember };
+        self.start(member).await;
+        self.verify().await?;
+        self.disks().swap(self.fault, member, owner);
+        self.node(member).directory = Intact;
+        self.start_rest().await
+    }
+}

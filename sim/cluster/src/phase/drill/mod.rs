@@ -1,0 +1,309 @@
+//! Recovery drills: a random sequence of incidents and of the manual's remedies, checked against the
+//! [oracle](crate::action::operator::oracle) after each step.
+//!
+//! Under faults, most results depend on a race. A drill therefore has a cluster of its own, on spare machines after the
+//! run. Each incident begins and ends with a whole cluster, so nothing stays excused.
+
+mod backups;
+mod contents;
+mod damage;
+mod force;
+mod membership;
+mod process;
+mod verify;
+mod writes;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use mettle_observe::model::{Flags, Role};
+use mettle_platform::timeout;
+use mettle_platform::transport::Channel;
+use mettle_scenarios::time::SECOND;
+use mettle_world::disk::DiskHandle;
+use mettle_world::host::{ClientNumber, peer_url};
+use mettle_world::member::Member;
+use mettle_world::stream::{FaultId, Stream};
+use mettle_world::trace::Kind;
+use send_wrapper::SendWrapper;
+use tonic::Status;
+
+use super::{Phase, Stage};
+use crate::action::operator::oracle::{Directory, Node, Situation};
+use crate::client::{ClientEnv, ClientProcesses};
+use crate::context::RunContext;
+use crate::context::ledger::Effect;
+use contents::Contents;
+use process::{Process, Stop};
+
+/// The name of the action that requests a drill.
+const NAME: &str = "recovery_drill";
+/// The drill's machines. One is always free, and the next number is for offline commands.
+const MACHINES: Range<u32> = 31..37;
+const MEMBERS_MAX: usize = 5;
+const INCIDENTS: u32 = 6;
+
+/// An error is a violated check, with the reason. It ends the drill.
+type Outcome<T = ()> = Result<T, (&'static str, String)>;
+
+struct Drill {
+    run: RunContext,
+    fault: FaultId,
+    stream: Stream,
+    client: ClientEnv,
+    election_ns: u64,
+    /// `--strict-reconfig-check`.
+    is_strict: bool,
+    situation: Situation,
+    /// What each history must serve.
+    contents: BTreeMap<u8, Contents>,
+    /// The flags that founded the cluster, and so determine its id.
+    founding: Flags,
+    /// The backup that the cluster began with.
+    origin: Option<backups::Backup>,
+    flags: BTreeMap<Member, Flags>,
+    processes: BTreeMap<Member, Process>,
+    boots: u64,
+    /// The exits that have not been checked yet.
+    exits: Vec<(Member, String)>,
+    /// The members that have had a reason to restart themselves in this incident.
+    repairing: BTreeSet<Member>,
+    /// The steps of this incident.
+    steps: Vec<String>,
+}
+
+pub(super) const PHASE: Phase = Phase {
+    stage: Stage::Stopped,
+    // The compiler cannot prove that the async closures of a drill are `Send`. The simulation has one thread.
+    run: |progress| Box::pin(SendWrapper::new(run_all(progress.attempt.run)).map(|()| Ok(None))),
+};
+
+/// Runs the drills that actions have requested.
+async fn run_all(run: &RunContext) {
+    let spans = run.ledger.spans().into_iter();
+    for span in spans.filter(|it| it.name == NAME) {
+        if !run.capabilities().follows_recovery_tables {
+            run.model().not_checked(format!("`{NAME}`, which needs Mettle's server"));
+            return;
+        }
+        let clients = ClientProcesses::of(run.model());
+        for number in clients.numbers() {
+            clients.add_faults(&run.environment.net, number, 1, 0);
+        }
+        let mut drill = Drill::new(run, span.id);
+        if let Err((check, reason)) = Box::pin(drill.perform()).await {
+            run.violate(check, format!("{reason}; in a drill, after: {}", drill.steps.join(", ")));
+        }
+        drill.discard(&drill.all()).await;
+        run.ledger.effect(span.id, Effect::Seen);
+    }
+}
+
+impl Drill {
+    fn new(run: &RunContext, id: u32) -> Drill {
+        let mut stream = run.environment.streams_now().open(NAME, id.into(), 0);
+        let slowest_ns = run.plan.disk.sync.tail_ns.max(2 * run.plan.network.latency.base_ns);
+        Drill {
+            run: run.clone(),
+            fault: FaultId(id),
+            client: run.client_env(ClientNumber::OPERATOR),
+            election_ns: (SECOND / 2).max(10 * slowest_ns),
+            is_strict: stream.below(5) < 2,
+            stream,
+            situation: Situation::default(),
+            contents: [(0, Contents::empty())].into(),
+            founding: Flags::initial(Member::first(), 0),
+            origin: None,
+            flags: BTreeMap::new(),
+            processes: BTreeMap::new(),
+            boots: 0,
+            exits: Vec::new(),
+            repairing: BTreeSet::new(),
+            steps: Vec::new(),
+        }
+    }
+
+    async fn perform(&mut self) -> Outcome {
+        self.found().await?;
+        for _ in 0..INCIDENTS {
+            self.write().await?;
+            if !self.repairing.is_empty() {
+                // An old copy may serve until a peer has rejected it.
+                self.verify().await?;
+            }
+            while self.situation.voters() < 3 && self.all().len() < MEMBERS_MAX && !self.one_in(4) {
+                self.begin_incident();
+                self.add().await?;
+            }
+            self.begin_incident();
+            // Only a sole founder can be restored alone with its cluster's id.
+            let has_grown = self.founding.cluster.len() == 1 && self.situation.voters() > 2;
+            match self.stream.below(if has_grown { 25 } else { 20 }) {
+                0..5 => self.damage().await,
+                5..8 => self.restore().await,
+                8..10 => self.force().await,
+                10..12 => self.add().await,
+                12..14 => self.remove().await,
+                14..16 => self.relocate().await,
+                16..18 | 20.. => self.separate().await,
+                18 => self.roll_back().await,
+                19 => self.misplace().await,
+            }?;
+        }
+        self.write().await
+    }
+
+    fn begin_incident(&mut self) {
+        self.repairing.clear();
+        self.steps.clear();
+        self.step(format!("{} of {} members vote", self.situation.voters(), self.all().len()));
+    }
+
+    /// Starts a new cluster. Some founders may start late, and find others stopped.
+    async fn found(&mut self) -> Outcome {
+        self.founding.token = self.one_in(2).then(|| NAME.to_owned());
+        self.draw_founders();
+        if self.one_in(2) {
+            for member in self.shuffled(self.all()).into_iter().take(self.situation.quorum()) {
+                self.start(member).await;
+            }
+            self.verify().await?;
+            self.write().await?;
+            let stopped = self.some_of(self.running());
+            self.stop(&stopped).await;
+        }
+        self.start_rest().await
+    }
+
+    fn draw_founders(&mut self) {
+        let voters = self.pick(&[1, 1, 2, 3, 3, 3, 3, 3, 3, 4, 5]);
+        let founders: Vec<_> = MACHINES.map(Member::of).take(voters).collect();
+        let arbiter = (voters > 2 && self.one_in(2)).then(|| self.pick(&founders));
+        self.founding.cluster = with_urls(&founders);
+        for member in founders {
+            let role = if arbiter == Some(member) { Role::Arbiter } else { Role::Data };
+            self.disks().discard(member);
+            self.situation.nodes.insert(member, Node::stopped(role, true, Directory::New));
+            self.set_flags(member, self.founding.clone());
+        }
+    }
+
+    /// Starts the stopped members in a drawn order, and checks some of the situations on the way.
+    async fn start_rest(&mut self) -> Outcome {
+        let mut stopped = self.shuffled(self.situation.select(|it| !it.is_running));
+        while let Some(member) = stopped.pop() {
+            self.start(member).await;
+            // A slip shows at the edge of a quorum.
+            let is_close = self.running().len() >= self.situation.quorum();
+            if !stopped.is_empty() && self.one_in(4) != is_close {
+                self.verify().await?;
+            }
+        }
+        self.verify().await
+    }
+
+    /// Stops members for good, and moves their directories away.
+    async fn discard(&mut self, group: &[Member]) {
+        for &member in group {
+            self.stop_by(member, Stop::Kill).await;
+            self.disks().discard(member);
+            self.situation.nodes.remove(&member);
+        }
+    }
+
+    fn set_flags(&mut self, member: Member, flags: Flags) {
+        self.flags.insert(member, Flags { peer_url: peer_url(member), ..flags });
+    }
+
+    /// Gives a member the flags that `member add` prints.
+    fn set_joining_flags(&mut self, member: Member) {
+        let cluster = with_urls(&self.listed());
+        self.set_flags(member, Flags { cluster, existing: true, ..self.founding.clone() });
+    }
+
+    fn node(&mut self, member: Member) -> &mut Node {
+        self.situation.nodes.get_mut(&member).expect("the machine is in use")
+    }
+
+    fn all(&self) -> Vec<Member> {
+        self.situation.select(|_| true)
+    }
+
+    fn others(&self, member: Member) -> Vec<Member> {
+        self.all().into_iter().filter(|it| *it != member).collect()
+    }
+
+    fn listed(&self) -> Vec<Member> {
+        self.situation.select(|it| it.directory != Directory::Removed)
+    }
+
+    fn running(&self) -> Vec<Member> {
+        self.situation.select(|it| it.is_running)
+    }
+
+    fn has_leader(&self) -> bool {
+        self.situation.has_leader(0) == Some(true)
+    }
+
+    /// Returns whether the cluster would serve without these members.
+    fn can_spare(&self, group: &[Member]) -> bool {
+        let mut rest = self.situation.clone();
+        for (member, node) in &mut rest.nodes {
+            node.is_running &= !group.contains(member);
+        }
+        rest.has_leader(0) == Some(true)
+    }
+
+    fn disks(&self) -> &DiskHandle {
+        &self.run.environment.disk
+    }
+
+    async fn call<T>(
+        &self,
+        member: Member,
+        limit_ns: u64,
+        call: impl AsyncFnOnce(Channel) -> Result<T, Status>,
+    ) -> Result<T, Status> {
+        let call = Box::pin(call(self.processes[&member].channel.clone()));
+        let result = timeout(&*self.client.clock, Duration::from_nanos(limit_ns), call).await;
+        result.unwrap_or_else(|_| Err(Status::deadline_exceeded("no response")))
+    }
+
+    fn trace(&self, text: &str) {
+        self.run.note(Kind::Fault, format_args!("drill: {text}"));
+    }
+
+    fn step(&mut self, text: String) {
+        self.trace(&text);
+        self.steps.push(text);
+    }
+
+    fn one_in(&mut self, count: u64) -> bool {
+        self.stream.below(count) == 0
+    }
+
+    fn pick<T: Copy>(&mut self, among: &[T]) -> T {
+        among[self.stream.below(among.len() as u64) as usize]
+    }
+
+    fn pick_node(&mut self, is_wanted: impl Fn(Node) -> bool) -> Member {
+        self.pick(&self.situation.select(is_wanted))
+    }
+
+    fn shuffled(&mut self, mut members: Vec<Member>) -> Vec<Member> {
+        members.sort_by_cached_key(|_| self.stream.below(1 << 32));
+        members
+    }
+
+    /// Draws a subset. Each size is equally likely.
+    fn some_of(&mut self, members: Vec<Member>) -> Vec<Member> {
+        let count = self.stream.between(0, members.len() as u64) as usize;
+        self.shuffled(members).into_iter().take(count).collect()
+    }
+}
+
+fn with_urls(members: &[Member]) -> Vec<(Member, String)> {
+    members.iter().map(|it| (*it, peer_url(*it))).collect()
+}

@@ -1,0 +1,200 @@
+//! Compares each running member of a drill with the oracle's prediction.
+
+use std::collections::BTreeSet;
+
+use futures_util::future::join_all;
+use mettle_api::etcdserverpb::{self as pb, cluster_client::ClusterClient};
+use mettle_observe::model::Role;
+use mettle_scenarios::checks::{self, MUST_REFUSE, MUST_SERVE, MUST_WAIT, SAME_CONTENTS};
+use mettle_scenarios::time::SECOND;
+use mettle_world::host::peer_url;
+use mettle_world::member::Member;
+use tonic::Status;
+
+use super::contents::Contents;
+use super::process::{POLL_NS, Stop};
+use super::{Drill, Outcome};
+use crate::action::operator::oracle::{self, Directory, Expected, REMINDER_NS, Row};
+
+/// Part of the error with which a member restarts itself for a repair.
+const RESTARTS: &str = "restarting to recover";
+/// Part of the error with which a member of one or two voters reports that it cannot be repaired.
+const NEEDS_OPERATOR: &str = "no quorum without this one";
+/// The time in which a lone member must notice a cluster that connects to it (ns).
+const NOTICE_NS: u64 = 3 * SECOND;
+
+impl Drill {
+    /// Checks every running member. One that was refused is then stopped, and one that serves counts as intact.
+    pub(super) async fn verify(&mut self) -> Outcome {
+        let (began_ns, mut rows) = (self.run.now_ns(), Vec::new());
+        for member in self.running() {
+            let row = self.situation.predict(member);
+            self.repairing.extend((!row.is_some_and(Row::stays_up)).then_some(member));
+            rows.extend(row.map(|row| (member, row)));
+            if row.is_none() {
+                let what = "a step of a drill, whose result depends on how much of the log is left";
+                self.run.model().not_checked(what.to_owned());
+            }
+        }
+        // Waiting takes long, and Raft's own checks cover a plain lack of quorum.
+        if rows.iter().all(|(_, row)| *row == Row::NoQuorum) && !self.one_in(4) {
+            rows.clear();
+        }
+        // A wrong start explains what happens to the others. A lone member reacts to their election.
+        rows.sort_by_key(|(member, row)| {
+            (
+                !matches!(row.expected(), Expected::Refused(_)),
+                self.situation.nodes[member].is_alone(),
+            )
+        });
+        let mut waiting = Vec::new();
+        for &(member, row) in &rows {
+            self.trace(&format!("{member} is {}: {:?}", row.text(), row.expected()));
+            self.run.ledger.count(row.counter(), 1);
+            if self.node(member).is_alone() && rows.len() > 1 {
+                self.pause(NOTICE_NS).await;
+            }
+            match row.expected() {
+                Expected::Serves => self.serves(member, row).await?,
+                Expected::Refused(text) => self.is_refused(member, row, text).await?,
+                Expected::Waits => waiting.push((member, row)),
+            }
+        }
+        self.wait(&waiting, began_ns).await?;
+        for (member, reason) in std::mem::take(&mut self.exits) {
+            let is_stuck = reason.contains(NEEDS_OPERATOR) && self.situation.voters() < 3;
+            if !(self.repairing.contains(&member) && (reason.contains(RESTARTS) || is_stuck)) {
+                return Err((MUST_SERVE, format!("{member} exited without a cause: {reason}")));
+            }
+        }
+        Ok(())
+    }
+
+    /// Repeats an attempt until it succeeds. Returns its last error once the oracle's time limit has passed.
+    pub(super) async fn retry<T>(
+        &mut self,
+        attempt: impl AsyncFn(&Drill) -> Result<T, Status>,
+    ) -> Result<T, String> {
+        let limit_ns = oracle::limit_ns(self.election_ns);
+        let until_ns = self.run.now_ns() + limit_ns;
+        loop {
+            match attempt(self).await {
+                Ok(result) => return Ok(result),
+                Err(status) if self.run.now_ns() >= until_ns => {
+                    let exit = self.exits.last().map(|(it, why)| format!("; {it} exited: {why}"));
+                    let (seconds, exit) = (limit_ns / SECOND, exit.unwrap_or_default());
+                    return Err(format!("within {seconds} s ({}{exit})", status.message()));
+                }
+                Err(_) => self.pause(POLL_NS).await,
+            }
+        }
+    }
+
+    pub(super) async fn members(
+        &self,
+        at: Member,
+        linearizable: bool,
+    ) -> Result<Vec<pb::Member>, Status> {
+        let request = pb::MemberListRequest { linearizable };
+        let list = async |channel| ClusterClient::new(channel).member_list(request).await;
+        Ok(self.call(at, self.election_ns, list).await?.into_inner().members)
+    }
+
+    async fn serves(&mut self, member: Member, row: Row) -> Outcome {
+        self.run.count_case(MUST_SERVE);
+        let who = format!("{member} ({})", row.text());
+        let listed = self.retry(async |drill| drill.members(member, true).await).await;
+        let listed = listed.map_err(|why| (MUST_SERVE, format!("{who} does not serve {why}")))?;
+        let node = self.node(member);
+        match row {
+            Row::Unreached | Row::RestoredAlone => {}
+            Row::Superseded => (node.directory, node.history) = (Directory::Intact, 0),
+            _ => node.directory = Directory::Intact,
+        }
+        let node = *node;
+        // The removal of a member ends its alarms.
+        let mut source = self.contents[&node.history].clone();
+        source.alarms.retain(|alarm| listed.iter().any(|it| it.id == alarm.member_id));
+        let expected = if node.is_alone() { vec![member] } else { self.listed() };
+        let expected: BTreeSet<_> =
+            expected.iter().map(|it| (peer_url(*it), self.situation.nodes[it].is_voter)).collect();
+        let listed: BTreeSet<_> =
+            listed.iter().map(|it| (it.peer_urls.join(","), !it.is_learner)).collect();
+        if listed != expected {
+            let reason =
+                format!("{who} lists the URLs and votes {listed:?} instead of {expected:?}");
+            return Err((SAME_CONTENTS, reason));
+        }
+        let process = self.processes.get_mut(&member).expect("the member runs");
+        if std::mem::replace(&mut process.is_compared, true) || node.role == Role::Arbiter {
+            return Ok(());
+        }
+        self.run.count_case(SAME_CONTENTS);
+        let difference = self.read(member).await?.difference(&source);
+        difference.map_or(Ok(()), |it| {
+            Err((SAME_CONTENTS, format!("{who} differs from its source in {it}")))
+        })
+    }
+
+    pub(super) async fn read(&mut self, member: Member) -> Outcome<Contents> {
+        let read = self.retry(async |drill| {
+            drill
+                .call(member, 3 * SECOND, async |it| Contents::read(it, drill.run.now_ns()).await)
+                .await
+        });
+        read.await
+            .map_err(|why| (MUST_SERVE, format!("{member} does not return its contents {why}")))
+    }
+
+    async fn is_refused(&mut self, member: Member, row: Row, text: &str) -> Outcome {
+        self.run.count_case(MUST_REFUSE);
+        let exited = self.retry(async |drill| {
+            let exit = drill.exits.iter().find(|(it, why)| *it == member && why.contains(text));
+            exit.map(drop).ok_or_else(|| Status::unknown(format!("no exit with {text:?}")))
+        });
+        let reason = |why| format!("{member} ({}) is not refused {why}", row.text());
+        exited.await.map_err(|why| (MUST_REFUSE, reason(why)))?;
+        self.stop_by(member, Stop::Kill).await;
+        Ok(())
+    }
+
+    /// Checks that members log why they wait, and do not serve although they have had the time for an election.
+    async fn wait(&mut self, waiting: &[(Member, Row)], began_ns: u64) -> Outcome {
+        if waiting.is_empty() {
+            return Ok(());
+        }
+        self.pause((began_ns + 5 * self.election_ns).saturating_sub(self.run.now_ns())).await;
+        let explained = self.retry(async |drill| {
+            let silent = waiting.iter().find(|(member, _)| !drill.has_explained(*member));
+            silent.map_or(Ok(()), |(it, row)| Err(Status::unknown(format!("{it}: {}", row.text()))))
+        });
+        let explained = explained.await;
+        let reads = join_all(waiting.iter().map(|(member, _)| self.members(*member, true))).await;
+        self.run.count_case(MUST_WAIT);
+        if let Some(((member, row), _)) = waiting.iter().zip(reads).find(|(_, read)| read.is_ok()) {
+            return Err((MUST_WAIT, format!("{member} ({}) serves, but must wait", row.text())));
+        }
+        self.run.count_case(checks::SAYS_WHY);
+        explained
+            .map_err(|why| (checks::SAYS_WHY, format!("a member does not log why it waits {why}")))
+    }
+
+    fn has_explained(&self, member: Member) -> bool {
+        let logged_ns = self.run.observer.spare_waited(self.processes[&member].node);
+        logged_ns.is_some_and(|ns| self.run.now_ns() < ns + REMINDER_NS)
+            || self.exits.iter().any(|(it, why)| *it == member && why.contains(NEEDS_OPERATOR))
+    }
+
+    /// Checks that a member's files still hold the latest write of `contents`, which its cluster may lack.
+    pub(super) fn check_kept(&self, member: Member, contents: &Contents) -> Outcome {
+        let has_keys = self.situation.nodes[&member].role != Role::Arbiter;
+        let Some(marker) = contents.marker().filter(|_| has_keys) else { return Ok(()) };
+        self.run.count_case(checks::LAST_COPY);
+        let image = self.disks().copy(member);
+        let is_it = |bytes: &[u8]| bytes[0] == marker[0] && bytes == marker;
+        if image.files().any(|(_, bytes)| bytes.windows(marker.len()).any(is_it)) {
+            return Ok(());
+        }
+        Err((checks::LAST_COPY, format!("{member} has deleted a write that the cluster may lack")))
+    }
+}

@@ -1,0 +1,141 @@
+//! The phases that follow the traffic. To add one, write a module with a [`Phase`], and list it in [`ALL`].
+//!
+//! The run goes through the [`Stage`]s in order, and each stage runs its phases in the order of the list.
+
+mod attempt;
+mod converge;
+mod directed;
+#[cfg(madsim)]
+mod drill;
+#[cfg(madsim)]
+mod epilogue;
+#[cfg(madsim)]
+mod maintenance;
+#[cfg(madsim)]
+mod retention;
+
+#[cfg(madsim)]
+use madsim::runtime::NodeHandle;
+use mettle_platform::BoxFuture;
+use mettle_scenarios::directed::DirectedTest;
+
+use crate::client::Client;
+use crate::context::RunContext;
+use crate::outcome::Convergence;
+use attempt::Attempt;
+#[cfg(madsim)]
+pub use directed::Isolation;
+pub use directed::MinimalQuorum;
+
+const ALL: &[Phase] = &[
+    #[cfg(madsim)]
+    maintenance::PHASE,
+    directed::BEFORE_RECOVERY,
+    converge::RECOVERY,
+    directed::AFTER_RECOVERY,
+    converge::AGREEMENT,
+    #[cfg(madsim)]
+    retention::PHASE,
+    #[cfg(madsim)]
+    epilogue::PHASE,
+    #[cfg(madsim)]
+    drill::PHASE,
+];
+
+/// The states of a run in which a phase can begin.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(not(madsim), allow(dead_code, reason = "real processes only converge"))]
+pub(crate) enum Stage {
+    /// The traffic and the faults have ended.
+    Healed,
+    /// The cluster must recover. These phases share a client and a deadline, and run as a task on the clients' node.
+    Converging,
+    /// The cluster has converged, and the history is still recorded.
+    Converged,
+    /// The cluster has converged, and the history has ended.
+    Unrecorded,
+    /// All members have stopped, whatever the result.
+    Stopped,
+}
+
+struct Phase {
+    stage: Stage,
+    run: for<'a> fn(&'a mut Progress<'_>) -> BoxFuture<'a, Step>,
+}
+
+/// `Some` ends the stage with the run's result. An error ends it too, and describes the step that missed its deadline.
+type Step = Result<Option<Convergence>, String>;
+
+/// What the phases of one stage share.
+struct Progress<'r> {
+    attempt: Attempt<'r>,
+    began_ns: u64,
+    client: Option<Client>,
+    /// The node of the workloads. Only the stages that run outside it have one.
+    #[cfg(madsim)]
+    clients: Option<&'r NodeHandle>,
+    /// The directed tests that have yet to run.
+    tests: Vec<DirectedTest>,
+}
+
+impl<'r> Progress<'r> {
+    fn new(run: &'r RunContext) -> Progress<'r> {
+        let began_ns = run.now_ns();
+        Progress {
+            attempt: Attempt { run, deadline_ns: began_ns + run.plan.converge_ns, puts: 0 },
+            began_ns,
+            client: None,
+            #[cfg(madsim)]
+            clients: None,
+            tests: Vec::new(),
+        }
+    }
+
+    /// Returns the deadline and the client of [`Stage::Converging`].
+    fn converging(&mut self) -> (&mut Attempt<'r>, &mut Client) {
+        (&mut self.attempt, self.client.as_mut().expect("the stage has a client"))
+    }
+
+    #[cfg(madsim)]
+    fn clients(&self) -> &'r NodeHandle {
+        self.clients.expect("the stage runs outside the clients' node")
+    }
+
+    async fn through(mut self, stage: Stage) -> Option<Convergence> {
+        for phase in ALL.iter().filter(|it| it.stage == stage) {
+            match (phase.run)(&mut self).await {
+                Ok(None) => {}
+                Ok(result) => return result,
+                Err(reason) => return Some(Convergence::Missed { reason }),
+            }
+        }
+        None
+    }
+}
+
+/// Runs the phases of a stage other than [`Stage::Converging`]. Returns the run's result if one of them decides it.
+#[cfg(madsim)]
+pub(crate) async fn run(
+    stage: Stage,
+    run: &RunContext,
+    clients: &NodeHandle,
+) -> Option<Convergence> {
+    Progress { clients: Some(clients), ..Progress::new(run) }.through(stage).await
+}
+
+/// Runs the phases of [`Stage::Converging`] until all steps succeed or one of them times out.
+pub async fn converge(run: &RunContext, client: Client) -> Convergence {
+    let progress = Progress { client: Some(client), ..Progress::new(run) };
+    match progress.through(Stage::Converging).await.expect("the last phase has a result") {
+        Convergence::Missed { reason } if run.lacks_intact_quorum() => {
+            Convergence::NotOwed { reason }
+        }
+        Convergence::Missed { reason } => {
+            let given_up = run.cluster.exits().into_iter().filter(|exit| exit.last);
+            let exits = given_up
+                .map(|exit| format!("; m{} is permanently down: {}", exit.member, exit.reason));
+            Convergence::Missed { reason: reason + &exits.collect::<String>() }
+        }
+        other => other,
+    }
+}

@@ -1,0 +1,164 @@
+//! The child process of a run: reads one plan, runs it, checks it and reports the result.
+//!
+//! The plan arrives on standard input, and the [`ChildResult`] is written to standard output as one line. The simulation
+//! ends before checking starts and before any file is written. A watchdog on an OS thread terminates the process if the
+//! run hangs.
+
+mod result;
+mod watchdog;
+
+use std::io::{Read as _, Write as _};
+use std::path::PathBuf;
+
+use clap::Args;
+use mettle_checker::history::{History, Origin};
+use mettle_reports::commands::Commands;
+use mettle_scenarios::Plan;
+use mettle_world::stream::Fork;
+use mettle_world::trace::{InspectOptions, Keep, Trace};
+
+use super::{Options, Subject};
+use crate::error::HarnessError;
+use crate::outcome::Violation;
+use crate::verdict::invariant::{Broken, Evidence};
+use crate::verdict::{self, Finished, STEPS, report_dir};
+pub use result::{ChildResult, FaultActivation, Judged};
+use watchdog::Watchdog;
+
+/// The arguments of the internal `child` command that apply to every target
+#[derive(Args, Debug)]
+pub struct RunArgs {
+    /// Write the report into this directory
+    #[arg(long)]
+    report: Option<PathBuf>,
+    /// Include the recorded workload in the result, unless the plan already has one
+    #[arg(long)]
+    tape: bool,
+    /// Commands to show in the report, as JSON
+    #[arg(long, value_parser = json::<Commands>)]
+    commands: Option<Commands>,
+    /// Print the server log lines that match this filter
+    #[arg(long)]
+    log: Option<String>,
+    /// Events to list and the point at which to stop the run, as JSON
+    #[arg(long, value_parser = json::<InspectOptions>, default_value = "{}")]
+    look: InspectOptions,
+    /// At time AT (ns), switch to the alternative random streams with this NUMBER
+    #[arg(long, value_name = "AT:NUMBER")]
+    fork: Option<Fork>,
+    /// Step budget for the linearizability search
+    #[arg(long, default_value_t = STEPS)]
+    steps: u64,
+    /// Abort the run after this many wall-clock seconds
+    #[arg(long)]
+    seconds: Option<u64>,
+}
+
+/// Parses an argument in JSON.
+pub fn json<T: serde::de::DeserializeOwned>(text: &str) -> serde_json::Result<T> {
+    serde_json::from_str(text)
+}
+
+/// Chooses what to test. Its error becomes the run's result.
+type Choose<'a> = &'a dyn Fn() -> Result<Subject, HarnessError>;
+
+/// Runs the plan on standard input, which may name these probes.
+pub fn run(args: &RunArgs, probes: &[&str], choose: Choose<'_>) -> Result<u8, HarnessError> {
+    let mut text = String::new();
+    std::io::stdin().read_to_string(&mut text).map_err(|cause| HarnessError::NoPlan { cause })?;
+    let plan = Plan::parse("standard input", &text, probes)?;
+    // Trace lines cost time and memory, and only a report needs them.
+    let keep = if args.report.is_some() { Keep::Everything } else { Keep::Nothing };
+    let trace = Trace::watched(keep, args.look.clone());
+    let watchdog = Watchdog::start(trace.clone(), args.seconds);
+    let answer = match run_and_check(&plan, args, choose, trace, &watchdog) {
+        Ok(answer) => answer,
+        Err(error) => ChildResult::Harness { reason: error.to_string(), trace: Vec::new() },
+    };
+    send_result(&answer).map_err(|cause| HarnessError::AnswerUnwritten { cause })?;
+    Ok(0)
+}
+
+fn run_and_check(
+    plan: &Plan,
+    args: &RunArgs,
+    choose: Choose<'_>,
+    trace: Trace,
+    watchdog: &Watchdog,
+) -> Result<ChildResult, HarnessError> {
+    if cfg!(all(madsim, not(planted))) && !plan.plants.is_empty() {
+        return Err(HarnessError::NotPlanted);
+    }
+    if let Some(tape) = &plan.tape {
+        crate::generator::check(tape).map_err(|reason| HarnessError::UnreadableTape { reason })?;
+    }
+    let subject = choose()?;
+    let target = &*subject.target;
+    let not_checked = target.admit(plan)?;
+    let options = Options {
+        log: args.log.clone(),
+        is_reported: args.tape || args.report.is_some(),
+        fork: args.fork,
+        ..Options::new(subject.clone(), trace)
+    };
+    #[cfg(madsim)]
+    let (mut outcome, ledger) = super::simulate(plan, options);
+    #[cfg(not(madsim))]
+    let (mut outcome, ledger) = super::on_real_servers(plan, options, args.report.as_deref())?;
+    for what in not_checked {
+        ledger.model().not_checked(what.to_owned());
+    }
+    watchdog.ended()?;
+    if let Some(error) = outcome.harness.take() {
+        return Err(error);
+    }
+    if let Some(mut still) = outcome.still.take() {
+        still.members.retain(|one| args.look.of.is_none_or(|member| one.member == member));
+        return Ok(ChildResult::Stopped { page: still.to_string() });
+    }
+    // The plan in the report includes the recorded workload.
+    let taped = outcome.tape.take().map(|tape| Plan { tape: Some(tape), ..plan.clone() });
+    let plan = taped.as_ref().unwrap_or(plan);
+    let origin = Origin {
+        seed: Some(plan.seed),
+        scenario: Some(plan.scenario.clone()),
+        start_revision: Some(1),
+        ..Origin::default()
+    };
+    target.adapt_history(&mut outcome.records, ledger.model());
+    let history = History { origin, records: std::mem::take(&mut outcome.records) };
+    let evidence = Evidence { plan, records: &history.records, facts: &outcome.facts };
+    for rule in &subject.invariants {
+        if let Some(Broken { at_ns, reason }) = rule.check(&evidence) {
+            outcome.violations.push(Violation { rule: rule.name(), reason, at_ns });
+        }
+    }
+    let context = verdict::context(plan, &outcome, ledger.model(), target);
+    let (context, ledger) = (context.as_ref(), &ledger);
+    let run = Finished { plan, target, outcome: &outcome, history: &history, ledger, context };
+    let (verdict, placed) = verdict::check(run, args.steps)?;
+
+    let unwritten = args.report.as_ref().and_then(|report| {
+        let defaults = || Commands { again: verdict.repro(), ..Commands::default() };
+        let commands = args.commands.clone().unwrap_or_else(defaults);
+        // The verdict is valid even if the report cannot be written.
+        report_dir::write(report, run, placed, &verdict, &commands).err()
+    });
+    let strikes = outcome.timeline.faults.into_iter().map(|span| FaultActivation {
+        id: span.id,
+        target: span.target,
+        start_ns: span.start_ns,
+    });
+    let unwritten = unwritten.map(|error| error.to_string());
+    let tape = taped.and_then(|taped| taped.tape).filter(|_| args.tape);
+    let judged = Judged { verdict, strikes: strikes.collect(), unwritten, tape };
+    Ok(ChildResult::Judged(Box::new(judged)))
+}
+
+/// Writes the result to the parent as one line of JSON.
+fn send_result(answer: &ChildResult) -> std::io::Result<()> {
+    let line = serde_json::to_string(answer)?;
+    let mut out = std::io::stdout().lock();
+    writeln!(out, "{line}")?;
+    out.flush()
+}

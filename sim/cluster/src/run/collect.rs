@@ -1,0 +1,24 @@
+//! Collects the parts of an outcome that simulated members and real processes have in common.
+
+use crate::client::recorder::Breach;
+use crate::context::RunContext;
+use crate::context::fault_counters::consequences;
+use crate::outcome::{Outcome, Violation};
+
+/// Adds what the clients and the faults have recorded. This takes the history, so count the faults' effects first.
+pub(super) fn recordings(run: &RunContext, outcome: &mut Outcome) {
+    let RunContext { plan, environment, recorder, ledger, .. } = run;
+    outcome.timeline.faults = ledger.spans();
+    (outcome.exemptions, outcome.strikes) = (ledger.exemptions(), ledger.strikes());
+    outcome.consequences =
+        consequences(&plan.faults, &|id| environment.net.effect(id), &environment.disk);
+    outcome.examined.extend(recorder.take_cases());
+    for Breach { rule, reason, at_ns } in recorder.take_breaches() {
+        outcome.violations.push(Violation { rule, reason, at_ns });
+    }
+    outcome.operations = recorder.operations();
+    outcome.traffic = recorder.traffic();
+    outcome.calls = recorder.calls();
+    outcome.records = recorder.take();
+    outcome.access = recorder.access(std::mem::take);
+}

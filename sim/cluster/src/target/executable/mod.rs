@@ -1,0 +1,190 @@
+//! A server with etcd's flags and API that runs as an unmodified executable. The simulated kernel serves its system
+//! calls.
+//!
+//! The programs are no part of a plan, so one plan can run on several releases.
+
+#[cfg(all(madsim, target_os = "linux", target_env = "gnu", target_arch = "x86_64"))]
+mod command;
+#[cfg(all(madsim, target_os = "linux", target_env = "gnu", target_arch = "x86_64"))]
+mod exit;
+mod manifest;
+pub(crate) mod probes;
+#[cfg(all(madsim, target_os = "linux", target_env = "gnu", target_arch = "x86_64"))]
+pub(crate) mod processes;
+#[cfg(not(all(madsim, target_os = "linux", target_env = "gnu", target_arch = "x86_64")))]
+#[path = "unsupported.rs"]
+pub(crate) mod processes;
+mod programs;
+mod stale_renewals;
+mod support;
+
+use mettle_checker::history::Record;
+use mettle_observe::model::Model;
+use mettle_plans::planner;
+use mettle_platform::{BoxFuture, Platform};
+use mettle_scenarios::directed::{DirectedTest, Selection};
+use mettle_scenarios::fault::executable::FAULTS;
+use mettle_scenarios::plan::PlannedFault;
+use mettle_scenarios::planted::Plant;
+use mettle_scenarios::{Plan, Scenario};
+#[cfg(madsim)]
+use mettle_world::{environment::Environment, member::Member};
+
+use super::{Boot, Capabilities, Process, Proxy, Scope, Target, Tools};
+use crate::error::HarnessError;
+pub(crate) use manifest::Identity;
+pub use manifest::{Manifest, hash_file};
+pub use probes::COUNTERPARTS;
+pub use programs::Programs;
+#[cfg(madsim)]
+pub(crate) use programs::with_tls;
+
+const CPU_IS_VISIBLE: &str = "that the run repeats on another CPU, or if the program uses RDRAND: this machine cannot trap `cpuid`";
+
+/// The target whose members are these programs.
+pub struct Executable {
+    programs: Programs,
+    tools: &'static dyn Tools,
+}
+
+impl Executable {
+    /// The programs must have been [found](Programs::find).
+    pub fn new(programs: Programs, tools: &'static dyn Tools) -> Executable {
+        Executable { programs, tools }
+    }
+}
+
+impl Target for Executable {
+    /// The name has no path, which may differ in a replay.
+    fn name(&self, model: &Model) -> String {
+        let versions = Identity::with(model, |it| Vec::from_iter(it.versions.clone()));
+        format!("executable {}", versions.join(" and ").escape_debug()).trim_end().to_owned()
+    }
+
+    fn tools(&self) -> &'static dyn Tools {
+        self.tools
+    }
+
+    fn start_member(&self, boot: Boot, _: Platform, stop: BoxFuture<'static, ()>) -> Process {
+        Box::pin(processes::run(boot, stop))
+    }
+
+    /// The program may be etcd, which promises little else.
+    fn capabilities(&self) -> Capabilities {
+        let has_peer_tls = self.programs.has_peer_tls();
+        Capabilities { has_maintenance_api: true, has_peer_tls, ..Capabilities::default() }
+    }
+
+    fn scope(&self) -> Scope {
+        Scope::Executable
+    }
+
+    fn plan(&self, scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
+        // The quiet period serves only the availability checks.
+        let fitted = self.programs.fit(scenario);
+        let mut plan = planner::without_quiet_period(&fitted, seed, plants, &probes::drawn());
+        if scenario.swarm.is_some() {
+            plan.faults = plan.faults.iter().map(support::as_documented).collect();
+        }
+        if let (Some(tests), Selection::Basic | Selection::All) =
+            (&mut plan.directed_tests, &scenario.directed_tests)
+        {
+            tests.retain(|test| self.supports(*test));
+        }
+        plan
+    }
+
+    fn drawn(&self, scenario: &Scenario, seed: u64) -> Option<String> {
+        planner::drawn(&self.programs.fit(scenario), seed, &probes::drawn())
+    }
+
+    fn admit(&self, plan: &Plan) -> Result<Vec<&'static str>, HarnessError> {
+        support::check(plan)?;
+        let fixes_cpu = processes::check_support().map_err(|cause| HarnessError::InChild {
+            reason: cause.to_string(),
+            trace: Vec::new(),
+        })?;
+        Ok(support::NOT_CHECKED.into_iter().chain((!fixes_cpu).then_some(CPU_IS_VISIBLE)).collect())
+    }
+
+    /// Every scenario loads, so a fault at a probe without a counterpart is skipped here.
+    fn adapt(&self, plan: &Plan, planned: &PlannedFault) -> Result<PlannedFault, String> {
+        if let Some(reason) = self.programs.refusal(planned.fault.kind(), plan.unrestricted) {
+            return Err(reason.to_owned());
+        }
+        if support::as_documented(planned) != *planned {
+            return Err(format!("{} with these options; see docs/etcd.md", support::UNDOCUMENTED));
+        }
+        let planned = probes::translate(planned.clone());
+        if let Some(probe) = probes::needed(&planned).find(|it| !processes::has_probe(it)) {
+            let name = mettle_scenarios::probes::name(probe);
+            return Err(format!("the executable has no probe `{name}`"));
+        }
+        Ok(planned)
+    }
+
+    fn supports(&self, test: DirectedTest) -> bool {
+        support::DIRECTED_TESTS.contains(&test)
+    }
+
+    fn signs_tokens(&self, _: &Plan) -> bool {
+        self.programs.has_jwt()
+    }
+
+    fn start_proxy(&self, proxy: Proxy) -> BoxFuture<'static, ()> {
+        let Proxy { plan, root_password, .. } = proxy;
+        Box::pin(async move { processes::start_proxy(&plan, root_password) })
+    }
+
+    #[cfg(madsim)]
+    fn restore(
+        &self,
+        environment: Environment,
+        (member, flags): (Member, mettle_observe::model::Flags),
+        snapshot: Vec<u8>,
+        until_ns: u64,
+    ) -> BoxFuture<'static, bool> {
+        Box::pin(processes::restore(environment, member, flags, snapshot, until_ns))
+    }
+
+    #[cfg(madsim)]
+    fn prepare_machines(&self, environment: &mut Environment) {
+        processes::mount(&self.programs, environment);
+    }
+
+    #[cfg(madsim)]
+    fn begin(
+        &self,
+        environment: &Environment,
+        observer: &mettle_observe::observer::Observer,
+        plan: &Plan,
+    ) {
+        processes::start(&self.programs, environment, observer, plan);
+    }
+
+    fn failure(&self) -> BoxFuture<'static, String> {
+        Box::pin(processes::failure())
+    }
+
+    fn end(&self) {
+        processes::finish();
+    }
+
+    fn adapt_history(&self, records: &mut [Record], model: &Model) {
+        let epochs_ns: Vec<_> = model.epochs().iter().map(|it| it.began_ns).collect();
+        if stale_renewals::make_unknown(records, &epochs_ns) {
+            let what = "renewals in a term that had ended, which etcd does not order";
+            model.not_checked(what.to_owned());
+        }
+    }
+
+    fn manifest(&self, model: &Model) -> Option<Manifest> {
+        Some(Manifest::new(&self.programs, Identity::with(model, |it| it.hashes.clone())))
+    }
+}
+
+/// Refuses the faults that only an executable can have.
+pub(super) fn refuse_own_faults(planned: &PlannedFault) -> Result<PlannedFault, String> {
+    let is_own = FAULTS.contains(&planned.fault.word()) || probes::needs_executable(planned);
+    if is_own { Err("it needs --server".to_owned()) } else { Ok(planned.clone()) }
+}

@@ -1,0 +1,113 @@
+//! Finds the counterparts in etcd of the built-in server's probes, states and tasks.
+#![cfg_attr(not(madsim), allow(dead_code, reason = "only simulated runs set breakpoints"))]
+
+use mettle_scenarios::fault::executable::{KERNEL_PROBES, is_probe};
+use mettle_scenarios::fault::{Fault, MemberState, ProcessFault, Task, Trigger};
+use mettle_scenarios::plan::PlannedFault;
+
+/// Only `(*WAL).sync` calls this, after it has flushed its buffer to the file.
+const WAL_WRITTEN: &str = "fn:fileutil.Fdatasync";
+
+/// The built-in server's probes, each with the place where etcd does the same.
+pub const COUNTERPARTS: &[(&str, &str)] = &[
+    ("compaction applied", "fn:(*store).scheduleCompaction"),
+    ("compaction takes another step", "fn:(*backend).ForceCommit"),
+    ("consensus membership changed", "fn:(*EtcdServer).applyConfChange"),
+    ("lease ran out", "fn:(*lessor).Revoke"),
+    ("log cut", "fn:(*Snapshotter).SaveSnap"),
+    ("member added", "fn:(*RaftCluster).AddMember"),
+    ("member removed", "fn:(*RaftCluster).RemoveMember"),
+    ("snapshot in place", "fn:(*watchableStore).Restore"),
+    ("snapshot sent", "fn:(*EtcdServer).sendMergedSnap"),
+    ("state defragmented", "fn:backend.defragdb"),
+    ("wal written, not yet synced", WAL_WRITTEN),
+];
+
+/// Returns the probes at which a swarm aims its faults.
+pub(crate) fn drawn() -> Vec<&'static str> {
+    COUNTERPARTS.iter().map(|(name, _)| name).chain(KERNEL_PROBES).copied().collect()
+}
+
+/// Returns the probe at which the task's thread is at work.
+pub(crate) fn of_task(task: Task) -> &'static str {
+    match task {
+        Task::WalWriter => "fn:(*WAL).sync",
+        Task::Applier => "fn:(*applierV3backend).Apply",
+        Task::Compactor => "fn:(*store).scheduleCompaction",
+        Task::SnapshotSender => "fn:(*snapshotSender).send",
+        Task::SnapshotReceiver => "fn:(*Snapshotter).SaveDBFrom",
+        Task::WatchHub => "fn:(*watchableStore).syncWatchers",
+        Task::PeerLink => "fn:(*messageEncoder).encode",
+        Task::Lessor => "fn:(*lessor).revokeExpiredLeases",
+    }
+}
+
+/// Returns `None` for a state that is visible from outside.
+fn of_state(state: MemberState) -> Option<&'static str> {
+    Some(match state {
+        MemberState::Candidate => "fn:(*raft).becomeCandidate",
+        MemberState::NewLeader => "fn:(*raft).becomeLeader",
+        MemberState::Uncommitted => "fn:(*raft).appendEntry",
+        MemberState::Unsynced => WAL_WRITTEN,
+        MemberState::Unapplied => of_task(Task::Applier),
+        MemberState::Probing => "fn:(*Progress).MaybeDecrTo",
+        MemberState::SendingSnapshot => of_task(Task::SnapshotSender),
+        MemberState::ReplacingState => "fn:backend.defragdb",
+        _ => return None,
+    })
+}
+
+/// Makes a fault wait for the counterparts of its probes and states.
+pub(crate) fn translate(mut planned: PlannedFault) -> PlannedFault {
+    let rename = |probe: &mut String| {
+        if let Some((_, function)) = COUNTERPARTS.iter().find(|(name, _)| name == probe) {
+            (*function).clone_into(probe);
+        }
+    };
+    if let Fault::Process(ProcessFault::CrashAt { probe, .. }) = &mut planned.fault {
+        rename(probe);
+    }
+    if let Some(trigger) = planned.start.as_mut().and_then(|it| it.after.as_mut()) {
+        match trigger {
+            Trigger::Probe(probe) => rename(probe),
+            Trigger::State(state) => {
+                if let Some(probe) = of_state(*state) {
+                    *trigger = Trigger::Probe(probe.to_owned());
+                }
+            }
+            _ => {}
+        }
+    }
+    planned
+}
+
+/// Returns the probes that a fault names.
+fn named(planned: &PlannedFault) -> impl Iterator<Item = &str> {
+    planned.fault.probe().into_iter().chain(planned.trigger().and_then(Trigger::probe))
+}
+
+/// Returns whether a fault names a probe that only an executable has.
+pub(crate) fn needs_executable(planned: &PlannedFault) -> bool {
+    named(planned).any(is_probe)
+}
+
+/// Returns the probes that an executable needs for a translated fault.
+pub(crate) fn needed(planned: &PlannedFault) -> impl Iterator<Item = &str> {
+    let stalled = match planned.fault {
+        Fault::Process(ProcessFault::StallTask { task, .. }) => Some(of_task(task)),
+        _ => None,
+    };
+    named(planned).chain(stalled)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_counterpart_is_a_probe_of_an_executable() {
+        for (probe, function) in COUNTERPARTS {
+            assert!(is_probe(function), "{probe}");
+        }
+    }
+}

@@ -1,0 +1,292 @@
+//! The members' traced processes. They belong to the thread that started them, and so does this state.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::poll_fn;
+use std::io;
+use std::path::PathBuf;
+use std::pin::{Pin, pin};
+use std::rc::{Rc, Weak};
+use std::task::Poll;
+
+use madsim::time::TimeHandle;
+use mettle_exec::{Event, ExitStatus, Function, Machines, Process};
+use mettle_observe::model::Flags;
+use mettle_observe::observer::Observer;
+use mettle_platform::BoxFuture;
+use mettle_platform::hook::Hook as _;
+use mettle_scenarios::Plan;
+use mettle_scenarios::fault::executable::{FUNCTION, KERNEL_PROBES};
+use mettle_world::disk::{FileClass, Profile};
+use mettle_world::environment::Environment;
+use mettle_world::host::{ClientNumber, Host};
+use mettle_world::member::Member;
+use tokio::sync::watch;
+
+use super::exit::{Output, printable};
+use super::{Identity, command};
+use crate::target::executable::{Programs, probes};
+use crate::target::{Boot, Ended};
+
+/// New members of etcd that start at the same instant each wait a second for every peer.
+const FIRST_START_GAP_NS: u64 = 100_000_000;
+
+thread_local! {
+    static STATE: Cell<Option<&'static State>> = const { Cell::new(None) };
+}
+
+struct State {
+    chosen: &'static Programs,
+    machines: Machines,
+    observer: Observer,
+    /// The plan's function probes, by the name of the function.
+    probes: BTreeMap<&'static str, &'static str>,
+    /// The breakpoints in each program.
+    functions: BTreeMap<&'static PathBuf, Vec<Function>>,
+    running: RefCell<BTreeMap<Member, Weak<RefCell<Process>>>>,
+    swapped: RefCell<BTreeSet<Member>>,
+    /// Why the run cannot have a verdict.
+    failure: watch::Sender<String>,
+}
+
+fn state() -> &'static State {
+    STATE.get().expect("the machines have started")
+}
+
+/// Fails unless ptrace is permitted. Returns whether programs see the same CPU on every machine.
+pub(crate) fn check_support() -> io::Result<bool> {
+    Ok(mettle_exec::check_support()?.fixes_cpu)
+}
+
+/// Gives the disks a file system. No clone of the environment may exist yet.
+pub(crate) fn mount(chosen: &Programs, environment: &mut Environment) {
+    let profile = if chosen.strict_posix { Profile::Posix } else { Profile::Journalled };
+    let classify = |path: &str| match path {
+        "member/snap/db" => FileClass::State,
+        _ => FileClass::of(path.trim_start_matches("member/")),
+    };
+    environment.disk = environment.disk.clone().with_file_system(profile, classify);
+}
+
+/// Creates the kernel, and finds the functions at which the plan aims.
+pub(crate) fn start(
+    chosen: &Programs,
+    environment: &Environment,
+    observer: &Observer,
+    plan: &Plan,
+) {
+    let chosen: &'static Programs = Box::leak(Box::new(chosen.clone()));
+    let Environment { streams, net, disk, clock, trace, .. } = environment.clone();
+    // The observer counts probes by static names, and a process has only one run.
+    let faults = plan.faults.iter().cloned().map(probes::translate).collect::<Vec<_>>().leak();
+    let needed = faults.iter().flat_map(probes::needed);
+    let probes: BTreeMap<_, _> =
+        needed.filter_map(|it| Some((it.strip_prefix(FUNCTION)?, it))).collect();
+    let names: Vec<&str> = probes.keys().copied().collect();
+    let (mut functions, (failure, _)) = (BTreeMap::new(), watch::channel(String::new()));
+    for program in chosen.server.iter().chain(&chosen.swap_server).filter(|_| !names.is_empty()) {
+        match mettle_exec::find_functions(program, &names) {
+            Ok(found) => drop(functions.insert(program, found)),
+            Err(error) => drop(failure.send_replace(error.to_string())),
+        }
+    }
+    let state = State {
+        chosen,
+        machines: Machines::new(streams, net, disk, clock, trace),
+        observer: observer.clone(),
+        probes,
+        functions,
+        running: RefCell::default(),
+        swapped: RefCell::default(),
+        failure,
+    };
+    STATE.set(Some(Box::leak(Box::new(state))));
+}
+
+/// Completes when a process has escaped from the simulation, or could not start.
+pub(crate) async fn failure() -> String {
+    let mut failure = state().failure.subscribe();
+    failure.wait_for(|it| !it.is_empty()).await.expect("the sender is never dropped").clone()
+}
+
+/// Records the files that the processes have loaded.
+pub(crate) fn finish() {
+    let model = state().observer.model();
+    match state().machines.files() {
+        Ok(files) => Identity::with(model, |it| {
+            it.hashes.extend(files.into_iter().map(|file| (file.path, file.hash)));
+        }),
+        Err(error) => model.not_checked(format!("the hashes of the libraries: {error}")),
+    }
+}
+
+/// Runs one process of a member until it exits.
+pub(super) async fn run(boot: Boot, stop: BoxFuture<'static, ()>) -> Result<(), Ended> {
+    let (state, output) = (state(), Rc::<RefCell<Output>>::default());
+    if boot.number == 1 {
+        sleep_until(boot.member.index() as u64 * FIRST_START_GAP_NS).await;
+    }
+    let failure = match state.supervise(&boot, output.clone(), stop).await {
+        // After a graceful stop, etcd raises the signal again.
+        Ok((ExitStatus::Code(0) | ExitStatus::Signal(libc::SIGTERM), true)) => return Ok(()),
+        Ok((status, _)) => {
+            let ended = output.borrow().explain(status, boot.plan.unrestricted);
+            if state.machines.totals().syncs > 0 || output.borrow().is_io_error() {
+                return Err(ended);
+            }
+            format!(
+                "{} exited before it stored anything, with {}\n  remedy: check that --server accepts etcd's flags, and each --server-flag",
+                boot.member, ended.reason
+            )
+        }
+        Err(error) => error.to_string(),
+    };
+    state.failure.send_replace(failure);
+    std::future::pending().await
+}
+
+/// Runs the first program as a gRPC proxy, on a host that has just booted. No fault makes it exit by itself.
+pub(crate) fn start_proxy(plan: &Plan, root_password: Option<String>) {
+    let (state, output) = (state(), Rc::<RefCell<Output>>::default());
+    let command = command::proxy(state.chosen, plan, root_password).on_line(log_to(output.clone()));
+    let process = state.machines.spawn(Host::Client(ClientNumber::PROXY), command, sleep_until);
+    madsim::task::spawn_local(async move {
+        let reason = match async { process?.await.map_err(io::Error::other) }.await {
+            Ok(status) => output.borrow().explain(status, false).reason,
+            Err(error) => error.to_string(),
+        };
+        state.failure.send_replace(format!("the proxy has ended: {reason}"));
+    });
+}
+
+/// Runs `snapshot restore` on a machine whose member is stopped. Returns whether it succeeded by `until_ns`.
+pub(crate) async fn restore(
+    environment: Environment,
+    member: Member,
+    flags: Flags,
+    snapshot: Vec<u8>,
+    until_ns: u64,
+) -> bool {
+    let run = async move || -> io::Result<bool> {
+        let tool = state().chosen.restore_tool().ok_or(io::ErrorKind::NotFound)?;
+        let command = command::restore(state().chosen, &tool, member, &flags, snapshot)
+            .on_line(log_to(Rc::default()));
+        drop(environment.boot(member));
+        let mut process = state().machines.spawn(Host::Member(member), command, sleep_until)?;
+        let mut timeout = pin!(sleep_until(until_ns));
+        let status = poll_fn(|context| {
+            // The machine may lose power.
+            if !environment.is_alive(member) || timeout.as_mut().poll(context).is_ready() {
+                return Poll::Ready(None);
+            }
+            Pin::new(&mut process).poll(context).map(Some)
+        })
+        .await;
+        drop(process);
+        environment.kill(member);
+        Ok(matches!(status.transpose().map_err(io::Error::other)?, Some(ExitStatus::Code(0))))
+    };
+    // A process cannot move between threads, but the caller's future must be `Send`.
+    let task = madsim::task::spawn_local(async move { run().await });
+    task.await.expect("nothing aborts the task").unwrap_or_else(|error| {
+        state().failure.send_replace(format!("cannot run `snapshot restore`: {error}"));
+        false
+    })
+}
+
+impl State {
+    /// Returns the exit status, and whether a stop was requested.
+    async fn supervise(
+        &'static self,
+        boot: &Boot,
+        output: Rc<RefCell<Output>>,
+        stop: BoxFuture<'static, ()>,
+    ) -> io::Result<(ExitStatus, bool)> {
+        let process = Rc::new(RefCell::new(self.spawn(boot, output)?));
+        self.running.borrow_mut().insert(boot.member, Rc::downgrade(&process));
+        let mut exit = pin!(poll_fn(|context| Pin::new(&mut *process.borrow_mut()).poll(context)));
+        let (status, is_requested) = tokio::select! {
+            biased;
+            () = stop => {
+                process.borrow().terminate();
+                (exit.await, true)
+            }
+            status = &mut exit => (status, false),
+        };
+        let escaped =
+            |escape| io::Error::other(format!("a process escaped from the simulation: {escape}"));
+        Ok((status.map_err(escaped)?, is_requested))
+    }
+
+    fn spawn(&'static self, boot: &Boot, output: Rc<RefCell<Output>>) -> io::Result<Process> {
+        let Programs { server, swap_server, .. } = self.chosen;
+        let swapped = swap_server.as_ref().filter(|_| self.swapped.borrow().contains(&boot.member));
+        let program = swapped.unwrap_or(&server[boot.member.index() % server.len()]);
+        let command = command::member(self.chosen, program, boot)?
+            .on_line(log_to(output))
+            .on_event(|event| probe_of(event).into_iter().for_each(|it| self.observer.probe(it)));
+
+        let mut process = self.machines.spawn(Host::Member(boot.member), command, sleep_until)?;
+        if let Some(functions) = self.functions.get(program) {
+            process.set_breakpoints(functions, |name| self.observer.probe(self.probes[name]))?;
+        }
+        Ok(process)
+    }
+}
+
+async fn sleep_until(at_ns: u64) {
+    mettle_world::clock::until(&TimeHandle::current(), at_ns).await;
+}
+
+fn log_to(output: Rc<RefCell<Output>>) -> impl FnMut(&str) {
+    move |line| {
+        tracing::info!(target: "mettle_server::output", "{}", printable(line));
+        output.borrow_mut().add(line);
+    }
+}
+
+fn probe_of(event: Event) -> Option<&'static str> {
+    Some(match event {
+        Event::FileWritten => "kernel:file_written",
+        Event::FileResized => "kernel:file_resized",
+        Event::NameChanged => "kernel:name_changed",
+        Event::SyncStarted => "kernel:sync_started",
+        Event::SyncFinished => "kernel:sync_finished",
+        Event::SentDuringSync => "kernel:sent_during_sync",
+        Event::ConnectionAccepted => "kernel:connection_accepted",
+        _ => return None,
+    })
+}
+
+/// Returns whether any of the programs can reach a probe of the plan.
+pub(crate) fn has_probe(probe: &str) -> bool {
+    let mut functions = state().functions.values().flatten();
+    KERNEL_PROBES.contains(&probe)
+        || functions.any(|it| probe.strip_prefix(FUNCTION) == Some(it.name()))
+}
+
+/// Makes a member run its other program, from its next start on.
+pub(crate) fn swap(member: Member) {
+    let mut swapped = state().swapped.borrow_mut();
+    if !swapped.remove(&member) {
+        swapped.insert(member);
+    }
+}
+
+fn with_process<T>(member: Member, access: impl FnOnce(&mut Process) -> T) -> Option<T> {
+    let process = state().running.borrow().get(&member)?.upgrade()?;
+    Some(access(&mut process.borrow_mut()))
+}
+
+/// Freezes one of a member's threads until the result is dropped.
+pub(crate) fn freeze_thread(
+    member: Member,
+    on_frozen: impl FnOnce() + 'static,
+) -> Option<Box<dyn Send>> {
+    Some(Box::new(with_process(member, |it| it.freeze_thread(on_frozen))?))
+}
+
+/// Spreads the backlog of a paused member's connections over `within_ns`.
+pub(crate) fn catch_up_unevenly(member: Member, within_ns: u64) {
+    with_process(member, |it| it.catch_up_unevenly(within_ns));
+}

@@ -1,0 +1,141 @@
+//! The programs that the user chose as the server, and what their flags imply.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use serde::{Deserialize, Serialize};
+
+use crate::error::HarnessError;
+
+/// The largest `--server-file`.
+const FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// The executables that the members run
+#[derive(Args, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[command(next_help_heading = "Test an executable, such as etcd, instead of the built-in server")]
+#[serde(default)]
+pub struct Programs {
+    /// The members' program; if repeated, m1 runs the first, m2 the second, and so on in turn
+    #[arg(long, value_name = "PATH")]
+    pub(crate) server: Vec<PathBuf>,
+    /// The program to which the action swap_server upgrades a member
+    #[arg(long, value_name = "PATH", requires = "server")]
+    pub(crate) swap_server: Option<PathBuf>,
+    /// Pass this flag to every member; can be repeated
+    #[arg(long, value_name = "FLAG", requires = "server", allow_hyphen_values = true)]
+    pub(crate) server_flag: Vec<String>,
+    /// Give every member this file, as /etc/server/NAME; can be repeated
+    #[arg(long, value_name = "PATH", requires = "server")]
+    pub(crate) server_file: Vec<PathBuf>,
+    /// Keep only what POSIX promises through a power loss, instead of what ext4 does
+    #[arg(long, requires = "server")]
+    pub(crate) strict_posix: bool,
+}
+
+/// Gives the peer URLs in `text` the scheme `https`, if `has_tls`.
+#[cfg(madsim)]
+pub(crate) fn with_tls(text: &str, has_tls: bool) -> String {
+    if has_tls { text.replace("http://", "https://") } else { text.to_owned() }
+}
+
+impl Programs {
+    /// Returns the same choice with absolute paths, or `None` if it names no program.
+    pub fn find(&self) -> Result<Option<Programs>, HarnessError> {
+        let mut found = self.clone();
+        for program in found.server.iter_mut().chain(&mut found.swap_server) {
+            *program = find(program)?;
+        }
+        for file in &mut found.server_file {
+            let failed = |cause| HarnessError::Path { path: file.clone(), cause };
+            let metadata = std::fs::metadata(&file).map_err(failed)?;
+            if !metadata.is_file() || metadata.len() > FILE_BYTES_MAX {
+                return Err(failed(std::io::Error::other("expected a file of at most 1 MiB")));
+            }
+            *file = std::path::absolute(&file).map_err(failed)?;
+        }
+        Ok(Some(found).filter(|it| !it.server.is_empty()))
+    }
+
+    /// Returns the command-line arguments that make the same choice.
+    pub fn args(&self) -> Vec<OsString> {
+        let paths = [
+            ("--server", &self.server[..]),
+            ("--swap-server", self.swap_server.as_slice()),
+            ("--server-file", &self.server_file[..]),
+        ];
+        let paths = paths
+            .into_iter()
+            .flat_map(|(flag, all)| all.iter().flat_map(move |it| [flag.into(), it.into()]));
+        let flags = self.server_flag.iter().map(|flag| format!("--server-flag={flag}").into());
+        paths.chain(flags).chain(self.strict_posix.then(|| "--strict-posix".into())).collect()
+    }
+
+    /// Returns the file name of the first program.
+    pub fn name(&self) -> String {
+        let name = self.server.first().and_then(|it| it.file_name());
+        name.unwrap_or_default().to_string_lossy().into_owned()
+    }
+
+    /// Returns the programs, and the files that they are given.
+    pub fn files(&self) -> impl Iterator<Item = &PathBuf> {
+        self.server.iter().chain(&self.swap_server).chain(&self.server_file)
+    }
+
+    pub(crate) fn has_flag(&self, name: &str) -> bool {
+        self.server_flag.iter().any(|it| it.trim_start_matches('-').split('=').next() == Some(name))
+    }
+
+    pub(crate) fn has_peer_tls(&self) -> bool {
+        self.has_flag("peer-auto-tls") || self.has_flag("peer-cert-file")
+    }
+
+    /// Returns whether `--auth-token` selects JWTs. The plan's `signed_tokens` does not apply.
+    pub(crate) fn has_jwt(&self) -> bool {
+        self.has_flag("auth-token") && self.server_flag.iter().any(|it| it.contains("jwt,"))
+    }
+
+    /// Returns the program with the command `snapshot restore`.
+    pub(crate) fn restore_tool(&self) -> Option<PathBuf> {
+        let server = self.server.first()?;
+        if self.name().starts_with("mettled") {
+            return Some(server.clone());
+        }
+        ["etcdutl", "etcdctl"]
+            .map(|it| server.with_file_name(it))
+            .into_iter()
+            .find(|it| it.is_file())
+    }
+}
+
+/// Returns the absolute path of a program, which may be a bare name on `PATH`.
+fn find(program: &Path) -> Result<PathBuf, HarnessError> {
+    let is_bare = program.components().count() == 1 && !program.is_file();
+    let directories = std::env::var_os("PATH").filter(|_| is_bare).unwrap_or_default();
+    let found =
+        std::env::split_paths(&directories).map(|it| it.join(program)).find(|it| it.is_file());
+    let path = found.as_deref().unwrap_or(program);
+    let absolute = match std::fs::metadata(path) {
+        Ok(metadata) if metadata.is_file() => std::path::absolute(path),
+        Ok(_) => Err(std::io::Error::other("not a file")),
+        Err(cause) => Err(cause),
+    };
+    absolute.map_err(|cause| HarnessError::NoServer { path: program.to_owned(), cause })
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::FromArgMatches as _;
+
+    use super::*;
+
+    #[test]
+    fn the_arguments_repeat_the_choice() {
+        let words = "--server a --server b --swap-server c --server-file k --server-flag=--peer-auto-tls --strict-posix";
+        let command = Programs::augment_args(clap::Command::new("sim").no_binary_name(true));
+        let chosen =
+            Programs::from_arg_matches(&command.get_matches_from(words.split(' '))).unwrap();
+        assert_eq!(chosen.args().join(" ".as_ref()), words);
+        assert!(chosen.has_flag("peer-auto-tls") && !chosen.has_flag("peer"));
+    }
+}

@@ -1,0 +1,113 @@
+//! Decides which parts of a scenario apply to an executable: those that etcd has, and is designed to survive.
+
+use mettle_scenarios::directed::DirectedTest;
+use mettle_scenarios::fault::{self, Fault, Group, Kind, Maintenance, Target};
+use mettle_scenarios::number::Number;
+use mettle_scenarios::plan::PlannedFault;
+use mettle_scenarios::{Plan, Scenario};
+
+use super::Programs;
+use crate::error::HarnessError;
+
+/// The directed tests that need nothing but etcd's API.
+pub(crate) const DIRECTED_TESTS: &[DirectedTest] = &[
+    DirectedTest::BareQuorum,
+    DirectedTest::SuspendedLeader,
+    DirectedTest::LaggingLeaseReader,
+    DirectedTest::LeaderTransfer,
+    DirectedTest::Defragment,
+];
+
+/// What no run of an executable checks.
+pub(crate) const NOT_CHECKED: [&str; 3] = [
+    "Raft, WAL and leak invariants, which need the built-in server; availability gives only notes",
+    "the JSON gateway, gzip, status queries, automatic compaction and Mettle's own limits",
+    "recovery beyond etcd's manual, arbiters and read replicas; damaged disks and torn sectors, unless `unrestricted`",
+];
+
+pub(crate) const UNDOCUMENTED: &str = "etcd's manual has no such procedure";
+
+impl Programs {
+    /// Returns why a kind of fault is not injected. An `unrestricted` plan may damage the disks.
+    pub(crate) fn refusal(&self, kind: &Kind, unrestricted: bool) -> Option<&'static str> {
+        match kind.word {
+            "duplicate" | "reorder" => Some("it needs the framing of Mettle's peer messages"),
+            "alter_state" | "downgrade" | "snapshot_restore" | "request_burst"
+            | "recovery_drill" => Some("it needs the built-in server"),
+            "copy_data" | "put_back" | "mount_late" | "wipe_data" => Some(UNDOCUMENTED),
+            "swap_server" => self.swap_server.is_none().then_some("it needs --swap-server"),
+            "restore_backup" => self
+                .restore_tool()
+                .is_none()
+                .then_some("it needs etcdutl or etcdctl beside --server"),
+            word if kind.damages || ["corrupt_bytes", "torn_write"].contains(&word) => {
+                (!unrestricted).then_some(
+                    "etcd does not promise to survive it; `unrestricted = true` injects it anyway",
+                )
+            }
+            _ => None,
+        }
+    }
+
+    /// Makes a swarm draw the faults of executables in place of what they do not support.
+    pub(crate) fn fit(&self, scenario: &Scenario) -> Scenario {
+        let mut scenario = scenario.clone();
+        let Some(swarm) = &mut scenario.swarm else { return scenario };
+        let (refused, supported): (Vec<&Kind>, Vec<&Kind>) = fault::all()
+            .map(|(_, kind)| kind)
+            .partition(|kind| self.refusal(kind, scenario.unrestricted).is_some());
+        swarm.without.extend(refused.iter().map(|kind| kind.word.to_owned()));
+        if swarm.only.is_empty() {
+            // As for the built-in server, `maintenance_permille` draws the maintenance actions.
+            let is_drawn =
+                |word: &&str| fault::named(word).is_some_and(|(it, _)| it.name != "maintenance");
+            swarm.only = supported
+                .iter()
+                .map(|kind| kind.word)
+                .filter(is_drawn)
+                .map(str::to_owned)
+                .collect();
+        }
+        let Scenario { cluster, traffic, .. } = &mut scenario;
+        for number in [&mut cluster.arbiter, &mut cluster.replicas, &mut traffic.cache_clients] {
+            *number = Number::One(0);
+        }
+        // etcd's proxy does not keep the cluster's guarantees, so it runs only if every seed asks for one.
+        if traffic.calls.proxy_permille.least() == 0 {
+            traffic.calls.proxy_permille = Number::One(0);
+        }
+        traffic.weights = traffic.weights.clone().with_edge_cases(false);
+        scenario
+    }
+}
+
+/// Returns an action in the form that etcd's manual gives it. A disaster recovery stops every old member.
+pub(crate) fn as_documented(planned: &PlannedFault) -> PlannedFault {
+    let mut planned = planned.clone();
+    match &mut planned.fault {
+        Fault::Maintenance(Maintenance::SaveBackup { offline }) => *offline = false,
+        Fault::Maintenance(Maintenance::RestoreBackup { .. }) => {
+            planned.target = Target::Group(Group::All);
+        }
+        Fault::Maintenance(Maintenance::ForceNewCluster { keep_flag, stop_others }) => {
+            (*keep_flag, *stop_others) = (false, true);
+        }
+        _ => {}
+    }
+    planned
+}
+
+/// Rejects a plan that cannot run on an executable at all.
+pub(crate) fn check(plan: &Plan) -> Result<(), HarnessError> {
+    let needs = [
+        (!plan.plants.is_empty(), "planted bugs"),
+        (plan.has_roles(), "arbiters and read replicas"),
+        (plan.traffic.cache_clients > 0, "cache clients"),
+        (plan.traffic.weights.has_edge_cases(), "edge cases"),
+    ];
+    let Some((_, what)) = needs.into_iter().find(|(has, _)| *has) else { return Ok(()) };
+    Err(HarnessError::Endpoints {
+        reason: format!("{what} need the built-in server"),
+        remedy: "remove them, or run without --server".to_owned(),
+    })
+}

@@ -1,0 +1,404 @@
+//! Prepares the input of the availability checks: history, calls, exemptions, leader changes and limits.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use mettle_checker::history::{self, History, PlainOp, Record, Request, Response};
+use mettle_checker::service::{
+    self, Availability, Exemption, Impact, LeaderChange, Run, Scope, ServiceSettings,
+};
+use mettle_observe::model::{Impairment, Model, Role};
+use mettle_reports::timeline::{Stop, Timeline, Topic};
+use mettle_scenarios::Plan;
+use mettle_scenarios::time::MILLISECOND;
+use mettle_world::member::Member;
+
+use crate::client::notices_silence_ns;
+use crate::context::ledger::{numbers, of_member};
+use crate::outcome::{Outcome, RejoiningMember};
+use crate::sabotage::sabotaged;
+use crate::target::Target;
+
+/// Maximum delay before the supervisor restarts a member that exited (ns).
+const RESTART_NS: u64 = 1_250 * MILLISECOND;
+
+/// Time allowed for a member to restore its log or state from its peers, once they are available (ns).
+const REPAIR_NS: u64 = 3_000 * MILLISECOND;
+
+/// Transfer time allowed per MiB of a response (ns). HTTP/2 flow control sends one window per round trip, however fast
+/// the member is: with 2 ms of network latency, responses of 1 to 15 MiB take 75 to 110 ms per MiB.
+const MIB_NS: u64 = 100 * MILLISECOND;
+
+/// Number of simulated TCP windows per MiB.
+const WINDOWS: u64 = 4;
+/// The number of unanswered writes that count as a backlog.
+const BACKLOG: usize = 64;
+
+/// The time within which backpressure must let a backlog drain and a write succeed, whatever the election timeout (ns).
+const DRAIN_NS: u64 = 5_000_000_000;
+/// The documented default of `--bound-arbiter-log-bytes`.
+const ARBITER_LOG_BYTES: usize = 16 << 20;
+
+/// Runs the availability checks on a finished run.
+pub(super) fn service_of(
+    plan: &Plan,
+    target: &dyn Target,
+    outcome: &Outcome,
+    history: &History,
+    model: &Model,
+) -> Availability {
+    let Timeline { end_ns, leaders, stops, .. } = &outcome.timeline;
+    let mut exemptions = outcome.exemptions.clone();
+    let settings = settings(plan, target);
+    extend_until_drained(plan, &mut exemptions, &history.records, &settings);
+    exemptions.extend(of_operator(model));
+    let is_short = plan.unrestricted && too_few_are_left(plan.voters(), stops);
+    let end = |stop: &Stop| {
+        let mut obstacles = peer_downtimes(plan.voters(), stop, stops);
+        obstacles.extend(exemptions.iter().map(|it| it.interval.clone()));
+        stopped(stop, &obstacles, settings.recovery_ns, is_short)
+    };
+    let late: Vec<Stop> =
+        outcome.newcomers.iter().filter_map(|one| joins_late(one, *end_ns)).collect();
+    let ends: Vec<Exemption> = stops.iter().chain(&late).map(end).collect();
+    exemptions.extend(ends);
+    exemptions.extend(noticed_late(&exemptions, &history.records, model, &settings));
+    exemptions.extend(too_slow(plan).inspect(|it| {
+        model.not_checked(format!("availability, because of an {}", it.cause.what));
+    }));
+    exemptions.extend(behind_arbiter(plan, target, outcome, &history.records));
+    if plan.traffic.cache_clients + plan.traffic.calls.proxy_permille > 0 {
+        exemptions.extend(of_indirect_clients(&exemptions));
+        for (number, _) in (1..)
+            .zip(model.epochs())
+            .filter(|(_, it)| it.opened_ns.is_some() && it.caches_ns.is_none())
+        {
+            model.not_checked(format!("cached reads and watches in epoch {number}, which ended before every cache had noticed it"));
+        }
+    }
+    for Exemption { scope, interval, cause } in &exemptions {
+        if let Scope::Members(members) | Scope::Links { from: members, .. } = scope {
+            let time = interval.start..interval.end.saturating_add(settings.recovery_ns);
+            for member in members.iter().map(|it| Member::of(*it as u32)) {
+                model.annotate(Topic::Exempt, Some(member), time.clone(), cause.what.clone());
+            }
+        }
+    }
+    let leaders: Vec<LeaderChange> = leaders
+        .iter()
+        .map(|one| LeaderChange { at_ns: one.at_ns, member: one.member.into(), term: one.term })
+        .collect();
+    if sabotaged!("the service is not judged") {
+        return Availability::default();
+    }
+    let run = Run {
+        records: &history.records,
+        calls: &outcome.calls,
+        members: plan.members.into(),
+        exemptions: &exemptions,
+        leaders: &leaders,
+        candidacies: outcome.candidacies.as_deref(),
+        end_ns: *end_ns,
+        settings,
+    };
+    check_each_epoch(&run, model)
+}
+
+fn check_each_epoch(whole: &Run<'_>, model: &Model) -> Availability {
+    let arbiter = model.machines(|it| it.role == Role::Arbiter).pop().map(u64::from);
+    let numbered = |(at_ns, voters): (u64, Vec<Member>)| (at_ns, numbers(&voters));
+    let voters: Vec<_> = model.possible_voters().into_iter().map(numbered).collect();
+    let mut sum = Availability { checks: Vec::new(), exempt_permille: 1000 };
+    for epoch in model.epochs() {
+        let time = epoch.began_ns..epoch.ended_ns.unwrap_or(whole.end_ns);
+        let before = (time.start > 0)
+            .then(|| of_all(whole.members, 0..time.start, "change of epoch", Impact::Outage));
+        let candidacies = whole.candidacies.map(|all| {
+            all.iter().copied().filter(|it| time.contains(&it.at_ns)).collect::<Vec<_>>()
+        });
+        let mut leaders = whole.leaders.to_vec();
+        leaders.retain(|it| time.contains(&it.at_ns));
+        let own = (time != (0..whole.end_ns)).then(|| epoch.records(whole.records));
+        let run = Run {
+            records: own.as_deref().unwrap_or(whole.records),
+            exemptions: &whole.exemptions.iter().cloned().chain(before).collect::<Vec<_>>(),
+            leaders: &leaders,
+            candidacies: candidacies.as_deref(),
+            end_ns: time.end,
+            ..*whole
+        };
+        let mut part = service::check_with_voters(&run, &voters, arbiter);
+        for (check, earlier) in part.checks.iter_mut().zip(sum.checks) {
+            check.examined += earlier.examined;
+            check.finding = earlier.finding.or(check.finding.take());
+        }
+        let checked = u64::from(1000 - part.exempt_permille) * time.end / whole.end_ns.max(1);
+        sum.exempt_permille = sum.exempt_permille.saturating_sub(checked as u32);
+        sum.checks = part.checks;
+    }
+    sum
+}
+
+/// A proxy or a library must leave a member that is down, hangs or has no leader. It may stay with one that works in
+/// part or at times, so every other cause exempts its clients.
+fn of_indirect_clients(exemptions: &[Exemption]) -> Vec<Exemption> {
+    const TOTAL: [&str; 8] =
+        ["kill", "stop", "exit", "rejoin", "pause", "suspend", "isolate", "partition"];
+    let of_members =
+        exemptions.iter().filter(|it| matches!(it.scope, Scope::Members(_) | Scope::Links { .. }));
+    let partial =
+        of_members.filter(|it| !it.cause.what.split(' ').take(1).any(|word| TOTAL.contains(&word)));
+    partial.map(|it| Exemption { scope: Scope::Clients(vec![0]), ..it.clone() }).collect()
+}
+
+fn of_all(members: u64, time: Range<u64>, what: &str, impact: Impact) -> Exemption {
+    Exemption::of_members((1..=members).collect(), time, what.to_owned(), impact)
+}
+
+/// Exempts the members that the operator has stopped or displaced, or whose membership it has left uncertain.
+fn of_operator(model: &Model) -> Vec<Exemption> {
+    let kinds = [
+        (Impairment::Stopped, "stop"),
+        (Impairment::Displaced, "rejoin"),
+        (Impairment::ChangingMembership, "membership change"),
+    ];
+    let of_kind = |(kind, what)| {
+        let periods = model.periods(kind).into_iter();
+        periods.map(move |(member, time)| of_member(member, time, what, Impact::Outage))
+    };
+    kinds.into_iter().flat_map(of_kind).collect()
+}
+
+/// Exempts a stream that is found broken when its client resumes reading, if there was a fault meanwhile.
+fn noticed_late(
+    exemptions: &[Exemption],
+    records: &[Record],
+    model: &Model,
+    settings: &ServiceSettings,
+) -> Vec<Exemption> {
+    let margin_ns = settings.silence_ns.max(settings.recovery_ns);
+    let late = |(member, unread): (Member, Range<u64>)| {
+        let noticed = unread.end..unread.end + settings.latency_ns;
+        records.iter().find(|it| {
+            matches!((&it.request, &it.response), (Request::WatchEnd(_), Some(Response::Error(_))))
+                && noticed.contains(&it.call_ns)
+                && it.member == u64::from(member)
+        })?;
+        let cause = exemptions.iter().find(|Exemption { interval, .. }| {
+            interval.start < unread.end && unread.start < interval.end.saturating_add(margin_ns)
+        })?;
+        Some(Exemption {
+            scope: Scope::Streams(vec![member.into()]),
+            interval: unread.end..unread.end,
+            ..cause.clone()
+        })
+    };
+    model.periods(Impairment::Unread).into_iter().filter_map(late).collect()
+}
+
+/// Extends a slowdown that leaves a backlog of unanswered writes until a new write succeeds, up to a limit.
+fn extend_until_drained(
+    plan: &Plan,
+    exemptions: &mut [Exemption],
+    records: &[Record],
+    settings: &ServiceSettings,
+) {
+    let puts = || records.iter().filter(|it| matches!(it.request, Request::Put(_)));
+    for Exemption { interval, .. } in
+        exemptions.iter_mut().filter(|it| it.cause.impact == Impact::Slowdown)
+    {
+        let backlog =
+            puts().filter(|it| interval.contains(&it.call_ns) && it.return_ns.is_none()).count();
+        if backlog >= BACKLOG {
+            let served = puts()
+                .filter(|it| it.call_ns >= interval.end && it.outcome == history::Outcome::Ok);
+            // With a lowered batch size, each write may need an fsync of its own.
+            let syncs = backlog as u64 / (plan.limits.wal_batch_bytes / 4096).max(1);
+            let drain_ns = DRAIN_NS + 2 * syncs * plan.disk.sync.base_ns;
+            let limit_ns =
+                interval.end.saturating_add(drain_ns.saturating_sub(settings.recovery_ns));
+            interval.end = served.filter_map(|it| it.return_ns).fold(limit_ns, u64::min);
+        }
+    }
+}
+
+/// Exempts the time for which an arbiter leads, if a member may have missed more writes than an arbiter's log keeps.
+fn behind_arbiter(
+    plan: &Plan,
+    target: &dyn Target,
+    outcome: &Outcome,
+    records: &[Record],
+) -> Vec<Exemption> {
+    let bytes = |time: Range<u64>| -> usize {
+        let ops =
+            records.iter().filter(|it| time.contains(&it.call_ns)).flat_map(|it| it.request.ops());
+        ops.map(|op| if let PlainOp::Put(put) = op { put.value.len() } else { 0 }).sum()
+    };
+    let leaders = &outcome.timeline.leaders;
+    let led = leaders.iter().filter(|it| plan.arbiter() == Some(it.member));
+    // `arbiter.retains_log` checks that it had to.
+    let has_overflowed = target.lowered_limit(plan, "bound-arbiter-log-bytes").is_some()
+        && outcome.probes.contains_key("arbiter discards entries that a data member lacks");
+    let stuck = led.filter(|led| {
+        outcome.exemptions.iter().any(|it| {
+            has_overflowed && it.interval.start < led.at_ns
+                || bytes(it.interval.start..it.interval.end.min(led.at_ns)) > ARBITER_LOG_BYTES / 2
+        })
+    });
+    let terms = stuck.map(|led| {
+        led.at_ns..leaders.iter().find(|it| it.at_ns > led.at_ns).map_or(u64::MAX, |it| it.at_ns)
+    });
+    let what = "wait behind the arbiter";
+    terms.map(|time| of_all(plan.members.into(), time, what, Impact::Outage)).collect()
+}
+
+/// Exempts all members for the whole run if the election timeout is too short for the network latency.
+///
+/// # Source
+/// etcd's tuning guide: the election timeout should be at least ten round trips.
+fn too_slow(plan: &Plan) -> Option<Exemption> {
+    let latency = plan.network.longest_latency();
+    let round_trip_ns = 2 * (latency.base_ns + latency.jitter_ns);
+    let is_slow = 10 * round_trip_ns > plan.cluster.election_ms * MILLISECOND;
+    let what = "election timeout below ten round trips";
+    is_slow.then(|| of_all(plan.members.into(), 0..u64::MAX, what, Impact::Slowdown))
+}
+
+/// Returns whether the members that exited and never recovered leave less than a quorum. In that case no member can be
+/// repaired from its peers.
+fn too_few_are_left(members: u32, stops: &[Stop]) -> bool {
+    let lost: BTreeSet<u32> =
+        stops.iter().filter(|stop| stop.back_ns.is_none()).map(|stop| stop.member).collect();
+    members - (lost.len() as u32) < members / 2 + 1
+}
+
+/// Returns the downtimes of peers that are no longer restarted, or nothing if the remaining peers are a quorum.
+/// A member that has lost its log cannot vote, so its peers must elect a leader and readmit it on their own.
+fn peer_downtimes(members: u32, stop: &Stop, stops: &[Stop]) -> Vec<Range<u64>> {
+    let away = stops.iter().filter(|other| other.last && other.member != stop.member);
+    let away: Vec<_> = away.map(|other| other.at_ns..other.back_ns.unwrap_or(u64::MAX)).collect();
+    let others = members as usize - 1;
+    if others.saturating_sub(away.len()) > members as usize / 2 { Vec::new() } else { away }
+}
+
+/// Treats a member that starts without a log as down for as long as it waits for its peers.
+fn joins_late(newcomer: &RejoiningMember, end_ns: u64) -> Option<Stop> {
+    let RejoiningMember { member, at_ns, began_ns } = *newcomer;
+    let is_late = began_ns.is_none_or(|began_ns| began_ns > at_ns + RESTART_NS);
+    is_late.then(|| Stop {
+        member: member.into(),
+        at_ns,
+        back_ns: Some(began_ns.unwrap_or(end_ns)),
+        reason: "waits for its peers before it can join".to_owned(),
+        last: false,
+        explained: true,
+    })
+}
+
+/// Returns the exemption for a member that exited. It lasts until the member has restarted and restored any lost log or
+/// state, which must happen soon after no fault affects its peers. A separate check reports unexplained exits.
+fn stopped(stop: &Stop, obstacles: &[Range<u64>], recovery_ns: u64, is_short: bool) -> Exemption {
+    let start_ns = stop.at_ns + RESTART_NS;
+    let due_ns = |from_ns: u64| from_ns.saturating_add(recovery_ns + REPAIR_NS);
+    let mut free_ns = start_ns;
+    while let Some(later) = obstacles
+        .iter()
+        .filter(|span| span.start < due_ns(free_ns) && span.end > free_ns)
+        .map(|span| span.end)
+        .max()
+    {
+        free_ns = later;
+    }
+    let back_ns = stop.back_ns.unwrap_or(start_ns);
+    let is_lost = stop.last || is_short && stop.back_ns.is_none();
+    let end_ns = if is_lost { u64::MAX } else { back_ns.clamp(start_ns, due_ns(free_ns)) };
+    let what = format!("exit of m{}", stop.member);
+    Exemption::of_members(vec![stop.member.into()], stop.at_ns..end_ns, what, Impact::Outage)
+}
+
+fn settings(plan: &Plan, target: &dyn Target) -> ServiceSettings {
+    let required = &plan.service;
+    ServiceSettings {
+        latency_ns: required.latency_ns,
+        usual_ns: required.usual_latency_ns,
+        mib_ns: mib_ns(plan),
+        recovery_ns: required.recovery * plan.cluster.election_ms * MILLISECOND,
+        silence_ns: notices_silence_ns(plan.cluster.election_ms),
+        pending_ns: required.pending_ns,
+        // An arbiter that wins an election hands over, which is a second change.
+        changes_per_fault: required.changes_per_fault
+            * if plan.arbiter().is_some() { 2 } else { 1 },
+        change_every_ns: required.change_every_ns,
+        // The proposal limit of a real process is unknown.
+        has_waiting_room: target.capabilities().takes_plan_settings
+            && plan.limits.waiting_proposals >= 1_000,
+    }
+}
+
+/// Returns the transfer time allowed per MiB. If the network splits writes into segments, one of the hundreds in each
+/// window hits the tail latency and blocks those behind it.
+fn mib_ns(plan: &Plan) -> u64 {
+    let is_cut = plan.network.segment_bytes > 0;
+    MIB_NS + if is_cut { WINDOWS * plan.network.latency.tail_ns } else { 0 }
+}
+
+#[cfg(test)]
+mod tests {
+    use mettle_scenarios::time::SECOND;
+
+    use super::*;
+
+    fn fault_interval(start_s: u64, end_s: u64) -> Range<u64> {
+        start_s * SECOND..end_s * SECOND
+    }
+
+    /// Returns an exit at 10 s, after which the member is back at 60 s.
+    fn stop(member: u32, last: bool) -> Stop {
+        let (at_ns, back_ns) = (10 * SECOND, Some(60 * SECOND));
+        Stop { member, at_ns, back_ns, reason: String::new(), last, explained: true }
+    }
+
+    /// Returns when the exemption of a member that exited at 10 s ends (ms).
+    fn exempt_until_ms(back_s: u64, obstacles: &[Range<u64>]) -> u64 {
+        let stop = Stop { back_ns: Some(back_s * SECOND), ..stop(2, false) };
+        stopped(&stop, obstacles, 5 * SECOND, false).interval.end / MILLISECOND
+    }
+
+    #[test]
+    fn a_member_without_its_log_waits_for_a_quorum_of_peers() {
+        let away = |members, stops: &[Stop]| peer_downtimes(members, &stop(3, false), stops).len();
+        assert_eq!(away(3, &[stop(2, true), stop(3, false)]), 1);
+        assert_eq!(
+            away(3, &[stop(2, false), stop(3, true)]),
+            0,
+            "m2 restarts by itself, and m3 is the waiting member"
+        );
+        assert_eq!(away(4, &[stop(2, true)]), 1, "two peers are not a quorum of four");
+        assert_eq!(away(5, &[stop(2, true)]), 0, "three of the four peers are up");
+        assert_eq!(away(5, &[stop(1, true), stop(2, true)]), 2);
+    }
+
+    #[test]
+    fn a_joining_member_counts_as_down_until_it_has_a_log() {
+        let newcomer =
+            |began_ns| RejoiningMember { member: Member::new(2), at_ns: 5 * SECOND, began_ns };
+        let back = |began_ns| joins_late(&newcomer(began_ns), 60 * SECOND).map(|stop| stop.back_ns);
+        assert_eq!(back(Some(6 * SECOND)), None, "a normal start takes as long");
+        assert_eq!(back(Some(9 * SECOND)), Some(Some(9 * SECOND)));
+        assert_eq!(back(None), Some(Some(60 * SECOND)), "the member never joined");
+    }
+
+    #[test]
+    fn a_member_is_exempt_while_faults_delay_its_repair() {
+        assert_eq!(exempt_until_ms(11, &[]), 11_250, "the restart delay is always exempt");
+        assert_eq!(exempt_until_ms(14, &[]), 14_000);
+        assert_eq!(exempt_until_ms(60, &[]), 19_250, "no fault delays the repair");
+        assert_eq!(exempt_until_ms(60, &[fault_interval(5, 30)]), 38_000);
+        assert_eq!(exempt_until_ms(60, &[fault_interval(5, 30), fault_interval(33, 50)]), 58_000);
+        assert_eq!(
+            exempt_until_ms(60, &[fault_interval(25, 50)]),
+            19_250,
+            "the fault starts after the repair was due"
+        );
+    }
+}

@@ -1,0 +1,118 @@
+//! Says what a run covered, and what it left out.
+
+use std::collections::BTreeMap;
+
+use mettle_checker::display::time;
+use mettle_observe::model::Impairment;
+use mettle_plans::planner::{rule_of, step_of, unmet_need};
+use mettle_reports::timeline::Topic;
+use mettle_reports::verdict::{HISTORY_SKIPS, NOT_CHECKED, Status, Verdict};
+use mettle_scenarios::settings::Floor;
+
+use super::Finished;
+use super::findings::finding;
+use crate::outcome::Convergence;
+
+/// Returns a reason for each step, operation and directed test that the scenario's author wrote, and that never ran.
+pub(super) fn unrun(run: Finished<'_>) -> Vec<String> {
+    let Finished { plan, outcome, ledger, .. } = run;
+    let required = |key| plan.floor.traffic.get(key).copied().unwrap_or(0);
+    let mut steps: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (planned, count) in plan.faults.iter().zip(&outcome.faults) {
+        // `real` is documented to run a scenario without the faults that it cannot inject.
+        if outcome.is_from_outside
+            && let Err(why) = crate::target::real::can_do(planned)
+        {
+            ledger.model().not_checked(format!("the fault `{}`: {why}", planned.fault.word()));
+            continue;
+        }
+        let step = (rule_of(planned.id), step_of(planned.id));
+        steps.entry(step).or_default().push((planned, count.fired));
+    }
+    steps.retain(|(rule, _), repeats| {
+        (1..=required(Floor::WRITTEN_FAULTS)).contains(&(*rule).into())
+            && repeats.iter().all(|(_, fired)| *fired == 0)
+    });
+    let steps = steps.into_iter().map(|((rule, step), repeats)| {
+        let (planned, _) = repeats[0];
+        let (word, reason) = (planned.fault.word(), ledger.reason(planned.id));
+        let reason =
+            reason.as_deref().unwrap_or("its target never reached the state that it acts on");
+        format!("step {} of [[fault]] {rule} (`{word}`) did not run: {reason}", step + 1)
+    });
+    let mut unrun: Vec<_> = steps.collect();
+    if required(Floor::WRITTEN_OPERATIONS) > 0 && run.context.is_some() {
+        let script = plan.tape.iter().flat_map(|it| &it.steps).map(|it| it.name);
+        let unsent = script.filter(|name| !ledger.model().has_begun(*name));
+        let reason = "its client was still busy when the traffic ended";
+        unrun.extend(unsent.map(|name| format!("operation {name} did not run: {reason}")));
+    }
+    if required(Floor::NAMED_TESTS) > 0 {
+        unrun.extend(skipped_tests(run));
+    }
+    unrun
+}
+
+fn skipped_tests(run: Finished<'_>) -> impl Iterator<Item = String> {
+    let Finished { plan, outcome, ledger, .. } = run;
+    let has_run = |id| outcome.timeline.faults.iter().any(|it| it.id == id);
+    plan.directed_tests.iter().flatten().filter(move |test| !has_run(test.id())).map(|test| {
+        let need = unmet_need(plan, *test).map(|need| format!("it needs {}", need.description()));
+        let reason = ledger.reason(test.id()).or(need);
+        let reason = reason.as_deref().unwrap_or("the cluster did not get that far");
+        format!("the directed test {} did not run: {reason}", test.name())
+    })
+}
+
+/// Makes the verdict count what the checks of the history left out.
+pub(super) fn note_skipped(run: Finished<'_>, skipped: &mettle_checker::Skipped) {
+    let lines: Vec<String> = skipped.lines().collect();
+    if !lines.is_empty() {
+        run.ledger.model().not_checked(format!("{HISTORY_SKIPS}{}", lines.join("; ")));
+    }
+}
+
+/// Adds the run's features and omissions to its verdict, and its epochs and stopped members to its page.
+pub(super) fn describe(run: Finished<'_>, verdict: &mut Verdict) {
+    let (Finished { plan, outcome, .. }, model) = (run, run.ledger.model());
+    let epochs =
+        (1..).zip(model.epochs()).filter(|(_, it)| it.opened_ns.is_some()).collect::<Vec<_>>();
+    for (index, (number, epoch)) in epochs.iter().enumerate() {
+        if epochs[0].1.ended_ns.is_some() {
+            let time = epoch.began_ns..epoch.ended_ns.unwrap_or(u64::MAX);
+            model.annotate(Topic::Epoch, None, time, format!("epoch {number}"));
+        }
+        if let Some(ended_ns) = epoch.ended_ns {
+            let next_ns = epochs.get(index + 1).and_then(|(_, next)| next.opened_ns);
+            let (from, to) = (time(ended_ns), time(next_ns.unwrap_or(outcome.timeline.end_ns)));
+            model.not_checked(format!("keys, watches, leases and availability between epochs, from {from} to {to}; marker keys were checked"));
+        }
+    }
+    for (member, time) in model.periods(Impairment::Stopped) {
+        model.annotate(Topic::Stopped, Some(member), time, "stopped by the operator".to_owned());
+    }
+    if let Convergence::NotOwed { reason } = &outcome.convergence {
+        model.not_checked(format!("the final state, because no intact quorum was left: {reason}"));
+    }
+    if run.context.is_none() {
+        model.not_checked("availability, because the cluster's faults are unknown".to_owned());
+    }
+    let skipped = skipped_tests(run).filter(|_| verdict.verdict == Status::Pass);
+    let note = |reason| finding(Status::Unknown, NOT_CHECKED, reason);
+    verdict.notes.extend(model.unchecked().into_iter().chain(skipped).map(note));
+    verdict.seen.extend(model.seen());
+    let features = [
+        ("auth", run.context.is_some_and(|it| !it.access.is_empty())),
+        ("proxy", plan.traffic.calls.proxy_permille > 0),
+        ("caches", plan.traffic.cache_clients > 0),
+        ("arbiter", plan.arbiter().is_some()),
+        ("replicas", plan.voters() < plan.members),
+        ("regions", plan.network.longest_latency() != plan.network.latency),
+        ("redb", plan.limits.redb > 0),
+        ("single_member", plan.members == 1),
+        ("new_epoch", epochs.len() > 1),
+    ];
+    verdict.seen.extend(
+        features.into_iter().filter(|it| it.1).map(|(name, _)| (format!("feature {name}"), 1)),
+    );
+}

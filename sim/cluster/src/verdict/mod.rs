@@ -1,0 +1,132 @@
+//! Checks a run that has ended, and combines all findings into its verdict.
+
+mod availability;
+mod coverage;
+mod findings;
+pub mod invariant;
+pub(crate) mod report_dir;
+pub mod responses;
+
+use std::collections::BTreeMap;
+
+use mettle_checker::access::AccessHistory;
+use mettle_checker::history::History;
+use mettle_checker::{ClusterSettings, Options, context::Context};
+use mettle_observe::model::{Impairment, Model};
+use mettle_reports::verdict::Verdict;
+use mettle_scenarios::{Plan, checks};
+
+use crate::context::ledger::FaultLedger;
+use crate::error::HarnessError;
+use crate::outcome::Outcome;
+use crate::target::Target;
+
+/// A run that has ended.
+#[derive(Clone, Copy)]
+pub(crate) struct Finished<'a> {
+    pub(crate) plan: &'a Plan,
+    pub(crate) target: &'a dyn Target,
+    pub(crate) outcome: &'a Outcome,
+    pub(crate) history: &'a History,
+    pub(crate) ledger: &'a FaultLedger,
+    /// `None` for an external cluster, whose faults and settings are unknown.
+    pub(crate) context: Option<&'a Context>,
+}
+
+/// Returns what the history checks must know from the cluster model, unless others operate the cluster.
+pub(crate) fn context(
+    plan: &Plan,
+    outcome: &Outcome,
+    model: &Model,
+    target: &dyn Target,
+) -> Option<Context> {
+    if target.capabilities().is_shared {
+        return None;
+    }
+    let first_ns = |what| model.periods(what).first().map(|(_, time)| time.start);
+    let mut context = Context::default();
+    context.election_timeout_ms = plan.cluster.election_ms;
+    if target.capabilities().handles_edge_cases {
+        context.max_txn_ops = target.lowered_limit(plan, "max-txn-ops");
+        context.max_request_bytes =
+            target.lowered_limit(plan, "max-request-bytes").map(|it| it as u64);
+    }
+    context.clock_gain_ns = model.clock_gain_ns();
+    context.replaced =
+        model.is_any_impaired(&[Impairment::ChangingMembership, Impairment::Displaced], 0);
+    context.quota_from_ns = first_ns(Impairment::NoSpace);
+    context.corrupt_from_ns = first_ns(Impairment::CorruptAlarm);
+    context.epochs = model.epochs();
+    context.marker_prefix = model.marker_prefix().map(Into::into);
+    context.resets.clone_from(&outcome.resets);
+    context.access = model.earlier_access();
+    context.access.extend(model.open_epoch().map(|_| outcome.access.clone()));
+    context.access.retain(|it| *it != AccessHistory::default());
+    Some(context)
+}
+
+/// Checks the run. Returns the verdict, and the revisions inferred for writes with an unknown outcome.
+pub(crate) fn check(
+    run: Finished<'_>,
+    steps: u64,
+) -> Result<(Verdict, Vec<(i64, u64)>), HarnessError> {
+    let Finished { plan, target, outcome, history, ledger, context } = run;
+    let availability =
+        context.map(|_| availability::service_of(plan, target, outcome, history, ledger.model()));
+    let exempt_permille = availability.as_ref().map(|it| it.exempt_permille);
+    let service = availability.map(|it| it.checks).unwrap_or_default();
+    let (scope, system) = (target.scope(), target.name(ledger.model()));
+    let is_broken = outcome.violations.iter().any(|it| scope.counts(&checks::long_name(it.rule)))
+        || service.iter().any(|it| it.finding.is_some() && scope.counts(it.name));
+    let most = if is_broken { STEPS_WHEN_BROKEN } else { u64::MAX };
+    let options = Options { steps: steps.min(most), ..Options::default() };
+    let (examined, broken_at_ns) = match context {
+        Some(context) => context.check(history, &options),
+        None => (
+            mettle_checker::examine(history, &Options { cluster: unknown_cluster(), ..options }),
+            BTreeMap::new(),
+        ),
+    };
+    coverage::note_skipped(run, &examined.skipped);
+    let judged = findings::CheckResults {
+        judgement: &examined.report,
+        service: &service,
+        exempt_permille,
+        records: &history.records,
+        tells_facts: !outcome.is_from_outside && target.log_reader().is_some(),
+        scope,
+        system: &system,
+        unrun: &coverage::unrun(run),
+    };
+    let mut verdict = findings::verdict(plan, outcome, &judged)?;
+    for finding in &mut verdict.findings {
+        finding.at_ns = finding.at_ns.or(broken_at_ns.get(&*finding.checker).copied());
+    }
+    if let Some(first) = verdict.findings.first() {
+        verdict.course =
+            mettle_reports::summary::course(first, &outcome.timeline, &history.records);
+    }
+    coverage::describe(run, &mut verdict);
+    Ok((verdict, examined.report.placed))
+}
+
+/// Returns lenient checker settings for an external cluster, whose flags, alarms and clocks are unknown.
+fn unknown_cluster() -> ClusterSettings {
+    ClusterSettings {
+        auth: true,
+        quota: true,
+        corrupt: true,
+        every_grant: true,
+        ..ClusterSettings::default()
+    }
+}
+
+/// Default step budget for the linearizability search. A typical run needs tens of thousands of steps. One in a hundred
+/// has many writes with an unknown outcome and needs a million; one in a thousand needs more than eight million. A
+/// million steps take two seconds with `sim-lto`, so the search gives up as inconclusive after forty seconds. `cargo sim`
+/// does not optimise the checker, and may reach the watchdog's limit first.
+pub(crate) const STEPS: u64 = 20_000_000;
+
+/// Step budget for a run that has already failed an observer or availability check. Diverged members and timed-out
+/// requests produce histories on which the search can exhaust any budget, and the run fails either way.
+const STEPS_WHEN_BROKEN: u64 = 1_000_000;

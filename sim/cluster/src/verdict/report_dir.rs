@@ -1,0 +1,72 @@
+//! Writes the report directory. Every file except `index.html` is byte-identical for the same build and seed.
+
+use std::fs::File;
+use std::io::{self, BufWriter, Write as _};
+use std::path::Path;
+
+use mettle_reports::commands::Commands;
+use mettle_reports::html;
+use mettle_reports::timeline::{Stop, Timeline};
+use mettle_reports::verdict::Verdict;
+
+use crate::error::HarnessError;
+use crate::outcome::Outcome;
+use crate::target::executable::Manifest;
+
+/// Writes the plan, history, trace, verdict, server log and HTML page of a run.
+pub(crate) fn write(
+    folder: &Path,
+    run: super::Finished<'_>,
+    placed: Vec<(i64, u64)>,
+    verdict: &Verdict,
+    commands: &Commands,
+) -> Result<(), HarnessError> {
+    let super::Finished { plan, target, outcome, history, ledger, context } = run;
+    let wrong = |path: &Path, cause| HarnessError::ReportUnwritten { path: path.to_owned(), cause };
+    std::fs::create_dir_all(folder).map_err(|why| wrong(folder, why))?;
+    let file = |name: &str, fill: &dyn Fn(&mut BufWriter<File>) -> io::Result<()>| {
+        let path = folder.join(name);
+        let write = || {
+            let mut out = BufWriter::new(File::create(&path)?);
+            fill(&mut out)?;
+            out.flush()
+        };
+        write().map_err(|why| wrong(&path, why))
+    };
+    file("plan.json", &|out| out.write_all(plan.print_with(&verdict.build).as_bytes()))?;
+    file("history.ndjson", &|out| match context {
+        Some(context) => context.write(history, out).map(drop),
+        None => history.write_to(out).map(drop),
+    })?;
+    file("trace.ndjson", &|out| {
+        for line in &outcome.trace {
+            serde_json::to_writer(&mut *out, line)?;
+            out.write_all(b"\n")?;
+        }
+        Ok(())
+    })?;
+    file("verdict.json", &|out| out.write_all(verdict.print().as_bytes()))?;
+    match target.manifest(ledger.model()) {
+        Some(manifest) => {
+            file(Manifest::FILE, &|out| Ok(serde_json::to_writer_pretty(out, &manifest)?))?
+        }
+        // An earlier report in this directory may have one.
+        None => drop(std::fs::remove_file(folder.join(Manifest::FILE))),
+    }
+    file("log.txt", &|out| out.write_all(outcome.timeline.log.as_bytes()))?;
+    let timeline = Timeline { placed, ..timeline(outcome) };
+    let annotations = ledger.model().annotations();
+    let page = html::annotated_page(plan, history, verdict, &timeline, commands, &annotations);
+    file("index.html", &|out| out.write_all(page.as_bytes()))
+}
+
+/// Returns the timeline for the HTML page, with a member's panic added as an exit.
+fn timeline(outcome: &Outcome) -> Timeline {
+    let mut timeline = outcome.timeline.clone();
+    timeline.stops.extend(outcome.panic.as_ref().and_then(|panic| {
+        let reason = format!("panic at {}: {}", panic.location, panic.message);
+        let (member, at_ns) = (panic.member?.into(), panic.at_ns);
+        Some(Stop { member, at_ns, back_ns: None, reason, last: true, explained: false })
+    }));
+    timeline
+}

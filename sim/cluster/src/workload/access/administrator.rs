@@ -1,0 +1,311 @@
+//! Root's part: creates users and roles, enables authentication, and changes the policy.
+
+use futures_util::future::try_join_all;
+use mettle_api::authpb::Permission;
+use mettle_api::authpb::permission::Type;
+use mettle_api::etcdserverpb as pb;
+use mettle_api::etcdserverpb::auth_client::AuthClient;
+use mettle_checker::access::{Change, LOCK_SLOT, NO_PASSWORD, READ, Setting, WRITE, slot_range};
+use mettle_observe::model::Impairment;
+use mettle_platform::transport::never_sent;
+use mettle_reports::timeline::Topic;
+use mettle_scenarios::{checks, time::MILLISECOND};
+use tonic::{Code, Status};
+
+use super::actor::{Actor, call};
+use crate::client::accounts::{APP, ROOT, is_denial, is_stale_token, password};
+use crate::generator::access::{Action, USERS};
+
+/// One call that changes the policy. Each is safe to retry.
+#[derive(Clone, Copy)]
+enum Step {
+    AddAccount(&'static str),
+    AddAppRole,
+    /// Grants an account the role of the same name.
+    GrantOwnRole(&'static str),
+    GrantAllKeys,
+    /// Adds a user with this password version.
+    AddUser(u8, u32),
+    AddRole(u8),
+    DeleteUser(u8),
+    DeleteRole(u8),
+    Set(Setting, u32),
+}
+
+impl Step {
+    /// Returns the settings that the step changes, with their new values.
+    fn changes(self) -> Vec<(Setting, u32)> {
+        match self {
+            Step::Set(setting, value) => vec![(setting, value)],
+            Step::AddUser(user, password) => vec![(Setting::Password { user }, password)],
+            Step::DeleteUser(user) => {
+                let [own, shared] = [user, USERS].map(|role| (Setting::Role { user, role }, 0));
+                vec![(Setting::Password { user }, NO_PASSWORD), own, shared]
+            }
+            Step::DeleteRole(role) => {
+                let holders = (0..USERS).filter(|user| [*user, USERS].contains(&role));
+                let slots = (0..=LOCK_SLOT).map(|slot| (Setting::Permission { role, slot }, 0));
+                holders.map(|user| (Setting::Role { user, role }, 0)).chain(slots).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// Returns whether an error says that the requested state already holds.
+    fn is_redundant(self, error: &str) -> bool {
+        error.ends_with("already exists")
+            || error.contains("is not granted")
+            || matches!(self, Step::DeleteUser(_) | Step::DeleteRole(_))
+                && error.ends_with("not found")
+    }
+}
+
+impl Actor {
+    /// Creates the users and roles, and enables authentication. Fails if the traffic ends first.
+    ///
+    /// With `enables_early`, it also tries to enable authentication before root exists, and before root has its role.
+    pub(super) async fn set_up(&mut self, enables_early: bool) -> Result<(), Status> {
+        if self.run.recorder.accounts().may_be_enabled() {
+            let inherited =
+                Change { setting: Setting::Enabled, value: 1, call_ns: 0, return_ns: None };
+            self.run.recorder.access(|it| it.changes.push(inherited));
+        }
+        let mut stream = self.run.environment.streams.open("access policy", 0, 0);
+        let mut added = vec![
+            Step::AddAccount(ROOT),
+            Step::AddAccount(APP),
+            Step::AddAppRole,
+            Step::AddRole(USERS),
+        ];
+        let mut granted =
+            vec![Step::GrantOwnRole(ROOT), Step::GrantOwnRole(APP), Step::GrantAllKeys];
+        for role in 0..USERS {
+            added.extend([Step::AddUser(role, 0), Step::AddRole(role)]);
+            granted.push(Step::Set(Setting::Role { user: role, role }, 1));
+            for slot in 0..=LOCK_SLOT {
+                let bits = if slot == LOCK_SLOT { 3 } else { stream.below(5).min(3) as u32 };
+                granted.extend(
+                    (bits > 0).then_some(Step::Set(Setting::Permission { role, slot }, bits)),
+                );
+            }
+        }
+        if enables_early {
+            granted.retain(|it| !matches!(it, Step::GrantOwnRole(ROOT)));
+            self.enable_early("root user does not exist").await?;
+        }
+        // Once authentication is on, concurrent changes make each other retry, up to eight times.
+        for steps in added.chunks(7).chain(granted.chunks(7)) {
+            self.find_member().await?;
+            try_join_all(steps.iter().map(|step| {
+                let mut root = self.root();
+                async move { root.complete(*step).await }
+            }))
+            .await?;
+        }
+        self.run.recorder.accounts().enabling();
+        if enables_early {
+            self.enable_early("root user does not have root role").await?;
+            self.complete(Step::GrantOwnRole(ROOT)).await?;
+        }
+        self.enable().await
+    }
+
+    async fn enable_early(&mut self, expected: &str) -> Result<(), Status> {
+        self.find_member().await?;
+        let result = self.try_once(Step::Set(Setting::Enabled, 1)).await;
+        let error = result.as_ref().map_or_else(Status::message, |_| "OK");
+        if result.is_ok() || error.contains("root user") {
+            let reason = format!("an early AuthEnable returned {error:?}; expected {expected:?}");
+            self.run.verify(checks::AUTH_RESPONSE, error.ends_with(expected), reason);
+        }
+        Ok(())
+    }
+
+    async fn enable(&mut self) -> Result<(), Status> {
+        self.in_order(&[Step::Set(Setting::Enabled, 1)]).await?;
+        self.run.recorder.accounts().root.renew();
+        self.run.recorder.accounts().app.renew();
+        Ok(())
+    }
+
+    pub(super) async fn change(&mut self, user: Option<u8>, action: Action) -> Result<(), Status> {
+        let changing = self.shared().changing.clone();
+        let _held = changing.lock().await;
+        let (role, user) = (user.unwrap_or(USERS), user.unwrap_or(0));
+        let password = self.shared().passwords[usize::from(user)] + 1;
+        let grant = Step::Set(Setting::Role { user, role }, 1);
+        let steps = match action {
+            Action::Permit { slot, read, write } => vec![Step::Set(
+                Setting::Permission { role, slot },
+                u32::from(read) * READ + u32::from(write) * WRITE,
+            )],
+            Action::SharedRole(has) => {
+                vec![Step::Set(Setting::Role { user, role: USERS }, has.into())]
+            }
+            Action::Disable { ms } => {
+                self.find_member().await?;
+                self.in_order(&[Step::Set(Setting::Enabled, 0)]).await?;
+                self.run.sleep_until(self.after(ms)).await;
+                return self.enable().await;
+            }
+            Action::ChangePassword => vec![Step::Set(Setting::Password { user }, password)],
+            Action::ReplaceUser => {
+                vec![Step::DeleteUser(user), Step::AddUser(user, password), grant]
+            }
+            _ => vec![Step::DeleteRole(role), Step::AddRole(role), grant],
+        };
+        self.find_member().await?;
+        self.in_order(&steps).await
+    }
+
+    async fn in_order(&mut self, steps: &[Step]) -> Result<(), Status> {
+        for &step in steps {
+            let header = self.complete(step).await?;
+            let mut shared = self.shared();
+            shared.acknowledged.extend(header.map(|it| (it.revision, self.now_ns())));
+            if let Step::Set(Setting::Password { user }, version) | Step::AddUser(user, version) =
+                step
+            {
+                shared.passwords[usize::from(user)] = version;
+            }
+        }
+        Ok(())
+    }
+
+    /// Turns to a member that has just responded, because after a timeout a setting's value stays unknown.
+    async fn find_member(&mut self) -> Result<(), Status> {
+        while !self.is_over() {
+            if self.catch_up().await.is_some() {
+                return Ok(());
+            }
+            self.client.pause(50 * MILLISECOND).await;
+            self.move_on();
+        }
+        Err(Status::cancelled("the traffic has ended"))
+    }
+
+    /// Retries a step until it has taken effect.
+    async fn complete(&mut self, step: Step) -> Result<Option<pb::ResponseHeader>, Status> {
+        loop {
+            match self.try_once(step).await {
+                Err(status) if status.code() != Code::FailedPrecondition => {
+                    if is_denial(status.message()) || is_stale_token(status.message()) {
+                        self.run.recorder.accounts().root.renew();
+                    }
+                    self.client.pause(100 * MILLISECOND).await;
+                    self.find_member().await?;
+                }
+                result => return result,
+            }
+        }
+    }
+
+    /// Sends a step. Its changes are recorded first, so that the history can be checked at any moment.
+    async fn try_once(&self, step: Step) -> Result<Option<pb::ResponseHeader>, Status> {
+        let (run, call_ns) = (&self.run, self.now_ns());
+        let change = |(setting, value)| Change { setting, value, call_ns, return_ns: None };
+        let sent: Vec<Change> = step.changes().into_iter().map(change).collect();
+        run.recorder.access(|it| it.changes.extend(&sent));
+        run.recorder.accounts().changes().begin();
+        let result = self.send_step(step).await;
+        run.recorder.accounts().changes().end(self.now_ns(), &result);
+        let result = match result {
+            Err(status) if step.is_redundant(status.message()) => Ok(None),
+            result => result,
+        };
+        let error = result.as_ref().map_or_else(Status::message, |_| "");
+        if matches!(step, Step::AddAccount(_))
+            && !run.model().is_any_impaired(&[Impairment::Downgrading], call_ns)
+        {
+            let at = self.member;
+            let reason =
+                format!("a member with a quorum refused the first user: {at} returned {error:?}");
+            run.verify(checks::AUTH_SET_UP, !error.ends_with("unhealthy cluster"), reason);
+        }
+        if result.as_ref().is_err_and(never_sent)
+            || is_stale_token(error)
+            || error.contains("root user")
+            || error.ends_with("too many requests")
+        {
+            run.recorder.access(|it| it.changes.retain(|it| !sent.contains(it)));
+            return result;
+        }
+        let return_ns = result.is_ok().then(|| self.now_ns());
+        run.recorder.access(|it| {
+            for change in it.changes.iter_mut().filter(|it| sent.contains(it)) {
+                change.return_ns = return_ns;
+            }
+        });
+        let text = match (step, sent.first()) {
+            (Step::DeleteRole(role), _) => format!("role r{role} is deleted"),
+            (_, Some(first)) => first.setting.describe(first.value),
+            (_, None) => return result,
+        };
+        self.client.list(self.member, format_args!("policy: {text}"));
+        let text = if result.is_ok() { text } else { text + " (outcome unknown)" };
+        self.annotate(Topic::Policy, call_ns, text);
+        result
+    }
+
+    async fn send_step(&self, step: Step) -> Result<Option<pb::ResponseHeader>, Status> {
+        macro_rules! send {
+            ($method:ident, $request:expr) => {
+                call!(self, AuthClient.$method, $request)?.into_inner().header
+            };
+        }
+        let (u, r) = (|user| self.name('u', user), |role| self.name('r', role));
+        let add = |name, version| pb::AuthUserAddRequest {
+            name,
+            password: password(version),
+            ..Default::default()
+        };
+        let grant = |user, role| pb::AuthUserGrantRoleRequest { user, role };
+        Ok(match step {
+            Step::AddAccount(name) => send!(user_add, add(name.into(), 0)),
+            Step::AddUser(user, version) => send!(user_add, add(u(user), version)),
+            Step::AddAppRole => send!(role_add, pb::AuthRoleAddRequest { name: APP.into() }),
+            Step::AddRole(role) => send!(role_add, pb::AuthRoleAddRequest { name: r(role) }),
+            Step::GrantOwnRole(name) => send!(user_grant_role, grant(name.into(), name.into())),
+            Step::GrantAllKeys => send!(
+                role_grant_permission,
+                permit(APP.into(), READ | WRITE, ["\0".into(), "\0".into()])
+            ),
+            Step::DeleteUser(it) => send!(user_delete, pb::AuthUserDeleteRequest { name: u(it) }),
+            Step::DeleteRole(it) => send!(role_delete, pb::AuthRoleDeleteRequest { role: r(it) }),
+            Step::Set(Setting::Enabled, 0) => send!(auth_disable, pb::AuthDisableRequest {}),
+            Step::Set(Setting::Enabled, _) => send!(auth_enable, pb::AuthEnableRequest {}),
+            Step::Set(Setting::Permission { role, slot }, 0) => {
+                let [key, range_end] = slot_range(slot).map(Into::into);
+                let request = pb::AuthRoleRevokePermissionRequest { role: r(role), key, range_end };
+                send!(role_revoke_permission, request)
+            }
+            Step::Set(Setting::Permission { role, slot }, bits) => {
+                send!(role_grant_permission, permit(r(role), bits, slot_range(slot)))
+            }
+            Step::Set(Setting::Role { user, role }, 0) => send!(
+                user_revoke_role,
+                pb::AuthUserRevokeRoleRequest { name: u(user), role: r(role) }
+            ),
+            Step::Set(Setting::Role { user, role }, _) => {
+                send!(user_grant_role, grant(u(user), r(role)))
+            }
+            Step::Set(Setting::Password { user }, version) => {
+                let (name, password) = (u(user), password(version));
+                let request =
+                    pb::AuthUserChangePasswordRequest { name, password, ..Default::default() };
+                send!(user_change_password, request)
+            }
+        })
+    }
+}
+
+fn permit(name: String, bits: u32, range: [String; 2]) -> pb::AuthRoleGrantPermissionRequest {
+    let kind = match bits {
+        READ => Type::Read,
+        WRITE => Type::Write,
+        _ => Type::Readwrite,
+    };
+    let [key, range_end] = range.map(Into::into);
+    let perm = Some(Permission { perm_type: kind.into(), key, range_end });
+    pb::AuthRoleGrantPermissionRequest { name, perm }
+}

@@ -1,0 +1,21 @@
+//! Draws the plans for the server under test. The planner itself is [`mettle_plans::planner`].
+
+pub use mettle_plans::planner::{directed_tests, rule_of};
+use mettle_scenarios::planted::Plant;
+use mettle_scenarios::{Plan, Scenario};
+
+use crate::custom::Custom;
+use crate::targets;
+
+/// Draws the plan of a run.
+pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
+    targets::implied(&Custom::default()).plan(scenario, seed, plants)
+}
+
+/// Summarizes the values that `seed` draws for the scenario's ranges. Returns `None` if the scenario has no ranges.
+pub fn drawn(scenario: &Scenario, seed: u64) -> Option<String> {
+    targets::implied(&Custom::default()).drawn(scenario, seed)
+}
+
+#[cfg(test)]
+mod tests;

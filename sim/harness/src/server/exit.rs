@@ -1,0 +1,64 @@
+//! Classifies the server's exits.
+
+use mettle_cluster::target::{Cause, Ended};
+use mettle_server::mvcc::StoreError;
+use mettle_server::node::Fatal;
+use mettle_server::wal::WalError;
+use mettle_world::disk::FileClass;
+
+pub(crate) fn ended(fatal: Fatal) -> Ended {
+    Ended { reason: fatal.to_string(), cause: cause(&fatal), for_good: fatal.is_corruption() }
+}
+
+/// Classifies a fatal error by the kind of disk fault that can cause it.
+fn cause(fatal: &Fatal) -> Cause {
+    match fatal {
+        // The WAL also fsyncs its parent directory, which belongs to another file class.
+        Fatal::Wal(WalError::Io { path, .. }) => Cause::Error(FileClass::of(&format!("{path}/"))),
+        Fatal::Wal(WalError::Poisoned) => Cause::Error(FileClass::Wal),
+        Fatal::Wal(WalError::Corrupt { .. } | WalError::WrongVersion { .. }) => {
+            Cause::Damaged(FileClass::Wal)
+        }
+        Fatal::Store(
+            StoreError::Identity { .. } | StoreError::OfArbiter | StoreError::OfDataMember,
+        )
+        | Fatal::StateBehindLog { .. } => Cause::Lost(FileClass::State),
+        Fatal::Store(error) if error.is_corruption() => Cause::Damaged(FileClass::State),
+        Fatal::Store(_) => Cause::Error(FileClass::State),
+        Fatal::Differs { .. } | Fatal::StateLost { .. } => Cause::Damaged(FileClass::State),
+        Fatal::BeyondHelp(fatal) | Fatal::StartsAnew(fatal) => cause(fatal),
+        Fatal::Io { .. } => Cause::Error(FileClass::Any),
+        Fatal::Wal(WalError::WrongIdentity { .. })
+        | Fatal::LogBehindState { .. }
+        | Fatal::DiskLost { .. }
+        | Fatal::LogLost
+        | Fatal::LogOfAnotherLife { .. }
+        | Fatal::Disowned { .. }
+        | Fatal::Replaced { .. }
+        | Fatal::Forked
+        | Fatal::Superseded { .. }
+        | Fatal::Removed { .. }
+        | Fatal::Broken(_) => Cause::Lost(FileClass::Wal),
+        Fatal::NotStopped(_) => Cause::Hung,
+        Fatal::Config(_)
+        | Fatal::NotForced(_)
+        | Fatal::NotAMember { .. }
+        | Fatal::TaskLost { .. } => Cause::Own,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_of_the_log_belongs_to_the_files_that_it_names() {
+        let of = |path: &str| {
+            let source = std::io::Error::other("no");
+            cause(&Fatal::Wal(WalError::Io { action: "sync", path: path.to_owned(), source }))
+        };
+        assert_eq!(of("wal"), Cause::Error(FileClass::Wal));
+        assert_eq!(of("wal/0000000000000001.wal"), Cause::Error(FileClass::Wal));
+        assert_eq!(of("the data directory"), Cause::Error(FileClass::State));
+    }
+}

@@ -1,0 +1,98 @@
+//! Chooses the [`Target`] of a run, and implements the one whose members run inside this process.
+
+use std::sync::Arc;
+
+use mettle_cluster::target::executable::Executable;
+use mettle_cluster::target::real::{Real, RealServers};
+use mettle_cluster::target::{Boot, Capabilities, Process, Scope, Target, Tools, limits};
+use mettle_observe::model::Model;
+use mettle_platform::{BoxFuture, Platform};
+use mettle_scenarios::Plan;
+
+use crate::custom::Custom;
+use crate::executable::Executables;
+use crate::server::ServerTools;
+use crate::system::{CommandLine, MemberSpec};
+
+/// Returns the target of a run on real servers, on executables, or otherwise on `custom`'s system.
+pub(crate) fn choose(
+    custom: &Custom,
+    executables: Option<&Executables>,
+    real: Option<Real>,
+) -> Arc<dyn Target> {
+    let (tools, has_maintenance_api) = (&ServerTools, custom.system.has_hashes());
+    match (real, executables) {
+        (Some(settings), _) => Arc::new(RealServers { settings, has_maintenance_api, tools }),
+        (None, Some(it)) => Arc::new(Executable::new(it.inner().clone(), tools)),
+        (None, None) => Arc::new(InProcess(custom.clone())),
+    }
+}
+
+/// Like [`choose`], for the functions without a parameter for it, which use the selected executables.
+pub(crate) fn implied(custom: &Custom) -> Arc<dyn Target> {
+    choose(custom, crate::executable::selected(), None)
+}
+
+/// A [`System`](crate::system::System), which is Mettle's server unless a test supplies its own.
+struct InProcess(Custom);
+
+impl Target for InProcess {
+    fn name(&self, _: &Model) -> String {
+        self.0.system_name()
+    }
+
+    fn tools(&self) -> &'static dyn Tools {
+        &ServerTools
+    }
+
+    fn start_member(
+        &self,
+        boot: Boot,
+        platform: Platform,
+        stop: BoxFuture<'static, ()>,
+    ) -> Process {
+        let (spec, flags) = (MemberSpec::of(&boot), CommandLine::from_flags(boot.flags));
+        self.0.system.run_with_flags(spec, flags, platform, stop)
+    }
+
+    /// Only a simulated build runs a member inside this process.
+    fn capabilities(&self) -> Capabilities {
+        let is_mettle = cfg!(madsim) && self.0.is_mettle();
+        Capabilities {
+            has_maintenance_api: self.0.system.has_hashes(),
+            handles_edge_cases: is_mettle,
+            frees_client_resources: is_mettle,
+            follows_recovery_tables: is_mettle,
+            ..if cfg!(madsim) { Capabilities::BUILT_IN } else { Capabilities::default() }
+        }
+    }
+
+    fn scope(&self) -> Scope {
+        if self.0.is_mettle() || self.0.system.has_service_rules() {
+            Scope::All
+        } else {
+            Scope::Safety
+        }
+    }
+
+    fn probes(&self) -> &'static [&'static str] {
+        self.0.system.probes()
+    }
+
+    fn lowered_limit(&self, plan: &Plan, name: &str) -> Option<usize> {
+        limits::lowered(plan, name).filter(|_| self.capabilities().takes_plan_settings)
+    }
+
+    fn member_id(&self, boot: &Boot) -> u64 {
+        self.0.system.id(&MemberSpec::of(boot))
+    }
+
+    fn log_reader(&self) -> Option<crate::system::LogReader> {
+        self.0.system.log_reader()
+    }
+
+    #[cfg(madsim)]
+    fn observer_options(&self, plan: &Plan) -> mettle_observe::observer::Options {
+        crate::server::observer_options(plan, self.log_reader())
+    }
+}
