@@ -8,6 +8,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use http::HeaderValue;
+use mettle_api::authpb::Permission;
+use mettle_api::etcdserverpb as pb;
+use mettle_checker::history::Blob;
 use mettle_platform::transport::never_sent;
 use mettle_world::member::Member;
 use tokio::sync::Notify;
@@ -21,6 +24,32 @@ pub(crate) const APP: &str = "app";
 /// Returns password version `number`. Every user begins with version 0.
 pub(crate) fn password(number: u32) -> String {
     format!("password-{number}")
+}
+
+pub(crate) fn add_user(name: String, password: String) -> pb::AuthUserAddRequest {
+    pb::AuthUserAddRequest { name, password, ..Default::default() }
+}
+
+pub(crate) fn set_password(name: String, password: String) -> pb::AuthUserChangePasswordRequest {
+    pb::AuthUserChangePasswordRequest { name, password, ..Default::default() }
+}
+
+/// `perm_type` is 0 for reading, 1 for writing and 2 for both.
+pub(crate) fn permission(perm_type: i32, range: [impl Into<Blob>; 2]) -> Permission {
+    let [key, range_end] = range.map(|it| it.into().to_vec().into());
+    Permission { perm_type, key, range_end }
+}
+
+pub(crate) fn grant(role: String, permission: Permission) -> pb::AuthRoleGrantPermissionRequest {
+    pb::AuthRoleGrantPermissionRequest { name: role, perm: Some(permission) }
+}
+
+pub(crate) fn revoke(
+    role: String,
+    range: [impl Into<Blob>; 2],
+) -> pb::AuthRoleRevokePermissionRequest {
+    let Permission { key, range_end, .. } = permission(0, range);
+    pb::AuthRoleRevokePermissionRequest { role, key, range_end }
 }
 
 /// Returns whether an error asks its client to log in again.

@@ -2,18 +2,16 @@
 
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::alarm_request::AlarmAction;
-use mettle_api::etcdserverpb::cluster_client::ClusterClient;
 #[cfg(madsim)]
 use mettle_api::etcdserverpb::downgrade_request::DowngradeAction;
 #[cfg(madsim)]
 use mettle_api::etcdserverpb::kv_client::KvClient;
-use mettle_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use mettle_api::health::{HealthCheckRequest, HealthCheckResponse, health_client::HealthClient};
 use mettle_world::host::peer_url;
 use mettle_world::member::Member;
 use tonic::{Status, Streaming};
 
-use super::{Client, Converted, timed};
+use super::{Client, timed};
 #[cfg(madsim)]
 use crate::target::executable::with_tls;
 
@@ -26,14 +24,6 @@ impl Client {
         }
     }
 
-    fn maintenance(&self, member: Member) -> MaintenanceClient<Converted> {
-        MaintenanceClient::new(self.channel(member))
-    }
-
-    fn cluster(&self, member: Member) -> ClusterClient<Converted> {
-        ClusterClient::new(self.channel(member))
-    }
-
     /// Calls `HashKV` on `member` for `revision`.
     pub async fn hash_kv(
         &self,
@@ -41,15 +31,13 @@ impl Client {
         revision: i64,
         deadline_ns: u64,
     ) -> Result<pb::HashKvResponse, Status> {
-        let request = timed(pb::HashKvRequest { revision }, deadline_ns);
-        Ok(self.maintenance(member).hash_kv(request).await?.into_inner())
+        self.rpc(member, pb::HashKvRequest { revision }, deadline_ns).await
     }
 
     /// Returns the hash of the member's entire state.
     #[cfg(madsim)]
     pub async fn hash(&self, member: Member, deadline_ns: u64) -> Result<pb::HashResponse, Status> {
-        let request = timed(pb::HashRequest {}, deadline_ns);
-        Ok(self.maintenance(member).hash(request).await?.into_inner())
+        self.rpc(member, pb::HashRequest {}, deadline_ns).await
     }
 
     /// Validates, enables or cancels a downgrade.
@@ -62,8 +50,7 @@ impl Client {
         deadline_ns: u64,
     ) -> Result<pb::DowngradeResponse, Status> {
         let (action, version) = (action.into(), version.to_owned());
-        let request = timed(pb::DowngradeRequest { action, version }, deadline_ns);
-        Ok(self.maintenance(member).downgrade(request).await?.into_inner())
+        self.rpc(member, pb::DowngradeRequest { action, version }, deadline_ns).await
     }
 
     /// Returns the member's status.
@@ -72,8 +59,7 @@ impl Client {
         member: Member,
         deadline_ns: u64,
     ) -> Result<pb::StatusResponse, Status> {
-        let request = timed(pb::StatusRequest {}, deadline_ns);
-        Ok(self.maintenance(member).status(request).await?.into_inner())
+        self.rpc(member, pb::StatusRequest {}, deadline_ns).await
     }
 
     /// Lists the cluster's members, with a linearizable read or from the member's local state.
@@ -83,8 +69,8 @@ impl Client {
         linearizable: bool,
         deadline_ns: u64,
     ) -> Result<pb::MemberListResponse, Status> {
-        let request = timed(pb::MemberListRequest { linearizable }, deadline_ns);
-        let mut list = self.cluster(member).member_list(request).await?.into_inner();
+        let mut list =
+            self.rpc(member, pb::MemberListRequest { linearizable }, deadline_ns).await?;
         self.without_tls(&mut list.members);
         Ok(list)
     }
@@ -119,8 +105,7 @@ impl Client {
     /// Removes the member with this id.
     #[cfg(madsim)]
     pub async fn member_remove(&self, at: Member, id: u64, deadline_ns: u64) -> Result<(), Status> {
-        let request = timed(pb::MemberRemoveRequest { id }, deadline_ns);
-        self.cluster(at).member_remove(request).await.map(drop)
+        self.rpc(at, pb::MemberRemoveRequest { id }, deadline_ns).await.map(drop)
     }
 
     /// Adds a voter or learner with the peer URL `url`.
@@ -136,7 +121,7 @@ impl Client {
             peer_urls: vec![with_tls(url, self.server.has_peer_tls)],
             is_learner,
         };
-        let mut added = self.cluster(at).member_add(timed(added, deadline_ns)).await?.into_inner();
+        let mut added = self.rpc(at, added, deadline_ns).await?;
         self.without_tls(added.members.iter_mut().chain(&mut added.member));
         Ok(added)
     }
@@ -154,8 +139,7 @@ impl Client {
             id,
             peer_urls: vec![with_tls(url, self.server.has_peer_tls)],
         };
-        let mut list =
-            self.cluster(at).member_update(timed(updated, deadline_ns)).await?.into_inner();
+        let mut list = self.rpc(at, updated, deadline_ns).await?;
         self.without_tls(&mut list.members);
         Ok(list.members)
     }
@@ -168,8 +152,7 @@ impl Client {
         id: u64,
         deadline_ns: u64,
     ) -> Result<Vec<pb::Member>, Status> {
-        let request = timed(pb::MemberPromoteRequest { id }, deadline_ns);
-        Ok(self.cluster(at).member_promote(request).await?.into_inner().members)
+        Ok(self.rpc(at, pb::MemberPromoteRequest { id }, deadline_ns).await?.members)
     }
 
     /// Asks `leader` to transfer leadership to member `target_id`.
@@ -179,14 +162,12 @@ impl Client {
         target_id: u64,
         deadline_ns: u64,
     ) -> Result<(), Status> {
-        let request = timed(pb::MoveLeaderRequest { target_id }, deadline_ns);
-        self.maintenance(leader).move_leader(request).await.map(drop)
+        self.rpc(leader, pb::MoveLeaderRequest { target_id }, deadline_ns).await.map(drop)
     }
 
     /// Defragments the member's backend.
     pub async fn defragment(&self, member: Member, deadline_ns: u64) -> Result<(), Status> {
-        let request = timed(pb::DefragmentRequest {}, deadline_ns);
-        self.maintenance(member).defragment(request).await.map(drop)
+        self.rpc(member, pb::DefragmentRequest {}, deadline_ns).await.map(drop)
     }
 
     /// Streams a snapshot of the member's store.
@@ -195,8 +176,7 @@ impl Client {
         member: Member,
         deadline_ns: u64,
     ) -> Result<Streaming<pb::SnapshotResponse>, Status> {
-        let request = timed(pb::SnapshotRequest {}, deadline_ns);
-        Ok(self.maintenance(member).snapshot(request).await?.into_inner())
+        self.rpc(member, pb::SnapshotRequest {}, deadline_ns).await
     }
 
     /// Activates, deactivates or lists alarms of type `kind` for member `member_id`.
@@ -209,7 +189,7 @@ impl Client {
         deadline_ns: u64,
     ) -> Result<pb::AlarmResponse, Status> {
         let request = pb::AlarmRequest { action: action.into(), member_id, alarm: kind.into() };
-        Ok(self.maintenance(at).alarm(timed(request, deadline_ns)).await?.into_inner())
+        self.rpc(at, request, deadline_ns).await
     }
 
     /// Sends a transaction with a put in a branch that never runs: it is subject to the quota but changes nothing.

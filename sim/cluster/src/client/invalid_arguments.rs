@@ -7,10 +7,8 @@
 
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::alarm_request::AlarmAction;
-use mettle_api::etcdserverpb::auth_client::AuthClient;
 use mettle_api::etcdserverpb::downgrade_request::DowngradeAction;
 use mettle_api::etcdserverpb::kv_client::KvClient;
-use mettle_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use mettle_api::etcdserverpb::range_request::SortOrder;
 use mettle_api::health::{HealthCheckRequest, health_client::HealthClient};
 use mettle_world::member::Member;
@@ -86,8 +84,8 @@ impl Client {
             kv.range_stream(timed(range, deadline_ns)).await?.into_inner().message().await.map(drop)
         };
         let downgrade = async |action| {
-            let request = timed(pb::DowngradeRequest { action, version: "3".into() }, deadline_ns);
-            MaintenanceClient::new(self.channel(at)).downgrade(request).await.map(drop)
+            let request = pb::DowngradeRequest { action, version: "3".into() };
+            self.rpc(at, request, deadline_ns).await.map(drop)
         };
         match wrong {
             InvalidRequest::SortOrder => {
@@ -115,8 +113,7 @@ impl Client {
                 self.alarm(at, raise, pb::AlarmType::None, 0, deadline_ns).await.map(drop)
             }
             InvalidRequest::Login => {
-                let login = pb::AuthenticateRequest::default();
-                AuthClient::new(channel).authenticate(timed(login, deadline_ns)).await.map(drop)
+                self.rpc(at, pb::AuthenticateRequest::default(), deadline_ns).await.map(drop)
             }
             InvalidRequest::Service => {
                 let check = HealthCheckRequest { service: "nobody.Knows".to_owned() };

@@ -30,6 +30,7 @@ mod raw;
 pub mod recorder;
 #[cfg(madsim)]
 mod relay;
+mod rpc;
 #[cfg(madsim)]
 mod slow_reader;
 pub(crate) mod snapshot;
@@ -42,6 +43,7 @@ mod unrecorded;
 mod watch;
 mod watch_progress;
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -79,10 +81,13 @@ pub(crate) use credentials::Credentials;
 pub(crate) use from_wire::key_value;
 pub(crate) use json_dialect::Dialect;
 use recorder::Recorder;
-use transport::Converted;
-pub(crate) use transport::Transport;
+pub(crate) use rpc::{Observe, Rpc};
+pub(crate) use transport::{Converted, Transport};
 pub use watch::{Act, TimedAct, WatchSession};
 pub use watch_progress::{WatchOver, WatcherProgress};
+
+/// A deadline that is not sent, for a caller that limits several calls together with [`Client::within`].
+pub(crate) const NO_DEADLINE: u64 = u64::MAX;
 
 /// The environment that a client runs in.
 #[derive(Clone)]
@@ -115,9 +120,9 @@ pub struct Client {
     number: ClientNumber,
     recorder: Recorder,
     process: u64,
-    channels: Vec<Channel>,
+    channels: BTreeMap<Member, Channel>,
     /// Channels to each member's JSON gateway. Same as `channels` unless the gateway has its own port.
-    gateways: Vec<Channel>,
+    gateways: BTreeMap<Member, Channel>,
     /// The transport of the calls and watches in the history.
     transport: Transport,
     /// Whether requests also take their less common forms on the wire.
@@ -136,8 +141,8 @@ pub struct Client {
 impl Client {
     /// Creates client `number`, on host `Host::Client(number)`, for a cluster of size `members`.
     pub fn new(place: ClientEnv, number: ClientNumber, members: u32, recorder: Recorder) -> Client {
-        let to_each = |port| -> Vec<Channel> {
-            Member::all(members).map(|member| place.channel(Host::Member(member), port)).collect()
+        let to_each = |port| -> BTreeMap<_, _> {
+            Member::all(members).map(|it| (it, place.channel(Host::Member(it), port))).collect()
         };
         let channels = to_each(CLIENT_PORT);
         let gateways = if place.is_http_apart { to_each(HTTP_PORT) } else { channels.clone() };
@@ -220,6 +225,20 @@ impl Client {
         }
     }
 
+    /// Opens a new channel to a member outside the run's cluster.
+    #[cfg(madsim)]
+    pub(crate) fn connect(&mut self, member: Member) {
+        let ClientEnv { net, clock, .. } = self.place.clone();
+        let to = SocketAddr::new(Host::Member(member).ip(), CLIENT_PORT);
+        let settings = mettle_platform::transport::Settings::peer();
+        self.channels.insert(member, Channel::new(net, clock, to, settings));
+    }
+
+    #[cfg(madsim)]
+    pub(crate) fn disconnect(&mut self, member: Member) {
+        self.channels.remove(&member);
+    }
+
     /// Returns the reference time used for history timestamps (ns).
     pub fn now_ns(&self) -> u64 {
         (self.place.now_ns)()
@@ -242,13 +261,13 @@ impl Client {
 
     /// Returns the connection to `member`, for calls that the history does not record.
     pub(crate) fn channel(&self, member: Member) -> Converted {
-        Converted(self.channels[member.index()].clone(), Transport::Grpc, self.token(true))
+        Converted(self.channels[&member].clone(), Transport::Grpc, self.token(true))
     }
 
     /// Returns the connection to `member` in this client's transport.
     pub(crate) fn converted(&self, member: Member) -> Converted {
         let channels = if self.transport.is_json() { &self.gateways } else { &self.channels };
-        let channel = self.proxy.as_ref().unwrap_or(&channels[member.index()]).clone();
+        let channel = self.proxy.as_ref().unwrap_or(&channels[&member]).clone();
         Converted(channel, self.transport, self.token(self.takes_certificate()))
     }
 
@@ -308,6 +327,17 @@ impl Client {
             self.process = self.new_process();
         }
         Called { outcome, ending }
+    }
+
+    /// Like [`Client::call`], but outside the history.
+    #[cfg(madsim)]
+    pub(crate) async fn call_unrecorded(
+        &self,
+        member: Member,
+        request: Request,
+        deadline_ns: u64,
+    ) -> Result<Response, Status> {
+        self.send(member, &request, deadline_ns, false).await.map(tonic::Response::into_inner)
     }
 
     /// Records a write that a call to the Lock or Election service may make. Returns the function to call with
@@ -453,7 +483,9 @@ fn with_leader<T>(mut request: tonic::Request<T>) -> tonic::Request<T> {
 
 pub(crate) fn timed<T>(message: T, deadline_ns: u64) -> tonic::Request<T> {
     let mut request = tonic::Request::new(message);
-    request.set_timeout(Duration::from_nanos(deadline_ns));
+    if deadline_ns != NO_DEADLINE {
+        request.set_timeout(Duration::from_nanos(deadline_ns));
+    }
     request
 }
 

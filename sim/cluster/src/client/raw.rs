@@ -64,7 +64,7 @@ pub(crate) fn watch_request(key: &str, end: &str) -> mettle_api::etcdserverpb::W
 impl Client {
     /// Reads a metric of the proxy if the client uses it, or else of `at`.
     pub(crate) async fn metric(&self, at: Member, name: &str) -> Option<i64> {
-        let channel = self.proxy.as_ref().unwrap_or(&self.gateways[at.index()]).clone();
+        let channel = self.proxy.as_ref().unwrap_or(&self.gateways[&at]).clone();
         let request = Request::get("/metrics").body(Body::empty()).ok()?;
         let channel = Converted(channel, Transport::Grpc, None);
         let page = self.raw_over(channel, request, 2_000_000_000).await.ok()?;
@@ -82,7 +82,7 @@ impl Client {
         let channel = if is_grpc(request.headers()) {
             self.channel(at)
         } else {
-            Converted(self.gateways[at.index()].clone(), Transport::Grpc, self.token(false))
+            Converted(self.gateways[&at].clone(), Transport::Grpc, self.token(false))
         };
         self.raw_over(channel, request, deadline_ns).await
     }
@@ -95,7 +95,7 @@ impl Client {
         deadline_ns: u64,
     ) -> Result<(bool, String), Status> {
         let request = Request::get(path).body(Body::empty()).expect("the path is well formed");
-        let channel = Converted(self.gateways[at.index()].clone(), Transport::Grpc, None);
+        let channel = Converted(self.gateways[&at].clone(), Transport::Grpc, None);
         match self.raw_over(channel, request, deadline_ns).await {
             Ok(page) => Ok((true, String::from_utf8_lossy(&page).into_owned())),
             Err(page) if page.code() == Code::NotFound => Ok((false, page.message().to_owned())),

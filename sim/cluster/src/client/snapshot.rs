@@ -3,12 +3,12 @@
 use mettle_api::etcdserverpb::SnapshotResponse;
 use mettle_checker::history::{Blob, KeyValue, RangeRequest, Request, Response};
 use mettle_world::member::Member;
-use tonic::{Status, Streaming};
+use tonic::Status;
 
 use super::Client;
-use crate::target::Held;
+use crate::target::StoredKey;
 
-fn held(kv: &KeyValue) -> Held {
+fn stored(kv: &KeyValue) -> StoredKey {
     (kv.key.clone(), kv.value.clone(), [kv.create_revision, kv.mod_revision, kv.version, kv.lease])
 }
 
@@ -23,15 +23,20 @@ pub(crate) async fn expected(
     member: Member,
     revision: i64,
     deadline_ns: u64,
-) -> Option<Vec<Held>> {
+) -> Option<Vec<StoredKey>> {
     let request = RangeRequest { revision, ..all_keys() };
     let called = client.call(member, Request::Range(request), deadline_ns).await;
     let Response::Range(range) = called.response()? else { return None };
-    Some(range.kvs.iter().map(held).collect())
+    Some(range.kvs.iter().map(stored).collect())
 }
 
 /// Returns the whole file that `Maintenance.Snapshot` streams.
-pub(crate) async fn download(mut pieces: Streaming<SnapshotResponse>) -> Result<Vec<u8>, Status> {
+pub(crate) async fn download(
+    client: &Client,
+    from: Member,
+    deadline_ns: u64,
+) -> Result<Vec<u8>, Status> {
+    let mut pieces = client.snapshot(from, deadline_ns).await?;
     let (mut saved, mut left) = (Vec::new(), u64::MAX);
     while let Some(SnapshotResponse { blob, remaining_bytes, .. }) = pieces.message().await? {
         saved.extend(blob);

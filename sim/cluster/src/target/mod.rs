@@ -36,8 +36,8 @@ pub use crash_probes::CRASH_PROBES;
 pub use process::{Boot, Cause, Ended, Process};
 pub use scope::Scope;
 pub use tools::{
-    Backup, DrillSettings, Held, LinkedProxy, Placement, ProxyOptions, RestoreOptions, Salvage,
-    Settings, Tools,
+    Backup, DrillSettings, LinkedProxy, Placement, ProxyOptions, RestoreOptions, Salvage, Settings,
+    StoredKey, Tools,
 };
 
 /// A server that a run can test. The defaults suit one that is simulated, and promises only what etcd documents.

@@ -13,7 +13,7 @@ use mettle_scenarios::Plan;
 use mettle_world::member::Member;
 
 /// Key, value, and `[create_revision, mod_revision, version, lease]`.
-pub type Held = (Blob, Blob, [i64; 4]);
+pub type StoredKey = (Blob, Blob, [i64; 4]);
 
 /// The code of Mettle's server. The futures are boxed, so that none of it is compiled into this crate.
 pub trait Tools: Send + Sync + 'static {
@@ -21,7 +21,7 @@ pub trait Tools: Send + Sync + 'static {
     fn probes(&self) -> &'static [&'static str];
 
     /// Parses a snapshot file. Returns its revision and its live keys in key order.
-    fn read_snapshot(&self, file: Vec<u8>) -> Result<(i64, Vec<Held>), String>;
+    fn read_snapshot(&self, file: Vec<u8>) -> Result<(i64, Vec<StoredKey>), String>;
 
     /// Runs `mettled snapshot save` on the data directory of a stopped member. Returns `None` if it refuses.
     fn save(&self, settings: &Settings, platform: &Platform) -> BoxFuture<'static, Option<Backup>>;

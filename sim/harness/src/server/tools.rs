@@ -7,8 +7,8 @@ use std::panic::PanicHookInfo;
 
 use mettle_checker::history::Blob;
 use mettle_cluster::target::{
-    Backup, DrillSettings, Held, LinkedProxy, Placement, ProxyOptions, RestoreOptions, Salvage,
-    Settings, Tools,
+    Backup, DrillSettings, LinkedProxy, Placement, ProxyOptions, RestoreOptions, Salvage, Settings,
+    StoredKey, Tools,
 };
 use mettle_platform::{BoxFuture, Platform, blocking, transport};
 use mettle_scenarios::Plan;
@@ -34,7 +34,7 @@ impl Tools for ServerTools {
         mettle_server::probe::NAMES
     }
 
-    fn read_snapshot(&self, file: Vec<u8>) -> Result<(i64, Vec<Held>), String> {
+    fn read_snapshot(&self, file: Vec<u8>) -> Result<(i64, Vec<StoredKey>), String> {
         let bytes = file.len() as u64;
         let reader = Reader::open(file, bytes, SkippedChecks::default()).map_err(text)?;
         let mut held = BTreeMap::new();

@@ -9,10 +9,11 @@ use futures_util::future::join_all;
 use mettle_api::etcdserverpb::Member as Listed;
 use mettle_observe::model::{Impairment, Role};
 use mettle_scenarios::checks;
-use mettle_world::host::{moved_peer_url, peer_url};
+use mettle_world::host::peer_url;
 use mettle_world::member::Member;
 use tonic::{Code, Status};
 
+use super::operator::change::is_on;
 use crate::client::Client;
 use crate::context::RunContext;
 pub(crate) use table::Kind;
@@ -56,8 +57,7 @@ impl Target {
 }
 
 fn machine_of(run: &RunContext, listed: &Listed) -> Option<Member> {
-    let has = |url| listed.peer_urls.contains(&url);
-    Member::all(run.plan.members).find(|it| has(peer_url(*it)) || has(moved_peer_url(*it)))
+    Member::all(run.plan.members).find(|it| is_on(listed, *it))
 }
 
 /// A call, its receiver and its target.

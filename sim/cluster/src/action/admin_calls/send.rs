@@ -1,7 +1,6 @@
 //! Sends one administrative call, and inspects the content of its response.
 
 use mettle_api::etcdserverpb::alarm_request::AlarmAction;
-use mettle_api::etcdserverpb::cluster_client::ClusterClient;
 use mettle_api::etcdserverpb::downgrade_request::DowngradeAction;
 use mettle_api::etcdserverpb::{self as pb, AlarmType};
 use mettle_api::health::health_check_response::ServingStatus;
@@ -21,9 +20,10 @@ impl Caller<'_> {
         let (client, at, id, ns) =
             (self.client, case.at, case.target.id, self.run.plan.traffic.deadline_ns);
         let own = case.target.urls.clone();
-        let mut cluster = ClusterClient::new(client.channel(at));
-        let add = |peer_urls, is_learner| timed(pb::MemberAddRequest { peer_urls, is_learner }, ns);
-        let update = |peer_urls| timed(pb::MemberUpdateRequest { id, peer_urls }, ns);
+        let add = |peer_urls, is_learner| {
+            client.rpc(at, pb::MemberAddRequest { peer_urls, is_learner }, ns)
+        };
+        let update = |peer_urls| client.rpc(at, pb::MemberUpdateRequest { id, peer_urls }, ns);
         let all = || {
             Member::all(self.run.plan.members)
                 .flat_map(|it| [moved_peer_url(it), peer_url(it)])
@@ -35,14 +35,14 @@ impl Caller<'_> {
             Call::Remove => client.member_remove(at, id, ns).await?,
             Call::Promote => drop(client.member_promote(at, id, ns).await?),
             Call::MoveLeader => client.move_leader(at, id, ns).await?,
-            Call::UpdateSame => drop(cluster.member_update(update(own)).await?),
-            Call::UpdateTaken => drop(cluster.member_update(update(all())).await?),
-            Call::UpdateMalformed => drop(cluster.member_update(update(malformed())).await?),
-            Call::AddAgain => drop(cluster.member_add(add(own, true)).await?),
+            Call::UpdateSame => drop(update(own).await?),
+            Call::UpdateTaken => drop(update(all()).await?),
+            Call::UpdateMalformed => drop(update(malformed()).await?),
+            Call::AddAgain => drop(add(own, true).await?),
             Call::AddTaken { is_learner } => {
-                drop(cluster.member_add(add(all(), is_learner)).await?);
+                drop(add(all(), is_learner).await?);
             }
-            Call::AddMalformed => drop(cluster.member_add(add(malformed(), true)).await?),
+            Call::AddMalformed => drop(add(malformed(), true).await?),
             Call::List { linearizable } => {
                 let listed = client.member_list(at, linearizable, ns).await?.members;
                 let is_hidden = |it: &pb::Member| {

@@ -34,7 +34,7 @@ impl Alarm {
     }
 }
 
-impl Operator<'_> {
+impl Operator {
     /// Raises an alarm for the target member and a second one for an unused id, then disarms them one at a time.
     pub(super) async fn alarm(
         &mut self,
@@ -42,7 +42,7 @@ impl Operator<'_> {
         planned: &PlannedFault,
         resolved: &ResolvedTarget,
     ) -> bool {
-        let (run, at) = (self.run, resolved.group[0]);
+        let (run, at) = (self.run.clone(), resolved.group[0]);
         let Ok(status) = self.client.status(at, SECOND).await else { return false };
         let id = status.header.unwrap_or_default().member_id;
         let Some(alarm) = self.raise(kind, at, id).await else { return false };
@@ -68,7 +68,7 @@ impl Operator<'_> {
         let lingers_until_ns = match raised {
             Ok(_) => 0,
             Err(status) if status.code() == Code::Unimplemented => return None,
-            Err(_) => self.run.environment.now_ns() + LINGERS_NS,
+            Err(_) => self.run.now_ns() + LINGERS_NS,
         };
         Some(Alarm { kind, id, lingers_until_ns })
     }
@@ -76,17 +76,17 @@ impl Operator<'_> {
     /// Disarms an alarm, and retries until it cannot become active again. Gives up at the convergence deadline; the
     /// converge phase then checks whether the cluster serves.
     async fn disarm(&self, Alarm { kind, id, lingers_until_ns }: Alarm) -> bool {
-        let run = self.run;
+        let run = &self.run;
         let given_up_ns = run.plan.duration_ns + run.plan.converge_ns;
         for member in run.model().endpoints().into_iter().cycle() {
-            if run.environment.now_ns() >= given_up_ns {
+            if run.now_ns() >= given_up_ns {
                 break;
             }
             self.start_given_up();
             let disarm = AlarmAction::Deactivate;
             let disarmed = self.client.alarm(member, disarm, kind, id, SECOND / 2).await;
             match disarmed.as_ref().map_err(Status::message) {
-                Ok(_) if run.environment.now_ns() >= lingers_until_ns => {
+                Ok(_) if run.now_ns() >= lingers_until_ns => {
                     #[cfg(madsim)]
                     super::maintenance::alarms::note_disarmed(run, kind, id);
                     return true;
@@ -116,7 +116,7 @@ impl Operator<'_> {
     /// Checks that an active alarm appears in the unfiltered alarm list and in `Status`, but not under another type.
     #[cfg(madsim)]
     async fn check_alarm_type(&self, at: Member, Alarm { kind, id, .. }: Alarm) {
-        let (run, boot_number) = (self.run, self.run.cluster.boot_number(at));
+        let (run, boot_number) = (&self.run, self.run.cluster.boot_number(at));
         let other =
             if kind == AlarmType::Nospace { AlarmType::Corrupt } else { AlarmType::Nospace };
         for query in [other, AlarmType::None] {

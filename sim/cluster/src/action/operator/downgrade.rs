@@ -12,7 +12,6 @@ use mettle_scenarios::checks;
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::time::SECOND;
 use mettle_world::member::Member;
-use mettle_world::stream::FaultId;
 use tonic::Code;
 
 use super::Operator;
@@ -22,12 +21,12 @@ const EARLIER: &str = "3.6.0";
 /// How long a member is down while its binary is replaced.
 const DOWN: Duration = Duration::from_millis(200);
 
-impl Operator<'_> {
+impl Operator {
     /// Downgrades and upgrades again, stopping early if the workload ends. Returns whether a member was downgraded.
     pub(super) async fn downgrade(&self, planned: &PlannedFault, group: &[Member]) -> bool {
-        let (run, fault) = (self.run, FaultId(planned.id));
-        run.model().impair(group[0], Impairment::Downgrading, run.environment.now_ns());
-        if !self.switches(DowngradeAction::Enable).await {
+        let run = &self.run;
+        run.model().impair(group[0], Impairment::Downgrading, run.now_ns());
+        if !self.request_downgrade(DowngradeAction::Enable).await {
             return false;
         }
         for member in group {
@@ -38,24 +37,24 @@ impl Operator<'_> {
         }
         let mut is_done = false;
         for member in group {
-            is_done |= self.replace_binary(*member, fault, true).await;
+            is_done |= self.replace_binary(*member, true).await;
         }
-        run.sleep_until(run.environment.now_ns() + planned.duration_ns).await;
+        run.sleep_until(run.now_ns() + planned.duration_ns).await;
         for member in group {
-            self.replace_binary(*member, fault, false).await;
+            self.replace_binary(*member, false).await;
         }
-        if self.switches(DowngradeAction::Cancel).await {
-            run.model().restore(group[0], Impairment::Downgrading, run.environment.now_ns());
+        if self.request_downgrade(DowngradeAction::Cancel).await {
+            run.model().restore(group[0], Impairment::Downgrading, run.now_ns());
         }
         is_done
     }
 
     fn has_time(&self) -> bool {
-        self.run.environment.now_ns() + SECOND < self.run.plan.duration_ns
+        self.run.now_ns() + SECOND < self.run.plan.duration_ns
     }
 
     /// Enables or cancels the downgrade, and retries until that is confirmed. Returns `false` if it never is.
-    async fn switches(&self, action: DowngradeAction) -> bool {
+    async fn request_downgrade(&self, action: DowngradeAction) -> bool {
         for at in self.run.model().endpoints().into_iter().cycle().take_while(|_| self.has_time()) {
             let response = self.client.downgrade(at, action, EARLIER, SECOND).await;
             match response.map_err(|status| status.code()) {
@@ -98,16 +97,16 @@ impl Operator<'_> {
     }
 
     /// Restarts a member with the previous or the current version, and waits until it has a leader again.
-    async fn replace_binary(&self, member: Member, fault: FaultId, is_earlier: bool) -> bool {
-        let (run, from_ns) = (self.run, self.run.environment.now_ns());
-        if !self.has_time() || !run.cluster.take_down(member, fault) {
+    async fn replace_binary(&self, member: Member, is_earlier: bool) -> bool {
+        let (run, from_ns) = (&self.run, self.run.now_ns());
+        if !self.has_time() || !run.cluster.take_down(member, self.fault) {
             return false;
         }
         run.ledger.restarted(member, from_ns, from_ns + DOWN.as_nanos() as u64);
         self.check_wal_format(member);
         run.cluster.set_program(member, is_earlier);
         run.sleep(DOWN).await;
-        run.cluster.release(member, fault);
+        run.cluster.release(member, self.fault);
         self.await_downgraded_storage(member).await
     }
 

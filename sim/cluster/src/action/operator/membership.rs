@@ -1,36 +1,27 @@
-//! Adds, removes and moves a member: retries until the member list shows the change, and checks each response.
+//! Changes the membership of the run's cluster: retries until the member list shows the change, and checks each response.
 
-use mettle_api::etcdserverpb::{Member as Listed, MemberAddResponse};
+use futures_util::future::join_all;
+use mettle_api::etcdserverpb::Member as Listed;
 use mettle_observe::model::Role;
 use mettle_scenarios::checks;
 use mettle_scenarios::time::SECOND;
-use mettle_world::host::{moved_peer_url, peer_url};
 use mettle_world::member::Member;
 use mettle_world::trace::Kind;
 use tonic::Status;
 
 use super::Operator;
-use super::change_visibility::Changed;
+use super::change::{Accepted, Change, is_on};
 
 /// Errors that guarantee that a change was not applied. The first is not caused by the request itself.
 const REFUSALS: [&str; 3] = ["unhealthy cluster", "not enough started", "too many learner"];
 const CALL_TIMEOUT_NS: u64 = 3 * SECOND;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Goal<'a> {
-    Removed,
-    /// The machine has a member other than [`Change::old`].
-    Added,
-    Moved(&'a str),
-}
-
-/// The parameters and the progress of a change to the member on one machine.
+/// How the operator retries the changes to the member on one machine, and how far it has got.
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
-pub(super) struct Change {
+pub(super) struct Progress {
     pub(super) member: Member,
-    /// The id of the member that is being replaced.
+    /// The id of the member that is being replaced. An addition first removes it.
     pub(super) old: Option<u64>,
-    pub(super) as_learner: bool,
     /// Whether each request goes to two members at once. At most one may succeed.
     pub(super) is_sent_twice: bool,
     /// When to give up (ns). By default, a change that has begun is retried until the convergence deadline.
@@ -42,41 +33,28 @@ pub(super) struct Change {
     pub(super) is_learner: bool,
 }
 
-impl Change {
-    pub(super) fn of(member: Member) -> Change {
-        Change {
-            member,
-            old: None,
-            as_learner: false,
-            is_sent_twice: false,
-            until_ns: None,
-            has_begun: false,
-            is_uncertain: false,
-            is_learner: false,
-        }
+impl Progress {
+    pub(super) fn of(member: Member) -> Progress {
+        let (old, is_sent_twice, until_ns, has_begun, is_uncertain, is_learner) =
+            Default::default();
+        Progress { member, old, is_sent_twice, until_ns, has_begun, is_uncertain, is_learner }
     }
 }
 
-/// Returns whether a listed member has a peer URL of this machine.
-pub(super) fn is_on(listed: &Listed, machine: Member) -> bool {
-    listed.peer_urls.iter().any(|url| [peer_url(machine), moved_peer_url(machine)].contains(url))
-}
-
-impl Operator<'_> {
-    /// Returns whether the member list showed `goal` in time.
-    pub(super) async fn change(&self, change: &mut Change, goal: Goal<'_>) -> bool {
-        let (run, member) = (self.run, change.member);
-        if !matches!(goal, Goal::Moved(_)) {
+impl Operator {
+    /// Returns whether the member list showed the change in time.
+    pub(super) async fn change(&self, mut change: Change<'_>, progress: &mut Progress) -> bool {
+        let (run, member) = (&self.run, progress.member);
+        if matches!(change, Change::Add { .. } | Change::Remove) {
             run.observer.has_vote(member, false);
         }
         for attempt in 0.. {
-            let more_ns = if change.has_begun { run.plan.converge_ns } else { 0 };
-            if run.environment.now_ns() >= change.until_ns.unwrap_or(run.plan.duration_ns + more_ns)
-            {
+            let more_ns = if progress.has_begun { run.plan.converge_ns } else { 0 };
+            if run.now_ns() >= progress.until_ns.unwrap_or(run.plan.duration_ns + more_ns) {
                 break;
             }
             self.start_given_up();
-            match self.step(change, goal, attempt).await {
+            match self.advance(&mut change, progress, attempt).await {
                 Ok(true) => return true,
                 Ok(false) => {}
                 Err(status) => run.note(
@@ -89,82 +67,136 @@ impl Operator<'_> {
         false
     }
 
-    /// Reads the member list, and sends the next request. Returns whether the goal is reached.
-    async fn step(
+    /// Reads the member list, and sends the next request. Returns whether the change is complete.
+    async fn advance(
         &self,
-        change: &mut Change,
-        goal: Goal<'_>,
+        change: &mut Change<'_>,
+        progress: &mut Progress,
         attempt: usize,
     ) -> Result<bool, Status> {
-        let (member, asked) =
-            (change.member, [attempt, attempt + 1].map(|it| self.helper(change.member, it)));
-        let result = match (self.member_at(asked[0], member).await?, goal) {
-            (None, Goal::Moved(_)) => return Err(Status::not_found("it is not listed")),
-            (None, Goal::Removed) => return Ok(true),
-            (Some(listed), Goal::Moved(url)) if listed.peer_urls == [url] => return Ok(true),
-            (Some(listed), Goal::Moved(url)) => {
-                let moved =
-                    self.client.member_update(asked[0], listed.id, url, CALL_TIMEOUT_NS).await;
-                if moved.is_ok() {
-                    self.is_listed_everywhere(asked[0], member, Changed::Moved(listed.id, url))
-                        .await;
-                }
-                moved.map(|_| false)
-            }
-            (Some(new), _) if change.old.map_or(goal == Goal::Added, |old| old != new.id) => {
+        let (member, adds) = (progress.member, matches!(change, Change::Add { .. }));
+        let receivers = [attempt, attempt + 1].map(|it| self.receiver(member, it));
+        let result = match (self.member_at(receivers[0], member).await?, change) {
+            (Some(new), _) if progress.old.map_or(adds, |old| old != new.id) => {
                 self.run.cluster.rename(member, new.id);
-                change.is_learner = new.is_learner;
+                progress.is_learner = new.is_learner;
                 return Ok(true);
             }
-            (Some(old), _) => {
-                let committed = self.run.observer.last_committed();
-                // Sent once: the removed member reports success even if another call removed it.
-                let aimed = self.run.model().aimed(self.run.now_ns());
-                let asked = aimed.map_or(asked, |it| [it; 2]);
-                let calls = asked.map(|at| self.client.member_remove(at, old.id, CALL_TIMEOUT_NS));
-                let (at, removed) = self.send(change, asked, calls).await;
-                if removed.is_ok() {
-                    self.check_copy_remains(member, committed);
-                    self.is_listed_everywhere(at, member, Changed::Removed(old.id)).await;
-                }
-                removed.map(|()| false)
+            (None, Change::Add { is_learner }) => self.add(is_learner, progress, receivers).await,
+            (Some(old), Change::Add { .. } | Change::Remove) => {
+                self.remove(old.id, progress, receivers).await.map(|()| false)
             }
-            (None, Goal::Added) => self.add(change, asked).await,
+            (entry, change) if change.is_shown(entry.as_ref()) => return Ok(true),
+            (None, _) => return Err(Status::not_found("it is not listed")),
+            (Some(Listed { id, .. }), &mut change) => {
+                let (at, result) = self.send(change, id, progress, receivers).await;
+                if result.is_ok() {
+                    self.check_visible(at, change, member, id).await;
+                }
+                result.map(|_| false)
+            }
         };
-        change.has_begun = true;
-        change.is_uncertain |= !result
+        progress.has_begun = true;
+        progress.is_uncertain |= !result
             .as_ref()
             .is_err_and(|status| REFUSALS.iter().any(|it| status.message().contains(it)));
         result
     }
 
-    async fn add(&self, change: &mut Change, asked: [Member; 2]) -> Result<bool, Status> {
-        let machine = self.run.model().machine(change.member);
-        let (url, is_learner) =
-            (machine.flags.peer_url, change.as_learner || machine.role == Role::Replica);
-        let calls = asked.map(|at| self.client.member_add(at, &url, is_learner, CALL_TIMEOUT_NS));
-        let (at, added) = self.send(change, asked, calls).await;
+    async fn add(
+        &self,
+        as_learner: &mut bool,
+        progress: &mut Progress,
+        receivers: [Member; 2],
+    ) -> Result<bool, Status> {
+        let (member, machine) = (progress.member, self.run.model().machine(progress.member));
+        let is_learner = *as_learner || machine.role == Role::Replica;
+        let (at, result) = self.send(Change::Add { is_learner }, 0, progress, receivers).await;
         // A replacement must complete, even if the cluster accepts no more learners.
-        change.as_learner &= change.old.is_none()
-            || added.as_ref().is_err_and(|it| it.message().contains(REFUSALS[0]));
-        let added = added?;
-        let id = added.member.as_ref().map_or(0, |added| added.id);
-        self.run.cluster.rename(change.member, id);
-        change.is_learner = is_learner;
+        *as_learner &= progress.old.is_none()
+            || result.as_ref().is_err_and(|it| it.message().contains(REFUSALS[0]));
+        let accepted = result?;
+        let id = accepted.added.as_ref().map_or(0, |added| added.id);
+        self.run.cluster.rename(member, id);
+        progress.is_learner = is_learner;
         // A second voter costs the quorum until it starts, so `MemberList` would fail.
-        let needs_start =
-            !is_learner && added.members.iter().filter(|it| !it.is_learner).count() == 2;
-        if !needs_start {
-            self.is_listed_everywhere(at, change.member, Changed::Added(id)).await;
+        if is_learner || accepted.members.iter().filter(|it| !it.is_learner).count() != 2 {
+            self.check_visible(at, Change::Add { is_learner }, member, id).await;
         }
-        self.is_listed(&added, &url, is_learner);
-        self.check_promotion_rejected(at, &added).await;
-        Ok(change.old.is_none())
+        self.check_added(&accepted, &machine.flags.peer_url, is_learner);
+        if accepted.added.is_some_and(|it| it.is_learner) {
+            self.check_promotion_rejected(at, member, id).await;
+        }
+        Ok(progress.old.is_none())
+    }
+
+    async fn remove(
+        &self,
+        id: u64,
+        progress: &Progress,
+        receivers: [Member; 2],
+    ) -> Result<(), Status> {
+        let committed = self.run.observer.last_committed();
+        // Sent once: the removed member reports success even if another call removed it.
+        let receivers = self.run.model().aimed(self.run.now_ns()).map_or(receivers, |it| [it; 2]);
+        let (at, result) = self.send(Change::Remove, id, progress, receivers).await;
+        result?;
+        self.check_copy_remains(progress.member, committed);
+        self.check_visible(at, Change::Remove, progress.member, id).await;
+        Ok(())
+    }
+
+    /// Sends a request to the first receiver, or to both. Returns one of them and its result, preferring success.
+    async fn send(
+        &self,
+        change: Change<'_>,
+        id: u64,
+        &Progress { member, is_sent_twice, .. }: &Progress,
+        [at, other]: [Member; 2],
+    ) -> (Member, Result<Accepted, Status>) {
+        let request = |at| self.request(at, change, (member, id), CALL_TIMEOUT_NS);
+        if !is_sent_twice || other == at {
+            return (at, request(at).await);
+        }
+        let (first, second) = tokio::join!(request(at), request(other));
+        if first.is_ok() || second.is_ok() {
+            let reason = format!(
+                "concurrent calls on {at} and {other} for the same change to {member} both succeeded"
+            );
+            self.run.verify(checks::CHANGE_ONCE, first.is_err() || second.is_err(), reason);
+        }
+        if second.is_ok() { (other, second) } else { (at, first) }
+    }
+
+    /// Checks that a change that `at` has acknowledged is visible to a linearizable `MemberList` on the other members.
+    /// Failed calls are not retried, because a moment later even a stale read would show the change.
+    async fn check_visible(&self, at: Member, change: Change<'_>, member: Member, id: u64) {
+        if self.run.model().epoch().is_none() {
+            return;
+        }
+        let others = self.run.model().members().into_iter().filter(|it| ![at, member].contains(it));
+        let calls = others.map(async |it| (it, self.client.member_list(it, true, SECOND).await));
+        let (what, defect) = match change {
+            Change::Add { .. } => (format!("the addition of {id:016x}"), "omits that member"),
+            Change::Promote => (format!("the promotion of {id:016x}"), "shows no such voter"),
+            Change::Remove => (format!("the removal of {id:016x}"), "still has that member"),
+            Change::Move(url) => {
+                (format!("{id:016x}'s new peer URL {url}"), "does not show that URL")
+            }
+        };
+        for (other, list) in join_all(calls).await {
+            let Ok(list) = list else { continue };
+            let reason = format!(
+                "{at} acknowledged {what}, but a later linearizable MemberList on {other} {defect}"
+            );
+            let entry = list.members.iter().find(|it| it.id == id);
+            self.run.verify(checks::CHANGE_LISTED, change.is_shown(entry), reason);
+        }
     }
 
     /// Checks that a removal left a data voter with the entries up to `committed`.
     fn check_copy_remains(&self, removed: Member, committed: u64) {
-        let (run, model) = (self.run, self.run.model());
+        let (run, model) = (&self.run, self.run.model());
         let mut copies = model.machines(|it| it.listed.is_some() && it.role == Role::Data);
         if !copies.contains(&removed) || model.epoch().is_none() {
             return;
@@ -177,54 +209,29 @@ impl Operator<'_> {
         run.verify(checks::REMOVAL_KEEPS_COPY, !copies.into_iter().all(is_behind), reason);
     }
 
-    /// Awaits the first call, or both. Returns a member and its result, preferring success.
-    async fn send<T>(
-        &self,
-        change: &Change,
-        [at, other]: [Member; 2],
-        [first, second]: [impl Future<Output = Result<T, Status>>; 2],
-    ) -> (Member, Result<T, Status>) {
-        if !change.is_sent_twice || other == at {
-            return (at, first.await);
-        }
-        let (first, second) = tokio::join!(first, second);
-        if first.is_ok() || second.is_ok() {
-            let member = change.member;
-            let reason = format!(
-                "concurrent calls on {at} and {other} for the same change to {member} both succeeded"
-            );
-            self.run.verify(checks::CHANGE_ONCE, first.is_err() || second.is_err(), reason);
-        }
-        if second.is_ok() { (other, second) } else { (at, first) }
-    }
-
     /// Checks that a `MemberAdd` response lists the new member with the requested URL and role.
-    fn is_listed(&self, answer: &MemberAddResponse, url: &str, is_learner: bool) {
+    fn check_added(&self, response: &Accepted, url: &str, is_learner: bool) {
         let is_it = |listed: &Listed| listed.peer_urls == [url] && listed.is_learner == is_learner;
         let is_shown =
-            answer.member.as_ref().is_some_and(is_it) && answer.members.iter().any(is_it);
-        let asked = if is_learner { "a learner" } else { "a voter" };
+            response.added.as_ref().is_some_and(is_it) && response.members.iter().any(is_it);
+        let role = if is_learner { "a learner" } else { "a voter" };
         let reason = format!(
-            "MemberAdd for {asked} at {url} succeeded, but the response shows no such member: {answer:?}"
+            "MemberAdd for {role} at {url} succeeded, but the response shows no such member: {response:?}"
         );
         self.run.verify(checks::ADDED, is_shown, reason);
     }
 
     /// Checks that a learner cannot be promoted before its process has started, since it has no log entries.
-    async fn check_promotion_rejected(&self, at: Member, added: &MemberAddResponse) {
-        let Some(learner) = added.member.as_ref().filter(|member| member.is_learner) else {
-            return;
-        };
+    async fn check_promotion_rejected(&self, at: Member, member: Member, id: u64) {
         self.run.count_case(checks::PROMOTION_READY);
-        if self.client.member_promote(at, learner.id, SECOND).await.is_ok() {
-            let reason =
-                format!("{at} promoted the learner {:016x}, which has never started", learner.id);
+        if self.request(at, Change::Promote, (member, id), SECOND).await.is_ok() {
+            let reason = format!("{at} promoted the learner {id:016x}, which has never started");
             self.run.violate(checks::PROMOTION_READY, reason);
         }
     }
 
     /// Returns a member other than `subject` if there is one, round-robin by `attempt`.
-    pub(super) fn helper(&self, subject: Member, attempt: usize) -> Member {
+    pub(super) fn receiver(&self, subject: Member, attempt: usize) -> Member {
         let others = self.run.model().serving().into_iter().filter(|other| *other != subject);
         others.cycle().nth(attempt).unwrap_or(subject)
     }

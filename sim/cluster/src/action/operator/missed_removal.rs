@@ -5,7 +5,6 @@ use mettle_observe::model::Impairment;
 use mettle_scenarios::checks;
 use mettle_scenarios::time::SECOND;
 use mettle_world::member::Member;
-use mettle_world::stream::FaultId;
 
 use super::Operator;
 
@@ -15,45 +14,41 @@ const FORGET_AFTER_ELECTIONS: u64 = 2;
 /// A member that serves clients must have contacted its peers within this time plus one election timeout (ns).
 const CONTACT_NS: u64 = 2 * SECOND;
 
-impl Operator<'_> {
+impl Operator {
     /// Randomly decides whether to kill a member before its removal. If so, returns when this step began.
-    pub(super) async fn maybe_kill_before_removal(
-        &self,
-        member: Member,
-        id: FaultId,
-    ) -> Option<u64> {
-        let (run, since_ns) = (self.run, self.run.environment.now_ns());
-        let is_drawn = run.environment.streams.open("missed removal", id.0.into(), 0).below(3) != 0;
+    pub(super) async fn maybe_kill_before_removal(&self, member: Member) -> Option<u64> {
+        let (run, since_ns) = (&self.run, self.run.now_ns());
+        let is_drawn = self.stream("missed removal").below(3) != 0;
         if !is_drawn
             || run.model().members().iter().any(|it| *it != member && run.budget.was_damaged(*it))
             || run.model().is_impaired(member, &[Impairment::FaultyDisk], 0)
-            || !self.is_only_fault(id, since_ns)
+            || !self.is_only_fault(since_ns)
         {
             return None;
         }
         // A linearizable `MemberList` ensures that the member knows its peers and their URLs.
         self.client.member_list(member, true, SECOND).await.ok()?;
-        run.cluster.kill(member, id).then_some(since_ns)
+        run.cluster.kill(member, self.fault).then_some(since_ns)
     }
 
     /// Restarts the member that was removed while down, and checks that it exits unless another fault interferes.
-    pub(super) async fn check_removed_exits(&self, member: Member, id: FaultId, since_ns: u64) {
-        let (run, election_ns) = (self.run, self.run.election_ns());
+    pub(super) async fn check_removed_exits(&self, member: Member, since_ns: u64) {
+        let (run, election_ns) = (&self.run, self.run.election_ns());
         self.client.pause(FORGET_AFTER_ELECTIONS * election_ns).await;
-        if !self.is_only_fault(id, since_ns) {
+        if !self.is_only_fault(since_ns) {
             return;
         }
-        run.cluster.release(member, id);
-        run.cluster.retire(member, id);
+        run.cluster.release(member, self.fault);
+        run.cluster.retire(member, self.fault);
         let mut serves_since_ns = None;
         while run.cluster.running().contains(&member) {
-            let sent_ns = run.environment.now_ns();
+            let sent_ns = run.now_ns();
             let serves = self.client.status(member, SECOND).await.is_ok();
-            if !self.is_only_fault(id, since_ns) {
+            if !self.is_only_fault(since_ns) {
                 return;
             }
             if serves {
-                let first_ns = *serves_since_ns.get_or_insert(run.environment.now_ns());
+                let first_ns = *serves_since_ns.get_or_insert(run.now_ns());
                 if sent_ns > first_ns + CONTACT_NS + election_ns {
                     return self.still_serves(member, sent_ns - first_ns).await;
                 }
@@ -65,7 +60,7 @@ impl Operator<'_> {
 
     /// Reports that the removed member still serves, provided that a quorum was available to reject it.
     async fn still_serves(&self, member: Member, for_ns: u64) {
-        if self.client.member_list(self.helper(member, 0), true, SECOND).await.is_ok() {
+        if self.client.member_list(self.receiver(member, 0), true, SECOND).await.is_ok() {
             self.run.count_case(checks::REMOVED_EXITS);
             let for_ms = for_ns / 1_000_000;
             let reason = format!(
@@ -76,10 +71,10 @@ impl Operator<'_> {
     }
 
     /// Returns whether the workload is still running and no other fault has been active since `since_ns`.
-    fn is_only_fault(&self, id: FaultId, since_ns: u64) -> bool {
+    fn is_only_fault(&self, since_ns: u64) -> bool {
         let spans = self.run.ledger.spans();
-        let mut others = spans.iter().filter(|span| span.id != id.0);
-        self.run.environment.now_ns() < self.run.plan.duration_ns
+        let mut others = spans.iter().filter(|span| span.id != self.fault.0);
+        self.run.now_ns() < self.run.plan.duration_ns
             && others.all(|span| span.end_ns.is_some_and(|end_ns| end_ns < since_ns))
     }
 }

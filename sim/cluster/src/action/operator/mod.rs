@@ -1,10 +1,16 @@
-//! The operator. Its calls to a live cluster may overlap; its [`maintenance`] actions on machines run alone.
+//! The operator, whose steps the planned actions and the recovery drills share.
+//!
+//! An [`Operator`] requests membership changes (`change`), and works on processes, flags and data directories
+//! (`machines`), either in the run's cluster or on spare machines. The other modules are its actions on the run's
+//! cluster. Those that only call the API may overlap; each `maintenance` action runs alone.
 
 mod alarm;
 #[cfg(madsim)]
-mod change_visibility;
+pub(crate) mod change;
 #[cfg(madsim)]
 mod downgrade;
+#[cfg(madsim)]
+pub(crate) mod machines;
 #[cfg(madsim)]
 pub(crate) mod maintenance;
 #[cfg(madsim)]
@@ -30,6 +36,7 @@ use mettle_scenarios::fault::OperatorAction;
 use mettle_scenarios::plan::PlannedFault;
 use mettle_world::host::ClientNumber;
 use mettle_world::member::Member;
+use mettle_world::stream::{FaultId, Stream};
 
 use crate::client::Client;
 use crate::context::RunContext;
@@ -44,16 +51,16 @@ pub(super) async fn run(
 ) {
     let span = run.fault_begins(planned, resolved);
     let mut to_restore = None;
-    let mut operator = Operator { run, client: run.client_beside(ClientNumber::OPERATOR) };
+    let mut operator = Operator::of(run, planned);
     let is_done = match act {
-        OperatorAction::MoveLeader => operator.move_leader(planned, resolved).await.is_ok(),
+        OperatorAction::MoveLeader => operator.move_leader(resolved.group[0]).await.is_ok(),
         OperatorAction::Defragment => operator.defragment(resolved).await,
         OperatorAction::AlarmNospace => operator.alarm(AlarmType::Nospace, planned, resolved).await,
         OperatorAction::AlarmCorrupt => operator.alarm(AlarmType::Corrupt, planned, resolved).await,
         OperatorAction::Compact => operator.compact(resolved.group[0]).await,
-        OperatorAction::SnapshotSave => operator.save(resolved.group[0]).await.is_some(),
+        OperatorAction::SnapshotSave => operator.back_up(resolved.group[0]).await.is_some(),
         OperatorAction::SnapshotRestore => {
-            to_restore = operator.save(resolved.group[0]).await;
+            to_restore = operator.back_up(resolved.group[0]).await;
             false
         }
         #[cfg(madsim)]
@@ -84,14 +91,37 @@ pub(super) async fn run(
     }
 }
 
-struct Operator<'r> {
-    run: &'r RunContext,
-    client: Client,
+/// An administrator of the cluster on the machines `M`.
+pub(crate) struct Operator<M = RunContext> {
+    pub(crate) run: RunContext,
+    pub(crate) client: Client,
+    #[cfg_attr(not(madsim), expect(dead_code, reason = "real processes take only API calls"))]
+    pub(crate) machines: M,
+    /// The action that it performs.
+    pub(crate) fault: FaultId,
 }
 
-impl Operator<'_> {
+impl Operator {
+    /// Returns an operator of the run's cluster.
+    fn of(run: &RunContext, planned: &PlannedFault) -> Operator {
+        let client = run.client_beside(ClientNumber::OPERATOR);
+        Operator { run: run.clone(), client, machines: run.clone(), fault: FaultId(planned.id) }
+    }
+
+    /// Returns a second operator for the same action, whose calls may overlap with those of this one.
+    #[cfg(madsim)]
+    fn beside(&self) -> Operator {
+        let (run, client) = (&self.run, self.client.beside());
+        Operator { run: run.clone(), client, machines: run.clone(), fault: self.fault }
+    }
+
+    /// Opens the random stream for one choice of the action.
+    fn stream(&self, choice: &str) -> Stream {
+        self.run.environment.streams.open(choice, self.fault.0.into(), 0)
+    }
+
     async fn compact(&mut self, at: Member) -> bool {
-        let RunContext { plan, recorder, .. } = self.run;
+        let RunContext { plan, recorder, .. } = &self.run;
         let revision = recorder.compactable_for(plan, &self.run.model().serving());
         if revision <= recorder.compacted() {
             return false;
@@ -112,7 +142,7 @@ impl Operator<'_> {
 
     /// After the workload, restarts the members that the supervisor gave up on, because the action needs a quorum.
     fn start_given_up(&self) {
-        if self.run.environment.now_ns() >= self.run.plan.duration_ns {
+        if self.run.now_ns() >= self.run.plan.duration_ns {
             for member in self.run.cluster.gone() {
                 self.run.cluster.raise(member);
             }

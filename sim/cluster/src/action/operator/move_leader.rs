@@ -1,22 +1,16 @@
 //! Transfers leadership, and checks that a successful call changed the leader.
 
-use mettle_plans::target::ResolvedTarget;
 use mettle_scenarios::checks::HANDED_OVER;
-use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::time::SECOND;
+use mettle_world::member::Member;
 use tonic::Status;
 
 use super::Operator;
 
-impl Operator<'_> {
+impl Operator {
     /// Transfers leadership to a random other member. That member may be down; the leader must then keep serving.
-    pub(super) async fn move_leader(
-        &self,
-        planned: &PlannedFault,
-        resolved: &ResolvedTarget,
-    ) -> Result<(), Status> {
-        let leader = resolved.group[0];
-        let mut stream = self.run.environment.streams.open("heir", planned.id.into(), 0);
+    pub(super) async fn move_leader(&self, leader: Member) -> Result<(), Status> {
+        let mut stream = self.stream("heir");
         let mut candidates = self.run.model().members();
         candidates.retain(|member| *member != leader);
         if candidates.is_empty() {

@@ -6,19 +6,19 @@
 use mettle_scenarios::plan::PlannedFault;
 use mettle_world::host::{moved_peer_url, peer_url};
 use mettle_world::member::Member;
-use mettle_world::stream::FaultId;
 
 use super::Operator;
-use super::membership::{Change, Goal};
+use super::change::Change;
+use super::membership::Progress;
 use crate::action::process::expect_service;
 
-impl Operator<'_> {
+impl Operator {
     /// Moves a member that is on its first port, and restarts it after the fault's duration.
     pub(super) async fn relocate(&self, planned: &PlannedFault, member: Member) -> bool {
-        let (run, fault, url) = (self.run, FaultId(planned.id), moved_peer_url(member));
-        let listed = self.member_at(self.helper(member, 0), member).await.ok().flatten();
+        let (run, fault, url) = (&self.run, self.fault, moved_peer_url(member));
+        let listed = self.member_at(self.receiver(member, 0), member).await.ok().flatten();
         let is_movable = listed.is_some_and(|it| it.peer_urls == [peer_url(member)]);
-        if !is_movable || !self.change(&mut Change::of(member), Goal::Moved(&url)).await {
+        if !is_movable || !self.change(Change::Move(&url), &mut Progress::of(member)).await {
             return false;
         }
         run.cluster.moves(member);

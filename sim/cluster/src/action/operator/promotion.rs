@@ -6,22 +6,23 @@ use mettle_scenarios::time::SECOND;
 use mettle_world::member::Member;
 
 use super::Operator;
+use super::change::{Accepted, Change};
 
 /// Retry interval for a manual promotion (ns). It is short because the leader soon promotes the learner automatically.
 const RETRY_NS: u64 = SECOND / 5;
 
-impl Operator<'_> {
+impl Operator {
     /// Waits until the member is listed as a voter, or the workload ends. Until then, neither the observer nor the
     /// availability checks count the member towards a quorum.
     pub(super) async fn until_it_votes(&self, member: Member) {
-        let run = self.run;
+        let run = &self.run;
         let mut stream = run.environment.streams.open("by hand", u32::from(member).into(), 0);
-        let by_hand = stream.below(2) == 0 || !self.run.capabilities().promotes_learners;
-        for attempt in (0..).take_while(|_| run.environment.now_ns() < self.gives_up_ns()) {
+        let is_manual = stream.below(2) == 0 || !self.run.capabilities().promotes_learners;
+        for attempt in (0..).take_while(|_| run.now_ns() < self.gives_up_ns()) {
             self.start_given_up();
-            let sent_ns = run.environment.now_ns();
-            let listed = self.member_at(self.helper(member, attempt), member).await;
-            let (listed, now_ns) = (listed.ok().flatten(), run.environment.now_ns());
+            let sent_ns = run.now_ns();
+            let listed = self.member_at(self.receiver(member, attempt), member).await;
+            let (listed, now_ns) = (listed.ok().flatten(), run.now_ns());
             // The list may show the voter that another replacement is removing. That one waits for the new member.
             if run.model().is_impaired(member, &[Impairment::ChangingMembership], now_ns) {
                 return;
@@ -42,8 +43,8 @@ impl Operator<'_> {
                 }
             }
             match listed {
-                Some(learner) if by_hand => {
-                    self.promote(self.helper(member, attempt), learner.id).await;
+                Some(learner) if is_manual => {
+                    self.promote(self.receiver(member, attempt), member, learner.id).await;
                 }
                 _ => self.client.pause(SECOND).await,
             }
@@ -54,9 +55,9 @@ impl Operator<'_> {
     pub(super) async fn keep_promoting(&self, member: Member) {
         for attempt in 0.. {
             self.client.pause(RETRY_NS).await;
-            let at = self.helper(member, attempt);
+            let at = self.receiver(member, attempt);
             match self.member_at(at, member).await {
-                Ok(Some(listed)) if listed.is_learner => self.promote(at, listed.id).await,
+                Ok(Some(listed)) if listed.is_learner => self.promote(at, member, listed.id).await,
                 Ok(_) => return,
                 Err(_) => {}
             }
@@ -69,10 +70,11 @@ impl Operator<'_> {
     }
 
     /// Retries `MemberPromote` for about a second. A successful response must not list the member as a learner.
-    async fn promote(&self, at: Member, id: u64) {
-        let until_ns = self.run.environment.now_ns() + SECOND;
-        while self.run.environment.now_ns() < until_ns.min(self.gives_up_ns()) {
-            if let Ok(members) = self.client.member_promote(at, id, SECOND).await {
+    async fn promote(&self, at: Member, member: Member, id: u64) {
+        let until_ns = self.run.now_ns() + SECOND;
+        while self.run.now_ns() < until_ns.min(self.gives_up_ns()) {
+            let result = self.request(at, Change::Promote, (member, id), SECOND).await;
+            if let Ok(Accepted { members, .. }) = result {
                 let is_learner = members.iter().any(|member| member.id == id && member.is_learner);
                 let reason = format!(
                     "{at} promoted {id:016x}, but its response still lists a learner: {members:?}"

@@ -25,7 +25,7 @@ use tonic::Status;
 use crate::client::accounts::{ROOT, is_denial, password};
 use crate::context::RunContext;
 use crate::context::ledger::Effect;
-use crate::target::{Held, Placement, RestoreOptions, Settings, Tools};
+use crate::target::{Placement, RestoreOptions, Settings, StoredKey, Tools};
 
 /// Member number of the first spare machine. Each fault uses its own.
 const FIRST_SPARE: u32 = 50;
@@ -40,7 +40,7 @@ const ATTEMPTS: u32 = 100;
 /// Checks that a file from `Maintenance.Snapshot` restores correctly, and that a corrupted copy is rejected.
 pub(super) async fn run(run: &RunContext, planned: &PlannedFault, saved: &[u8]) {
     let tools = run.tools();
-    // `Operator::save` has already reported an unreadable file.
+    // `Operator::back_up` has already reported an unreadable file.
     let Ok((revision, held)) = tools.read_snapshot(saved.to_vec()) else { return };
     let mut stream = run.environment.streams.open("rot in a backup", planned.id.into(), 0);
     let (mut corrupted, at) = (saved.to_vec(), stream.below(saved.len() as u64) as usize);
@@ -131,7 +131,7 @@ async fn read_all(
     response.map(tonic::Response::into_inner)
 }
 
-fn keys(response: &RangeResponse) -> impl Iterator<Item = Held> {
+fn keys(response: &RangeResponse) -> impl Iterator<Item = StoredKey> {
     response.kvs.iter().map(|kv| {
         let numbers = [kv.create_revision, kv.mod_revision, kv.version, kv.lease];
         (Blob::from(&kv.key[..]), Blob::from(&kv.value[..]), numbers)

@@ -1,6 +1,5 @@
 //! Incidents that start other histories: restores from one or several backups, and members that serve alone.
 
-use mettle_api::etcdserverpb::{SnapshotRequest, maintenance_client::MaintenanceClient};
 use mettle_observe::model::{Flags, Role};
 use mettle_scenarios::checks::{BACKUP_RESTORED, BACKUP_SALVAGED, MUST_REFUSE, MUST_SERVE};
 use mettle_scenarios::time::SECOND;
@@ -11,7 +10,7 @@ use super::contents::Contents;
 use super::process::Stop;
 use super::{Drill, MACHINES, Outcome, with_urls};
 use crate::action::operator::oracle::{Directory, Node};
-use crate::client::snapshot;
+use crate::client::{NO_DEADLINE, snapshot};
 use crate::target::RestoreOptions;
 
 /// A snapshot file, the options to restore it with, and what the restored members must serve.
@@ -114,7 +113,7 @@ impl Drill {
         }
         let mut flags = Flags { cluster: with_urls(&[member]), ..self.founding.clone() };
         // An empty member recognizes its cluster by the token, which shows only in the ids of founders.
-        let has_founder = self.all().iter().any(|it| !self.flags[it].existing);
+        let has_founder = self.all().iter().any(|it| !self.operator.flags(*it).existing);
         if flags.token.is_some() && !has_founder || self.one_in(3) != founder.is_some() {
             let backup = self.save().await?;
             flags.token = self.draw_token();
@@ -123,8 +122,8 @@ impl Drill {
                 Directory::RestoredAlone { has_same_id: flags == self.founding };
         } else {
             self.stop(&[member]).await;
-            self.disks().discard(member);
-            self.set_flags(member, flags);
+            self.operator.wipe(member);
+            self.operator.set_flags(member, flags);
             self.contents.insert(1, Contents::empty());
             *self.node(member) =
                 Node { history: 1, ..Node::stopped(Role::Data, true, Directory::Alone) };
@@ -151,7 +150,7 @@ impl Drill {
 
     /// Moves a stopped member's directory away, so that it joins the others.
     fn empty(&mut self, member: Member) {
-        self.disks().discard(member);
+        self.operator.wipe(member);
         self.set_joining_flags(member);
         let node = self.node(member);
         (node.directory, node.history) = (Directory::Wiped, 0);
@@ -164,7 +163,7 @@ impl Drill {
 
     fn draw_token(&mut self) -> Option<String> {
         if self.one_in(4) {
-            Some(format!("restored-{}", self.boots))
+            Some(format!("restored-{}", self.operator.machines.settings.boot))
         } else {
             self.founding.token.clone()
         }
@@ -174,15 +173,16 @@ impl Drill {
     async fn save(&mut self) -> Outcome<Backup> {
         let source = self.pick_node(|it| it.role != Role::Arbiter);
         let offline = if self.one_in(3) { None } else { self.save_directory(source).await? };
-        let download = async |channel| {
-            let pieces = MaintenanceClient::new(channel).snapshot(SnapshotRequest {}).await?;
-            snapshot::download(pieces.into_inner()).await
+        let download = async |drill: &Drill| {
+            let file = snapshot::download(&drill.operator.client, source, NO_DEADLINE);
+            drill.within(5 * SECOND, file).await
         };
         let file = match offline {
-            Some(file) => Ok(file),
-            None => self.retry(async |drill| drill.call(source, 5 * SECOND, &download).await).await,
+            Some(file) => file,
+            None => {
+                self.retry(MUST_SERVE, &format!("{source} sends no snapshot"), download).await?
+            }
         };
-        let file = file.map_err(|why| (MUST_SERVE, format!("{source} sends no snapshot {why}")))?;
         let options =
             RestoreOptions { bump: self.pick(&[0, 0, 0, 0, 1, 1000]), drops_auth: self.one_in(4) };
         let contents = self.contents[&0].clone().restored(options.bump, options.drops_auth);
@@ -199,27 +199,22 @@ impl Drill {
         if loses_wal {
             self.stop_by(source, Stop::Graceful).await;
         }
-        self.disks().roll_back(self.fault, spare, &self.disks().copy(source));
+        self.operator.put_back(spare, &self.operator.copy(source));
         if loses_wal {
-            self.disks().lose(self.fault, spare, FileClass::Wal);
+            self.disks().lose(self.operator.fault, spare, FileClass::Wal);
             self.start_rest().await?;
         }
         self.step(format!(
             "{} the directory of {source}",
             if salvages { "salvage" } else { "save" }
         ));
-        let (settings, platform) = (self.settings(source), self.run.environment.boot(spare));
         let (check, saved) = if salvages {
-            let saved = self.run.tools().salvage(&settings, &platform).await;
-            (BACKUP_SALVAGED, saved.and_then(|it| Some((it.file.ok()?, it.writes_left))))
+            (BACKUP_SALVAGED, self.operator.salvage(source, spare).await)
         } else {
-            let saved = self.run.tools().save(&settings, &platform).await;
-            (BACKUP_RESTORED, saved.map(|it| (it.file, it.writes_left)))
+            (BACKUP_RESTORED, self.operator.save(source, spare).await)
         };
-        self.run.environment.kill(spare);
-        let (file, writes_left) =
-            saved.ok_or((check, format!("the directory of {source} cannot be saved")))?;
-        Ok((writes_left == 0).then_some(file))
+        let saved = saved.ok_or((check, format!("the directory of {source} cannot be saved")))?;
+        Ok((saved.writes_left == 0).then_some(saved.file))
     }
 
     async fn restore_on(
@@ -232,18 +227,12 @@ impl Drill {
         let is_used = self.node(member).is_running && self.one_in(4);
         self.stop(&[member]).await;
         self.step(format!("restore {member} as history {history}"));
-        self.set_flags(member, flags.clone());
-        let (settings, tools) = (self.settings(member), self.run.tools());
-        let restore = async || {
-            let platform = self.run.environment.boot(member);
-            let result = tools.restore(&settings, &platform, &backup.file, backup.options).await;
-            self.cut_power(member);
-            result
-        };
+        self.operator.set_flags(member, flags.clone());
+        let restore = || self.operator.restore(member, &backup.file, backup.options);
         if is_used && restore().await.is_ok() {
             return Err((MUST_REFUSE, format!("a restore overwrote the directory of {member}")));
         }
-        self.disks().discard(member);
+        self.operator.wipe(member);
         restore().await.map_err(|why| (BACKUP_RESTORED, why))?;
         self.contents.insert(history, backup.contents.clone());
         let node = self.node(member);

@@ -7,15 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use mettle_api::etcdserverpb::watch_request::RequestUnion;
-use mettle_api::etcdserverpb::{
-    self as pb, auth_client::AuthClient, kv_client::KvClient, lease_client::LeaseClient,
-    maintenance_client::MaintenanceClient, watch_client::WatchClient,
-};
+use mettle_api::etcdserverpb::{self as pb, watch_client::WatchClient};
 use mettle_api::mvccpb::{Event, KeyValue};
-use mettle_platform::transport::Channel;
 use mettle_scenarios::time::SECOND;
 use tonic::Status;
 
+use super::calls::Endpoint;
 use crate::client::accounts::{APP, is_denial, password};
 
 /// The key that gets a unique value with each group of writes.
@@ -49,27 +46,26 @@ impl Contents {
     }
 
     /// Reads a member that receives no writes.
-    pub(super) async fn read(channel: Channel, read_ns: u64) -> Result<Contents, Status> {
-        let range = async |revision| {
-            let all = pb::RangeRequest { key: ALL, range_end: ALL, revision, ..Default::default() };
-            KvClient::new(channel.clone()).range(all).await.map(tonic::Response::into_inner)
-        };
+    pub(super) async fn read(source: Endpoint<'_>) -> Result<Contents, Status> {
+        let read_ns = source.0.now_ns();
+        let all = pb::RangeRequest { key: ALL, range_end: ALL, ..Default::default() };
+        let range = |revision| source.call(pb::RangeRequest { revision, ..all.clone() });
         let pb::RangeResponse { header, kvs: keys, .. } = range(0).await?;
         let revision = header.unwrap_or_default().revision;
         let mut contents = Contents { read_ns, revision, keys, ..Contents::default() };
-        contents.read_events(channel.clone()).await?;
+        contents.read_events(source).await?;
         if contents.compacted > 0 {
             contents.oldest = range(contents.compacted).await?.kvs;
-            contents.read_events(channel.clone()).await?;
+            contents.read_events(source).await?;
         }
-        contents.read_leases(LeaseClient::new(channel.clone())).await?;
-        contents.read_auth(AuthClient::new(channel.clone())).await?;
-        let alarms = MaintenanceClient::new(channel).alarm(pb::AlarmRequest::default()).await?;
-        Ok(Contents { alarms: alarms.into_inner().alarms, ..contents })
+        contents.read_leases(source).await?;
+        contents.read_auth(source).await?;
+        let alarms = source.call(pb::AlarmRequest::default()).await?.alarms;
+        Ok(Contents { alarms, ..contents })
     }
 
     /// Reads the events after the compact revision, or learns that revision.
-    async fn read_events(&mut self, channel: Channel) -> Result<(), Status> {
+    async fn read_events(&mut self, Endpoint(client, at): Endpoint<'_>) -> Result<(), Status> {
         if self.compacted.max(1) == self.revision {
             return Ok(());
         }
@@ -82,7 +78,8 @@ impl Contents {
         };
         let create = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
         let requests = stream::iter([create]).chain(stream::pending());
-        let mut responses = WatchClient::new(channel).watch(requests).await?.into_inner();
+        let mut responses =
+            WatchClient::new(client.channel(at)).watch(requests).await?.into_inner();
         while let Some(response) = responses.message().await? {
             self.compacted = self.compacted.max(response.compact_revision);
             self.events.extend(response.events);
@@ -96,12 +93,9 @@ impl Contents {
         Err(Status::unavailable("the watch ended"))
     }
 
-    async fn read_leases(&mut self, mut client: LeaseClient<Channel>) -> Result<(), Status> {
-        for pb::LeaseStatus { id } in
-            client.lease_leases(pb::LeaseLeasesRequest {}).await?.into_inner().leases
-        {
-            let request = pb::LeaseTimeToLiveRequest { id, keys: true };
-            let mut lease = client.lease_time_to_live(request).await?.into_inner();
+    async fn read_leases(&mut self, source: Endpoint<'_>) -> Result<(), Status> {
+        for pb::LeaseStatus { id } in source.call(pb::LeaseLeasesRequest {}).await?.leases {
+            let mut lease = source.call(pb::LeaseTimeToLiveRequest { id, keys: true }).await?;
             lease.keys.sort();
             self.leases.push((id, lease.granted_ttl, lease.keys));
             self.remaining_s.insert(id, lease.ttl);
@@ -110,24 +104,24 @@ impl Contents {
         Ok(())
     }
 
-    async fn read_auth(&mut self, mut client: AuthClient<Channel>) -> Result<(), Status> {
-        let users = client.user_list(pb::AuthUserListRequest {}).await?.into_inner().users;
+    async fn read_auth(&mut self, source: Endpoint<'_>) -> Result<(), Status> {
+        let users = source.call(pb::AuthUserListRequest {}).await?.users;
         if users.is_empty() {
             return Ok(());
         }
-        let status = client.auth_status(pb::AuthStatusRequest {}).await?.into_inner();
+        let status = source.call(pb::AuthStatusRequest {}).await?;
         self.auth.push(format!("enabled: {}, revision {}", status.enabled, status.auth_revision));
         for name in users {
-            let user = client.user_get(pb::AuthUserGetRequest { name: name.clone() }).await?;
-            self.auth.push(format!("user {name}: {:?}", user.into_inner().roles));
+            let user = source.call(pb::AuthUserGetRequest { name: name.clone() }).await?;
+            self.auth.push(format!("user {name}: {:?}", user.roles));
         }
-        for role in client.role_list(pb::AuthRoleListRequest {}).await?.into_inner().roles {
-            let found = client.role_get(pb::AuthRoleGetRequest { role: role.clone() }).await?;
-            self.auth.push(format!("role {role}: {:?}", found.into_inner().perm));
+        for role in source.call(pb::AuthRoleListRequest {}).await?.roles {
+            let found = source.call(pb::AuthRoleGetRequest { role: role.clone() }).await?;
+            self.auth.push(format!("role {role}: {:?}", found.perm));
         }
         if status.enabled {
             let login = pb::AuthenticateRequest { name: APP.to_owned(), password: password(0) };
-            match client.authenticate(login).await {
+            match source.call(login).await {
                 Err(status) if !is_denial(status.message()) => return Err(status),
                 result => self.auth.push(format!("login: {}", result.is_ok())),
             }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use mettle_observe::model::Role;
 use mettle_world::disk::{FileClass, Image};
 use mettle_world::member::Member;
 
@@ -16,16 +17,16 @@ impl Drill {
     pub(super) async fn damage(&mut self) -> Outcome {
         const KINDS: [Directory; 5] = [Wiped, WalLost, StateLost, OldCopy, OldCopy];
         let (survivor, usual) = (self.pick_node(Node::is_data_voter), self.pick(&KINDS));
-        let mut struck = BTreeMap::new();
+        let mut damaged = BTreeMap::new();
         for member in self.shuffled(self.others(survivor)) {
-            let (other, is_first) = (self.pick(&KINDS), struck.is_empty());
+            let (other, is_first) = (self.pick(&KINDS), damaged.is_empty());
             let kind =
                 self.pick(&[None, None, Some(Intact), Some(usual), Some(usual), Some(other)]);
-            struck.extend(if is_first { Some(usual) } else { kind }.map(|it| (member, it)));
+            damaged.extend(if is_first { Some(usual) } else { kind }.map(|it| (member, it)));
         }
         let with =
-            |kind| -> Vec<_> { struck.keys().copied().filter(|it| struck[it] == kind).collect() };
-        let group: Vec<_> = struck.keys().copied().collect();
+            |kind| -> Vec<_> { damaged.keys().copied().filter(|it| damaged[it] == kind).collect() };
+        let group: Vec<_> = damaged.keys().copied().collect();
         // Only a leader detects a hot copy, so it is safe only in a minority.
         let is_hot = self.can_spare(&group) && self.one_in(2);
         let mut images = self.copy(&with(OldCopy), is_hot).await?;
@@ -38,17 +39,17 @@ impl Drill {
         if self.has_leader() && self.one_in(2) {
             self.leave_behind().await?;
         }
-        for (&member, &kind) in &struck {
-            let image = images.entry(member).or_insert_with(|| self.disks().copy(member));
+        for (&member, &kind) in &damaged {
+            let image = images.entry(member).or_insert_with(|| self.operator.copy(member));
             match kind {
-                Wiped => self.disks().discard(member),
-                WalLost => self.disks().lose(self.fault, member, FileClass::Wal),
-                StateLost => self.disks().lose(self.fault, member, FileClass::State),
-                OldCopy => self.disks().roll_back(self.fault, member, image),
+                Wiped => self.operator.wipe(member),
+                WalLost => self.disks().lose(self.operator.fault, member, FileClass::Wal),
+                StateLost => self.disks().lose(self.operator.fault, member, FileClass::State),
+                OldCopy => self.operator.put_back(member, image),
                 _ => continue,
             }
             self.node(member).directory = kind;
-            let flags = &self.flags[&member];
+            let flags = self.operator.flags(member);
             // With stale flags, empty members could form a cluster before a peer reaches them.
             let is_safe =
                 flags.cluster == with_urls(&self.all()) || group.len() == 1 && self.has_leader();
@@ -69,8 +70,7 @@ impl Drill {
 
     /// Gives a stopped member its WAL back.
     pub(super) fn mount(&mut self, member: Member, whole: &Image) {
-        let mounted = self.disks().copy(member).with_files_of(FileClass::Wal, whole);
-        self.disks().roll_back(self.fault, member, &mounted);
+        self.operator.mount_wal(member, whole);
         self.node(member).directory = Intact;
     }
 
@@ -78,7 +78,7 @@ impl Drill {
     async fn copy(&mut self, group: &[Member], is_hot: bool) -> Outcome<BTreeMap<Member, Image>> {
         let stopped = if is_hot { &[] } else { group };
         self.stop(stopped).await;
-        let images = group.iter().map(|it| (*it, self.disks().copy(*it))).collect();
+        let images = group.iter().map(|it| (*it, self.operator.copy(*it))).collect();
         for member in stopped {
             self.start(*member).await;
         }
@@ -105,7 +105,7 @@ impl Drill {
         self.step("put back all copies".to_owned());
         self.contents = contents;
         for (member, image) in images {
-            self.disks().roll_back(self.fault, member, &image);
+            self.operator.put_back(member, &image);
             self.start(member).await;
         }
         self.verify().await?;
@@ -118,13 +118,19 @@ impl Drill {
         self.stop(&[member, owner]).await;
         self.set_joining_flags(member);
         self.set_joining_flags(owner);
-        self.disks().swap(self.fault, member, owner);
-        self.node(member).directory =
-            if member == owner { Directory::OfAnotherRole } else { Directory::OfAnotherMember };
+        self.disks().swap(self.operator.fault, member, owner);
+        let (directory, role) = if member == owner {
+            (Directory::OfAnotherRole, Role::Arbiter)
+        } else {
+            (Directory::OfAnotherMember, Role::Data)
+        };
+        self.node(member).directory = directory;
+        self.operator.machines.roles.insert(member, role);
         self.start(member).await;
         self.verify().await?;
-        self.disks().swap(self.fault, member, owner);
+        self.disks().swap(self.operator.fault, member, owner);
         self.node(member).directory = Intact;
+        self.operator.machines.roles.insert(member, Role::Data);
         self.start_rest().await
     }
 }

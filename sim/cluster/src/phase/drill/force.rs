@@ -25,7 +25,7 @@ impl Drill {
             self.leave_behind().await?;
             self.start_forced(member).await?;
             if self.one_in(3) {
-                self.set_force(member, false);
+                self.operator.set_force(member, false);
                 return self.start_rest().await;
             }
             self.stop(&Vec::from_iter(others.pop())).await;
@@ -33,8 +33,8 @@ impl Drill {
         let stopped = self.some_of(others.clone());
         self.stop(&stopped).await;
         if loses_wal {
-            let whole = self.disks().copy(member);
-            self.disks().lose(self.fault, member, FileClass::Wal);
+            let whole = self.operator.copy(member);
+            self.disks().lose(self.operator.fault, member, FileClass::Wal);
             self.node(member).directory = Directory::WalLost;
             self.start_forced(member).await?;
             self.mount(member, &whole);
@@ -63,11 +63,11 @@ impl Drill {
 
     /// Restarts a member without the flag, if it has applied that before.
     async fn rearm(&mut self, member: Member) -> Outcome {
-        if !self.disks().copy(member).files().any(|(path, _)| path == "cluster.forced") {
+        if !self.operator.copy(member).files().any(|(path, _)| path == "cluster.forced") {
             return Ok(());
         }
         self.stop(&[member]).await;
-        self.set_force(member, false);
+        self.operator.set_force(member, false);
         self.start(member).await;
         self.pause(self.election_ns).await;
         self.verify().await
@@ -76,7 +76,7 @@ impl Drill {
     /// Starts a member with the flag. It stays set, which must be harmless once it has applied.
     async fn start_forced(&mut self, member: Member) -> Outcome {
         self.step(format!("force {member}"));
-        self.set_force(member, true);
+        self.operator.set_force(member, true);
         self.situation.forced = Some(member);
         self.start(member).await;
         if self.situation.predict(member) == Some(Row::Forced) {
@@ -88,9 +88,5 @@ impl Drill {
         self.verify().await?;
         self.situation.forced = None;
         Ok(())
-    }
-
-    fn set_force(&mut self, member: Member, is_set: bool) {
-        self.flags.get_mut(&member).expect("every machine has flags").force = is_set;
     }
 }

@@ -1,52 +1,15 @@
 //! Incidents that add, promote, remove and move members, also while others are down or behind.
 
-use mettle_api::etcdserverpb::{self as pb, cluster_client::ClusterClient};
 use mettle_observe::model::Role;
-use mettle_platform::transport::Channel;
 use mettle_scenarios::checks::{MUST_REFUSE, MUST_SERVE};
 use mettle_scenarios::time::SECOND;
 use mettle_world::host::peer_url;
 use mettle_world::member::Member;
-use tonic::Status;
 
 use super::{Drill, MACHINES, MEMBERS_MAX, Outcome};
+use crate::action::operator::change::Change;
 use crate::action::operator::oracle::{Directory, Expected, Node, Row};
-
-#[derive(Clone, Copy, Debug)]
-enum Change {
-    Add { is_learner: bool },
-    Promote,
-    Remove,
-    MoveTo(Member),
-}
-
-impl Change {
-    fn is_done(self, listed: Option<&pb::Member>) -> bool {
-        match self {
-            Change::Add { .. } => listed.is_some(),
-            Change::Promote => listed.is_some_and(|it| !it.is_learner),
-            Change::Remove | Change::MoveTo(_) => listed.is_none(),
-        }
-    }
-
-    async fn send(self, channel: Channel, member: Member, id: u64) -> Result<(), Status> {
-        let mut client = ClusterClient::new(channel);
-        match self {
-            Change::Add { is_learner } => {
-                let peer_urls = vec![peer_url(member)];
-                client.member_add(pb::MemberAddRequest { peer_urls, is_learner }).await.map(drop)
-            }
-            Change::Promote => {
-                client.member_promote(pb::MemberPromoteRequest { id }).await.map(drop)
-            }
-            Change::Remove => client.member_remove(pb::MemberRemoveRequest { id }).await.map(drop),
-            Change::MoveTo(to) => {
-                let peer_urls = vec![peer_url(to)];
-                client.member_update(pb::MemberUpdateRequest { id, peer_urls }).await.map(drop)
-            }
-        }
-    }
-}
+use crate::client::NO_DEADLINE;
 
 impl Drill {
     pub(super) async fn add(&mut self) -> Outcome {
@@ -75,7 +38,7 @@ impl Drill {
                 self.start(stopped[count]).await;
             }
         }
-        self.situation.nodes.insert(member, Node::stopped(role, is_voter, Directory::New));
+        self.provision(member, Node::stopped(role, is_voter, Directory::New));
         self.set_joining_flags(member);
         self.start(member).await;
         if self.running() != self.all() {
@@ -130,12 +93,12 @@ impl Drill {
         let mut to = self.free_machine();
         for member in moved {
             self.verify().await?;
-            self.change(member, Change::MoveTo(to), Row::Update).await?;
+            self.change(member, Change::Move(&peer_url(to)), Row::Update).await?;
             self.stop(&[member]).await;
-            self.disks().roll_back(self.fault, to, &self.disks().copy(member));
+            self.operator.put_back(to, &self.operator.copy(member));
             let node = *self.node(member);
             self.discard(&[member]).await;
-            self.situation.nodes.insert(to, node);
+            self.provision(to, node);
             self.set_joining_flags(to);
             self.start(std::mem::replace(&mut to, member)).await;
         }
@@ -177,30 +140,32 @@ impl Drill {
     }
 
     /// Requests a change until it is made or refused, as `row` predicts. Returns whether it was made.
-    async fn change(&mut self, member: Member, change: Change, row: Row) -> Outcome<bool> {
-        let mut asked = self.situation.select(|it| it.is_running && it.role != Role::Arbiter);
-        asked.retain(|it| *it != member || row != Row::Remove);
-        let at = self.pick(&asked);
+    async fn change(&mut self, member: Member, change: Change<'_>, row: Row) -> Outcome<bool> {
+        let mut receivers = self.situation.select(|it| it.is_running && it.role != Role::Arbiter);
+        receivers.retain(|it| *it != member || row != Row::Remove);
+        let at = self.pick(&receivers);
         self.step(format!("{} for {member} at {at}", row.text()));
         self.run.ledger.count(row.counter(), 1);
         let refusal = if let Expected::Refused(text) = row.expected() { Some(text) } else { None };
         let check = if refusal.is_some() { MUST_REFUSE } else { MUST_SERVE };
         self.run.count_case(check);
-        let made = self.retry(async |drill| {
+        let attempt = async |drill: &Drill| {
             let members = drill.members(at, false).await?;
             let listed = members.iter().find(|it| it.peer_urls == [peer_url(member)]);
-            if change.is_done(listed) {
+            // A member that has moved is no longer listed on this machine.
+            let expected = if let Change::Move(_) = change { Change::Remove } else { change };
+            if expected.is_shown(listed) {
                 return Ok(true);
             }
             let id = listed.map_or(0, |it| it.id);
-            match drill.call(at, 10 * SECOND, async |it| change.send(it, member, id).await).await {
+            let request = drill.operator.request(at, change, (member, id), NO_DEADLINE);
+            match drill.within(10 * SECOND, request).await {
                 Err(status) if refusal.is_some_and(|it| status.message().contains(it)) => Ok(false),
-                result => result.map(|()| true),
+                result => result.map(|_| true),
             }
-        });
+        };
         let due = if refusal.is_some() { "refused" } else { "accepted" };
-        let is_made =
-            made.await.map_err(|why| (check, format!("a {} is not {due} {why}", row.text())))?;
+        let is_made = self.retry(check, &format!("a {} is not {due}", row.text()), attempt).await?;
         if is_made && refusal.is_some() {
             return Err((check, format!("a {} was accepted", row.text())));
         }

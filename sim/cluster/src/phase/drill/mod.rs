@@ -5,6 +5,7 @@
 //! run. Each incident begins and ends with a whole cluster, so nothing stays excused.
 
 mod backups;
+mod calls;
 mod contents;
 mod damage;
 mod force;
@@ -19,8 +20,6 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use mettle_observe::model::{Flags, Role};
-use mettle_platform::timeout;
-use mettle_platform::transport::Channel;
 use mettle_scenarios::time::SECOND;
 use mettle_world::disk::DiskHandle;
 use mettle_world::host::{ClientNumber, peer_url};
@@ -28,15 +27,17 @@ use mettle_world::member::Member;
 use mettle_world::stream::{FaultId, Stream};
 use mettle_world::trace::Kind;
 use send_wrapper::SendWrapper;
-use tonic::Status;
 
 use super::{Phase, Stage};
+use crate::action::operator::Operator;
+use crate::action::operator::machines::Spares;
 use crate::action::operator::oracle::{Directory, Node, Situation};
-use crate::client::{ClientEnv, ClientProcesses};
+use crate::client::{Client, ClientProcesses, Credentials};
 use crate::context::RunContext;
 use crate::context::ledger::Effect;
+use crate::target::DrillSettings;
 use contents::Contents;
-use process::{Process, Stop};
+use process::Stop;
 
 /// The name of the action that requests a drill.
 const NAME: &str = "recovery_drill";
@@ -50,9 +51,8 @@ type Outcome<T = ()> = Result<T, (&'static str, String)>;
 
 struct Drill {
     run: RunContext,
-    fault: FaultId,
+    operator: Operator<Spares>,
     stream: Stream,
-    client: ClientEnv,
     election_ns: u64,
     /// `--strict-reconfig-check`.
     is_strict: bool,
@@ -63,9 +63,8 @@ struct Drill {
     founding: Flags,
     /// The backup that the cluster began with.
     origin: Option<backups::Backup>,
-    flags: BTreeMap<Member, Flags>,
-    processes: BTreeMap<Member, Process>,
-    boots: u64,
+    /// The members whose contents have been compared since they started.
+    compared: BTreeSet<Member>,
     /// The exits that have not been checked yet.
     exits: Vec<(Member, String)>,
     /// The members that have had a reason to restart themselves in this incident.
@@ -105,20 +104,32 @@ impl Drill {
     fn new(run: &RunContext, id: u32) -> Drill {
         let mut stream = run.environment.streams_now().open(NAME, id.into(), 0);
         let slowest_ns = run.plan.disk.sync.tail_ns.max(2 * run.plan.network.latency.base_ns);
+        let (election_ns, is_strict) = ((SECOND / 2).max(10 * slowest_ns), stream.below(5) < 2);
+        let settings = DrillSettings {
+            boot: 0,
+            election: Duration::from_nanos(election_ns),
+            lease_checkpoint: contents::CHECKPOINT,
+            learners_max: MEMBERS_MAX as u32,
+            is_strict,
+            is_arbiter: false,
+            is_replica: false,
+        };
+        let (number, fault) = (ClientNumber::OPERATOR, FaultId(id));
+        let mut client = Client::new(run.client_env(number), number, 0, run.recorder.clone());
+        // The certificate identifies root. No token of the run's cluster is valid here.
+        client.set_credentials(Credentials::User(None));
+        let machines = Spares::new(run, fault, settings);
         Drill {
             run: run.clone(),
-            fault: FaultId(id),
-            client: run.client_env(ClientNumber::OPERATOR),
-            election_ns: (SECOND / 2).max(10 * slowest_ns),
-            is_strict: stream.below(5) < 2,
+            operator: Operator { run: run.clone(), client, machines, fault },
+            election_ns,
+            is_strict,
             stream,
             situation: Situation::default(),
             contents: [(0, Contents::empty())].into(),
             founding: Flags::initial(Member::first(), 0),
             origin: None,
-            flags: BTreeMap::new(),
-            processes: BTreeMap::new(),
-            boots: 0,
+            compared: BTreeSet::new(),
             exits: Vec::new(),
             repairing: BTreeSet::new(),
             steps: Vec::new(),
@@ -184,9 +195,9 @@ impl Drill {
         self.founding.cluster = with_urls(&founders);
         for member in founders {
             let role = if arbiter == Some(member) { Role::Arbiter } else { Role::Data };
-            self.disks().discard(member);
-            self.situation.nodes.insert(member, Node::stopped(role, true, Directory::New));
-            self.set_flags(member, self.founding.clone());
+            self.operator.wipe(member);
+            self.provision(member, Node::stopped(role, true, Directory::New));
+            self.operator.set_flags(member, self.founding.clone());
         }
     }
 
@@ -208,19 +219,22 @@ impl Drill {
     async fn discard(&mut self, group: &[Member]) {
         for &member in group {
             self.stop_by(member, Stop::Kill).await;
-            self.disks().discard(member);
+            self.operator.wipe(member);
             self.situation.nodes.remove(&member);
         }
     }
 
-    fn set_flags(&mut self, member: Member, flags: Flags) {
-        self.flags.insert(member, Flags { peer_url: peer_url(member), ..flags });
+    /// Puts a free machine into use.
+    fn provision(&mut self, member: Member, node: Node) {
+        self.operator.machines.roles.insert(member, node.role);
+        self.situation.nodes.insert(member, node);
     }
 
     /// Gives a member the flags that `member add` prints.
     fn set_joining_flags(&mut self, member: Member) {
         let cluster = with_urls(&self.listed());
-        self.set_flags(member, Flags { cluster, existing: true, ..self.founding.clone() });
+        let flags = Flags { cluster, existing: true, ..self.founding.clone() };
+        self.operator.set_flags(member, flags);
     }
 
     fn node(&mut self, member: Member) -> &mut Node {
@@ -258,17 +272,6 @@ impl Drill {
 
     fn disks(&self) -> &DiskHandle {
         &self.run.environment.disk
-    }
-
-    async fn call<T>(
-        &self,
-        member: Member,
-        limit_ns: u64,
-        call: impl AsyncFnOnce(Channel) -> Result<T, Status>,
-    ) -> Result<T, Status> {
-        let call = Box::pin(call(self.processes[&member].channel.clone()));
-        let result = timeout(&*self.client.clock, Duration::from_nanos(limit_ns), call).await;
-        result.unwrap_or_else(|_| Err(Status::deadline_exceeded("no response")))
     }
 
     fn trace(&self, text: &str) {

@@ -3,18 +3,18 @@
 use std::collections::BTreeSet;
 
 use futures_util::future::join_all;
-use mettle_api::etcdserverpb::{self as pb, cluster_client::ClusterClient};
+use mettle_api::etcdserverpb as pb;
 use mettle_observe::model::Role;
-use mettle_scenarios::checks::{self, MUST_REFUSE, MUST_SERVE, MUST_WAIT, SAME_CONTENTS};
+use mettle_scenarios::checks::{self, MUST_REFUSE, MUST_SERVE, MUST_WAIT, SAME_CONTENTS, SAYS_WHY};
 use mettle_scenarios::time::SECOND;
 use mettle_world::host::peer_url;
 use mettle_world::member::Member;
 use tonic::Status;
 
 use super::contents::Contents;
-use super::process::{POLL_NS, Stop};
+use super::process::Stop;
 use super::{Drill, Outcome};
-use crate::action::operator::oracle::{self, Directory, Expected, REMINDER_NS, Row};
+use crate::action::operator::oracle::{Directory, Expected, REMINDER_NS, Row};
 
 /// Part of the error with which a member restarts itself for a repair.
 const RESTARTS: &str = "restarting to recover";
@@ -70,41 +70,20 @@ impl Drill {
         Ok(())
     }
 
-    /// Repeats an attempt until it succeeds. Returns its last error once the oracle's time limit has passed.
-    pub(super) async fn retry<T>(
-        &mut self,
-        attempt: impl AsyncFn(&Drill) -> Result<T, Status>,
-    ) -> Result<T, String> {
-        let limit_ns = oracle::limit_ns(self.election_ns);
-        let until_ns = self.run.now_ns() + limit_ns;
-        loop {
-            match attempt(self).await {
-                Ok(result) => return Ok(result),
-                Err(status) if self.run.now_ns() >= until_ns => {
-                    let exit = self.exits.last().map(|(it, why)| format!("; {it} exited: {why}"));
-                    let (seconds, exit) = (limit_ns / SECOND, exit.unwrap_or_default());
-                    return Err(format!("within {seconds} s ({}{exit})", status.message()));
-                }
-                Err(_) => self.pause(POLL_NS).await,
-            }
-        }
-    }
-
     pub(super) async fn members(
         &self,
         at: Member,
         linearizable: bool,
     ) -> Result<Vec<pb::Member>, Status> {
-        let request = pb::MemberListRequest { linearizable };
-        let list = async |channel| ClusterClient::new(channel).member_list(request).await;
-        Ok(self.call(at, self.election_ns, list).await?.into_inner().members)
+        let list = self.at(at).call(pb::MemberListRequest { linearizable });
+        Ok(self.within(self.election_ns, list).await?.members)
     }
 
     async fn serves(&mut self, member: Member, row: Row) -> Outcome {
         self.run.count_case(MUST_SERVE);
         let who = format!("{member} ({})", row.text());
-        let listed = self.retry(async |drill| drill.members(member, true).await).await;
-        let listed = listed.map_err(|why| (MUST_SERVE, format!("{who} does not serve {why}")))?;
+        let list = async |drill: &Drill| drill.members(member, true).await;
+        let listed = self.retry(MUST_SERVE, &format!("{who} does not serve"), list).await?;
         let node = self.node(member);
         match row {
             Row::Unreached | Row::RestoredAlone => {}
@@ -125,8 +104,7 @@ impl Drill {
                 format!("{who} lists the URLs and votes {listed:?} instead of {expected:?}");
             return Err((SAME_CONTENTS, reason));
         }
-        let process = self.processes.get_mut(&member).expect("the member runs");
-        if std::mem::replace(&mut process.is_compared, true) || node.role == Role::Arbiter {
+        if !self.compared.insert(member) || node.role == Role::Arbiter {
             return Ok(());
         }
         self.run.count_case(SAME_CONTENTS);
@@ -137,23 +115,18 @@ impl Drill {
     }
 
     pub(super) async fn read(&mut self, member: Member) -> Outcome<Contents> {
-        let read = self.retry(async |drill| {
-            drill
-                .call(member, 3 * SECOND, async |it| Contents::read(it, drill.run.now_ns()).await)
-                .await
-        });
-        read.await
-            .map_err(|why| (MUST_SERVE, format!("{member} does not return its contents {why}")))
+        let read = async |it: &Drill| it.within(3 * SECOND, Contents::read(it.at(member))).await;
+        self.retry(MUST_SERVE, &format!("{member} does not return its contents"), read).await
     }
 
     async fn is_refused(&mut self, member: Member, row: Row, text: &str) -> Outcome {
         self.run.count_case(MUST_REFUSE);
-        let exited = self.retry(async |drill| {
+        let exits = async |drill: &Drill| {
             let exit = drill.exits.iter().find(|(it, why)| *it == member && why.contains(text));
             exit.map(drop).ok_or_else(|| Status::unknown(format!("no exit with {text:?}")))
-        });
-        let reason = |why| format!("{member} ({}) is not refused {why}", row.text());
-        exited.await.map_err(|why| (MUST_REFUSE, reason(why)))?;
+        };
+        self.retry(MUST_REFUSE, &format!("{member} ({}) is not refused", row.text()), exits)
+            .await?;
         self.stop_by(member, Stop::Kill).await;
         Ok(())
     }
@@ -164,23 +137,23 @@ impl Drill {
             return Ok(());
         }
         self.pause((began_ns + 5 * self.election_ns).saturating_sub(self.run.now_ns())).await;
-        let explained = self.retry(async |drill| {
+        let explains = async |drill: &Drill| {
             let silent = waiting.iter().find(|(member, _)| !drill.has_explained(*member));
             silent.map_or(Ok(()), |(it, row)| Err(Status::unknown(format!("{it}: {}", row.text()))))
-        });
-        let explained = explained.await;
+        };
+        let explained = self.retry(SAYS_WHY, "a member does not log why it waits", explains).await;
         let reads = join_all(waiting.iter().map(|(member, _)| self.members(*member, true))).await;
         self.run.count_case(MUST_WAIT);
         if let Some(((member, row), _)) = waiting.iter().zip(reads).find(|(_, read)| read.is_ok()) {
             return Err((MUST_WAIT, format!("{member} ({}) serves, but must wait", row.text())));
         }
-        self.run.count_case(checks::SAYS_WHY);
+        self.run.count_case(SAYS_WHY);
         explained
-            .map_err(|why| (checks::SAYS_WHY, format!("a member does not log why it waits {why}")))
     }
 
     fn has_explained(&self, member: Member) -> bool {
-        let logged_ns = self.run.observer.spare_waited(self.processes[&member].node);
+        let node = self.operator.machines.node(member);
+        let logged_ns = node.and_then(|it| self.run.observer.spare_waited(it));
         logged_ns.is_some_and(|ns| self.run.now_ns() < ns + REMINDER_NS)
             || self.exits.iter().any(|(it, why)| *it == member && why.contains(NEEDS_OPERATOR))
     }
@@ -190,7 +163,7 @@ impl Drill {
         let has_keys = self.situation.nodes[&member].role != Role::Arbiter;
         let Some(marker) = contents.marker().filter(|_| has_keys) else { return Ok(()) };
         self.run.count_case(checks::LAST_COPY);
-        let image = self.disks().copy(member);
+        let image = self.operator.copy(member);
         let is_it = |bytes: &[u8]| bytes[0] == marker[0] && bytes == marker;
         if image.files().any(|(_, bytes)| bytes.windows(marker.len()).any(is_it)) {
             return Ok(());

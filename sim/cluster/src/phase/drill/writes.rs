@@ -1,23 +1,24 @@
 //! Changes each kind of replicated state between the steps of a drill.
 
-use mettle_api::authpb::{Permission, UserAddOptions};
-use mettle_api::etcdserverpb::alarm_request::AlarmAction;
-use mettle_api::etcdserverpb::{
-    self as pb, auth_client::AuthClient, kv_client::KvClient, lease_client::LeaseClient,
-    maintenance_client::MaintenanceClient,
+use mettle_api::authpb::UserAddOptions;
+use mettle_api::etcdserverpb::{self as pb, alarm_request::AlarmAction};
+use mettle_checker::history::{
+    CompactRequest, Header, LeaseGrantRequest, LeaseRequest, PutRequest, Request,
 };
+use mettle_checker::model::Span;
 use mettle_observe::model::Role;
-use mettle_platform::transport::Channel;
 use mettle_scenarios::checks::MUST_SERVE;
 use mettle_scenarios::time::SECOND;
 use mettle_world::member::Member;
 use mettle_world::stream::Stream;
 use tonic::Status;
 
+use super::calls::Endpoint;
 use super::contents::MARKER;
 use super::{Drill, Outcome};
 use crate::action::operator::oracle::Directory;
-use crate::client::accounts::{APP, ROOT, password};
+use crate::client::accounts::{APP, ROOT, add_user, grant, password, permission};
+use crate::generator::build;
 
 /// Longer than the server's own timeout, so that no write is left in flight (ns).
 const CALL_NS: u64 = 10 * SECOND;
@@ -39,30 +40,22 @@ impl Drill {
             self.run.environment.streams.open("drill writes", self.stream.below(1 << 32), 0);
         if self.contents[&history].auth.is_empty() && self.running() == self.all() && self.one_in(8)
         {
-            drop(
-                self.call(at, CALL_NS, async |it| {
-                    add_users(AuthClient::new(it), &mut stream).await
-                })
-                .await,
-            );
+            self.within(CALL_NS, add_users(self.at(at), &mut stream)).await.ok();
         }
         let alarms = self.contents[&history].alarms.clone();
-        let mark = async |channel: Channel| {
+        let mark = async |at: Endpoint<'_>| {
             for raised in &alarms {
-                alarm(channel.clone(), AlarmAction::Deactivate, raised.member_id).await?;
+                at.call(alarm(AlarmAction::Deactivate, raised.member_id)).await?;
             }
-            let value = format!("written at {now_ns}").into();
-            let put = pb::PutRequest { key: MARKER.into(), value, ..Default::default() };
-            Ok(KvClient::new(channel).put(put).await?.into_inner().header.unwrap_or_default())
+            let put = build::put(MARKER.into(), format!("written at {now_ns}").into());
+            at.write(Request::Put(put)).await
         };
-        let header = self.retry(async |drill| drill.call(at, CALL_NS, &mark).await).await;
-        let mut header =
-            header.map_err(|why| (MUST_SERVE, format!("{at} accepts no write {why}")))?;
+        let mark = async |drill: &Drill| drill.within(CALL_NS, mark(drill.at(at))).await;
+        let mut header = self.retry(MUST_SERVE, &format!("{at} accepts no write"), mark).await?;
         // Some of these are invalid. Only their effect matters.
         for _ in 0..stream.between(1, 5) {
-            let changed =
-                self.call(at, CALL_NS, async |it| change(it, header, &mut stream).await).await;
-            header = changed.ok().flatten().unwrap_or(header);
+            let changed = change(self.at(at), header, &mut stream);
+            header = self.within(CALL_NS, changed).await.unwrap_or(header);
         }
         // Let every running member sync the writes.
         self.pause(2 * self.election_ns / 5).await;
@@ -72,83 +65,55 @@ impl Drill {
     }
 }
 
-async fn change(
-    channel: Channel,
-    last: pb::ResponseHeader,
-    stream: &mut Stream,
-) -> Result<Option<pb::ResponseHeader>, Status> {
-    let (mut kv, mut leases) = (KvClient::new(channel.clone()), LeaseClient::new(channel.clone()));
+fn alarm(action: AlarmAction, member_id: u64) -> pb::AlarmRequest {
+    pb::AlarmRequest { action: action.into(), member_id, alarm: pb::AlarmType::Nospace.into() }
+}
+
+/// Makes a drawn change. Takes and returns the header of the latest write.
+async fn change(at: Endpoint<'_>, last: Header, stream: &mut Stream) -> Result<Header, Status> {
     let (key, id) =
         (format!("k{}", stream.below(5)).into(), [-7, 1, 1 << 40][stream.below(3) as usize]);
-    Ok(match stream.below(16) {
+    let request = match stream.below(16) {
         kind @ 0..9 => {
             let lease = if kind < 3 { id } else { 0 };
             if lease != 0 {
                 let ttl = stream.between(3000, 9000).cast_signed();
-                drop(leases.lease_grant(pb::LeaseGrantRequest { ttl, id }).await);
+                at.write(Request::LeaseGrant(LeaseGrantRequest { id, ttl })).await.ok();
             }
-            let value =
-                vec![stream.below(256) as u8; [0, 9, 300, 5000][stream.below(4) as usize]].into();
-            kv.put(pb::PutRequest { key, value, lease, ..Default::default() })
-                .await?
-                .into_inner()
-                .header
+            let value = vec![stream.below(256) as u8; [0, 9, 300, 5000][stream.below(4) as usize]];
+            Request::Put(PutRequest { lease, ..build::put(key, value.into()) })
         }
         9..12 => {
             let range_end = ["", "l"][stream.below(2) as usize].into();
-            let delete = pb::DeleteRangeRequest { key, range_end, prev_kv: false };
-            kv.delete_range(delete).await?.into_inner().header
+            Request::DeleteRange(build::delete(Span { key, range_end }, false))
         }
         12..14 => {
             let revision = (last.revision - [0, 0, 1, 3][stream.below(4) as usize]).max(2);
-            kv.compact(pb::CompactionRequest { revision, physical: false })
-                .await?
-                .into_inner()
-                .header
+            Request::Compact(CompactRequest { revision, physical: false })
         }
-        14 => leases.lease_revoke(pb::LeaseRevokeRequest { id }).await?.into_inner().header,
-        _ => alarm(channel, AlarmAction::Activate, last.member_id).await.map(|()| None)?,
-    })
-}
-
-async fn alarm(channel: Channel, action: AlarmAction, member_id: u64) -> Result<(), Status> {
-    let request =
-        pb::AlarmRequest { action: action.into(), member_id, alarm: pb::AlarmType::Nospace.into() };
-    MaintenanceClient::new(channel).alarm(request).await.map(drop)
+        14 => Request::LeaseRevoke(LeaseRequest { id }),
+        _ => return at.call(alarm(AlarmAction::Activate, last.member_id)).await.map(|_| last),
+    };
+    at.write(request).await
 }
 
 /// Adds root, who has only a certificate, and a user with a password. Usually enables authentication.
-async fn add_users(mut client: AuthClient<Channel>, stream: &mut Stream) -> Result<(), Status> {
+async fn add_users(at: Endpoint<'_>, stream: &mut Stream) -> Result<(), Status> {
+    let grant_role = |user: &str, role: &str| {
+        at.call(pb::AuthUserGrantRoleRequest { user: user.into(), role: role.into() })
+    };
     for (name, password) in [(ROOT, String::new()), (APP, password(0))] {
         let options = Some(UserAddOptions { no_password: password.is_empty() });
-        client
-            .user_add(pb::AuthUserAddRequest {
-                name: name.into(),
-                password,
-                options,
-                ..Default::default()
-            })
-            .await?;
-        client.role_add(pb::AuthRoleAddRequest { name: name.into() }).await?;
-        client
-            .user_grant_role(pb::AuthUserGrantRoleRequest { user: name.into(), role: name.into() })
-            .await?;
+        at.call(pb::AuthUserAddRequest { options, ..add_user(name.into(), password) }).await?;
+        at.call(pb::AuthRoleAddRequest { name: name.into() }).await?;
+        grant_role(name, name).await?;
     }
-    client
-        .user_grant_role(pb::AuthUserGrantRoleRequest { user: ROOT.into(), role: APP.into() })
-        .await?;
-    for (key, end) in [("a", ""), ("k", "l")] {
-        let perm = Some(Permission {
-            perm_type: stream.below(3) as i32,
-            key: key.into(),
-            range_end: end.into(),
-        });
-        client
-            .role_grant_permission(pb::AuthRoleGrantPermissionRequest { name: APP.into(), perm })
-            .await?;
+    grant_role(ROOT, APP).await?;
+    for range in [["a", ""], ["k", "l"]] {
+        at.call(grant(APP.into(), permission(stream.below(3) as i32, range))).await?;
     }
     if stream.below(4) > 0 {
-        client.auth_enable(pb::AuthEnableRequest {}).await?;
+        at.call(pb::AuthEnableRequest {}).await?;
     }
     Ok(())
 }

@@ -1,10 +1,10 @@
 //! A user who may read two ranges, and can lose one of them.
 
-use mettle_api::authpb::Permission;
 use mettle_api::etcdserverpb::{self as pb, auth_client::AuthClient};
 
 use super::line::Line;
 use super::rig::{Checked, Rig};
+use crate::client::accounts::{add_user, grant, permission, revoke, set_password};
 
 pub(super) const PREFIX: &str = "~user/";
 pub(super) const KEPT: &str = "~user/a";
@@ -21,23 +21,12 @@ impl User {
         if !root.auth_status(pb::AuthStatusRequest {}).await?.into_inner().enabled {
             return Ok(None);
         }
-        root.user_add(pb::AuthUserAddRequest {
-            name: name.into(),
-            password: name.into(),
-            ..Default::default()
-        })
-        .await?;
+        root.user_add(add_user(name.into(), name.into())).await?;
         root.role_add(pb::AuthRoleAddRequest { name: name.into() }).await?;
         root.user_grant_role(pb::AuthUserGrantRoleRequest { user: name.into(), role: name.into() })
             .await?;
         for (key, end) in [(KEPT, ""), LOST] {
-            let perm =
-                Some(Permission { key: key.into(), range_end: end.into(), ..Default::default() });
-            root.role_grant_permission(pb::AuthRoleGrantPermissionRequest {
-                name: name.into(),
-                perm,
-            })
-            .await?;
+            root.role_grant_permission(grant(name.into(), permission(0, [key, end]))).await?;
         }
         Ok(Some(User(root, name)))
     }
@@ -48,20 +37,12 @@ impl User {
     }
 
     pub(super) async fn invalidate_tokens(&mut self) -> Checked {
-        let same = pb::AuthUserChangePasswordRequest {
-            name: self.1.into(),
-            password: self.1.into(),
-            ..Default::default()
-        };
-        self.0.user_change_password(same).await?;
+        self.0.user_change_password(set_password(self.1.into(), self.1.into())).await?;
         Ok(())
     }
 
     pub(super) async fn revoke(&mut self) -> Checked {
-        let (role, key, range_end) = (self.1.into(), LOST.0.into(), LOST.1.into());
-        self.0
-            .role_revoke_permission(pb::AuthRoleRevokePermissionRequest { role, key, range_end })
-            .await?;
+        self.0.role_revoke_permission(revoke(self.1.into(), [LOST.0, LOST.1])).await?;
         Ok(())
     }
 }

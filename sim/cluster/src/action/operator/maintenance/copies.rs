@@ -6,10 +6,10 @@ use mettle_observe::model::Role;
 use mettle_scenarios::checks;
 use mettle_world::member::Member;
 
+use super::Maintainer;
 use super::markers::{Ack, DIGITS, PREFIX, key};
-use super::site::Site;
 
-impl Site {
+impl Maintainer {
     /// Returns the writes found in the files that the member would open at startup.
     pub(super) fn held_by(&self, member: Member) -> BTreeSet<u32> {
         let mut held = self.search(member, |path| path.matches('/').count() <= 1);
@@ -36,7 +36,7 @@ impl Site {
         if !self.run.capabilities().recovers_stored_writes {
             return BTreeSet::new();
         }
-        let image = self.run.environment.disk.copy(member);
+        let image = self.operator.copy(member);
         let files = image.files().filter(|(path, _)| is_wanted(path));
         files
             .flat_map(|(path, bytes)| numbers(self.run.tools().usable_bytes(path, bytes)))
@@ -70,14 +70,6 @@ impl Site {
             self.run.violate(checks::LAST_COPY, reason);
             self.note_removed();
         }
-    }
-
-    /// Runs an action that deletes files, and records which writes it removed.
-    pub(super) fn removing(&mut self, action: impl FnOnce(&Site)) {
-        self.check_copies();
-        action(self);
-        self.removals_ns.insert(self.now_ns());
-        self.note_removed();
     }
 
     pub(super) fn note_removed(&mut self) {

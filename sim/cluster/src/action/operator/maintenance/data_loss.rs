@@ -12,9 +12,9 @@ use mettle_observe::model::Machine;
 use mettle_scenarios::time::SECOND;
 use mettle_world::member::Member;
 
+use super::Maintainer;
 use super::copies::committed;
 use super::markers::{Markers, key};
-use super::site::Site;
 use crate::action::operator::oracle::Directory;
 use crate::context::RunContext;
 
@@ -54,7 +54,7 @@ struct Witnessed {
     copies: Vec<Member>,
 }
 
-impl Site {
+impl Maintainer {
     pub(super) fn forget(&mut self, member: Member, directory: Directory, voters: Option<usize>) {
         self.amnesia.insert(member, Amnesia { since_ns: self.now_ns(), voters, directory });
         // If this member was forced into a new cluster but has not served yet, its writes need not survive.
@@ -143,12 +143,13 @@ impl Site {
             self.amnesia.keys().filter_map(|it| Some((*it, self.amnesia(*it)?))).collect();
         let is_amnesiac = |member: &Member| amnesiacs.contains_key(member);
         let (model, voters) = (self.model().clone(), self.model().listed_voters());
-        let forced: Vec<_> = group.iter().copied().filter(|it| self.flags(*it).force).collect();
+        let forced: Vec<_> =
+            group.iter().copied().filter(|it| self.operator.flags(*it).force).collect();
         for member in forced {
             self.expose_forced(member);
         }
         let quorum = |(member, amnesia): (&Member, &Amnesia)| {
-            let flags = self.flags(*member);
+            let flags = self.operator.flags(*member);
             let founders = if flags.existing { self.voters() } else { flags.cluster.len() };
             amnesia.voters.unwrap_or(usize::MAX).min(founders.max(1)) / 2 + 1
         };
@@ -188,8 +189,8 @@ impl Site {
             !self.has_lost_data() && amnesiacs.keys().all(|it| is_listed(model.machine(*it)));
         let witnesses = voters.iter().filter(|it| is_plain && is_witness(it));
         let held = witnesses.flat_map(|member| committed(&self.held_by(*member), &acks));
-        let (writes, action) = (held.map(key).collect(), self.action.id);
-        let until_ns = now_ns + self.action.duration_ns + AFTER_NS;
+        let (writes, action) = (held.map(key).collect(), self.operator.fault.0);
+        let until_ns = now_ns + self.duration_ns + AFTER_NS;
         let witnessed = Witnessed { writes, action, until_ns, copies };
         // Each disjoint quorum can start its own epoch, for example each empty member whose flags list only itself.
         for _ in 0..(group.len() / quorum).max(1) {

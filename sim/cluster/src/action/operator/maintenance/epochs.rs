@@ -11,8 +11,9 @@ use mettle_scenarios::time::SECOND;
 use mettle_world::member::Member;
 use mettle_world::trace::Kind;
 
+use super::POLL;
 use super::markers::{Markers, key, read};
-use super::site::{POLL, list_at, set_list};
+use super::members::{list_at, set_list};
 use crate::client::Client;
 use crate::client::snapshot::all_keys;
 use crate::context::RunContext;
@@ -49,8 +50,8 @@ pub(super) async fn advance(run: RunContext, client: Client, markers: Arc<Marker
         let from_ns = run.environment.now_ns();
         let is_idle =
             || !model.is_any_impaired(&[Impairment::Maintained], from_ns) && !markers.is_stopped();
-        if let Ok(Some(site)) = super::site(&run).try_read().as_deref() {
-            site.check_displaced();
+        if let Ok(Some(maintainer)) = super::maintainer(&run).try_read().as_deref() {
+            maintainer.check_displaced();
         }
         // A fault can hold back a change that has timed out.
         let is_settled = || {

@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use mettle_observe::model::{Machine, Role};
+use mettle_observe::model::{Flags, Role};
 use mettle_scenarios::checks;
 use mettle_world::member::Member;
 
-use super::site::{Site, list_at, set_list};
-use super::{change_url, epochs, force_new_cluster, restore_backup};
+use super::members::{list_at, set_list};
+use super::{Maintainer, epochs};
 use crate::action::operator::oracle::{Directory, REMINDER_NS};
 use crate::outcome::Convergence;
 
 /// Time allowed for separated members to reconnect.
 const RECONNECT_TIME: Duration = Duration::from_secs(4);
 
-impl Site {
+impl Maintainer {
     /// Returns `Ok` if one cluster is left in an open epoch.
     pub(super) async fn conclude(&mut self) -> Result<(), Convergence> {
         let (run, began_ns) = (self.run.clone(), self.now_ns());
@@ -27,9 +27,7 @@ impl Site {
         let (serving, silent) = loop {
             let (mut silent, gone) = (self.in_service(), run.cluster.gone());
             let serving = self.probe(&silent).await;
-            if !self.run.capabilities().tolerates_stale_peer_url
-                && change_url::finish_late(self).await
-            {
+            if !self.run.capabilities().tolerates_stale_peer_url && self.finish_late_move().await {
                 continue;
             }
             // The converge phase decides whether damage excuses a member that stays down.
@@ -59,12 +57,13 @@ impl Site {
     }
 
     /// Stops the machines outside the first cluster that serves, and opens its epoch.
-    async fn keep_one_cluster(&self) -> Result<(), Convergence> {
-        let Site { run, client, markers, .. } = self;
+    async fn keep_one_cluster(&mut self) -> Result<(), Convergence> {
+        let (run, markers) = (&self.run.clone(), &self.markers.clone());
         let candidates = run.model().machines(|it| it.is_enabled && it.role != Role::Arbiter);
         for at in candidates.repeat(5) {
             if run.model().machine(at).is_enabled
-                && let Some((listed, outsiders)) = epochs::survey(run, client, markers, at).await
+                && let Some((listed, outsiders)) =
+                    epochs::survey(run, &self.operator.client, markers, at).await
                 && !outsiders.contains(&at)
             {
                 set_list(run, &listed);
@@ -72,7 +71,7 @@ impl Site {
                     self.abandon(&outsiders);
                     epochs::begin(run, None);
                 }
-                epochs::open(run, client, markers, at).await;
+                epochs::open(run, &self.operator.client, markers, at).await;
                 if run.model().open_epoch().is_some() {
                     if outsiders.is_empty() {
                         markers.make_whole(run);
@@ -97,18 +96,19 @@ impl Site {
         }
     }
 
-    fn abandon(&self, members: &[Member]) {
+    fn abandon(&mut self, members: &[Member]) {
         for member in members {
             self.model().not_checked(format!(
                 "the final state of {member}, which the operator's actions left outside the cluster"
             ));
         }
-        self.kill(members);
+        self.operator.kill(members);
     }
 
     /// Sends a write to each member. Returns those that acknowledge it, with their cluster ids.
     async fn probe(&self, members: &[Member]) -> BTreeMap<Member, u64> {
-        let writes = members.iter().map(|it| self.markers.write(&self.run, &self.client, *it));
+        let writes =
+            members.iter().map(|it| self.markers.write(&self.run, &self.operator.client, *it));
         join_all(writes).await.into_iter().flatten().map(|ack| (ack.member, ack.cluster)).collect()
     }
 
@@ -129,11 +129,11 @@ impl Site {
     async fn check_one_cluster(&self, serving: &BTreeMap<Member, u64>) {
         let mut lists = BTreeMap::new();
         for &member in serving.keys() {
-            let listed = list_at(&self.run, &self.client, member).await;
+            let listed = list_at(&self.run, &self.operator.client, member).await;
             lists.extend(listed.map(|listed| (member, listed)));
         }
         for (lone, _) in lists.iter().filter(|(_, listed)| listed.len() == 1) {
-            let url = &self.flags(*lone).peer_url;
+            let url = &self.operator.flags(*lone).peer_url;
             let rival = lists.iter().find(|(other, listed)| {
                 *other != lone
                     && serving[other] == serving[lone]
@@ -159,11 +159,11 @@ impl Site {
         for &member in &members {
             self.run.count_case(checks::RECOVERABLE);
             // `--force-new-cluster` takes effect again only after a start without it.
-            self.kill(&self.in_service());
-            self.model().update(member, |it| it.flags.force = false);
-            self.start(&[member]);
+            self.operator.kill(&self.in_service());
+            self.operator.set_force(member, false);
+            self.operator.start(&[member]);
             self.run.sleep(Duration::from_secs(1)).await;
-            if force_new_cluster::run(self, member, false, true).await {
+            if self.force_new_cluster(member, false, true).await {
                 return;
             }
         }
@@ -171,12 +171,9 @@ impl Site {
         else {
             return self.found_empty_cluster().await;
         };
-        self.kill(&self.in_service());
-        let salvaged = self.command(member, async |settings, platform| {
-            self.run.tools().salvage(settings, platform).await?.file.ok()
-        });
-        self.backup = salvaged.await.map(|file| (file, None));
-        if restore_backup::run(self, &[member], true, true).await {
+        self.operator.kill(&self.in_service());
+        self.backup = self.operator.salvage(member, member).await.map(|it| (it.file, None));
+        if self.restore_backup(&[member], true, true).await {
             self.run.sleep(RECONNECT_TIME).await;
         }
         if self.probe(&[member]).await.is_empty() {
@@ -195,15 +192,14 @@ impl Site {
         self.abandon(&self.in_service());
         epochs::end(&self.run);
         self.discard(&[member], Directory::Intact);
-        let alone = vec![(member, self.flags(member).peer_url)];
+        let alone = vec![(member, self.operator.flags(member).peer_url)];
         self.expose_restored(&[member], Vec::new(), true);
         self.declare(&alone);
-        self.model().update(member, |Machine { flags, .. }| {
-            (flags.cluster, flags.token) = (alone, Some("empty".to_owned()));
-            (flags.existing, flags.force) = (false, false);
-        });
+        let token = Some("empty".to_owned());
+        self.operator
+            .set_flags(member, Flags { cluster: alone, token, ..Flags::initial(member, 0) });
         epochs::begin(&self.run, None);
-        self.start(&[member]);
+        self.operator.start(&[member]);
         self.run.sleep(RECONNECT_TIME).await;
     }
 }

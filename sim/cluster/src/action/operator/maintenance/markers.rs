@@ -40,7 +40,7 @@ pub(super) struct Ack {
 }
 
 #[derive(Default)]
-pub(super) struct Markers(Mutex<State>);
+pub(in crate::action::operator) struct Markers(Mutex<State>);
 
 #[derive(Default)]
 pub(super) struct State {
@@ -59,10 +59,14 @@ pub(super) struct State {
 }
 
 impl Markers {
+    pub(in crate::action::operator) fn of(run: &RunContext) -> Arc<Markers> {
+        run.model().shared(Markers::default)
+    }
+
     /// Starts one client per machine, and the task that begins and opens epochs.
     pub(super) fn start(run: &RunContext) -> Arc<Markers> {
         run.model().reserve_keys();
-        let markers = run.model().shared(Markers::default);
+        let markers = Markers::of(run);
         for member in Member::all(run.plan.members) {
             tokio::spawn(markers.clone().client(run.clone(), run.client_beside(HOST), member));
         }
@@ -97,7 +101,7 @@ impl Markers {
     }
 
     /// Records that a member may refuse to run or wait, until it serves again.
-    pub(super) fn displace(&self, run: &RunContext, member: Member) {
+    pub(in crate::action::operator) fn displace(&self, run: &RunContext, member: Member) {
         let now_ns = run.environment.now_ns();
         self.state().displaced.insert(member, now_ns);
         run.model().set_impaired(member, Impairment::Displaced, true, now_ns);

@@ -9,10 +9,10 @@ use mettle_scenarios::checks;
 use mettle_scenarios::time::SECOND;
 use mettle_world::member::Member;
 
-use super::site::Site;
+use super::Maintainer;
 use crate::action::operator::oracle::{self, Directory, Expected, Node, Row, Situation};
 
-impl Site {
+impl Maintainer {
     /// Returns the prediction for a member, if it holds whether or not the leader has promoted the learners.
     fn predict(&self, member: Member, is_forced: bool) -> Option<Row> {
         let doubtful = self.markers.state().doubtful.clone();

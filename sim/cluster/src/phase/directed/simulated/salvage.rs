@@ -6,7 +6,7 @@ use mettle_world::disk::{FileClass, Image};
 
 use super::prelude::*;
 use crate::client::snapshot;
-use crate::target::{Held, Placement};
+use crate::target::{Placement, StoredKey};
 
 const FAULT: FaultId = FaultId(DirectedTest::Salvage.id());
 
@@ -84,12 +84,17 @@ fn prepare(run: &RunContext, spare: Member, image: &Image, stream: Option<&mut S
 
 /// Compares the snapshot with the cluster's keys at its revision. After a reported loss, a key may be missing or
 /// have an older version.
-fn difference(held: &[Held], truth: &[Held], revision: i64, allows_loss: bool) -> Option<String> {
+fn difference(
+    held: &[StoredKey],
+    truth: &[StoredKey],
+    revision: i64,
+    allows_loss: bool,
+) -> Option<String> {
     if !allows_loss {
         return (held != truth)
             .then(|| format!("silently differs from the cluster at revision {revision}"));
     }
-    let is_invented = |(key, value, [_, modified, ..]): &&Held| {
+    let is_invented = |(key, value, [_, modified, ..]): &&StoredKey| {
         let Ok(at) = truth.binary_search_by(|it| it.0.cmp(key)) else { return false };
         let (_, true_value, [_, true_modified, ..]) = &truth[at];
         modified > true_modified || modified == true_modified && value != true_value
