@@ -5,9 +5,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use http::HeaderValue;
 use mettle_api::etcdserverpb as pb;
-use mettle_api::etcdserverpb::auth_client::AuthClient;
 use mettle_checker::access::{Attempt, Need, Setting};
-use mettle_checker::history::{LeaseGrantRequest, PutRequest, Request, Response};
+use mettle_checker::history::{LeaseGrantRequest, LeaseRequest, PutRequest, Request, Response};
 use mettle_platform::transport::Dial;
 use mettle_reports::timeline::Topic;
 use mettle_scenarios::time::MILLISECOND;
@@ -16,27 +15,10 @@ use mettle_world::member::Member;
 use tonic::Status;
 
 use crate::client::accounts::{is_denial, password};
-use crate::client::{Client, Credentials};
+use crate::client::{Client, Converted, Credentials, Rpc, timed};
 use crate::context::RunContext;
 use crate::generator::access::USERS;
 use crate::generator::build;
-
-/// Calls an RPC that the history cannot represent, by the actor's route or, with `channel`, at its member.
-macro_rules! call {
-    ($actor:expr, $client:ident.$method:ident, $message:expr) => {
-        call!($actor, $client.$method, $message, converted)
-    };
-    ($actor:expr, $client:ident.$method:ident, $message:expr, $route:ident) => {{
-        let mut client = $client::new($actor.client.$route($actor.member));
-        let request = crate::client::timed($message, $actor.deadline_ns);
-        let result = Box::pin(client.$method(request)).await;
-        let outcome = result.as_ref().map_or_else(Status::message, |_| "ok");
-        let what = $actor.describe(stringify!($method));
-        $actor.client.list($actor.member, format_args!("{what}: {outcome}"));
-        result
-    }};
-}
-pub(super) use call;
 
 /// What the actors of one epoch share.
 #[derive(Default)]
@@ -167,9 +149,47 @@ impl Actor {
         called.response().cloned().ok_or_else(failure)
     }
 
+    /// Calls an RPC that the history cannot represent, by the actor's route.
+    pub(super) async fn call<R: Rpc>(&self, request: R) -> Result<R::Response, Status> {
+        self.call_over(Client::converted, request).await.map(tonic::Response::into_inner)
+    }
+
+    pub(super) async fn call_over<R: Rpc>(
+        &self,
+        route: fn(&Client, Member) -> Converted,
+        request: R,
+    ) -> Result<tonic::Response<R::Response>, Status> {
+        let route = route(&self.client, self.member);
+        let result = R::send(timed(request, self.deadline_ns), route).await;
+        let outcome = result.as_ref().map_or_else(Status::message, |_| "ok");
+        self.client.list(self.member, format_args!("{}: {outcome}", self.describe(R::METHOD)));
+        result
+    }
+
+    /// Like [`Actor::call`], but returns the method's name, and drops the response.
+    pub(super) async fn try_call<R: Rpc>(&self, request: R) -> (&'static str, Result<(), Status>) {
+        (R::METHOD, self.call(request).await.map(drop))
+    }
+
+    /// Makes a call that may change a user or a role.
+    pub(super) async fn change_policy<R: Rpc>(&self, request: R) -> Result<R::Response, Status> {
+        self.run.recorder.accounts().changes().begin();
+        let result = self.call(request).await;
+        self.run.recorder.accounts().changes().end(self.now_ns(), &result);
+        result
+    }
+
+    /// Revokes a lease. Returns the revision.
+    pub(super) async fn revoke(&mut self, id: i64) -> Result<Option<i64>, Status> {
+        Ok(self
+            .send(Request::LeaseRevoke(LeaseRequest { id }))
+            .await?
+            .header()
+            .map(|it| it.revision))
+    }
+
     /// Grants a lease, which nobody renews.
-    pub(super) async fn grant(&mut self, ttl: i64) -> Result<i64, Status> {
-        let id = self.serial();
+    pub(super) async fn grant(&mut self, id: i64, ttl: i64) -> Result<i64, Status> {
         self.send(Request::LeaseGrant(LeaseGrantRequest { id, ttl })).await.map(|_| id)
     }
 
@@ -196,7 +216,7 @@ impl Actor {
         version: u32,
     ) -> Result<HeaderValue, Status> {
         let login = pb::AuthenticateRequest { name, password: password(version) };
-        let token = call!(self, AuthClient.authenticate, login)?.into_inner().token;
+        let token = self.call(login).await?.token;
         token.parse().map_err(|_| Status::internal("the token is not a header value"))
     }
 
@@ -304,7 +324,7 @@ impl Actor {
     /// (ns), and the connection that confirmed it.
     pub(super) async fn catch_up(&self) -> Option<(u64, Dial)> {
         let (root, call_ns) = (self.root(), self.now_ns());
-        let response = call!(root, AuthClient.auth_status, pb::AuthStatusRequest {}).ok()?;
+        let response = root.call_over(Client::converted, pb::AuthStatusRequest {}).await.ok()?;
         Some((call_ns, *response.extensions().get()?))
     }
 

@@ -1,14 +1,11 @@
 //! Every call that only root may make, where possible in a form that changes nothing.
 
 use mettle_api::etcdserverpb as pb;
-use mettle_api::etcdserverpb::auth_client::AuthClient as Auth;
-use mettle_api::etcdserverpb::cluster_client::ClusterClient as Cluster;
-use mettle_api::etcdserverpb::kv_client::KvClient;
-use mettle_api::etcdserverpb::maintenance_client::MaintenanceClient as Maintenance;
 use tonic::Status;
 
-use super::actor::{Actor, call};
-use crate::client::accounts::{ROOT, password};
+use super::actor::Actor;
+use crate::client::Client;
+use crate::client::accounts::{ROOT, add_user, password, set_password};
 
 pub(super) const COUNT: u8 = 28;
 
@@ -26,14 +23,6 @@ const FUTILE: [&str; 11] = [
     "role name is empty",
     "not granted to the user",
 ];
-
-/// Like `call!`, but returns the method's name, and drops the response.
-macro_rules! named {
-    ($actor:expr, $client:ident.$method:ident, $request:expr) => {
-        (stringify!($method), call!($actor, $client.$method, $request).map(drop))
-    };
-}
-pub(super) use named;
 
 /// Counts the errors that come only after authorization as success.
 pub(super) fn authorized(result: Result<(), Status>, later: &[&str]) -> Result<(), Status> {
@@ -53,48 +42,46 @@ impl Actor {
         // The user exists, because "user name not found" is also how a deleted caller is denied.
         let (name, role) = (ROOT.to_owned(), "absent".to_owned());
         macro_rules! send {
-            ($client:ident.$method:ident, $request:ident $(, $field:ident: $value:expr)*) => {{
+            ( $request:ident $(, $field:ident: $value:expr)*) => {{
                 #[allow(clippy::needless_update, reason = "some requests have no other field")]
                 let request = pb::$request { $($field: $value,)* ..Default::default() };
-                named!(self, $client.$method, request)
+                self.try_call(request).await
             }};
         }
         let (what, result) = match number {
-            0 => send!(Maintenance.hash, HashRequest),
-            1 => send!(Maintenance.hash_kv, HashKvRequest),
-            2 => send!(KvClient.compact, CompactionRequest, revision: i64::MAX),
-            3 => send!(Cluster.member_remove, MemberRemoveRequest, id: 1),
-            4 => send!(Auth.user_grant_role, AuthUserGrantRoleRequest, user: name, role: role),
-            5 => send!(Auth.user_get, AuthUserGetRequest, name: name),
-            6 => send!(Auth.user_list, AuthUserListRequest),
-            7 => send!(Auth.user_delete, AuthUserDeleteRequest, name: name),
-            8 => send!(Auth.role_get, AuthRoleGetRequest, role: role),
-            9 => send!(Auth.role_list, AuthRoleListRequest),
-            10 => send!(Auth.role_delete, AuthRoleDeleteRequest, role: role),
-            11 => {
-                send!(Auth.user_change_password, AuthUserChangePasswordRequest, name: name, password: password(0))
-            }
-            12 => send!(Cluster.member_add, MemberAddRequest),
-            13 => send!(Cluster.member_update, MemberUpdateRequest, id: 1),
-            14 => send!(Cluster.member_promote, MemberPromoteRequest, id: 1),
-            15 | 16 => send!(Maintenance.alarm, AlarmRequest, action: i32::from(number - 14)),
-            17 => send!(Maintenance.move_leader, MoveLeaderRequest, target_id: 1),
-            18 => send!(Maintenance.downgrade, DowngradeRequest),
-            19 => send!(Auth.user_add, AuthUserAddRequest, name: name, password: "p".repeat(73)),
-            20 => send!(Auth.role_add, AuthRoleAddRequest),
-            21 => send!(Auth.user_revoke_role, AuthUserRevokeRoleRequest, name: name, role: role),
+            0 => send!(HashRequest),
+            1 => send!(HashKvRequest),
+            2 => send!(CompactionRequest, revision: i64::MAX),
+            3 => send!(MemberRemoveRequest, id: 1),
+            4 => send!(AuthUserGrantRoleRequest, user: name, role: role),
+            5 => send!(AuthUserGetRequest, name: name),
+            6 => send!(AuthUserListRequest),
+            7 => send!(AuthUserDeleteRequest, name: name),
+            8 => send!(AuthRoleGetRequest, role: role),
+            9 => send!(AuthRoleListRequest),
+            10 => send!(AuthRoleDeleteRequest, role: role),
+            11 => self.try_call(set_password(name, password(0))).await,
+            12 => send!(MemberAddRequest),
+            13 => send!(MemberUpdateRequest, id: 1),
+            14 => send!(MemberPromoteRequest, id: 1),
+            15 | 16 => send!(AlarmRequest, action: i32::from(number - 14)),
+            17 => send!(MoveLeaderRequest, target_id: 1),
+            18 => send!(DowngradeRequest),
+            19 => self.try_call(add_user(name, "p".repeat(73))).await,
+            20 => send!(AuthRoleAddRequest),
+            21 => send!(AuthUserRevokeRoleRequest, name: name, role: role),
             22 => {
-                send!(Auth.role_grant_permission, AuthRoleGrantPermissionRequest, perm: Some(<_>::default()))
+                send!(AuthRoleGrantPermissionRequest, perm: Some(<_>::default()))
             }
-            23 => send!(Auth.role_revoke_permission, AuthRoleRevokePermissionRequest, role: role),
-            24 => send!(Maintenance.defragment, DefragmentRequest),
+            23 => send!(AuthRoleRevokePermissionRequest, role: role),
+            24 => send!(DefragmentRequest),
             // The gateway may report the error of a stream only in its body.
             25 => (
                 "snapshot",
-                call!(self, Maintenance.snapshot, pb::SnapshotRequest {}, channel).map(drop),
+                self.call_over(Client::channel, pb::SnapshotRequest {}).await.map(drop),
             ),
-            26 => send!(Auth.auth_enable, AuthEnableRequest),
-            _ => send!(Auth.auth_disable, AuthDisableRequest),
+            26 => send!(AuthEnableRequest),
+            _ => send!(AuthDisableRequest),
         };
         (what, authorized(result, &FUTILE))
     }

@@ -1,10 +1,7 @@
 //! Root's part: creates users and roles, enables authentication, and changes the policy.
 
 use futures_util::future::try_join_all;
-use mettle_api::authpb::Permission;
-use mettle_api::authpb::permission::Type;
 use mettle_api::etcdserverpb as pb;
-use mettle_api::etcdserverpb::auth_client::AuthClient;
 use mettle_checker::access::{Change, LOCK_SLOT, NO_PASSWORD, READ, Setting, WRITE, slot_range};
 use mettle_observe::model::Impairment;
 use mettle_platform::transport::never_sent;
@@ -12,8 +9,11 @@ use mettle_reports::timeline::Topic;
 use mettle_scenarios::{checks, time::MILLISECOND};
 use tonic::{Code, Status};
 
-use super::actor::{Actor, call};
-use crate::client::accounts::{APP, ROOT, is_denial, is_stale_token, password};
+use super::actor::Actor;
+use crate::client::accounts::{
+    APP, ROOT, add_user, grant, is_denial, is_stale_token, password, permission, revoke,
+    set_password,
+};
 use crate::generator::access::{Action, USERS};
 
 /// One call that changes the policy. Each is safe to retry.
@@ -133,7 +133,7 @@ impl Actor {
         let _held = changing.lock().await;
         let (role, user) = (user.unwrap_or(USERS), user.unwrap_or(0));
         let password = self.shared().passwords[usize::from(user)] + 1;
-        let grant = Step::Set(Setting::Role { user, role }, 1);
+        let own_role = Step::Set(Setting::Role { user, role }, 1);
         let steps = match action {
             Action::Permit { slot, read, write } => vec![Step::Set(
                 Setting::Permission { role, slot },
@@ -150,9 +150,9 @@ impl Actor {
             }
             Action::ChangePassword => vec![Step::Set(Setting::Password { user }, password)],
             Action::ReplaceUser => {
-                vec![Step::DeleteUser(user), Step::AddUser(user, password), grant]
+                vec![Step::DeleteUser(user), Step::AddUser(user, password), own_role]
             }
-            _ => vec![Step::DeleteRole(role), Step::AddRole(role), grant],
+            _ => vec![Step::DeleteRole(role), Step::AddRole(role), own_role],
         };
         self.find_member().await?;
         self.in_order(&steps).await
@@ -206,10 +206,7 @@ impl Actor {
         let change = |(setting, value)| Change { setting, value, call_ns, return_ns: None };
         let sent: Vec<Change> = step.changes().into_iter().map(change).collect();
         run.recorder.access(|it| it.changes.extend(&sent));
-        run.recorder.accounts().changes().begin();
-        let result = self.send_step(step).await;
-        run.recorder.accounts().changes().end(self.now_ns(), &result);
-        let result = match result {
+        let result = match self.send_step(step).await {
             Err(status) if step.is_redundant(status.message()) => Ok(None),
             result => result,
         };
@@ -249,63 +246,40 @@ impl Actor {
 
     async fn send_step(&self, step: Step) -> Result<Option<pb::ResponseHeader>, Status> {
         macro_rules! send {
-            ($method:ident, $request:expr) => {
-                call!(self, AuthClient.$method, $request)?.into_inner().header
+            ($request:expr) => {
+                self.change_policy($request).await?.header
             };
         }
         let (u, r) = (|user| self.name('u', user), |role| self.name('r', role));
-        let add = |name, version| pb::AuthUserAddRequest {
-            name,
-            password: password(version),
-            ..Default::default()
+        let grant_role = |user, role| pb::AuthUserGrantRoleRequest { user, role };
+        // etcd numbers the permission types from 0.
+        let permit = |role, bits: u32, range: [String; 2]| {
+            grant(role, permission(bits.cast_signed() - 1, range))
         };
-        let grant = |user, role| pb::AuthUserGrantRoleRequest { user, role };
         Ok(match step {
-            Step::AddAccount(name) => send!(user_add, add(name.into(), 0)),
-            Step::AddUser(user, version) => send!(user_add, add(u(user), version)),
-            Step::AddAppRole => send!(role_add, pb::AuthRoleAddRequest { name: APP.into() }),
-            Step::AddRole(role) => send!(role_add, pb::AuthRoleAddRequest { name: r(role) }),
-            Step::GrantOwnRole(name) => send!(user_grant_role, grant(name.into(), name.into())),
-            Step::GrantAllKeys => send!(
-                role_grant_permission,
-                permit(APP.into(), READ | WRITE, ["\0".into(), "\0".into()])
-            ),
-            Step::DeleteUser(it) => send!(user_delete, pb::AuthUserDeleteRequest { name: u(it) }),
-            Step::DeleteRole(it) => send!(role_delete, pb::AuthRoleDeleteRequest { role: r(it) }),
-            Step::Set(Setting::Enabled, 0) => send!(auth_disable, pb::AuthDisableRequest {}),
-            Step::Set(Setting::Enabled, _) => send!(auth_enable, pb::AuthEnableRequest {}),
-            Step::Set(Setting::Permission { role, slot }, 0) => {
-                let [key, range_end] = slot_range(slot).map(Into::into);
-                let request = pb::AuthRoleRevokePermissionRequest { role: r(role), key, range_end };
-                send!(role_revoke_permission, request)
+            Step::AddAccount(name) => send!(add_user(name.into(), password(0))),
+            Step::AddUser(user, version) => send!(add_user(u(user), password(version))),
+            Step::AddAppRole => send!(pb::AuthRoleAddRequest { name: APP.into() }),
+            Step::AddRole(role) => send!(pb::AuthRoleAddRequest { name: r(role) }),
+            Step::GrantOwnRole(name) => send!(grant_role(name.into(), name.into())),
+            Step::GrantAllKeys => {
+                send!(permit(APP.into(), READ | WRITE, ["\0"; 2].map(Into::into)))
             }
-            Step::Set(Setting::Permission { role, slot }, bits) => {
-                send!(role_grant_permission, permit(r(role), bits, slot_range(slot)))
-            }
-            Step::Set(Setting::Role { user, role }, 0) => send!(
-                user_revoke_role,
-                pb::AuthUserRevokeRoleRequest { name: u(user), role: r(role) }
-            ),
-            Step::Set(Setting::Role { user, role }, _) => {
-                send!(user_grant_role, grant(u(user), r(role)))
-            }
-            Step::Set(Setting::Password { user }, version) => {
-                let (name, password) = (u(user), password(version));
-                let request =
-                    pb::AuthUserChangePasswordRequest { name, password, ..Default::default() };
-                send!(user_change_password, request)
-            }
+            Step::DeleteUser(user) => send!(pb::AuthUserDeleteRequest { name: u(user) }),
+            Step::DeleteRole(role) => send!(pb::AuthRoleDeleteRequest { role: r(role) }),
+            Step::Set(setting, value) => match (setting, value) {
+                (Setting::Enabled, 0) => send!(pb::AuthDisableRequest {}),
+                (Setting::Enabled, _) => send!(pb::AuthEnableRequest {}),
+                (Setting::Permission { role, slot }, 0) => send!(revoke(r(role), slot_range(slot))),
+                (Setting::Permission { role, slot }, _) => {
+                    send!(permit(r(role), value, slot_range(slot)))
+                }
+                (Setting::Role { user, role }, 0) => {
+                    send!(pb::AuthUserRevokeRoleRequest { name: u(user), role: r(role) })
+                }
+                (Setting::Role { user, role }, _) => send!(grant_role(u(user), r(role))),
+                (Setting::Password { user }, _) => send!(set_password(u(user), password(value))),
+            },
         })
     }
-}
-
-fn permit(name: String, bits: u32, range: [String; 2]) -> pb::AuthRoleGrantPermissionRequest {
-    let kind = match bits {
-        READ => Type::Read,
-        WRITE => Type::Write,
-        _ => Type::Readwrite,
-    };
-    let [key, range_end] = range.map(Into::into);
-    let perm = Some(Permission { perm_type: kind.into(), key, range_end });
-    pb::AuthRoleGrantPermissionRequest { name, perm }
 }

@@ -1,66 +1,48 @@
 //! Users who compete for a lock or observe its holder. `Lock` and `Campaign` share a name and a queue.
 
 use futures_util::future::join;
-use mettle_api::v3electionpb::{self as election, election_client::ElectionClient};
-use mettle_api::v3lockpb::{self as lock, lock_client::LockClient};
+use mettle_api::v3electionpb::{LeaderKey, LeaderRequest, ProclaimRequest, ResignRequest};
+use mettle_api::v3lockpb::UnlockRequest;
 use mettle_checker::access::Need::{Read, Write};
 use mettle_checker::access::{FencedWrite, LOCK_SLOT, Tenure};
-use mettle_checker::history::{
-    DeleteRangeRequest, KeyValue, LeaseRequest, PutRequest, Request, RequestOp, Response,
-};
+use mettle_checker::history::{Blob, KeyValue, PutRequest, Request, RequestOp, Response};
 use mettle_platform::transport::never_sent;
 use mettle_reports::timeline::Topic;
 use mettle_scenarios::checks;
 use mettle_scenarios::time::MILLISECOND;
 use tonic::Status;
 
-use super::actor::{Actor, call};
+use super::actor::Actor;
+use super::locks::{describe_join, key_of, leave};
 use super::requests::if_created;
+use crate::client::Observe;
 use crate::generator::build;
-
-fn delete(key: &str) -> DeleteRangeRequest {
-    DeleteRangeRequest { key: key.into(), ..DeleteRangeRequest::default() }
-}
 
 impl Actor {
     fn lock_name(&self) -> String {
         format!("!L/lock{}", self.epoch)
     }
 
-    async fn get(&mut self, key: &str) -> Result<Option<KeyValue>, Status> {
-        let response = self.send(Request::Range(build::get(key.into()))).await?;
+    async fn get(&mut self, key: &Blob) -> Result<Option<KeyValue>, Status> {
+        let response = self.send(Request::Range(build::get(key.clone()))).await?;
         Ok(if let Response::Range(mut found) = response { found.kvs.pop() } else { None })
-    }
-
-    /// Revokes a lease, and returns the revision.
-    async fn revoke(&mut self, id: i64) -> Option<i64> {
-        Some(self.send(Request::LeaseRevoke(LeaseRequest { id })).await.ok()?.header()?.revision)
     }
 
     /// Waits for the lock `name`.
     async fn acquire(&self, name: &str, lease: i64, campaign: bool) -> Result<Tenure, Status> {
-        let (key, call_ns) = (format!("{name}/{lease:x}"), self.now_ns());
-        let (method, value) = if campaign { ("Campaign", "first") } else { ("Lock", "") };
-        let what = format!("{method} {name}");
-        let put = PutRequest { value: value.into(), ..self.put(&key, lease) };
-        let joined = self.client.implied(self.member, Request::Put(put));
-        let left = self.client.implied(self.member, Request::DeleteRange(delete(&key)));
-        let name = name.to_owned().into();
-        let result = if campaign {
-            let request = election::CampaignRequest { name, lease, value: value.into() };
-            call!(self, ElectionClient.campaign, request)
-                .map(tonic::Response::into_inner)
-                .map(|it| (it.header, it.leader.map(|it| it.rev)))
-        } else {
-            call!(self, LockClient.lock, lock::LockRequest { name, lease })
-                .map(|it| (it.into_inner().header, None))
-        };
+        let (key, what, call_ns) =
+            (key_of(name, lease), describe_join(name, campaign), self.now_ns());
+        let value = if campaign { "first" } else { "" }.into();
+        let put = PutRequest { key: key.clone(), value, ..self.put("", lease) };
+        let (joined, left) =
+            (self.implied(Request::Put(put.clone())), self.implied(leave(&key, None)));
+        let result = self.join(name, &put, campaign).await;
         let was_sent = !result.as_ref().is_err_and(never_sent);
         joined(was_sent);
         left(was_sent && result.is_err());
-        let (header, token) =
+        let (leader, revision) =
             self.decided(&what, vec![Read(LOCK_SLOT), Write(LOCK_SLOT)], call_ns, result)?;
-        let revision = header.unwrap_or_default().revision;
+        let token = leader.filter(|_| campaign).map(|it| it.rev);
         self.delivered(&what, vec![Read(LOCK_SLOT)], revision);
         let what = self.describe(&what);
         Ok(Tenure { what, token, revision, return_ns: self.now_ns(), ..Tenure::default() })
@@ -72,15 +54,16 @@ impl Actor {
         hold_ms: u16,
         revoke_ms: Option<u16>,
     ) -> Result<(), Status> {
-        let (name, lease, mut root) = (self.lock_name(), self.grant(3).await?, self.root());
+        let (name, lease, mut root) =
+            (self.lock_name(), self.grant(self.serial(), 3).await?, self.root());
         let revocation = async {
             root.client.pause(u64::from(revoke_ms?) * MILLISECOND).await;
             root.move_on();
-            root.revoke(lease).await
+            root.revoke(lease).await.ok()?
         };
         let (acquired, lease_ended) = join(self.acquire(&name, lease, campaign), revocation).await;
         let result = async {
-            let (tenure, key) = (Tenure { lease_ended, ..acquired? }, format!("{name}/{lease:x}"));
+            let (tenure, key) = (Tenure { lease_ended, ..acquired? }, key_of(&name, lease));
             let (from_ns, text) = (tenure.return_ns, format!("{} holds {key}", tenure.what));
             let held = self.hold(tenure, &key, hold_ms).await;
             self.annotate(Topic::Lock, from_ns, text);
@@ -88,13 +71,13 @@ impl Actor {
         }
         .await;
         if lease_ended.is_none() {
-            root.revoke(lease).await;
+            root.revoke(lease).await.ok();
         }
         result
     }
 
     /// Writes through two members, in transactions that succeed only while `key` exists. Returns its create revision.
-    async fn hold(&mut self, tenure: Tenure, key: &str, hold_ms: u16) -> Result<i64, Status> {
+    async fn hold(&mut self, tenure: Tenure, key: &Blob, hold_ms: u16) -> Result<i64, Status> {
         let (recorder, known) = (self.run.recorder.clone(), tenure.token);
         let index = recorder.access(|it| {
             it.tenures.push(tenure);
@@ -122,45 +105,43 @@ impl Actor {
 
     async fn release(
         &mut self,
-        key: &str,
+        key: &Blob,
         lease: i64,
         rev: i64,
         campaign: bool,
     ) -> Result<(), Status> {
         if !campaign {
-            self.client.implied(self.member, Request::DeleteRange(delete(key)))(true);
-            let unlock = lock::UnlockRequest { key: key.to_owned().into() };
-            return call!(self, LockClient.unlock, unlock).map(drop);
+            self.implied(leave(key, None))(true);
+            return self.call(UnlockRequest { key: key.to_vec().into() }).await.map(drop);
         }
         // Half of the calls omit the name and the lease, if the server allows that.
-        let mut leader =
-            election::LeaderKey { key: key.to_owned().into(), rev, ..Default::default() };
+        let mut leader = LeaderKey { key: key.to_vec().into(), rev, ..Default::default() };
         if rev % 2 == 0 || !self.run.capabilities().accepts_bare_leader_key {
             (leader.name, leader.lease) = (self.lock_name().into(), lease);
         }
-        let put = RequestOp::Put(PutRequest { value: "new".into(), ..self.put(key, lease) });
-        self.client.implied(self.member, Request::Txn(if_created(key, rev, put)))(true);
-        let proclaim =
-            election::ProclaimRequest { leader: Some(leader.clone()), value: "new".into() };
-        call!(self, ElectionClient.proclaim, proclaim)?;
+        let put = RequestOp::Put(PutRequest {
+            value: "new".into(),
+            key: key.clone(),
+            ..self.put("", lease)
+        });
+        self.implied(Request::Txn(if_created(key, rev, put)))(true);
+        self.call(ProclaimRequest { leader: Some(leader.clone()), value: "new".into() }).await?;
         if let Some(stored) = self.get(key).await? {
             let what = self.describe("Proclaim");
             let reason = format!("a leader's key lost its lease: {key} after {what}");
             self.run.verify(checks::LOCK_KEEPS_LEASE, stored.lease == lease, reason);
         }
-        let resign = if_created(key, rev, RequestOp::DeleteRange(delete(key)));
-        self.client.implied(self.member, Request::Txn(resign))(true);
-        call!(self, ElectionClient.resign, election::ResignRequest { leader: Some(leader) })
-            .map(drop)
+        self.implied(leave(key, Some(rev)))(true);
+        self.call(ResignRequest { leader: Some(leader) }).await.map(drop)
     }
 
     /// Queues behind a key that stays, gives up, and checks that the waiter's key goes long before its lease ends.
     pub(super) async fn give_up(&mut self, campaign: bool, retries: bool) -> Result<(), Status> {
         let (mut root, began_ns) = (self.root(), self.now_ns());
         let elections = self.run.observer.leader_changes();
-        let lease = root.grant(8).await?;
+        let lease = root.grant(self.serial(), 8).await?;
         let name = format!("!L/taken{lease:x}");
-        let key = format!("{name}/{lease:x}");
+        let key = key_of(&name, lease);
         let result = async {
             root.send(Request::Put(root.put(&format!("{name}/holder"), lease))).await?;
             let retry = async {
@@ -201,7 +182,7 @@ impl Actor {
             Ok(())
         }
         .await;
-        root.revoke(lease).await;
+        root.revoke(lease).await.ok();
         result
     }
 
@@ -209,15 +190,15 @@ impl Actor {
     pub(super) async fn observe(&mut self, ms: u16) -> Result<(), Status> {
         let (recorder, call_ns, until_ns) =
             (self.run.recorder.clone(), self.now_ns(), self.after(ms));
-        let request = election::LeaderRequest { name: self.lock_name().into() };
+        let request = LeaderRequest { name: self.lock_name().into() };
         let (what, needs) = (format!("Observe {}", self.lock_name()), || vec![Read(LOCK_SLOT)]);
         self.deadline_ns = self.deadline_ns.max(u64::from(ms) * MILLISECOND);
-        let opened = call!(self, ElectionClient.observe, request.clone());
+        let opened = self.call(Observe(request.clone())).await;
         // etcd ends a denied stream with OK, so only a message proves that it was allowed.
         let mut is_undecided = opened.is_ok() && !self.run.capabilities().reports_denied_streams;
         let opened =
             if is_undecided { opened } else { self.decided(&what, needs(), call_ns, opened) };
-        let mut responses = opened?.into_inner();
+        let mut responses = opened?;
         let index = recorder.access(|it| {
             it.observed.push(Vec::new());
             it.observed.len() - 1
@@ -233,8 +214,8 @@ impl Actor {
             self.delivered(&what, needs(), kv.mod_revision);
             let mut root = self.root();
             root.move_on();
-            if let Ok(response) = call!(root, ElectionClient.leader, request.clone()) {
-                let token = response.into_inner().kv.unwrap_or_default().create_revision;
+            if let Ok(response) = root.call(request.clone()).await {
+                let token = response.kv.unwrap_or_default().create_revision;
                 recorder.access(|it| it.leaders.push((call_ns, token)));
             }
         }

@@ -14,6 +14,7 @@ mod administrator;
 mod conditions;
 mod contenders;
 mod contest;
+mod locks;
 mod requests;
 mod tenant;
 mod tokens;

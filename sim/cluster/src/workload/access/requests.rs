@@ -4,20 +4,19 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use futures_util::future::join;
 use mettle_api::etcdserverpb as pb;
-use mettle_api::etcdserverpb::cluster_client::ClusterClient;
 use mettle_checker::access::Need::{Admin, Read, Write};
 use mettle_checker::access::{LOCK_SLOT, slot_range};
 use mettle_checker::display;
 use mettle_checker::history::{
-    DeleteRangeRequest, LeaseRequest, LeaseTimeToLiveRequest, Operand, PutRequest, RangeRequest,
-    Record, Request, RequestOp, Response, TxnRequest, WatchCreateRequest,
+    Blob, DeleteRangeRequest, LeaseRequest, LeaseTimeToLiveRequest, Operand, PutRequest,
+    RangeRequest, Record, Request, RequestOp, Response, TxnRequest, WatchCreateRequest,
 };
 use mettle_scenarios::time::MILLISECOND;
 use tonic::Status;
 
-use super::actor::{Actor, call};
+use super::actor::Actor;
 use super::admin_calls::has_effect;
-use crate::client::{Credentials, WatchSession};
+use crate::client::{Client, Credentials, WatchSession};
 use crate::generator::access::{Action, LeaseCall};
 use crate::generator::build;
 
@@ -32,8 +31,8 @@ fn range(from: u8, to: u8, serializable: bool) -> RangeRequest {
 }
 
 /// Builds a transaction that runs `op` if `key` has this create revision.
-pub(super) fn if_created(key: &str, revision: i64, op: RequestOp) -> TxnRequest {
-    let compare = vec![build::equals(key.into(), Operand::CreateRevision(revision))];
+pub(super) fn if_created(key: &Blob, revision: i64, op: RequestOp) -> TxnRequest {
+    let compare = vec![build::equals(key.clone(), Operand::CreateRevision(revision))];
     TxnRequest { compare, success: vec![op], failure: vec![] }
 }
 
@@ -70,7 +69,8 @@ impl Actor {
                 };
                 let success = vec![RequestOp::Range(range(nested_read, nested_read, false))];
                 let failure = vec![RequestOp::Txn(build::txn(success))];
-                let txn = TxnRequest { failure, ..if_created(&key(compare, "absent"), 0, op) };
+                let txn =
+                    TxnRequest { failure, ..if_created(&key(compare, "absent").into(), 0, op) };
                 (Request::Txn(txn), vec![Read(compare), Write(write), Read(nested_read)])
             }
             other => unreachable!("{other:?} is not a call of the KV service"),
@@ -110,7 +110,7 @@ impl Actor {
 
     pub(super) async fn use_lease(&mut self, slot: u8, call: LeaseCall) -> Result<(), Status> {
         let mut root = self.root();
-        let id = root.grant(4).await?;
+        let id = root.grant(self.serial(), 4).await?;
         let leased = key(slot, &format!("z{id:x}"));
         root.send(Request::Put(root.put(&leased, id))).await?;
         let (request, needs) = match call {
@@ -138,7 +138,7 @@ impl Actor {
             Ok(Response::LeaseTimeToLive(it)) if it.keys.is_empty() => Ok(()),
             result => self.decided(&what, needs, since_ns, result).map(drop),
         };
-        root.send(Request::LeaseRevoke(LeaseRequest { id })).await.ok();
+        root.revoke(id).await.ok();
         result
     }
 
@@ -184,8 +184,7 @@ impl Actor {
     pub(super) async fn list_members(&self, linearizable: bool) -> Result<(), Status> {
         let call_ns = self.now_ns();
         let before = if linearizable { None } else { self.catch_up().await };
-        let result =
-            call!(self, ClusterClient.member_list, pb::MemberListRequest { linearizable }, channel);
+        let result = self.call_over(Client::channel, pb::MemberListRequest { linearizable }).await;
         let since_ns = if linearizable { call_ns } else { self.current_since(before).await };
         self.decided("member list", vec![], since_ns, result).map(drop)
     }

@@ -1,14 +1,14 @@
 //! Renews the tokens that entitled clients share, and checks which credentials a member accepts.
 
 use http::HeaderValue;
-use mettle_api::etcdserverpb::{RangeRequest, kv_client::KvClient};
+use mettle_api::etcdserverpb::RangeRequest;
 use mettle_reports::timeline::Topic;
 use mettle_scenarios::{checks, time::MILLISECOND};
 use tonic::{Code, Status};
 
-use super::actor::{Actor, call};
-use crate::client::Credentials;
+use super::actor::Actor;
 use crate::client::accounts::{APP, Login, ROOT, is_denial, is_stale_token};
+use crate::client::{Client, Credentials};
 use crate::context::RunContext;
 
 /// Logs in as `name` whenever a client asks for that, until the run ends.
@@ -67,7 +67,7 @@ impl Actor {
         let mut reader = self.root();
         reader.deadline_ns = self.deadline_ns;
         reader.client.set_credentials(Credentials::User(Some(token)));
-        call!(reader, KvClient.range, read(serializable)).map(drop)
+        reader.call(read(serializable)).await.map(drop)
     }
 
     /// Returns whether the member identified a user by `token`, if its response shows that.
@@ -121,7 +121,7 @@ impl Actor {
             return;
         }
         let (root, Some((call_ns, _))) = (self.root(), self.catch_up().await) else { return };
-        let result = call!(root, KvClient.range, read(false), json_on_client_port);
+        let result = root.call_over(Client::json_on_client_port, read(false)).await;
         if self.is_enforced_since(call_ns) && self.started_ns(self.member) < call_ns {
             let is_rejected = result.is_err_and(|it| !is_denial(it.message()));
             let reason = format!(

@@ -1,23 +1,17 @@
 //! The moves of a contest that do not wait.
 
-use mettle_api::etcdserverpb::ResponseHeader;
-use mettle_api::v3electionpb::{self as election, LeaderKey, election_client::ElectionClient};
-use mettle_api::v3lockpb::{UnlockRequest, lock_client::LockClient};
+use mettle_api::v3electionpb::{
+    LeaderKey, LeaderRequest, LeaderResponse, ProclaimRequest, ResignRequest,
+};
+use mettle_api::v3lockpb::UnlockRequest;
 use mettle_checker::history::{Blob, KeyValue, Request, RequestOp};
-use mettle_checker::model::Span;
 use tonic::Status;
 
 use super::{Contest, NO_LEASE, definite};
 use crate::client::key_value;
 use crate::generator::access::contest::Claimed;
-use crate::generator::build;
-use crate::workload::access::actor::call;
-use crate::workload::access::admin_calls::named;
+use crate::workload::access::locks::{leave, revision};
 use crate::workload::access::requests::if_created;
-
-pub(super) fn revision(header: Option<ResponseHeader>) -> i64 {
-    header.unwrap_or_default().revision
-}
 
 impl Contest {
     /// Returns a leader key, without the optional fields, for a holder, a waiter or a key that does not exist.
@@ -52,20 +46,14 @@ impl Contest {
         let expected = self.keys.without(|it| it.key == key && it.create_revision == leader.rev);
         let (actor, deletes) = (&self.actor, expected != self.keys);
         if deletes {
-            let delete = RequestOp::DeleteRange(build::delete(Span::one(&key), false));
-            let request = Request::Txn(if_created(&key.to_string(), leader.rev, delete));
-            actor.client.implied(actor.member, request)(true);
+            actor.implied(leave(&key, Some(leader.rev)))(true);
         }
         let (what, result) = if claimed.is_some() {
             let what = format!("Resign {key} of revision {}", leader.rev);
-            let request = election::ResignRequest { leader: Some(leader) };
-            (what, call!(actor, ElectionClient.resign, request).map(|it| it.into_inner().header))
+            (what, actor.call(ResignRequest { leader: Some(leader) }).await.map(|it| it.header))
         } else {
-            let request = UnlockRequest { key: leader.key };
-            (
-                format!("Unlock {key}"),
-                call!(actor, LockClient.unlock, request).map(|it| it.into_inner().header),
-            )
+            let result = actor.call(UnlockRequest { key: leader.key }).await;
+            (format!("Unlock {key}"), result.map(|it| it.header))
         };
         let (result, least) = (definite(result)?, self.revision + i64::from(deletes));
         self.expect(&what, &expected).await?;
@@ -87,23 +75,18 @@ impl Contest {
             leader.lease = target.insert(self.lease(lease).await?).0;
             leader.name = self.name(0).into();
         }
-        let (actor, text) = (&self.actor, key.to_string());
-        let put = actor.put(&text, target.map_or(0, |it| it.0));
+        let actor = &self.actor;
+        let put = actor.put(&key.to_string(), target.map_or(0, |it| it.0));
         let error = match target.filter(|_| self.keys.created(&key) == leader.rev) {
             Some((_, exists)) => (!exists).then_some(NO_LEASE),
             None => Some("election: not leader"),
         };
+        let write = if_created(&key, leader.rev, RequestOp::Put(put.clone()));
         // A key that vanishes meanwhile passes the comparison with revision 0.
-        let implied = target.map(|_| {
-            let request = Request::Txn(if_created(&text, leader.rev, RequestOp::Put(put.clone())));
-            actor.client.implied(actor.member, request)
-        });
+        let implied = target.map(|_| actor.implied(Request::Txn(write)));
         let what = format!("Proclaim {key} of revision {} and lease {}", leader.rev, leader.lease);
-        let request =
-            election::ProclaimRequest { leader: Some(leader), value: put.value.to_vec().into() };
-        let result = definite(
-            call!(actor, ElectionClient.proclaim, request).map(|it| it.into_inner().header),
-        );
+        let request = ProclaimRequest { leader: Some(leader), value: put.value.to_vec().into() };
+        let result = definite(actor.call(request).await.map(|it| it.header));
         if let Some(ended) = implied {
             ended(!matches!(result, Ok(Err(_))));
         }
@@ -120,9 +103,8 @@ impl Contest {
         let name = self.name(name);
         let what = self.actor.describe(&format!("Leader {name}"));
         let expected = self.keys.leader(&name).cloned().ok_or("election: no leader".to_owned());
-        let result =
-            call!(self.actor, ElectionClient.leader, election::LeaderRequest { name: name.into() });
-        let Ok(result) = definite(result.map(|it| self.opened(it.into_inner()))) else {
+        let result = self.actor.call(LeaderRequest { name: name.into() }).await;
+        let Ok(result) = definite(result.map(|it| self.opened(it))) else {
             return Ok(());
         };
         if let Ok((_, revision)) = result {
@@ -132,7 +114,7 @@ impl Contest {
     }
 
     /// Returns the key and the revision of a response.
-    pub(super) fn opened(&self, response: election::LeaderResponse) -> (KeyValue, i64) {
+    pub(super) fn opened(&self, response: LeaderResponse) -> (KeyValue, i64) {
         (
             key_value(response.kv.unwrap_or_default(), self.actor.run.recorder.values()),
             revision(response.header),
@@ -148,11 +130,9 @@ impl Contest {
             "\"leader\" field must be provided"
         };
         let (what, result) = match number {
-            0 | 2 => named!(actor, ElectionClient.resign, election::ResignRequest { leader }),
-            1 | 3 => {
-                named!(actor, ElectionClient.proclaim, election::ProclaimRequest { leader, value })
-            }
-            _ => named!(actor, LockClient.unlock, UnlockRequest::default()),
+            0 | 2 => actor.try_call(ResignRequest { leader }).await,
+            1 | 3 => actor.try_call(ProclaimRequest { leader, value }).await,
+            _ => actor.try_call(UnlockRequest::default()).await,
         };
         let Ok(result) = definite(result) else { return Ok(()) };
         let what = actor.describe(&format!("an incomplete {what}"));

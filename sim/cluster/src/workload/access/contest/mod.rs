@@ -10,9 +10,7 @@ mod waiters;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
-use mettle_checker::history::{
-    LeaseGrantRequest, LeaseRequest, LeaseTimeToLiveRequest, Request, Response,
-};
+use mettle_checker::history::{LeaseTimeToLiveRequest, Request, Response};
 use mettle_checker::model::Span;
 use mettle_scenarios::{checks, time::SECOND};
 use tonic::Status;
@@ -117,7 +115,7 @@ impl Contest {
         self.waiters.drain(..).for_each(|it| (it.left)(true));
         self.actor.avoid_faults();
         for id in self.live_leases() {
-            if self.actor.root().send(Request::LeaseRevoke(LeaseRequest { id })).await.is_err() {
+            if self.actor.root().revoke(id).await.is_err() {
                 return;
             }
         }
@@ -140,10 +138,7 @@ impl Contest {
     }
 
     async fn grant(&mut self, number: u8, id: i64) -> Result<(), Status> {
-        self.actor
-            .root()
-            .send(Request::LeaseGrant(LeaseGrantRequest { id, ttl: TTL as i64 }))
-            .await?;
+        self.actor.root().grant(id, TTL as i64).await?;
         self.leases.insert(number, (id, true));
         Ok(())
     }
@@ -152,7 +147,7 @@ impl Contest {
         let Some(&(id, exists)) = self.leases.get(&number) else { return Ok(()) };
         if exists {
             self.leases.insert(number, (id, false));
-            self.actor.root().send(Request::LeaseRevoke(LeaseRequest { id })).await?;
+            self.actor.root().revoke(id).await?;
         }
         if again {
             self.grant(number, id).await?;

@@ -4,11 +4,6 @@ use std::collections::BTreeMap;
 
 use mettle_checker::history::{Blob, KeyValue, PutRequest};
 
-/// Returns the key of a contender.
-pub(super) fn key_of(name: &str, lease: i64) -> Blob {
-    format!("{name}/{}{:x}", if lease < 0 { "-" } else { "" }, lease.unsigned_abs()).into()
-}
-
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Keys(pub(super) BTreeMap<Blob, KeyValue>);
 
@@ -73,6 +68,7 @@ impl Keys {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::workload::access::locks::key_of;
 
     fn put(name: &str, lease: i64) -> PutRequest {
         PutRequest { key: key_of(name, lease), lease, ..PutRequest::default() }

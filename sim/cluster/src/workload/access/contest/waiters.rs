@@ -1,23 +1,21 @@
 //! The calls of a contest that wait. Each must respond once the keys allow it, and not before.
 
-use mettle_api::etcdserverpb::{AuthStatusRequest, auth_client::AuthClient};
-use mettle_api::v3electionpb::{self as election, LeaderKey, election_client::ElectionClient};
-use mettle_api::v3lockpb::{LockRequest, lock_client::LockClient};
+use mettle_api::etcdserverpb::AuthStatusRequest;
+use mettle_api::v3electionpb::{LeaderKey, LeaderRequest, LeaderResponse};
 use mettle_checker::history::{Blob, KeyValue, PutRequest, Request};
-use mettle_checker::model::Span;
 use mettle_scenarios::checks;
 use mettle_scenarios::time::{MILLISECOND, SECOND};
 use tokio::sync::oneshot;
 use tonic::{Status, Streaming};
 
-use super::calls::revision;
-use super::queue::{Due, Keys, key_of};
+use super::queue::{Due, Keys};
 use super::{Contest, NO_LEASE, TTL, definite};
-use crate::generator::build;
-use crate::workload::access::actor::{Actor, call};
+use crate::client::Observe;
+use crate::workload::access::actor::Actor;
+use crate::workload::access::locks::{describe_join, key_of, leave};
 
 /// The leader key and the header's revision. Dropping it cancels the call.
-type Pending = oneshot::Receiver<Result<(LeaderKey, i64), Status>>;
+type Pending = oneshot::Receiver<Result<(Option<LeaderKey>, i64), Status>>;
 
 pub(super) struct Waiter {
     actor: Actor,
@@ -37,17 +35,13 @@ pub(super) struct Observer {
     actor: Actor,
     name: String,
     call_ns: u64,
-    responses: Streaming<election::LeaderResponse>,
+    responses: Streaming<LeaderResponse>,
     last: Option<KeyValue>,
-}
-
-fn method(campaign: bool, name: &str) -> String {
-    format!("{} {name}", if campaign { "Campaign" } else { "Lock" })
 }
 
 /// Returns whether the actor's member has a quorum. Success also shows that the connection is not half-open.
 async fn responds(actor: &Actor) -> bool {
-    call!(actor, AuthClient.auth_status, AuthStatusRequest {}).is_ok()
+    actor.call(AuthStatusRequest {}).await.is_ok()
 }
 
 impl Contest {
@@ -58,22 +52,13 @@ impl Contest {
         if !campaign {
             put.value = Blob::default();
         }
-        let (name, value) = (name.to_owned().into(), put.value.to_vec().into());
+        let (name, sent) = (name.to_owned(), put.clone());
         actor.deadline_ns = 4 * TTL * SECOND;
-        let calling = async move {
-            if campaign {
-                let request = election::CampaignRequest { name, lease, value };
-                let won = call!(actor, ElectionClient.campaign, request)?.into_inner();
-                return Ok((won.leader.unwrap_or_default(), revision(won.header)));
-            }
-            let held = call!(actor, LockClient.lock, LockRequest { name, lease })?.into_inner();
-            Ok((LeaderKey { key: held.key, ..LeaderKey::default() }, revision(held.header)))
-        };
         tokio::spawn(async move {
             tokio::select! {
                 biased;
                 () = reply.closed() => {}
-                result = calling => drop(reply.send(result)),
+                result = actor.join(&name, &sent, campaign) => drop(reply.send(result)),
             }
         });
         (put, pending)
@@ -99,7 +84,7 @@ impl Contest {
         if !responds(&actor).await {
             return Ok(());
         }
-        let ((lease, exists), what) = (self.lease(lease).await?, method(campaign, &name));
+        let ((lease, exists), what) = (self.lease(lease).await?, describe_join(&name, campaign));
         let (put, mut pending) = self.start(&name, lease, campaign);
         if !exists {
             let result = actor.client.within(actor.deadline_ns, pending).await.and_then(Result::ok);
@@ -108,9 +93,8 @@ impl Contest {
                 .compare(&actor.describe(&what), result.err().as_deref(), Some(NO_LEASE))
                 .await;
         }
-        actor.client.implied(actor.member, Request::Put(put.clone()))(true);
-        let delete = Request::DeleteRange(build::delete(Span::one(&put.key), false));
-        let left = Box::new(actor.client.implied(actor.member, delete));
+        actor.implied(Request::Put(put.clone()))(true);
+        let left = Box::new(actor.implied(leave(&put.key, None)));
         let read = self.next_change(|| !pending.is_empty()).await?;
         let own = read.0.0.get(&put.key).filter(|it| it.mod_revision > self.revision).cloned();
         if own.is_none() {
@@ -134,7 +118,7 @@ impl Contest {
             return Ok(());
         };
         let (put, pending) = self.start(&name, holder.lease, campaign);
-        self.actor.client.implied(self.actor.member, Request::Put(put.clone()))(true);
+        self.actor.implied(Request::Put(put.clone()))(true);
         self.actor.client.within((1 + u64::from(ms)) * MILLISECOND, pending).await;
         self.actor.client.pause(100 * MILLISECOND).await;
         let read = self.read().await?;
@@ -190,7 +174,7 @@ impl Contest {
         while let Some(index) = self.waiters.iter().position(|it| is_ready(&self.keys, it)) {
             let Waiter { actor, name, campaign, call_ns, is_known, own, pending, left } =
                 self.waiters.remove(index);
-            let what = actor.describe(&method(campaign, &name));
+            let what = actor.describe(&describe_join(&name, campaign));
             let result = self.response(&actor, &what, is_known.then_some(call_ns), pending).await?;
             let result = definite(result.map_err(|_| Status::aborted("the call was dropped"))?)?;
             left(false);
@@ -200,12 +184,16 @@ impl Contest {
                     (name.clone().into(), own.create_revision, own.lease);
             }
             let expected = match self.keys.due(&name, &own) {
-                Due::Succeed => Ok(&leader),
+                Due::Succeed => Ok(Some(&leader)),
                 Due::Fail => Err("mutex: session is expired"),
                 Due::Wait => Err("no response while an older key exists"),
             };
-            self.compare(&what, result.as_ref().map(|it| &it.0).map_err(String::as_str), expected)
-                .await?;
+            self.compare(
+                &what,
+                result.as_ref().map(|it| it.0.as_ref()).map_err(String::as_str),
+                expected,
+            )
+            .await?;
             if let Ok((_, revision)) = result {
                 self.compare_revision(&what, revision, own.mod_revision.max(before + 1)).await?;
             }
@@ -248,16 +236,10 @@ impl Contest {
         let (name, call_ns, mut actor) =
             (self.name(name), self.actor.now_ns(), self.actor.beside());
         actor.deadline_ns = 4 * TTL * SECOND;
-        let opening = async {
-            call!(
-                actor,
-                ElectionClient.observe,
-                election::LeaderRequest { name: name.clone().into() }
-            )
-        };
+        let opening = actor.call(Observe(LeaderRequest { name: name.clone().into() }));
         // The gateway may hold the headers back until there is a leader.
-        if let Some(Ok(opened)) = actor.client.within(SECOND / 2, opening).await {
-            let (actor, responses) = (self.actor.beside(), opened.into_inner());
+        if let Some(Ok(responses)) = actor.client.within(SECOND / 2, opening).await {
+            let actor = self.actor.beside();
             self.observer = Some(Observer { actor, name, call_ns, responses, last: None });
         }
         Ok(())

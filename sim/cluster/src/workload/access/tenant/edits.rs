@@ -3,26 +3,20 @@
 use std::fmt::Debug;
 
 use futures_util::future::join_all;
-use mettle_api::authpb::{Permission, UserAddOptions};
-use mettle_api::etcdserverpb::{self as pb, auth_client::AuthClient};
-use mettle_checker::model::Span;
+use mettle_api::authpb::UserAddOptions;
+use mettle_api::etcdserverpb as pb;
 use mettle_scenarios::checks;
 use tonic::{Code, Status};
 
 use super::Tenant;
 use super::policy::{NO_ROLE, NO_USER, span};
-use crate::client::accounts::password;
-use crate::generator::access::tenant::{Edit, Mode, ROOT_ROLE, grant};
-use crate::workload::access::actor::{Actor, call};
+use crate::client::accounts::{self, password, permission, set_password};
+use crate::generator::access::tenant::{Edit, ROOT_ROLE, grant};
+use crate::workload::access::actor::Actor;
 
 /// A bcrypt hash of password 0, in base64.
 const HASH: &str =
     "JDJhJDA0JGFiY2RlZmdoaWprbG1ub3BxcnN0dXV6M0FONDRDMFM0RUo1LzN1V09TVmF3SWhRNC5KSkVP";
-
-fn permission(range: &Span, mode: Mode) -> Permission {
-    let (key, range_end) = (range.key.to_vec().into(), range.range_end.to_vec().into());
-    Permission { perm_type: mode as i32, key, range_end }
-}
 
 /// Compares a response of the Auth service with the model's. Returns an error that only a fault explains.
 pub(super) fn compare<T: Debug + PartialEq>(
@@ -115,13 +109,13 @@ impl Tenant {
         let root = self.actor.root();
         let accounts = root.run.recorder.accounts();
         let earlier = *accounts.changes();
-        let before = call!(root, AuthClient.auth_status, pb::AuthStatusRequest {})?.into_inner();
+        let before = root.call(pb::AuthStatusRequest {}).await?;
         let expected = self.policy.apply(edit, user, role);
         self.send(edit, user, role, expected).await.inspect_err(|_| self.is_lost = true)?;
         if expected == Ok(true) {
             self.revoke_tokens(edit, user);
         }
-        let after = call!(root, AuthClient.auth_status, pb::AuthStatusRequest {})?.into_inner();
+        let after = root.call(pb::AuthStatusRequest {}).await?;
         let is_alone = earlier.pending == 0 && accounts.changes().sent == earlier.sent + 1;
         let (least, actual) =
             (before.auth_revision + u64::from(expected == Ok(true)), after.auth_revision);
@@ -145,53 +139,37 @@ impl Tenant {
         let (root, name, role) = (self.actor.root(), self.user_name(user), self.role_name(role));
         let what = format!("{edit:?} (user {name}, role {role})");
         macro_rules! send {
-            ($method:ident, $request:expr) => {
-                call!(root, AuthClient.$method, $request).map(drop)
+            ($request:expr) => {
+                root.change_policy($request).await.map(drop)
             };
         }
         let set = |name, password, hash: &str| pb::AuthUserChangePasswordRequest {
-            name,
-            password,
             hashed_password: hash.into(),
+            ..set_password(name, password)
         };
-        root.run.recorder.accounts().changes().begin();
+        let range = |keys| {
+            let range = span(&self.policy.prefix, keys);
+            [range.key, range.range_end]
+        };
         let result = match edit {
             Edit::AddUser | Edit::AddUserWithoutPassword => {
                 let options = Some(UserAddOptions { no_password: edit != Edit::AddUser });
                 let (password, hashed_password) = (password(0), "ignored".into());
-                send!(user_add, pb::AuthUserAddRequest { name, password, options, hashed_password })
+                send!(pb::AuthUserAddRequest { name, password, options, hashed_password })
             }
-            Edit::DeleteUser => send!(user_delete, pb::AuthUserDeleteRequest { name }),
-            Edit::SetPassword(it) => {
-                send!(user_change_password, set(name, password(it.into()), HASH))
-            }
-            Edit::SetHash => send!(user_change_password, set(name, String::new(), HASH)),
-            Edit::ClearPassword => send!(user_change_password, set(name, String::new(), "")),
-            Edit::GrantRole => {
-                send!(user_grant_role, pb::AuthUserGrantRoleRequest { user: name, role })
-            }
-            Edit::RevokeRole => {
-                send!(user_revoke_role, pb::AuthUserRevokeRoleRequest { name, role })
-            }
-            Edit::AddRole => send!(role_add, pb::AuthRoleAddRequest { name: role }),
-            Edit::DeleteRole => send!(role_delete, pb::AuthRoleDeleteRequest { role }),
+            Edit::DeleteUser => send!(pb::AuthUserDeleteRequest { name }),
+            Edit::SetPassword(it) => send!(set(name, password(it.into()), HASH)),
+            Edit::SetHash => send!(set(name, String::new(), HASH)),
+            Edit::ClearPassword => send!(set(name, String::new(), "")),
+            Edit::GrantRole => send!(pb::AuthUserGrantRoleRequest { user: name, role }),
+            Edit::RevokeRole => send!(pb::AuthUserRevokeRoleRequest { name, role }),
+            Edit::AddRole => send!(pb::AuthRoleAddRequest { name: role }),
+            Edit::DeleteRole => send!(pb::AuthRoleDeleteRequest { role }),
             Edit::Grant(keys, mode) => {
-                let perm = Some(permission(&span(&self.policy.prefix, keys), mode));
-                send!(
-                    role_grant_permission,
-                    pb::AuthRoleGrantPermissionRequest { name: role, perm }
-                )
+                send!(accounts::grant(role, permission(mode as i32, range(keys))))
             }
-            Edit::Revoke(keys) => {
-                let Permission { key, range_end, .. } =
-                    permission(&span(&self.policy.prefix, keys), Mode::Both);
-                send!(
-                    role_revoke_permission,
-                    pb::AuthRoleRevokePermissionRequest { role, key, range_end }
-                )
-            }
+            Edit::Revoke(keys) => send!(accounts::revoke(role, range(keys))),
         };
-        root.run.recorder.accounts().changes().end(root.now_ns(), &result);
         root.client.list(root.member, format_args!("policy: {what}"));
         compare(&root, &what, &expected.map(drop), result)
     }
@@ -202,32 +180,33 @@ impl Tenant {
             names.into_iter().filter(|it| it.starts_with(&policy.prefix)).collect()
         };
         if matches!(edit, Edit::AddUser | Edit::DeleteUser) {
-            let listed = call!(root, AuthClient.user_list, pb::AuthUserListRequest {});
+            let listed = root.call(pb::AuthUserListRequest {}).await;
             let expected = Ok(policy.users.keys().map(|it| self.user_name(*it)).collect());
-            compare(&root, "UserList", &expected, listed.map(|it| own(it.into_inner().users)))?;
+            compare(&root, "UserList", &expected, listed.map(|it| own(it.users)))?;
         } else if matches!(edit, Edit::AddRole | Edit::DeleteRole) {
-            let listed = call!(root, AuthClient.role_list, pb::AuthRoleListRequest {});
+            let listed = root.call(pb::AuthRoleListRequest {}).await;
             let expected = Ok(policy.roles.keys().map(|it| self.role_name(*it)).collect());
-            compare(&root, "RoleList", &expected, listed.map(|it| own(it.into_inner().roles)))?;
+            compare(&root, "RoleList", &expected, listed.map(|it| own(it.roles)))?;
         }
-        let found =
-            call!(root, AuthClient.user_get, pb::AuthUserGetRequest { name: self.user_name(user) });
+        let found = root.call(pb::AuthUserGetRequest { name: self.user_name(user) }).await;
         let expected = policy.users.get(&user).ok_or(NO_USER);
         let expected = expected.map(|it| it.roles.iter().map(|it| self.role_name(*it)).collect());
-        compare(&root, "UserGet", &expected, found.map(|it| it.into_inner().roles))?;
+        compare(&root, "UserGet", &expected, found.map(|it| it.roles))?;
         let role = role % ROOT_ROLE;
-        let found =
-            call!(root, AuthClient.role_get, pb::AuthRoleGetRequest { role: self.role_name(role) });
+        let found = root.call(pb::AuthRoleGetRequest { role: self.role_name(role) }).await;
         let found = found.map(|it| {
-            let mut all = it.into_inner().perm;
+            let mut all = it.perm;
             // Only the order of the keys is specified.
             all.chunk_by_mut(|a, b| a.key == b.key)
                 .for_each(|it| it.sort_by(|a, b| a.range_end.cmp(&b.range_end)));
             all
         });
         let expected = policy.roles.get(&role).ok_or(NO_ROLE);
-        let expected =
-            expected.map(|it| it.iter().map(|(range, it)| permission(range, it.1)).collect());
+        let expected = expected.map(|it| {
+            it.iter()
+                .map(|(range, it)| permission(it.1 as i32, [&range.key[..], &range.range_end]))
+                .collect()
+        });
         compare(&root, "RoleGet", &expected, found)
     }
 }

@@ -1,10 +1,10 @@
 //! Every kind of request by the tenant's users, with the permissions that etcd documents for it.
 
-use mettle_api::etcdserverpb::lease_client::LeaseClient;
-use mettle_api::etcdserverpb::maintenance_client::MaintenanceClient;
-use mettle_api::etcdserverpb::{self as pb, auth_client::AuthClient};
-use mettle_api::v3electionpb::{self as election, election_client::ElectionClient};
-use mettle_api::v3lockpb::{self as lock, lock_client::LockClient};
+use mettle_api::etcdserverpb as pb;
+use mettle_api::v3electionpb::{
+    CampaignRequest, LeaderKey, LeaderRequest, ProclaimRequest, ResignRequest,
+};
+use mettle_api::v3lockpb::{LockRequest, UnlockRequest};
 use mettle_checker::history::{
     Compare, LeaseLeasesRequest, LeaseRequest, LeaseTimeToLiveRequest, Operand, PutRequest,
     RangeRequest, Request, RequestOp, TxnRequest,
@@ -17,8 +17,7 @@ use super::{Tenant, USERS};
 use crate::client::accounts::is_stale_token;
 use crate::generator::access::tenant::{End, Keys, Mode, Part, Query, ROOT_ROLE};
 use crate::generator::build;
-use crate::workload::access::actor::call;
-use crate::workload::access::admin_calls::{self, authorized, named};
+use crate::workload::access::admin_calls::{self, authorized};
 use crate::workload::access::requests::describe;
 
 /// Returns a transaction whose operations are authorized, but never run.
@@ -160,7 +159,7 @@ impl Tenant {
 
     async fn use_lease(&mut self, points: [u8; 2], call: u8) -> Result<(), Status> {
         let mut root = self.actor.root();
-        let id = root.grant(4).await?;
+        let id = root.grant(root.serial(), 4).await?;
         let keys =
             [0, 1].map(|it| format!("{}z{id:x}.{it}", point(&self.policy.prefix, points[it])));
         let puts = keys.iter().map(|it| RequestOp::Put(root.put(it, id))).collect();
@@ -172,12 +171,10 @@ impl Tenant {
         let (request, is_allowed) = match call % 8 {
             0 => (Request::Put(put), writes),
             1 => (Request::Txn(untaken(vec![RequestOp::Put(put)])), writes),
-            2 => (
-                Request::Txn(build::txn(vec![RequestOp::Txn(build::txn(vec![RequestOp::Put(
-                    put,
-                )]))])),
-                writes,
-            ),
+            2 => {
+                let inner = RequestOp::Txn(build::txn(vec![RequestOp::Put(put)]));
+                (Request::Txn(build::txn(vec![inner])), writes)
+            }
             3 => {
                 let keeps = PutRequest { lease: 0, ignore_lease: true, ..put };
                 (Request::Put(keeps), self.allows_key(Mode::Write, &keys[0]))
@@ -198,7 +195,7 @@ impl Tenant {
         let result = self.actor.send(request).await;
         if !(revokes && result.is_ok()) {
             // Success proves that the lease had not expired.
-            root.send(Request::LeaseRevoke(LeaseRequest { id })).await?;
+            root.revoke(id).await?;
         }
         self.decided(&what, is_allowed, result)
     }
@@ -209,26 +206,14 @@ impl Tenant {
         let text = format!("{name}/1");
         let (name, key, lease, value) =
             (name.into(), text.clone().into(), actor.serial(), "".into());
-        let leader = |key| Some(election::LeaderKey { key, rev: 1, ..Default::default() });
+        let leader = |key| Some(LeaderKey { key, rev: 1, ..Default::default() });
         let (what, result) = match call % 6 {
-            0 => named!(actor, ElectionClient.leader, election::LeaderRequest { name }),
-            1 => named!(actor, LockClient.unlock, lock::UnlockRequest { key }),
-            2 => named!(actor, LockClient.lock, lock::LockRequest { name, lease }),
-            3 => named!(
-                actor,
-                ElectionClient.campaign,
-                election::CampaignRequest { name, lease, value }
-            ),
-            4 => named!(
-                actor,
-                ElectionClient.resign,
-                election::ResignRequest { leader: leader(key) }
-            ),
-            _ => named!(
-                actor,
-                ElectionClient.proclaim,
-                election::ProclaimRequest { leader: leader(key), value }
-            ),
+            0 => actor.try_call(LeaderRequest { name }).await,
+            1 => actor.try_call(UnlockRequest { key }).await,
+            2 => actor.try_call(LockRequest { name, lease }).await,
+            3 => actor.try_call(CampaignRequest { name, lease, value }).await,
+            4 => actor.try_call(ResignRequest { leader: leader(key) }).await,
+            _ => actor.try_call(ProclaimRequest { leader: leader(key), value }).await,
         };
         let mode = [Mode::Read, Mode::Write, Mode::Both][usize::from(call % 6).min(2)];
         let result =
@@ -249,18 +234,12 @@ impl Tenant {
         let (what, result) = match call {
             // "user name not found" would be ambiguous.
             0 | 1 if !self.policy.users.contains_key(&subject) => return Ok(()),
-            0 | 1 => named!(actor, AuthClient.user_get, pb::AuthUserGetRequest { name }),
-            2 | 3 => named!(actor, AuthClient.role_get, pb::AuthRoleGetRequest { role }),
-            4 | 8 => named!(actor, MaintenanceClient.status, pb::StatusRequest {}),
-            5 | 9 => named!(actor, MaintenanceClient.alarm, pb::AlarmRequest::default()),
-            6 | 10 => named!(
-                actor,
-                LeaseClient.lease_grant,
-                pb::LeaseGrantRequest { id: 0, ttl: i64::MAX }
-            ),
-            _ => {
-                named!(actor, LeaseClient.lease_time_to_live, pb::LeaseTimeToLiveRequest::default())
-            }
+            0 | 1 => actor.try_call(pb::AuthUserGetRequest { name }).await,
+            2 | 3 => actor.try_call(pb::AuthRoleGetRequest { role }).await,
+            4 | 8 => actor.try_call(pb::StatusRequest {}).await,
+            5 | 9 => actor.try_call(pb::AlarmRequest::default()).await,
+            6 | 10 => actor.try_call(pb::LeaseGrantRequest { id: 0, ttl: i64::MAX }).await,
+            _ => actor.try_call(pb::LeaseTimeToLiveRequest::default()).await,
         };
         let is_allowed = match call {
             0 | 1 => user == Some(subject) || self.policy.holds(user, ROOT_ROLE),

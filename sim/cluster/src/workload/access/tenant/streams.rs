@@ -4,9 +4,9 @@
 
 use std::collections::BTreeMap;
 
+use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::watch_request::RequestUnion;
-use mettle_api::etcdserverpb::{self as pb, watch_client::WatchClient};
-use mettle_api::v3electionpb::{LeaderRequest, LeaderResponse, election_client::ElectionClient};
+use mettle_api::v3electionpb::{LeaderRequest, LeaderResponse};
 use mettle_checker::model::Span;
 use mettle_scenarios::checks;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
@@ -16,8 +16,9 @@ use tonic::{Status, Streaming};
 use super::Tenant;
 use super::policy::{point, span};
 use crate::client::accounts::is_denial;
+use crate::client::{Client, Observe};
 use crate::generator::access::tenant::{Edit, Mode, keys};
-use crate::workload::access::actor::{Actor, call};
+use crate::workload::access::actor::Actor;
 
 pub(super) struct Streams {
     /// Calls the member that serves the streams.
@@ -70,9 +71,10 @@ impl Tenant {
                 .send(pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) })
                 .ok();
         }
-        let responses =
-            call!(actor, WatchClient.watch, UnboundedReceiverStream::new(queued), channel)?
-                .into_inner();
+        let responses = actor
+            .call_over(Client::channel, UnboundedReceiverStream::new(queued))
+            .await?
+            .into_inner();
         let mut streams =
             Streams { actor, requests, responses, watchers: BTreeMap::new(), observer: None };
         for range in ranges {
@@ -85,12 +87,8 @@ impl Tenant {
         let name = point(&self.policy.prefix, drawn.0);
         let (key, what) = (format!("{name}/"), format!("observe {name:?}"));
         let is_allowed = self.allows_key(Mode::Read, &key);
-        let opened = call!(
-            streams.actor,
-            ElectionClient.observe,
-            LeaderRequest { name: name.into() },
-            channel
-        );
+        let observe = Observe(LeaderRequest { name: name.into() });
+        let opened = streams.actor.call_over(Client::channel, observe).await;
         let opened = opened.map(|it| streams.observer = Some((key, it.into_inner())));
         self.decided(&what, is_allowed, opened).map(|()| streams)
     }
