@@ -18,7 +18,6 @@ mod nightly;
 mod python;
 mod released_plans;
 mod releases;
-mod shard;
 mod tidy;
 mod tools;
 mod tune;

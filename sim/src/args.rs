@@ -1,6 +1,7 @@
 //! Command-line arguments of each subcommand. The doc comments on the fields are the help text.
 
 mod real;
+mod sample_rate;
 mod seeds;
 mod sweep;
 

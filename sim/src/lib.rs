@@ -9,7 +9,6 @@ mod command;
 mod compat;
 mod console;
 mod parent;
-mod shard;
 mod simulation;
 
 pub use mettle_checker::history;

@@ -54,18 +54,12 @@ pub(super) fn html(title: &str, files: &[File]) -> String {
             files.into_iter().map(missed_lines).collect::<String>(),
         );
     }
-    format!(
-        "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\n\
-         <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
-         <title>Server coverage</title>\n<style>\n{}</style></head><body>\n\
-         <header><div><h1>Server coverage</h1><p>{:.1} % of the core modules' lines, which come \
-         first, were reached by {}.</p><p class=\"quiet\">Open a module to see the missed lines, \
-         in red. Planted bugs, and code outside the simulated build, are not counted.</p></div>\
-         </header>\n{sections}</body></html>\n",
-        mettle_reports::sweep::page::STYLE,
-        share(&core(files)).0,
-        escaped(title),
-    )
+    let subtitle = format!(
+        "The share of the core modules' lines that were reached by {title}. Those modules come first. Open a module \
+         to see the missed lines, in red. Planted bugs, and code outside the simulated build, are not counted."
+    );
+    let percent = format!("{:.1} %", share(&core(files)).0);
+    mettle_reports::sweep::page::document(&percent, "Server coverage", &subtitle, &[], &sections)
 }
 
 /// Renders a file's missed lines, each run with two lines of context before it.

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Write as _;
 use std::path::Path;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -49,26 +48,6 @@ impl<T: Clone + Serialize + DeserializeOwned> Journal<T> {
     }
 }
 
-/// Maps `items` in parallel, keeping their order. No work starts after an error.
-pub(super) fn on_all_cores<I: Sync, T: Send>(
-    items: &[I],
-    work: impl Fn(&I) -> Result<T, String> + Sync,
-) -> Result<Vec<T>, String> {
-    let next = AtomicUsize::new(0);
-    let step = || {
-        let index = next.fetch_add(1, Ordering::Relaxed);
-        let result = work(items.get(index)?);
-        Some((index, result.inspect_err(|_| next.store(items.len(), Ordering::Relaxed))))
-    };
-    let worker = || std::iter::from_fn(step).collect::<Vec<_>>();
-    let results: BTreeMap<_, _> = std::thread::scope(|scope| {
-        let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-        let workers: Vec<_> = (0..cores).map(|_| scope.spawn(worker)).collect();
-        workers.into_iter().flat_map(|it| it.join().expect("no worker panics")).collect()
-    });
-    results.into_values().collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -79,7 +58,7 @@ mod tests {
         std::fs::write(&path, "[\"a\",7]\n[\"b\",").unwrap();
         let results = |keys: &[&str], value: u8| {
             let journal = Journal::open(&path).unwrap();
-            on_all_cores(keys, |key| journal.get(key, || Ok(value))).unwrap()
+            keys.iter().map(|key| journal.get(key, || Ok(value)).unwrap()).collect::<Vec<_>>()
         };
         assert_eq!(results(&["a", "b"], 8), [7, 8]);
         assert_eq!(results(&["a", "b", "c"], 9), [7, 8, 9]);

@@ -1,10 +1,11 @@
 //! Runs a mutated program within limits, because a mutant can loop, block or allocate without end.
 
 use std::collections::BTreeMap;
-use std::io::Write as _;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Output};
+
+use mettle_sweep::child::{self, Forward};
 
 const MEMORY_KIB_MAX: u64 = 8 << 20;
 
@@ -30,21 +31,15 @@ pub(super) fn command(program: &Path, mutant: Option<usize>, cpu_seconds: u64) -
 }
 
 /// Returns the command's output, and the seconds that it took.
-#[allow(clippy::disallowed_methods, reason = "times a real process")]
 pub(super) fn output(command: &mut Command, input: &[u8]) -> Result<(Output, f64), String> {
-    let start = std::time::Instant::now();
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let output = command.spawn().and_then(|mut child| {
-        child.stdin.take().expect("stdin is piped").write_all(input)?;
-        child.wait_with_output()
-    });
-    let output = output.map_err(|cause| format!("cannot run {command:?}: {cause}"))?;
+    let ended = child::run(command, input, &Forward::default());
+    let (output, cost) = ended.map_err(|cause| format!("cannot run {command:?}: {cause}"))?;
     // `timeout` and the shell use these codes for a program that they could not start.
     let is_unstarted = matches!(output.status.code(), Some(125..=127));
     if is_unstarted || output.status.signal().is_some_and(|it| INTERRUPTS.contains(&it)) {
         return Err(format!("{}\n{}", output.status, String::from_utf8_lossy(&output.stderr)));
     }
-    Ok((output, start.elapsed().as_secs_f64()))
+    Ok((output, cost.wall_seconds))
 }
 
 /// Parses the reports of `runtime.rs`: each site that was reached, and whether its mutant would have differed.

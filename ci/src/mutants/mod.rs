@@ -18,7 +18,8 @@ use std::path::Path;
 
 use anstream::{eprintln, println};
 use clap::Args;
-use mettle_scenarios::seeds::parse_shard;
+use mettle_sweep::Shard;
+use mettle_sweep::pool::{cores, try_all};
 use siphasher::sip::SipHasher13;
 
 pub(crate) use build::{Build, build};
@@ -55,13 +56,13 @@ pub(crate) struct MutantsArgs {
     #[arg(long, value_name = "S", default_value_t = TEST_SECONDS)]
     test_seconds: u16,
     /// Test only shard I of N
-    #[arg(long, value_name = "I/N", default_value = "1/1", value_parser = parse_shard)]
-    shard: (u64, u64),
+    #[arg(long, value_name = "I/N", default_value = "1/1")]
+    shard: Shard,
 }
 
 impl MutantsArgs {
     /// Returns the default arguments for one shard of the fixed sample.
-    pub(crate) fn fixed(shard: (u64, u64)) -> Self {
+    pub(crate) fn fixed(shard: Shard) -> Self {
         let (runs, pool, test_seconds) = (RUNS, POOL, TEST_SECONDS);
         MutantsArgs { sample: None, seed: None, renew: false, runs, pool, test_seconds, shard }
     }
@@ -92,8 +93,8 @@ pub(crate) fn measure(
 ) -> Result<Score, String> {
     let tests = UnitTests::survey(root, &build.tests)?;
     let pool = Pool::survey(root, &build.simulator, args.pool)?;
-    let own = crate::shard::share(build.sample.mutants.iter().enumerate(), args.shard);
-    let scores = journal::on_all_cores(&own, |&(id, mutant)| {
+    let own = args.shard.select(build.sample.mutants.iter().enumerate());
+    let scores = try_all(own, cores(), |(id, mutant)| -> Result<_, String> {
         let name = format!("{id:>3} {mutant}");
         if mutant.site.is_none() {
             return Ok(Score::untested(format!("{name} ({})", sample::STALE)));

@@ -6,10 +6,11 @@ use std::path::Path;
 use std::process::Command;
 
 use anstream::eprintln;
+use mettle_sweep::pool::{cores, try_all};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::journal::{Journal, on_all_cores};
+use super::journal::Journal;
 use super::{hash, limited};
 
 /// The CPU-seconds allowed to a run without a mutant.
@@ -92,7 +93,7 @@ impl<'a> Pool<'a> {
         let pairs: Vec<_> =
             (0..seeds).flat_map(|seed| swarms.iter().map(move |it| (seed, it))).collect();
         eprintln!("mutants: running {} plans without a mutant", pairs.len());
-        pool.clean = on_all_cores(&pairs, |(seed, file)| {
+        pool.clean = try_all(&pairs, cores(), |(seed, file)| -> Result<_, String> {
             let name = format!("swarm/{} --seed {seed}", file.with_extension("").display());
             let mut command = Command::new(program);
             command.current_dir(root).args(["plan", "--json"]).args(name.split(' '));

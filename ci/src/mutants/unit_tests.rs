@@ -4,9 +4,10 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use anstream::eprintln;
+use mettle_sweep::pool::{cores, try_all};
 use serde::{Deserialize, Serialize};
 
-use super::journal::{Journal, on_all_cores};
+use super::journal::Journal;
 use super::limited;
 
 /// A test that needs more CPU-seconds than this without a mutant is left out.
@@ -69,7 +70,7 @@ impl<'a> UnitTests<'a> {
             all.binaries.push((binary, Journal::of(root, &binary.program)?));
         }
         eprintln!("mutants: running {} unit tests without a mutant", names.len());
-        all.tests = on_all_cores(&names, |(binary, name)| {
+        all.tests = try_all(&names, cores(), |(binary, name)| -> Result<_, String> {
             let clean = all.run(*binary, name, None, CLEAN_SECONDS_MAX)?;
             if !clean.has_passed {
                 eprintln!("mutants: {name} fails or is too slow, and is left out");

@@ -4,9 +4,9 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::Path;
 
 use mettle_scenarios::planted::Bug;
+use mettle_sweep::Limits;
 use serde::Deserialize;
 
-use super::clock::Clock;
 use super::record::Canary;
 use super::{steps, terminal};
 
@@ -41,10 +41,10 @@ struct Row {
 }
 
 /// Runs the canaries one at a time.
-pub(super) fn run(root: &Path, seed: &str, clock: &Clock) -> Vec<Canary> {
+pub(super) fn run(root: &Path, seed: &str, limits: &Limits) -> Vec<Canary> {
     let mut canaries = Vec::new();
     for bug in candidates(seed) {
-        if canaries.len() >= MIN_CANARIES && clock.share() > TIME_FRACTION {
+        if canaries.len() >= MIN_CANARIES && limits.is_past(TIME_FRACTION) {
             break;
         }
         terminal::progress(&format!("planted bugs: {} done, now {bug}", canaries.len()));

@@ -63,11 +63,11 @@ fn load(args: &MergeArgs) -> Result<Vec<NightlyRun>, String> {
 }
 
 fn merge(shards: Vec<NightlyRun>) -> Result<NightlyRun, String> {
-    let identity = |it: &NightlyRun| (it.commit.clone(), it.seed_base.clone(), it.shard_of().1);
-    let (expected, count) = (identity(&shards[0]), shards[0].shard_of().1);
+    let identity = |it: &NightlyRun| (it.commit.clone(), it.seed_base.clone(), it.shard_of().of);
+    let (expected, first) = (identity(&shards[0]), shards[0].shard_of());
     let mut by_number = BTreeMap::new();
     for shard in shards {
-        let (number, found) = (shard.shard_of().0, identity(&shard));
+        let (number, found) = (shard.shard_of().number, identity(&shard));
         if found != expected {
             return Err(format!(
                 "the shards are from different runs: commit, seed base and shard count are {expected:?} and {found:?}"
@@ -77,7 +77,8 @@ fn merge(shards: Vec<NightlyRun>) -> Result<NightlyRun, String> {
             return Err(format!("two directories hold shard {number}"));
         }
     }
-    let missing_shards = (1..=count).filter(|it| !by_number.contains_key(it)).collect();
+    let missing_shards =
+        first.siblings().map(|it| it.number).filter(|it| !by_number.contains_key(it)).collect();
     let all = by_number.into_values().reduce(add).expect("there is a shard");
     let all = NightlyRun { shard: None, missing_shards, ..all };
     Ok(NightlyRun { is_unfinished: all.is_unfinished || !all.missing_shards.is_empty(), ..all })

@@ -11,7 +11,6 @@
 //! The output files are also written during the run, and say `unfinished` until it ends.
 
 mod canaries;
-mod clock;
 mod files;
 mod junit;
 pub(crate) mod merge;
@@ -23,11 +22,11 @@ mod sweep;
 mod terminal;
 
 use std::path::Path;
+use std::time::Duration;
 
 use crate::mutants::{self, MutantsArgs};
 use clap::Args;
-use clock::Clock;
-use mettle_scenarios::seeds::parse_shard;
+use mettle_sweep::{Date, Limits, Shard};
 use record::NightlyRun;
 
 /// The output directory, relative to the workspace root.
@@ -49,8 +48,8 @@ pub(crate) struct NightlyArgs {
     #[arg(long, value_name = "TEXT")]
     seed_base: Option<String>,
     /// Run shard I of N [default: from JOB_COMPLETION_INDEX and JOB_COMPLETIONS, if set]
-    #[arg(long, value_name = "I/N", value_parser = shard)]
-    shard: Option<String>,
+    #[arg(long, value_name = "I/N")]
+    shard: Option<Shard>,
 }
 
 fn hours(text: &str) -> Result<f64, String> {
@@ -58,15 +57,11 @@ fn hours(text: &str) -> Result<f64, String> {
     number.ok_or_else(|| "expected a number of hours from 0.01 to 1000".to_owned())
 }
 
-fn shard(text: &str) -> Result<String, String> {
-    parse_shard(text).map(|_| text.to_owned())
-}
-
 /// Returns this pod's shard in a Kubernetes Indexed Job. Completion indexes start at 0 and shards at 1.
-fn shard_of_job() -> Option<Result<String, String>> {
+fn shard_of_job() -> Option<Result<Shard, String>> {
     let (index, of) =
         (std::env::var("JOB_COMPLETION_INDEX").ok()?, std::env::var("JOB_COMPLETIONS").ok()?);
-    Some(shard(&format!("{}/{of}", index.parse::<u32>().map_or(0, |index| u64::from(index) + 1))))
+    Some(format!("{}/{of}", index.parse::<u32>().map_or(0, |index| u64::from(index) + 1)).parse())
 }
 
 /// Performs a nightly run. Returns whether its verdict is green.
@@ -82,8 +77,8 @@ pub(crate) fn run(root: &Path, args: &NightlyArgs) -> bool {
 }
 
 fn make(root: &Path, args: &NightlyArgs) -> Result<NightlyRun, String> {
-    let shard = args.shard.clone().map(Ok).or_else(shard_of_job).transpose()?;
-    let date = clock::date();
+    let shard = args.shard.map(Ok).or_else(shard_of_job).transpose()?;
+    let date = Date::today().to_string();
     let base = args.seed_base.clone().unwrap_or_else(|| date.clone());
     let directory = root.join(OUTPUT_DIR);
     let reports = directory.join("reports");
@@ -98,13 +93,13 @@ fn make(root: &Path, args: &NightlyArgs) -> Result<NightlyRun, String> {
         date,
         commit: steps::commit(root),
         seed_base: base,
-        shard,
+        shard: shard.map(|it| it.to_string()),
         hours: args.hours,
         ..NightlyRun::default()
     };
     // Overwrite the previous run's files now, so that they cannot be mistaken for this run's results.
     files::write(&directory, &mut nightly)?;
-    let is_first = nightly.shard.as_ref().is_none_or(|shard| shard.starts_with("1/"));
+    let is_first = nightly.shard_of().number == 1;
     nightly.error = parts(root, is_first && args.hours >= SLOW_TIER_HOURS, &mut nightly).err();
     nightly.is_unfinished = false;
     let written = files::write(&directory, &mut nightly);
@@ -115,23 +110,23 @@ fn make(root: &Path, args: &NightlyArgs) -> Result<NightlyRun, String> {
 /// Builds the binaries and runs the parts in order.
 fn parts(root: &Path, runs_slow_tier: bool, nightly: &mut NightlyRun) -> Result<(), String> {
     let (sweeper, with_processes) = steps::build(root, nightly.hours)?;
-    let (number, _) = nightly.shard_of();
+    let number = nightly.shard_of().number;
     let sample = MutantsArgs::fixed(nightly.shard_of());
     let is_long = nightly.hours >= SLOW_TIER_HOURS;
     let built = is_long.then(|| mutants::build(root, &sample)).transpose()?;
     if runs_slow_tier {
         nightly.slow_tier = steps::slow_tier(root);
     }
-    let clock = Clock::start(nightly.hours);
+    let limits = Limits::start(Duration::from_secs_f64(nightly.hours * 3600.0));
     terminal::say(&nightly.title());
     nightly.plans = plans::run(root, nightly.shard_of());
     nightly.processes = steps::processes(root, with_processes);
-    nightly.canaries = canaries::run(root, &format!("{} {number}", nightly.seed_base), &clock);
-    let goes_on = || clock.share() < MUTANTS_UNTIL;
+    nightly.canaries = canaries::run(root, &format!("{} {number}", nightly.seed_base), &limits);
+    let goes_on = || !limits.is_past(MUTANTS_UNTIL);
     nightly.mutants = built.map(|it| mutants::measure(root, &it, &sample, &goes_on)).transpose()?;
-    nightly.seconds = clock.seconds();
+    nightly.seconds = limits.elapsed().as_secs_f64();
     files::write(&root.join(OUTPUT_DIR), nightly)?;
-    let swept = sweep::sweep(root, &sweeper, clock.left() / 3600.0, nightly);
-    nightly.seconds = clock.seconds();
+    let swept = sweep::sweep(root, &sweeper, limits.left().as_secs_f64() / 3600.0, nightly);
+    nightly.seconds = limits.elapsed().as_secs_f64();
     swept
 }

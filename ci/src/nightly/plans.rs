@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use mettle_scenarios::planted::Bug;
+use mettle_sweep::Shard;
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::record::{Outcome, Part};
 use super::{OUTPUT_DIR, steps, terminal};
-use crate::shard::share;
 
 /// The `cargo sim` arguments that run each planted bug's saved plan with the bug enabled and disabled.
 const PLANTED: [&str; 2] = ["planted", "--saved"];
@@ -27,16 +27,17 @@ struct Row {
 }
 
 /// Runs a shard's saved plans. Returns one result per regression plan, and one for its planted bugs together.
-pub(super) fn run(root: &Path, shard: (u64, u64)) -> Vec<Part> {
+pub(super) fn run(root: &Path, shard: Shard) -> Vec<Part> {
     let mut parts = regressions(root, shard);
     terminal::progress("saved plans of planted bugs");
-    let bugs = share(Bug::all().filter(|bug| !bug.saved_plans().is_empty()), shard);
+    let bugs: Vec<_> =
+        shard.select(Bug::all().filter(|bug| !bug.saved_plans().is_empty())).collect();
     if !bugs.is_empty() {
         let words: Vec<&str> = PLANTED.into_iter().chain(bugs.into_iter().map(Bug::name)).collect();
         let mut part = planted(steps::sim_output(root, &words));
         // The merge keeps one result per name.
-        if let (number, count @ 2..) = shard {
-            part.name = format!("{}, shard {number}/{count}", part.name);
+        if shard.of > 1 {
+            part.name = format!("{}, shard {shard}", part.name);
         }
         parts.push(part);
     }
@@ -44,10 +45,11 @@ pub(super) fn run(root: &Path, shard: (u64, u64)) -> Vec<Part> {
 }
 
 /// Runs a shard's plans in `scenarios/regressions`. Each must pass.
-fn regressions(root: &Path, shard: (u64, u64)) -> Vec<Part> {
+fn regressions(root: &Path, shard: Shard) -> Vec<Part> {
     let entries = std::fs::read_dir(root.join("scenarios/regressions")).into_iter().flatten();
     let names = entries.flatten().filter_map(|entry| entry.file_name().into_string().ok());
-    let names = share(names.filter(|name| is_plan(name)).collect::<BTreeSet<_>>(), shard);
+    let names: BTreeSet<_> = names.filter(|name| is_plan(name)).collect();
+    let names: Vec<_> = shard.select(names).collect();
     let count = names.len();
     let one = |(done, name): (usize, String)| {
         terminal::progress(&format!("regression plans: {done} of {count}"));

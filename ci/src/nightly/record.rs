@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use mettle_reports::sweep::{Coverage, Failure};
-use mettle_scenarios::seeds::parse_shard;
+use mettle_sweep::Shard;
 use serde::{Deserialize, Serialize};
 
 use crate::mutants::Score;
@@ -185,9 +185,9 @@ impl NightlyRun {
         })
     }
 
-    /// Returns this shard's number, and the number of shards.
-    pub(super) fn shard_of(&self) -> (u64, u64) {
-        self.shard.as_ref().and_then(|it| parse_shard(it).ok()).unwrap_or((1, 1))
+    /// Returns the run's shard.
+    pub(super) fn shard_of(&self) -> Shard {
+        self.shard.as_ref().and_then(|it| it.parse().ok()).unwrap_or(Shard::WHOLE)
     }
 
     pub(super) fn is_green(&self) -> bool {

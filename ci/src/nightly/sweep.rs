@@ -86,7 +86,7 @@ fn record(summary: Summary, nightly: &mut NightlyRun) {
     let (first, end) = summary.seeds.split_once("..").unwrap_or_default();
     nightly.first_seed = first.parse().unwrap_or(0);
     // Each shard performs only some of a seed's runs, so the seed count is divided by the number of shards.
-    let (_, shards) = nightly.shard_of();
+    let shards = nightly.shard_of().of;
     let core_seconds = summary.runs as f64 * 3600.0 / summary.runs_per_core_hour.max(0.001);
     nightly.sweep = Sweep {
         seeds: end.parse::<u64>().unwrap_or(0).saturating_sub(nightly.first_seed) / shards,

@@ -5,9 +5,10 @@ use std::path::PathBuf;
 use clap::Args;
 use mettle_harness::executable::Executables;
 use mettle_scenarios::planted::Plant;
+use mettle_sweep::Shard;
 
 use super::Seeds;
-use crate::shard::{SampleRate, Shard};
+use super::sample_rate::SampleRate;
 
 /// Arguments of `sweep`
 #[derive(Args, Debug)]

@@ -6,6 +6,7 @@ use mettle_reports::verdict::Status;
 use mettle_scenarios::directed::DirectedTest;
 use mettle_scenarios::planted::Bug;
 use mettle_scenarios::{Plan, checks};
+use mettle_sweep::pool;
 use serde::Serialize;
 
 use super::bug_search::{caught, hunt, plan_with};
@@ -82,7 +83,7 @@ fn row(args: &SearchArgs, bug: Bug, errors: &mut Vec<String>) -> Result<Row, Har
             let verdict = verdict.map_err(|why| errors.push(format!("{bug} with {word:?}: {why}")));
             Some(caught(verdict.ok()?)?.checker)
         };
-        parent::all(words.iter().copied(), args.jobs(), run)
+        pool::all(words.iter().copied(), args.jobs(), run)
             .into_iter()
             .zip(words)
             .map(checker)

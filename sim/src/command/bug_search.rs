@@ -6,6 +6,7 @@ use std::ops::Range;
 use mettle_reports::verdict::{Status, Verdict};
 use mettle_scenarios::planted::{Bug, Plant};
 use mettle_scenarios::{Plan, Scenario};
+use mettle_sweep::pool;
 
 use super::load::one_scenario;
 use super::shrink::STEPS;
@@ -53,7 +54,7 @@ impl SearchArgs {
 
     /// Returns the number of parallel runs.
     pub(super) fn jobs(&self) -> usize {
-        self.jobs.map_or_else(parent::cores, usize::from)
+        self.jobs.map_or_else(pool::cores, usize::from)
     }
 }
 
@@ -78,7 +79,7 @@ pub(super) fn hunt(bug: Bug, scenario: &Scenario, most: u64, jobs: usize) -> Sea
     let run = |seed| {
         (seed, parent::run(&RunJob::new(plan_with(bug, scenario, seed))).verdict.map(caught))
     };
-    parent::in_order(
+    pool::in_order(
         1..=most,
         jobs,
         run,
@@ -130,7 +131,7 @@ pub(super) fn first_catch(
         }
     };
     let found =
-        parent::first(numbers, jobs, |number| Some((number, checker_of(number).transpose()?)));
+        pool::first(numbers, jobs, |number| Some((number, checker_of(number).transpose()?)));
     let Some((number, checker)) = found else { return Ok(None) };
     let (checker, plan) = (checker?, plan_of(number));
     let clean = parent::run(&RunJob::new(plan.clone())).verdict?;
@@ -161,7 +162,7 @@ impl CleanRuns {
         let clean = self.0.entry(scenario.name.clone()).or_default();
         if clean.failed.is_none() && clean.seeds < most {
             let failure = |seed| Some((seed, failure(scenario, seed)?));
-            clean.failed = parent::first(clean.seeds + 1..=most, jobs, failure);
+            clean.failed = pool::first(clean.seeds + 1..=most, jobs, failure);
             clean.seeds = most;
         }
         clean.failed.clone().filter(|(seed, _)| *seed <= most)

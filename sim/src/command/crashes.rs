@@ -4,6 +4,7 @@ use mettle_plans::crashes::{Point, counting_points, first_points, second_points,
 use mettle_reports::verdict::{Status, Verdict};
 use mettle_scenarios::Plan;
 use mettle_scenarios::fault::{Fault, OPERATIONS_COUNTER, ProcessFault, RECOVERY_COUNTER};
+use mettle_sweep::{Limits, Order, Sweep, pool};
 use serde::Serialize;
 
 use super::load::one_scenario;
@@ -17,7 +18,7 @@ use crate::parent::{self, RunJob};
 use crate::planner;
 
 /// The search stops after this many failures. Each gets a report.
-const FAILURES_MAX: usize = 3;
+const FAILURES_MAX: u64 = 3;
 
 #[derive(Debug, Serialize)]
 struct Failure {
@@ -105,37 +106,26 @@ impl Search<'_> {
         points: Vec<Point>,
         counter: &str,
     ) -> Result<Vec<(Point, u64)>, HarnessError> {
-        let jobs = self.args.jobs.map_or_else(parent::cores, usize::from);
+        let jobs = self.args.jobs.map_or_else(pool::cores, usize::from);
         let (mut passed, mut failed, mut not_reached) = (Vec::new(), Vec::new(), 0);
         let bar = console::spinner("{spinner} {pos}/{len}");
         bar.set_length(points.len() as u64);
         let run = |point: Point| (point, parent::run(&RunJob::new(point.plan(&self.base))).verdict);
-        parent::in_order(
-            points,
-            jobs,
-            run,
-            |_| false,
-            |(point, verdict)| {
-                bar.inc(1);
-                match verdict {
-                    Ok(Verdict { verdict: Status::Pass, seen, faults, .. }) => {
-                        let fired = faults
-                            .iter()
-                            .find(|it| it.name == "crash_point")
-                            .map_or(0, |it| it.fired);
-                        not_reached +=
-                            u64::from(fired < point.operation.min(1) + point.again.min(1));
-                        passed.push((
-                            point,
-                            seen.get(&format!("fault {counter}")).copied().unwrap_or(0),
-                        ));
-                    }
-                    _ => failed.push(point),
-                }
-                // Without a crash, the runs of all members fail alike.
-                failed.len() < FAILURES_MAX && failed.last().is_none_or(|point| point.operation > 0)
-            },
-        );
+        let record = |(point, verdict): (Point, Result<Verdict, HarnessError>)| {
+            bar.inc(1);
+            let Ok(Verdict { verdict: Status::Pass, seen, faults, .. }) = verdict else {
+                failed.push(point);
+                return Ok::<_, HarnessError>(true);
+            };
+            let fired = faults.iter().find(|it| it.name == "crash_point").map_or(0, |it| it.fired);
+            not_reached += u64::from(fired < point.operation.min(1) + point.again.min(1));
+            passed.push((point, seen.get(&format!("fault {counter}")).copied().unwrap_or(0)));
+            Ok(false)
+        };
+        // Without a crash, the runs of all members fail alike.
+        let max_failures = if counter == OPERATIONS_COUNTER { 1 } else { FAILURES_MAX };
+        let limits = &Limits::start(None).with_max_failures(Some(max_failures));
+        Sweep { jobs, order: Order::Input, limits }.run(points.into_iter(), run, record)?;
         bar.finish_and_clear();
         self.summary.not_reached += not_reached;
         self.summary.runs += (passed.len() + failed.len()) as u64;

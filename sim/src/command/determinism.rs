@@ -5,11 +5,11 @@
 
 use std::ffi::OsString;
 use std::fs::File;
-use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 
 use mettle_reports::verdict::Verdict;
 use mettle_scenarios::Plan;
+use mettle_sweep::{first_difference, pool};
 
 use super::report_dir::absolute;
 use crate::error::HarnessError;
@@ -62,14 +62,8 @@ pub(super) fn run(plan: &Plan) -> Result<Twice, HarnessError> {
     plain.report = Some(absolute(&folders[0])?);
     let mut odd = odd(RunJob::new(plan.clone()));
     odd.report = Some(absolute(&folders[1])?);
-    let jobs = [plain, odd];
-    let mut ends: [Option<Result<Verdict, HarnessError>>; 2] = [None, None];
-    parent::each(&jobs, 2, parent::run, |place, end| {
-        ends[place] = Some(end.verdict);
-        true
-    });
-    let [Some(first), Some(second)] = ends else { unreachable!("both jobs finish") };
-    let (first, second) = (first?, second?);
+    let verdicts = pool::try_all([plain, odd], 2, |job| parent::run(&job).verdict)?;
+    let [first, second] = verdicts.try_into().expect("each job has a verdict");
     let difference = difference(&folders)?;
     let twice = Twice { first, second, folders, difference };
     if twice.same() {
@@ -106,31 +100,19 @@ fn difference(folders: &[PathBuf; 2]) -> Result<Option<String>, HarnessError> {
     for name in FILES {
         let open = |folder: &PathBuf| {
             let path = folder.join(name);
-            let file = File::open(&path).map_err(|cause| HarnessError::Path { path, cause })?;
-            Ok::<_, HarnessError>(BufReader::new(file).split(b'\n'))
+            File::open(&path).map_err(|cause| HarnessError::Path { path, cause })
         };
-        let (mut left, mut right) = (open(&folders[0])?, open(&folders[1])?);
-        for number in 1.. {
-            let (one, other) = (line(left.next())?, line(right.next())?);
-            if one != other {
-                let shown = |line: Option<String>| line.unwrap_or_else(|| "(end)".to_owned());
-                let (one, other) = (shown(one), shown(other));
-                return Ok(Some(format!(
-                    "  first difference: {name} line {number}\n  - {one}\n  + {other}"
-                )));
-            }
-            if one.is_none() {
-                break;
-            }
+        let found = first_difference([open(&folders[0])?, open(&folders[1])?]);
+        if let Some((number, lines)) =
+            found.map_err(|cause| HarnessError::ReportUnreadable { cause })?
+        {
+            let [one, other] = lines.map(|line| line.unwrap_or_else(|| "(end)".to_owned()));
+            return Ok(Some(format!(
+                "  first difference: {name} line {number}\n  - {one}\n  + {other}"
+            )));
         }
     }
     Ok(None)
-}
-
-fn line(line: Option<std::io::Result<Vec<u8>>>) -> Result<Option<String>, HarnessError> {
-    line.transpose()
-        .map(|line| line.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
-        .map_err(|cause| HarnessError::ReportUnreadable { cause })
 }
 
 #[cfg(test)]

@@ -9,11 +9,11 @@ use mettle_reports::commands::Commands;
 use mettle_reports::summary::RunSummary;
 use mettle_reports::text::{self, Palette, Screen};
 use mettle_reports::verdict::Verdict;
+use mettle_sweep::child::Cost;
 
 use super::repro;
 use crate::console::{self, Console};
 use crate::error::HarnessError;
-use crate::parent::Cost;
 
 /// Prints the run's summary, and its JSON object if `--json` was given.
 pub(super) fn show(

@@ -12,7 +12,7 @@ use crate::args::{LookArgs, ReplayArgs, StopArgs};
 use crate::console::{Console, warn};
 use crate::error::HarnessError;
 use crate::member::Member;
-use crate::parent::{self, RunEnd, RunJob, StderrMode};
+use crate::parent::{self, RunEnd, RunJob};
 use crate::trace::{InspectOptions, Stop, Topic, Window};
 
 /// Default log filter for event listings.
@@ -33,7 +33,7 @@ pub(crate) fn replay(args: &ReplayArgs) -> Result<u8, HarnessError> {
     let look = InspectOptions { list: window(&args.look, stop.is_some()), stop, of, cut_ns: None };
     let mut job = RunJob::new(plan);
     job.log = args.log.filter();
-    job.stderr_mode = if job.log.is_some() { StderrMode::Stderr } else { StderrMode::Capture };
+    job.forward.stderr = job.log.is_some().then_some(warn);
     let is_looked_at = look != InspectOptions::default();
     if is_looked_at {
         // Verify with a separate full run first: a stopped run has no final hash, and a listing is printed too early.
@@ -43,7 +43,8 @@ pub(crate) fn replay(args: &ReplayArgs) -> Result<u8, HarnessError> {
         console.text(&format!("sim=on {} seed={} (replay)", job.plan.scenario, job.plan.seed));
     }
     if let Some(window) = &look.list {
-        job.stderr_mode = if args.json { StderrMode::Stderr } else { StderrMode::Stdout };
+        // The listing is the requested output, so it goes to stdout unless that is reserved for JSON.
+        job.forward.stderr = Some(if args.json { warn } else { |it| Console::new(false).text(it) });
         let has_log = window.only.is_empty() || window.only.contains(&Topic::Log);
         job.log = job.log.or_else(|| has_log.then(|| LOG.to_owned()));
     }

@@ -7,6 +7,7 @@ use mettle_reports::verdict::{Status, Verdict};
 use mettle_scenarios::Plan;
 use mettle_scenarios::file::is_plan;
 use mettle_scenarios::planted::Plant;
+use mettle_sweep::pool;
 
 use super::load::{load_plan, one_scenario};
 use super::output::show;
@@ -15,7 +16,7 @@ use super::{recorded, repro, shrink};
 use crate::args::RunArgs;
 use crate::console::{self, Console};
 use crate::error::HarnessError;
-use crate::parent::{self, Judged, RunJob, StderrMode};
+use crate::parent::{self, Judged, RunJob};
 use crate::planner;
 
 /// Time limit for the automatic shrinking after a failure on a terminal.
@@ -84,7 +85,7 @@ fn finish(
     let mut job = RunJob::new(plan);
     job.report = Some(absolute(report)?);
     job.commands = Some(repro::commands(report, repro));
-    job.stderr_mode = if log.is_some() { StderrMode::Stderr } else { StderrMode::Capture };
+    job.forward.stderr = log.is_some().then_some(console::warn);
     job.log = log;
     let (judged, cost) = parent::run_judged(&job);
     let Judged { verdict, unwritten, .. } = judged.map_err(|cause| cause.of_run(repro))?;
@@ -103,7 +104,7 @@ fn finish(
 fn shrunk(verdict: &Verdict, report: &Path, console: Console) {
     let checker = verdict.checker.as_deref().unwrap_or_default();
     console.text(&format!("shrinking for at most {} s; press Ctrl-C to stop", SHRINK.as_secs()));
-    match shrink::quietly(report, checker, parent::cores(), SHRINK) {
+    match shrink::quietly(report, checker, pool::cores(), SHRINK) {
         Ok(shrunk) => {
             let so_far =
                 if shrunk.complete { "" } else { " so far; the shrink command above resumes" };

@@ -10,6 +10,7 @@ use mettle_reports::verdict::Status;
 use mettle_scenarios::planted::Bug;
 use mettle_scenarios::{Plan, invocation};
 use mettle_server::probe::NAMES;
+use mettle_sweep::pool;
 use serde::Serialize;
 
 use super::bug_search::{Reseeded, caught, reseeded};
@@ -81,7 +82,7 @@ pub(super) fn kept_plans(args: &PlantedArgs) -> Result<u8, HarnessError> {
         console.text(&format!("{bug} has no saved plan: the test {test} covers it"));
     }
     let bar = console::spinner("{spinner} plans checked: {pos}");
-    let mut rows = parent::all(&plans, args.hunt.jobs(), |(bug, path)| {
+    let mut rows = pool::all(&plans, args.hunt.jobs(), |(bug, path)| {
         bar.inc(1);
         tried(*bug, path)
     });

@@ -3,13 +3,17 @@
 //! Nothing here is simulated. Each process runs only one simulation, because static counters, `select!` order and hash
 //! seeds would leak from one simulation into the next.
 
-mod interrupt;
-mod pool;
 mod process;
 mod program;
 
-pub(crate) use interrupt::Interrupt;
+use mettle_sweep::Interrupt;
+
+use crate::error::HarnessError;
 pub(crate) use mettle_harness::child::{ChildResult, FaultActivation, Judged};
-pub(crate) use pool::{all, cores, each, first, in_order};
-pub(crate) use process::{Cost, RunEnd, RunJob, StderrMode, listed, run, run_judged};
-pub(crate) use program::{Program, current_binary, test_child_args};
+pub(crate) use process::{RunEnd, RunJob, listed, run, run_judged};
+pub(crate) use program::{Program, current_binary};
+
+/// Returns the flag that Ctrl-C or SIGTERM sets from now on, instead of ending the process.
+pub(crate) fn interrupt() -> Result<Interrupt, HarnessError> {
+    Interrupt::install().map_err(|cause| HarnessError::NoSignals { cause })
+}

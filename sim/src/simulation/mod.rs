@@ -18,7 +18,6 @@ use mettle_checker::display::printable;
 use crate::child;
 use crate::custom::Custom;
 use crate::invariant::Invariant;
-use crate::parent;
 use crate::system::{System, WithServiceRules};
 use crate::workload::Workload;
 
@@ -139,7 +138,7 @@ impl Simulation {
             self.custom.system = Arc::new(WithServiceRules(self.custom.system));
         }
         mettle_build::this_build!().set_current();
-        if let Some(words) = parent::test_child_args() {
+        if let Some(words) = mettle_reports::program::arguments() {
             child::child_of_test(words, &self.custom);
         }
         match search::first_failure(&self) {

@@ -8,6 +8,7 @@ use mettle_reports::verdict::{Status, Verdict};
 use mettle_scenarios::settings::Traffic;
 use mettle_scenarios::time::Draw;
 use mettle_scenarios::{Plan, Scenario};
+use mettle_sweep::pool;
 
 use super::Simulation;
 use super::failure::{Failure, Smallest};
@@ -81,7 +82,7 @@ fn first(
         let verdict = parent::run(&RunJob::by(program, plan(seed))).verdict;
         (!verdict.as_ref().is_ok_and(|it| it.verdict == Status::Pass)).then_some((seed, verdict))
     };
-    let Some((seed, verdict)) = parent::first(simulation.seeds.clone(), parent::cores(), failure)
+    let Some((seed, verdict)) = pool::first(simulation.seeds.clone(), pool::cores(), failure)
     else {
         return Ok(None);
     };

@@ -1,7 +1,7 @@
 //! Finds the first event in which two runs of one plan differ.
 
 use std::fs::File;
-use std::io::{self, BufRead as _, BufReader};
+use std::io;
 use std::path::Path;
 
 use mettle_reports::verdict::Verdict;
@@ -48,20 +48,11 @@ impl Runner {
 }
 
 fn first_difference(one: &Path, other: &Path) -> io::Result<Option<String>> {
-    let events =
-        |report: &Path| File::open(report.join("trace.txt")).map(|it| BufReader::new(it).lines());
-    let (mut one, mut other, mut line) = (events(one)?, events(other)?, 1);
-    loop {
-        match [one.next().transpose()?, other.next().transpose()?] {
-            [None, None] => return Ok(None),
-            [one, other] if one == other => line += 1,
-            pair => {
-                let [one, other] =
-                    pair.map(|it| it.unwrap_or_else(|| "the end of the run".to_owned()));
-                return Ok(Some(format!(
-                    "the first event that differs is in line {line} of trace.txt and other/trace.txt:\n  {one}\n  {other}"
-                )));
-            }
-        }
-    }
+    let events = |report: &Path| File::open(report.join("trace.txt"));
+    Ok(mettle_sweep::first_difference([events(one)?, events(other)?])?.map(|(line, events)| {
+        let [one, other] = events.map(|it| it.unwrap_or_else(|| "the end of the run".to_owned()));
+        format!(
+            "the first event that differs is in line {line} of trace.txt and other/trace.txt:\n  {one}\n  {other}"
+        )
+    }))
 }

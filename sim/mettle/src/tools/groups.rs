@@ -1,11 +1,10 @@
 //! Collects the failed runs of a sweep, and reports the first of each group.
 
-use std::collections::BTreeMap;
-
 use mettle_checker::display::{count, cut};
 use mettle_reports::sweep;
 use mettle_reports::verdict::{Bucket, Status, Verdict};
 use mettle_scenarios::Plan;
+use mettle_sweep::{Buckets, by_cause};
 
 use super::runner::Runner;
 use super::{Failure, Problem, cause};
@@ -27,31 +26,22 @@ pub(super) struct Completed {
 struct Example {
     run: Completed,
     passed_before: u64,
-    entry: sweep::Failure,
 }
 
 #[derive(Default)]
-pub(super) struct Failures(BTreeMap<(Status, Bucket), Example>);
+pub(super) struct Failures(Buckets<(Status, Bucket), Example>);
 
 impl Failures {
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.0.all().len() == 0
     }
 
     /// Counts a failed run. Returns an error if no further one may be added.
     pub(super) fn add(&mut self, run: Completed, passed_before: u64) -> Result<(), Problem> {
         let finding = &run.verdict.findings[0];
-        let (status, signature) = (finding.verdict, cause::signature(finding));
-        // `sweep::groups` merges the reasons with the same prefix, which would merge different errors.
-        let reason = if cause::quoted(finding).is_some() { "" } else { &finding.reason };
-        let entry =
-            sweep::Failure::new(status.name(), &signature, run.plan.seed, reason, &run.name);
-        self.0.entry((status, signature)).and_modify(|it| it.entry.count += 1).or_insert(Example {
-            run,
-            passed_before,
-            entry,
-        });
-        if self.0.len() == SIGNATURES_MAX {
+        let key = (finding.verdict, cause::signature(finding));
+        self.0.add(key, Example { run, passed_before }, |_| false);
+        if self.0.all().len() == SIGNATURES_MAX {
             return Err(Problem::Error(format!(
                 "the limit of {SIGNATURES_MAX} different failures is reached"
             )));
@@ -61,12 +51,17 @@ impl Failures {
 
     /// Returns the first run and the size of each group: violations first, and among those the most frequent.
     fn groups(&self) -> Vec<(&Example, u64)> {
-        let entries: Vec<_> = self.0.values().map(|it| it.entry.clone()).collect();
-        let first = |group: sweep::Group| {
-            let example = self.0.values().find(|it| it.run.name == group.messages[0].repro);
-            (example.expect("a group consists of the entries"), group.count)
-        };
-        let mut groups: Vec<_> = sweep::groups(&entries).into_iter().map(first).collect();
+        let entries = self.0.all().map(|((status, signature), count, example)| {
+            let Completed { name, plan, verdict } = &example.run;
+            let finding = &verdict.findings[0];
+            // `by_cause` merges the reasons with the same prefix, which would merge different errors.
+            let reason = if cause::quoted(finding).is_some() { "" } else { &finding.reason };
+            let mut entry = sweep::Failure::new(status.name(), signature, plan.seed, reason, name);
+            entry.count = count;
+            (entry, example)
+        });
+        let mut groups: Vec<_> =
+            by_cause(entries).into_iter().map(|(group, it)| (it, group.count)).collect();
         groups.sort_by_key(|(example, _)| example.run.verdict.verdict);
         groups
     }

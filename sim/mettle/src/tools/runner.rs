@@ -1,15 +1,13 @@
-//! Runs jobs in child processes, several at a time.
+//! Runs jobs in child processes.
 
-use std::collections::BTreeMap;
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
-use std::process::{Output, Stdio};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError, mpsc};
+use std::process::Output;
 
 use mettle_checker::display::abridged;
 use mettle_reports::program::{CALLER_DIRECTORY, Program};
 use mettle_scenarios::{Plan, Scenario, seeds};
+use mettle_sweep::child::{self, Forward};
 
 use super::{Problem, Test, say};
 use crate::job::{self, CHILD, Job, Judged, MARKER};
@@ -34,8 +32,6 @@ pub(super) struct Runner {
     pub(super) program: Program,
     /// Where the test's reports go.
     pub(super) directory: PathBuf,
-    /// The number of children at a time.
-    pub(super) jobs: usize,
 }
 
 impl Runner {
@@ -58,7 +54,6 @@ impl Runner {
         );
         let reports =
             path.ancestors().nth(3).unwrap_or(Path::new("target")).join("simulations").join(label);
-        let jobs = std::thread::available_parallelism().map_or(1, usize::from);
         let plans = if let Some(path) = &test.saved_plan {
             Plans::Saved(Box::new(saved::load(path, &mut test.system).map_err(Problem::Error)?))
         } else {
@@ -74,7 +69,6 @@ impl Runner {
             plans,
             program: Program { path, test: name, directory },
             directory: reports,
-            jobs,
         })
     }
 
@@ -149,53 +143,6 @@ impl Runner {
         if std::env::temp_dir().starts_with(mettle_libc::DATA_DIR) {
             command.env("TMPDIR", "/tmp");
         }
-        let mut child =
-            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
-        let (mut input, job) = (child.stdin.take().expect("the input is piped"), job.encode()?);
-        std::thread::scope(|scope| {
-            // A child that fails before it reads its job is reported by its exit status.
-            scope.spawn(move || input.write_all(&job).is_ok());
-            child.wait_with_output()
-        })
-    }
-
-    /// Applies `work` to the items in parallel, and passes the results to `take` in order until it returns false. The
-    /// results that it sees do not depend on the number of cores.
-    pub(super) fn in_order<T, R: Send>(
-        &self,
-        items: impl Iterator<Item = T> + Send,
-        work: impl Fn(T) -> R + Sync,
-        mut take: impl FnMut(R) -> bool,
-    ) {
-        let (items, is_over) = (Mutex::new(items.enumerate()), AtomicBool::new(false));
-        let next = || {
-            items
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .next()
-                .filter(|_| !is_over.load(Ordering::Relaxed))
-        };
-        std::thread::scope(|scope| {
-            let (sender, results) = mpsc::sync_channel(0);
-            for sender in vec![sender; self.jobs] {
-                let (next, work) = (&next, &work);
-                scope.spawn(move || {
-                    while next()
-                        .is_some_and(|(index, item)| sender.send((index, work(item))).is_ok())
-                    {
-                    }
-                });
-            }
-            let (mut early, mut due) = (BTreeMap::new(), 0);
-            for (index, result) in results {
-                early.insert(index, result);
-                while let Some(result) = early.remove(&due) {
-                    due += 1;
-                    if !take(result) {
-                        return is_over.store(true, Ordering::Relaxed);
-                    }
-                }
-            }
-        });
+        child::run(&mut command, &job.encode()?, &Forward::default()).map(|(output, _)| output)
     }
 }

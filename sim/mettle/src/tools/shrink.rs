@@ -1,7 +1,7 @@
 //! Shrinks a failed run with the search of `mettle-plans`, and writes the smallest run's report.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use mettle_checker::display::{count, duration};
 use mettle_plans::shrink::{self, Candidate, Evaluator, Found, Hit, Search, Smallest, Stop};
@@ -9,6 +9,7 @@ use mettle_reports::html::{self, PageAddition};
 use mettle_reports::verdict::Bucket;
 use mettle_scenarios::Plan;
 use mettle_scenarios::settings::Floor;
+use mettle_sweep::{Limits, pool};
 
 use super::cause::signature;
 use super::failure::{describe, wanted};
@@ -31,8 +32,7 @@ struct Runs<'a> {
     /// Whether a candidate must pass without its faults, as the original does. A test's own check may also fail only
     /// because the run has become too short for it.
     needs_faults: bool,
-    begun: Instant,
-    limit: Duration,
+    limits: Limits,
 }
 
 /// Returns the details of a failure, with the times of its plan.
@@ -82,21 +82,15 @@ impl Evaluator for Runs<'_> {
         _: Option<u64>,
     ) -> Result<Option<Hit>, Stop> {
         let work = |place| {
-            if self.begun.elapsed() >= self.limit {
-                return Err(Stop::Time);
+            if self.limits.reached().is_some() {
+                return Some(Err(Stop::Time));
             }
-            Ok(plan(place).filter(|plan| self.is_fair(plan)).and_then(|plan| {
-                let found = self.run(plan.clone())?;
-                let is_spurious = self.needs_faults && self.fails_without_faults(&plan);
-                (!is_spurious).then_some(Hit { place, smallest: Smallest { plan, found } })
-            }))
+            let plan = plan(place).filter(|plan| self.is_fair(plan))?;
+            let found = self.run(plan.clone())?;
+            let is_spurious = self.needs_faults && self.fails_without_faults(&plan);
+            (!is_spurious).then_some(Ok(Hit { place, smallest: Smallest { plan, found } }))
         };
-        let mut first = Ok(None);
-        self.runner.in_order(0..candidates, work, |result| {
-            first = result;
-            matches!(first, Ok(None))
-        });
-        first
+        pool::first(0..candidates, pool::cores(), work).transpose()
     }
 }
 
@@ -135,8 +129,7 @@ impl Runner {
                 signature: signature(wanted(&judged.verdict, check)?),
                 original,
                 needs_faults: false,
-                begun: Instant::now(),
-                limit,
+                limits: Limits::start(limit),
             };
             runs.needs_faults =
                 self.test.system.has_own_checks() && !runs.fails_without_faults(original);

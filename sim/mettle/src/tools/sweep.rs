@@ -1,11 +1,10 @@
 //! Runs a test's seeds and their crash points.
 
-use std::time::Instant;
-
 use mettle_plans::crashes::{Point, counting_points, first_points, second_points, spread};
 use mettle_reports::verdict::{Status, Verdict};
 use mettle_scenarios::Plan;
 use mettle_scenarios::fault::{OPERATIONS_COUNTER, RECOVERY_COUNTER};
+use mettle_sweep::{Limits, Order, Sweep, pool};
 
 use super::groups::{Completed, Failures};
 use super::runner::{Plans, Runner};
@@ -44,13 +43,11 @@ impl Runner {
             }
         };
         let passed = Summary::new(&self.program.test, ignored);
-        let (begun, mut results) =
-            (Instant::now(), Results { passed, failed: Failures::default() });
+        let mut results = Results { passed, failed: Failures::default() };
+        // The time limit is checked between seeds, so that it never cuts the crash points of one short.
+        let time = Limits::start(search.time_limit);
         let others = search.seeds.clone().unwrap_or(default).filter(|seed| own != Some(*seed));
-        let mut seeds = own
-            .into_iter()
-            .chain(others)
-            .take_while(|_| search.time_limit.is_none_or(|limit| begun.elapsed() < limit));
+        let mut seeds = own.into_iter().chain(others).take_while(|_| time.reached().is_none());
         let swept = if search.crash_points == 0 {
             self.each(seeds, |seed| self.plan(*seed), &mut results, |_, _| {})
         } else {
@@ -113,20 +110,20 @@ impl Runner {
             let run = Completed { name, plan: job.plan, verdict };
             if differs { Err(Stop::Diverged(Box::new(run))) } else { Ok((item, run)) }
         };
-        let mut result = Ok(());
-        self.in_order(items, work, |ran| {
-            result = ran.and_then(|(item, run)| {
-                if run.verdict.verdict == Status::Pass {
-                    results.passed.add(&run.verdict);
-                    passed(item, &run.verdict);
-                    return Ok(());
-                }
+        let record = |ran: Result<(T, Completed), Stop>| {
+            let (item, run) = ran?;
+            if run.verdict.verdict != Status::Pass {
                 results.failed.add(run, results.passed.runs).map_err(Stop::Error)?;
-                if self.test.search.keeps_going { Ok(()) } else { Err(Stop::Failed) }
-            });
-            result.is_ok()
-        });
-        result
+                return Ok(true);
+            }
+            results.passed.add(&run.verdict);
+            passed(item, &run.verdict);
+            Ok(false)
+        };
+        let max_failures = (!self.test.search.keeps_going).then_some(1);
+        let limits = &Limits::start(None).with_max_failures(max_failures);
+        let sweep = Sweep { jobs: pool::cores(), order: Order::Input, limits };
+        sweep.run(items, work, record)?.map_or(Ok(()), |_| Err(Stop::Failed))
     }
 
     fn crash_points(&self, seed: u64, results: &mut Results) -> Result<(), Stop> {

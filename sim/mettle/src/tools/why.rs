@@ -1,13 +1,14 @@
 //! Finds when a failure became inevitable, and which faults caused it, with the search of `mettle-plans`.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use mettle_plans::shrink::finding;
 use mettle_plans::why::{Continuations, analyze};
 use mettle_reports::html::PageAddition;
 use mettle_reports::verdict::{Bucket, Finding};
 use mettle_scenarios::Plan;
+use mettle_sweep::{Limits, pool};
 use mettle_world::stream::Fork;
 
 use super::Problem;
@@ -21,8 +22,7 @@ const FUTURES: usize = 8;
 struct Futures<'a> {
     runner: &'a Runner,
     bucket: Bucket,
-    begun: Instant,
-    limit: Duration,
+    limits: Limits,
 }
 
 impl Continuations for Futures<'_> {
@@ -50,7 +50,7 @@ impl Continuations for Futures<'_> {
             Ok(finding(&judged.verdict.findings, &self.bucket).is_some())
         };
         let (mut failing, mut last) = (0, Ok(true));
-        self.runner.in_order(1..=futures as u64, work, |fails| {
+        pool::in_order(1..=futures as u64, pool::cores(), work, Result::is_err, |fails| {
             failing += u64::from(matches!(fails, Ok(true)));
             last = fails;
             last.as_ref().is_ok_and(|fails| goes_on(*fails))
@@ -59,7 +59,7 @@ impl Continuations for Futures<'_> {
     }
 
     fn is_over(&self, share: f64) -> bool {
-        self.begun.elapsed() >= self.limit.mul_f64(share)
+        self.limits.is_past(share)
     }
 }
 
@@ -75,7 +75,7 @@ impl Runner {
     ) -> Result<String, Problem> {
         let end_ns = found.at_ns.unwrap_or((judged.verdict.sim_seconds * 1e9) as u64);
         let mut futures =
-            Futures { runner: self, bucket: found.bucket(), begun: Instant::now(), limit };
+            Futures { runner: self, bucket: found.bucket(), limits: Limits::start(limit) };
         let cause = analyze(plan, &judged.strikes, end_ns, &mut futures)?;
         let events = self
             .run(&self.job_around(plan.clone(), Some(cause.certain_ns.unwrap_or(end_ns))))?

@@ -2,16 +2,17 @@
 
 use mettle_scenarios::Plan;
 use mettle_scenarios::settings::Floor;
+use mettle_sweep::child::Forward;
 
 use super::super::report_dir::is_free;
 use super::super::repro;
 use super::super::run::drawn_seed;
 use super::{Run, binaries, each, job, plans, report};
 use crate::args::RealArgs;
-use crate::console::Console;
+use crate::console::{Console, warn};
 use crate::error::HarnessError;
 use crate::machine::{Endpoints, Real, Servers};
-use crate::parent::{self, Interrupt, RunEnd, StderrMode};
+use crate::parent::{self, RunEnd};
 use crate::planner;
 
 /// The scenario used when the command names none.
@@ -48,12 +49,12 @@ pub(super) fn check(
         "sim=off {}, {under}, for {seconds} s; Ctrl-C ends the traffic early",
         real.system()
     ));
-    let interrupt = Interrupt::install()?;
+    let interrupt = parent::interrupt()?;
     let run = |plan: Plan| {
         let report = report(args, &plan);
         is_free(&report)?;
         let mut job = job(plan, &real, runner.clone(), &report, &repro)?;
-        (job.stderr_mode, job.interrupt) = (StderrMode::Stderr, Some(interrupt.clone()));
+        job.forward = Forward { stderr: Some(warn), interrupt: Some(interrupt.clone()) };
         let RunEnd { verdict, cost } = parent::run(&job);
         Ok(Run { verdict: verdict?, cost, report, repro: repro.clone(), data: None })
     };

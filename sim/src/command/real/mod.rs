@@ -13,6 +13,8 @@ use mettle_reports::verdict::{Status, Verdict};
 use mettle_scenarios::Plan;
 use mettle_scenarios::fault::Fault;
 use mettle_scenarios::file::is_plan;
+use mettle_sweep::child::Cost;
+use mettle_sweep::pool;
 
 use super::load::{load_plan, one_scenario};
 use super::output::show;
@@ -24,7 +26,7 @@ use crate::args::RealArgs;
 use crate::console::{Console, warn};
 use crate::error::{EXIT_HARNESS, HarnessError};
 use crate::machine::{Real, Servers, can_do};
-use crate::parent::{self, Cost, RunEnd, RunJob};
+use crate::parent::{self, RunEnd, RunJob};
 use crate::planner;
 
 /// Runs a scenario on real processes, once or with several seeds.
@@ -68,7 +70,7 @@ fn each(
     console: Console,
 ) -> u8 {
     let mut codes = Vec::new();
-    parent::each(plans, args.jobs.into(), run, |_, run| {
+    pool::each(plans, args.jobs.into(), run, |_, run| {
         let code = match run.and_then(|run| run.print(args.runs == 1, console)) {
             Ok(code) => code,
             Err(error) => {

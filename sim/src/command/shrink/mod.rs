@@ -40,6 +40,7 @@ use clock::Clock;
 pub(super) use failure::{asked, others};
 use mettle_plans::shrink::Search;
 pub(super) use mettle_plans::shrink::{finding, until};
+use mettle_sweep::pool;
 pub(crate) use plan_size::PlanSize;
 use result::Ending;
 pub(crate) use result::Shrunk;
@@ -59,7 +60,7 @@ pub(crate) fn shrink(args: &ShrinkArgs) -> Result<u8, HarnessError> {
     recorded::reproduce(&args.plan, &plan, args.force)?;
     let folder = args.report_dir.clone().unwrap_or_else(|| folder(&plan));
     let bounds = Bounds {
-        jobs: args.jobs.map_or_else(parent::cores, usize::from),
+        jobs: args.jobs.map_or_else(pool::cores, usize::from),
         runs: args.max_runs.unwrap_or(u64::MAX),
         time: args.max_seconds.map(Duration::from_secs),
         program: Program::SIMULATOR,
@@ -104,7 +105,7 @@ pub(crate) fn shrink_of_test(
     program: Program,
     time: Duration,
 ) -> Result<Shrunk, HarnessError> {
-    let bounds = Bounds { jobs: parent::cores(), runs: u64::MAX, time: Some(time), program };
+    let bounds = Bounds { jobs: pool::cores(), runs: u64::MAX, time: Some(time), program };
     smallest(plan, Some(checker), folder, bounds, Console::silent())
 }
 

@@ -19,10 +19,11 @@ use super::scenario_file::is_readable;
 use crate::child::Judged;
 use crate::console;
 use crate::error::HarnessError;
-use crate::parent::{self, Interrupt, Program, RunJob};
+use crate::parent::{self, Program, RunJob};
 use crate::trace::InspectOptions;
 use mettle_plans::shrink::Found;
 use mettle_plans::shrink::{Candidate, Evaluator, Hit, Smallest, Stop};
+use mettle_sweep::{Interrupt, pool};
 
 /// Step limit of the linearizability search for a candidate. A shrunk run has more writes with unknown outcomes than
 /// the original, and a history that is expensive to check would also be hard to read.
@@ -92,7 +93,7 @@ impl Runs {
             started: 0,
             undecided: 0,
             failed: None,
-            stop: Interrupt::install()?,
+            stop: parent::interrupt()?,
             bar: console::spinner("{spinner} {pos} tried in {elapsed}; smallest: {msg}"),
         })
     }
@@ -215,7 +216,7 @@ impl Runs {
         let places: Vec<usize> = (0..candidates).take(left as usize).collect();
         let mut ends: Vec<(usize, Ended)> = Vec::new();
         let (this, bar) = (&*self, &self.bar);
-        parent::each(
+        pool::each(
             &places,
             this.bounds.jobs,
             |place| {

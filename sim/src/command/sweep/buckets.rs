@@ -7,19 +7,19 @@
 //! In a swarm nearly every plan has a different set of faults, so one bug fills many buckets. Only the first few of
 //! those keep a report.
 
-use std::collections::btree_map::{BTreeMap, Entry};
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
 
 use mettle_reports::sweep;
 use mettle_reports::verdict::{Bucket, Finding};
 use mettle_scenarios::checks::id;
+use mettle_sweep::RunRecord;
 use serde::Serialize;
 
 use super::super::report_dir::page_at;
 use super::super::repro;
 use super::super::shrink::Shrunk;
-use super::run_result::Ended;
 use super::shrink_queue::can_shrink;
 use super::tally::count;
 
@@ -41,7 +41,7 @@ pub(super) struct Kind {
 
 impl Kind {
     /// Returns the bucket key for a run and its finding.
-    pub(super) fn of(ended: &Ended, finding: &Finding) -> Kind {
+    pub(super) fn of(ended: &RunRecord, finding: &Finding) -> Kind {
         Kind { bucket: finding.bucket(), faults: ended.faults.clone() }
     }
 }
@@ -95,8 +95,8 @@ pub(super) struct Placement {
 #[derive(Debug, Default)]
 pub(super) struct Buckets {
     failures: Vec<Failure>,
-    /// For each bucket, its failure count and the index of its example in `failures`.
-    kinds: BTreeMap<Kind, (u64, usize)>,
+    /// For each bucket, the index of its example in `failures`.
+    kinds: mettle_sweep::Buckets<Kind, usize>,
     /// The buckets whose example may keep its report.
     reported: Vec<Kind>,
     /// The results of `--shrink` so far.
@@ -105,7 +105,7 @@ pub(super) struct Buckets {
 
 impl Buckets {
     /// Adds a run, if it failed.
-    pub(super) fn add(&mut self, ended: &Ended) -> Placement {
+    pub(super) fn add(&mut self, ended: &RunRecord) -> Placement {
         let Some((verdict, finding)) = ended.finding() else { return Placement::default() };
         let mut failure = Failure {
             scenario: ended.scenario.clone(),
@@ -119,27 +119,14 @@ impl Buckets {
         let kind = Kind::of(ended, &finding);
         let unwanted = failure.report.take_if(|_| !self.admit(&kind));
         let own = self.failures.len();
-        let place = match self.kinds.entry(kind) {
-            Entry::Vacant(entry) => {
-                entry.insert((1, own));
-                Placement { is_first: true, spare: None }
-            }
-            Entry::Occupied(mut entry) => {
-                let (count, first) = entry.get_mut();
-                *count += 1;
-                let example = &mut self.failures[*first];
-                let is_first =
-                    (failure.seed, &failure.scenario) < (example.seed, &example.scenario);
-                let later = if is_first { example } else { &mut failure };
-                let spare = later.report.take();
-                if is_first {
-                    *first = own;
-                }
-                Placement { is_first, spare }
-            }
+        let beats = |example: &usize| {
+            let example = &self.failures[*example];
+            (failure.seed, &failure.scenario) < (example.seed, &example.scenario)
         };
+        let loser = self.kinds.add(kind, own, beats);
         self.failures.push(failure);
-        Placement { spare: unwanted.or(place.spare), ..place }
+        let spare = loser.and_then(|index| self.failures[index].report.take());
+        Placement { is_first: loser != Some(own), spare: unwanted.or(spare) }
     }
 
     /// Returns whether the bucket may keep a report, and reserves a slot for it if the limits allow.
@@ -167,13 +154,13 @@ impl Buckets {
 
     /// Returns all buckets, largest first.
     pub(super) fn groups(&self) -> Vec<Group> {
-        let group = |(kind, (count, first)): (&Kind, &(u64, usize))| Group {
+        let group = |(kind, count, first): (&Kind, u64, &usize)| Group {
             kind: kind.clone(),
-            count: *count,
+            count,
             first: self.failures[*first].clone(),
             shrunk: self.small.get(kind).cloned(),
         };
-        let mut groups: Vec<Group> = self.kinds.iter().map(group).collect();
+        let mut groups: Vec<Group> = self.kinds.all().map(group).collect();
         groups.sort_by_key(|group| std::cmp::Reverse(group.count));
         groups
     }
@@ -186,11 +173,8 @@ pub(super) fn by_cause(buckets: &[Group]) -> Vec<sweep::Group> {
 
 /// Formats one entry of the sweep's summary for each cause.
 pub(super) fn entries(buckets: &[Group]) -> Vec<String> {
-    let entry = |group: &sweep::Group| {
-        let example = buckets.iter().find(|it| it.first.repro == group.messages[0].repro);
-        example.expect("a group's example is that of a bucket").entry(group)
-    };
-    by_cause(buckets).iter().map(entry).collect()
+    let groups = mettle_sweep::by_cause(buckets.iter().map(|it| (it.failure(), it)));
+    groups.iter().map(|(group, example)| example.entry(group)).collect()
 }
 
 /// Returns a notice if some groups have no report because of the limits. Harness errors are not counted.

@@ -1,6 +1,6 @@
 //! The checkpoint file of a sweep, in NDJSON.
 //!
-//! The first line is the [`Header`]. Each further line is an [`Ended`], or records why the sweep stopped. A sweep
+//! The first line is the [`Header`]. Each further line is a [`RunRecord`], or records why the sweep stopped. A sweep
 //! resumes from its own checkpoint file, and `cargo sim merge` combines the files of several shards. A last line
 //! without a newline was truncated by a crash, so that run is repeated.
 
@@ -11,14 +11,13 @@ use std::path::{Path, PathBuf};
 
 pub(in super::super) use mettle_harness::digest::hash;
 use mettle_scenarios::planted::Plant;
+use mettle_sweep::{RunRecord, Shard};
 use serde::{Deserialize, Serialize};
 
 use super::super::shipped::catalog;
-use super::limits::Stopped;
-use super::run_result::Ended;
+use super::stopped::Stopped;
 use crate::args::{Seeds, SweepArgs};
 use crate::error::HarnessError;
-use crate::shard::Shard;
 
 /// Version of the file format.
 const VERSION: u32 = 1;
@@ -121,7 +120,7 @@ pub(super) struct Checkpoint {
     /// The sweep's parameters.
     pub(super) head: Header,
     /// The finished runs.
-    pub(super) ended: Vec<Ended>,
+    pub(super) ended: Vec<RunRecord>,
     /// The reason why the sweep stopped, if the last line records one.
     pub(super) stopped: Option<Stopped>,
     /// Length of the file up to the end of its last complete line, in bytes.
@@ -173,7 +172,7 @@ impl CheckpointWriter {
     pub(super) fn open(
         path: &Path,
         head: &Header,
-    ) -> Result<(CheckpointWriter, Vec<Ended>), HarnessError> {
+    ) -> Result<(CheckpointWriter, Vec<RunRecord>), HarnessError> {
         let failed = |cause| HarnessError::KeptUnwritten { path: path.to_owned(), cause };
         if let Some(folder) = path.parent() {
             std::fs::create_dir_all(folder).map_err(failed)?;
@@ -202,7 +201,7 @@ impl CheckpointWriter {
     }
 
     /// Appends the result of one run.
-    pub(super) fn keep(&mut self, ended: &Ended) -> Result<(), HarnessError> {
+    pub(super) fn keep(&mut self, ended: &RunRecord) -> Result<(), HarnessError> {
         self.line(ended)
     }
 

@@ -5,8 +5,8 @@
 
 use std::hash::Hasher as _;
 use std::ops::Range;
-use std::time::SystemTime;
 
+use mettle_sweep::Date;
 use siphasher::sip::SipHasher13;
 
 use super::checkpoint;
@@ -27,7 +27,7 @@ pub(super) fn seeds(args: &SweepArgs) -> Result<Seeds, HarnessError> {
     }
     let base = match &args.seed_base {
         Some(text) => of_text(text),
-        None => begun(args, &seeds.span()).unwrap_or_else(|| of_day(today())),
+        None => begun(args, &seeds.span()).unwrap_or_else(|| Date::today().0 * EACH),
     };
     Ok(seeds.plus(base))
 }
@@ -39,13 +39,6 @@ fn begun(args: &SweepArgs, seeds: &Range<u64>) -> Option<u64> {
     kept.head.from.checked_sub(seeds.start).filter(|base| !is_done && base % EACH == 0)
 }
 
-/// Returns the number of days since 1970-01-01, in UTC.
-fn today() -> u64 {
-    #[allow(clippy::disallowed_methods, reason = "the parent needs the real date")]
-    let now = SystemTime::now();
-    now.duration_since(SystemTime::UNIX_EPOCH).map_or(0, |time| time.as_secs() / 86_400)
-}
-
 /// Returns the first seed of a text's block, which is above the blocks of all dates.
 fn of_text(text: &str) -> u64 {
     let mut hasher = SipHasher13::new();
@@ -53,39 +46,14 @@ fn of_text(text: &str) -> u64 {
     (100_000_000 + hasher.finish() % 900_000_000) * EACH
 }
 
-/// Returns the first seed of a date's block: `YYYYMMDD000000`.
-fn of_day(days: u64) -> u64 {
-    // This computation starts years in March, so that the leap day is the last day of a year.
-    let days = days + 719_468;
-    let (era, day) = (days / 146_097, days % 146_097);
-    let year = (day - day / 1_460 + day / 36_524 - day / 146_096) / 365;
-    let day = day - (365 * year + year / 4 - year / 100);
-    let month = (5 * day + 2) / 153;
-    let day = day - (153 * month + 2) / 5 + 1;
-    let (year, month) = match month {
-        0..10 => (400 * era + year, month + 3),
-        _ => (400 * era + year + 1, month - 9),
-    };
-    (year * 10_000 + month * 100 + day) * EACH
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn seeds_of_a_day_start_with_the_date() {
-        let days =
-            [(0, 19_700_101), (11_016, 20_000_229), (20_453, 20_251_231), (20_454, 20_260_101)];
-        for (day, date) in days {
-            assert_eq!(of_day(day), date * EACH);
-        }
-    }
-
-    #[test]
     fn a_text_has_seeds_of_its_own() {
         assert_eq!(of_text("0dd73aa"), of_text("0dd73aa"));
         assert_ne!(of_text("0dd73aa"), of_text("9a76a4a"));
-        assert!(of_text("") > of_day(2_000_000) && of_text("") < 1 << 53, "exact as a JSON number");
+        assert!(of_text("") > 99_991_231 * EACH && of_text("") < 1 << 53, "exact as a JSON number");
     }
 }

@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use mettle_sweep::Shard;
+
 use super::checkpoint::{self, Checkpoint, Header};
 use super::output;
 use super::tally::{Tally, count};
 use crate::args::MergeArgs;
 use crate::console::Console;
 use crate::error::HarnessError;
-use crate::shard::Shard;
 
 /// Reads the checkpoint files, and prints the combined summary and any missing or incomplete shards.
 pub(crate) fn merge(args: &MergeArgs) -> Result<u8, HarnessError> {
@@ -58,21 +59,17 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<u8, HarnessError> {
 /// Returns the number of runs expected of all shards, including those whose files are missing.
 fn wanted(shares: &BTreeMap<Shard, Checkpoint>) -> u64 {
     let Some((shard, kept)) = shares.first_key_value() else { return 0 };
-    let of = shard.of;
-    let share = |number| {
-        let shard = Shard { number, of };
+    let share = |shard| {
         let missing = || Header { shard, ..kept.head.clone() }.runs();
         shares.get(&shard).map_or_else(missing, Checkpoint::wanted)
     };
-    (1..=of).map(share).fold(0, u64::saturating_add)
+    shard.siblings().map(share).fold(0, u64::saturating_add)
 }
 
 /// Returns notices about shards that are missing, stopped early, or come from different builds.
 fn notices(first: &Path, shares: &BTreeMap<Shard, Checkpoint>) -> Vec<String> {
     let mut lines = Vec::new();
-    let of = shares.keys().next().map_or(0, |shard| shard.of);
-    for number in 1..=of {
-        let shard = Shard { number, of };
+    for shard in shares.keys().take(1).flat_map(|it| it.siblings()) {
         match shares.get(&shard) {
             None => lines.push(format!("  shard {shard} is missing")),
             Some(kept) => {

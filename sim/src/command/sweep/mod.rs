@@ -8,19 +8,20 @@ mod checkpoint;
 mod coverage;
 mod fresh;
 mod input;
-mod junit;
-mod limits;
 mod merge;
 mod output;
 mod run_result;
 mod shrink_queue;
+mod stopped;
 mod tally;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
 use mettle_harness::executable::selected;
 use mettle_reports::verdict::Status;
+use mettle_sweep::{Limits, Order, RunRecord, Shard, Sweep, pool};
 
 use super::report_dir::{absolute, disambiguate, report_below};
 use super::{determinism, repro};
@@ -28,14 +29,12 @@ use crate::args::{Seeds, SweepArgs};
 use crate::console::{self, Console};
 use crate::error::HarnessError;
 use crate::parent::{self, RunEnd, RunJob};
-use crate::shard::Shard;
 use checkpoint::{CheckpointWriter, Header};
 pub(super) use checkpoint::{hash, hash_of, hash_of_build};
 use input::SweepInput;
-use limits::{Bounds, Stopped};
 pub(crate) use merge::merge;
-use run_result::Ended;
 use shrink_queue::{Done, ShrinkQueue, Work};
+use stopped::Stopped;
 use tally::Tally;
 pub(super) use tally::count;
 
@@ -54,7 +53,7 @@ pub(crate) fn sweep(args: &SweepArgs) -> Result<u8, HarnessError> {
     // Likewise for the page, if there is one.
     let _ = std::fs::remove_file(&page);
     let mut done = BTreeSet::new();
-    let mut keeper = None;
+    let mut checkpoint = None;
     if let Some(file) = &args.keep {
         let head = Header::new(files(&inputs)?, &seeds, args)?;
         let (opened, ended) = CheckpointWriter::open(file, &head)?;
@@ -66,9 +65,9 @@ pub(crate) fn sweep(args: &SweepArgs) -> Result<u8, HarnessError> {
             let (file, done) = (file.display(), count(done.len() as u64, "run"));
             console.text(&format!("resuming from {file}: {done} already done"));
         }
-        keeper = Some(opened);
+        checkpoint = Some(opened);
     }
-    let jobs = args.jobs.map_or_else(parent::cores, usize::from);
+    let jobs = args.jobs.map_or_else(pool::cores, usize::from);
     let time = args.hours.map_or_else(String::new, |hours| format!(" or {hours} h"));
     console.text(&format!(
         "sim=on {}, seeds {seeds}, {}{time}, {jobs} at a time",
@@ -76,8 +75,8 @@ pub(crate) fn sweep(args: &SweepArgs) -> Result<u8, HarnessError> {
         count(tally.left(), "run"),
     ));
     let runs = pairs(inputs.len(), seeds, args.shard)
-        .filter(|(story, seed)| !done.contains(&(inputs[*story].name.clone(), *seed)));
-    let written = run_all(args, &inputs, runs, &mut tally, keeper.as_mut(), console);
+        .filter(|(input, seed)| !done.contains(&(inputs[*input].name.clone(), *seed)));
+    let written = run_all(args, &inputs, runs, &mut tally, checkpoint.as_mut(), console);
     let mut summary = tally.summary();
     if args.shrink && written.is_ok() && !tally.was_interrupted() {
         shrink_queue::shrink_rest(&mut summary.buckets, jobs, console)?;
@@ -99,74 +98,53 @@ fn run_all(
     inputs: &[SweepInput],
     runs: impl Iterator<Item = (usize, u64)> + Send,
     tally: &mut Tally,
-    mut keeper: Option<&mut CheckpointWriter>,
+    mut checkpoint: Option<&mut CheckpointWriter>,
     console: Console,
 ) -> Result<(), HarnessError> {
-    let jobs = args.jobs.map_or_else(parent::cores, usize::from);
-    let bounds = Bounds::new(args, tally.failed())?;
-    let bar = bar(tally.left());
-    let mut written = Ok(());
-    let mut stopped = None;
-    let waiting = ShrinkQueue::new(jobs);
-    parent::each(
-        waiting.between(runs),
-        jobs,
-        |work| {
-            waiting.wait_for_shrink();
-            match (bounds.reached(), work) {
-                (Some(stopped), _) => Err(stopped),
-                (None, Work::Run(story, seed)) => {
-                    Ok(Done::Run(Box::new(one(&inputs[story], seed, args))))
-                }
-                (None, Work::Shrink(example)) => Ok(waiting.shrink(example)),
-            }
-        },
-        |_, done: Result<Done, Stopped>| {
-            let mut ended = match done {
-                Ok(Done::Run(ended)) => ended,
-                Ok(Done::Shrunk(kind, small)) => {
-                    bar.suspend(|| console.text(&small.line(&kind)));
-                    tally.shrunk(kind, small);
-                    waiting.over();
-                    return true;
-                }
-                Err(why) => {
-                    if stopped.replace(why).is_none() {
-                        bar.suspend(|| {
-                            console::warn("stopping: waiting for the runs in progress to finish");
-                        });
-                    }
-                    return false;
-                }
-            };
-            let is_first = record_run(tally, &mut ended);
-            bounds.failed(tally.failed());
-            if let Some(line) = ended.failure_line().filter(|_| is_first) {
+    let jobs = args.jobs.map_or_else(pool::cores, usize::from);
+    let limits = Limits::start(args.hours.map(|hours| Duration::from_secs_f64(hours * 3600.0)))
+        .with_interrupt(parent::interrupt()?)
+        .with_max_failures(args.max_failures);
+    limits.add_failures(tally.failed());
+    let (bar, queue) = (bar(tally.left()), ShrinkQueue::new(jobs));
+    let on_limit =
+        &|| bar.suspend(|| console::warn("stopping: waiting for the runs in progress to finish"));
+    let work = |work| match work {
+        Work::Run(input, seed) => Done::Run(Box::new(one(&inputs[input], seed, args))),
+        Work::Shrink(example) => queue.shrink(example),
+    };
+    let record = |done| match done {
+        Done::Shrunk(kind, small) => {
+            bar.suspend(|| console.text(&small.line(&kind)));
+            tally.shrunk(kind, small);
+            queue.over();
+            Ok(false)
+        }
+        Done::Run(mut run) => {
+            let is_first = record_run(tally, &mut run);
+            if let Some(line) = run.failure_line().filter(|_| is_first) {
                 bar.suspend(|| console.text(&line));
                 if args.shrink {
-                    waiting.add(&ended);
+                    queue.add(&run);
                 }
-            }
-            if let Some(Err(error)) = keeper.as_mut().map(|keeper| keeper.keep(&ended)) {
-                written = Err(error);
             }
             bar.set_message(tally.brief());
             bar.inc(1);
-            written.is_ok()
-        },
-    );
+            let written = checkpoint.as_mut().map_or(Ok(()), |it| it.keep(&run));
+            written.map(|()| run.finding().is_some())
+        }
+    };
+    let sweep = Sweep { jobs, order: Order::Completion { on_limit }, limits: &limits };
+    let limit = sweep.run(queue.between(runs), work, record);
     bar.finish_and_clear();
-    written?;
-    if let Some(stopped) = stopped {
-        tally.stop(stopped);
-        keeper.map_or(Ok(()), |keeper| keeper.stop(stopped))?;
-    }
-    Ok(())
+    let Some(stopped) = limit?.map(|limit| Stopped::by(limit, args.hours)) else { return Ok(()) };
+    tally.stop(stopped);
+    checkpoint.map_or(Ok(()), |it| it.stop(stopped))
 }
 
 /// Adds a run to the tally and deletes any report that this makes redundant. Returns whether the run became its
 /// bucket's example.
-fn record_run(tally: &mut Tally, ended: &mut Ended) -> bool {
+fn record_run(tally: &mut Tally, ended: &mut RunRecord) -> bool {
     let place = tally.add(ended);
     if let Some(folder) = place.spare {
         // The output, the shrink queue and the checkpoint file must not refer to the deleted report.
@@ -179,21 +157,19 @@ fn record_run(tally: &mut Tally, ended: &mut Ended) -> bool {
 
 /// Returns the hash of each scenario's file, by scenario name.
 fn files(inputs: &[SweepInput]) -> Result<BTreeMap<String, String>, HarnessError> {
-    let hashed = |story: &SweepInput| Ok((story.name.clone(), checkpoint::hash_of(&story.path)?));
+    let hashed = |input: &SweepInput| Ok((input.name.clone(), checkpoint::hash_of(&input.path)?));
     inputs.iter().map(hashed).collect()
 }
 
 /// Returns the shard's (scenario index, seed) pairs, ordered by seed so that an early stop still covers all scenarios.
 fn pairs(inputs: usize, seeds: Seeds, shard: Shard) -> impl Iterator<Item = (usize, u64)> + Send {
-    let all = seeds.all().flat_map(move |seed| (0..inputs).map(move |story| (story, seed)));
-    let own = (0..).zip(all).filter(move |(place, _)| shard.has(*place));
-    own.map(|(_, run)| run)
+    shard.select(seeds.all().flat_map(move |seed| (0..inputs).map(move |input| (input, seed))))
 }
 
 /// Executes one run. A failing run is repeated to write its report. A passing run that `--same` samples is repeated in
 /// a different environment.
-fn one(story: &SweepInput, seed: u64, args: &SweepArgs) -> Ended {
-    let (plan, again) = story.plan(seed, &args.plant);
+fn one(input: &SweepInput, seed: u64, args: &SweepArgs) -> RunRecord {
+    let (plan, again) = input.plan(seed, &args.plant);
     let report = disambiguate(report_below(args.report_dir.as_deref(), &plan));
     let mut job = RunJob::new(plan);
     let first = parent::run(&job);
@@ -208,7 +184,7 @@ fn one(story: &SweepInput, seed: u64, args: &SweepArgs) -> Ended {
             vec![first, second]
         }
     };
-    Ended::of(again, &job.plan, &report, ends)
+    run_result::record(again, &job.plan, &report, ends)
 }
 
 /// Repeats a run in a different environment and returns both outcomes. If they differ, runs the plan twice more with

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use mettle_checker::display::xml;
 use mettle_reports::sweep::{self, page};
+use mettle_sweep::Shard;
 use serde::Serialize;
 
 use super::super::report_dir::{REPORTS, relative_path};
@@ -11,7 +12,6 @@ use super::super::repro;
 use super::buckets::{self, Group};
 use super::tally::{Summary, Tally};
 use crate::console::{self, Console};
-use crate::shard::Shard;
 
 /// The output of `--json`.
 #[derive(Serialize)]

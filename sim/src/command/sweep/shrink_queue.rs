@@ -7,13 +7,14 @@
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard};
 
+use mettle_sweep::RunRecord;
+
 use super::super::shrink;
 use super::buckets::{Group, Kind, ShrinkOutcome};
-use super::run_result::Ended;
 use super::tally::count;
 use crate::console::Console;
 use crate::error::HarnessError;
-use crate::parent::Interrupt;
+use crate::parent;
 
 /// A task for a sweep worker.
 pub(super) enum Work {
@@ -26,7 +27,7 @@ pub(super) enum Work {
 /// The result of a [`Work`] item.
 pub(super) enum Done {
     /// A finished run.
-    Run(Box<Ended>),
+    Run(Box<RunRecord>),
     /// A finished shrink of this bucket's example.
     Shrunk(Kind, ShrinkOutcome),
 }
@@ -70,13 +71,8 @@ impl ShrinkQueue {
         Done::Shrunk(kind, small)
     }
 
-    /// Blocks while a shrink is using all jobs.
-    pub(super) fn wait_for_shrink(&self) {
-        drop(self.all_jobs.lock());
-    }
-
     /// Queues a failure that has become its bucket's example, unless that bucket's shrink has already started.
-    pub(super) fn add(&self, ended: &Ended) {
+    pub(super) fn add(&self, ended: &RunRecord) {
         let (Some((verdict, finding)), Some(report)) = (ended.finding(), &ended.report) else {
             return;
         };
@@ -94,13 +90,15 @@ impl ShrinkQueue {
         self.queue().is_busy = false;
     }
 
-    /// Interleaves `runs` with shrinks. A queued example goes first whenever no other shrink is running.
+    /// Interleaves `runs` with shrinks. A queued example goes first whenever no other shrink is running. Blocks
+    /// while a shrink is using all jobs.
     pub(super) fn between(
         &self,
         mut runs: impl Iterator<Item = (usize, u64)> + Send,
     ) -> impl Iterator<Item = Work> + Send {
         std::iter::from_fn(move || {
-            let run = |(story, seed)| Work::Run(story, seed);
+            drop(self.all_jobs.lock());
+            let run = |(input, seed)| Work::Run(input, seed);
             self.next().map(Work::Shrink).or_else(|| runs.next().map(run))
         })
     }
@@ -142,7 +140,7 @@ pub(super) fn shrink_rest(
     jobs: usize,
     console: Console,
 ) -> Result<(), HarnessError> {
-    let stop = Interrupt::install()?;
+    let stop = parent::interrupt()?;
     let mut groups: Vec<&mut Group> =
         groups.iter_mut().filter(|group| group.to_shrink().is_some()).collect();
     if !groups.is_empty() {
@@ -160,22 +158,23 @@ pub(super) fn shrink_rest(
 
 #[cfg(test)]
 mod tests {
-    use super::super::run_result::Judged;
+    use mettle_sweep::Outcome;
+
     use super::*;
 
     /// Returns a failed run whose bucket is determined by `fault`.
-    fn broken(seed: u64, fault: &str) -> Ended {
+    fn broken(seed: u64, fault: &str) -> RunRecord {
         let verdict = serde_json::json!({
             "version": 1, "scenario": "x", "seed": seed, "plants": [], "verdict": "broken",
             "checker": "kv", "reason": "it broke", "findings": [], "sim_seconds": 1.0,
             "operations": {"ok": 0, "fail": 0, "unknown": 0}, "faults": [], "probes": {}, "leaders": 0,
             "trace_hash": "", "plan_hash": "",
         });
-        Ended {
+        RunRecord {
             scenario: "x".to_owned(),
             seed,
             faults: vec![fault.to_owned()],
-            judged: Judged::Verdict(serde_json::from_value(verdict).unwrap()),
+            judged: Outcome::Verdict(serde_json::from_value(verdict).unwrap()),
             cpu_seconds: 0.1,
             peak_mb: 1.5,
             repeated: false,

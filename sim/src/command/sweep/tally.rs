@@ -9,12 +9,11 @@ use std::path::PathBuf;
 use mettle_checker::build::Build;
 use mettle_reports::sweep::Coverage;
 use mettle_reports::verdict::{FaultCount, Status, Verdict};
+use mettle_sweep::{Junit, Outcome, RunRecord};
 
 use super::buckets::{Buckets, Kind, Placement, ShrinkOutcome};
 use super::coverage::{EVERYTHING, Pairs, Unreached};
-use super::junit::Junit;
-use super::limits::Stopped;
-use super::run_result::{Ended, Judged};
+use super::stopped::Stopped;
 use crate::error::{EXIT_HARNESS, HarnessError};
 pub(super) use summary::Summary;
 
@@ -89,7 +88,7 @@ impl Tally {
     }
 
     /// Counts one run.
-    pub(super) fn add(&mut self, ended: &Ended) -> Placement {
+    pub(super) fn add(&mut self, ended: &RunRecord) -> Placement {
         self.runs += 1;
         self.runs_of_everything += u64::from(ended.scenario == EVERYTHING);
         self.seeds.end = self.seeds.end.max(ended.seed.saturating_add(1));
@@ -97,8 +96,8 @@ impl Tally {
         self.cpu_seconds += ended.cpu_seconds;
         self.peak_mb = self.peak_mb.max(ended.peak_mb);
         match &ended.judged {
-            Judged::Verdict(verdict) => self.count(verdict),
-            Judged::Error(_) => self.errors += 1,
+            Outcome::Verdict(verdict) => self.count(verdict),
+            Outcome::Error(_) => self.errors += 1,
         }
         if let Some(junit) = &mut self.junit {
             junit.add(ended);
@@ -114,7 +113,7 @@ impl Tally {
     /// Writes the JUnit file, if one was requested.
     pub(super) fn write_junit(&self, path: Option<&PathBuf>) -> Result<(), HarnessError> {
         let (Some(path), Some(junit)) = (path, &self.junit) else { return Ok(()) };
-        std::fs::write(path, junit.print(self.shortfall().as_deref()))
+        std::fs::write(path, junit.print("cargo sim sweep", self.shortfall().as_deref()))
             .map_err(|cause| HarnessError::Path { path: path.clone(), cause })
     }
 

@@ -20,6 +20,7 @@ use std::path::Path;
 
 use mettle_reports::verdict::Status;
 use mettle_scenarios::planted::Bug;
+use mettle_sweep::Limits;
 use serde::Serialize;
 
 use super::load::one_scenario;
@@ -27,7 +28,7 @@ use super::saved_plans;
 use crate::args::PlantedArgs;
 use crate::console::{self, Console};
 use crate::error::HarnessError;
-use crate::parent::Interrupt;
+use crate::parent;
 use checkpoint::{Checkpoint, Measured};
 use start::BugSearch;
 use statistics::Figures;
@@ -58,7 +59,7 @@ pub(super) fn track_record(args: &PlantedArgs, starts: u64) -> Result<u8, Harnes
     let word = args.hunt.scenario.as_deref().unwrap_or(SCENARIO);
     let (path, scenario) = one_scenario(word)?;
     let mut checkpoint = Checkpoint::open(&path, &scenario.name)?;
-    let stop = Interrupt::install()?;
+    let limits = Limits::start(None).with_interrupt(parent::interrupt()?);
     console.text(&format!(
         "sim=on {}, {}\n  {}",
         scenario.name,
@@ -70,7 +71,7 @@ pub(super) fn track_record(args: &PlantedArgs, starts: u64) -> Result<u8, Harnes
         scenario: &scenario,
         most: args.hunt.max_seeds.unwrap_or(RUNS),
         jobs: args.hunt.jobs(),
-        stop: &stop,
+        limits: &limits,
     };
     let mut rows = Vec::new();
     for bug in args.hunt.chosen() {
@@ -78,7 +79,7 @@ pub(super) fn track_record(args: &PlantedArgs, starts: u64) -> Result<u8, Harnes
         for number in 1..=starts {
             hunt.resume(number, &mut checkpoint)?;
         }
-        if args.shrink && !stop.is_set() {
+        if args.shrink && limits.reached().is_none() {
             shrink_catch::shrink_first_catch(&hunt, &mut checkpoint)?;
         }
         let measured = checkpoint.measured(bug);
@@ -100,7 +101,7 @@ pub(super) fn track_record(args: &PlantedArgs, starts: u64) -> Result<u8, Harnes
         write_table(&checkpoint)?;
     }
     console.object(&Object { scenario: &scenario.name, bugs: &rows })?;
-    if stop.is_set() {
+    if limits.reached().is_some() {
         console::warn("interrupted; rerun the command to resume");
         return Ok(Status::Unknown.exit_code());
     }

@@ -21,7 +21,7 @@ pub(super) fn shrink_first_catch(
     #[allow(clippy::disallowed_methods, reason = "it reports real time")]
     let begin = Instant::now();
     let shrunk = match shrink::of_plan(plan, &caught.checker, hunt.jobs) {
-        Ok(shrunk) if !hunt.stop.is_set() => shrunk,
+        Ok(shrunk) if hunt.limits.reached().is_none() => shrunk,
         Ok(_) => return Ok(()),
         Err(error) => {
             console::warn(&format!("{} seed {} was not shrunk: {error}", hunt.bug, caught.seed));

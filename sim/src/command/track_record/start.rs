@@ -3,12 +3,13 @@
 use indicatif::ProgressBar;
 use mettle_scenarios::Scenario;
 use mettle_scenarios::planted::Bug;
+use mettle_sweep::{Limits, pool};
 
 use super::super::bug_search::{Catch, caught, failure, plan_with};
 use super::checkpoint::{Caught, Checkpoint, Start};
 use crate::console;
 use crate::error::HarnessError;
-use crate::parent::{self, Interrupt, RunEnd, RunJob};
+use crate::parent::{self, RunEnd, RunJob};
 
 /// Distance between starting seeds. It equals the largest `--max-seeds`, so searches never overlap.
 const APART: u64 = 1_000_000;
@@ -21,7 +22,7 @@ pub(super) struct BugSearch<'a> {
     pub(super) most: u64,
     /// Number of parallel runs.
     pub(super) jobs: usize,
-    pub(super) stop: &'a Interrupt,
+    pub(super) limits: &'a Limits,
 }
 
 /// The result of one run.
@@ -46,7 +47,7 @@ impl BugSearch<'_> {
         let mut start = checkpoint.start(self.bug, number);
         let bar = console::spinner("{spinner} {msg}");
         // The search continues past a failure that also occurs without the bug.
-        while start.caught.is_none() && start.runs < self.most && !self.stop.is_set() {
+        while start.caught.is_none() && start.runs < self.most && self.limits.reached().is_none() {
             self.until_a_catch(number, &mut start, checkpoint, &bar)?;
         }
         bar.finish_and_clear();
@@ -63,13 +64,13 @@ impl BugSearch<'_> {
         let first = (number - 1) * APART + 1;
         let run = |seed| {
             let job = RunJob::new(plan_with(self.bug, self.scenario, seed));
-            (!self.stop.is_set()).then(|| (seed, Ended::of(parent::run(&job))))
+            self.limits.reached().is_none().then(|| (seed, Ended::of(parent::run(&job))))
         };
         let is_last = |ended: &Option<(u64, Ended)>| {
             ended.as_ref().is_none_or(|(_, it)| matches!(it.caught, Ok(Some(_))))
         };
         let mut kept = Ok(());
-        parent::in_order(first + start.runs..first + self.most, self.jobs, run, is_last, |ended| {
+        pool::in_order(first + start.runs..first + self.most, self.jobs, run, is_last, |ended| {
             let Some((seed, ended)) = ended else { return false };
             self.record(seed, ended, start, checkpoint);
             kept = checkpoint.keep(self.bug, number, start);

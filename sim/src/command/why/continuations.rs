@@ -1,51 +1,35 @@
 //! Reruns a plan in parallel with new seeds from a given time on ("futures"), and counts those that fail the same way.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use indicatif::ProgressBar;
 use mettle_plans::why::Continuations;
 use mettle_reports::verdict::Bucket;
 use mettle_scenarios::Plan;
+use mettle_sweep::{Limits, pool};
 
 use super::super::shrink::finding;
 use crate::console;
 use crate::error::HarnessError;
-use crate::parent::{self, Interrupt, RunJob};
+use crate::parent::{self, RunJob};
 use crate::stream::Fork;
 
 /// Runs reseeded continuations of a plan, within a time limit.
 pub(super) struct Futures {
     bucket: Bucket,
-    numbers: Vec<u64>,
+    /// Number of continuations per point in time.
+    number: u16,
     jobs: usize,
-    begun: Instant,
-    max: Duration,
-    stop: Interrupt,
+    limits: Limits,
     /// Number of runs so far.
     pub(super) runs: u64,
     bar: ProgressBar,
 }
 
 impl Futures {
-    /// Creates a runner with `futures` continuations per point in time. `max` is the time limit of the whole analysis.
-    pub(super) fn new(
-        bucket: Bucket,
-        futures: u16,
-        jobs: usize,
-        max: Duration,
-        stop: Interrupt,
-    ) -> Futures {
-        Futures {
-            bucket,
-            numbers: (1..=futures.into()).collect(),
-            jobs,
-            #[allow(clippy::disallowed_methods, reason = "the parent measures real time")]
-            begun: Instant::now(),
-            max,
-            stop,
-            runs: 0,
-            bar: console::spinner("{spinner} {pos} tried in {elapsed}; reseeding at {msg}"),
-        }
+    pub(super) fn new(bucket: Bucket, number: u16, jobs: usize, limits: Limits) -> Futures {
+        let bar = console::spinner("{spinner} {pos} tried in {elapsed}; reseeding at {msg}");
+        Futures { bucket, number, jobs, limits, runs: 0, bar }
     }
 
     /// Clears the progress bar.
@@ -55,7 +39,7 @@ impl Futures {
 
     /// Returns the wall-clock time since the start.
     pub(super) fn elapsed(&self) -> Duration {
-        self.begun.elapsed()
+        self.limits.elapsed()
     }
 }
 
@@ -63,7 +47,7 @@ impl Continuations for Futures {
     type Error = HarnessError;
 
     fn number(&self) -> usize {
-        self.numbers.len()
+        self.number.into()
     }
 
     fn count(
@@ -76,16 +60,16 @@ impl Continuations for Futures {
         if self.is_over(1.0) {
             return Ok(None);
         }
-        let left = self.max.saturating_sub(self.begun.elapsed());
+        let left = self.limits.left();
         self.bar.set_message(format!("{:.3} s", at_ns as f64 / 1e9));
         let (bucket, bar, runs) = (&self.bucket, &self.bar, &mut self.runs);
         let (mut failing, mut error) = (0, None);
-        parent::each(
-            &self.numbers[..futures],
+        pool::each(
+            1..=futures as u64,
             self.jobs,
             |number| {
                 let mut job = RunJob::new(plan.clone());
-                job.fork = Some(Fork { at_ns, number: *number });
+                job.fork = Some(Fork { at_ns, number });
                 job.seconds = Some(left.as_secs() + 1);
                 let judged = parent::run_judged(&job).0?;
                 Ok(finding(&judged.verdict.findings, bucket).is_some())
@@ -113,6 +97,6 @@ impl Continuations for Futures {
     }
 
     fn is_over(&self, share: f64) -> bool {
-        self.stop.is_set() || self.begun.elapsed() >= self.max.mul_f64(share)
+        self.limits.is_past(share)
     }
 }

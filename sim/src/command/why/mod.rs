@@ -18,16 +18,17 @@ mod page;
 mod subject;
 mod truncate;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use mettle_server::probe::NAMES;
+use mettle_sweep::{Limits, pool};
 
 use super::recorded;
 use super::shrink::{others, read};
 use crate::args::WhyArgs;
 use crate::console::Console;
 use crate::error::HarnessError;
-use crate::parent::{self, Interrupt};
+use crate::parent::{self};
 use analysis::Analysis;
 use continuations::Futures;
 use subject::Subject;
@@ -35,19 +36,18 @@ use subject::Subject;
 /// Analyzes the failure of a report.
 pub(crate) fn why(args: &WhyArgs) -> Result<u8, HarnessError> {
     let console = Console::new(args.json);
-    #[allow(clippy::disallowed_methods, reason = "the parent measures real time")]
-    let begun = Instant::now();
-    let left = || Duration::from_secs(args.max_seconds).saturating_sub(begun.elapsed());
-    let jobs = args.jobs.map_or_else(parent::cores, usize::from);
+    let jobs = args.jobs.map_or_else(pool::cores, usize::from);
     // On Ctrl-C, print the partial result instead of exiting.
-    let stop = Interrupt::install()?;
+    let limits = Limits::start(Duration::from_secs(args.max_seconds));
+    let interrupt = parent::interrupt()?;
     recorded::select_system(&args.report_dir, args.force)?;
     let plan = read(&args.report_dir, NAMES)?;
     recorded::reproduce(&args.report_dir, &plan, args.force)?;
     console.text(&format!("sim=on {} seed={} (why)", plan.scenario, plan.seed));
     let subject = Subject::of(plan, &args.report_dir, args.checker.as_deref())?;
-    let subject = subject.small_enough(jobs, left() / 2, console);
-    let futures = Futures::new(subject.found.bucket(), args.futures, jobs, left(), stop);
+    let subject = subject.small_enough(jobs, limits.left() / 2, console);
+    let limits = Limits::start(limits.left()).with_interrupt(interrupt);
+    let futures = Futures::new(subject.found.bucket(), args.futures, jobs, limits);
     let answer = asked(&subject, futures, console)?;
     console.object(&answer)?;
     Ok(subject.found.verdict.exit_code())

@@ -1,15 +1,16 @@
 //! Tests of failure grouping and of the report limits.
 
-use super::super::run_result::Judged;
+use mettle_sweep::Outcome;
+
 use super::*;
 
 /// Returns a run that ended with a harness error.
-fn failed(seed: u64, reason: &str, fault: &str) -> Ended {
-    Ended {
+fn failed(seed: u64, reason: &str, fault: &str) -> RunRecord {
+    RunRecord {
         scenario: "test/x".to_owned(),
         seed,
         faults: vec![fault.to_owned()],
-        judged: Judged::Error(reason.to_owned()),
+        judged: Outcome::Error(reason.to_owned()),
         cpu_seconds: 0.1,
         peak_mb: 1.5,
         repeated: false,
@@ -21,7 +22,7 @@ fn failed(seed: u64, reason: &str, fault: &str) -> Ended {
 #[test]
 fn each_bucket_keeps_one_report() {
     let mut buckets = Buckets::default();
-    let mut add = |ended: Ended| {
+    let mut add = |ended: RunRecord| {
         let Placement { is_first, spare } = buckets.add(&ended);
         (is_first, spare)
     };

@@ -1,7 +1,9 @@
 //! Tests that a sweep resumes from its own checkpoint file and rejects others.
 
+use mettle_sweep::Outcome;
+
 use super::*;
-use crate::command::sweep::run_result::Judged;
+use crate::command::sweep::run_result::Outcome;
 
 fn head(to: u64) -> Header {
     let scenarios = BTreeMap::from([("test/x".to_owned(), "0".to_owned())]);
@@ -10,12 +12,12 @@ fn head(to: u64) -> Header {
     Header { version, build, scenarios, from, to, listed: None, shard, same_permille: 0, plants }
 }
 
-fn ended(seed: u64) -> Ended {
-    Ended {
+fn ended(seed: u64) -> RunRecord {
+    RunRecord {
         scenario: "test/x".to_owned(),
         seed,
         faults: Vec::new(),
-        judged: Judged::Error("stuck".to_owned()),
+        judged: Outcome::Error("stuck".to_owned()),
         cpu_seconds: 0.1,
         peak_mb: 1.5,
         repeated: false,

@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use super::super::buckets::{Failure, Group, unreported};
 use super::super::coverage::{Pairs, Unreached};
-use super::super::limits::Stopped;
+use super::super::stopped::Stopped;
 use super::count;
 
 /// The totals of a sweep.

@@ -4,16 +4,17 @@ use std::path::Path;
 
 use mettle_reports::verdict::Operations;
 use mettle_scenarios::parse;
+use mettle_sweep::child::Cost;
 
 use super::*;
-use crate::parent::{Cost, RunEnd};
+use crate::parent::RunEnd;
 use crate::planner;
 
 /// Returns a run of `test/x` with seed 7 whose processes had these outcomes.
-fn ended(ends: Vec<RunEnd>) -> Ended {
+fn ended(ends: Vec<RunEnd>) -> RunRecord {
     let text = "title='t'\nwhy='w'\n[cluster]\n";
     let plan = planner::plan(&parse("x", "test/x", text, &[]).unwrap(), 7, &[]);
-    Ended::of(
+    super::super::run_result::record(
         "cargo sim run x.toml --seed 7".to_owned(),
         &plan,
         Path::new("target/reports/test-x-7"),
@@ -67,7 +68,7 @@ fn failed(reason: &str) -> RunEnd {
 }
 
 /// Returns a run with this verdict. A failing run has two processes, as in a real sweep.
-fn judged(word: Status, effect: u64) -> Ended {
+fn judged(word: Status, effect: u64) -> RunRecord {
     let times = if word == Status::Pass { 1 } else { 2 };
     ended((0..times).map(|_| end(Ok(verdict(word, effect)))).collect())
 }
@@ -75,7 +76,7 @@ fn judged(word: Status, effect: u64) -> Ended {
 #[test]
 fn the_worst_result_gives_the_exit_code() {
     let mut tally = Tally::default();
-    let mut add = |ended: Ended| {
+    let mut add = |ended: RunRecord| {
         tally.add(&ended);
         tally.exit_code()
     };
@@ -169,7 +170,7 @@ fn a_repeated_pass_is_counted_once() {
 fn a_result_round_trips_through_json() {
     for ended in [judged(Status::Broken, 1), ended(vec![failed("stuck")])] {
         let line = serde_json::to_string(&ended).unwrap();
-        assert_eq!(serde_json::from_str::<Ended>(&line).unwrap(), ended);
+        assert_eq!(serde_json::from_str::<RunRecord>(&line).unwrap(), ended);
     }
 }
 
@@ -199,7 +200,7 @@ fn a_fault_that_is_armed_often_and_never_fires_is_an_error() {
 #[test]
 fn a_long_sweep_of_everything_that_misses_something_is_unknown() {
     let other = judged(Status::Pass, 1);
-    let everything = Ended { scenario: EVERYTHING.to_owned(), ..other.clone() };
+    let everything = RunRecord { scenario: EVERYTHING.to_owned(), ..other.clone() };
     let mut tally = Tally::default();
     for _ in 0..199 {
         tally.add(&other);

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use mettle_checker::build::Build;
 use mettle_page::junit::{self, Case, Problem, Status, Suite};
 
-use super::run_result::{Ended, Judged};
+use crate::{Outcome, RunRecord};
 
 /// The test cases so far.
 #[derive(Debug, Default)]
-pub(super) struct Junit {
+pub struct Junit {
     /// By scenario and seed.
     cases: BTreeMap<String, BTreeMap<u64, Case>>,
     /// What each run did not check, by the class and name of its case.
@@ -17,25 +17,26 @@ pub(super) struct Junit {
 }
 
 impl Junit {
-    pub(super) fn add(&mut self, ended: &Ended) {
-        let status = ended.finding().map_or(Status::Pass, |(verdict, finding)| {
-            let text = format!("{}\n{}", finding.reason, Build::current().annotate(&ended.repro));
+    /// Adds the case of a run.
+    pub fn add(&mut self, run: &RunRecord) {
+        let status = run.finding().map_or(Status::Pass, |(verdict, finding)| {
+            let text = format!("{}\n{}", finding.reason, Build::current().annotate(&run.repro));
             let problem = Problem { kind: finding.checker, text };
             if verdict == "error" { Status::Error(problem) } else { Status::Failure(problem) }
         });
-        let (class, name) = (ended.scenario.clone(), format!("seed {}", ended.seed));
-        if let Judged::Verdict(verdict) = &ended.judged {
+        let (class, name) = (run.scenario.clone(), format!("seed {}", run.seed));
+        if let Outcome::Verdict(verdict) = &run.judged {
             for reason in verdict.not_checked() {
                 let lines = self.not_checked.entry((class.clone(), name.clone())).or_default();
                 lines.push(format!("not checked: {reason}"));
             }
         }
-        let case = Case { class, name, seconds: Some(ended.cpu_seconds), status };
-        self.cases.entry(ended.scenario.clone()).or_default().insert(ended.seed, case);
+        let case = Case { class, name, seconds: Some(run.cpu_seconds), status };
+        self.cases.entry(run.scenario.clone()).or_default().insert(run.seed, case);
     }
 
     /// Returns the XML. A `shortfall` of the sweep as a whole adds an error case, so that CI does not show a pass.
-    pub(super) fn print(&self, shortfall: Option<&str>) -> String {
+    pub fn print(&self, command: &str, shortfall: Option<&str>) -> String {
         let incomplete = shortfall.map(|reason| {
             let status = Status::Error(Problem { kind: "incomplete".into(), text: reason.into() });
             let case =
@@ -50,23 +51,22 @@ impl Junit {
         let output = |case: &Case| {
             Some(self.not_checked.get(&(case.class.clone(), case.name.clone()))?.join("\n"))
         };
-        junit::document_with_output("cargo sim sweep", &Build::current().long(), &suites, &output)
+        junit::document_with_output(command, &Build::current().long(), &suites, &output)
     }
 }
 
 #[cfg(test)]
 mod tests {
-
     use super::*;
 
     #[test]
     fn special_characters_in_a_reason_are_escaped() {
         let mut junit = Junit::default();
-        junit.add(&Ended {
+        junit.add(&RunRecord {
             scenario: "test/x".to_owned(),
             seed: 7,
             faults: Vec::new(),
-            judged: Judged::Error("a < b && \"c\" ]]>\u{1b}[0m\nmore".to_owned()),
+            judged: Outcome::Error("a < b && \"c\" ]]>\u{1b}[0m\nmore".to_owned()),
             cpu_seconds: 0.25,
             peak_mb: 1.5,
             repeated: false,
@@ -92,6 +92,6 @@ mod tests {
               </testsuite>
             </testsuites>
         "#]]
-        .assert_eq(&junit.print(Some("the sweep was stopped after 1 of 9 runs")));
+        .assert_eq(&junit.print("cargo sim sweep", Some("the sweep was stopped after 1 of 9 runs")));
     }
 }

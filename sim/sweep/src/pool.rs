@@ -1,19 +1,18 @@
-//! The worker pool for commands that make many runs. Each worker thread waits for one child process at a time.
+//! The worker pool for many runs. Each worker thread waits for one child process at a time.
 //!
-//! `sweep` takes results in completion order. Planted-bug searches, `ablate` and library tests take them in input
-//! order, so that their outcome does not depend on the number of jobs.
+//! All functions but [`each`] take results in input order, so that their outcome does not depend on the number of jobs.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, mpsc};
 
 /// Returns the default number of parallel runs.
-pub(crate) fn cores() -> usize {
+pub fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
 }
 
 /// Runs `work` on each item, starting them in order on up to `jobs` threads. `done` receives each index and result in
 /// completion order and returns whether to start more. Items are produced lazily, as there may be very many.
-pub(crate) fn each<I, R: Send>(
+pub fn each<I, R: Send>(
     items: I,
     jobs: usize,
     work: impl Fn(I::Item) -> R + Sync,
@@ -52,7 +51,7 @@ pub(crate) fn each<I, R: Send>(
 ///
 /// `is_last` returns true for a result that makes all later items unnecessary. No new item is then started while the
 /// earlier ones finish.
-pub(crate) fn in_order<I, R: Send>(
+pub fn in_order<I, R: Send>(
     items: I,
     jobs: usize,
     work: impl Fn(I::Item) -> R + Sync,
@@ -74,7 +73,7 @@ pub(crate) fn in_order<I, R: Send>(
 }
 
 /// Returns the first `Some` result in item order.
-pub(crate) fn first<I, R: Send>(
+pub fn first<I, R: Send>(
     items: I,
     jobs: usize,
     work: impl Fn(I::Item) -> Option<R> + Sync,
@@ -90,22 +89,29 @@ where
     first
 }
 
-/// Returns the results of all items, in item order.
-pub(crate) fn all<I, R: Send>(items: I, jobs: usize, work: impl Fn(I::Item) -> R + Sync) -> Vec<R>
+/// Returns the results of all items, in item order. No item is started after an error.
+pub fn try_all<I, R: Send, E: Send>(
+    items: I,
+    jobs: usize,
+    work: impl Fn(I::Item) -> Result<R, E> + Sync,
+) -> Result<Vec<R>, E>
 where
     I: IntoIterator<IntoIter: Send>,
 {
     let mut results = Vec::new();
-    in_order(
-        items,
-        jobs,
-        work,
-        |_| false,
-        |result| {
-            results.push(result);
-            true
-        },
-    );
+    in_order(items, jobs, work, Result::is_err, |result| {
+        results.push(result);
+        true
+    });
+    results.into_iter().collect()
+}
+
+/// Returns the results of all items, in item order.
+pub fn all<I, R: Send>(items: I, jobs: usize, work: impl Fn(I::Item) -> R + Sync) -> Vec<R>
+where
+    I: IntoIterator<IntoIter: Send>,
+{
+    let Ok(results) = try_all(items, jobs, |item| Ok::<_, std::convert::Infallible>(work(item)));
     results
 }
 

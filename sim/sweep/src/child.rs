@@ -1,0 +1,121 @@
+//! Runs one child process: sends it its input, then collects its output and resource usage.
+
+use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
+use std::os::unix::process::ExitStatusExt as _;
+use std::process::{ChildStderr, Command, ExitStatus, Output, Stdio};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::{Duration, Instant};
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+use crate::Interrupt;
+
+/// Interval at which the parent checks for an interrupt to forward to the child.
+const INTERRUPT_POLL: Duration = Duration::from_millis(50);
+
+/// `ru_maxrss` counts bytes on macOS, and KiB elsewhere.
+const MAXRSS_PER_MB: f64 = if cfg!(target_os = "macos") { 1024.0 * 1024.0 } else { 1024.0 };
+
+/// What passes between the user and a running child.
+#[derive(Clone, Debug, Default)]
+pub struct Forward {
+    /// Receives each line of the child's stderr, which is then not captured.
+    pub stderr: Option<fn(&str)>,
+    /// An interrupt to send as SIGTERM, for a child that must clean up before it exits.
+    pub interrupt: Option<Interrupt>,
+}
+
+/// Resource usage of a child process.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Cost {
+    /// Wall-clock time, in seconds.
+    pub wall_seconds: f64,
+    /// User and system CPU time, in seconds.
+    pub cpu_seconds: f64,
+    /// Peak resident memory, in MB.
+    pub peak_mb: f64,
+}
+
+/// Runs a command to its end.
+pub fn run(command: &mut Command, input: &[u8], forward: &Forward) -> io::Result<(Output, Cost)> {
+    #[allow(clippy::disallowed_methods, reason = "the parent measures real time")]
+    let begun = Instant::now();
+    let mut child =
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+    let (Some(mut stdin), Some(mut output), Some(errors)) =
+        (child.stdin.take(), child.stdout.take(), child.stderr.take())
+    else {
+        unreachable!("all three are piped")
+    };
+    let (pid, mut stdout) = (Pid::from_raw(child.id() as i32), Vec::new());
+    // Pipe errors are ignored: if the child exits early, its exit status reports the problem.
+    let stderr = std::thread::scope(|scope| {
+        scope.spawn(move || stdin.write_all(input));
+        let stderr = scope.spawn(|| read_stderr(errors, forward.stderr));
+        let (running, ended) = mpsc::channel::<()>();
+        if let Some(interrupt) = &forward.interrupt {
+            scope.spawn(move || {
+                while ended.recv_timeout(INTERRUPT_POLL) == Err(RecvTimeoutError::Timeout) {
+                    if interrupt.is_set() {
+                        // The child has not been reaped, so its pid cannot have been reused.
+                        let _ = kill(pid, Signal::SIGTERM);
+                        return;
+                    }
+                }
+            });
+        }
+        let _ = output.read_to_end(&mut stdout);
+        drop(running);
+        stderr.join().unwrap_or_default()
+    });
+    let (status, usage) = reap(pid)?;
+    let seconds = |time: libc::timeval| time.tv_sec as f64 + time.tv_usec as f64 / 1e6;
+    let cost = Cost {
+        wall_seconds: begun.elapsed().as_secs_f64(),
+        cpu_seconds: seconds(usage.ru_utime) + seconds(usage.ru_stime),
+        peak_mb: usage.ru_maxrss as f64 / MAXRSS_PER_MB,
+    };
+    Ok((Output { status, stdout, stderr }, cost))
+}
+
+/// Forwards a child's stderr line by line, or captures and returns it.
+fn read_stderr(mut stderr: ChildStderr, forward: Option<fn(&str)>) -> Vec<u8> {
+    let mut captured = Vec::new();
+    if let Some(forward) = forward {
+        let lines = BufReader::new(stderr).split(b'\n').map_while(Result::ok);
+        lines.for_each(|line| forward(&String::from_utf8_lossy(&line)));
+    } else {
+        let _ = stderr.read_to_end(&mut captured);
+    }
+    captured
+}
+
+#[allow(unsafe_code, reason = "only wait4 reports the CPU time of a single child")]
+fn reap(child: Pid) -> io::Result<(ExitStatus, libc::rusage)> {
+    let mut status = 0;
+    // SAFETY: rusage contains only integers, so all-zero bytes are a valid value.
+    let mut usage: libc::rusage = unsafe { std::mem::zeroed() };
+    // SAFETY: both pointers refer to live locals of the right type, and no other code waits for this child.
+    while unsafe { libc::wait4(child.as_raw(), &raw mut status, 0, &raw mut usage) } < 0 {
+        let error = io::Error::last_os_error();
+        if error.kind() != io::ErrorKind::Interrupted {
+            return Err(io::Error::other(format!("it could not be waited for: {error}")));
+        }
+    }
+    Ok((ExitStatus::from_raw(status), usage))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_child_ends_with_its_output_its_status_and_its_cost() {
+        let sh = |script| run(Command::new("sh").args(["-c", script]), b"in", &Forward::default());
+        let (Output { status, stdout, stderr }, cost) = sh("cat; echo err >&2; exit 7").unwrap();
+        assert_eq!((status.code(), &*stdout, &*stderr), (Some(7), &b"in"[..], &b"err\n"[..]));
+        assert!(cost.peak_mb > 0.0);
+        assert_eq!(sh("kill -9 $$").unwrap().0.status.signal(), Some(9));
+    }
+}

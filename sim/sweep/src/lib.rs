@@ -1,0 +1,28 @@
+//! Runs many simulations in child processes, and collects their results. This crate exists only for `cargo sim`, the
+//! `mettle` crate and `cargo ci`.
+//!
+//! A [`Sweep`] starts runs on the [`pool`] until one of its [`Limits`] is reached. Each run is a [`child`] process.
+//! [`Buckets`] groups the failures, and [`Junit`] lists each [`RunRecord`].
+#![doc(hidden)]
+
+mod buckets;
+pub mod child;
+mod date;
+mod diff;
+mod interrupt;
+mod junit;
+mod limits;
+pub mod pool;
+mod record;
+mod shard;
+mod sweep;
+
+pub use buckets::{Buckets, by_cause};
+pub use date::Date;
+pub use diff::first_difference;
+pub use interrupt::Interrupt;
+pub use junit::Junit;
+pub use limits::{Limit, Limits};
+pub use record::{Outcome, RunRecord};
+pub use shard::Shard;
+pub use sweep::{Order, Sweep};

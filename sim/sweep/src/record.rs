@@ -1,0 +1,73 @@
+//! The result of one run of a sweep, which is also one line of a checkpoint file.
+
+use mettle_checker::build::Build;
+use mettle_reports::verdict::{Finding, Status, Verdict};
+use serde::{Deserialize, Serialize};
+
+/// The result of one run.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RunRecord {
+    /// The name of the scenario.
+    pub scenario: String,
+    /// The seed.
+    pub seed: u64,
+    /// The distinct kinds of fault in the plan, sorted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub faults: Vec<String>,
+    /// The verdict or harness error.
+    pub judged: Outcome,
+    /// Total user and system CPU time of the run's processes, in seconds.
+    pub cpu_seconds: f64,
+    /// Highest peak memory among the run's processes, in MB.
+    pub peak_mb: f64,
+    /// Whether the run passed and was repeated for `--same` with an identical result.
+    pub repeated: bool,
+    /// The report directory, if a report was written.
+    pub report: Option<String>,
+    /// The command that reproduces the run.
+    pub repro: String,
+}
+
+/// A verdict, or the message of a harness error.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Outcome {
+    /// The run was checked.
+    Verdict(Box<Verdict>),
+    /// The harness failed.
+    Error(String),
+}
+
+impl RunRecord {
+    /// Returns the verdict's name and the primary finding, or `None` if the run passed.
+    pub fn finding(&self) -> Option<(&'static str, Finding)> {
+        let (name, status, checker, reason) = match &self.judged {
+            Outcome::Verdict(verdict) if verdict.verdict == Status::Pass => return None,
+            Outcome::Verdict(verdict) => {
+                let (checker, reason) = (verdict.checker.clone(), verdict.reason.clone());
+                let (checker, reason) = (checker.unwrap_or_default(), reason.unwrap_or_default());
+                (verdict.verdict.name(), verdict.verdict, checker, reason)
+            }
+            Outcome::Error(error) => {
+                ("error", Status::Unknown, "harness".to_owned(), error.clone())
+            }
+        };
+        let finding =
+            Finding { verdict: status, checker, reason, at_ns: None, records: Vec::new() };
+        Some((name, finding))
+    }
+
+    /// Formats a failure as one line of progress output. Returns `None` if the run passed.
+    pub fn failure_line(&self) -> Option<String> {
+        let RunRecord { scenario, seed, repro, .. } = self;
+        let (name, Finding { checker, reason, .. }) = self.finding()?;
+        let checker = mettle_scenarios::checks::id(&checker);
+        let brief = reason.lines().next().unwrap_or_default();
+        let report = self.report.as_ref();
+        let shown =
+            report.map_or_else(String::new, |folder| format!("; report {folder}/index.html"));
+        let repro = Build::current().annotate(repro);
+        Some(format!("{name}: {scenario} seed {seed}: {checker}: {brief}{shown}; {repro}"))
+    }
+}
