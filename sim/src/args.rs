@@ -8,7 +8,7 @@ mod sweep;
 use std::path::PathBuf;
 
 use clap::Args;
-use mettle_harness::executable::Executables;
+use mettle_cluster::target::executable::Programs;
 use mettle_scenarios::planted::{Bug, Plant};
 pub(crate) use real::RealArgs;
 pub(crate) use seeds::Seeds;
@@ -40,7 +40,7 @@ pub(crate) struct RunArgs {
     #[command(flatten)]
     pub(crate) log: LogArgs,
     #[command(flatten)]
-    pub(crate) executables: Executables,
+    pub(crate) executables: Programs,
 }
 
 /// Arguments of `crashes`
@@ -67,7 +67,7 @@ pub(crate) struct CrashesArgs {
     #[arg(long)]
     pub(crate) json: bool,
     #[command(flatten)]
-    pub(crate) executables: Executables,
+    pub(crate) executables: Programs,
 }
 
 /// Arguments of `new`
@@ -92,7 +92,7 @@ pub(crate) struct PlanArgs {
     #[arg(long)]
     pub(crate) json: bool,
     #[command(flatten)]
-    pub(crate) executables: Executables,
+    pub(crate) executables: Programs,
 }
 
 /// Arguments of `save`
@@ -153,7 +153,7 @@ pub(crate) struct SameArgs {
     #[arg(long, value_name = "SEEDS")]
     pub(crate) seeds: Option<Seeds>,
     #[command(flatten)]
-    pub(crate) executables: Executables,
+    pub(crate) executables: Programs,
 }
 
 impl SameArgs {
@@ -186,7 +186,7 @@ pub(crate) struct ReplayArgs {
     #[command(flatten)]
     pub(crate) log: LogArgs,
     #[command(flatten)]
-    pub(crate) executables: Executables,
+    pub(crate) executables: Programs,
 }
 
 /// Arguments of `shrink`
@@ -217,7 +217,7 @@ pub(crate) struct ShrinkArgs {
     #[arg(long, value_name = "DIR")]
     pub(crate) report_dir: Option<PathBuf>,
     #[command(flatten)]
-    pub(crate) executables: Executables,
+    pub(crate) executables: Programs,
 }
 
 /// Arguments of `why`
@@ -246,7 +246,7 @@ pub(crate) struct WhyArgs {
     #[arg(long)]
     pub(crate) json: bool,
     #[command(flatten)]
-    pub(crate) executables: Executables,
+    pub(crate) executables: Programs,
 }
 
 /// Event topics that `--only` accepts.
@@ -302,7 +302,7 @@ pub(crate) struct PlantedArgs {
     /// Shrink each bug's first failing run, for at most two minutes
     #[arg(long, requires = "starts")]
     pub(crate) shrink: bool,
-    /// Write the table to docs/reference/track-record.md, and save the shrunk plans
+    /// Write the table to docs/reference/track-manifest.md, and save the shrunk plans
     #[arg(long, requires = "starts", conflicts_with = "scenario")]
     pub(crate) record: bool,
     /// Run the saved plans instead: each must fail with its bug and pass without it

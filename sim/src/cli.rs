@@ -18,6 +18,7 @@ use crate::args::{
 use crate::console::{Console, warn};
 use crate::custom::Custom;
 use crate::error::HarnessError;
+use crate::parent::Program;
 use crate::{child, command, sabotage};
 
 // Former paths, kept for compatibility.
@@ -82,7 +83,8 @@ enum Command {
 }
 
 impl Command {
-    fn select_executables(&self) -> Result<(), HarnessError> {
+    /// Returns the program that makes the command's runs.
+    fn program(&self) -> Result<Program, HarnessError> {
         match self {
             Command::Run(RunArgs { executables, .. })
             | Command::Sweep(SweepArgs { executables, .. })
@@ -91,8 +93,8 @@ impl Command {
             | Command::Replay(ReplayArgs { executables, .. })
             | Command::Shrink(ShrinkArgs { executables, .. })
             | Command::Why(WhyArgs { executables, .. })
-            | Command::Plan(PlanArgs { executables, .. }) => executables.select(),
-            _ => Ok(()),
+            | Command::Plan(PlanArgs { executables, .. }) => Program::testing(executables),
+            _ => Ok(Program::SIMULATOR),
         }
     }
 }
@@ -160,35 +162,44 @@ fn start(words: impl IntoIterator<Item = OsString>) -> u8 {
         | Command::Schema => Ok(()),
         _ => simulated(cfg!(madsim)),
     };
-    let end = surroundings.and_then(|()| cli.command.select_executables()).and_then(|()| match cli
-        .command
-    {
-        Command::Run(args) => command::run(&args),
+    let end = surroundings.and_then(|()| cli.command.program()).and_then(|program| {
+        dispatch(cli.command, program).map_err(|error| match error {
+            HarnessError::PlanForScenario { word, run } => {
+                HarnessError::PlanForScenario { word, run: command::with_server(run, program) }
+            }
+            error => error,
+        })
+    });
+    end.unwrap_or_else(|error| {
+        warn(&format!("error: {error}"));
+        EXIT_HARNESS
+    })
+}
+
+fn dispatch(command: Command, program: Program) -> Result<u8, HarnessError> {
+    match command {
+        Command::Run(args) => command::run(&args, program),
         Command::Real(args) => command::real(&args),
-        Command::Sweep(args) => command::sweep(&args),
-        Command::Crashes(args) => command::crashes(&args),
+        Command::Sweep(args) => command::sweep(&args, program),
+        Command::Crashes(args) => command::crashes(&args, program),
         Command::Merge(args) => command::merge(&args),
-        Command::Same(args) => command::same(&args),
-        Command::Replay(args) => command::replay(&args),
-        Command::Shrink(args) => command::shrink(&args),
-        Command::Why(args) => command::why(&args),
+        Command::Same(args) => command::same(&args, program),
+        Command::Replay(args) => command::replay(&args, program),
+        Command::Shrink(args) => command::shrink(&args, program),
+        Command::Why(args) => command::why(&args, program),
         Command::Save(args) => command::save(&args, Console::new(false)),
         Command::Planted(args) => command::planted(&args),
         Command::Ablate(args) => command::ablate(&args),
         Command::List(args) => command::list(&args, Console::new(false)),
         Command::New(args) => command::new(&args, Console::new(false)),
-        Command::Plan(args) => command::plan(&args, Console::new(false)),
+        Command::Plan(args) => command::plan(&args, program, Console::new(false)),
         Command::Faults(args) => command::faults(&args, Console::new(false)),
         Command::Schema => {
             command::schema(Console::new(false));
             Ok(0)
         }
         Command::Child(args) => child::child(&args, &Custom::default()),
-    });
-    end.unwrap_or_else(|error| {
-        warn(&format!("error: {error}"));
-        EXIT_HARNESS
-    })
+    }
 }
 
 /// Returns a "not simulated" error unless `on` is true.

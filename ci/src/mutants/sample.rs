@@ -139,7 +139,8 @@ mod tests {
 
     #[test]
     fn only_renewal_replaces_an_entry_and_labels_follow_their_keys() {
-        let (fixed, kept) = (|| MutantsArgs::fixed((1, 1)), (Some(3), Some(Label::CostOnly)));
+        let (fixed, kept) =
+            (|| MutantsArgs::fixed(mettle_sweep::Shard::WHOLE), (Some(3), Some(Label::CostOnly)));
         assert_eq!(drawn(&fixed()), [(None, Some(Label::Harmful)), kept]);
         assert_eq!(drawn(&MutantsArgs { renew: true, ..fixed() }), [(Some(2), None), kept]);
         let fresh = drawn(&MutantsArgs { seed: Some("x".into()), ..fixed() });

@@ -2,15 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use clap::Args;
 use mettle_cluster::error::HarnessError;
-use mettle_cluster::target::executable::{Manifest, Programs, hash_file};
+use mettle_cluster::target::executable::{Manifest, Programs, changed_files};
 use serde::{Deserialize, Serialize};
-use twox_hash::XxHash3_128;
 
 use crate::forward::forward;
 
@@ -75,26 +73,21 @@ pub struct Record {
 impl Record {
     /// Reads the record of a report directory. Returns `None` if the run had no executables.
     pub fn read(report: &Path) -> Result<Option<Record>, HarnessError> {
-        let path = report.join(Manifest::FILE);
-        let record = match mettle_scenarios::file::read_text(&path) {
-            Err(cause) if cause.kind() == ErrorKind::NotFound => return Ok(None),
-            text => text.and_then(|text| Ok(serde_json::from_str(&text)?)),
+        let record = |Manifest { programs, hashes }| Record {
+            executables: Executables { programs },
+            hashes,
         };
-        record.map(Some).map_err(|cause| HarnessError::Path { path, cause })
+        Ok(Manifest::read(report)?.map(record))
     }
 
     /// Returns a short hash of `executables`, unless their programs and files have the recorded contents.
     pub fn hash_if_different(&self, executables: &Executables) -> Option<String> {
-        let recorded: String =
-            self.executables.files().filter_map(|it| self.hashes.get(it).cloned()).collect();
-        let given: String = executables.files().filter_map(|it| hash_file(it)).collect();
-        (given != recorded)
-            .then(|| format!("{:08x}", XxHash3_128::oneshot(given.as_bytes()) as u32))
+        let Record { executables: Executables { programs }, hashes } = self.clone();
+        Manifest { programs, hashes }.hash_if_different(&executables.programs)
     }
 
     /// Returns the files that are missing here, or differ from the recorded ones.
     pub fn changed_files(&self) -> impl Iterator<Item = &PathBuf> {
-        let hashes = self.hashes.iter();
-        hashes.filter(|(path, it)| hash_file(path).as_ref() != Some(it)).map(|(path, _)| path)
+        changed_files(&self.hashes)
     }
 }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use mettle_harness::executable::Executables;
+use mettle_cluster::target::executable::Programs;
 use mettle_scenarios::planted::Plant;
 use mettle_sweep::Shard;
 
@@ -60,7 +60,7 @@ pub(crate) struct SweepArgs {
     #[arg(long)]
     pub(crate) json: bool,
     #[command(flatten)]
-    pub(crate) executables: Executables,
+    pub(crate) executables: Programs,
 }
 
 /// Arguments of `merge`

@@ -14,8 +14,7 @@ use super::sweep::count;
 use crate::args::CrashesArgs;
 use crate::console::{self, Console};
 use crate::error::{EXIT_HARNESS, HarnessError};
-use crate::parent::{self, RunJob};
-use crate::planner;
+use crate::parent::{self, Program, RunJob};
 
 /// The search stops after this many failures. Each gets a report.
 const FAILURES_MAX: u64 = 3;
@@ -46,14 +45,15 @@ struct Summary {
 
 struct Search<'a> {
     args: &'a CrashesArgs,
+    program: Program,
     base: Plan,
     console: Console,
     summary: Summary,
 }
 
-pub(crate) fn crashes(args: &CrashesArgs) -> Result<u8, HarnessError> {
+pub(crate) fn crashes(args: &CrashesArgs, program: Program) -> Result<u8, HarnessError> {
     let (console, (_, scenario)) = (Console::new(args.json), one_scenario(&args.scenario)?);
-    let base = planner::plan(&scenario, args.seed, &args.plant);
+    let base = program.plan(&scenario, args.seed, &args.plant);
     super::run::check_plants(&base)?;
     if base
         .faults
@@ -63,7 +63,7 @@ pub(crate) fn crashes(args: &CrashesArgs) -> Result<u8, HarnessError> {
         return Err(HarnessError::OwnCrashPoint);
     }
     let members = counting_points(&base);
-    let mut search = Search { args, base, console, summary: Summary::default() };
+    let mut search = Search { args, program, base, console, summary: Summary::default() };
     let counted = search.round(members, OPERATIONS_COUNTER)?;
     search.summary.operations = counted.iter().map(|(_, count)| count).sum();
     let each = counted.iter().map(|(point, count)| format!("m{} {count}", point.member));
@@ -110,7 +110,9 @@ impl Search<'_> {
         let (mut passed, mut failed, mut not_reached) = (Vec::new(), Vec::new(), 0);
         let bar = console::spinner("{spinner} {pos}/{len}");
         bar.set_length(points.len() as u64);
-        let run = |point: Point| (point, parent::run(&RunJob::new(point.plan(&self.base))).verdict);
+        let run = |point: Point| {
+            (point, parent::run(&RunJob::by(self.program, point.plan(&self.base))).verdict)
+        };
         let record = |(point, verdict): (Point, Result<Verdict, HarnessError>)| {
             bar.inc(1);
             let Ok(Verdict { verdict: Status::Pass, seen, faults, .. }) = verdict else {
@@ -135,13 +137,14 @@ impl Search<'_> {
 
     /// Repeats a failed run to write its report.
     fn report(&mut self, point: Point) -> Result<(), HarnessError> {
-        let mut job = RunJob::new(point.plan(&self.base));
+        let mut job = RunJob::by(self.program, point.plan(&self.base));
         let (Point { member, operation, again, .. }, policy) = (point, point.policy());
-        let mut report = report_folder(&job.plan);
+        let mut report = report_folder(None, &job.plan, self.program);
         report.as_mut_os_string().push(format!("-m{member}-{operation}-{again}-{policy}"));
-        let report = disambiguate(report);
+        let report = disambiguate(report, self.program);
         job.report = Some(absolute(&report)?);
-        job.commands = Some(repro::commands(&report, &repro::kept(&report.join("plan.json"))));
+        let again = repro::with_server(repro::kept(&report.join("plan.json")), self.program);
+        job.commands = Some(repro::commands(&report, &again));
         let (reason, exit_code) = match parent::run(&job).verdict {
             Ok(Verdict { verdict: Status::Pass, .. }) => {
                 ("error: the run failed, and passed when repeated".to_owned(), EXIT_HARNESS)

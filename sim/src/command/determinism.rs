@@ -13,7 +13,7 @@ use mettle_sweep::{first_difference, pool};
 
 use super::report_dir::absolute;
 use crate::error::HarnessError;
-use crate::parent::{self, RunJob};
+use crate::parent::{self, Program, RunJob};
 use crate::sabotage::sabotaged;
 
 /// Parent directory of both runs' reports.
@@ -55,12 +55,12 @@ impl Twice {
 }
 
 /// Runs a plan twice and compares the reports. Deletes the reports if they are identical.
-pub(super) fn run(plan: &Plan) -> Result<Twice, HarnessError> {
+pub(super) fn run(plan: &Plan, program: Program) -> Result<Twice, HarnessError> {
     let name = format!("{}-{}", plan.scenario.replace('/', "-"), plan.seed);
     let folders = ["a", "b"].map(|side| Path::new(FOLDER).join(format!("{name}-{side}")));
-    let mut plain = RunJob::new(plan.clone());
+    let mut plain = RunJob::by(program, plan.clone());
     plain.report = Some(absolute(&folders[0])?);
-    let mut odd = odd(RunJob::new(plan.clone()));
+    let mut odd = odd(RunJob::by(program, plan.clone()));
     odd.report = Some(absolute(&folders[1])?);
     let verdicts = pool::try_all([plain, odd], 2, |job| parent::run(&job).verdict)?;
     let [first, second] = verdicts.try_into().expect("each job has a verdict");

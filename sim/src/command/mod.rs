@@ -60,7 +60,7 @@ pub(crate) use plan::plan;
 pub(crate) use planted::planted;
 pub(crate) use real::real;
 pub(crate) use replay::replay;
-pub(crate) use repro::{PLAN, quoted};
+pub(crate) use repro::{PLAN, quoted, with_server};
 pub(crate) use run::run;
 pub(crate) use same::same;
 pub(crate) use save::save;

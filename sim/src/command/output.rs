@@ -4,7 +4,6 @@ use std::path::Path;
 
 use mettle_checker::display::printable;
 use mettle_checker::history::{self, Limits};
-use mettle_harness::executable::selected;
 use mettle_reports::commands::Commands;
 use mettle_reports::summary::RunSummary;
 use mettle_reports::text::{self, Palette, Screen};
@@ -14,6 +13,7 @@ use mettle_sweep::child::Cost;
 use super::repro;
 use crate::console::{self, Console};
 use crate::error::HarnessError;
+use crate::parent::Program;
 
 /// Prints the run's summary, and its JSON object if `--json` was given.
 pub(super) fn show(
@@ -21,6 +21,7 @@ pub(super) fn show(
     cost: Cost,
     report: &Path,
     commands: Commands,
+    program: Program,
     console: Console,
 ) -> Result<(), HarnessError> {
     let summary = RunSummary {
@@ -38,7 +39,8 @@ pub(super) fn show(
         history::read_file(&report.join("history.ndjson"), Limits::default()).ok()
     };
     let screen = Screen { palette: Palette::coloured(), width: console::width() };
-    let server = selected()
+    let server = program
+        .executables
         .zip(verdict.system.as_deref())
         .map(|(executables, system)| format!("{system} ({})", repro::flags(executables)));
     let page = text::page_with_server(&summary, server.as_deref(), history.as_ref(), &screen);

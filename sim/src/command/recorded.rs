@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use mettle_harness::executable::{Record, selected};
+use mettle_cluster::target::executable::{Manifest, changed_files};
 use mettle_harness::system::METTLE;
 use mettle_reports::verdict::Verdict;
 use mettle_scenarios::Plan;
@@ -11,7 +11,7 @@ use mettle_scenarios::Plan;
 use super::repro;
 use crate::console::warn;
 use crate::error::HarnessError;
-use crate::parent::{self, RunJob};
+use crate::parent::{self, Program, RunJob};
 
 /// Reads a report's verdict. Fails unless the report comes from a simulation that this command can repeat.
 pub(super) fn verdict(report: &Path) -> Result<Verdict, HarnessError> {
@@ -24,7 +24,7 @@ pub(super) fn verdict(report: &Path) -> Result<Verdict, HarnessError> {
     let is_real = verdict.trace_hash.bytes().all(|digit| digit == b'0');
     match verdict.system.as_deref().or(is_real.then_some("real processes")) {
         Some(METTLE) | None => Ok(verdict),
-        Some(_) if Record::read(report)?.is_some() => Ok(verdict),
+        Some(_) if Manifest::read(report)?.is_some() => Ok(verdict),
         Some(other) => Err(HarnessError::OtherSystem { system: other.to_owned() }),
     }
 }
@@ -35,15 +35,19 @@ fn report_at(path: &Path) -> Option<&Path> {
     report.join("verdict.json").is_file().then_some(report)
 }
 
-/// Selects a report's executables, unless `--server` names others, and rejects a report of any other system. Call
-/// this before reading the plan, which may name probes that Mettle lacks.
-pub(super) fn select_system(path: &Path, force: bool) -> Result<(), HarnessError> {
-    let Some(report) = report_at(path) else { return Ok(()) };
+/// Returns the program for a report's executables, unless `--server` gave others. Rejects a report of any other system.
+/// Call this before reading the plan, which may name probes that Mettle lacks.
+pub(super) fn select_system(
+    path: &Path,
+    force: bool,
+    given: Program,
+) -> Result<Program, HarnessError> {
+    let Some(report) = report_at(path) else { return Ok(given) };
     verdict(report)?;
-    let Some(record) = Record::read(report)?.filter(|_| selected().is_none()) else {
-        return Ok(());
+    let Some(manifest) = Manifest::read(report)?.filter(|_| given.executables.is_none()) else {
+        return Ok(given);
     };
-    if let Some(file) = record.changed_files().next().filter(|_| !force) {
+    if let Some(file) = changed_files(&manifest.hashes).next().filter(|_| !force) {
         return Err(HarnessError::Endpoints {
             reason: format!(
                 "{} is missing, or is not the file that the report recorded",
@@ -52,14 +56,16 @@ pub(super) fn select_system(path: &Path, force: bool) -> Result<(), HarnessError
             remedy: "name the recorded program with --server, or pass --force".to_owned(),
         });
     }
-    record.executables.select()
+    Program::testing(&manifest.programs)
 }
 
 /// Rejects the plan of a report on executables if `--server` is missing. A pass of the built-in server would look like
 /// a fix.
-pub(super) fn require_server(plan: &Path) -> Result<(), HarnessError> {
-    let Some(report) = report_at(plan).filter(|_| selected().is_none()) else { return Ok(()) };
-    let Some(record) = Record::read(report)? else { return Ok(()) };
+pub(super) fn require_server(plan: &Path, program: Program) -> Result<(), HarnessError> {
+    let Some(report) = report_at(plan).filter(|_| program.executables.is_none()) else {
+        return Ok(());
+    };
+    let Some(manifest) = Manifest::read(report)? else { return Ok(()) };
     Err(HarnessError::Endpoints {
         reason: format!(
             "{} is from a run of an executable, but --server is missing",
@@ -67,17 +73,22 @@ pub(super) fn require_server(plan: &Path) -> Result<(), HarnessError> {
         ),
         remedy: format!(
             "pass `{}`; to test the built-in server, copy the plan out of its report",
-            repro::flags(&record.executables)
+            repro::flags(&manifest.programs)
         ),
     })
 }
 
 /// Reruns a report's plan and compares the result with the recorded verdict. `path` is the report directory or its
 /// `plan.json`. A standalone plan is accepted unchecked, and so is an edited `plan.json` that is named directly.
-pub(super) fn reproduce(path: &Path, plan: &Plan, force: bool) -> Result<(), HarnessError> {
+pub(super) fn reproduce(
+    path: &Path,
+    plan: &Plan,
+    force: bool,
+    program: Program,
+) -> Result<(), HarnessError> {
     let Some(report) = report_at(path) else { return Ok(()) };
     let recorded = verdict(report)?;
-    let now = parent::run(&RunJob::new(plan.clone())).verdict?;
+    let now = parent::run(&RunJob::by(program, plan.clone())).verdict?;
     match compare(&recorded, &now, force) {
         Err(HarnessError::OtherPlan { .. }) if report != path => Ok(()),
         compared => compared.map(drop),

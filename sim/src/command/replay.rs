@@ -12,7 +12,7 @@ use crate::args::{LookArgs, ReplayArgs, StopArgs};
 use crate::console::{Console, warn};
 use crate::error::HarnessError;
 use crate::member::Member;
-use crate::parent::{self, RunEnd, RunJob};
+use crate::parent::{self, Program, RunEnd, RunJob};
 use crate::trace::{InspectOptions, Stop, Topic, Window};
 
 /// Default log filter for event listings.
@@ -21,23 +21,23 @@ const LOG: &str = "mettle_server=info";
 const SAME: &str = "same hash and same verdict as recorded";
 
 /// Replays the run of a report.
-pub(crate) fn replay(args: &ReplayArgs) -> Result<u8, HarnessError> {
+pub(crate) fn replay(args: &ReplayArgs, program: Program) -> Result<u8, HarnessError> {
     let console = Console::new(args.json);
     let folder = &args.report_dir;
-    recorded::select_system(folder, args.force)?;
+    let program = recorded::select_system(folder, args.force, program)?;
     let plan = read(&folder.join("plan.json"), NAMES)?;
     let recorded = recorded::verdict(folder)?;
     let repro = repro::replay(folder);
     let stop = stop(args, &recorded)?;
     let of = args.look.member.filter(|_| stop.is_some()).map(Member::new);
     let look = InspectOptions { list: window(&args.look, stop.is_some()), stop, of, cut_ns: None };
-    let mut job = RunJob::new(plan);
+    let mut job = RunJob::by(program, plan);
     job.log = args.log.filter();
     job.forward.stderr = job.log.is_some().then_some(warn);
     let is_looked_at = look != InspectOptions::default();
     if is_looked_at {
         // Verify with a separate full run first: a stopped run has no final hash, and a listing is printed too early.
-        recorded::reproduce(folder, &job.plan, args.force)?;
+        recorded::reproduce(folder, &job.plan, args.force, program)?;
         job.look = Some(look.argument());
     } else {
         console.text(&format!("sim=on {} seed={} (replay)", job.plan.scenario, job.plan.seed));
@@ -64,7 +64,7 @@ pub(crate) fn replay(args: &ReplayArgs) -> Result<u8, HarnessError> {
         }
     } else {
         let is_same = recorded::compare(&recorded, &verdict, args.force)?;
-        show(&verdict, cost, folder, repro::commands(folder, &repro), console)?;
+        show(&verdict, cost, folder, repro::commands(folder, &repro), program, console)?;
         if is_same {
             console.text(SAME);
         }

@@ -2,39 +2,36 @@
 
 use std::path::{Component, Path, PathBuf};
 
-use mettle_harness::executable::{Record, selected};
+use mettle_cluster::target::executable::Manifest;
 use mettle_reports::html::{self, PageAddition};
 use mettle_scenarios::Plan;
 use mettle_scenarios::planted::Plant;
 use serde::Serialize;
 
 use crate::error::HarnessError;
+use crate::parent::Program;
 
 /// Default parent of report directories, relative to the current directory.
 pub(super) const REPORTS: &str = "target/reports";
 
-/// Returns the default report directory for a plan.
-pub(super) fn report_folder(plan: &Plan) -> PathBuf {
-    report_below(None, plan)
+/// Returns a plan's report directory under `parent`, or under the default parent.
+pub(super) fn report_folder(parent: Option<&Path>, plan: &Plan, program: Program) -> PathBuf {
+    let name = format!("{}-{}", plan.scenario.replace('/', "-"), plan.seed);
+    parent.unwrap_or(Path::new(REPORTS)).join(with_suffixes(name, &plan.plants, program))
 }
 
-/// Returns a plan's report directory under `folder`, or under the default parent.
-pub(super) fn report_below(folder: Option<&Path>, plan: &Plan) -> PathBuf {
-    folder.unwrap_or(Path::new(REPORTS)).join(report_name(plan))
-}
-
-fn report_name(plan: &Plan) -> String {
-    planted(format!("{}-{}", plan.scenario.replace('/', "-"), plan.seed), &plan.plants)
-}
-
-fn planted(name: String, plants: &[Plant]) -> String {
-    let name = selected().into_iter().fold(name, |name, it| name + "-" + &it.name());
+fn with_suffixes(name: String, plants: &[Plant], program: Program) -> String {
+    let name = program.executables.into_iter().fold(name, |name, it| name + "-" + &it.name());
     plants.iter().fold(name, |name, plant| name + "-" + &plant.to_string().replace('@', "-"))
 }
 
 /// Returns the default report directory for a saved plan: `regressions-x` for `regressions/x.json`, and `shrunk-x` for
 /// `shrunk/x/plan.json`. Neither a shrunk plan nor a run with `extra_plants` may overwrite the original report.
-pub(super) fn saved_plan_report_dir(file: &Path, extra_plants: &[Plant]) -> PathBuf {
+pub(super) fn saved_plan_report_dir(
+    file: &Path,
+    extra_plants: &[Plant],
+    program: Program,
+) -> PathBuf {
     let name = |path: Option<&Path>| {
         let stem = path.and_then(Path::file_stem).unwrap_or_default();
         stem.to_string_lossy().into_owned()
@@ -46,14 +43,14 @@ pub(super) fn saved_plan_report_dir(file: &Path, extra_plants: &[Plant]) -> Path
         _ if above == "reports" => own,
         _ => [above, own].join("-"),
     };
-    Path::new(REPORTS).join(planted(folder, extra_plants))
+    Path::new(REPORTS).join(with_suffixes(folder, extra_plants, program))
 }
 
 /// Appends a hash of the tested executables if `folder` holds a report of others. Releases share their file name.
-pub(super) fn disambiguate(mut folder: PathBuf) -> PathBuf {
-    if let Some(executables) = selected()
-        && let Ok(Some(record)) = Record::read(&folder)
-        && let Some(hash) = record.hash_if_different(executables)
+pub(super) fn disambiguate(mut folder: PathBuf, program: Program) -> PathBuf {
+    if let Some(executables) = program.executables
+        && let Ok(Some(manifest)) = Manifest::read(&folder)
+        && let Some(hash) = manifest.hash_if_different(executables)
     {
         folder.as_mut_os_string().push(format!("-{hash}"));
     }
@@ -118,21 +115,24 @@ mod tests {
         let text = "title = 't'\nwhy = 'w'\n[cluster]\n";
         let scenario = mettle_scenarios::parse("x", "faults/x", text, NAMES).unwrap();
         let plan = planner::plan(&scenario, 7, &["C1@m2".parse().unwrap(), "R2".parse().unwrap()]);
-        assert_eq!(report_folder(&plan), Path::new("target/reports/faults-x-7-R2-C1-m2"));
-        assert_eq!(report_below(None, &plan), report_folder(&plan));
-        let below = report_below(Some(Path::new("a/b")), &plan);
+        let default = report_folder(None, &plan, Program::SIMULATOR);
+        assert_eq!(default, Path::new("target/reports/faults-x-7-R2-C1-m2"));
+        let below = report_folder(Some(Path::new("a/b")), &plan, Program::SIMULATOR);
         assert_eq!(below, Path::new("a/b/faults-x-7-R2-C1-m2"));
     }
 
     #[test]
     fn a_saved_plan_has_its_own_report_directory() {
         let folder = |file: &str| {
-            let folder = saved_plan_report_dir(Path::new(file), &[]);
+            let folder = saved_plan_report_dir(Path::new(file), &[], Program::SIMULATOR);
             folder.strip_prefix(REPORTS).unwrap().to_str().unwrap().to_owned()
         };
         assert_eq!(folder("scenarios/regressions/wiped.json"), "regressions-wiped");
-        let extra_plants =
-            saved_plan_report_dir(Path::new("reports/x/plan.json"), &["S5".parse().unwrap()]);
+        let extra_plants = saved_plan_report_dir(
+            Path::new("reports/x/plan.json"),
+            &["S5".parse().unwrap()],
+            Program::SIMULATOR,
+        );
         assert!(extra_plants.ends_with("x-S5"), "{extra_plants:?}");
         assert_eq!(folder("target/shrunk/faults-x-7/plan.json"), "shrunk-faults-x-7");
         assert_eq!(folder("target/reports/faults-x-7/plan.json"), "faults-x-7", "the same run");

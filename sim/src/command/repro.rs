@@ -2,20 +2,21 @@
 
 use std::path::Path;
 
-use mettle_harness::executable::{Executables, selected};
+use mettle_cluster::target::executable::Programs;
 use mettle_reports::commands::Commands;
 use mettle_scenarios::Plan;
 use mettle_scenarios::invocation::command as sim;
 use mettle_scenarios::planted::Plant;
 
 use crate::args::RealArgs;
+use crate::parent::Program;
 
 /// Environment variable with the path of a plan that a library test runs instead of its seeds.
 pub(crate) const PLAN: &str = "METTLE_SIM_PLAN";
 
 /// Returns the `run` command for a scenario with the plan's seed and planted bugs.
-pub(super) fn scenario(file: &Path, plan: &Plan) -> String {
-    planted(format!("{} --seed {}", kept(file), plan.seed), &plan.plants)
+pub(super) fn scenario(file: &Path, plan: &Plan, program: Program) -> String {
+    planted(format!("{} --seed {}", with_server(kept(file), program), plan.seed), &plan.plants)
 }
 
 /// Appends a `--plant` flag for each planted bug.
@@ -38,14 +39,18 @@ pub(super) fn typed() -> String {
     std::iter::once(sim().to_owned()).chain(words).collect::<Vec<_>>().join(" ")
 }
 
-/// Returns the `run` command for a saved plan.
+/// Returns the `run` command for a saved plan, on the built-in server.
 pub(super) fn kept(file: &Path) -> String {
-    let server = selected().map_or_else(String::new, |it| format!(" {}", flags(it)));
-    format!("{} run {}{server}", sim(), quoted(file))
+    format!("{} run {}", sim(), quoted(file))
+}
+
+/// Appends the flags that select the program's executables, if it has any.
+pub(crate) fn with_server(command: String, program: Program) -> String {
+    program.executables.into_iter().fold(command, |command, it| command + " " + &flags(it))
 }
 
 /// Returns the flags that select these executables.
-pub(super) fn flags(executables: &Executables) -> String {
+pub(super) fn flags(executables: &Programs) -> String {
     let words = executables.args().into_iter().map(|arg| shell_word(&arg.to_string_lossy()));
     words.collect::<Vec<_>>().join(" ")
 }
@@ -143,7 +148,7 @@ mod tests {
         let plants = ["C1@m2".parse().unwrap(), "R2".parse().unwrap()];
         let plan = planner::plan(&drawn, 7, &plants);
         assert_eq!(
-            scenario(Path::new("scenarios/faults/x.toml"), &plan),
+            scenario(Path::new("scenarios/faults/x.toml"), &plan, Program::SIMULATOR),
             "cargo sim run scenarios/faults/x.toml --seed 7 --plant R2 --plant C1@m2"
         );
     }

@@ -8,19 +8,19 @@ use super::sweep::count;
 use crate::args::SameArgs;
 use crate::console::Console;
 use crate::error::{EXIT_HARNESS, HarnessError};
-use crate::planner;
+use crate::parent::Program;
 
 /// Runs each seed twice, and prints the event hash or the first difference.
-pub(crate) fn same(args: &SameArgs) -> Result<u8, HarnessError> {
+pub(crate) fn same(args: &SameArgs, program: Program) -> Result<u8, HarnessError> {
     let console = Console::new(false);
     let loaded = scenarios(&args.scenarios)?;
     let seeds = args.seeds();
     let (mut same, mut different) = (0, 0);
     for (path, scenario) in &loaded {
         for seed in seeds.clone() {
-            let plan = planner::plan(scenario, seed, &[]);
-            let repro = super::repro::scenario(path, &plan);
-            let twice = determinism::run(&plan).map_err(|cause| cause.of_run(&repro))?;
+            let plan = program.plan(scenario, seed, &[]);
+            let repro = super::repro::scenario(path, &plan, program);
+            let twice = determinism::run(&plan, program).map_err(|cause| cause.of_run(&repro))?;
             let run = format!("sim=on {} seed={seed} (twice)", scenario.name);
             if twice.same() {
                 same += 1;

@@ -5,7 +5,7 @@ use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::path::PathBuf;
 use std::process::Output;
 
-use mettle_harness::executable::{Executables, selected};
+use mettle_cluster::target::executable::Programs;
 use mettle_reports::commands::Commands;
 use mettle_reports::verdict::Verdict;
 use mettle_scenarios::Plan;
@@ -54,7 +54,7 @@ pub(crate) struct RunJob {
 }
 
 impl RunJob {
-    /// Creates a job for the simulator binary, with no output and no report.
+    /// Creates a job for the built-in server, with no output and no report.
     pub(crate) fn new(plan: Plan) -> RunJob {
         RunJob::by(Program::SIMULATOR, plan)
     }
@@ -72,7 +72,7 @@ impl RunJob {
             steps: None,
             seconds: None,
             runner: None,
-            words: selected().map(Executables::args).unwrap_or_default(),
+            words: program.executables.map(Programs::args).unwrap_or_default(),
             env: Vec::new(),
             folder: None,
             forward: Forward::default(),

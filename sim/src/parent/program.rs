@@ -5,23 +5,50 @@ use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use mettle_cluster::target::executable::Programs;
 use mettle_reports::program;
+use mettle_scenarios::planted::Plant;
+use mettle_scenarios::{Plan, Scenario};
 use mettle_server::probe::NAMES;
 
 use crate::error::HarnessError;
+use crate::planner;
 
-/// The kind of child process, and the probe names of the server that it simulates.
+/// The kind of child process, and the server that it simulates.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Program {
     /// Full name of the test to re-execute; `None` for the simulator binary.
     pub(crate) test: Option<&'static str>,
     /// The server's probe names, needed to validate scenarios and plans.
     pub(crate) probes: &'static [&'static str],
+    /// The executables that the members run; `None` for a server that is part of the child.
+    pub(crate) executables: Option<&'static Programs>,
 }
 
 impl Program {
     /// The simulator binary, with Mettle's server.
-    pub(crate) const SIMULATOR: Program = Program { test: None, probes: NAMES };
+    pub(crate) const SIMULATOR: Program = Program { test: None, probes: NAMES, executables: None };
+
+    /// Returns the simulator binary with these executables as its server, if there are any.
+    pub(crate) fn testing(executables: &Programs) -> Result<Program, HarnessError> {
+        // A command makes this choice once or twice, so the leak is bounded.
+        let executables = executables.find()?.map(|found| &*Box::leak(Box::new(found)));
+        Ok(Program { executables, ..Program::SIMULATOR })
+    }
+
+    /// Draws the plan of a run on this program's server.
+    pub(crate) fn plan(self, scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
+        match self.executables {
+            Some(executables) => executables.plan(scenario, seed, plants),
+            None => planner::plan(scenario, seed, plants),
+        }
+    }
+
+    /// Summarizes the values that `seed` draws for the scenario's ranges, if it has any.
+    pub(crate) fn drawn(self, scenario: &Scenario, seed: u64) -> Option<String> {
+        self.executables
+            .map_or_else(|| planner::drawn(scenario, seed), |it| it.drawn(scenario, seed))
+    }
 
     /// Builds the command that starts a child with these arguments.
     pub(super) fn command(self, path: &Path, arguments: &[OsString]) -> Command {

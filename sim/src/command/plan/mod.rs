@@ -16,6 +16,7 @@ use super::sweep::count;
 use crate::args::PlanArgs;
 use crate::console::Console;
 use crate::error::HarnessError;
+use crate::parent::Program;
 use crate::planner;
 
 /// Maximum number of operations and watches to list.
@@ -23,9 +24,13 @@ const LISTED_MOST: usize = 20;
 
 /// Prints the plan's faults and its scripted operations and watches. With `--json`, prints the full plan in the form
 /// that `run` accepts.
-pub(crate) fn plan(args: &PlanArgs, console: Console) -> Result<u8, HarnessError> {
+pub(crate) fn plan(
+    args: &PlanArgs,
+    program: Program,
+    console: Console,
+) -> Result<u8, HarnessError> {
     let (_, scenario) = one_scenario(&args.scenario)?;
-    let plan = planner::plan(&scenario, args.seed, &args.plant);
+    let plan = program.plan(&scenario, args.seed, &args.plant);
     let page = if args.json { plan.print() } else { page(&plan) };
     console.text(page.trim_end());
     Ok(0)

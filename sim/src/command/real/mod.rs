@@ -26,7 +26,7 @@ use crate::args::RealArgs;
 use crate::console::{Console, warn};
 use crate::error::{EXIT_HARNESS, HarnessError};
 use crate::machine::{Real, Servers, can_do};
-use crate::parent::{self, RunEnd, RunJob};
+use crate::parent::{self, Program, RunEnd, RunJob};
 use crate::planner;
 
 /// Runs a scenario on real processes, once or with several seeds.
@@ -189,7 +189,7 @@ impl Run {
     fn print(&self, is_only: bool, console: Console) -> Result<u8, HarnessError> {
         let Run { verdict, cost, report, repro, data } = self;
         if is_only || verdict.verdict != Status::Pass {
-            show(verdict, *cost, report, repro::only(repro), console)?;
+            show(verdict, *cost, report, repro::only(repro), Program::SIMULATOR, console)?;
         } else {
             console.text(&line(verdict));
             console.object(verdict)?;
@@ -245,7 +245,7 @@ fn line(verdict: &Verdict) -> String {
 
 /// Returns a run's report directory.
 fn report(args: &RealArgs, plan: &Plan) -> PathBuf {
-    let default = report_folder(plan);
+    let default = report_folder(None, plan, Program::SIMULATOR);
     let name = default.file_name().unwrap_or_default().to_string_lossy().into_owned();
     match &args.report_dir {
         Some(folder) if args.runs == 1 => folder.clone(),

@@ -61,7 +61,8 @@ mod tests {
         let folder = std::env::temp_dir().join(format!("mettle-asked-{}", std::process::id()));
         let about = |checker| asked(&verdict, checker, &folder).unwrap().checker.clone();
         assert_eq!(about(None), "first", "the directory does not exist");
-        Journal::open(&folder, "p", &verdict.findings[1].bucket()).unwrap();
+        let program = crate::parent::Program::SIMULATOR;
+        Journal::open(&folder, "p", &verdict.findings[1].bucket(), program).unwrap();
         assert_eq!((about(None), about(Some("first"))), ("kept".to_owned(), "first".to_owned()));
         std::fs::remove_dir_all(folder).unwrap();
     }

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::super::sweep::hash_of_build;
 use crate::error::HarnessError;
+use crate::parent::Program;
 use mettle_plans::shrink::Found;
 
 /// File name of the journal in the output directory.
@@ -54,9 +55,10 @@ impl Journal {
         folder: &Path,
         plan: &str,
         bucket: &Bucket,
+        program: Program,
     ) -> Result<Journal, HarnessError> {
         let path = folder.join(FILE);
-        let build = hash_of_build()?;
+        let build = hash_of_build(program)?;
         let head = Head { build, plan: plan.to_owned(), bucket: bucket.clone() };
         let text = std::fs::read_to_string(&path).unwrap_or_default();
         let tried = read(&text, &head);
@@ -125,7 +127,9 @@ mod tests {
     fn only_the_same_search_resumes_from_a_journal() {
         let folder = std::env::temp_dir().join(format!("mettle-shrink-{}", std::process::id()));
         let bucket = |checker: &str| Bucket { checker: checker.to_owned(), clause: String::new() };
-        let mut journal = Journal::open(&folder, "p", &bucket("a")).unwrap();
+        let open =
+            |checker| Journal::open(&folder, "p", &bucket(checker), Program::SIMULATOR).unwrap();
+        let mut journal = open("a");
         journal.keep("1".to_owned(), None).unwrap();
         journal.keep("2".to_owned(), Some(Found::default())).unwrap();
         drop(journal);
@@ -134,13 +138,13 @@ mod tests {
         cut.push_str("{\"plan\":\"3\",");
         std::fs::write(&path, cut).unwrap();
         for _ in 0..2 {
-            let again = Journal::open(&folder, "p", &bucket("a")).unwrap();
+            let again = open("a");
             assert_eq!((again.len(), again.known("1")), (2, Some(&None)));
             assert_eq!(again.known("2"), Some(&Some(Found::default())));
             assert_eq!(again.known("3"), None);
         }
         assert_eq!(shrunk_for(&folder), Some(bucket("a")));
-        assert_eq!(Journal::open(&folder, "p", &bucket("b")).unwrap().len(), 0);
+        assert_eq!(open("b").len(), 0);
         assert_eq!((shrunk_for(&folder), shrunk_for(&path)), (Some(bucket("b")), None));
         std::fs::remove_dir_all(folder).unwrap();
     }

@@ -35,7 +35,7 @@ use super::shipped::catalog;
 use crate::args::ShrinkArgs;
 use crate::console::Console;
 use crate::error::HarnessError;
-use crate::parent::{self, Program};
+use crate::parent::Program;
 use clock::Clock;
 pub(super) use failure::{asked, others};
 use mettle_plans::shrink::Search;
@@ -54,16 +54,16 @@ const FOLDER: &str = "target/shrunk";
 pub(super) const TIME: Duration = Duration::from_secs(110);
 
 /// Shrinks the failing run of a report or a plan.
-pub(crate) fn shrink(args: &ShrinkArgs) -> Result<u8, HarnessError> {
-    recorded::select_system(&args.plan, args.force)?;
+pub(crate) fn shrink(args: &ShrinkArgs, program: Program) -> Result<u8, HarnessError> {
+    let program = recorded::select_system(&args.plan, args.force, program)?;
     let plan = read(&args.plan, NAMES)?;
-    recorded::reproduce(&args.plan, &plan, args.force)?;
-    let folder = args.report_dir.clone().unwrap_or_else(|| folder(&plan));
+    recorded::reproduce(&args.plan, &plan, args.force, program)?;
+    let folder = args.report_dir.clone().unwrap_or_else(|| folder(&plan, program));
     let bounds = Bounds {
         jobs: args.jobs.map_or_else(pool::cores, usize::from),
         runs: args.max_runs.unwrap_or(u64::MAX),
         time: args.max_seconds.map(Duration::from_secs),
-        program: Program::SIMULATOR,
+        program,
     };
     let console = Console::new(args.json);
     // A run that was already shrunk is by default shrunk further for the same failure.
@@ -80,20 +80,27 @@ pub(super) fn quietly(
     checker: &str,
     jobs: usize,
     time: Duration,
+    program: Program,
 ) -> Result<Shrunk, HarnessError> {
-    let shrunk = within(read(report, NAMES)?, checker, jobs, time)?;
+    let shrunk = within(read(report, NAMES)?, checker, jobs, time, program)?;
     shrunk.add_to_page(report)?;
     Ok(shrunk)
 }
 
-/// Shrinks a plan that has no report within [`TIME`], without printing anything.
+/// Shrinks a plan of the built-in server that has no report within [`TIME`], without printing anything.
 pub(super) fn of_plan(plan: Plan, checker: &str, jobs: usize) -> Result<Shrunk, HarnessError> {
-    within(plan, checker, jobs, TIME)
+    within(plan, checker, jobs, TIME, Program::SIMULATOR)
 }
 
-fn within(plan: Plan, checker: &str, jobs: usize, time: Duration) -> Result<Shrunk, HarnessError> {
-    let folder = folder(&plan);
-    let bounds = Bounds { jobs, runs: u64::MAX, time: Some(time), program: Program::SIMULATOR };
+fn within(
+    plan: Plan,
+    checker: &str,
+    jobs: usize,
+    time: Duration,
+    program: Program,
+) -> Result<Shrunk, HarnessError> {
+    let folder = folder(&plan, program);
+    let bounds = Bounds { jobs, runs: u64::MAX, time: Some(time), program };
     smallest(plan, Some(checker), &folder, bounds, Console::silent())
 }
 
@@ -143,7 +150,6 @@ pub(crate) fn read(path: &Path, probes: &[&str]) -> Result<Plan, HarnessError> {
 }
 
 /// Returns the default output directory for a plan.
-fn folder(plan: &Plan) -> PathBuf {
-    let report = report_folder(plan);
-    disambiguate(Path::new(FOLDER).join(report.file_name().unwrap_or_default()))
+fn folder(plan: &Plan, program: Program) -> PathBuf {
+    disambiguate(report_folder(Some(Path::new(FOLDER)), plan, program), program)
 }

@@ -130,7 +130,7 @@ impl Ending<'_> {
             Some(_) => Err("not written: the shrink is incomplete".to_owned()),
         };
         let test = match program.test {
-            None => Some(self.write_test()?),
+            None => Some(self.write_test(program)?),
             Some(_) => None,
         };
         runs.end();
@@ -197,15 +197,15 @@ impl Ending<'_> {
     fn again(&self, program: Program) -> String {
         let plan = self.folder.join("plan.json");
         match program.test {
-            None => repro::kept(&plan),
+            None => repro::with_server(repro::kept(&plan), program),
             Some(test) => repro::test(test, &plan),
         }
     }
 
     /// Writes a Rust test that runs the smallest plan, and returns its path.
-    fn write_test(&self) -> Result<PathBuf, HarnessError> {
+    fn write_test(&self, program: Program) -> Result<PathBuf, HarnessError> {
         let path = self.folder.join("test.rs");
-        let text = test_text::test(&self.smallest.plan, self.bucket);
+        let text = test_text::test(&self.smallest.plan, self.bucket, program);
         match std::fs::write(&path, text) {
             Ok(()) => Ok(path),
             Err(cause) => Err(HarnessError::ReportUnwritten { path, cause }),

@@ -83,7 +83,7 @@ impl Runs {
         clock: Clock,
     ) -> Result<Runs, HarnessError> {
         Ok(Runs {
-            journal: Journal::open(folder, &hash(plan.print().as_bytes()), bucket)?,
+            journal: Journal::open(folder, &hash(plan.print().as_bytes()), bucket, bounds.program)?,
             bucket: bucket.clone(),
             is_readable: is_readable(plan, bucket, bounds.program.probes),
             bounds,

@@ -17,7 +17,6 @@ use mettle_scenarios::{LoadError, Plan, Scenario};
 use super::super::repro;
 use super::runs::Runs;
 use crate::error::HarnessError;
-use crate::planner;
 
 /// Number of seeds to try after the plan's own.
 const SEEDS: u64 = 20;
@@ -42,7 +41,8 @@ pub(super) fn write(
         }
     };
     let seeds: Vec<u64> = std::iter::once(plan.seed).chain(1..=SEEDS).collect();
-    let drawn = |place: usize| Some(planner::plan(&scenario, seeds[place], &plan.plants));
+    let program = runs.program();
+    let drawn = |place: usize| Some(program.plan(&scenario, seeds[place], &plan.plants));
     let hit = match runs.first_failing(seeds.len(), &drawn, None) {
         Ok(Some(hit)) => hit,
         Ok(None) => {
@@ -54,8 +54,8 @@ pub(super) fn write(
     std::fs::write(&file, text)
         .map_err(|cause| HarnessError::ReportUnwritten { path: file.clone(), cause })?;
     let plan = &hit.smallest.plan;
-    Ok(Ok(match runs.program().test {
-        None => repro::scenario(&file, plan),
+    Ok(Ok(match program.test {
+        None => repro::scenario(&file, plan, program),
         Some(_) => format!("{} with seed {}", file.display(), plan.seed),
     }))
 }

@@ -1,19 +1,21 @@
 //! Generates the source of a standalone Rust test that runs a plan with the simulator.
 
-use mettle_harness::executable::selected;
 use mettle_reports::verdict::Bucket;
 use mettle_scenarios::{Plan, invocation};
+
+use crate::parent::Program;
 
 /// Test code that starts `cargo sim`. It unsets `RUSTFLAGS`, which would override the alias's flags.
 const IN_A_CHECKOUT: &str = r#"let mut simulator = Command::new("cargo");
     simulator.arg("sim").current_dir(env!("CARGO_MANIFEST_DIR")).env_remove("RUSTFLAGS");"#;
 
 /// Returns the source of a test that fails as long as the plan's run fails.
-pub(super) fn test(plan: &Plan, bucket: &Bucket) -> String {
+pub(super) fn test(plan: &Plan, bucket: &Bucket, program: Program) -> String {
     let name: String =
         plan.scenario.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect();
     let text = serde_json::to_string(plan).expect("a plan serializes to JSON");
-    let server = selected().map_or_else(String::new, |it| format!(".args({:?})", it.args()));
+    let server =
+        program.executables.map_or_else(String::new, |it| format!(".args({:?})", it.args()));
     let fence = "#".repeat(1 + hashes(&text));
     let (place, simulator) = if invocation::is_cargo() {
         ("sim/tests", IN_A_CHECKOUT.to_owned())

@@ -18,6 +18,7 @@ use super::super::shipped::catalog;
 use super::stopped::Stopped;
 use crate::args::{Seeds, SweepArgs};
 use crate::error::HarnessError;
+use crate::parent::Program;
 
 /// Version of the file format.
 const VERSION: u32 = 1;
@@ -54,8 +55,9 @@ impl Header {
         scenarios: BTreeMap<String, String>,
         seeds: &Seeds,
         args: &SweepArgs,
+        program: Program,
     ) -> Result<Header, HarnessError> {
-        let build = hash_of_build()?;
+        let build = hash_of_build(program)?;
         let (from, to) = (seeds.span().start, seeds.span().end);
         let listed = seeds.has_gaps().then(|| seeds.clone());
         let (shard, same_permille, plants) = (args.shard, args.same.permille(), args.plant.clone());
@@ -99,10 +101,10 @@ pub(in super::super) fn hash_of(path: &Path) -> Result<String, HarnessError> {
 }
 
 /// Returns the hash of the running binary, and of the executables that it tests.
-pub(in super::super) fn hash_of_build() -> Result<String, HarnessError> {
+pub(in super::super) fn hash_of_build(program: Program) -> Result<String, HarnessError> {
     let bytes = std::fs::read(crate::parent::current_binary()?);
     let mut bytes = bytes.map_err(|cause| HarnessError::NoProgram { cause })?;
-    if let Some(executables) = mettle_harness::executable::selected() {
+    if let Some(executables) = program.executables {
         bytes.extend(executables.args().join(" ".as_ref()).as_encoded_bytes());
         for path in executables.files() {
             bytes.extend(

@@ -9,7 +9,7 @@ use mettle_scenarios::{Plan, Scenario, name_of};
 use super::super::load::{load_plan, scenarios};
 use super::super::{recorded, repro};
 use crate::error::HarnessError;
-use crate::planner;
+use crate::parent::Program;
 
 /// One input of a sweep: a scenario or a plan, with its file.
 pub(super) struct SweepInput {
@@ -26,7 +26,7 @@ enum Source {
 }
 
 /// Loads the inputs that the arguments name, sorted by name so that all shards number the runs identically.
-pub(super) fn inputs(words: &[String]) -> Result<Vec<SweepInput>, HarnessError> {
+pub(super) fn inputs(words: &[String], program: Program) -> Result<Vec<SweepInput>, HarnessError> {
     let (plans, others): (Vec<String>, Vec<String>) =
         words.iter().cloned().partition(|word| is_plan(Path::new(word)));
     let mut all: Vec<SweepInput> = scenarios(&others)?
@@ -38,7 +38,7 @@ pub(super) fn inputs(words: &[String]) -> Result<Vec<SweepInput>, HarnessError> 
         })
         .collect();
     for file in plans {
-        recorded::require_server(Path::new(&file))?;
+        recorded::require_server(Path::new(&file), program)?;
         let (source, path) = (Source::Plan(Box::new(load_plan(&file)?)), PathBuf::from(file));
         all.push(SweepInput { name: name_of(&path), path, source });
     }
@@ -49,11 +49,11 @@ pub(super) fn inputs(words: &[String]) -> Result<Vec<SweepInput>, HarnessError> 
 
 impl SweepInput {
     /// Returns the plan for a seed, and the command that reproduces its run.
-    pub(super) fn plan(&self, seed: u64, plants: &[Plant]) -> (Plan, String) {
+    pub(super) fn plan(&self, seed: u64, plants: &[Plant], program: Program) -> (Plan, String) {
         match &self.source {
             Source::Scenario(scenario) => {
-                let plan = planner::plan(scenario, seed, plants);
-                let again = repro::scenario(&self.path, &plan);
+                let plan = program.plan(scenario, seed, plants);
+                let again = repro::scenario(&self.path, &plan, program);
                 (plan, again)
             }
             Source::Plan(plan) => {
@@ -61,7 +61,8 @@ impl SweepInput {
                 plan.plants.extend(plants);
                 plan.plants.sort_unstable();
                 plan.plants.dedup();
-                (plan, repro::planted(format!("{} --seed {seed}", repro::kept(&self.path)), plants))
+                let again = repro::with_server(repro::kept(&self.path), program);
+                (plan, repro::planted(format!("{again} --seed {seed}"), plants))
             }
         }
     }

@@ -19,16 +19,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
-use mettle_harness::executable::selected;
 use mettle_reports::verdict::Status;
 use mettle_sweep::{Limits, Order, RunRecord, Shard, Sweep, pool};
 
-use super::report_dir::{absolute, disambiguate, report_below};
+use super::report_dir::{absolute, disambiguate, report_folder};
 use super::{determinism, repro};
 use crate::args::{Seeds, SweepArgs};
 use crate::console::{self, Console};
 use crate::error::HarnessError;
-use crate::parent::{self, RunEnd, RunJob};
+use crate::parent::{self, Program, RunEnd, RunJob};
 use checkpoint::{CheckpointWriter, Header};
 pub(super) use checkpoint::{hash, hash_of, hash_of_build};
 use input::SweepInput;
@@ -39,9 +38,9 @@ use tally::Tally;
 pub(super) use tally::count;
 
 /// Runs all seeds of all scenarios, or one shard of these runs.
-pub(crate) fn sweep(args: &SweepArgs) -> Result<u8, HarnessError> {
+pub(crate) fn sweep(args: &SweepArgs, program: Program) -> Result<u8, HarnessError> {
     let console = Console::new(args.json);
-    let inputs = input::inputs(&args.scenarios)?;
+    let inputs = input::inputs(&args.scenarios, program)?;
     let seeds = fresh::seeds(args)?;
     let all = seeds.count().saturating_mul(inputs.len() as u64);
     let mut tally =
@@ -55,7 +54,7 @@ pub(crate) fn sweep(args: &SweepArgs) -> Result<u8, HarnessError> {
     let mut done = BTreeSet::new();
     let mut checkpoint = None;
     if let Some(file) = &args.keep {
-        let head = Header::new(files(&inputs)?, &seeds, args)?;
+        let head = Header::new(files(&inputs)?, &seeds, args, program)?;
         let (opened, ended) = CheckpointWriter::open(file, &head)?;
         for ended in ended {
             tally.add(&ended);
@@ -76,14 +75,15 @@ pub(crate) fn sweep(args: &SweepArgs) -> Result<u8, HarnessError> {
     ));
     let runs = pairs(inputs.len(), seeds, args.shard)
         .filter(|(input, seed)| !done.contains(&(inputs[*input].name.clone(), *seed)));
-    let written = run_all(args, &inputs, runs, &mut tally, checkpoint.as_mut(), console);
+    let written = run_all(args, &inputs, runs, &mut tally, checkpoint.as_mut(), program);
     let mut summary = tally.summary();
     if args.shrink && written.is_ok() && !tally.was_interrupted() {
-        shrink_queue::shrink_rest(&mut summary.buckets, jobs, console)?;
+        shrink_queue::shrink_rest(&mut summary.buckets, jobs, program, console)?;
     }
     let hint =
         tally.hint(args.keep.is_some()).filter(|_| written.is_ok()).map(|it| format!("  {it}"));
-    let server = selected().map(|it| format!("  server: executable ({})", repro::flags(it)));
+    let server =
+        program.executables.map(|it| format!("  server: executable ({})", repro::flags(it)));
     let notices: Vec<String> = server.into_iter().chain(hint).collect();
     let object = output::show(&tally, summary, &notices, &page, console);
     tally.write_junit(args.junit.as_ref())?;
@@ -99,18 +99,19 @@ fn run_all(
     runs: impl Iterator<Item = (usize, u64)> + Send,
     tally: &mut Tally,
     mut checkpoint: Option<&mut CheckpointWriter>,
-    console: Console,
+    program: Program,
 ) -> Result<(), HarnessError> {
+    let console = Console::new(args.json);
     let jobs = args.jobs.map_or_else(pool::cores, usize::from);
     let limits = Limits::start(args.hours.map(|hours| Duration::from_secs_f64(hours * 3600.0)))
         .with_interrupt(parent::interrupt()?)
         .with_max_failures(args.max_failures);
     limits.add_failures(tally.failed());
-    let (bar, queue) = (bar(tally.left()), ShrinkQueue::new(jobs));
+    let (bar, queue) = (bar(tally.left()), ShrinkQueue::new(jobs, program));
     let on_limit =
         &|| bar.suspend(|| console::warn("stopping: waiting for the runs in progress to finish"));
     let work = |work| match work {
-        Work::Run(input, seed) => Done::Run(Box::new(one(&inputs[input], seed, args))),
+        Work::Run(input, seed) => Done::Run(Box::new(one(&inputs[input], seed, args, program))),
         Work::Shrink(example) => queue.shrink(example),
     };
     let record = |done| match done {
@@ -168,15 +169,15 @@ fn pairs(inputs: usize, seeds: Seeds, shard: Shard) -> impl Iterator<Item = (usi
 
 /// Executes one run. A failing run is repeated to write its report. A passing run that `--same` samples is repeated in
 /// a different environment.
-fn one(input: &SweepInput, seed: u64, args: &SweepArgs) -> RunRecord {
-    let (plan, again) = input.plan(seed, &args.plant);
-    let report = disambiguate(report_below(args.report_dir.as_deref(), &plan));
-    let mut job = RunJob::new(plan);
+fn one(input: &SweepInput, seed: u64, args: &SweepArgs, program: Program) -> RunRecord {
+    let (plan, again) = input.plan(seed, &args.plant, program);
+    let report = disambiguate(report_folder(args.report_dir.as_deref(), &plan, program), program);
+    let mut job = RunJob::by(program, plan);
     let first = parent::run(&job);
     let passed = first.verdict.as_ref().is_ok_and(|verdict| verdict.verdict == Status::Pass);
     let ends = match (passed, args.same.has(&job.plan)) {
         (true, false) => vec![first],
-        (true, true) => repeated(&job.plan, first),
+        (true, true) => repeated(&job, first),
         (false, _) => {
             job.report = absolute(&report).ok();
             job.commands = Some(repro::commands(&report, &again));
@@ -189,13 +190,13 @@ fn one(input: &SweepInput, seed: u64, args: &SweepArgs) -> RunRecord {
 
 /// Repeats a run in a different environment and returns both outcomes. If they differ, runs the plan twice more with
 /// reports to find the first differing event.
-fn repeated(plan: &mettle_scenarios::Plan, first: RunEnd) -> Vec<RunEnd> {
-    let mut second = parent::run(&determinism::odd(RunJob::new(plan.clone())));
+fn repeated(job: &RunJob, first: RunEnd) -> Vec<RunEnd> {
+    let mut second = parent::run(&determinism::odd(job.clone()));
     if let (Ok(one), Ok(other)) = (&first.verdict, &second.verdict)
         && one != other
     {
-        let told =
-            determinism::run(plan).map_or_else(|error| error.to_string(), |twice| twice.describe());
+        let told = determinism::run(&job.plan, job.program)
+            .map_or_else(|error| error.to_string(), |twice| twice.describe());
         second.verdict = Err(HarnessError::NotTheSame { told });
     }
     vec![first, second]

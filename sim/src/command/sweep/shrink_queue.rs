@@ -14,7 +14,7 @@ use super::buckets::{Group, Kind, ShrinkOutcome};
 use super::tally::count;
 use crate::console::Console;
 use crate::error::HarnessError;
-use crate::parent;
+use crate::parent::{self, Program};
 
 /// A task for a sweep worker.
 pub(super) enum Work {
@@ -45,6 +45,7 @@ pub(super) struct ShrinkQueue {
     queue: Mutex<Queue>,
     /// Number of parallel runs of the sweep.
     jobs: usize,
+    program: Program,
     /// Held by a shrink that uses all jobs.
     all_jobs: Mutex<()>,
 }
@@ -59,15 +60,15 @@ struct Queue {
 
 impl ShrinkQueue {
     /// Creates an empty queue for a sweep with `jobs` parallel runs.
-    pub(super) fn new(jobs: usize) -> ShrinkQueue {
-        ShrinkQueue { queue: Mutex::default(), jobs, all_jobs: Mutex::default() }
+    pub(super) fn new(jobs: usize, program: Program) -> ShrinkQueue {
+        ShrinkQueue { queue: Mutex::default(), jobs, program, all_jobs: Mutex::default() }
     }
 
     /// Shrinks an example.
     pub(super) fn shrink(&self, example: Example) -> Done {
         let Example { kind, report, jobs } = example;
         let _held = (jobs > 1).then(|| self.all_jobs.lock());
-        let small = small(&report, &kind.bucket.checker, jobs);
+        let small = small(&report, &kind.bucket.checker, jobs, self.program);
         Done::Shrunk(kind, small)
     }
 
@@ -127,8 +128,8 @@ pub(super) fn can_shrink(verdict: &str) -> bool {
     ["broken", "no_convergence"].contains(&verdict)
 }
 
-fn small(report: &str, checker: &str, jobs: usize) -> ShrinkOutcome {
-    match shrink::quietly(Path::new(report), checker, jobs, shrink::TIME) {
+fn small(report: &str, checker: &str, jobs: usize, program: Program) -> ShrinkOutcome {
+    match shrink::quietly(Path::new(report), checker, jobs, shrink::TIME, program) {
         Ok(shrunk) => ShrinkOutcome::Run(Box::new(shrunk)),
         Err(error) => ShrinkOutcome::None(error.to_string()),
     }
@@ -138,6 +139,7 @@ fn small(report: &str, checker: &str, jobs: usize) -> ShrinkOutcome {
 pub(super) fn shrink_rest(
     groups: &mut [Group],
     jobs: usize,
+    program: Program,
     console: Console,
 ) -> Result<(), HarnessError> {
     let stop = parent::interrupt()?;
@@ -149,7 +151,7 @@ pub(super) fn shrink_rest(
     }
     for group in &mut groups {
         let Some((report, checker)) = group.to_shrink().filter(|_| !stop.is_set()) else { break };
-        let small = small(report, checker, jobs);
+        let small = small(report, checker, jobs, program);
         console.text(&small.line(&group.kind));
         group.shrunk = Some(small);
     }
@@ -185,7 +187,7 @@ mod tests {
 
     #[test]
     fn one_example_of_each_bucket_takes_the_place_of_a_run() {
-        let waiting = ShrinkQueue::new(2);
+        let waiting = ShrinkQueue::new(2, Program::SIMULATOR);
         let mut work = waiting.between((0..9).map(|seed| (0, seed)));
         let mut next = || match work.next() {
             Some(Work::Run(_, seed)) => format!("run {seed}"),

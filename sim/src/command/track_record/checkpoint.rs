@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::super::sweep::{count, hash, hash_of, hash_of_build};
 use crate::error::HarnessError;
+use crate::parent::Program;
 
 /// Directory of the checkpoint files, one per scenario, relative to the workspace root.
 const FOLDER: &str = "target/planted";
@@ -109,7 +110,7 @@ pub(super) struct Checkpoint {
 impl Checkpoint {
     /// Loads a scenario's checkpoint file, or starts an empty one.
     pub(super) fn open(scenario: &Path, name: &str) -> Result<Checkpoint, HarnessError> {
-        let program = hash_of_build()?;
+        let program = hash_of_build(Program::SIMULATOR)?;
         let build = hash(format!("{program} {}", hash_of(scenario)?).as_bytes());
         let path = Path::new(FOLDER).join(name.replace('/', "-") + ".json");
         Checkpoint::read(path, build, name)

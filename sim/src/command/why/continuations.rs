@@ -11,7 +11,7 @@ use mettle_sweep::{Limits, pool};
 use super::super::shrink::finding;
 use crate::console;
 use crate::error::HarnessError;
-use crate::parent::{self, RunJob};
+use crate::parent::{self, Program, RunJob};
 use crate::stream::Fork;
 
 /// Runs reseeded continuations of a plan, within a time limit.
@@ -21,15 +21,22 @@ pub(super) struct Futures {
     number: u16,
     jobs: usize,
     limits: Limits,
+    program: Program,
     /// Number of runs so far.
     pub(super) runs: u64,
     bar: ProgressBar,
 }
 
 impl Futures {
-    pub(super) fn new(bucket: Bucket, number: u16, jobs: usize, limits: Limits) -> Futures {
+    pub(super) fn new(
+        bucket: Bucket,
+        number: u16,
+        jobs: usize,
+        limits: Limits,
+        program: Program,
+    ) -> Futures {
         let bar = console::spinner("{spinner} {pos} tried in {elapsed}; reseeding at {msg}");
-        Futures { bucket, number, jobs, limits, runs: 0, bar }
+        Futures { bucket, number, jobs, limits, program, runs: 0, bar }
     }
 
     /// Clears the progress bar.
@@ -68,7 +75,7 @@ impl Continuations for Futures {
             1..=futures as u64,
             self.jobs,
             |number| {
-                let mut job = RunJob::new(plan.clone());
+                let mut job = RunJob::by(self.program, plan.clone());
                 job.fork = Some(Fork { at_ns, number });
                 job.seconds = Some(left.as_secs() + 1);
                 let judged = parent::run_judged(&job).0?;

@@ -4,7 +4,7 @@ use mettle_checker::display::fitted;
 use mettle_scenarios::Plan;
 
 use crate::error::HarnessError;
-use crate::parent::{self, RunJob};
+use crate::parent::{self, Program, RunJob};
 use crate::trace::{InspectOptions, Topic, Window};
 
 /// Length of the window on each side of the point in time (ns).
@@ -17,7 +17,11 @@ const SHOWN: [usize; 2] = [7, 2];
 const WIDTH: usize = 100;
 
 /// Reruns the plan and returns the events just before and just after `at_ns`.
-pub(super) fn events(plan: &Plan, at_ns: u64) -> Result<[Vec<String>; 2], HarnessError> {
+pub(super) fn events(
+    plan: &Plan,
+    at_ns: u64,
+    program: Program,
+) -> Result<[Vec<String>; 2], HarnessError> {
     let list = Window {
         from_ns: at_ns.saturating_sub(REACH_NS),
         to_ns: at_ns + REACH_NS,
@@ -25,7 +29,7 @@ pub(super) fn events(plan: &Plan, at_ns: u64) -> Result<[Vec<String>; 2], Harnes
         only: vec![Topic::Raft, Topic::Rpc, Topic::Fault, Topic::Proc],
     };
     let look = InspectOptions { list: Some(list), ..InspectOptions::default() };
-    let mut job = RunJob::new(plan.clone());
+    let mut job = RunJob::by(program, plan.clone());
     job.look = Some(look.argument());
     Ok(nearest(&parent::listed(&job)?, at_ns))
 }

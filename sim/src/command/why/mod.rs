@@ -28,26 +28,26 @@ use super::shrink::{others, read};
 use crate::args::WhyArgs;
 use crate::console::Console;
 use crate::error::HarnessError;
-use crate::parent::{self};
+use crate::parent::{self, Program};
 use analysis::Analysis;
 use continuations::Futures;
 use subject::Subject;
 
 /// Analyzes the failure of a report.
-pub(crate) fn why(args: &WhyArgs) -> Result<u8, HarnessError> {
+pub(crate) fn why(args: &WhyArgs, program: Program) -> Result<u8, HarnessError> {
     let console = Console::new(args.json);
     let jobs = args.jobs.map_or_else(pool::cores, usize::from);
     // On Ctrl-C, print the partial result instead of exiting.
     let limits = Limits::start(Duration::from_secs(args.max_seconds));
     let interrupt = parent::interrupt()?;
-    recorded::select_system(&args.report_dir, args.force)?;
+    let program = recorded::select_system(&args.report_dir, args.force, program)?;
     let plan = read(&args.report_dir, NAMES)?;
-    recorded::reproduce(&args.report_dir, &plan, args.force)?;
+    recorded::reproduce(&args.report_dir, &plan, args.force, program)?;
     console.text(&format!("sim=on {} seed={} (why)", plan.scenario, plan.seed));
-    let subject = Subject::of(plan, &args.report_dir, args.checker.as_deref())?;
+    let subject = Subject::of(plan, &args.report_dir, args.checker.as_deref(), program)?;
     let subject = subject.small_enough(jobs, limits.left() / 2, console);
     let limits = Limits::start(limits.left()).with_interrupt(interrupt);
-    let futures = Futures::new(subject.found.bucket(), args.futures, jobs, limits);
+    let futures = Futures::new(subject.found.bucket(), args.futures, jobs, limits, program);
     let answer = asked(&subject, futures, console)?;
     console.object(&answer)?;
     Ok(subject.found.verdict.exit_code())
@@ -73,7 +73,7 @@ fn asked(
         others: others(verdict, &found.checker),
         shown_ns: *shown_ns,
         cause,
-        events: events::events(plan, until_ns)?,
+        events: events::events(plan, until_ns, subject.program)?,
     };
     futures.end();
     answer.write(report)?;

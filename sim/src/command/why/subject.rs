@@ -14,13 +14,14 @@ use super::super::shrink::{self, asked, read};
 use super::truncate::{Shorter, shorter};
 use crate::console::{Console, warn};
 use crate::error::HarnessError;
-use crate::parent::{self, FaultActivation, Judged, RunJob};
+use crate::parent::{self, FaultActivation, Judged, Program, RunJob};
 
 /// A run that uses more CPU time than this is shrunk first (s).
 const LONG: f64 = 1.0;
 
 /// The failed run to analyze.
 pub(super) struct Subject {
+    pub(super) program: Program,
     /// The report directory.
     pub(super) report: PathBuf,
     /// The plan, truncated after the failure.
@@ -43,14 +44,16 @@ impl Subject {
         plan: Plan,
         report: &Path,
         checker: Option<&str>,
+        program: Program,
     ) -> Result<Subject, HarnessError> {
         // Runs with faults removed may not reach the minimum activity, so drop that requirement.
         let plan = Plan { floor: Floor::default(), ..plan };
-        let (judged, cost) = parent::run_judged(&RunJob::new(plan.clone()));
+        let (judged, cost) = parent::run_judged(&RunJob::by(program, plan.clone()));
         let Judged { verdict, strikes, .. } = judged?;
         let found = asked(&verdict, checker, report)?.clone();
-        let Shorter { plan, shown_ns, seconds } = shorter(plan, &found, cost.cpu_seconds)?;
-        Ok(Subject { report: report.to_owned(), plan, shown_ns, found, verdict, strikes, seconds })
+        let Shorter { plan, shown_ns, seconds } = shorter(plan, &found, cost.cpu_seconds, program)?;
+        let report = report.to_owned();
+        Ok(Subject { program, report, plan, shown_ns, found, verdict, strikes, seconds })
     }
 
     /// Shrinks the run within `time` if it is slow. Returns the original run if shrinking fails.
@@ -64,9 +67,10 @@ impl Subject {
             time.as_secs()
         ));
         let smaller = || {
-            let shrunk = shrink::quietly(&self.report, &self.found.checker, jobs, time)?;
+            let shrunk =
+                shrink::quietly(&self.report, &self.found.checker, jobs, time, self.program)?;
             let report = Path::new(&shrunk.report);
-            Subject::of(read(report, NAMES)?, report, None)
+            Subject::of(read(report, NAMES)?, report, None, self.program)
         };
         smaller().unwrap_or_else(|error| {
             warn(&format!("not shrunk: {error}"));

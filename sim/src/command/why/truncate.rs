@@ -6,7 +6,7 @@ use mettle_scenarios::time::MILLISECOND;
 
 use super::super::shrink::{finding, until};
 use crate::error::HarnessError;
-use crate::parent::{self, RunJob};
+use crate::parent::{self, Program, RunJob};
 
 /// Margin after the failure (ns). Some timers depend on the run's duration, so truncating shifts the timing slightly.
 const NEAR_NS: u64 = 10 * MILLISECOND;
@@ -21,14 +21,19 @@ pub(super) struct Shorter {
 }
 
 /// Truncates `plan` after the failure `found`. `seconds` is the CPU time of the full run.
-pub(super) fn shorter(plan: Plan, found: &Finding, seconds: f64) -> Result<Shorter, HarnessError> {
+pub(super) fn shorter(
+    plan: Plan,
+    found: &Finding,
+    seconds: f64,
+    program: Program,
+) -> Result<Shorter, HarnessError> {
     let whole = Shorter { plan, shown_ns: found.at_ns, seconds };
     let Some(end_ns) = found.at_ns.map(|at_ns| at_ns + NEAR_NS) else { return Ok(whole) };
     if end_ns >= whole.plan.duration_ns {
         return Ok(whole);
     }
     let plan = until(&whole.plan, end_ns);
-    let (judged, cost) = parent::run_judged(&RunJob::new(plan.clone()));
+    let (judged, cost) = parent::run_judged(&RunJob::by(program, plan.clone()));
     let judged = judged?;
     let shown = finding(&judged.verdict.findings, &found.bucket());
     let shown_ns = shown.and_then(|shown| shown.at_ns).filter(|shown_ns| *shown_ns <= end_ns);

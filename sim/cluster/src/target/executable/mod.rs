@@ -33,7 +33,7 @@ use mettle_world::{environment::Environment, member::Member};
 use super::{Boot, Capabilities, Process, Proxy, Scope, Target, Tools};
 use crate::error::HarnessError;
 pub(crate) use manifest::Identity;
-pub use manifest::{Manifest, hash_file};
+pub use manifest::{Manifest, changed_files};
 pub use probes::COUNTERPARTS;
 pub use programs::Programs;
 #[cfg(madsim)]
@@ -51,6 +51,29 @@ impl Executable {
     /// The programs must have been [found](Programs::find).
     pub fn new(programs: Programs, tools: &'static dyn Tools) -> Executable {
         Executable { programs, tools }
+    }
+}
+
+impl Programs {
+    /// Draws the plan of a run on these programs.
+    pub fn plan(&self, scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
+        // The quiet period serves only the availability checks.
+        let fitted = self.fit(scenario);
+        let mut plan = planner::without_quiet_period(&fitted, seed, plants, &probes::drawn());
+        if scenario.swarm.is_some() {
+            plan.faults = plan.faults.iter().map(support::as_documented).collect();
+        }
+        if let (Some(tests), Selection::Basic | Selection::All) =
+            (&mut plan.directed_tests, &scenario.directed_tests)
+        {
+            tests.retain(|test| support::DIRECTED_TESTS.contains(test));
+        }
+        plan
+    }
+
+    /// Summarizes the values that `seed` draws for the scenario's ranges, if it has any.
+    pub fn drawn(&self, scenario: &Scenario, seed: u64) -> Option<String> {
+        planner::drawn(&self.fit(scenario), seed, &probes::drawn())
     }
 }
 
@@ -80,22 +103,11 @@ impl Target for Executable {
     }
 
     fn plan(&self, scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
-        // The quiet period serves only the availability checks.
-        let fitted = self.programs.fit(scenario);
-        let mut plan = planner::without_quiet_period(&fitted, seed, plants, &probes::drawn());
-        if scenario.swarm.is_some() {
-            plan.faults = plan.faults.iter().map(support::as_documented).collect();
-        }
-        if let (Some(tests), Selection::Basic | Selection::All) =
-            (&mut plan.directed_tests, &scenario.directed_tests)
-        {
-            tests.retain(|test| self.supports(*test));
-        }
-        plan
+        self.programs.plan(scenario, seed, plants)
     }
 
     fn drawn(&self, scenario: &Scenario, seed: u64) -> Option<String> {
-        planner::drawn(&self.programs.fit(scenario), seed, &probes::drawn())
+        self.programs.drawn(scenario, seed)
     }
 
     fn admit(&self, plan: &Plan) -> Result<Vec<&'static str>, HarnessError> {

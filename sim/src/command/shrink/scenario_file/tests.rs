@@ -8,6 +8,7 @@ use mettle_server::probe::NAMES;
 use serde_json::json;
 
 use super::*;
+use crate::planner;
 
 const HEAD: &str = "title = 't'\nwhy = 'w'\n[cluster]\n";
 

@@ -3,7 +3,6 @@
 use mettle_sweep::Outcome;
 
 use super::*;
-use crate::command::sweep::run_result::Outcome;
 
 fn head(to: u64) -> Header {
     let scenarios = BTreeMap::from([("test/x".to_owned(), "0".to_owned())]);
