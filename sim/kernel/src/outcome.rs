@@ -1,5 +1,12 @@
 //! What the kernel reports: events, exit statuses and counters.
 
+use std::sync::atomic::AtomicBool;
+
+/// Whether a node has woken a thread of another node through memory, in this process's only run.
+///
+/// It is not in [`Totals`], because that released type cannot grow.
+pub static HAS_SHARED_WAKEUP: AtomicBool = AtomicBool::new(false);
+
 /// Something that a simulated process does, at which a fault can aim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]

@@ -152,8 +152,8 @@ impl World {
         traced::start(host, command, Some(Box::new(serve)));
     }
 
-    /// Lets a member's thread wake that of another member through memory. Otherwise that is an escape, unless it only
-    /// releases a lock.
+    /// Lets a member's thread wake that of another member through memory. Otherwise the log gets a warning, unless
+    /// it only releases a lock.
     pub fn allow_shared_wakeups(&self) {
         wakeups::ARE_ALLOWED.store(true, Ordering::Relaxed);
     }

@@ -1,9 +1,11 @@
 //! Builds a run's verdict: its findings, its totals, and what it did not check.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
 
 use mettle_checker::display::row::Row;
 use mettle_checker::history::Outcome;
+use mettle_kernel::HAS_SHARED_WAKEUP;
 use mettle_reports::verdict::{
     self, FaultCount, Finding, NOT_CHECKED, Operations, Status, Verdict,
 };
@@ -29,6 +31,8 @@ pub(crate) const BUGGIFIED: &str = "buggified";
 pub(crate) const PUBLISHED: &str = "published ";
 /// Precedes the name of a check, for the number of its violations that were allowed.
 pub(crate) const WAIVED: &str = "waived ";
+/// The label of the note that nodes wake each other through memory.
+pub(crate) const SHARING: &str = "sharing";
 
 pub(crate) fn verdict(
     plan: &Plan,
@@ -162,8 +166,12 @@ fn notes(system: &System, state: &State) -> Vec<Finding> {
         .collect();
     let guess = "no node has called `set_leader`, so the target `leader` meant any node";
     let guess = state.has_guessed_leader.then(|| inconclusive("faults", guess.to_owned()));
+    let warning = "warning: the nodes share a thread pool or a channel, so work may run on the wrong machine: \
+                   use `.isolated()`, or `.allow_shared_wakeups()` if that is intended";
+    let sharing = HAS_SHARED_WAKEUP.load(Ordering::Relaxed);
     guess
         .into_iter()
+        .chain(sharing.then(|| inconclusive(SHARING, warning.to_owned())))
         .chain(waived.chain(others).chain(unpublished).map(|what| inconclusive(NOT_CHECKED, what)))
         .collect()
 }

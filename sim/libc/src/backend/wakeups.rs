@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use mettle_kernel::process::ThreadId;
 use mettle_kernel::scheduler::Wait;
-use mettle_kernel::{Call, Outcome, Sys, escape};
+use mettle_kernel::{Call, HAS_SHARED_WAKEUP, Outcome, Sys};
 
-use super::locked;
+use super::{locked, output};
 
 pub(crate) static ARE_ALLOWED: AtomicBool = AtomicBool::new(false);
 /// For each thread of a node that waits on a futex, the address and the value that it has seen there.
@@ -18,10 +18,13 @@ pub(super) fn forget(thread: ThreadId) {
     locked(&WAITERS).remove(&thread);
 }
 
-/// Serves `futex`, unless it could wake a thread of another node.
+/// Serves `futex`, and logs a warning for the first call that could wake a thread of another node.
 pub(super) fn futex(sys: &mut Sys, call: Call) -> Outcome {
     let [address, operation, value, ..] = call.args;
-    if sys.host().member().is_none() || ARE_ALLOWED.load(Ordering::Relaxed) {
+    if sys.host().member().is_none()
+        || ARE_ALLOWED.load(Ordering::Relaxed)
+        || HAS_SHARED_WAKEUP.load(Ordering::Relaxed)
+    {
         return sys.serve(call);
     }
     if let libc::FUTEX_WAIT | libc::FUTEX_WAIT_BITSET = operation.int() & libc::FUTEX_CMD_MASK {
@@ -37,11 +40,13 @@ pub(super) fn futex(sys: &mut Sys, call: Call) -> Outcome {
         }
         // Even tokio initializes its statics under a lock. A release clears a word that has a bit for its waiters.
         if !(address.read::<i32>()? == 0 && *seen > 1) {
-            return escape(format!(
-                "it wakes the thread {:?} of {}, because the nodes share a thread pool or a channel: use \
-                 `.isolated()`, or `.allow_shared_wakeups()`",
+            let warning = format!(
+                "WARN: this node wakes the thread {:?} of {}, because they share a thread pool or a channel\n",
                 thread.name, sys.processes[thread.process].socket_owner.host
-            ));
+            );
+            output::log(sys.host(), warning);
+            HAS_SHARED_WAKEUP.store(true, Ordering::Relaxed);
+            break;
         }
     }
     sys.serve(call)

@@ -149,7 +149,7 @@ impl Sim {
     }
 
     /// Lets nodes that are not [isolated](Sim::isolated) wake each other's threads through memory, as with a channel in
-    /// place of the network. By default that is an error, because a shared thread pool would use the wrong disk.
+    /// place of the network. By default that gives a warning, because a shared thread pool would use the wrong disk.
     pub fn allow_shared_wakeups(mut self) -> Sim {
         self.0.system.rules.allows_shared_wakeups = true;
         self

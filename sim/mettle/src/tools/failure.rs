@@ -13,6 +13,7 @@ use crate::crash::last_before;
 use crate::executables::CPU;
 use crate::job::Judged;
 use crate::report::{command, commands, export_command};
+use crate::verdict::SHARING;
 
 /// The exit code of a command that has no verdict, as with `cargo sim`.
 pub(super) const EXIT_ERROR: u8 = 4;
@@ -116,7 +117,8 @@ pub(super) fn describe(
     }
     let commands = commands(report);
     let notes = verdict.notes.iter().map(|it| (&*it.checker, it.reason.clone()));
-    let notes: Vec<_> = notes.filter(|(label, _)| [PROFILE, CPU].contains(label)).collect();
+    let notes: Vec<_> =
+        notes.filter(|(label, _)| [PROFILE, CPU, SHARING].contains(label)).collect();
     let mut last = vec![
         ("report", report.join("index.html").display().to_string()),
         ("replay", commands.again),

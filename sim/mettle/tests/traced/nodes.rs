@@ -11,7 +11,7 @@ use std::time::Instant;
 use mettle::Sim;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::support::{PTRACE, brief, error, program, sleep_ms};
+use crate::support::{PTRACE, assert_has, brief, error, failure, program, sleep_ms};
 
 const KILL: &str = "kind = 'kill'\nat = '300ms'\nfor = '100ms'";
 
@@ -40,22 +40,40 @@ fn a_global_pool_needs_isolation() {
         Ok(())
     })
     .invariant("has its file", |all: &BTreeMap<u64, bool>| all.values().all(|it| *it));
-    error(sim.clone(), &["m2: futex: it wakes", "of m1", ".isolated()"]);
-    crate::support::failure(sim.clone().allow_shared_wakeups(), &["false on m2"]);
+    failure(sim.clone(), &["false on m2", "warning: the nodes share", "`.isolated()`"]);
     sim.isolated().run();
+}
+
+#[test]
+fn a_shared_channel_passes_with_a_warning() {
+    let (sender, receiver) = mpsc::channel();
+    let receiver = Mutex::new(receiver);
+    let sim = program(2, &[], move |node| {
+        if node.id() == 1 {
+            return Ok(receiver.lock().unwrap().recv()?);
+        }
+        sleep_ms(100);
+        Ok(sender.send(())?)
+    });
+    let warned = sim.clone().try_run().unwrap();
+    assert_has(&warned.to_string(), &["warning: the nodes share", "`.isolated()`"]);
+    let allowed = sim.allow_shared_wakeups().try_run().unwrap();
+    assert!(!allowed.to_string().contains("the nodes share"), "{allowed}");
+    assert_eq!(allowed.hash, warned.hash);
 }
 
 #[test]
 fn shared_nodes_may_wait_for_the_same_lock() {
     static ONCE: LazyLock<()> = LazyLock::new(|| sleep_ms(10));
     static LOCK: Mutex<()> = Mutex::new(());
-    program(3, &[], |_| {
+    let sim = program(3, &[], |_| {
         LazyLock::force(&ONCE);
         let _guard = LOCK.lock();
         sleep_ms(10);
         Ok(())
-    })
-    .run();
+    });
+    let summary = sim.try_run().unwrap();
+    assert!(!summary.to_string().contains("the nodes share"), "{summary}");
 }
 
 #[test(needs(PTRACE))]
