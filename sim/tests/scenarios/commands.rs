@@ -6,9 +6,10 @@ use super::session::Expect::{File, Json, Stderr, Stdout, That};
 use super::session::{Line, Session, value_at};
 
 /// The fast command sequences. Each is one test.
-pub(super) static SESSIONS: [Session; 7] = [
+pub(super) static SESSIONS: [Session; 8] = [
     Session { name: "without a run", lines: WITHOUT_A_RUN },
     Session { name: "run and replay", lines: RUN_AND_REPLAY },
+    Session { name: "a renamed scenario", lines: RENAMED },
     Session { name: "same", lines: SAME },
     Session { name: "shards of a sweep", lines: SHARDS },
     Session { name: "limits of a sweep", lines: BOUNDS },
@@ -61,6 +62,25 @@ const WITHOUT_A_RUN: &[Line] = &[
         words: "schema",
         code: 0,
         expected: &[That("it is scenarios/schema.json", is_the_schema)],
+    },
+];
+
+const RENAMED: &[Line] = &[
+    Line {
+        words: "run faults/swallowed-and-read-back --seed 1 --json",
+        code: 0,
+        expected: &[
+            Json("/scenario", "\"faults/swallowed-and-read-back\""),
+            File(
+                "target/reports/faults-swallowed-and-read-back-1/verdict.json",
+                "\"faults/swallowed-and-read-back\"",
+            ),
+        ],
+    },
+    Line {
+        words: "plan faults/lost-write-read-back --seed 1 --json",
+        code: 0,
+        expected: &[Json("/scenario", "\"faults/lost-write-read-back\"")],
     },
 ];
 
