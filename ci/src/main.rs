@@ -7,6 +7,7 @@ mod clients;
 mod compare;
 mod coverage;
 mod determinism;
+mod edit_loop;
 mod executables;
 mod fresh_seeds;
 mod fuzz;
@@ -72,6 +73,11 @@ enum Action {
         #[arg(long, value_name = "A,B")]
         parts: Option<String>,
     },
+    /// Measure the first build of the simulator, an edit in the server, an edit in a workload, and a run
+    Loop {
+        /// The commit to measure [default: the working tree]
+        commit: Option<String>,
+    },
     /// Test client libraries from crates.io, PyPI and npm against a server; see docs/testing.md
     Clients {
         /// The server binary: `mettled` or `etcd`
@@ -111,6 +117,7 @@ fn main() -> ExitCode {
         Action::Mutants(args) => reported(mutants::run(&root, &args)),
         Action::Compare(args) => compare::run(&root, &args),
         Action::Scale { parts } => cargo::scale(&root, parts.as_deref()),
+        Action::Loop { commit } => reported(edit_loop::run(&root, commit.as_deref())),
         Action::Clients { server } => clients::run(&root, &server),
         Action::Fuzz(args) => fuzz::run(&root, &args),
         Action::Example => cargo::example(&root),
