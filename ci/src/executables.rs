@@ -51,7 +51,7 @@ pub(crate) fn check(root: &Path) -> bool {
         .map(|scenario| succeeds(&mut sweep(root, scenario, &fixed, "1..4")));
     bugs.iter().chain(&documented).all(|it| *it)
         & readme_example(root, &old)
-        & production_server(root)
+        & RELEASES.iter().fold(true, |passed, commit| passed & production_server(root, commit))
 }
 
 fn sweep(root: &Path, scenario: &str, server: &Path, seeds: &str) -> Command {
@@ -95,12 +95,9 @@ fn readme_example(root: &Path, etcd: &Path) -> bool {
         })
 }
 
-/// Upgrades from the last release to the current `mettled` and back, and the reverse, with TLS, JWTs and the proxy.
-fn production_server(root: &Path) -> bool {
-    let Some(released) = RELEASES.last().and_then(|commit| upgrade::released_server(root, commit))
-    else {
-        return false;
-    };
+/// Upgrades from a release to the current `mettled` and back, and the reverse, with TLS, JWTs and the proxy.
+fn production_server(root: &Path, commit: &str) -> bool {
+    let Some(released) = upgrade::released_server(root, commit) else { return false };
     let (current, key) = (target(root).join("debug/mettled"), target(root).join("jwt.key"));
     let flags = [
         "--auto-tls",

@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, ensure};
 use rustdoc_types::{Crate, FORMAT_VERSION, Id, Impl, Item, ItemEnum, StructKind, VariantKind};
 
+use crate::attributes::Options;
+
 /// The file with Cargo's JSON messages, beside rustdoc's output.
 pub(crate) const ARTIFACTS: &str = "artifacts";
 
@@ -72,6 +74,12 @@ impl Crates {
     pub(crate) fn path(&self, key: Key) -> String {
         let summary = self.docs[key.krate].paths.get(&key.id);
         summary.map_or_else(|| self.name(key).to_owned(), |it| it.path.join("::"))
+    }
+
+    /// Returns whether a library has `#![doc(hidden)]`. It is then internal, apart from what other crates re-export.
+    pub(crate) fn is_hidden(&self, library: &str) -> bool {
+        let root = self.libraries.get(library);
+        root.is_some_and(|root| Options::of(self.item(*root), &["doc"]).has("hidden"))
     }
 
     pub(crate) fn keys(&self) -> impl Iterator<Item = Key> {

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use rustdoc_types::{ItemEnum, Visibility};
 
-use crate::attributes::Options;
 use crate::crates::{Crates, Key, Reference};
 
 #[derive(Default)]
@@ -20,8 +19,7 @@ impl Exports {
     pub(crate) fn of(crates: &Crates, release: Option<&Exports>) -> Exports {
         let mut exports = Exports::default();
         for (name, &root) in &crates.libraries {
-            // A crate with `#![doc(hidden)]` is internal, apart from what other crates re-export.
-            if !Options::of(crates.item(root), &["doc"]).has("hidden") {
+            if !crates.is_hidden(name) {
                 exports.visit(crates, name.clone(), Reference::Own(root), &[]);
             }
         }

@@ -6,21 +6,35 @@ use rustdoc_types::{ItemEnum, Visibility};
 
 use crate::attributes::{Options, rename};
 use crate::crates::{Crates, Key};
+use crate::exports::Exports;
 use crate::shapes::{self, Shapes};
 use crate::signatures::mentioned;
 
-/// Its types have a binary encoding without names, which the version fixtures pin.
-const BINARY: &str = "mettle_server::";
+/// Their types have a binary encoding without names, which the version fixtures pin.
+const BINARY: [&str; 2] = ["mettle_server::", "mettle_core::"];
 
 /// The private types in these modules are read only by the same build: by a child process, or by a page's script.
-const INTERNAL: [&str; 4] =
-    ["mettle_harness::", "mettle::job::", "mettle_page::", "mettle_reports::html::"];
+const INTERNAL: [&str; 7] = [
+    "mettle_harness::",
+    "mettle_cluster::",
+    "mettle_observe::",
+    "mettle::job::",
+    "mettle::process::",
+    "mettle_page::",
+    "mettle_reports::html::",
+];
 
-pub(crate) fn compare(old: &Crates, new: &Crates) -> Vec<String> {
+pub(crate) fn compare(old: &Crates, exports: &Exports, new: &Crates) -> Vec<String> {
+    // In a hidden crate, `pub` only shares a type with the other crates.
+    let is_public = |key: &Key| {
+        let is_hidden = old.path(*key).split("::").next().is_some_and(|it| old.is_hidden(it));
+        exports.names.contains_key(key)
+            || (!is_hidden && old.item(*key).visibility == Visibility::Public)
+    };
     let is_interface = |key: &Key| {
         let path = old.path(*key);
-        let is_public = old.item(*key).visibility == Visibility::Public;
-        !path.starts_with(BINARY) && (is_public || !INTERNAL.iter().any(|it| path.starts_with(it)))
+        let is_in = |modules: &[&str]| modules.iter().any(|it| path.starts_with(it));
+        !is_in(&BINARY) && (is_public(key) || !is_in(&INTERNAL))
     };
     let types: Vec<Key> = serializable(old).filter(is_interface).collect();
     // A private type inside another matters only through the fields that it gives that type.
@@ -29,7 +43,7 @@ pub(crate) fn compare(old: &Crates, new: &Crates) -> Vec<String> {
     for &key in &types {
         before.insert(old.path(key), fields(old, &[key], &mut nested));
     }
-    for key in nested.into_iter().filter(|it| old.item(*it).visibility != Visibility::Public) {
+    for key in nested.into_iter().filter(|it| !is_public(it)) {
         before.remove(&old.path(key));
     }
     shapes::compare("JSON field", &before, &all(new))

@@ -28,6 +28,8 @@ use std::process::ExitCode;
 use anyhow::{Result, bail};
 
 use crates::Crates;
+use exports::Exports;
+use rust::Api;
 use tree::{Build, Tree};
 
 /// Stands in for the type that `cargo_mettle` imports.
@@ -42,21 +44,31 @@ fn main() -> Result<ExitCode> {
     let [target, workspace, _, ..] = &paths[..] else { bail!(USAGE) };
     let current = Tree::current(workspace, target);
     let releases: Vec<Tree> = paths[2..].iter().map(|it| Tree::release(it, target)).collect();
-    let mut findings = BTreeSet::new();
+    let (newest, earlier) = releases.split_last().expect("the usage requires a release");
+    let (mut findings, mut additions) = (BTreeSet::new(), BTreeSet::new());
     for build in [Build::Plain, Build::Simulated] {
-        let new = current.document(build)?;
-        for (index, release) in releases.iter().enumerate() {
-            let old = release.document(build)?;
-            let mut found = compare(&old, &new, index + 1 == releases.len())?;
+        let (new, latest) = (current.document(build)?, newest.document(build)?);
+        let mut check = |release: &Tree, old: &Crates, later: Option<&Crates>| -> Result<()> {
+            let Comparison { mut breaks, added } = compare(old, later, &new)?;
             if build == Build::Plain {
-                found.extend(release.missing_targets(&current)?);
-                found.extend(schema::compare(&release.source, workspace)?);
-                found.extend(names::compare(&release.source, workspace, &new)?);
+                breaks.extend(release.missing_targets(old, &current)?);
+                breaks.extend(schema::compare(&release.source, workspace)?);
+                breaks.extend(names::compare(&release.source, later.is_none(), workspace, &new)?);
             }
-            for finding in found.into_iter().filter(|it| findings.insert(it.clone())) {
+            for finding in breaks.into_iter().filter(|it| findings.insert(it.clone())) {
                 println!("{}, {} build: {finding}", release.name(), build.name());
             }
+            additions.extend(added);
+            Ok(())
+        };
+        for release in earlier {
+            check(release, &release.document(build)?, Some(&latest))?;
         }
+        check(newest, &latest, None)?;
+    }
+    println!("api: {} additions to the Rust API since {}", additions.len(), newest.name());
+    for addition in additions {
+        println!("    {addition}");
     }
     if findings.is_empty() {
         println!("api: ok");
@@ -66,17 +78,27 @@ fn main() -> Result<ExitCode> {
     Ok(ExitCode::FAILURE)
 }
 
-/// Compares everything that rustdoc describes. A type is new only if the newest release lacks it.
-fn compare(old: &Crates, new: &Crates, is_newest: bool) -> Result<Vec<String>> {
-    let released = exports::Exports::of(old, None);
-    let before = rust::Api::of(old, &released)?;
-    let after = rust::Api::of(new, &exports::Exports::of(new, Some(&released)))?;
-    let mut findings = before.breaks(&after);
-    if is_newest {
-        findings.extend(before.new_closed_types(&after));
+struct Comparison {
+    breaks: Vec<String>,
+    /// What the next release would promise beyond the newest one.
+    added: Vec<String>,
+}
+
+/// Compares everything that rustdoc describes. `later` is the newest release, unless that is `old`.
+fn compare(old: &Crates, later: Option<&Crates>, new: &Crates) -> Result<Comparison> {
+    let released = Exports::of(old, None);
+    let api = |crates| Api::of(crates, &Exports::of(crates, Some(&released)));
+    let (mut before, after) = (Api::of(old, &released)?, api(new)?);
+    let (mut breaks, mut added) = (Vec::new(), Vec::new());
+    if let Some(later) = later {
+        before.yield_to(&api(later)?);
+    } else {
+        breaks = before.new_closed_types(&after);
+        added = before.additions(&after);
     }
-    findings.extend(futures::compare(&before.opaque_functions, old, new)?);
-    findings.extend(commands::compare(old, new));
-    findings.extend(json::compare(old, new));
-    Ok(findings)
+    breaks.extend(before.breaks(&after));
+    breaks.extend(futures::compare(&before.opaque_functions, old, new)?);
+    breaks.extend(commands::compare(old, new));
+    breaks.extend(json::compare(old, &released, new));
+    Ok(Comparison { breaks, added })
 }

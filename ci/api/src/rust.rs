@@ -83,6 +83,39 @@ impl Api {
         findings
     }
 
+    /// Drops the promises about each path that a `later` release changed, because no code can keep both. A path that it
+    /// merely lacks is no conflict.
+    pub(crate) fn yield_to(&mut self, later: &Api) {
+        for (path, after) in &later.facts {
+            let is_changed = |before: &BTreeSet<String>| !before.is_subset(after);
+            if self.facts.get(path).is_some_and(is_changed) {
+                self.facts.remove(path);
+                self.opaque_functions.remove(path);
+            }
+            if self.members.get(path) != later.members.get(path) {
+                self.members.remove(path);
+            }
+        }
+    }
+
+    /// Lists the paths, methods and trait implementations that only `new` has. A new path stands for all below it.
+    pub(crate) fn additions(&self, new: &Api) -> Vec<String> {
+        let is_added = |path: &str| new.facts.contains_key(path) && !self.facts.contains_key(path);
+        let mut added = Vec::new();
+        for (path, after) in &new.facts {
+            match self.facts.get(path) {
+                Some(before) if before.is_subset(after) => {
+                    added.extend(after.difference(before).map(|fact| format!("`{path}`: {fact}")));
+                }
+                None if !path.rsplit_once("::").is_some_and(|(parent, _)| is_added(parent)) => {
+                    added.push(format!("`{path}`"));
+                }
+                _ => {}
+            }
+        }
+        added
+    }
+
     /// Reports the types of `new` that could never grow once they are released.
     pub(crate) fn new_closed_types(&self, new: &Api) -> Vec<String> {
         let remedy = "make it private, opaque or #[non_exhaustive]";

@@ -54,9 +54,12 @@ fn document(name: &str, [base, inner, outer]: [&str; 3]) -> Crates {
     Tree::release(&directory, target).document(Build::Plain).unwrap()
 }
 
+fn release(name: &str) -> Crates {
+    document(&format!("{name}-release"), ["#![doc(hidden)]", ITEMS, EXPORTS])
+}
+
 fn findings(name: &str, crates: [&str; 3]) -> String {
-    let old = document(&format!("{name}-release"), ["#![doc(hidden)]", ITEMS, EXPORTS]);
-    crate::compare(&old, &document(name, crates), true).unwrap().join("\n")
+    crate::compare(&release(name), None, &document(name, crates)).unwrap().breaks.join("\n")
 }
 
 fn edited<'a>(edits: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
@@ -87,6 +90,36 @@ fn moves_renames_and_additions_pass() {
     );
     let inner = "pub use base::moved::{*, Position as Point}; #[non_exhaustive] pub struct Added { pub a: u8 }";
     assert_eq!(findings("compatible", [&base, inner, EXPORTS]), "");
+}
+
+#[test]
+fn what_a_facade_releases_is_listed() {
+    let items = edited([
+        ("impl Handle {", "impl Handle { pub fn shared(&self) -> Unnamed { loop {} }"),
+        ("pub struct Sealed", "#[derive(Default)] pub struct Sealed"),
+    ]);
+    let base = format!(
+        "#![doc(hidden)] {items} pub struct Unnamed(u8); pub struct Internal; pub fn helper() {{}}"
+    );
+    let inner = "pub use base::{Handle, Kind, Model, Open, Point, SIZES, Sealed, Spot, helper};";
+    let found =
+        crate::compare(&release("facade"), None, &document("facade", [&base, inner, EXPORTS]))
+            .unwrap();
+    assert_eq!(found.breaks, [""; 0]);
+    let default = "`inner::Sealed`: impl core::default::Default for inner::Sealed";
+    assert_eq!(found.added, ["`Unnamed`", "`inner::Handle::shared`", default, "`inner::helper`"]);
+}
+
+#[test]
+fn where_releases_conflict_the_later_wins() {
+    let items = edited([
+        ("{ A,", "{ A, C,"),
+        ("wait(&self)", "wait(&self, limit: u8)"),
+        ("as Spot", "as Dot"),
+    ]);
+    let later = document("later", ["#![doc(hidden)]", &items, EXPORTS]);
+    let found = crate::compare(&release("later"), Some(&later), &later).unwrap();
+    assert_eq!(found.breaks, ["`inner::Spot` was removed"], "a lost path can be restored");
 }
 
 #[test]

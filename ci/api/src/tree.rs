@@ -113,25 +113,29 @@ impl Tree {
         Ok(packages)
     }
 
-    /// Reports the packages, binaries and Cargo features that `current` lacks.
-    pub(crate) fn missing_targets(&self, current: &Tree) -> Result<Vec<String>> {
-        let (old, new) = (self.targets()?, current.targets()?);
+    /// Reports the packages, binaries and Cargo features that `current` lacks. A hidden crate promises none of them.
+    pub(crate) fn missing_targets(&self, own: &Crates, current: &Tree) -> Result<Vec<String>> {
+        let mut released = self.packages()?;
+        released.retain(|it| {
+            !own.is_hidden(&it["name"].as_str().unwrap_or_default().replace('-', "_"))
+        });
+        let (old, new) = (targets(&released), targets(&current.packages()?));
         Ok(old.difference(&new).map(|it| format!("{it} was removed")).collect())
     }
+}
 
-    fn targets(&self) -> Result<BTreeSet<String>> {
-        let mut found = BTreeSet::new();
-        for package in self.packages()? {
-            let name = &package["name"];
-            found.insert(format!("package {name}"));
-            let features = package["features"].as_object().into_iter().flatten();
-            found.extend(features.map(|(feature, _)| format!("feature {feature:?} of {name}")));
-            let targets = package["targets"].as_array().into_iter().flatten();
-            let binaries = targets.filter(|it| it["kind"][0] == "bin");
-            found.extend(binaries.map(|it| format!("binary {} of {name}", it["name"])));
-        }
-        Ok(found)
+fn targets(packages: &[Value]) -> BTreeSet<String> {
+    let mut found = BTreeSet::new();
+    for package in packages {
+        let name = &package["name"];
+        found.insert(format!("package {name}"));
+        let features = package["features"].as_object().into_iter().flatten();
+        found.extend(features.map(|(feature, _)| format!("feature {feature:?} of {name}")));
+        let targets = package["targets"].as_array().into_iter().flatten();
+        let binaries = targets.filter(|it| it["kind"][0] == "bin");
+        found.extend(binaries.map(|it| format!("binary {} of {name}", it["name"])));
     }
+    found
 }
 
 /// Returns a command's output. Warnings, such as Cargo's about a binary named like its library, appear only on failure.
