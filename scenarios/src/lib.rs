@@ -22,6 +22,7 @@ pub mod swarm;
 pub mod tape;
 pub mod time;
 
+mod compat;
 mod error;
 mod loader;
 mod reader;

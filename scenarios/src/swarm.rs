@@ -14,6 +14,8 @@ mod recoveries;
 
 pub use features::Feature;
 
+use mettle_kinds::Declaration;
+
 use fault_rules::{deposes_leader, repeated, rule, with_restart, with_second_kill};
 
 use crate::error::LoadError;
@@ -76,7 +78,7 @@ impl Swarm {
         // A maintenance action may discard data, so a swarm must ask for it.
         let is_default = self.only.is_empty()
             && !fault::Maintenance::has_word(word)
-            && !fault::executable::FAULTS.contains(&word);
+            && !Declaration::named(word).is_some_and(|it| it.requires.is_executable());
         (is_default || has(&self.only)) && !has(&self.without)
     }
 
@@ -89,8 +91,7 @@ impl Swarm {
 
     /// Returns whether the swarm should draw faults, but none is possible in a cluster of `members` members.
     pub(crate) fn has_no_possible_fault(&self, members: u32) -> bool {
-        let mut kinds = fault::FAMILIES.into_iter().flat_map(|family| family.kinds.iter());
-        self.faults.most() > 0 && !kinds.any(|kind| self.fits(kind, members))
+        self.faults.most() > 0 && !fault::all().any(|(_, kind)| self.fits(kind, members))
     }
 
     /// Draws the faults of one seed. The result may include faults that are impossible at this cluster size; see
@@ -149,7 +150,8 @@ impl Swarm {
             if self.leaves_out(&mut sources.source(&purpose, before.count() as u64)) {
                 continue;
             }
-            kept.extend(family.kinds.iter().copied().filter(|kind| self.fits(kind, members)));
+            let kinds = fault::all().filter(|(of, _)| std::ptr::eq(*of, family));
+            kept.extend(kinds.map(|(_, kind)| kind).filter(|kind| self.fits(kind, members)));
         }
         kept
     }

@@ -2,6 +2,7 @@
 //!
 //! They affect the clients that are connected to the target members.
 
+use mettle_kinds::released;
 use serde::{Deserialize, Serialize};
 
 use super::FaultImpact;
@@ -34,7 +35,13 @@ pub enum ClientFault<T = u64> {
 
 pub(super) static FAMILY: Family = Family {
     name: "client",
-    kinds: &[&SLOW_WATCHER, &ABANDON, &RECONNECT_ELSEWHERE, &OVERLOAD, &WRITE_BURST],
+    kinds: &[
+        &SLOW_WATCHER,
+        &ABANDON,
+        &RECONNECT_ELSEWHERE,
+        &OVERLOAD,
+        &Kind::of(&released::WRITE_BURST),
+    ],
     parse: |json| serde_json::from_value(json).map(Fault::Client),
 };
 
@@ -83,17 +90,6 @@ static OVERLOAD: Kind = Kind {
         Ok(ClientFault::Overload { rate, bytes: keys.count("bytes", 1..=1 << 20, 4096)? }.into())
     },
     hinders: FaultImpact::EverybodySlowed,
-    ..Kind::DEFAULTS
-};
-
-static WRITE_BURST: Kind = Kind {
-    word: "write_burst",
-    about: "Sends up to 256 writes at once that change no key. A leader without a quorum gets a long uncommitted log.",
-    effect: "the writes were sent",
-    lasts: Lasts::Range(Draw::between(SECOND, 2 * SECOND)),
-    read: |_| Ok(super::registered::read("write_burst")),
-    hinders: FaultImpact::EverybodySlowed,
-    only_simulated: Some("only the simulator checks the logs that it lengthens"),
     ..Kind::DEFAULTS
 };
 

@@ -1,5 +1,6 @@
 //! Special partition patterns: bridge, ring, flapping, swizzle, and isolation from clients.
 
+use mettle_kinds::ANY_RUNNING;
 use serde::{Deserialize, Serialize};
 
 use super::FaultImpact;
@@ -37,7 +38,7 @@ pub(super) static FAMILY: Family = Family {
 
 const DEFAULTS: Kind = Kind {
     effect: "traffic was blocked",
-    targets: Targets { needs_members: 3, ..Targets::RUNNING },
+    targets: Targets { needs_members: 3, ..ANY_RUNNING },
     lasts: Lasts::Range(Draw::between(2 * SECOND, 10 * SECOND)),
     hinders: FaultImpact::Everybody,
     ..Kind::DEFAULTS
@@ -47,7 +48,7 @@ static ISOLATE_CLIENT: Kind = Kind {
     word: "isolate_client",
     about: "Blocks traffic between clients and the target. Peers can still reach it.",
     effect: "client traffic was blocked",
-    targets: Targets::RUNNING,
+    targets: ANY_RUNNING,
     read: |_| Ok(CutFault::IsolateClient.into()),
     hinders: FaultImpact::Clients,
     ..DEFAULTS
@@ -56,7 +57,7 @@ static ISOLATE_CLIENT: Kind = Kind {
 static PARTITION_BRIDGE: Kind = Kind {
     word: "partition_bridge",
     about: "Splits the other members into two halves. Only the target can reach both.",
-    targets: Targets { needs_members: 3, against_rest: true, ..Targets::RUNNING },
+    targets: Targets { needs_members: 3, against_rest: true, ..ANY_RUNNING },
     read: |_| Ok(CutFault::PartitionBridge.into()),
     ..DEFAULTS
 };
@@ -73,7 +74,7 @@ static FLAP: Kind = Kind {
     word: "flap",
     about: "Repeatedly partitions the target from the other members for `cut`, then heals the partition for `open`.",
     effect: "traffic was blocked in at least two cycles",
-    targets: Targets { needs_peers: true, against_rest: true, ..Targets::RUNNING },
+    targets: Targets { needs_peers: true, against_rest: true, ..ANY_RUNNING },
     read: |keys| {
         let cut_ns = keys.draw_above_zero("cut", Draw::between(SECOND / 5, 2 * SECOND))?;
         let default = Draw::between(100 * MILLISECOND, SECOND);

@@ -2,6 +2,7 @@
 //!
 //! A running member is killed first. It restarts on the modified disk after the fault's duration.
 
+use mettle_kinds::{ANY_RUNNING, Need};
 use serde::{Deserialize, Serialize};
 
 use super::disk::FileClass;
@@ -39,7 +40,7 @@ pub(super) static FAMILY: Family = Family {
 /// Defaults for these faults. They can target any machine that is not permanently down, and count as data damage.
 const DEFAULTS: Kind = Kind {
     effect: "the member restarted on the modified disk",
-    targets: Targets { strikes_stopped: true, ..Targets::RUNNING },
+    targets: Targets { strikes_stopped: true, ..ANY_RUNNING },
     damages: true,
     meanwhile: ProcessState::Down,
     lasts: Lasts::Range(Draw::between(SECOND / 2, 5 * SECOND)),
@@ -66,6 +67,7 @@ static SWAP: Kind = Kind {
 static ROLLBACK: Kind = Kind {
     word: "rollback",
     about: "Reverts a member's disk to the content that was durable `age` earlier.",
+    needs: &[Need::Witness],
     read: |keys| {
         let age_ns = keys.draw_above_zero("age", Draw::between(SECOND, 8 * SECOND))?;
         Ok(ImageFault::Rollback { age_ns }.into())

@@ -7,12 +7,12 @@ use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value as Json};
 
-use super::{Family, Fault, Kind, named, words};
+use super::{Family, Fault, Kind, NamedAction, named, words};
 
 impl Serialize for Fault {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        if let Some(kind) = self.registered() {
-            return serializer.collect_map([("kind", kind.word)]);
+        if let Some(action) = self.named_action() {
+            return serializer.collect_map(action.to_fields());
         }
         match self {
             Fault::Network(fault) => fault.serialize(serializer),
@@ -32,13 +32,12 @@ impl Serialize for Fault {
 impl<'de> Deserialize<'de> for Fault {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Fault, D::Error> {
         let (Named(family, kind), fields) = deserializer.deserialize_map(Fields)?;
-        let (fault, unknown) = if let Some(fault) = super::registered::planned(kind) {
-            (fault, fields.keys().find(|key| *key != "kind"))
-        } else {
-            let fault = (family.parse)(Json::Object(fields.clone())).map_err(D::Error::custom)?;
-            (fault, unread(family, &fields))
-        };
-        match unknown {
+        if let Some(declaration) = kind.declaration {
+            let action = NamedAction::from_fields(declaration, fields);
+            return action.map(Fault::from).map_err(D::Error::custom);
+        }
+        let fault = (family.parse)(Json::Object(fields.clone())).map_err(D::Error::custom)?;
+        match unread(family, &fields) {
             Some(key) => Err(D::Error::custom(format_args!("unknown field `{key}`"))),
             None => Ok(fault),
         }

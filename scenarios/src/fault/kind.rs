@@ -1,6 +1,9 @@
 //! The static description of a fault kind: its name, valid targets, parameters, default duration and impact.
 
-use super::{Fault, FaultImpact, Group};
+use mettle_kinds::{ANY_RUNNING, Declaration, Need};
+pub use mettle_kinds::{ProcessState, Targets};
+
+use super::{Fault, FaultImpact, Group, NamedAction};
 use crate::error::LoadError;
 use crate::reader::{Form, KeySpec, Keys};
 use crate::time::Draw;
@@ -41,23 +44,12 @@ pub struct Kind {
     pub(crate) is_abrupt: bool,
     /// The default for `for`, the fault's duration.
     pub(crate) lasts: Lasts,
-    /// Reads the fault's parameters. The keys that this function reads are the only valid ones.
-    pub(crate) read: fn(&mut Keys<'_>) -> Result<Fault<Draw>, LoadError>,
-}
-
-/// The constraints on a fault's target and on the cluster size.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Targets {
-    /// Whether the target may be a [`Target::Link`](super::Target::Link), one direction between members.
-    pub takes_links: bool,
-    /// Whether the fault affects peer traffic, and therefore needs more than one member.
-    pub needs_peers: bool,
-    /// The minimum cluster size.
-    pub needs_members: u32,
-    /// Whether the fault separates the target from the other members. The target then cannot be all members.
-    pub against_rest: bool,
-    /// Whether the fault can also affect a machine whose process is down.
-    pub strikes_stopped: bool,
+    /// What the fault needs from the cluster when it is due.
+    pub(crate) needs: &'static [Need],
+    /// The declaration, if the kind has no variant in the fault enums.
+    pub(crate) declaration: Option<&'static Declaration>,
+    /// Otherwise, reads the parameters into that variant.
+    pub(super) read: fn(&mut Keys<'_>) -> Result<Fault<Draw>, LoadError>,
 }
 
 impl Kind {
@@ -66,7 +58,7 @@ impl Kind {
         word: "",
         about: "",
         effect: "",
-        targets: Targets::RUNNING,
+        targets: ANY_RUNNING,
         usual_target: Group::Any,
         damages: false,
         meanwhile: ProcessState::Running,
@@ -74,8 +66,46 @@ impl Kind {
         only_simulated: None,
         is_abrupt: false,
         lasts: Lasts::Instant,
-        read: |_| unreachable!("every fault kind sets `read`"),
+        needs: &[],
+        declaration: None,
+        read: |_| unreachable!("a fault kind sets `read` or `declaration`"),
     };
+
+    /// Describes a declared action.
+    pub(super) const fn of(declaration: &'static Declaration) -> Kind {
+        Kind {
+            word: declaration.name,
+            about: declaration.about,
+            effect: declaration.effect,
+            targets: declaration.targets,
+            usual_target: declaration.default_target,
+            damages: declaration.damages,
+            meanwhile: declaration.process_state,
+            hinders: declaration.impact,
+            only_simulated: declaration.only_simulated,
+            is_abrupt: declaration.is_abrupt,
+            lasts: match &declaration.duration_ns {
+                Some(range) => Lasts::Range(Draw::between(*range.start(), *range.end())),
+                None => Lasts::Instant,
+            },
+            needs: declaration.needs,
+            declaration: Some(declaration),
+            ..Kind::DEFAULTS
+        }
+    }
+
+    /// Reads the fault's parameters. The keys that this function reads are the only valid ones.
+    pub(crate) fn read(&self, keys: &mut Keys<'_>) -> Result<Fault<Draw>, LoadError> {
+        match self.declaration {
+            Some(declaration) => NamedAction::read(declaration, keys).map(Fault::from),
+            None => (self.read)(keys),
+        }
+    }
+
+    /// Returns the declarations of the fault's parameters.
+    pub(crate) fn parameters(&self) -> Vec<KeySpec> {
+        Keys::forms(|keys| self.read(keys))
+    }
 
     /// Returns whether the fault is a *trap*: it is armed, and fires only when something triggers it, possibly at once.
     pub fn is_trap(&self) -> bool {
@@ -94,7 +124,7 @@ impl Kind {
     /// Returns the fault's parameter keys with their defaults.
     pub fn keys(&self) -> Vec<(&'static str, String)> {
         let default = |spec: KeySpec| (spec.key, spec.default.unwrap_or_else(|| "none".to_owned()));
-        Keys::forms(self.read).into_iter().map(default).collect()
+        self.parameters().into_iter().map(default).collect()
     }
 
     /// Returns the parameters and their defaults in TOML syntax, such as `permille = 100`.
@@ -106,30 +136,8 @@ impl Kind {
             let default = if may_be_bare && is_bare { default } else { format!("\"{default}\"") };
             format!("{} = {default}", spec.key)
         };
-        Keys::forms(self.read).into_iter().map(written).collect()
+        self.parameters().into_iter().map(written).collect()
     }
-}
-
-impl Targets {
-    /// The default constraints: any running member, in a cluster of any size.
-    pub(crate) const RUNNING: Targets = Targets {
-        takes_links: false,
-        needs_peers: false,
-        needs_members: 1,
-        against_rest: false,
-        strikes_stopped: false,
-    };
-}
-
-/// The state of a member's process while a fault affects it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ProcessState {
-    /// The process keeps running.
-    Running,
-    /// The process is paused, and keeps its memory.
-    Frozen,
-    /// The process has exited.
-    Down,
 }
 
 /// The default duration of a fault.

@@ -2,6 +2,7 @@
 //!
 //! If the target is a group of members, the fault affects all their links in both directions.
 
+use mettle_kinds::ANY_RUNNING;
 use serde::{Deserialize, Serialize};
 
 use super::Fault;
@@ -122,7 +123,7 @@ pub(super) static FAMILY: Family = Family {
 
 /// Defaults for link faults. They also apply to a single-member cluster, which has client links.
 const DEFAULTS: Kind = Kind {
-    targets: Targets { takes_links: true, ..Targets::RUNNING },
+    targets: Targets { takes_links: true, ..ANY_RUNNING },
     lasts: Lasts::Range(Draw::between(2 * SECOND, 10 * SECOND)),
     hinders: FaultImpact::LinksSlowed,
     ..Kind::DEFAULTS
@@ -180,7 +181,7 @@ static DUPLICATE: Kind = Kind {
     word: "duplicate",
     about: "Delivers some peer messages twice.",
     effect: "a message was delivered twice",
-    targets: Targets { takes_links: true, needs_peers: true, ..Targets::RUNNING },
+    targets: Targets { takes_links: true, needs_peers: true, ..ANY_RUNNING },
     read: |keys| Ok(LinkFault::Duplicate { permille: permille(keys, 100)? }.into()),
     only_simulated: Some("a proxy sees bytes, not messages"),
     ..DEFAULTS
@@ -190,7 +191,7 @@ static REORDER: Kind = Kind {
     word: "reorder",
     about: "Delivers some peer messages after the message that follows them.",
     effect: "a message was reordered",
-    targets: Targets { takes_links: true, needs_peers: true, ..Targets::RUNNING },
+    targets: Targets { takes_links: true, needs_peers: true, ..ANY_RUNNING },
     read: |keys| Ok(LinkFault::Reorder { permille: permille(keys, 100)? }.into()),
     only_simulated: Some("a proxy sees bytes, not messages"),
     ..DEFAULTS

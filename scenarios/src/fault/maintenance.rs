@@ -3,6 +3,7 @@
 //! `members` is the number of machines, and the cluster may use only some of them. The actions run one at a time,
 //! beside all other faults. Some, such as a restore, may lose writes and so start a new epoch.
 
+use mettle_kinds::{ANY_RUNNING, Need, released};
 use serde::{Deserialize, Serialize};
 
 use super::kind::{Family, Kind, Lasts, ProcessState, Targets};
@@ -97,13 +98,14 @@ pub(super) static FAMILY: Family = Family {
         &SAVE_BACKUP,
         &RESTORE_BACKUP,
         &FORCE_NEW_CLUSTER,
-        &RECOVERY_DRILL,
+        &Kind::of(&released::RECOVERY_DRILL),
     ],
     parse: |json| serde_json::from_value(json).map(Fault::Maintenance),
 };
 
 const INSTANT: Kind = Kind {
-    targets: Targets { strikes_stopped: true, ..Targets::RUNNING },
+    targets: Targets { strikes_stopped: true, ..ANY_RUNNING },
+    needs: &[Need::IntactDisks],
     only_simulated: Some("a run with real processes cannot change their flags or data directories"),
     ..Kind::DEFAULTS
 };
@@ -122,6 +124,7 @@ static FOUND: Kind = Kind {
             free for `add_member`. Read replicas join at the start.",
     effect: "the initial members started",
     hinders: FaultImpact::Nothing,
+    needs: &[],
     read: |keys| {
         Ok(Maintenance::Found { founders: keys.count("founders", 1..=MEMBERS_MAX, 1)? }.into())
     },
@@ -134,6 +137,7 @@ static ADD_MEMBER: Kind = Kind {
             member is never started.",
     effect: "the cluster listed the member",
     hinders: FaultImpact::Nothing,
+    needs: &[],
     read: |keys| {
         let (learner, absent) = (keys.flag("learner", false)?, keys.flag("absent", false)?);
         Ok(Maintenance::AddMember { learner, absent }.into())
@@ -177,6 +181,7 @@ static COPY_DATA: Kind = Kind {
     word: "copy_data",
     about: "Copies data directories one at a time. Each member is stopped during its copy, unless `hot` is set.",
     effect: "the copies were made",
+    needs: &[Need::IntactTargets],
     read: |keys| Ok(Maintenance::CopyData { hot: keys.flag("hot", false)? }.into()),
     ..INSTANT
 };
@@ -209,6 +214,7 @@ static SAVE_BACKUP: Kind = Kind {
     word: "save_backup",
     about: "Saves a snapshot from a running member or, with `offline`, from the data directory of a stopped one.",
     effect: "the snapshot was saved",
+    needs: &[Need::IntactTargets],
     read: |keys| Ok(Maintenance::SaveBackup { offline: keys.flag("offline", false)? }.into()),
     ..INSTANT
 };
@@ -217,6 +223,7 @@ static RESTORE_BACKUP: Kind = Kind {
     word: "restore_backup",
     about: "Restores members from the latest snapshot, saving one first if there is none. The other members keep \
             running.",
+    needs: &[Need::DataTarget, Need::IntactTargets],
     read: |keys| {
         let (new_token, alone) = (keys.flag("new_token", false)?, keys.flag("alone", false)?);
         Ok(Maintenance::RestoreBackup { new_token, alone }.into())
@@ -227,22 +234,13 @@ static RESTORE_BACKUP: Kind = Kind {
 static FORCE_NEW_CLUSTER: Kind = Kind {
     word: "force_new_cluster",
     about: "Restarts one member with `--force-new-cluster`.",
+    needs: &[Need::DataTarget, Need::IntactTargets],
     read: |keys| {
         let keep_flag = keys.flag("keep_flag", false)?;
         Ok(Maintenance::ForceNewCluster { keep_flag, stop_others: keys.flag("stop_others", true)? }
             .into())
     },
     ..DOWNTIME
-};
-
-static RECOVERY_DRILL: Kind = Kind {
-    word: "recovery_drill",
-    about: "After the run, takes a cluster on spare machines through random incidents and the manual's remedies. Each \
-            member must serve, wait or be refused exactly as the manual says. The target has no effect.",
-    effect: "the drill ran",
-    hinders: FaultImpact::Nothing,
-    read: |_| Ok(super::registered::read("recovery_drill")),
-    ..INSTANT
 };
 
 impl Maintenance {
@@ -265,7 +263,7 @@ impl Maintenance {
 
     /// Returns whether `word` is the name of a maintenance action.
     pub fn has_word(word: &str) -> bool {
-        FAMILY.kinds.iter().any(|kind| kind.word == word)
+        super::named(word).is_some_and(|(family, _)| family.name == FAMILY.name)
     }
 }
 

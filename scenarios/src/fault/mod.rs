@@ -1,9 +1,8 @@
 //! The fault catalog: every fault that can be injected, with its name, parameters and targets.
 //!
-//! Each family has one file, with an enum of its faults and a [`Kind`] for each: name, parameters, valid targets,
-//! default duration and impact. Every lookup by name goes through [`FAMILIES`]. The simulator implements a family in a
-//! file of the same name, with an exhaustive match on the enum. The enums are released, so a new action has only a
-//! [`Kind`]: see [`Fault::registered`].
+//! Each family has one file, with an enum of its faults and a [`Kind`] for each: name, parameters, needs, valid
+//! targets, default duration and impact. The enums are released, so a newer action has only a declaration: see
+//! [`Fault::registered`]. [`all`] lists both, including the actions that the harness declares if the program links it.
 //!
 //! A scenario holds a [`Fault<Draw>`](Fault), whose values may be ranges. A plan holds a [`Fault`], whose values are
 //! fixed. The target and the schedule are in the enclosing [`FaultRule`] or
@@ -15,16 +14,15 @@ mod cut;
 mod disk;
 pub mod executable;
 mod image;
-mod impact;
 mod json;
 mod kind;
 mod link;
 mod maintenance;
+mod named_action;
 mod network;
 mod operator;
 mod page;
 mod process;
-pub(crate) mod registered;
 mod rule;
 mod schema;
 mod start;
@@ -36,10 +34,11 @@ pub use clock::{ClockFault, Way};
 pub use cut::CutFault;
 pub use disk::{Allocation, DiskFault, FailedSync, FileClass};
 pub use image::ImageFault;
-pub use impact::FaultImpact;
 pub use kind::{Family, Kind, ProcessState, Targets};
 pub use link::{Between, LinkFault};
 pub use maintenance::{ClusterFlags, Maintenance};
+pub use mettle_kinds::{FaultImpact, Group, UnknownGroup};
+pub(crate) use named_action::NamedAction;
 pub use network::{NetworkFault, Reset};
 pub use operator::OperatorAction;
 pub use page::page;
@@ -49,7 +48,10 @@ pub(crate) use rule::ScenarioContext;
 pub(crate) use schema::definitions;
 pub use start::{Start, Trigger, UnknownTrigger};
 pub use state::MemberState;
-pub use target::{Group, Link, Target, UnknownGroup};
+pub(crate) use target::CLIENT_FAULTS;
+pub use target::{Link, Target};
+
+use std::sync::LazyLock;
 
 use crate::settings::{Keyed, Random, Value};
 use crate::time::Draw;
@@ -113,6 +115,11 @@ impl<T: Value> Fault<T> {
         }
     }
 
+    /// Returns the kind of an action that has no variant of its own. Check this before you match on the variants.
+    pub fn registered(&self) -> Option<&'static Kind> {
+        named(self.named_action()?.declaration.name).map(|(_, kind)| kind)
+    }
+
     /// Returns whether the fault counts as data damage, which the fault budget limits to a minority of members. A
     /// sticky read error does, because a member cannot distinguish it from a bad sector.
     pub fn damages(&self) -> bool {
@@ -158,6 +165,9 @@ impl<T: Value> Fault<T> {
 impl Fault<Draw> {
     /// Picks concrete values. Times are drawn from `random`, and each number from its key's own stream in `keyed`.
     pub fn draw(&self, random: &mut impl Random, keyed: &mut impl Keyed) -> Fault {
+        if let Some(action) = self.named_action() {
+            return action.draw(random, keyed).into();
+        }
         match self {
             Fault::Network(fault) => Fault::Network(fault.draw(random, keyed)),
             Fault::Cut(fault) => Fault::Cut(fault.draw(random)),
@@ -175,7 +185,33 @@ impl Fault<Draw> {
 
 /// Returns every fault kind with its family, in the order of [`FAMILIES`].
 pub fn all() -> impl Iterator<Item = (&'static Family, &'static Kind)> {
-    FAMILIES.into_iter().flat_map(|family| family.kinds.iter().map(move |kind| (family, *kind)))
+    static ADDED: LazyLock<Vec<(usize, Kind)>> = LazyLock::new(added_kinds);
+    FAMILIES.into_iter().enumerate().flat_map(|(index, family)| {
+        let added = ADDED.iter().filter(move |(of, _)| *of == index).map(|(_, kind)| kind);
+        family.kinds.iter().copied().chain(added).map(move |kind| (family, kind))
+    })
+}
+
+/// Returns the kinds that other crates declare, each with the index of the last family of its name.
+fn added_kinds() -> Vec<(usize, Kind)> {
+    let listed = || FAMILIES.into_iter().flat_map(|family| family.kinds.iter().copied());
+    let mut added: Vec<(usize, Kind)> = Vec::new();
+    for &declaration in mettle_kinds::declared() {
+        let (name, kind) = (declaration.name, Kind::of(declaration));
+        if listed().any(|it| it.declaration == Some(declaration)) {
+            continue;
+        }
+        let is_taken =
+            listed().any(|it| it.word == name) || added.iter().any(|(_, it)| it.word == name);
+        assert!(!is_taken, "two actions are named `{name}`");
+        for common in rule::keys(&kind, false) {
+            let is_taken = declaration.parameters.iter().any(|it| it.key == common.key);
+            assert!(!is_taken, "`{name}` declares `{}`, which every fault has", common.key);
+        }
+        let family = FAMILIES.iter().rposition(|it| it.name == declaration.family.name());
+        added.push((family.expect("every family is listed"), kind));
+    }
+    added
 }
 
 /// Looks up a fault kind and its family by name.

@@ -1,5 +1,6 @@
 //! Network faults: partitions, isolation, slow links and connection resets.
 
+use mettle_kinds::ANY_RUNNING;
 use serde::{Deserialize, Serialize};
 
 use super::Fault;
@@ -69,7 +70,7 @@ const DEFAULT_DURATION: Lasts = Lasts::Range(Draw::between(2 * SECOND, 10 * SECO
 
 /// The valid targets of a partition: a link, or a group that is separated from the other members.
 const PARTITIONED: Targets =
-    Targets { takes_links: true, needs_peers: true, against_rest: true, ..Targets::RUNNING };
+    Targets { takes_links: true, needs_peers: true, against_rest: true, ..ANY_RUNNING };
 
 static PARTITION: Kind = Kind {
     word: "partition",
@@ -100,7 +101,7 @@ static ISOLATE: Kind = Kind {
     is_abrupt: true,
     about: "Disconnects each target member from all its peers. Clients can still reach it.",
     effect: "traffic was blocked",
-    targets: Targets { needs_peers: true, ..Targets::RUNNING },
+    targets: Targets { needs_peers: true, ..ANY_RUNNING },
     lasts: DEFAULT_DURATION,
     read: |_| Ok(NetworkFault::Isolate.into()),
     hinders: FaultImpact::Links,
@@ -133,7 +134,7 @@ static RESET: Kind = Kind {
     about: "Resets all connections of the target, or those of a link. `how` selects which ends see the reset: `both`, \
             only the target (`half_open`), or neither (`silent`).",
     effect: "a connection was reset",
-    targets: Targets { takes_links: true, ..Targets::RUNNING },
+    targets: Targets { takes_links: true, ..ANY_RUNNING },
     lasts: Lasts::Instant,
     read: |keys| {
         let words =

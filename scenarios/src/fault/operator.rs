@@ -1,6 +1,7 @@
 //! Routine operator actions on a running cluster. Each is a valid operation, and other faults affect it like any other
 //! call.
 
+use mettle_kinds::{ANY_RUNNING, Need, released};
 use serde::{Deserialize, Serialize};
 
 use super::FaultImpact;
@@ -51,9 +52,9 @@ pub(super) static FAMILY: Family = Family {
         &RETIRE_MEMBER,
         &MOVE_MEMBER,
         &DOWNGRADE,
-        &ROLLING_RESTART,
-        &REQUEST_BURST,
-        &super::executable::SWAP_SERVER,
+        &Kind::of(&released::ROLLING_RESTART),
+        &Kind::of(&released::REQUEST_BURST),
+        &Kind::of(&released::SWAP_SERVER),
     ],
     parse: |json| serde_json::from_value(json).map(Fault::Operator),
 };
@@ -63,9 +64,10 @@ static MOVE_LEADER: Kind = Kind {
     is_abrupt: true,
     about: "Transfers leadership to another member, like `etcdctl move-leader`.",
     effect: "the leader confirmed the transfer",
-    targets: Targets { needs_peers: true, ..Targets::RUNNING },
+    targets: Targets { needs_peers: true, ..ANY_RUNNING },
     usual_target: Group::Leader,
     lasts: Lasts::Instant,
+    needs: &[Need::OneHistory],
     read: |_| Ok(OperatorAction::MoveLeader.into()),
     hinders: FaultImpact::GroupSlowed,
     ..Kind::DEFAULTS
@@ -104,6 +106,7 @@ const ALARM: Kind = Kind {
 static ALARM_NOSPACE: Kind = Kind {
     word: "alarm_nospace",
     about: "Raises the NOSPACE alarm, and disarms it when the fault ends. Until then, no write may grow the store.",
+    needs: &[Need::OneHistory],
     read: |_| Ok(OperatorAction::AlarmNospace.into()),
     ..ALARM
 };
@@ -111,6 +114,7 @@ static ALARM_NOSPACE: Kind = Kind {
 static ALARM_CORRUPT: Kind = Kind {
     word: "alarm_corrupt",
     about: "Raises the CORRUPT alarm, and disarms it when the fault ends. Until then, all writes must be rejected.",
+    needs: &[Need::OneHistory],
     read: |_| Ok(OperatorAction::AlarmCorrupt.into()),
     ..ALARM
 };
@@ -121,6 +125,7 @@ static SNAPSHOT_SAVE: Kind = Kind {
     about: "Saves a snapshot from a member, and compares it with what clients read from that member.",
     effect: "a complete snapshot was received",
     lasts: Lasts::Instant,
+    needs: &[Need::OneHistory],
     read: |_| Ok(OperatorAction::SnapshotSave.into()),
     hinders: FaultImpact::GroupSlowed,
     ..Kind::DEFAULTS
@@ -132,6 +137,7 @@ static SNAPSHOT_RESTORE: Kind = Kind {
             copy with a flipped bit must fail.",
     effect: "the spare machine responded",
     lasts: Lasts::Instant,
+    needs: &[Need::OneHistory],
     read: |_| Ok(OperatorAction::SnapshotRestore.into()),
     hinders: FaultImpact::GroupSlowed,
     only_simulated: Some("real processes use the host's disk"),
@@ -141,7 +147,7 @@ static SNAPSHOT_RESTORE: Kind = Kind {
 /// Defaults for actions that replace a member.
 const REPLACEMENT: Kind = Kind {
     effect: "the new member started",
-    targets: Targets { needs_peers: true, ..Targets::RUNNING },
+    targets: Targets { needs_peers: true, ..ANY_RUNNING },
     damages: true,
     meanwhile: ProcessState::Down,
     lasts: Lasts::Range(Draw::between(SECOND / 2, 5 * SECOND)),
@@ -153,6 +159,7 @@ static REPLACE_MEMBER: Kind = Kind {
     word: "replace_member",
     is_abrupt: true,
     about: "Destroys a machine and its disk, removes its member, and adds a replacement.",
+    needs: &[Need::ThreeVoters],
     read: |_| Ok(OperatorAction::ReplaceMember.into()),
     ..REPLACEMENT
 };
@@ -161,6 +168,7 @@ static RETIRE_MEMBER: Kind = Kind {
     word: "retire_member",
     is_abrupt: true,
     about: "Removes a running member, waits for it to exit, and adds a replacement with an empty disk.",
+    needs: &[Need::ThreeVoters],
     read: |_| Ok(OperatorAction::RetireMember.into()),
     ..REPLACEMENT
 };
@@ -169,9 +177,10 @@ static MOVE_MEMBER: Kind = Kind {
     word: "move_member",
     about: "Updates a member's peer URL to a new port, and restarts the member there. A member moves at most once.",
     effect: "the member served requests again",
-    targets: Targets { needs_peers: true, ..Targets::RUNNING },
+    targets: Targets { needs_peers: true, ..ANY_RUNNING },
     meanwhile: ProcessState::Down,
     lasts: Lasts::Range(Draw::between(SECOND / 2, 5 * SECOND)),
+    needs: &[Need::OneHistory, Need::IntactDisks, Need::StartedMembers],
     read: |_| Ok(OperatorAction::MoveMember.into()),
     only_simulated: Some("each real member is behind a proxy on a fixed port"),
     ..Kind::DEFAULTS
@@ -183,34 +192,11 @@ static DOWNGRADE: Kind = Kind {
             When the fault ends, they are upgraded one by one and the downgrade is cancelled.",
     effect: "a member started with the older format",
     lasts: Lasts::Range(Draw::between(SECOND, 5 * SECOND)),
+    needs: &[Need::OneHistory, Need::IntactDisks, Need::NoArbiter, Need::FirstDowngrade],
     read: |_| Ok(OperatorAction::Downgrade.into()),
     // Each restart gets its own exemption from the availability checks.
     hinders: FaultImpact::Nothing,
     only_simulated: Some("a run with real processes has only one binary"),
-    ..Kind::DEFAULTS
-};
-
-static ROLLING_RESTART: Kind = Kind {
-    word: "rolling_restart",
-    about: "Restarts the members one by one within the fault's duration. Each gets half of its turn to stop gracefully.",
-    effect: "a restarted member served requests again",
-    usual_target: Group::All,
-    lasts: Lasts::Range(Draw::between(3 * SECOND, 10 * SECOND)),
-    read: |_| Ok(super::registered::read("rolling_restart")),
-    // Each restart gets its own exemption from the availability checks.
-    hinders: FaultImpact::Nothing,
-    ..Kind::DEFAULTS
-};
-
-static REQUEST_BURST: Kind = Kind {
-    word: "request_burst",
-    about: "Sends one member requests of each kind within the fault's duration: on keys and leases that were just \
-            written through another member, and administrative calls that must change nothing.",
-    effect: "the member served a request",
-    lasts: Lasts::Range(Draw::between(SECOND / 2, 3 * SECOND)),
-    read: |_| Ok(super::registered::read("request_burst")),
-    hinders: FaultImpact::Nothing,
-    only_simulated: Some("real processes do not report their roles"),
     ..Kind::DEFAULTS
 };
 

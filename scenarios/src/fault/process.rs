@@ -3,6 +3,7 @@
 mod internal;
 
 pub use internal::{StatePart, Task};
+use mettle_kinds::{ANY_RUNNING, released};
 use serde::{Deserialize, Serialize};
 
 use super::FaultImpact;
@@ -135,8 +136,8 @@ pub(super) static FAMILY: Family = Family {
         &CRASH_POINT,
         &internal::STALL_TASK,
         &internal::ALTER_STATE,
-        &super::executable::FREEZE_THREAD,
-        &super::executable::SUSPEND_UNEVENLY,
+        &Kind::of(&released::FREEZE_THREAD),
+        &Kind::of(&released::SUSPEND_UNEVENLY),
     ],
     parse: |json| serde_json::from_value(json).map(Fault::Process),
 };
@@ -155,7 +156,7 @@ static KILL: Kind = Kind {
 /// Defaults for all kinds of power loss.
 const POWER: Kind = Kind {
     effect: "unsynced data was lost or torn",
-    targets: Targets { strikes_stopped: true, ..Targets::RUNNING },
+    targets: Targets { strikes_stopped: true, ..ANY_RUNNING },
     meanwhile: ProcessState::Down,
     lasts: Lasts::Range(Draw::between(SECOND / 2, 5 * SECOND)),
     only_simulated: Some("the host cannot be made to lose power or unsynced data"),

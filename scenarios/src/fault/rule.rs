@@ -264,9 +264,9 @@ fn fault(section: &Section<'_>, kind: &Kind, is_step: bool) -> Result<Fault<Draw
     let mut allowed: Vec<&str> = keys(kind, is_step).iter().map(|spec| spec.key).collect();
     allowed.retain(|key| *key != "delay" || waits);
     allowed.retain(|key| *key != "nth" || section.has(Trigger::key(section)));
-    allowed.extend(Keys::names_read_by(kind.read));
+    allowed.extend(kind.parameters().iter().map(|spec| spec.key));
     section.only(&allowed)?;
-    (kind.read)(&mut Keys::of(Some(section)))
+    kind.read(&mut Keys::of(Some(section)))
 }
 
 fn nth(section: &Section<'_>) -> Result<Number, LoadError> {

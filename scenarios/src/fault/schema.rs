@@ -2,13 +2,14 @@
 
 use serde_json::{Map, Value as Json, json};
 
-use super::{Group, Kind, MemberState, Trigger, all, rule, words};
-use crate::reader::{Keys, defined, table};
+use super::target::group_names;
+use super::{Kind, MemberState, Trigger, all, rule, words};
+use crate::reader::{defined, table};
 
 /// Returns the schema definitions for faults, by name.
 pub(crate) fn definitions() -> Map<String, Json> {
     let group = defined("group");
-    let groups = Group::names();
+    let groups = group_names();
     let link = json!({
         "type": "object",
         "properties": { "from": group, "to": group },
@@ -57,7 +58,7 @@ fn name(of: &str, kind: &Kind) -> String {
 /// Returns the schema of a fault or step of one kind.
 fn keys(kind: &Kind, is_step: bool) -> Json {
     let mut keys = rule::keys(kind, is_step);
-    keys.extend(Keys::forms(kind.read));
+    keys.extend(kind.parameters());
     let mut schema = table(&keys);
     schema["properties"]["kind"] = json!({ "const": kind.word });
     schema["description"] = kind.about.into();

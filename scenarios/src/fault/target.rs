@@ -1,8 +1,8 @@
 //! Fault targets: a group of members, or a link between two groups.
 
 use std::fmt;
-use std::str::FromStr;
 
+use mettle_kinds::Group;
 use serde::{Deserialize, Serialize};
 
 use crate::error::LoadError;
@@ -32,56 +32,16 @@ pub struct Link {
     pub to: Group,
 }
 
-/// A group of members.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
-pub enum Group {
-    /// One specific member, numbered from 1: `m1`.
-    Member(u32),
-    /// The leader. If several members claim to lead, the one with the highest term; if none does, any member.
-    Leader,
-    /// A random member other than the leader.
-    Follower,
-    /// A random member.
-    Any,
-    /// A random set of the largest size below a quorum. Empty in a single-member cluster.
-    Minority,
-    /// A random quorum.
-    Majority,
-    /// A random non-empty set of members, possibly all.
-    Some,
-    /// All members.
-    All,
-    /// The members that the previous steps, or the awaited fault, affected.
-    Struck,
-}
+/// The kinds of faults that can target [`Group::PROXY`] and [`Group::CACHE`].
+pub(crate) const CLIENT_FAULTS: [&str; 3] = ["kill", "pause", "isolate"];
 
-impl Group {
-    /// The process of `mettled proxy`: `proxy`.
-    pub const PROXY: Group = Group::Member(255);
-    /// The process of a client with a watch cache: `cache`.
-    pub const CACHE: Group = Group::Member(240);
-
-    /// The kinds of faults that can target [`Group::PROXY`] and [`Group::CACHE`].
-    pub(crate) const CLIENT_FAULTS: [&'static str; 3] = ["kill", "pause", "isolate"];
-
-    /// The names of all groups of members, other than `m1`, `m2`, ….
-    pub const WORDS: [&'static str; 8] =
-        ["leader", "follower", "any", "minority", "majority", "some", "all", "struck"];
-
-    /// Returns whether this is the proxy or a cache client, and so no member.
-    pub fn is_client(self) -> bool {
-        matches!(self, Group::PROXY | Group::CACHE)
-    }
-
-    /// Returns every name that a scenario accepts.
-    pub(crate) fn names() -> Vec<String> {
-        let members = (1..=MEMBERS_MAX).map(|number| Group::Member(number).into());
-        members
-            .chain(Group::WORDS.map(String::from))
-            .chain([Group::PROXY, Group::CACHE].map(String::from))
-            .collect()
-    }
+/// Returns the name of every group that a scenario accepts.
+pub(super) fn group_names() -> Vec<String> {
+    let members = (1..=MEMBERS_MAX).map(|number| Group::Member(number).into());
+    members
+        .chain(Group::WORDS.map(String::from))
+        .chain([Group::PROXY, Group::CACHE].map(String::from))
+        .collect()
 }
 
 impl Target {
@@ -128,7 +88,7 @@ impl Target {
                 format!("`{group}` cannot be part of a pair or a link"),
                 "give it a fault of its own",
             ))
-        } else if !Group::CLIENT_FAULTS.contains(&kind) {
+        } else if !CLIENT_FAULTS.contains(&kind) {
             Err((format!("`{kind}` cannot target `{group}`"), "use `kill`, `pause` or `isolate`"))
         } else if exists(group) {
             Ok(())
@@ -152,27 +112,9 @@ impl Target {
 }
 
 fn group(section: &Section<'_>, word: &Located<&str>) -> Result<Group, LoadError> {
-    let names = Group::names();
+    let names = group_names();
     let words: Vec<&str> = names.iter().map(String::as_str).collect();
     word.value.parse().map_err(|_| section.unknown_word("target", word, &words))
-}
-
-impl fmt::Display for Group {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match *self {
-            Group::PROXY => f.write_str("proxy"),
-            Group::CACHE => f.write_str("cache"),
-            Group::Member(number) => write!(f, "m{number}"),
-            Group::Leader => f.write_str("leader"),
-            Group::Follower => f.write_str("follower"),
-            Group::Any => f.write_str("any"),
-            Group::Minority => f.write_str("minority"),
-            Group::Majority => f.write_str("majority"),
-            Group::Some => f.write_str("some"),
-            Group::All => f.write_str("all"),
-            Group::Struck => f.write_str("struck"),
-        }
-    }
 }
 
 impl fmt::Display for Target {
@@ -182,49 +124,5 @@ impl fmt::Display for Target {
             Target::Both([first, second]) => write!(f, "{first} and {second}"),
             Target::Link(link) => write!(f, "{}->{}", link.from, link.to),
         }
-    }
-}
-
-impl From<Group> for String {
-    fn from(group: Group) -> String {
-        group.to_string()
-    }
-}
-
-impl TryFrom<String> for Group {
-    type Error = UnknownGroup;
-
-    fn try_from(word: String) -> Result<Group, UnknownGroup> {
-        word.parse()
-    }
-}
-
-/// The error for a string that is not a valid group name.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("unknown target `{0}`")]
-pub struct UnknownGroup(pub String);
-
-impl FromStr for Group {
-    type Err = UnknownGroup;
-
-    fn from_str(word: &str) -> Result<Group, UnknownGroup> {
-        Ok(match word {
-            "leader" => Group::Leader,
-            "follower" => Group::Follower,
-            "any" => Group::Any,
-            "minority" => Group::Minority,
-            "majority" => Group::Majority,
-            "some" => Group::Some,
-            "all" => Group::All,
-            "struck" => Group::Struck,
-            "proxy" => Group::PROXY,
-            "cache" => Group::CACHE,
-            _ => match word.strip_prefix('m').and_then(|digits| digits.parse().ok()) {
-                Some(number) if number > 0 && word == Group::Member(number).to_string() => {
-                    Group::Member(number)
-                }
-                _ => return Err(UnknownGroup(word.to_owned())),
-            },
-        })
     }
 }

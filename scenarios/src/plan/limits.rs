@@ -28,7 +28,7 @@ pub(super) fn check(plan: &Plan) -> Result<(), Excess> {
         (json!(plan.traffic), Keys::forms(Traffic::read)),
         (json!(plan.service), Keys::forms(ServiceSettings::read_keys)),
     ];
-    let faults = plan.faults.iter().map(|it| (json!(it), Keys::forms(it.fault.kind().read)));
+    let faults = plan.faults.iter().map(|it| (json!(it), it.fault.kind().parameters()));
     for (table, keys) in tables.into_iter().chain(faults) {
         let mut ranges = Ranges::new();
         collect(&keys, &mut ranges);

@@ -42,7 +42,9 @@ pub(super) fn rule(
     let target = targets[pick("target", targets.len())];
     let waits = draw("after", 999) < AFTER_ELECTION;
     let is_long = draw("long", 999) < LONG;
-    let fault = among_members(Keys::chosen(&mut |key, count| pick(key, count), probes, kind.read));
+    let fault = among_members(Keys::chosen(&mut |key, count| pick(key, count), probes, |keys| {
+        kind.read(keys)
+    }));
     let drawn = |target| FaultRule::drawn(fault.clone(), target, duration_ns, waits);
     let mut rule = drawn(target).or_else(|| drawn(Target::Group(kind.usual_target)))?;
     let is_short = (1..duration_ns / 6).contains(&rule.lasts.max_ns);

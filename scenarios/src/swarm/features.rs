@@ -52,13 +52,12 @@ const KEYS: [(&str, &str); 5] = [
 ];
 
 impl Swarm {
-    /// Reads the chances of the features. `Swarm` is a released type that cannot gain a field, so `without` stores
-    /// them as entries `KEY=CHANCE`, which match no fault.
+    /// Reads the chances of the features.
     pub(super) fn read_features(&mut self, keys: &mut Keys<'_>) -> Result<(), LoadError> {
         for (key, description) in KEYS {
             let permille = keys.permille(key, 0)?;
             keys.describe(key, description);
-            self.without.extend((permille > 0).then(|| format!("{key}={permille}")));
+            self.set_chance(key, permille);
         }
         Ok(())
     }
@@ -66,8 +65,7 @@ impl Swarm {
     /// Returns the chance in 1000 that a seed adds the feature.
     pub fn permille(&self, feature: Feature) -> u64 {
         let (key, _) = KEYS[feature as usize];
-        let chance = |entry: &String| entry.strip_prefix(key)?.strip_prefix('=')?.parse().ok();
-        self.without.iter().find_map(chance).unwrap_or(0)
+        self.chance(key)
     }
 
     /// Returns whether this seed adds the feature.
@@ -85,7 +83,7 @@ impl Swarm {
         ] {
             let (key, _) = KEYS[feature as usize];
             if root.section(table, table)?.is_some_and(|it| it.has(fixed)) {
-                self.without.retain(|entry| !entry.starts_with(key));
+                self.set_chance(key, 0);
                 if let Some(swarm) = root.section("swarm", "[swarm]")?.filter(|it| it.sets(key)) {
                     let problem =
                         format!("`{key}` has no effect, because [{table}] sets `{fixed}`");
@@ -103,7 +101,7 @@ impl Swarm {
         duration_ns: u64,
         sources: &impl Sources,
     ) -> Vec<FaultRule> {
-        let allowed = Group::CLIENT_FAULTS
+        let allowed = fault::CLIENT_FAULTS
             .into_iter()
             .filter(|word| self.faults.most() > 0 && self.draws(word));
         let drawn = allowed.filter_map(fault::named).filter_map(|(_, kind)| {

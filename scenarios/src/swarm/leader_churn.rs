@@ -31,7 +31,9 @@ impl Swarm {
         let kind = may.max_by_key(|kind| draw(sources, kind, "unrest", 0, u64::MAX))?;
         let draw = |what: &str, most| draw(sources, kind, &format!("unrest {what}"), 0, most);
         let fault =
-            Keys::chosen(&mut |key, count| draw(key, count as u64 - 1) as usize, &[], kind.read);
+            Keys::chosen(&mut |key, count| draw(key, count as u64 - 1) as usize, &[], |keys| {
+                kind.read(keys)
+            });
         // Sometimes a follower is partitioned with the leader, so that two of five members agree on stale state.
         let in_pairs = members > 3 && kind.targets.against_rest && draw("pair", 1) == 0;
         let leader = if in_pairs {
@@ -71,7 +73,7 @@ impl Swarm {
         }
         let kind = kept.iter().find(|kind| kind.word == "reset")?;
         let group = if chance.between(0, 1) == 0 { Group::Leader } else { Group::Follower };
-        let fault = Keys::chosen(&mut |_, _| 0, &[], kind.read);
+        let fault = Keys::chosen(&mut |_, _| 0, &[], |keys| kind.read(keys));
         let mut rule = FaultRule::drawn(fault, Target::Group(group), duration_ns, false)?;
         rule.every = Some(RESET_INTERVAL);
         Some(rule)

@@ -1,15 +1,17 @@
 //! Maintenance actions in a swarm: the initial cluster size, and the steps that typically follow each action.
 
+use mettle_kinds::released::RECOVERY_DRILL;
+
 use super::fault_rules::rule;
 use super::{Feature, Swarm, draw};
-use crate::fault::{self, Fault, FaultRule, Group, Maintenance, ProcessFault, Target};
+use crate::fault::{self, Fault, FaultRule, Group, Maintenance, NamedAction, ProcessFault, Target};
 use crate::settings::{Random, Sources};
 use crate::time::{Draw, SECOND};
 
 /// The name of the bootstrap action. It is drawn once per seed, separately from the other faults.
 pub(super) const FOUND: &str = "found";
 
-const DRILL: &str = "recovery_drill";
+const DRILL: &str = RECOVERY_DRILL.name;
 
 const ADD_VOTER: Maintenance = Maintenance::AddMember { learner: false, absent: false };
 
@@ -21,7 +23,8 @@ impl Swarm {
     pub fn drill(&self, sources: &impl Sources) -> Option<FaultRule> {
         let is_drawn =
             self.adds(Feature::Drill, sources) && !self.without.iter().any(|it| it == DRILL);
-        is_drawn.then(|| step(fault::registered::read(DRILL), Group::Any, Draw::exactly(0)))
+        let drill = NamedAction { declaration: &RECOVERY_DRILL, values: Vec::new() };
+        is_drawn.then(|| step(drill.into(), Group::Any, Draw::exactly(0)))
     }
 
     /// Draws the actions that `maintenance_permille` adds to this seed.

@@ -11,26 +11,13 @@ const MAX_CONCURRENCY_UNWATCHED: u64 = 4;
 /// compacted. One stalled disk can leave hundreds of writes with unknown outcome, and the checker needs their events.
 const MAX_CLIENTS_COMPACT_AHEAD: u64 = 24;
 
+/// The position of `odd` among the weights.
+const ODD: u64 = 13;
+
 impl Swarm {
     /// Randomly omits operation types, and draws `evidence`, `compact_ahead` and `together`.
     pub fn mix(&self, traffic: &mut Traffic, sources: &impl Sources) {
-        let weights = &mut traffic.weights;
-        // `odd` stores `edge_cases` too, so the two are left out together.
-        let edge_cases = weights.has_edge_cases().then_some(weights.odd);
-        for (weight, ordinal) in weights.each().into_iter().zip(0..) {
-            if self.leaves_out(&mut sources.source("swarm operation", ordinal)) {
-                *weight = 0;
-            }
-        }
-        if weights.total() == 0 {
-            *weights = OpWeights { put: 1, ..OpWeights::default() };
-        }
-        // Edge cases vary all other operations, so it takes two draws to leave them out.
-        if let Some(odd) = edge_cases
-            && !self.leaves_out(&mut sources.source("swarm edge cases", 0))
-        {
-            weights.odd = odd;
-        }
+        traffic.weights = self.weights(&traffic.weights, sources);
         let coin = |purpose| sources.source(purpose, 0).between(0, 1) == 0;
         // Without `evidence` watchers, the checker has to search for the order of writes with unknown outcome. With too
         // many such writes, that search times out. The expiry of a lease is such a write too.
@@ -45,5 +32,27 @@ impl Swarm {
         if traffic.rate == 0 && together.between(0, 2) == 0 {
             traffic.together_ns = together.between(SECOND / 50, SECOND / 4);
         }
+    }
+
+    /// Randomly omits operation types and edge cases.
+    fn weights(&self, all: &OpWeights, sources: &impl Sources) -> OpWeights {
+        let omits = |purpose, ordinal| self.leaves_out(&mut sources.source(purpose, ordinal));
+        let plain = all.clone().with_edge_cases(false);
+        let mut kept = plain.clone();
+        for (weight, ordinal) in kept.each().into_iter().zip(0..) {
+            if omits("swarm operation", ordinal) {
+                *weight = 0;
+            }
+        }
+        let is_empty = kept.total() == 0;
+        if is_empty {
+            kept.put = 1;
+        }
+        // Edge cases go with `odd`. They vary all other operations, so it takes two draws to omit them.
+        let omits_odd = is_empty || omits("swarm operation", ODD);
+        if !all.has_edge_cases() || omits_odd && omits("swarm edge cases", 0) {
+            return kept;
+        }
+        OpWeights { odd: plain.odd, ..kept }.with_edge_cases(true)
     }
 }

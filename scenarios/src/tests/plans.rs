@@ -263,7 +263,9 @@ impl Keyed for Middle {
 
 /// Returns one fault of each kind, with its default parameters.
 fn default_faults() -> impl Iterator<Item = (&'static Kind, Fault)> {
-    all().map(|(_, kind)| (kind, Keys::defaults(kind.read).draw(&mut Middle, &mut Middle)))
+    all().map(|(_, kind)| {
+        (kind, Keys::defaults(|keys| kind.read(keys)).draw(&mut Middle, &mut Middle))
+    })
 }
 
 #[test]

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use mettle_kinds::Declaration;
 use mettle_libc::Event;
 use mettle_probes::hook;
 use mettle_scenarios::directed::Selection;
@@ -86,7 +87,7 @@ pub(crate) fn supported() -> Vec<&'static str> {
     let is_supported = |(family, kind): &(&fault::Family, &Kind)| {
         FAMILIES.contains(&family.name)
             && !ONLY_METTLE.contains(&kind.word)
-            && !fault::executable::FAULTS.contains(&kind.word)
+            && Declaration::named(kind.word).is_none()
     };
     fault::all().filter(is_supported).map(|(_, kind)| kind.word).collect()
 }

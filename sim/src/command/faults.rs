@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::io::IsTerminal as _;
 
 use mettle_checker::display::folded;
-use mettle_scenarios::fault::{FAMILIES, Kind, page};
+use mettle_scenarios::fault::{self, Kind, page};
 use mettle_scenarios::invocation::adapt;
 
 use crate::args::FaultsArgs;
@@ -17,10 +17,9 @@ const ABOUT: usize = 21;
 /// Prints one fault with its keys, or all faults: a short list on a terminal, and Markdown otherwise.
 pub(crate) fn faults(args: &FaultsArgs, console: Console) -> Result<u8, HarnessError> {
     let width = console::width();
-    let mut kinds = FAMILIES.iter().flat_map(|family| family.kinds.iter().copied());
     let page = match &args.fault {
-        Some(word) => match kinds.find(|kind| kind.word == *word) {
-            Some(kind) => one(kind, width),
+        Some(word) => match fault::named(word) {
+            Some((_, kind)) => one(kind, width),
             None => return Err(HarnessError::unknown_fault(word)),
         },
         None if std::io::stdout().is_terminal() => all(width),
@@ -33,14 +32,12 @@ pub(crate) fn faults(args: &FaultsArgs, console: Console) -> Result<u8, HarnessE
 fn all(width: usize) -> String {
     let mut text = String::new();
     let mut family_before = "";
-    for family in FAMILIES {
+    for (family, kind) in fault::all() {
         if family.name != family_before {
             let _ = writeln!(text, "{}", family.name);
             family_before = family.name;
         }
-        for kind in family.kinds {
-            row(&mut text, kind.word, kind.about, width);
-        }
+        row(&mut text, kind.word, kind.about, width);
     }
     text + &adapt("\nKeys of one fault: cargo sim faults NAME. Full table: cargo sim faults | less")
 }
@@ -74,8 +71,7 @@ mod tests {
     #[test]
     fn every_fault_fits_a_terminal_and_its_example_parses() {
         assert!(all(80).lines().filter(|line| line.starts_with(' ')).all(|line| line.len() <= 80));
-        let kinds = FAMILIES.iter().flat_map(|family| family.kinds.iter());
-        for kind in kinds {
+        for (_, kind) in fault::all() {
             let page = one(kind, 80);
             let (story, _) = page.split_once("\n\n").unwrap();
             let text = format!("title = 't'\nwhy = 'w'\n[cluster]\nmembers = 5\n{story}\n");

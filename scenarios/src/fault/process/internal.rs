@@ -1,5 +1,6 @@
 //! The faults that act inside a process: a stalled task, and a state that is altered beneath its checksums.
 
+use mettle_kinds::{ANY_RUNNING, Need};
 use serde::{Deserialize, Serialize};
 
 use super::ProcessFault;
@@ -81,7 +82,8 @@ pub(super) static ALTER_STATE: Kind = Kind {
             member from 5 s before it until 500 heartbeat intervals after it.",
     effect: "the member replaced its state",
     damages: true,
-    targets: Targets { needs_peers: true, ..Targets::RUNNING },
+    targets: Targets { needs_peers: true, ..ANY_RUNNING },
+    needs: &[Need::NoArbiter, Need::ThreeVoters, Need::Witness],
     read: |keys| {
         let parts = [("proposals", StatePart::Proposals), ("leases", StatePart::Leases)];
         Ok(ProcessFault::AlterState { part: keys.word("part", &parts, StatePart::Leases)? }.into())

@@ -6,10 +6,6 @@ use crate::error::LoadError;
 use crate::reader::Keys;
 use crate::settings::{Drawn, Keyed, Random, settings};
 
-/// The bit of `odd` that stores the key `edge_cases`, because `OpWeights` is released and cannot gain a field. No valid
-/// weight has it. Scenarios and plans show only the key.
-const EDGE_CASES: u32 = 1 << 31;
-
 macro_rules! weights {
     ($(#[doc = $doc:literal] $operation:ident = $default:literal,)*) => {
         settings! {
@@ -32,10 +28,7 @@ macro_rules! weights {
 
         impl From<Stored> for OpWeights {
             fn from(stored: Stored) -> OpWeights {
-                let mut weights = OpWeights { $($operation: stored.$operation),* };
-                // An invalid weight must stay invalid, instead of setting the bit.
-                weights.odd = weights.odd.min(!EDGE_CASES);
-                weights.with_edge_cases(stored.edge_cases)
+                OpWeights { $($operation: stored.$operation),* }.saturated().with_edge_cases(stored.edge_cases)
             }
         }
 
@@ -121,19 +114,6 @@ impl OpWeights {
     /// Returns the default mix, for a scenario without `weights`.
     pub fn usual() -> OpWeights {
         Keys::defaults(OpWeights::read)
-    }
-
-    /// Returns whether clients draw from the API's whole domain. The top bit of `odd` stores this, so read that weight
-    /// through [`OpWeights::in_order`].
-    pub fn has_edge_cases(&self) -> bool {
-        self.odd & EDGE_CASES != 0
-    }
-
-    /// Turns the edge cases on or off.
-    #[must_use]
-    pub fn with_edge_cases(mut self, is_on: bool) -> OpWeights {
-        self.odd = if is_on { self.odd | EDGE_CASES } else { self.odd & !EDGE_CASES };
-        self
     }
 
     /// Returns the sum of all weights.

@@ -37,3 +37,14 @@ pub enum FaultImpact {
     /// Calls to any member may fail.
     AllCalls,
 }
+
+/// The state of a member's process while a fault affects it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProcessState {
+    /// The process keeps running.
+    Running,
+    /// The process is paused, and keeps its memory.
+    Frozen,
+    /// The process has exited.
+    Down,
+}

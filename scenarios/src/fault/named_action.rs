@@ -1,0 +1,114 @@
+//! An action that has a declaration instead of a variant: reads its parameters, draws them, and converts them to JSON.
+
+use mettle_kinds::{Declaration, Domain, Parameter};
+use serde::de::{Deserialize as _, Error as _};
+use serde_json::{Error, Map, Value as Json};
+
+use crate::error::LoadError;
+use crate::number::{Number, Spread};
+use crate::reader::Keys;
+use crate::settings::{Keyed, Random};
+use crate::time::Draw;
+
+/// A declared action with the values of its parameters: a [`Number`] each in a scenario, and a `u64` in a plan.
+pub(crate) struct NamedAction<V> {
+    pub(crate) declaration: &'static Declaration,
+    /// One for each parameter. A time is in ns, a boolean is 0 or 1, and a choice is an index.
+    pub(crate) values: Vec<V>,
+}
+
+impl NamedAction<Number> {
+    pub(super) fn read(
+        declaration: &'static Declaration,
+        keys: &mut Keys<'_>,
+    ) -> Result<Self, LoadError> {
+        let values = declaration.parameters.iter().map(|parameter| read(parameter, keys));
+        Ok(NamedAction { declaration, values: values.collect::<Result<_, _>>()? })
+    }
+
+    /// Picks the values. Times are drawn from `random`, and each number from its key's own stream in `keyed`.
+    pub(super) fn draw(
+        &self,
+        random: &mut impl Random,
+        keyed: &mut impl Keyed,
+    ) -> NamedAction<u64> {
+        let values = self.arguments().map(|(parameter, value)| match parameter.domain {
+            Domain::Time { .. } => random.between(value.least(), value.most()),
+            _ => value.draw(parameter.key, keyed),
+        });
+        NamedAction { declaration: self.declaration, values: values.collect() }
+    }
+
+    /// Returns the JSON fields of a plan's action, whose values are fixed.
+    pub(super) fn to_fields(&self) -> Vec<(String, Json)> {
+        let fields = self.arguments().map(|(parameter, value)| {
+            let value = match parameter.domain {
+                Domain::Number { .. } | Domain::Time { .. } => value.least().into(),
+                Domain::Flag { .. } => (value.least() != 0).into(),
+                Domain::Choice(names) => names.get(value.least() as usize).copied().into(),
+            };
+            (parameter.field(), value)
+        });
+        [("kind".to_owned(), self.declaration.name.into())].into_iter().chain(fields).collect()
+    }
+
+    fn arguments(&self) -> impl Iterator<Item = (&Parameter, &Number)> {
+        self.declaration.parameters.iter().zip(&self.values)
+    }
+}
+
+impl NamedAction<u64> {
+    /// Parses the JSON fields of a plan's action. The plan checks the ranges of numbers.
+    pub(super) fn from_fields(
+        declaration: &'static Declaration,
+        mut fields: Map<String, Json>,
+    ) -> Result<Self, Error> {
+        fields.remove("kind");
+        let values = declaration.parameters.iter().map(|it| parse(it, fields.remove(&it.field())));
+        let values = values.collect::<Result<_, _>>()?;
+        match fields.keys().next() {
+            Some(key) => Err(Error::custom(format_args!("unknown field `{key}`"))),
+            None => Ok(NamedAction { declaration, values }),
+        }
+    }
+}
+
+fn read(parameter: &Parameter, keys: &mut Keys<'_>) -> Result<Number, LoadError> {
+    let key = parameter.key;
+    Ok(match &parameter.domain {
+        Domain::Number { limits, default } => {
+            keys.choice(key, limits.clone(), *default, Spread::Even)?
+        }
+        Domain::Time { default_ns } => {
+            let default = Draw::between(*default_ns.start(), *default_ns.end());
+            let Draw { min_ns, max_ns } = keys.draw_above_zero(key, default)?;
+            Number::Between { low: min_ns, high: max_ns, spread: Spread::Even }
+        }
+        Domain::Flag { default } => Number::One(keys.flag(key, *default)?.into()),
+        Domain::Choice(names) => {
+            let indexed: Vec<(&str, u64)> = names.iter().copied().zip(0..).collect();
+            Number::One(keys.word(key, &indexed, 0)?)
+        }
+    })
+}
+
+/// A plan that was stored before the parameter existed gets the default, or the low end of its range.
+fn parse(parameter: &Parameter, json: Option<Json>) -> Result<u64, Error> {
+    match (&parameter.domain, json) {
+        (Domain::Number { default, .. }, json) => json.map_or(Ok(*default), u64::deserialize),
+        (Domain::Time { default_ns }, None) => Ok(*default_ns.start()),
+        (Domain::Time { .. }, Some(json)) => match u64::deserialize(json)? {
+            0 => Err(Error::custom(format_args!("`{}` is zero", parameter.field()))),
+            ns => Ok(ns),
+        },
+        (Domain::Flag { default }, json) => {
+            json.map_or(Ok(*default), bool::deserialize).map(u64::from)
+        }
+        (Domain::Choice(_), None) => Ok(0),
+        (Domain::Choice(names), Some(json)) => {
+            let name = String::deserialize(json)?;
+            let index = names.iter().position(|it| *it == name);
+            index.map(|it| it as u64).ok_or_else(|| Error::unknown_variant(&name, names))
+        }
+    }
+}

@@ -1,0 +1,21 @@
+//! Declares kinds of action by name, with their parameters and needs.
+//!
+//! The fault enums of `mettle-scenarios` are released and cannot gain a variant, so a new action is a [`Declaration`].
+//! This crate lies below `mettle-scenarios`, so that the harness can declare an action in the file that implements it.
+//! The scenario reader, plans, swarms, the schema and the reference page then know it in every program that links the
+//! harness.
+#![doc(hidden)]
+
+mod declaration;
+mod group;
+mod impact;
+mod need;
+mod parameter;
+pub mod released;
+
+pub use declaration::{ANY_RUNNING, Declaration, Declared, Family, Targets, declared};
+pub use group::{Group, UnknownGroup};
+pub use impact::{FaultImpact, ProcessState};
+pub use inventory::submit;
+pub use need::{Need, Requirement};
+pub use parameter::{Domain, Parameter};

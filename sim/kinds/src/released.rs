@@ -1,0 +1,118 @@
+//! The declared actions that `mettle-scenarios` released, and must therefore read without the harness.
+
+use crate::{
+    ANY_RUNNING, Declaration, Family, FaultImpact, Group, Need, ProcessState, Requirement, Targets,
+};
+
+const SECOND: u64 = 1_000_000_000;
+
+const ONLY_EXECUTABLES: Option<&str> = Some("it needs an executable in the simulator");
+
+/// `freeze_thread`.
+pub static FREEZE_THREAD: Declaration = Declaration {
+    name: "freeze_thread",
+    family: Family::Process,
+    about: "With `--server`: freezes one thread while the others go on. After `probe:fn:NAME`, that is the thread \
+            at the breakpoint, and otherwise a random busy one.",
+    effect: "a thread was frozen",
+    is_abrupt: true,
+    duration_ns: Some(SECOND / 10..=3 * SECOND / 2),
+    // A leader with a frozen thread may keep sending heartbeats.
+    impact: FaultImpact::Everybody,
+    requires: Requirement::Executable,
+    only_simulated: ONLY_EXECUTABLES,
+    ..Declaration::DEFAULTS
+};
+
+/// `suspend_unevenly`.
+pub static SUSPEND_UNEVENLY: Declaration = Declaration {
+    name: "suspend_unevenly",
+    family: Family::Process,
+    about: "With `--server`: like `suspend`, but afterwards each connection delivers its backlog gradually, and from \
+            its own time.",
+    effect: "a timer expired on another member or on a client",
+    is_abrupt: true,
+    process_state: ProcessState::Frozen,
+    duration_ns: Some(SECOND / 2..=4 * SECOND),
+    requires: Requirement::Executable,
+    only_simulated: ONLY_EXECUTABLES,
+    ..Declaration::DEFAULTS
+};
+
+/// `write_burst`.
+pub static WRITE_BURST: Declaration = Declaration {
+    name: "write_burst",
+    family: Family::Client,
+    about: "Sends up to 256 writes at once that change no key. A leader without a quorum gets a long uncommitted log.",
+    effect: "the writes were sent",
+    duration_ns: Some(SECOND..=2 * SECOND),
+    impact: FaultImpact::EverybodySlowed,
+    concurrent_calls: 256,
+    only_simulated: Some("only the simulator checks the logs that it lengthens"),
+    ..Declaration::DEFAULTS
+};
+
+/// `rolling_restart`.
+pub static ROLLING_RESTART: Declaration = Declaration {
+    name: "rolling_restart",
+    about: "Restarts the members one by one within the fault's duration. Each gets half of its turn to stop gracefully.",
+    effect: "a restarted member served requests again",
+    default_target: Group::All,
+    duration_ns: Some(3 * SECOND..=10 * SECOND),
+    // Each restart gets its own exemption from the availability checks.
+    impact: FaultImpact::Nothing,
+    ..Declaration::DEFAULTS
+};
+
+/// `request_burst`.
+pub static REQUEST_BURST: Declaration = Declaration {
+    name: "request_burst",
+    about: "Sends one member requests of each kind within the fault's duration: on keys and leases that were just \
+            written through another member, and administrative calls that must change nothing.",
+    effect: "the member served a request",
+    duration_ns: Some(SECOND / 2..=3 * SECOND),
+    impact: FaultImpact::Nothing,
+    concurrent_calls: 96,
+    needs: &[Need::OneHistory],
+    requires: Requirement::BUILT_IN_SERVER,
+    only_simulated: Some("real processes do not report their roles"),
+    ..Declaration::DEFAULTS
+};
+
+/// `swap_server`.
+pub static SWAP_SERVER: Declaration = Declaration {
+    name: "swap_server",
+    about: "With `--swap-server`: like `rolling_restart`, but each member starts that executable, or its first one \
+            again if it was swapped before.",
+    effect: "a restarted member served requests again",
+    default_target: Group::All,
+    duration_ns: Some(3 * SECOND..=10 * SECOND),
+    impact: FaultImpact::Nothing,
+    requires: Requirement::SecondExecutable,
+    only_simulated: ONLY_EXECUTABLES,
+    ..Declaration::DEFAULTS
+};
+
+/// `recovery_drill`.
+pub static RECOVERY_DRILL: Declaration = Declaration {
+    name: "recovery_drill",
+    family: Family::Maintenance,
+    about: "After the run, takes a cluster on spare machines through random incidents and the manual's remedies. Each \
+            member must serve, wait or be refused exactly as the manual says. The target has no effect.",
+    effect: "the drill ran",
+    targets: Targets { strikes_stopped: true, ..ANY_RUNNING },
+    impact: FaultImpact::Nothing,
+    requires: Requirement::BUILT_IN_SERVER,
+    only_simulated: Some("a run with real processes cannot change their flags or data directories"),
+    ..Declaration::DEFAULTS
+};
+
+pub(crate) static ALL: [&Declaration; 7] = [
+    &FREEZE_THREAD,
+    &SUSPEND_UNEVENLY,
+    &WRITE_BURST,
+    &ROLLING_RESTART,
+    &REQUEST_BURST,
+    &SWAP_SERVER,
+    &RECOVERY_DRILL,
+];
