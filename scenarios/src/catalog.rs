@@ -203,69 +203,6 @@ fn suggestion(word: &str, shipped: &[&Path]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::load;
-    use crate::planted::Bug;
-
-    /// The probes that shipped scenarios use. A test in the simulator checks that the server defines them.
-    const PROBES: [&str; 13] = [
-        "compaction applied",
-        "consensus follower needs a snapshot",
-        "consensus vote given",
-        "damaged record mended for a reader",
-        "damaged records mended",
-        "damaged records mended at a start",
-        "log cut",
-        "snapshot goes on over another connection",
-        "snapshot in place",
-        "snapshot sent",
-        "state defragmented",
-        "wal synced",
-        "wal written, not yet synced",
-    ];
-
-    fn shipped() -> Vec<Scenario> {
-        let files = below(Path::new(env!("CARGO_MANIFEST_DIR"))).unwrap();
-        files
-            .iter()
-            .map(|file| load(file, &PROBES).unwrap_or_else(|error| panic!("{error}")))
-            .collect()
-    }
-
-    #[test]
-    fn every_shipped_scenario_loads() {
-        let names: Vec<String> = shipped().into_iter().map(|scenario| scenario.name).collect();
-        assert!(names.len() >= 12, "{names:?}");
-        assert_eq!(shipped().into_iter().flat_map(|it| it.warnings).collect::<Vec<_>>(), []);
-        for name in ["faults/standard", "faults/leader-partition", "smoke/basic-3"] {
-            assert!(names.iter().any(|found| found == name), "{name} is missing");
-        }
-    }
-
-    #[test]
-    fn planted_bugs_and_their_scenarios_match() {
-        let shipped: BTreeSet<String> = shipped().into_iter().map(|one| one.name).collect();
-        let hunted = Bug::all().filter(|bug| !bug.is_regression());
-        let catching: BTreeSet<&str> = hunted.map(Bug::scenario).collect();
-        for scenario in &catching {
-            assert!(
-                shipped.contains(*scenario),
-                "planted.toml names the missing scenario {scenario}"
-            );
-        }
-        let names: BTreeSet<&str> = Bug::all().map(Bug::name).collect();
-        assert_eq!(names.len(), Bug::all().count(), "bug ids must be unique");
-        for scenario in shipped.iter().filter(|name| name.starts_with("planted/")) {
-            assert!(catching.contains(&scenario[..]), "no bug in planted.toml uses {scenario}");
-        }
-    }
-
-    #[test]
-    fn fault_scenarios_require_at_least_200_operations() {
-        for scenario in shipped() {
-            let small = scenario.floor.ok_operations.is_some_and(|floor| floor < 200);
-            assert!(!small || !scenario.name.starts_with("faults/"), "{}", scenario.name);
-        }
-    }
 
     #[test]
     fn a_scenario_is_found_by_path_and_by_name() {

@@ -1,6 +1,6 @@
 //! The static description of a fault kind: its name, valid targets, parameters, default duration and impact.
 
-use mettle_kinds::{ANY_RUNNING, Declaration, Need};
+use mettle_kinds::{ANY_RUNNING, Declaration, Need, Requirement};
 pub use mettle_kinds::{ProcessState, Targets};
 
 use super::{Fault, FaultImpact, Group, NamedAction};
@@ -46,6 +46,8 @@ pub struct Kind {
     pub(crate) lasts: Lasts,
     /// What the fault needs from the cluster when it is due.
     pub(crate) needs: &'static [Need],
+    /// What the fault requires of the server under test.
+    pub(super) requires: Requirement,
     /// The declaration, if the kind has no variant in the fault enums.
     pub(crate) declaration: Option<&'static Declaration>,
     /// Otherwise, reads the parameters into that variant.
@@ -67,6 +69,7 @@ impl Kind {
         is_abrupt: false,
         lasts: Lasts::Instant,
         needs: &[],
+        requires: Requirement::Nothing,
         declaration: None,
         read: |_| unreachable!("a fault kind sets `read` or `declaration`"),
     };
@@ -89,6 +92,7 @@ impl Kind {
                 None => Lasts::Instant,
             },
             needs: declaration.needs,
+            requires: declaration.requires,
             declaration: Some(declaration),
             ..Kind::DEFAULTS
         }
@@ -137,6 +141,14 @@ impl Kind {
             format!("{} = {default}", spec.key)
         };
         self.parameters().into_iter().map(written).collect()
+    }
+}
+
+// A conversion to an internal type releases no name, unlike a method of `Kind`.
+#[doc(hidden)]
+impl From<&Kind> for Requirement {
+    fn from(kind: &Kind) -> Requirement {
+        kind.requires
     }
 }
 

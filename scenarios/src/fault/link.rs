@@ -2,7 +2,7 @@
 //!
 //! If the target is a group of members, the fault affects all their links in both directions.
 
-use mettle_kinds::ANY_RUNNING;
+use mettle_kinds::{ANY_RUNNING, Requirement};
 use serde::{Deserialize, Serialize};
 
 use super::Fault;
@@ -169,6 +169,7 @@ static CORRUPT_BYTES: Kind = Kind {
     word: "corrupt_bytes",
     about: "Flips a bit in some TCP segments, undetected by the TCP checksum.",
     effect: "a bit was flipped",
+    requires: Requirement::DamageTolerance,
     read: |keys| {
         let permille = permille(keys, 10)?;
         Ok(LinkFault::CorruptBytes { permille, between: Between::read(keys)? }.into())
@@ -177,11 +178,15 @@ static CORRUPT_BYTES: Kind = Kind {
     ..DEFAULTS
 };
 
+const NEEDS_FRAMING: Requirement =
+    Requirement::BuiltInServer("it needs the framing of Mettle's peer messages");
+
 static DUPLICATE: Kind = Kind {
     word: "duplicate",
     about: "Delivers some peer messages twice.",
     effect: "a message was delivered twice",
     targets: Targets { takes_links: true, needs_peers: true, ..ANY_RUNNING },
+    requires: NEEDS_FRAMING,
     read: |keys| Ok(LinkFault::Duplicate { permille: permille(keys, 100)? }.into()),
     only_simulated: Some("a proxy sees bytes, not messages"),
     ..DEFAULTS
@@ -192,6 +197,7 @@ static REORDER: Kind = Kind {
     about: "Delivers some peer messages after the message that follows them.",
     effect: "a message was reordered",
     targets: Targets { takes_links: true, needs_peers: true, ..ANY_RUNNING },
+    requires: NEEDS_FRAMING,
     read: |keys| Ok(LinkFault::Reorder { permille: permille(keys, 100)? }.into()),
     only_simulated: Some("a proxy sees bytes, not messages"),
     ..DEFAULTS

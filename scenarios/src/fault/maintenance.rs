@@ -3,7 +3,7 @@
 //! `members` is the number of machines, and the cluster may use only some of them. The actions run one at a time,
 //! beside all other faults. Some, such as a restore, may lose writes and so start a new epoch.
 
-use mettle_kinds::{ANY_RUNNING, Need, released};
+use mettle_kinds::{ANY_RUNNING, Need, Requirement, UNDOCUMENTED, released};
 use serde::{Deserialize, Serialize};
 
 use super::kind::{Family, Kind, Lasts, ProcessState, Targets};
@@ -182,6 +182,7 @@ static COPY_DATA: Kind = Kind {
     about: "Copies data directories one at a time. Each member is stopped during its copy, unless `hot` is set.",
     effect: "the copies were made",
     needs: &[Need::IntactTargets],
+    requires: Requirement::BuiltInServer(UNDOCUMENTED),
     read: |keys| Ok(Maintenance::CopyData { hot: keys.flag("hot", false)? }.into()),
     ..INSTANT
 };
@@ -189,6 +190,7 @@ static COPY_DATA: Kind = Kind {
 static PUT_BACK: Kind = Kind {
     word: "put_back",
     about: "Replaces data directories with their latest copies from `copy_data`.",
+    requires: Requirement::BuiltInServer(UNDOCUMENTED),
     read: |_| Ok(Maintenance::PutBack.into()),
     ..DOWNTIME
 };
@@ -198,6 +200,7 @@ static MOUNT_LATE: Kind = Kind {
     about: "Runs members with an empty WAL directory, as if its disk were not mounted. When the fault ends, the disk \
             is mounted and the members restart.",
     lasts: Lasts::Range(Draw::between(SECOND, 6 * SECOND)),
+    requires: Requirement::BuiltInServer(UNDOCUMENTED),
     read: |_| Ok(Maintenance::MountLate.into()),
     ..DOWNTIME
 };
@@ -206,6 +209,7 @@ static WIPE_DATA: Kind = Kind {
     word: "wipe_data",
     about: "Deletes data directories, and restarts the members with the same flags. Unlike `wipe`, it is not limited \
             by the fault budget.",
+    requires: Requirement::BuiltInServer(UNDOCUMENTED),
     read: |_| Ok(Maintenance::WipeData.into()),
     ..DOWNTIME
 };
@@ -224,6 +228,7 @@ static RESTORE_BACKUP: Kind = Kind {
     about: "Restores members from the latest snapshot, saving one first if there is none. The other members keep \
             running.",
     needs: &[Need::DataTarget, Need::IntactTargets],
+    requires: Requirement::RestoreTool,
     read: |keys| {
         let (new_token, alone) = (keys.flag("new_token", false)?, keys.flag("alone", false)?);
         Ok(Maintenance::RestoreBackup { new_token, alone }.into())

@@ -1,7 +1,7 @@
 //! Routine operator actions on a running cluster. Each is a valid operation, and other faults affect it like any other
 //! call.
 
-use mettle_kinds::{ANY_RUNNING, Need, released};
+use mettle_kinds::{ANY_RUNNING, Need, Requirement, released};
 use serde::{Deserialize, Serialize};
 
 use super::FaultImpact;
@@ -138,6 +138,7 @@ static SNAPSHOT_RESTORE: Kind = Kind {
     effect: "the spare machine responded",
     lasts: Lasts::Instant,
     needs: &[Need::OneHistory],
+    requires: Requirement::BUILT_IN_SERVER,
     read: |_| Ok(OperatorAction::SnapshotRestore.into()),
     hinders: FaultImpact::GroupSlowed,
     only_simulated: Some("real processes use the host's disk"),
@@ -193,6 +194,7 @@ static DOWNGRADE: Kind = Kind {
     effect: "a member started with the older format",
     lasts: Lasts::Range(Draw::between(SECOND, 5 * SECOND)),
     needs: &[Need::OneHistory, Need::IntactDisks, Need::NoArbiter, Need::FirstDowngrade],
+    requires: Requirement::BUILT_IN_SERVER,
     read: |_| Ok(OperatorAction::Downgrade.into()),
     // Each restart gets its own exemption from the availability checks.
     hinders: FaultImpact::Nothing,

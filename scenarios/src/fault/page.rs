@@ -7,7 +7,7 @@ use super::{Group, Kind, MemberState, Trigger, all};
 const HEAD: &str = "\
 # Faults
 
-<!-- Generated from scenarios/src/fault: UPDATE_EXPECT=1 cargo test -p mettle-scenarios -->
+<!-- Generated from the declared actions: UPDATE_EXPECT=1 cargo test -p mettle-cluster -->
 
 This page lists the faults that a [scenario](../scenarios.md) can inject with `[[fault]]`. `cargo sim faults` prints the
 same list.

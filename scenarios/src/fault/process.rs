@@ -3,7 +3,7 @@
 mod internal;
 
 pub use internal::{StatePart, Task};
-use mettle_kinds::{ANY_RUNNING, released};
+use mettle_kinds::{ANY_RUNNING, Requirement, released};
 use serde::{Deserialize, Serialize};
 
 use super::FaultImpact;
@@ -192,6 +192,7 @@ static TORN_WRITE: Kind = Kind {
     word: "torn_write",
     about: "A power loss in the middle of a write. Its sectors, of 512 B or 4 KiB, end up partly old or as garbage.",
     effect: "a sector was torn or became garbage",
+    requires: Requirement::DamageTolerance,
     read: |_| Ok(ProcessFault::TornWrite.into()),
     ..POWER
 };

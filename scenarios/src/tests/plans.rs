@@ -279,19 +279,6 @@ fn every_fault_round_trips_under_its_name() {
 }
 
 #[test]
-fn the_page_of_faults_is_current() {
-    expect_test::expect_file!["../../../docs/reference/faults.md"].assert_eq(&crate::fault::page());
-    for (_, kind) in all() {
-        assert!(!kind.about.is_empty() && !kind.effect.is_empty(), "{}", kind.word);
-    }
-}
-
-#[test]
-fn the_schema_is_current() {
-    expect_test::expect_file!["../../schema.json"].assert_eq(&crate::schema());
-}
-
-#[test]
 fn numbers_of_faults_are_drawn_from_ranges_and_lists() {
     let faults = [
         ("kind = 'loss'\npermille = '100..300'", r#"{"kind":"loss","permille":200}"#),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use crate::Plan;
-use crate::plan::{SAVED_BYTES_MAX, VERSION};
+use crate::plan::VERSION;
 use crate::planted::Bug;
 use crate::settings::LimitSettings;
 
@@ -54,24 +54,6 @@ fn an_unknown_key_is_rejected_with_its_line() {
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
-}
-
-#[test]
-fn saved_plans_are_small_and_follow_the_defaults() {
-    let remedy = "remedy: cargo sim planted --saved --renew";
-    for bug in Bug::all() {
-        for path in bug.saved_plans() {
-            let (name, text) = (path.display(), std::fs::read_to_string(root().join(&path)));
-            let text = text.unwrap_or_else(|error| panic!("{name}: {error}\n{remedy} {bug}"));
-            // Accept any string as a probe. The simulator's tests check probe names against the server.
-            let strings: Vec<&str> =
-                text.split('"').map(|it| it.trim_start_matches("probe:")).collect();
-            let plan = Plan::parse(&name.to_string(), &text, &strings).unwrap();
-            assert!(text.len() <= SAVED_BYTES_MAX, "{name} is too large\n{remedy} {bug}");
-            assert!(plan.print_saved() == text, "{name} is not in saved form\n{remedy} {bug}");
-            assert_eq!(plan.limits.redb == 1, bug.needs_redb(), "{name} has the wrong backend");
-        }
-    }
 }
 
 #[test]

@@ -32,7 +32,12 @@ impl Cluster {
     ) -> Cluster {
         let custom = Custom { system: system.clone(), ..Custom::default() };
         let target = targets::choose(&custom, None, None);
-        Cluster(members::Cluster::start(&target, plan, environment, observer.inner()))
+        Cluster(members::Cluster::start(
+            &target,
+            &Arc::new(plan.clone().into()),
+            environment,
+            observer.inner(),
+        ))
     }
 
     pub(crate) fn inner(&self) -> &members::Cluster {

@@ -18,4 +18,6 @@ pub fn drawn(scenario: &Scenario, seed: u64) -> Option<String> {
 }
 
 #[cfg(test)]
+mod shipped;
+#[cfg(test)]
 mod tests;

@@ -39,7 +39,7 @@ pub fn run(plan: &Plan, options: RunOptions) -> Outcome {
     let RunOptions { log, trace, tape, fork, custom } = options;
     let subject = custom.subject(targets::implied(&custom));
     let options = Options { log, is_reported: tape, fork, ..Options::new(subject, trace) };
-    mettle_cluster::run::simulate(plan, options).0
+    mettle_cluster::run::simulate(&plan.into(), options).0
 }
 
 /// Runs a plan on real server processes, and kills them at the end.
@@ -62,7 +62,7 @@ pub fn run_with_flags(
     let Server { program, data } = server;
     let real = Real { servers: Servers::Started { program, flags, data }, promises: true };
     let subject = custom.subject(targets::choose(&custom, None, Some(real)));
-    match mettle_cluster::run::on_real_servers(plan, Options::new(subject, trace), None) {
+    match mettle_cluster::run::on_real_servers(&plan.into(), Options::new(subject, trace), None) {
         Ok((outcome, _)) => Ok(outcome),
         Err(HarnessError::NoCluster { cause }) => Err(cause),
         Err(error) => Err(io::Error::other(error.to_string())),

@@ -74,7 +74,7 @@ impl RunContext {
         #[cfg(madsim)]
         let (observer, cluster) = (observer.inner().clone(), cluster.inner().clone());
         context::RunContext {
-            plan,
+            spec: Arc::new(plan.into()),
             environment,
             observer,
             cluster,

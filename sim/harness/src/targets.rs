@@ -4,10 +4,9 @@ use std::sync::Arc;
 
 use mettle_cluster::target::executable::Executable;
 use mettle_cluster::target::real::{Real, RealServers};
-use mettle_cluster::target::{Boot, Capabilities, Process, Scope, Target, Tools, limits};
+use mettle_cluster::target::{Boot, Capabilities, Process, Scope, Target, Tools};
 use mettle_observe::model::Model;
 use mettle_platform::{BoxFuture, Platform};
-use mettle_scenarios::Plan;
 
 use crate::custom::Custom;
 use crate::executable::Executables;
@@ -79,10 +78,6 @@ impl Target for InProcess {
         self.0.system.probes()
     }
 
-    fn lowered_limit(&self, plan: &Plan, name: &str) -> Option<usize> {
-        limits::lowered(plan, name).filter(|_| self.capabilities().takes_plan_settings)
-    }
-
     fn member_id(&self, boot: &Boot) -> u64 {
         self.0.system.id(&MemberSpec::of(boot))
     }
@@ -92,7 +87,7 @@ impl Target for InProcess {
     }
 
     #[cfg(madsim)]
-    fn observer_options(&self, plan: &Plan) -> mettle_observe::observer::Options {
-        crate::server::observer_options(plan, self.log_reader())
+    fn observer_options(&self, spec: &mettle_spec::RunSpec) -> mettle_observe::observer::Options {
+        crate::server::observer_options(spec.plan(), self.log_reader())
     }
 }

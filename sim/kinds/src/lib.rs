@@ -17,5 +17,5 @@ pub use declaration::{ANY_RUNNING, Declaration, Declared, Family, Targets, decla
 pub use group::{Group, UnknownGroup};
 pub use impact::{FaultImpact, ProcessState};
 pub use inventory::submit;
-pub use need::{Need, Requirement};
+pub use need::{Need, Requirement, UNDOCUMENTED};
 pub use parameter::{Domain, Parameter};

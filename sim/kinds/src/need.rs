@@ -52,6 +52,9 @@ impl Need {
     }
 }
 
+/// The reason why an executable does not get a procedure that only Mettle documents.
+pub const UNDOCUMENTED: &str = "etcd's manual has no such procedure";
+
 /// What an action requires of the server under test. Otherwise it is skipped, and a swarm does not draw it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Requirement {

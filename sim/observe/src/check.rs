@@ -24,7 +24,7 @@ use std::fmt::Debug;
 
 use mettle_platform::hook::{Fact, RaftEvent, StorageEvent};
 use mettle_scenarios::checks::Cases;
-use mettle_scenarios::plan::Plan;
+use mettle_spec::RunSpec;
 use mettle_world::member::Member;
 
 use crate::model::Model;
@@ -129,11 +129,11 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    pub(crate) fn read(&mut self, plan: &Plan) {
-        let latency = plan.network.longest_latency();
-        self.election_ns = plan.cluster.election_ms * 1_000_000;
+    pub(crate) fn read(&mut self, spec: &RunSpec) {
+        let latency = spec.network.longest_latency();
+        self.election_ns = spec.cluster.election_ms * 1_000_000;
         self.latency_ns = latency.base_ns + latency.jitter_ns + latency.tail_ns;
-        self.log_entries = plan.cluster.snapshot_count + plan.cluster.catch_up_entries;
+        self.log_entries = spec.cluster.snapshot_count + spec.cluster.catch_up_entries;
     }
 }
 

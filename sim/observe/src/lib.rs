@@ -22,7 +22,6 @@ pub mod observer;
 pub mod recovery;
 pub mod rules;
 pub mod sabotage;
-pub mod salt;
 pub mod status;
 pub mod violation;
 pub mod wait;

@@ -14,10 +14,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use madsim::task::NodeId;
 use mettle_platform::BoxFuture;
 use mettle_platform::hook::{self, Fact, Hook, MemberStatus, RaftEvent, StatePart, TracedMessage};
-use mettle_scenarios::Plan;
 use mettle_scenarios::fault::{MemberState, Trigger};
 use mettle_scenarios::planted::Plant;
 use mettle_scenarios::probes;
+use mettle_spec::RunSpec;
 use mettle_world::environment::Environment;
 use mettle_world::member::Member;
 use mettle_world::sabotaged;
@@ -155,9 +155,9 @@ pub enum TrapTarget {
 
 impl Observer {
     /// Creates the observer and installs it as the servers' hook, which can be done only once per process.
-    pub fn new(environment: Environment, plan: &Plan, options: Options) -> Observer {
+    pub fn new(environment: Environment, spec: &RunSpec, options: Options) -> Observer {
         let Options { log_reader, recovery, is_polled, is_only_counted } = options;
-        let rules = Rules::of(plan, log_reader);
+        let rules = Rules::of(spec, log_reader);
         let model = rules.model.clone();
         let state = Mutex::new(State { rules, ..State::default() });
         let observer = Observer(Arc::new(Inner {
@@ -165,13 +165,13 @@ impl Observer {
             model,
             is_polled,
             is_only_counted,
-            plants: plan.plants.clone(),
-            charges: plan.disk.record_ns > 0,
+            plants: spec.plants.clone(),
+            charges: spec.disk.record_ns > 0,
             reports_status: AtomicBool::new(false),
-            has_faults: !plan.faults.is_empty(),
+            has_faults: !spec.actions.is_empty(),
             has_internal: AtomicBool::new(false),
-            thresholds_permille: plan.limits.thresholds_permille,
-            salt: crate::salt::of(plan),
+            thresholds_permille: spec.limits.thresholds_permille,
+            salt: spec.salt,
             state,
             copies: Mutex::new(Copies::new(recovery)),
         }));

@@ -11,8 +11,9 @@ use std::collections::BTreeMap;
 use mettle_checker::service::Candidacy;
 use mettle_platform::hook::{Fact, RaftEvent};
 use mettle_reports::timeline::Leadership;
+use mettle_scenarios::checks;
 use mettle_scenarios::checks::Cases;
-use mettle_scenarios::{Plan, checks};
+use mettle_spec::RunSpec;
 use mettle_world::member::Member;
 
 use self::case_counts::checks_of;
@@ -93,13 +94,13 @@ impl Rules {
     }
 
     /// Creates the checks for a run, including those that depend on the plan's settings.
-    pub fn of(plan: &Plan, reader: Option<LogReader>) -> Rules {
-        let mut rules = Rules::new(plan.members, reader);
-        rules.durable.replicas = Member::all(plan.members).skip(plan.voters() as usize).collect();
-        rules.settings.read(plan);
-        let model = Model::of(plan);
+    pub fn of(spec: &RunSpec, reader: Option<LogReader>) -> Rules {
+        let mut rules = Rules::new(spec.members, reader);
+        rules.durable.replicas = Member::all(spec.members).skip(spec.voters() as usize).collect();
+        rules.settings.read(spec);
+        let model = Model::of(spec);
         rules.durable.set_voters(&model.voters());
-        Rules { arbiter: plan.arbiter().map(Member::of), model, ..rules }
+        Rules { arbiter: spec.arbiter().map(Member::of), model, ..rules }
     }
 
     /// Checks a fact that `member` reports at `now_ns` against earlier facts and the contents of the disks.

@@ -26,6 +26,16 @@ pub struct PlannedAction {
     pub start: Option<Start>,
 }
 
+impl PlannedAction {
+    /// Returns the values of the parameters. Panics unless the action has a declaration.
+    pub fn arguments(&self) -> &Arguments {
+        match &self.action {
+            Action::Named(_, arguments) => arguments,
+            Action::Fault(fault) => panic!("`{}` has its parameters in its variant", fault.word()),
+        }
+    }
+}
+
 /// A fault or an operator's action, with its parameters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {

@@ -8,6 +8,7 @@ use mettle_scenarios::Plan;
 use mettle_scenarios::fault::{Fault, Group};
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::settings::Traffic;
+use mettle_scenarios::tape::Tape;
 use serde_json::{Value, json};
 
 use crate::{Action, Arguments, PlannedAction, RunSpec, limits};
@@ -35,7 +36,6 @@ impl From<Arc<Plan>> for RunSpec {
             directed_tests: mettle_plans::planner::directed_tests(&plan),
             service: plan.service.clone(),
             floor: plan.floor.clone(),
-            tape: plan.tape.clone(),
             plan,
         };
         // A plan does not store them, so they are drawn again from its seed.
@@ -59,6 +59,13 @@ impl RunSpec {
     /// Returns the stored form, for reports and for the released interfaces that take one.
     pub fn plan(&self) -> &Arc<Plan> {
         &self.plan
+    }
+
+    /// Returns the same run with its workload recorded.
+    #[must_use]
+    pub fn with_tape(&self, tape: Tape) -> RunSpec {
+        let plan = Arc::new(Plan { tape: Some(tape), ..Plan::clone(&self.plan) });
+        RunSpec { plan, ..self.clone() }
     }
 
     /// See [`Plan::arbiter`].

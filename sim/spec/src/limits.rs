@@ -11,8 +11,14 @@ use Drawn::{Key, Never, Threshold, Within};
 
 const KIB: u64 = 1 << 10;
 
-/// With authentication, each keep-alive of a batch may wait for a read index. This is the server's `PILE_MAX`.
-pub const KEEP_ALIVE_BATCH: u64 = 64;
+/// The most requests of one stream that the server takes in one batch.
+pub const PILE_MAX: usize = 64;
+
+/// The longest name of a user or a role.
+pub const AUTH_NAME_BYTES_MAX: usize = 1024;
+
+/// With authentication, each keep-alive of a batch may wait for a read index.
+const BATCH: u64 = PILE_MAX as u64;
 
 /// Where a limit gets its value.
 pub enum Drawn {
@@ -54,7 +60,7 @@ pub const LIMITS: &[(&str, Drawn)] = &[
         "bound-waiting-reads",
         // Any call, even a write, may wait for a read index before it is authorized.
         Within(|spec| {
-            let calls = concurrent_calls(spec)? + calls_of_faults(spec) + KEEP_ALIVE_BATCH;
+            let calls = concurrent_calls(spec)? + calls_of_faults(spec) + BATCH;
             Some((calls, calls + 16))
         }),
     ),

@@ -54,8 +54,6 @@ pub struct RunSpec {
     pub service: ServiceSettings,
     /// The minimum activity that the run must reach to pass.
     pub floor: Floor,
-    /// The recorded workload. If `None`, operations and watches are generated during the run.
-    pub tape: Option<Tape>,
     pub(crate) plan: Arc<Plan>,
 }
 
@@ -63,6 +61,11 @@ impl RunSpec {
     /// Returns the value of the limit `name`, if the run lowers it.
     pub fn lowered(&self, name: &str) -> Option<usize> {
         self.lowered_limits.get(name).copied()
+    }
+
+    /// Returns the recorded workload. If `None`, operations and watches are generated during the run.
+    pub fn tape(&self) -> Option<&Tape> {
+        self.plan.tape.as_ref()
     }
 
     /// Returns the faults that have a variant in the released enums.

@@ -1,6 +1,6 @@
 //! The faults that act inside a process: a stalled task, and a state that is altered beneath its checksums.
 
-use mettle_kinds::{ANY_RUNNING, Need};
+use mettle_kinds::{ANY_RUNNING, Need, Requirement};
 use serde::{Deserialize, Serialize};
 
 use super::ProcessFault;
@@ -84,6 +84,7 @@ pub(super) static ALTER_STATE: Kind = Kind {
     damages: true,
     targets: Targets { needs_peers: true, ..ANY_RUNNING },
     needs: &[Need::NoArbiter, Need::ThreeVoters, Need::Witness],
+    requires: Requirement::BUILT_IN_SERVER,
     read: |keys| {
         let parts = [("proposals", StatePart::Proposals), ("leases", StatePart::Leases)];
         Ok(ProcessFault::AlterState { part: keys.word("part", &parts, StatePart::Leases)? }.into())

@@ -30,7 +30,7 @@ pub(super) async fn run(run: &RunContext, planned: &PlannedFault, group: Group) 
     processes.add_faults(net, number, kills, pauses);
     if kills + pauses == 0 {
         // The proxy's clients still reach it.
-        let cluster = Member::all(run.plan.members)
+        let cluster = Member::all(run.spec.members)
             .map(Host::Member)
             .chain([crate::client::RELAY].map(Host::Client));
         for (from, to) in both(&cluster.map(|it| (it, Host::Client(number))).collect::<Vec<_>>()) {

@@ -1,9 +1,9 @@
-//! Runs the planned actions: faults, with one module per family, and operator steps, with one module each.
+//! Runs the planned actions: the released faults, with one module per family, and the [named] ones, with one each.
 //!
 //! Each planned fault runs as its own task. The task waits for the fault's start time and trigger, resolves the target
 //! (the current leader, a random follower), checks the fault budget, and injects the fault. It heals the fault after
 //! its duration, or when the workload ends. The [ledger](crate::context::ledger) counts which faults were armed,
-//! fired and had an effect.
+//! fired and had an effect. The [registry] finds the code that injects a fault.
 //!
 //! Each family has a module of the same name in `scenarios/src/fault/`, which defines the faults' names and valid
 //! targets. The module here, or in [`mettle_plans::inject`], injects and heals them, and defines what counts as
@@ -16,12 +16,16 @@ mod client;
 mod client_process;
 #[cfg(madsim)]
 mod disk;
+mod families;
 #[cfg(madsim)]
 mod image;
+mod named;
 mod needs;
 pub(crate) mod operator;
+#[cfg(test)]
+mod pages;
 mod process;
-mod registered;
+mod registry;
 #[cfg(madsim)]
 mod repair;
 mod shared;
@@ -29,30 +33,30 @@ mod start;
 mod witness;
 
 use mettle_observe::model::Machine;
-#[cfg(madsim)]
-use mettle_plans::inject::clock;
 pub(crate) use mettle_plans::inject::start::involved as struck;
-use mettle_plans::inject::{cut, link, network};
 use mettle_plans::target::ResolvedTarget;
+#[cfg(madsim)]
 use mettle_scenarios::fault::Fault;
 use mettle_scenarios::plan::PlannedFault;
+use mettle_spec::Action;
 use mettle_world::trace::Kind;
 
 use crate::context::RunContext;
 
 /// Starts a task for each planned action.
 pub(crate) fn start_all(context: &RunContext) -> Vec<tokio::task::JoinHandle<()>> {
-    let start = |planned: &PlannedFault| {
+    let start = |planned: PlannedFault| {
         #[cfg(madsim)]
-        operator::maintenance::prepare(context, planned);
-        tokio::spawn(run(context.clone(), planned.clone()))
+        operator::maintenance::prepare(context, &planned);
+        tokio::spawn(run(context.clone(), planned))
     };
-    context.plan.faults.iter().map(start).collect()
+    // The triggers, the targets and the ledger are released, so they take an action in its stored form.
+    context.spec.actions.iter().map(PlannedFault::from).map(start).collect()
 }
 
 /// Runs one planned fault from its trigger until it is healed.
 pub async fn run(run: RunContext, planned: PlannedFault) {
-    let planned = match run.target.adapt(&run.plan, &planned) {
+    let planned = match run.target.adapt(&run.spec, &planned) {
         Ok(adapted) => adapted,
         Err(reason) => {
             run.model().not_checked(format!("the fault `{}`: {reason}", planned.fault.word()));
@@ -79,28 +83,7 @@ pub async fn run(run: RunContext, planned: PlannedFault) {
     };
     #[cfg(madsim)]
     let began_ns = run.environment.now_ns();
-    match &planned.fault {
-        fault if fault.registered().is_some() => registered::run(&run, &planned, &resolved).await,
-        Fault::Network(fault) => network::run(&run, &planned, &resolved, fault).await,
-        Fault::Cut(fault) => cut::run(&run, &planned, &resolved, fault).await,
-        Fault::Link(fault) => link::run(&run, &planned, &resolved, fault).await,
-        Fault::Process(fault) => process::run(&run, &planned, &resolved, fault).await,
-        Fault::Client(fault) => client::run(&run, &planned, &resolved, fault).await,
-        Fault::Maintenance(_) => unreachable!("maintenance actions returned above"),
-        Fault::Operator(act) => Box::pin(operator::run(&run, &planned, &resolved, *act)).await,
-        #[cfg(madsim)]
-        Fault::Disk(fault) => disk::run(&run, &planned, &resolved, fault).await,
-        #[cfg(madsim)]
-        Fault::Image(fault) => image::run(&run, &planned, &resolved, fault).await,
-        #[cfg(madsim)]
-        Fault::Clock(fault) => {
-            clock::run(&run, &run.environment.clock, &planned, &resolved, fault).await;
-        }
-        #[cfg(not(madsim))]
-        Fault::Disk(_) | Fault::Image(_) | Fault::Clock(_) => {
-            unreachable!("`can_do` rejects this fault for real processes")
-        }
-    }
+    registry::handler(&Action::from(&planned.fault))(&run, &planned, &resolved).await;
     #[cfg(madsim)]
     drop(turn);
     #[cfg(madsim)]

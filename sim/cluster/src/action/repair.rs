@@ -43,7 +43,7 @@ pub(super) async fn watch(
     began_ns: u64,
 ) {
     // An unrestricted plan may have damaged a quorum, and then no peer is a reliable source for a repair.
-    if !planned.fault.damages() || run.plan.unrestricted {
+    if !planned.fault.damages() || run.spec.unrestricted {
         return;
     }
     let is_by_operator = matches!(planned.fault, Fault::Operator(_));
@@ -54,7 +54,7 @@ pub(super) async fn watch(
     let damage = Damage { id: FaultId(planned.id), is_by_operator, since_ns };
     let mut waiting: Vec<(Member, Option<u64>)> =
         group.iter().map(|member| (*member, None)).collect();
-    while !waiting.is_empty() && run.environment.now_ns() + POLL_NS < run.plan.duration_ns {
+    while !waiting.is_empty() && run.environment.now_ns() + POLL_NS < run.spec.duration_ns {
         run.sleep_until(run.environment.now_ns() + POLL_NS).await;
         waiting.retain_mut(|(member, target)| {
             if !damage.is_gone(run, *member) {

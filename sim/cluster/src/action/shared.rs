@@ -19,7 +19,7 @@ impl Run for RunContext {
     type Net = crate::target::real::Links;
 
     fn plan(&self) -> &Plan {
-        &self.plan
+        self.spec.plan()
     }
 
     fn streams(&self) -> Streams {

@@ -7,8 +7,10 @@
 
 use std::ops::Range;
 
+use mettle_kinds::released::RECOVERY_DRILL;
 use mettle_scenarios::fault::{DiskFault, Fault, ImageFault, ProcessFault};
 use mettle_scenarios::plan::PlannedFault;
+use mettle_spec::PlannedAction;
 #[cfg(madsim)]
 use mettle_world::member::Member;
 
@@ -30,7 +32,7 @@ pub(super) fn is_missing(run: &RunContext, planned: &PlannedFault) -> bool {
             (0, age_ns + planned.duration_ns + RECONNECT_NS)
         }
         Fault::Process(ProcessFault::AlterState { .. }) => {
-            (CATCH_UP_NS, REPLACED_WITHIN_HEARTBEATS * run.plan.cluster.heartbeat_ms * 1_000_000)
+            (CATCH_UP_NS, REPLACED_WITHIN_HEARTBEATS * run.spec.cluster.heartbeat_ms * 1_000_000)
         }
         _ => return false,
     };
@@ -59,22 +61,22 @@ pub(super) fn skip_unwitnessed(
 fn is_missing_within(run: &RunContext, fault: u32, before_ns: u64, after_ns: u64) -> bool {
     let now_ns = run.environment.now_ns();
     let time = now_ns.saturating_sub(before_ns)..now_ns + after_ns;
-    !run.plan.unrestricted && may_interfere(&run.plan.faults, fault, time)
+    !run.spec.unrestricted && may_interfere(&run.spec.actions, fault, time)
 }
 
 /// Returns whether a fault other than `this` may stop a witness, or cut the link to it, during `time`.
-fn may_interfere(faults: &[PlannedFault], this: u32, time: Range<u64>) -> bool {
-    faults.iter().any(|other| {
+fn may_interfere(actions: &[PlannedAction], this: u32, time: Range<u64>) -> bool {
+    actions.iter().any(|other| {
         let latest_ns = other.start.as_ref().map_or(other.at_ns, |start| start.until_ns);
         // An ignored fsync loses nothing until the power fails.
         let is_harmless = matches!(
-            other.fault,
-            Fault::Client(_) | Fault::Clock(_) | Fault::Disk(DiskFault::LyingSync { .. })
+            other.action.fault(),
+            Some(Fault::Client(_) | Fault::Clock(_) | Fault::Disk(DiskFault::LyingSync { .. }))
         );
         other.id != this
             && !is_harmless
             // A drill follows the run.
-            && other.fault.word() != "recovery_drill"
+            && other.action.name() != RECOVERY_DRILL.name
             && other.at_ns < time.end
             && time.start <= latest_ns + other.duration_ns
     })
@@ -88,9 +90,9 @@ mod tests {
 
     #[test]
     fn only_another_fault_in_that_time_counts() {
-        let kill = PlannedFault {
+        let kill = PlannedAction {
             id: 1,
-            fault: Fault::Process(ProcessFault::Kill),
+            action: mettle_spec::Action::Fault(ProcessFault::Kill.into()),
             target: Target::Group(Group::Any),
             at_ns: 50,
             duration_ns: 10,

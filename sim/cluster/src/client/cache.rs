@@ -16,7 +16,7 @@ use mettle_client::{
 };
 use mettle_observe::model::{Model, Role};
 use mettle_platform::transport::{Channel, Settings};
-use mettle_scenarios::Plan;
+use mettle_spec::RunSpec;
 use mettle_world::host::{CLIENT_PORT, Host};
 use mettle_world::member::Member;
 use mettle_world::stream::Stream;
@@ -55,7 +55,7 @@ impl Route {
     pub(crate) fn connect(
         self,
         env: &ClientEnv,
-        plan: &Plan,
+        spec: &RunSpec,
         model: &Model,
         stream: &mut Stream,
     ) -> Client {
@@ -77,12 +77,12 @@ impl Route {
             Channel::new(env.net.clone(), env.clock.clone(), to, settings.clone())
         });
         // A list must meet the latency limit with all its pages.
-        let is_near = plan.network.longest_latency() == plan.network.latency;
+        let is_near = spec.network.longest_latency() == spec.network.latency;
         let page_keys =
-            if is_near && stream.below(2) == 0 { 20 + plan.traffic.keys as u32 / 8 } else { 1000 };
+            if is_near && stream.below(2) == 0 { 20 + spec.traffic.keys as u32 / 8 } else { 1000 };
         let options = Options {
             request_timeout: timeout,
-            retry_for: timeout.max(Duration::from_nanos(plan.service.latency_ns)),
+            retry_for: timeout.max(Duration::from_nanos(spec.service.latency_ns)),
             page_keys,
             ..Options::default()
         };

@@ -17,8 +17,9 @@ use mettle_plans::fault_budget::FaultBudget;
 use mettle_plans::target::{ClusterView, ResolvedTarget};
 use mettle_platform::BoxFuture;
 use mettle_scenarios::fault::{Fault, NetworkFault, Reset, Trigger};
-use mettle_scenarios::plan::{Plan, PlannedFault};
+use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::{checks, time::MILLISECOND};
+use mettle_spec::RunSpec;
 #[cfg(madsim)]
 use mettle_world::environment::Environment;
 use mettle_world::host::ClientNumber;
@@ -42,8 +43,8 @@ use crate::target::{Placement, Settings};
 /// The components of a run. Clones share the same state.
 #[derive(Clone)]
 pub struct RunContext {
-    /// The plan being run.
-    pub plan: Arc<Plan>,
+    /// The settings and actions of the run.
+    pub spec: Arc<RunSpec>,
     /// The network, disks, clocks and trace.
     pub environment: Environment,
     /// Receives the members' internal events and checks them.
@@ -82,13 +83,13 @@ impl RunContext {
     /// Returns the settings for one of the [`Tools`] on a machine.
     #[cfg(madsim)]
     pub(crate) fn tool_settings(&self, member: Member, placement: Placement) -> Settings {
-        Settings { plan: self.plan.clone(), member, placement }
+        Settings { spec: self.spec.clone(), member, placement }
     }
 
     /// Returns the value of one of the server's limits, if the run lowers it.
     #[cfg(madsim)]
     pub(crate) fn lowered_limit(&self, name: &str) -> Option<usize> {
-        self.target.lowered_limit(&self.plan, name)
+        self.target.lowered_limit(&self.spec, name)
     }
 
     /// Returns the time on the global clock.
@@ -98,11 +99,11 @@ impl RunContext {
 
     /// Returns whether clients add the edge cases that only the simulated Mettle is known to support.
     pub(crate) fn has_edge_cases(&self) -> bool {
-        self.plan.traffic.weights.has_edge_cases() && self.capabilities().handles_edge_cases
+        self.spec.edge_cases && self.capabilities().handles_edge_cases
     }
 
     pub(crate) fn election_ns(&self) -> u64 {
-        self.plan.cluster.election_ms * MILLISECOND
+        self.spec.cluster.election_ms * MILLISECOND
     }
 
     /// Runs `task` in each epoch until it completes in one. It is cancelled when its epoch ends.
@@ -143,7 +144,7 @@ impl RunContext {
 
     /// Sleeps until `at_ns` on the global clock, but no later than the end of the workload.
     pub async fn sleep_until(&self, at_ns: u64) {
-        let at_ns = at_ns.min(self.plan.duration_ns);
+        let at_ns = at_ns.min(self.spec.duration_ns);
         let now_ns = self.now_ns();
         if at_ns > now_ns {
             self.sleep_ns(at_ns - now_ns).await;
@@ -167,14 +168,14 @@ impl RunContext {
     /// Returns the time until which watchers stay connected (ns). It exceeds the longest converge phase, including the
     /// directed tests.
     pub fn listens_until_ns(&self) -> u64 {
-        self.plan.duration_ns + 4 * self.plan.converge_ns
+        self.spec.duration_ns + 4 * self.spec.converge_ns
     }
 
     /// Returns whether the plan damages a disk that stays in use. A member that an operator replaces gets a new disk.
     #[cfg(madsim)]
     pub fn plan_damages_disks(&self) -> bool {
-        let mut faults = self.plan.faults.iter().map(|planned| &planned.fault);
-        faults.any(|fault| fault.damages() && !matches!(fault, Fault::Operator(_)))
+        let mut actions = self.spec.actions.iter().map(|planned| &planned.action);
+        actions.any(|it| it.damages() && !matches!(it.fault(), Some(Fault::Operator(_))))
     }
 
     /// Returns whether faults have left no quorum of undamaged disks, as only an unrestricted plan allows.
@@ -279,7 +280,7 @@ impl RunContext {
         if let Fault::Network(NetworkFault::Reset { how: Reset::HalfOpen | Reset::Silent }) =
             planned.fault
         {
-            let silence_ns = client::notices_silence_ns(self.plan.cluster.election_ms);
+            let silence_ns = client::notices_silence_ns(self.spec.cluster.election_ms);
             self.ledger.noticed(span, now_ns + silence_ns);
         }
         self.observer.happened(&RunEvent::Ended(id));
@@ -297,7 +298,7 @@ impl RunContext {
     pub(crate) fn workload_client(&self, number: ClientNumber) -> Client {
         let mut stream = self.environment.streams.open("client proxy", number.get().into(), 0);
         let uses_proxy =
-            cfg!(madsim) && stream.below(1000) < self.plan.traffic.calls.proxy_permille;
+            cfg!(madsim) && stream.below(1000) < self.spec.traffic.calls.proxy_permille;
         let mut client = if uses_proxy {
             self.client(number).through_proxy()
         } else {
@@ -311,7 +312,7 @@ impl RunContext {
 
     /// Like [`RunContext::client`], for a client that draws its transport.
     pub(crate) fn direct_client(&self, number: ClientNumber) -> Client {
-        let calls = &self.plan.traffic.calls;
+        let calls = &self.spec.traffic.calls;
         let mut stream = self.environment.streams.open("client transport", number.get().into(), 0);
         let mut uses = |permille| self.capabilities().has_gateway && stream.below(1000) < permille;
         let transport = match (uses(calls.json_permille), uses(calls.gzip_permille)) {
@@ -333,7 +334,7 @@ impl RunContext {
 
     /// Boots the host for the client `number`, and returns a client on it.
     pub fn client(&self, number: ClientNumber) -> Client {
-        Client::new(self.client_env(number), number, self.plan.members, self.recorder.clone())
+        Client::new(self.client_env(number), number, self.spec.members, self.recorder.clone())
             .calling(self.capabilities())
             .with_model(self.model().clone())
             .with_edge_cases(self.has_edge_cases())
@@ -348,9 +349,9 @@ impl RunContext {
             clock: platform.clock,
             now_ns: Arc::new(move || environment.now_ns()),
             trace: self.environment.trace.clone(),
-            election_ms: self.plan.cluster.election_ms,
+            election_ms: self.spec.cluster.election_ms,
             is_http_apart: self.capabilities().has_gateway
-                && certificate::is_http_apart(&self.plan),
+                && certificate::is_http_apart(&self.spec),
         }
     }
 }

@@ -7,9 +7,9 @@ pub(crate) mod contest;
 pub(crate) mod tenant;
 
 use mettle_checker::access::LOCK_SLOT;
-use mettle_scenarios::plan::Plan;
 use mettle_scenarios::tape::{Step, StepName, StepPurpose};
 use mettle_scenarios::time::MILLISECOND;
+use mettle_spec::RunSpec;
 use mettle_world::stream::{Stream, Streams};
 use serde::{Deserialize, Serialize};
 
@@ -219,14 +219,14 @@ const OPTIONAL_LANES: [(Lane, u64); 5] = [
 ];
 
 /// Draws all steps of a run. They depend on nothing that happens in it, so a recording replays exactly.
-pub(crate) fn draw(plan: &Plan, streams: Streams) -> Vec<Step> {
+pub(crate) fn draw(spec: &RunSpec, streams: Streams) -> Vec<Step> {
     let step = |client, ordinal, at_ns, stream: &mut Stream, action: Action| {
         let user = (action.needs_user() || stream.below(8) > 0).then(|| below(stream, USERS));
         Step {
             name: StepName { client, lane: 0, ordinal },
-            member: 1 + stream.below(plan.members.into()) as u32,
+            member: 1 + stream.below(spec.members.into()) as u32,
             at_ns,
-            deadline_ns: plan.traffic.deadline_ns,
+            deadline_ns: spec.traffic.deadline_ns,
             hurried: false,
             abandoned_ns: None,
             aim: StepPurpose::Answer,
@@ -234,15 +234,14 @@ pub(crate) fn draw(plan: &Plan, streams: Streams) -> Vec<Step> {
             request: serde_json::json!(Operation { user, action }),
         }
     };
-    let (mut steps, mut begin_ns) = (Vec::new(), plan.cluster.election_ms * MILLISECOND);
+    let (mut steps, mut begin_ns) = (Vec::new(), spec.cluster.election_ms * MILLISECOND);
     let mut stream = streams.open("access set-up", 0, 0);
     // A late set-up meets faults and open streams.
     if flag(&mut stream) {
-        begin_ns += stream.below(plan.duration_ns * 2 / 5 + 1);
+        begin_ns += stream.below(spec.duration_ns * 2 / 5 + 1);
         steps.push(step(Step::ACCESS_CLIENTS.start, 1, begin_ns, &mut stream, Action::SetUp));
     }
-    let (salt, has_more) =
-        (mettle_observe::salt::of(plan), cfg!(madsim) && plan.traffic.weights.has_edge_cases());
+    let (salt, has_more) = (spec.salt, cfg!(madsim) && spec.edge_cases);
     let mut stream = streams.open("access lanes", salt, 0);
     let optional =
         OPTIONAL_LANES.map(|(lane, runs)| (has_more && stream.below(4) < runs).then_some(lane));
@@ -251,7 +250,7 @@ pub(crate) fn draw(plan: &Plan, streams: Streams) -> Vec<Step> {
         let (mut stream, mut at_ns) = (streams.open("access", client.into(), salt), begin_ns);
         for ordinal in 2.. {
             at_ns += stream.below(pause_ms * MILLISECOND);
-            if at_ns >= plan.duration_ns {
+            if at_ns >= spec.duration_ns {
                 break;
             }
             let action = draw(&mut stream);

@@ -2,9 +2,9 @@
 
 #![cfg_attr(not(madsim), allow(dead_code, reason = "only simulated runs use it"))]
 
-use mettle_scenarios::Plan;
 use mettle_scenarios::tape::{Step, StepName, StepPurpose};
 use mettle_scenarios::time::SECOND;
+use mettle_spec::RunSpec;
 use mettle_world::stream::Streams;
 use serde::{Deserialize, Serialize};
 
@@ -40,8 +40,8 @@ impl Operation {
 }
 
 /// Draws the steps of one client. Lane 0 uses keys, and the others are candidates.
-pub(crate) fn draw(plan: &Plan, streams: Streams, client: u16) -> Vec<Step> {
-    let (mut steps, traffic) = (Vec::new(), &plan.traffic);
+pub(crate) fn draw(spec: &RunSpec, streams: Streams, client: u16) -> Vec<Step> {
+    let (mut steps, traffic) = (Vec::new(), &spec.traffic);
     for lane in 0..3 {
         let (mut stream, mut at_ns) =
             (streams.open("cache steps", client.into(), u64::from(lane)), 0);
@@ -49,7 +49,7 @@ pub(crate) fn draw(plan: &Plan, streams: Streams, client: u16) -> Vec<Step> {
             if lane == 0 { 2 * traffic.pace_ns } else { 4 * SECOND * traffic.cache_clients };
         for ordinal in 1.. {
             at_ns += SECOND / 100 + stream.below(pause_ns + 1);
-            if at_ns >= plan.duration_ns {
+            if at_ns >= spec.duration_ns {
                 break;
             }
             let from = match stream.below(8) {

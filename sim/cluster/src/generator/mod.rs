@@ -67,6 +67,7 @@ pub struct Generator {
     ordinal: u64,
     traffic: Traffic,
     weights: OpWeights,
+    edge_cases: bool,
     next_page: Option<RangeRequest>,
     /// Set if this lane only holds a lease.
     holder: Option<Holder>,
@@ -79,6 +80,17 @@ pub struct Generator {
 impl Generator {
     /// Creates the generator for `lane`.
     pub fn new(streams: Streams, lane: LaneNumber, traffic: &Traffic) -> Generator {
+        let (traffic, edge_cases) = mettle_spec::split_edge_cases(traffic);
+        Generator::with_edge_cases(streams, lane, traffic, edge_cases)
+    }
+
+    /// Like [`Generator::new`], for the traffic of a `RunSpec`.
+    pub(crate) fn with_edge_cases(
+        streams: Streams,
+        lane: LaneNumber,
+        traffic: Traffic,
+        edge_cases: bool,
+    ) -> Generator {
         let mut reads = streams.open("traffic-reader", lane.client.get().into(), 0);
         // Client 1 is never read-only, so that every run has a writer.
         let is_reader = lane.client.get() > 1 && reads.below(1000) < traffic.calls.readers_permille;
@@ -86,13 +98,14 @@ impl Generator {
         let may_hold = lane.client.get() > 1 && !is_reader && weights.lease > 0;
         let is_holder = may_hold && reads.below(1000) < traffic.calls.holders_permille;
         let weights = if is_reader { weights.of_reader() } else { weights.clone() };
-        let (traffic, holder) = (traffic.clone(), is_holder.then(Holder::default));
+        let holder = is_holder.then(Holder::default);
         Generator {
             streams,
             lane,
             ordinal: 0,
             traffic,
             weights,
+            edge_cases,
             next_page: None,
             holder,
             limits: ClusterSettings::default(),
@@ -127,9 +140,9 @@ impl Generator {
         let (mut aim, mut request) = match (page, &self.holder) {
             (Some(page), _) => (StepPurpose::LaterPage, Request::Range(page)),
             (None, Some(holder)) => (StepPurpose::Answer, draw.hold(holder)),
-            (None, None) => draw.request(&self.weights),
+            (None, None) => draw.request(&self.weights, self.edge_cases),
         };
-        if self.traffic.weights.has_edge_cases() {
+        if self.edge_cases {
             if let Some(next) = self.previous.take().and_then(|it| draw.follow_up(it)) {
                 (aim, request) = next;
                 pause_ns /= 8;
@@ -191,7 +204,7 @@ struct Draw<'a> {
 }
 
 impl Draw<'_> {
-    fn request(&mut self, weights: &OpWeights) -> (StepPurpose, Request) {
+    fn request(&mut self, weights: &OpWeights, edge_cases: bool) -> (StepPurpose, Request) {
         let choices = weights.in_order().map(u64::from);
         let mut at = self.stream.below(choices.iter().sum());
         let chosen = choices.into_iter().position(|weight| {
@@ -217,7 +230,7 @@ impl Draw<'_> {
             }
             Some(11) => Request::DeleteRange(self.delete_of(Span::everything())),
             Some(12) => return (StepPurpose::FirstPage, Request::Range(self.first_page())),
-            Some(13) if weights.has_edge_cases() => self.edge_case(),
+            Some(13) if edge_cases => self.edge_case(),
             Some(13) => self.odd(),
             Some(14) => return (StepPurpose::Refusal, self.malformed()),
             Some(_) => self.lease(),

@@ -19,6 +19,7 @@ pub struct Watcher {
     keys: KeyNames,
     members: u32,
     traffic: Traffic,
+    edge_cases: bool,
 }
 
 /// The plan for one watch stream, from creation to close.
@@ -127,8 +128,20 @@ impl Start {
 impl Watcher {
     /// Creates the generator for watch client number `watcher`.
     pub fn new(streams: Streams, watcher: u64, traffic: &Traffic, members: u32) -> Watcher {
-        let keys = KeyNames::new(traffic);
-        Watcher { streams, number: watcher, ordinal: 0, keys, members, traffic: traffic.clone() }
+        let (traffic, edge_cases) = mettle_spec::split_edge_cases(traffic);
+        Watcher::with_edge_cases(streams, watcher, traffic, members, edge_cases)
+    }
+
+    /// Like [`Watcher::new`], for the traffic of a `RunSpec`.
+    pub(crate) fn with_edge_cases(
+        streams: Streams,
+        watcher: u64,
+        traffic: Traffic,
+        members: u32,
+        edge_cases: bool,
+    ) -> Watcher {
+        let keys = KeyNames::new(&traffic);
+        Watcher { streams, number: watcher, ordinal: 0, keys, members, traffic, edge_cases }
     }
 
     /// Returns the plan for the next watch stream.
@@ -163,7 +176,7 @@ impl Watcher {
             stops_reading,
             needs_leader,
         };
-        if self.traffic.weights.has_edge_cases() {
+        if self.edge_cases {
             self.add_edge_cases(&mut plan, &mut stream);
         }
         plan

@@ -28,7 +28,7 @@ use mettle_observe::model::{Flags, Machine, Model};
 use mettle_observe::observer::Observer;
 use mettle_platform::Platform;
 use mettle_reports::timeline::Stop;
-use mettle_scenarios::plan::Plan;
+use mettle_spec::RunSpec;
 use mettle_world::disk::{DiskEffect, FileClass};
 use mettle_world::environment::Environment;
 use mettle_world::host::moved_peer_url;
@@ -148,17 +148,17 @@ impl Cluster {
     /// Starts the voters of a plan.
     pub fn start(
         target: &Arc<dyn Target>,
-        plan: &Arc<Plan>,
+        spec: &Arc<RunSpec>,
         environment: Environment,
         observer: &Observer,
     ) -> Cluster {
         let (events, receiver) = mpsc::unbounded_channel();
         let mut members = BTreeMap::new();
-        for number in Member::all(plan.members) {
+        for number in Member::all(spec.members) {
             let settings = Boot {
                 member: number,
                 flags: observer.model().machine(number).flags,
-                plan: plan.clone(),
+                spec: spec.clone(),
                 joins: false,
                 has_moved: false,
                 is_downgraded: false,
@@ -172,10 +172,10 @@ impl Cluster {
             members.insert(number, Mutex::new(member));
         }
         let (observer, handle, exits) = (observer.clone(), Handle::current(), Mutex::default());
-        let tears_sectors = target.capabilities().survives_torn_sectors || plan.unrestricted;
+        let tears_sectors = target.capabilities().survives_torn_sectors || spec.unrestricted;
         let inner = Inner { environment, observer, handle, events, members, exits, tears_sectors };
         let cluster = Cluster(Arc::new(inner));
-        for number in Member::all(plan.voters()) {
+        for number in Member::all(spec.voters()) {
             cluster.boot(number);
         }
         tokio::spawn(supervisor::run(cluster.clone(), receiver));

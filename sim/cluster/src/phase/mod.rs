@@ -82,7 +82,7 @@ impl<'r> Progress<'r> {
     fn new(run: &'r RunContext) -> Progress<'r> {
         let began_ns = run.now_ns();
         Progress {
-            attempt: Attempt { run, deadline_ns: began_ns + run.plan.converge_ns, puts: 0 },
+            attempt: Attempt { run, deadline_ns: began_ns + run.spec.converge_ns, puts: 0 },
             began_ns,
             client: None,
             #[cfg(madsim)]

@@ -7,11 +7,11 @@ use crate::outcome::{Outcome, Violation};
 
 /// Adds what the clients and the faults have recorded. This takes the history, so count the faults' effects first.
 pub(super) fn recordings(run: &RunContext, outcome: &mut Outcome) {
-    let RunContext { plan, environment, recorder, ledger, .. } = run;
+    let RunContext { spec, environment, recorder, ledger, .. } = run;
     outcome.timeline.faults = ledger.spans();
     (outcome.exemptions, outcome.strikes) = (ledger.exemptions(), ledger.strikes());
     outcome.consequences =
-        consequences(&plan.faults, &|id| environment.net.effect(id), &environment.disk);
+        consequences(&spec.plan().faults, &|id| environment.net.effect(id), &environment.disk);
     outcome.examined.extend(recorder.take_cases());
     for Breach { rule, reason, at_ns } in recorder.take_breaches() {
         outcome.violations.push(Violation { rule, reason, at_ns });

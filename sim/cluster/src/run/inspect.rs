@@ -37,7 +37,7 @@ pub(super) async fn until_stop(trace: &Trace, stages: impl Future<Output = ()>) 
 pub(super) fn look_around(run: &RunContext) -> StateDump {
     let now_ns = run.now_ns();
     let standings = run.observer.standings();
-    let members = Member::all(run.plan.members).map(|member| of_member(run, &standings, member));
+    let members = Member::all(run.spec.members).map(|member| of_member(run, &standings, member));
     let records = run.recorder.take();
     StateDump {
         at_ns: now_ns,

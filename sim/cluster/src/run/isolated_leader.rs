@@ -19,7 +19,7 @@ pub(super) async fn watch(run: RunContext) {
     loop {
         run.sleep_ns(run.election_ns()).await;
         let now_ns = run.now_ns();
-        if now_ns >= run.plan.duration_ns {
+        if now_ns >= run.spec.duration_ns {
             return;
         }
         let from_ns = now_ns.saturating_sub(long_ns);

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use mettle_observe::model::Model;
 use mettle_plans::fault_budget::FaultBudget;
-use mettle_scenarios::Plan;
+use mettle_spec::RunSpec;
 use mettle_world::host::ClientNumber;
 use mettle_world::member::Member;
 
@@ -31,7 +31,7 @@ const STATUS_TIMEOUT_NS: u64 = 500_000_000;
 ///
 /// The calling thread must outlive the run, because the kernel kills the members when that thread exits.
 pub fn on_real_servers(
-    plan: &Plan,
+    spec: &RunSpec,
     options: Options,
     report: Option<&Path>,
 ) -> Result<(Outcome, FaultLedger), HarnessError> {
@@ -39,22 +39,22 @@ pub fn on_real_servers(
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
     let Options { subject, trace, .. } = options;
-    match runtime.block_on(async { subject.target.launch(plan, trace.clone()) })? {
+    match runtime.block_on(async { subject.target.launch(spec, trace.clone()) })? {
         Launched::Processes(environment, cluster, stalls) => {
-            let plan = Arc::new(plan.clone());
-            let outcome = runtime.block_on(stages(plan, subject, environment, cluster, stalls));
+            let spec = Arc::new(spec.clone());
+            let outcome = runtime.block_on(stages(spec, subject, environment, cluster, stalls));
             // Do not wait for the relays to drain.
             runtime.shutdown_background();
             outcome.map_err(failed)
         }
         Launched::Existing(cluster) => {
-            Ok((endpoints::run(plan, &cluster, report, trace)?, FaultLedger::default()))
+            Ok((endpoints::run(spec, &cluster, report, trace)?, FaultLedger::default()))
         }
     }
 }
 
 async fn stages(
-    plan: Arc<Plan>,
+    spec: Arc<RunSpec>,
     subject: Subject,
     environment: Environment,
     cluster: Cluster,
@@ -63,18 +63,18 @@ async fn stages(
     let run = RunContext {
         observer: Observer::default(),
         recorder: Recorder::default(),
-        ledger: FaultLedger::new(Model::of(&plan)),
-        budget: FaultBudget::new(plan.members, plan.unrestricted),
-        workload_recorder: WorkloadRecorder::new(plan.tape.is_none()),
+        ledger: FaultLedger::new(Model::of(&spec)),
+        budget: FaultBudget::new(spec.members, spec.unrestricted),
+        workload_recorder: WorkloadRecorder::new(spec.tape().is_none()),
         shared: Arc::default(),
-        plan,
+        spec,
         environment,
         cluster,
         target: subject.target,
         workloads: subject.workloads,
     };
     rpc_listing::install(&run.recorder, &run.environment.trace);
-    for member in Member::all(run.plan.members) {
+    for member in Member::all(run.spec.members) {
         tokio::spawn(poll_status(run.clone(), member, stalls.clone()));
     }
     let mut tasks = workload::start(&run, &|client| tokio::spawn(client));
@@ -82,7 +82,7 @@ async fn stages(
     for task in tasks {
         task.await.map_err(io::Error::other)?;
     }
-    run.sleep_until(run.plan.duration_ns).await;
+    run.sleep_until(run.spec.duration_ns).await;
     let convergence = phase::converge(&run, run.client(ClientNumber::CONVERGER)).await;
     let end_ns = run.now_ns();
     run.cluster.end_all();
@@ -108,7 +108,7 @@ fn outcome(run: &RunContext, stalls: &Stalls, end_ns: u64) -> Outcome {
     let disks = &run.environment.disk;
     let mut outcome = Outcome {
         is_from_outside: true,
-        faults: run.ledger.counts(&run.plan.faults, &run.recorder, disks, &|_, _| false),
+        faults: run.ledger.counts(&run.spec.plan().faults, &run.recorder, disks, &|_, _| false),
         trace: run.environment.trace.take_lines(),
         tape: run.workload_recorder.take(),
         ..Outcome::default()
@@ -120,7 +120,7 @@ fn outcome(run: &RunContext, stalls: &Stalls, end_ns: u64) -> Outcome {
     outcome.timeline.roles = standings.take_roles();
     outcome.timeline.progress = standings.take_progress();
     outcome.timeline.stops = run.cluster.exits();
-    outcome.exemptions.extend(stalls.exemptions(run.plan.members));
+    outcome.exemptions.extend(stalls.exemptions(run.spec.members));
     outcome.consequences.insert("machine stalled_ms".to_owned(), stalls.total_ns() / 1_000_000);
     outcome
 }

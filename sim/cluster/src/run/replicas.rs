@@ -12,13 +12,13 @@ use crate::context::RunContext;
 /// # Errors
 /// Returns the reason if the cluster does not accept a replica before the workload would end.
 pub(super) async fn add(run: &RunContext) -> Result<(), String> {
-    let replicas = Member::all(run.plan.members).skip(run.plan.voters() as usize);
+    let replicas = Member::all(run.spec.members).skip(run.spec.voters() as usize);
     for replica in replicas.clone() {
         let client = run.client_beside(ClientNumber::OPERATOR);
         let id = loop {
             match add_learner(&client, replica).await {
                 Ok(id) => break id,
-                Err(status) if run.now_ns() >= run.plan.duration_ns => {
+                Err(status) if run.now_ns() >= run.spec.duration_ns => {
                     let why = status.message();
                     return Err(format!("cannot add the read replica {replica}: {why}"));
                 }

@@ -12,7 +12,7 @@ pub(super) async fn poll(run: RunContext, member: Member) {
     let client = run.client_beside(ClientNumber::ASKER);
     loop {
         let boot = run.cluster.boot_number(member);
-        if let Ok(status) = client.status(member, run.plan.traffic.deadline_ns).await
+        if let Ok(status) = client.status(member, run.spec.traffic.deadline_ns).await
             && run.cluster.boot_number(member) == boot
         {
             run.observer.polled(member, &status);

@@ -9,7 +9,7 @@ use mettle_observe::observer::Observer;
 use mettle_plans::fault_budget::FaultBudget;
 use mettle_plans::inject::config::{disk_config, net_config, place_in_regions};
 use mettle_reports::timeline::Stop;
-use mettle_scenarios::Plan;
+use mettle_spec::RunSpec;
 use mettle_world::environment::{Environment, EnvironmentConfig};
 use mettle_world::host::ClientNumber;
 use mettle_world::member::Member;
@@ -50,19 +50,19 @@ struct Collected {
 
 /// Simulates a plan. Call it at most once per process, because the server's hook can be set only once. The ledger has
 /// the cluster model.
-pub fn simulate(plan: &Plan, options: Options) -> (Outcome, FaultLedger) {
+pub fn simulate(spec: &RunSpec, options: Options) -> (Outcome, FaultLedger) {
     let log =
         server_log::install(options.log.as_deref(), options.is_reported, options.trace.window());
     let (collected, trace) = (Arc::<Collected>::default(), options.trace.clone());
-    let workload_recorder = WorkloadRecorder::new(options.is_reported && plan.tape.is_none());
+    let workload_recorder = WorkloadRecorder::new(options.is_reported && spec.tape().is_none());
     let (end, ended) = mpsc::channel();
     record_panics(options.subject.target.tools(), collected.clone(), end.clone());
     #[allow(clippy::disallowed_methods, reason = "the one thread that all simulated tasks share")]
     let thread = {
-        let (plan, collected, workload_recorder) =
-            (Arc::new(plan.clone()), collected.clone(), workload_recorder.clone());
+        let (spec, collected, workload_recorder) =
+            (Arc::new(spec.clone()), collected.clone(), workload_recorder.clone());
         let simulation =
-            AssertUnwindSafe(move || run_thread(plan, options, workload_recorder, &collected));
+            AssertUnwindSafe(move || run_thread(spec, options, workload_recorder, &collected));
         let builder = std::thread::Builder::new().name(THREAD.to_owned()).stack_size(16 << 20);
         builder.spawn(move || end.send(catch_unwind(simulation).is_ok()))
     };
@@ -75,7 +75,7 @@ pub fn simulate(plan: &Plan, options: Options) -> (Outcome, FaultLedger) {
     let mut outcome = if let (Some(run), true) = (collected.run.get(), trace.has_stopped()) {
         Outcome { still: Some(inspect::look_around(run)), ..Outcome::default() }
     } else {
-        Outcome { tape: workload_recorder.take(), ..outcome(plan, &collected, &trace) }
+        Outcome { tape: workload_recorder.take(), ..outcome(spec, &collected, &trace) }
     };
     outcome.timeline.log = log.take();
     if let Some(reason) = collected.failure.get().cloned() {
@@ -88,20 +88,20 @@ pub fn simulate(plan: &Plan, options: Options) -> (Outcome, FaultLedger) {
 }
 
 fn run_thread(
-    plan: Arc<Plan>,
+    spec: Arc<RunSpec>,
     options: Options,
     workload_recorder: WorkloadRecorder,
     collected: &Collected,
 ) {
     leak::before_the_run();
     let trace = options.trace.clone();
-    let seed = Streams::forked(plan.seed, options.fork).open("runtime", 0, 0).next_u64();
+    let seed = Streams::forked(spec.seed, options.fork).open("runtime", 0, 0).next_u64();
     let runtime = Runtime::with_seed_and_config(seed, madsim::Config::default());
     // Leak the runtime: after a panic, its remaining tasks would be dropped outside their member's context.
     let runtime = std::mem::ManuallyDrop::new(runtime);
     let target = options.subject.target.clone();
     let run = async {
-        let run = start(plan, options, workload_recorder);
+        let run = start(spec, options, workload_recorder);
         tokio::select! {
             biased;
             reason = target.failure() => drop(collected.failure.set(reason)),
@@ -113,26 +113,26 @@ fn run_thread(
 }
 
 /// Creates the simulated world, and boots the members.
-fn start(plan: Arc<Plan>, options: Options, workload_recorder: WorkloadRecorder) -> RunContext {
+fn start(spec: Arc<RunSpec>, options: Options, workload_recorder: WorkloadRecorder) -> RunContext {
     let Options { trace, fork, subject, .. } = options;
     let Subject { target, workloads, invariants } = subject;
-    let (net, disk) = (net_config(&plan), disk_config(&plan));
-    let config = EnvironmentConfig { net, disk, event_ns: plan.disk.event_ns };
-    let mut environment = Environment::new(Streams::forked(plan.seed, fork), config, trace);
+    let (net, disk) = (net_config(spec.plan()), disk_config(spec.plan()));
+    let config = EnvironmentConfig { net, disk, event_ns: spec.disk.event_ns };
+    let mut environment = Environment::new(Streams::forked(spec.seed, fork), config, trace);
     target.prepare_machines(&mut environment);
-    let observer = Observer::new(environment.clone(), &plan, target.observer_options(&plan));
-    target.begin(&environment, &observer, &plan);
-    place_in_regions(&plan, &environment.net);
+    let observer = Observer::new(environment.clone(), &spec, target.observer_options(&spec));
+    target.begin(&environment, &observer, &spec);
+    place_in_regions(spec.plan(), &environment.net);
     if !invariants.is_empty() {
         observer.keep_facts();
     }
     RunContext {
-        cluster: Cluster::start(&target, &plan, environment.clone(), &observer),
+        cluster: Cluster::start(&target, &spec, environment.clone(), &observer),
         recorder: Recorder::default(),
         ledger: FaultLedger::new(observer.model().clone()),
-        budget: FaultBudget::new(plan.voters(), plan.unrestricted),
+        budget: FaultBudget::new(spec.voters(), spec.unrestricted),
         shared: Arc::default(),
-        plan,
+        spec,
         environment,
         observer,
         workload_recorder,
@@ -146,7 +146,7 @@ async fn stages(run: RunContext, collected: &Collected) {
     drop(collected.run.set(run.clone()));
     let node = Handle::current().create_node().name("clients").build();
     let housekeeping = tokio::spawn(housekeeping(run.clone()));
-    for member in Member::all(run.plan.members).filter(|_| !run.capabilities().reports_events) {
+    for member in Member::all(run.spec.members).filter(|_| !run.capabilities().reports_events) {
         node.spawn(status_poller::poll(run.clone(), member));
     }
     let convergence = with_traffic(&run, &node).await;
@@ -168,7 +168,7 @@ async fn with_traffic(run: &RunContext, node: &NodeHandle) -> Convergence {
     if let Some(wait) = leak::wait().await {
         run.sleep(wait).await;
     }
-    if run.plan.voters() < run.plan.members {
+    if run.spec.voters() < run.spec.members {
         let adding = run.clone();
         let added = node.spawn(async move { replicas::add(&adding).await });
         if let Err(reason) = added.await.expect("a task of a run is not cancelled") {
@@ -181,7 +181,7 @@ async fn with_traffic(run: &RunContext, node: &NodeHandle) -> Convergence {
         task.await.expect("a task of a run is not cancelled");
     }
     // With a short recorded workload, the clients finish before the plan's duration.
-    run.sleep_until(run.plan.duration_ns).await;
+    run.sleep_until(run.spec.duration_ns).await;
     let convergence = converged(run, node).await;
     leader_check.abort();
     convergence
@@ -244,7 +244,7 @@ fn describe_panic(panic: &PanicHookInfo<'_>, run: Option<&RunContext>) -> Panic 
     Panic { at_ns: run.map_or(0, RunContext::now_ns), member, message, location }
 }
 
-fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
+fn outcome(spec: &RunSpec, collected: &Collected, trace: &Trace) -> Outcome {
     let (convergence, end_ns) = collected.end.get().cloned().unwrap_or_default();
     let panic = collected.panic.get().cloned();
     let mut outcome = Outcome { panic, convergence, ..Outcome::default() };
@@ -256,7 +256,7 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
     }
     outcome.hash = EventHash {
         global: trace.hash(),
-        members: Member::all(plan.members).map(|m| (m, trace.member_hash(m))).collect(),
+        members: Member::all(spec.members).map(|m| (m, trace.member_hash(m))).collect(),
     };
     if let Some(run) = collected.run.get() {
         outcome.probes = run.observer.probes();
@@ -268,10 +268,10 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
             run.observer.read_since(member, since_ns).is_some() || exits.iter().any(ended)
         };
         let disks = &run.environment.disk;
-        outcome.faults = run.ledger.counts(&plan.faults, &run.recorder, disks, &started);
-        run.ledger.stalled(disks, plan.members);
-        run.ledger.exempt_corrupted(&run.environment.net, plan.cluster.election_ms);
-        let damaged = Member::all(plan.members).flat_map(|member| {
+        outcome.faults = run.ledger.counts(&spec.plan().faults, &run.recorder, disks, &started);
+        run.ledger.stalled(disks, spec.members);
+        run.ledger.exempt_corrupted(&run.environment.net, spec.cluster.election_ms);
+        let damaged = Member::all(spec.members).flat_map(|member| {
             run.observer.starts_without_wal(member).into_iter().map(move |at_ns| (member, at_ns))
         });
         for (member, at_ns) in run.ledger.started().into_iter().chain(damaged) {
@@ -283,7 +283,7 @@ fn outcome(plan: &Plan, collected: &Collected, trace: &Trace) -> Outcome {
         outcome.candidacies = run.capabilities().reports_events.then(|| rules.take_candidacies());
         (outcome.timeline.leaders, outcome.violations) = rules.take();
         action::collect(run, &mut outcome);
-        run.ledger.filled(disks, plan.members, &outcome.timeline.leaders);
+        run.ledger.filled(disks, spec.members, &outcome.timeline.leaders);
         collect::recordings(run, &mut outcome);
         workload::collect(run, &mut outcome);
         outcome.consequences.extend(run.ledger.take_counters());

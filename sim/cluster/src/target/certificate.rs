@@ -7,8 +7,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::OptionFuture;
 use mettle_platform::{BoxFuture, Listener, Net, Stream, TlsSession};
-use mettle_scenarios::plan::Plan;
 use mettle_scenarios::tape::Step;
+use mettle_spec::RunSpec;
 use mettle_world::host::{CLIENT_PORT, ClientNumber, HTTP_PORT, Host};
 
 /// Wraps a member's network, so that connections from all clients but those of users have the common name `root`.
@@ -18,8 +18,8 @@ pub fn with_root_certificates(net: Arc<dyn Net>, shares_port: bool) -> Arc<dyn N
 
 /// Returns whether clients call the JSON gateway on its own port. With authentication they do, because the gateway
 /// rejects a certificate with a common name, and connections to that port have none.
-pub(crate) fn is_http_apart(plan: &Plan) -> bool {
-    plan.limits.http_apart == 1 || plan.traffic.access
+pub(crate) fn is_http_apart(spec: &RunSpec) -> bool {
+    spec.limits.http_apart == 1 || spec.traffic.access
 }
 
 struct Certified {

@@ -27,6 +27,7 @@ use mettle_scenarios::directed::DirectedTest;
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::planted::Plant;
 use mettle_scenarios::{Plan, Scenario};
+use mettle_spec::RunSpec;
 #[cfg(madsim)]
 use mettle_world::{environment::Environment, member::Member};
 
@@ -79,12 +80,12 @@ pub trait Target: Send + Sync + 'static {
     }
 
     /// Rejects a plan that cannot run at all. Otherwise returns what no run of this server checks.
-    fn admit(&self, _plan: &Plan) -> Result<Vec<&'static str>, HarnessError> {
+    fn admit(&self, _spec: &RunSpec) -> Result<Vec<&'static str>, HarnessError> {
         Ok(Vec::new())
     }
 
     /// Returns the form of a fault that applies to this server, or the reason to skip it.
-    fn adapt(&self, _plan: &Plan, planned: &PlannedFault) -> Result<PlannedFault, String> {
+    fn adapt(&self, _spec: &RunSpec, planned: &PlannedFault) -> Result<PlannedFault, String> {
         executable::refuse_own_faults(planned)
     }
 
@@ -94,13 +95,13 @@ pub trait Target: Send + Sync + 'static {
     }
 
     /// Returns the value of one of Mettle's [`limits`], if the run lowers it.
-    fn lowered_limit(&self, _plan: &Plan, _name: &str) -> Option<usize> {
-        None
+    fn lowered_limit(&self, spec: &RunSpec, name: &str) -> Option<usize> {
+        spec.lowered(name).filter(|_| self.capabilities().takes_plan_settings)
     }
 
     /// Returns whether the server's tokens are signed, and so stay valid without its state.
-    fn signs_tokens(&self, plan: &Plan) -> bool {
-        plan.limits.signed_tokens == 1
+    fn signs_tokens(&self, spec: &RunSpec) -> bool {
+        spec.limits.signed_tokens == 1
     }
 
     /// Returns the id by which a member names itself in the events that it reports.
@@ -115,7 +116,7 @@ pub trait Target: Send + Sync + 'static {
 
     /// Returns how the observer follows the members, and opens copies of their disks.
     #[cfg(madsim)]
-    fn observer_options(&self, _plan: &Plan) -> observer::Options {
+    fn observer_options(&self, _spec: &RunSpec) -> observer::Options {
         observer::Options {
             log_reader: self.log_reader(),
             recovery: None,
@@ -149,7 +150,7 @@ pub trait Target: Send + Sync + 'static {
 
     /// Sets up what the members' processes share, before the first one starts.
     #[cfg(madsim)]
-    fn begin(&self, _environment: &Environment, _observer: &observer::Observer, _plan: &Plan) {}
+    fn begin(&self, _environment: &Environment, _observer: &observer::Observer, _spec: &RunSpec) {}
 
     /// Completes if the server cannot be simulated any further, with the reason.
     fn failure(&self) -> BoxFuture<'static, String> {
@@ -163,7 +164,7 @@ pub trait Target: Send + Sync + 'static {
     #[cfg(not(madsim))]
     fn launch(
         &self,
-        _plan: &Plan,
+        _spec: &RunSpec,
         _trace: mettle_world::trace::Trace,
     ) -> Result<real::Launched, HarnessError> {
         Err(HarnessError::NoRuntime)
@@ -180,8 +181,8 @@ pub trait Target: Send + Sync + 'static {
 
 /// What a gRPC proxy in front of the cluster is started with.
 pub struct Proxy {
-    /// The plan of the run.
-    pub plan: Arc<Plan>,
+    /// The run.
+    pub spec: Arc<RunSpec>,
     /// Root's password, if the run enables authentication.
     pub root_password: Option<String>,
     /// Opens the sockets of a proxy that is linked into this program.

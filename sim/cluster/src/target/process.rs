@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use mettle_observe::model::Flags;
-use mettle_scenarios::Plan;
+use mettle_spec::RunSpec;
 use mettle_world::disk::FileClass;
 use mettle_world::member::Member;
 
@@ -20,7 +20,7 @@ pub struct Boot {
     /// The boot number, counted from 1.
     pub number: u64,
     /// The plan, whose cluster settings the member should apply.
-    pub plan: Arc<Plan>,
+    pub spec: Arc<RunSpec>,
     /// The flags that set its identity and its cluster.
     pub flags: Flags,
     /// Whether the member joins an existing cluster instead of bootstrapping one.

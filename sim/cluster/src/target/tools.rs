@@ -9,7 +9,7 @@ use mettle_checker::history::Blob;
 use mettle_client::{CacheOptions, Client};
 use mettle_observe::model::Flags;
 use mettle_platform::{BoxFuture, Clock, Listener, Platform};
-use mettle_scenarios::Plan;
+use mettle_spec::RunSpec;
 use mettle_world::member::Member;
 
 /// Key, value, and `[create_revision, mod_revision, version, lease]`.
@@ -67,7 +67,7 @@ pub trait Tools: Send + Sync + 'static {
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// The plan of the run.
-    pub plan: Arc<Plan>,
+    pub spec: Arc<RunSpec>,
     /// The machine.
     pub member: Member,
     /// The cluster that it belongs to.

@@ -9,8 +9,8 @@ use mettle_checker::service::{
 };
 use mettle_observe::model::{Impairment, Model, Role};
 use mettle_reports::timeline::{Stop, Timeline, Topic};
-use mettle_scenarios::Plan;
 use mettle_scenarios::time::MILLISECOND;
+use mettle_spec::RunSpec;
 use mettle_world::member::Member;
 
 use crate::client::notices_silence_ns;
@@ -41,7 +41,7 @@ const ARBITER_LOG_BYTES: usize = 16 << 20;
 
 /// Runs the availability checks on a finished run.
 pub(super) fn service_of(
-    plan: &Plan,
+    spec: &RunSpec,
     target: &dyn Target,
     outcome: &Outcome,
     history: &History,
@@ -49,12 +49,12 @@ pub(super) fn service_of(
 ) -> Availability {
     let Timeline { end_ns, leaders, stops, .. } = &outcome.timeline;
     let mut exemptions = outcome.exemptions.clone();
-    let settings = settings(plan, target);
-    extend_until_drained(plan, &mut exemptions, &history.records, &settings);
+    let settings = settings(spec, target);
+    extend_until_drained(spec, &mut exemptions, &history.records, &settings);
     exemptions.extend(of_operator(model));
-    let is_short = plan.unrestricted && too_few_are_left(plan.voters(), stops);
+    let is_short = spec.unrestricted && too_few_are_left(spec.voters(), stops);
     let end = |stop: &Stop| {
-        let mut obstacles = peer_downtimes(plan.voters(), stop, stops);
+        let mut obstacles = peer_downtimes(spec.voters(), stop, stops);
         obstacles.extend(exemptions.iter().map(|it| it.interval.clone()));
         stopped(stop, &obstacles, settings.recovery_ns, is_short)
     };
@@ -63,11 +63,11 @@ pub(super) fn service_of(
     let ends: Vec<Exemption> = stops.iter().chain(&late).map(end).collect();
     exemptions.extend(ends);
     exemptions.extend(noticed_late(&exemptions, &history.records, model, &settings));
-    exemptions.extend(too_slow(plan).inspect(|it| {
+    exemptions.extend(too_slow(spec).inspect(|it| {
         model.not_checked(format!("availability, because of an {}", it.cause.what));
     }));
-    exemptions.extend(behind_arbiter(plan, target, outcome, &history.records));
-    if plan.traffic.cache_clients + plan.traffic.calls.proxy_permille > 0 {
+    exemptions.extend(behind_arbiter(spec, target, outcome, &history.records));
+    if spec.traffic.cache_clients + spec.traffic.calls.proxy_permille > 0 {
         exemptions.extend(of_indirect_clients(&exemptions));
         for (number, _) in (1..)
             .zip(model.epochs())
@@ -94,7 +94,7 @@ pub(super) fn service_of(
     let run = Run {
         records: &history.records,
         calls: &outcome.calls,
-        members: plan.members.into(),
+        members: spec.members.into(),
         exemptions: &exemptions,
         leaders: &leaders,
         candidacies: outcome.candidacies.as_deref(),
@@ -198,7 +198,7 @@ fn noticed_late(
 
 /// Extends a slowdown that leaves a backlog of unanswered writes until a new write succeeds, up to a limit.
 fn extend_until_drained(
-    plan: &Plan,
+    spec: &RunSpec,
     exemptions: &mut [Exemption],
     records: &[Record],
     settings: &ServiceSettings,
@@ -213,8 +213,8 @@ fn extend_until_drained(
             let served = puts()
                 .filter(|it| it.call_ns >= interval.end && it.outcome == history::Outcome::Ok);
             // With a lowered batch size, each write may need an fsync of its own.
-            let syncs = backlog as u64 / (plan.limits.wal_batch_bytes / 4096).max(1);
-            let drain_ns = DRAIN_NS + 2 * syncs * plan.disk.sync.base_ns;
+            let syncs = backlog as u64 / (spec.limits.wal_batch_bytes / 4096).max(1);
+            let drain_ns = DRAIN_NS + 2 * syncs * spec.disk.sync.base_ns;
             let limit_ns =
                 interval.end.saturating_add(drain_ns.saturating_sub(settings.recovery_ns));
             interval.end = served.filter_map(|it| it.return_ns).fold(limit_ns, u64::min);
@@ -224,7 +224,7 @@ fn extend_until_drained(
 
 /// Exempts the time for which an arbiter leads, if a member may have missed more writes than an arbiter's log keeps.
 fn behind_arbiter(
-    plan: &Plan,
+    spec: &RunSpec,
     target: &dyn Target,
     outcome: &Outcome,
     records: &[Record],
@@ -235,9 +235,9 @@ fn behind_arbiter(
         ops.map(|op| if let PlainOp::Put(put) = op { put.value.len() } else { 0 }).sum()
     };
     let leaders = &outcome.timeline.leaders;
-    let led = leaders.iter().filter(|it| plan.arbiter() == Some(it.member));
+    let led = leaders.iter().filter(|it| spec.arbiter() == Some(it.member));
     // `arbiter.retains_log` checks that it had to.
-    let has_overflowed = target.lowered_limit(plan, "bound-arbiter-log-bytes").is_some()
+    let has_overflowed = target.lowered_limit(spec, "bound-arbiter-log-bytes").is_some()
         && outcome.probes.contains_key("arbiter discards entries that a data member lacks");
     let stuck = led.filter(|led| {
         outcome.exemptions.iter().any(|it| {
@@ -249,19 +249,19 @@ fn behind_arbiter(
         led.at_ns..leaders.iter().find(|it| it.at_ns > led.at_ns).map_or(u64::MAX, |it| it.at_ns)
     });
     let what = "wait behind the arbiter";
-    terms.map(|time| of_all(plan.members.into(), time, what, Impact::Outage)).collect()
+    terms.map(|time| of_all(spec.members.into(), time, what, Impact::Outage)).collect()
 }
 
 /// Exempts all members for the whole run if the election timeout is too short for the network latency.
 ///
 /// # Source
 /// etcd's tuning guide: the election timeout should be at least ten round trips.
-fn too_slow(plan: &Plan) -> Option<Exemption> {
-    let latency = plan.network.longest_latency();
+fn too_slow(spec: &RunSpec) -> Option<Exemption> {
+    let latency = spec.network.longest_latency();
     let round_trip_ns = 2 * (latency.base_ns + latency.jitter_ns);
-    let is_slow = 10 * round_trip_ns > plan.cluster.election_ms * MILLISECOND;
+    let is_slow = 10 * round_trip_ns > spec.cluster.election_ms * MILLISECOND;
     let what = "election timeout below ten round trips";
-    is_slow.then(|| of_all(plan.members.into(), 0..u64::MAX, what, Impact::Slowdown))
+    is_slow.then(|| of_all(spec.members.into(), 0..u64::MAX, what, Impact::Slowdown))
 }
 
 /// Returns whether the members that exited and never recovered leave less than a quorum. In that case no member can be
@@ -316,30 +316,30 @@ fn stopped(stop: &Stop, obstacles: &[Range<u64>], recovery_ns: u64, is_short: bo
     Exemption::of_members(vec![stop.member.into()], stop.at_ns..end_ns, what, Impact::Outage)
 }
 
-fn settings(plan: &Plan, target: &dyn Target) -> ServiceSettings {
-    let required = &plan.service;
+fn settings(spec: &RunSpec, target: &dyn Target) -> ServiceSettings {
+    let required = &spec.service;
     ServiceSettings {
         latency_ns: required.latency_ns,
         usual_ns: required.usual_latency_ns,
-        mib_ns: mib_ns(plan),
-        recovery_ns: required.recovery * plan.cluster.election_ms * MILLISECOND,
-        silence_ns: notices_silence_ns(plan.cluster.election_ms),
+        mib_ns: mib_ns(spec),
+        recovery_ns: required.recovery * spec.cluster.election_ms * MILLISECOND,
+        silence_ns: notices_silence_ns(spec.cluster.election_ms),
         pending_ns: required.pending_ns,
         // An arbiter that wins an election hands over, which is a second change.
         changes_per_fault: required.changes_per_fault
-            * if plan.arbiter().is_some() { 2 } else { 1 },
+            * if spec.arbiter().is_some() { 2 } else { 1 },
         change_every_ns: required.change_every_ns,
         // The proposal limit of a real process is unknown.
         has_waiting_room: target.capabilities().takes_plan_settings
-            && plan.limits.waiting_proposals >= 1_000,
+            && spec.limits.waiting_proposals >= 1_000,
     }
 }
 
 /// Returns the transfer time allowed per MiB. If the network splits writes into segments, one of the hundreds in each
 /// window hits the tail latency and blocks those behind it.
-fn mib_ns(plan: &Plan) -> u64 {
-    let is_cut = plan.network.segment_bytes > 0;
-    MIB_NS + if is_cut { WINDOWS * plan.network.latency.tail_ns } else { 0 }
+fn mib_ns(spec: &RunSpec) -> u64 {
+    let is_cut = spec.network.segment_bytes > 0;
+    MIB_NS + if is_cut { WINDOWS * spec.network.latency.tail_ns } else { 0 }
 }
 
 #[cfg(test)]

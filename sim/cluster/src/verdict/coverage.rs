@@ -15,10 +15,10 @@ use crate::outcome::Convergence;
 
 /// Returns a reason for each step, operation and directed test that the scenario's author wrote, and that never ran.
 pub(super) fn unrun(run: Finished<'_>) -> Vec<String> {
-    let Finished { plan, outcome, ledger, .. } = run;
-    let required = |key| plan.floor.traffic.get(key).copied().unwrap_or(0);
+    let Finished { spec, outcome, ledger, .. } = run;
+    let required = |key| spec.floor.traffic.get(key).copied().unwrap_or(0);
     let mut steps: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for (planned, count) in plan.faults.iter().zip(&outcome.faults) {
+    for (planned, count) in spec.plan().faults.iter().zip(&outcome.faults) {
         // `real` is documented to run a scenario without the faults that it cannot inject.
         if outcome.is_from_outside
             && let Err(why) = crate::target::real::can_do(planned)
@@ -42,7 +42,7 @@ pub(super) fn unrun(run: Finished<'_>) -> Vec<String> {
     });
     let mut unrun: Vec<_> = steps.collect();
     if required(Floor::WRITTEN_OPERATIONS) > 0 && run.context.is_some() {
-        let script = plan.tape.iter().flat_map(|it| &it.steps).map(|it| it.name);
+        let script = spec.tape().into_iter().flat_map(|it| &it.steps).map(|it| it.name);
         let unsent = script.filter(|name| !ledger.model().has_begun(*name));
         let reason = "its client was still busy when the traffic ended";
         unrun.extend(unsent.map(|name| format!("operation {name} did not run: {reason}")));
@@ -54,14 +54,17 @@ pub(super) fn unrun(run: Finished<'_>) -> Vec<String> {
 }
 
 fn skipped_tests(run: Finished<'_>) -> impl Iterator<Item = String> {
-    let Finished { plan, outcome, ledger, .. } = run;
+    let Finished { spec, outcome, ledger, .. } = run;
     let has_run = |id| outcome.timeline.faults.iter().any(|it| it.id == id);
-    plan.directed_tests.iter().flatten().filter(move |test| !has_run(test.id())).map(|test| {
-        let need = unmet_need(plan, *test).map(|need| format!("it needs {}", need.description()));
-        let reason = ledger.reason(test.id()).or(need);
-        let reason = reason.as_deref().unwrap_or("the cluster did not get that far");
-        format!("the directed test {} did not run: {reason}", test.name())
-    })
+    spec.plan().directed_tests.iter().flatten().filter(move |test| !has_run(test.id())).map(
+        |test| {
+            let need = unmet_need(spec.plan(), *test)
+                .map(|need| format!("it needs {}", need.description()));
+            let reason = ledger.reason(test.id()).or(need);
+            let reason = reason.as_deref().unwrap_or("the cluster did not get that far");
+            format!("the directed test {} did not run: {reason}", test.name())
+        },
+    )
 }
 
 /// Makes the verdict count what the checks of the history left out.
@@ -74,7 +77,7 @@ pub(super) fn note_skipped(run: Finished<'_>, skipped: &mettle_checker::Skipped)
 
 /// Adds the run's features and omissions to its verdict, and its epochs and stopped members to its page.
 pub(super) fn describe(run: Finished<'_>, verdict: &mut Verdict) {
-    let (Finished { plan, outcome, .. }, model) = (run, run.ledger.model());
+    let (Finished { spec, outcome, .. }, model) = (run, run.ledger.model());
     let epochs =
         (1..).zip(model.epochs()).filter(|(_, it)| it.opened_ns.is_some()).collect::<Vec<_>>();
     for (index, (number, epoch)) in epochs.iter().enumerate() {
@@ -103,13 +106,13 @@ pub(super) fn describe(run: Finished<'_>, verdict: &mut Verdict) {
     verdict.seen.extend(model.seen());
     let features = [
         ("auth", run.context.is_some_and(|it| !it.access.is_empty())),
-        ("proxy", plan.traffic.calls.proxy_permille > 0),
-        ("caches", plan.traffic.cache_clients > 0),
-        ("arbiter", plan.arbiter().is_some()),
-        ("replicas", plan.voters() < plan.members),
-        ("regions", plan.network.longest_latency() != plan.network.latency),
-        ("redb", plan.limits.redb > 0),
-        ("single_member", plan.members == 1),
+        ("proxy", spec.traffic.calls.proxy_permille > 0),
+        ("caches", spec.traffic.cache_clients > 0),
+        ("arbiter", spec.arbiter().is_some()),
+        ("replicas", spec.voters() < spec.members),
+        ("regions", spec.network.longest_latency() != spec.network.latency),
+        ("redb", spec.limits.redb > 0),
+        ("single_member", spec.members == 1),
         ("new_epoch", epochs.len() > 1),
     ];
     verdict.seen.extend(

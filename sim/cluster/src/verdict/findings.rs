@@ -19,6 +19,7 @@ use mettle_reports::verdict::{FaultCount, Finding, Status, VERSION, Verdict};
 use mettle_scenarios::directed::DirectedTest;
 use mettle_scenarios::settings::Floor;
 use mettle_scenarios::{Plan, checks};
+use mettle_spec::RunSpec;
 use siphasher::sip128::{Hasher128 as _, SipHasher13};
 
 use crate::error::HarnessError;
@@ -50,7 +51,7 @@ pub(super) struct CheckResults<'a> {
 
 /// Computes the verdict of a run.
 pub(super) fn verdict(
-    plan: &Plan,
+    spec: &RunSpec,
     outcome: &Outcome,
     judged: &CheckResults<'_>,
 ) -> Result<Verdict, HarnessError> {
@@ -62,7 +63,7 @@ pub(super) fn verdict(
     if outcome.convergence == Convergence::NotReached && outcome.panic.is_none() {
         return Err(HarnessError::NotConverged);
     }
-    let faults = counts::by_kind(&outcome.faults, &plan.dropped);
+    let faults = counts::by_kind(&outcome.faults, &spec.plan().dropped);
     let (broken, inconclusive) = history(judgement, records);
     let mut findings = by_cause(broken, observed(outcome));
     findings.extend(convergence(outcome));
@@ -74,9 +75,9 @@ pub(super) fn verdict(
                 (Status::Unknown, format!("{doubt}; otherwise: {}", finding.reason));
         }
     }
-    let too_little = judged.unrun.iter().cloned().chain(floor(plan, outcome, judgement, &faults));
+    let too_little = judged.unrun.iter().cloned().chain(floor(spec, outcome, judgement, &faults));
     findings.extend(too_little.map(|reason| finding(Status::Unknown, "floor", reason)));
-    let unexamined = unexamined(plan, outcome, judged).into_iter();
+    let unexamined = unexamined(spec, outcome, judged).into_iter();
     findings.extend(unexamined.map(|reason| finding(Status::Unknown, "examined", reason)));
     findings.sort_by_key(|finding| finding.verdict);
     findings.iter_mut().for_each(name);
@@ -88,9 +89,9 @@ pub(super) fn verdict(
     let first = findings.first();
     Ok(Verdict {
         version: VERSION,
-        scenario: plan.scenario.clone(),
-        seed: plan.seed,
-        plants: plan.plants.iter().map(ToString::to_string).collect(),
+        scenario: spec.plan().scenario.clone(),
+        seed: spec.seed,
+        plants: spec.plants.iter().map(ToString::to_string).collect(),
         verdict: first.map_or(Status::Pass, |finding| finding.verdict),
         checker: first.map(|finding| finding.checker.clone()),
         check: first.map(|finding| checks::id(&finding.checker).to_owned()),
@@ -105,7 +106,7 @@ pub(super) fn verdict(
         seen: seen(records).into_iter().chain(consequences(outcome)).collect(),
         leaders: outcome.timeline.leaders.len() as u64,
         trace_hash: format!("{:032x}", outcome.hash.global),
-        plan_hash: plan_hash(plan),
+        plan_hash: plan_hash(spec.plan()),
         findings,
         system: Some((*system).to_owned()),
         build: Some(Build::current()),
@@ -218,14 +219,19 @@ fn convergence(outcome: &Outcome) -> Option<Finding> {
 }
 
 /// Returns a reason for each minimum-activity requirement that the run missed.
-fn floor(plan: &Plan, outcome: &Outcome, judgement: &Report, faults: &[FaultCount]) -> Vec<String> {
+fn floor(
+    spec: &RunSpec,
+    outcome: &Outcome,
+    judgement: &Report,
+    faults: &[FaultCount],
+) -> Vec<String> {
     let mut counts = vec![
-        ("successful operations", outcome.operations.ok, plan.floor.ok_operations),
-        ("faults fired", faults.iter().map(|fault| fault.fired).sum(), plan.floor.faults_fired),
-        ("watch events delivered", judgement.figures.events, plan.floor.watch_events),
+        ("successful operations", outcome.operations.ok, spec.floor.ok_operations),
+        ("faults fired", faults.iter().map(|fault| fault.fired).sum(), spec.floor.faults_fired),
+        ("watch events delivered", judgement.figures.events, spec.floor.watch_events),
     ];
     let written = [Floor::WRITTEN_FAULTS, Floor::NAMED_TESTS, Floor::WRITTEN_OPERATIONS];
-    for (word, floor) in plan.floor.traffic.iter().filter(|it| !written.contains(&it.0.as_str())) {
+    for (word, floor) in spec.floor.traffic.iter().filter(|it| !written.contains(&it.0.as_str())) {
         counts.push((word, outcome.traffic.get(word).copied().unwrap_or(0), *floor));
     }
     let reason = |(what, count, floor)| {
@@ -235,15 +241,15 @@ fn floor(plan: &Plan, outcome: &Outcome, judgement: &Report, faults: &[FaultCoun
 }
 
 /// Returns a reason for each history or observer check that should have had something to examine, but did not.
-fn unexamined(plan: &Plan, outcome: &Outcome, judged: &CheckResults<'_>) -> Vec<String> {
-    let left_out = &plan.floor.not_examined;
+fn unexamined(spec: &RunSpec, outcome: &Outcome, judged: &CheckResults<'_>) -> Vec<String> {
+    let left_out = &spec.floor.not_examined;
     let unknown = left_out.iter().filter(|name| !CHECKERS.contains(&name.as_str())).map(|name| {
         format!("`not_examined` lists `{name}`, which is not the name of a history check")
     });
     let reason = |name: &str| format!("the check {name} had nothing to examine in this run");
     let empty = judged.judgement.checks.iter().filter(|it| it.examined == 0).map(|it| it.name);
     let history =
-        empty.filter(|name| examinable(plan, name) && !left_out.iter().any(|it| it == name));
+        empty.filter(|name| examinable(spec, name) && !left_out.iter().any(|it| it == name));
     let observer = ALWAYS_EXAMINED
         .into_iter()
         .filter(|rule| judged.tells_facts && !outcome.examined.contains_key(rule))
@@ -253,8 +259,8 @@ fn unexamined(plan: &Plan, outcome: &Outcome, judged: &CheckResults<'_>) -> Vec<
 
 /// Returns whether the check `name` must have something to examine in every run of `plan`. Other checks depend on
 /// chance; a multi-seed sweep lists those that examined nothing in any run.
-fn examinable(plan: &Plan, name: &str) -> bool {
-    let traffic = &plan.traffic;
+fn examinable(spec: &RunSpec, name: &str) -> bool {
+    let traffic = &spec.traffic;
     match name {
         // The converge phase sends linearizable and serializable reads to every member.
         "assumptions" | "header" | LINEARIZABILITY | "serializable" | "session" => true,

@@ -14,7 +14,8 @@ use mettle_checker::history::History;
 use mettle_checker::{ClusterSettings, Options, context::Context};
 use mettle_observe::model::{Impairment, Model};
 use mettle_reports::verdict::Verdict;
-use mettle_scenarios::{Plan, checks};
+use mettle_scenarios::checks;
+use mettle_spec::RunSpec;
 
 use crate::context::ledger::FaultLedger;
 use crate::error::HarnessError;
@@ -24,7 +25,7 @@ use crate::target::Target;
 /// A run that has ended.
 #[derive(Clone, Copy)]
 pub(crate) struct Finished<'a> {
-    pub(crate) plan: &'a Plan,
+    pub(crate) spec: &'a RunSpec,
     pub(crate) target: &'a dyn Target,
     pub(crate) outcome: &'a Outcome,
     pub(crate) history: &'a History,
@@ -35,7 +36,7 @@ pub(crate) struct Finished<'a> {
 
 /// Returns what the history checks must know from the cluster model, unless others operate the cluster.
 pub(crate) fn context(
-    plan: &Plan,
+    spec: &RunSpec,
     outcome: &Outcome,
     model: &Model,
     target: &dyn Target,
@@ -45,11 +46,11 @@ pub(crate) fn context(
     }
     let first_ns = |what| model.periods(what).first().map(|(_, time)| time.start);
     let mut context = Context::default();
-    context.election_timeout_ms = plan.cluster.election_ms;
+    context.election_timeout_ms = spec.cluster.election_ms;
     if target.capabilities().handles_edge_cases {
-        context.max_txn_ops = target.lowered_limit(plan, "max-txn-ops");
+        context.max_txn_ops = target.lowered_limit(spec, "max-txn-ops");
         context.max_request_bytes =
-            target.lowered_limit(plan, "max-request-bytes").map(|it| it as u64);
+            target.lowered_limit(spec, "max-request-bytes").map(|it| it as u64);
     }
     context.clock_gain_ns = model.clock_gain_ns();
     context.replaced =
@@ -70,9 +71,9 @@ pub(crate) fn check(
     run: Finished<'_>,
     steps: u64,
 ) -> Result<(Verdict, Vec<(i64, u64)>), HarnessError> {
-    let Finished { plan, target, outcome, history, ledger, context } = run;
+    let Finished { spec, target, outcome, history, ledger, context } = run;
     let availability =
-        context.map(|_| availability::service_of(plan, target, outcome, history, ledger.model()));
+        context.map(|_| availability::service_of(spec, target, outcome, history, ledger.model()));
     let exempt_permille = availability.as_ref().map(|it| it.exempt_permille);
     let service = availability.map(|it| it.checks).unwrap_or_default();
     let (scope, system) = (target.scope(), target.name(ledger.model()));
@@ -98,7 +99,7 @@ pub(crate) fn check(
         system: &system,
         unrun: &coverage::unrun(run),
     };
-    let mut verdict = findings::verdict(plan, outcome, &judged)?;
+    let mut verdict = findings::verdict(spec, outcome, &judged)?;
     for finding in &mut verdict.findings {
         finding.at_ns = finding.at_ns.or(broken_at_ns.get(&*finding.checker).copied());
     }

@@ -21,7 +21,7 @@ pub(crate) fn write(
     verdict: &Verdict,
     commands: &Commands,
 ) -> Result<(), HarnessError> {
-    let super::Finished { plan, target, outcome, history, ledger, context } = run;
+    let super::Finished { spec, target, outcome, history, ledger, context } = run;
     let wrong = |path: &Path, cause| HarnessError::ReportUnwritten { path: path.to_owned(), cause };
     std::fs::create_dir_all(folder).map_err(|why| wrong(folder, why))?;
     let file = |name: &str, fill: &dyn Fn(&mut BufWriter<File>) -> io::Result<()>| {
@@ -33,7 +33,7 @@ pub(crate) fn write(
         };
         write().map_err(|why| wrong(&path, why))
     };
-    file("plan.json", &|out| out.write_all(plan.print_with(&verdict.build).as_bytes()))?;
+    file("plan.json", &|out| out.write_all(spec.plan().print_with(&verdict.build).as_bytes()))?;
     file("history.ndjson", &|out| match context {
         Some(context) => context.write(history, out).map(drop),
         None => history.write_to(out).map(drop),
@@ -56,7 +56,8 @@ pub(crate) fn write(
     file("log.txt", &|out| out.write_all(outcome.timeline.log.as_bytes()))?;
     let timeline = Timeline { placed, ..timeline(outcome) };
     let annotations = ledger.model().annotations();
-    let page = html::annotated_page(plan, history, verdict, &timeline, commands, &annotations);
+    let page =
+        html::annotated_page(spec.plan(), history, verdict, &timeline, commands, &annotations);
     file("index.html", &|out| out.write_all(page.as_bytes()))
 }
 

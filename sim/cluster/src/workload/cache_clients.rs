@@ -20,7 +20,7 @@ use crate::context::RunContext;
 use crate::generator::cache::{Operation, Source, draw};
 
 pub(super) const WORKLOAD: Workload =
-    Workload { is_requested: |run| run.plan.traffic.cache_clients > 0, start };
+    Workload { is_requested: |run| run.spec.traffic.cache_clients > 0, start };
 
 /// The steps that a lane has yet to begin. They outlast the process.
 type Lane = Arc<Mutex<VecDeque<Step>>>;
@@ -31,14 +31,14 @@ struct Fences(Mutex<BTreeMap<usize, i64>>);
 
 fn start(run: &RunContext, tasks: &mut Tasks<'_>) {
     let relay = run.client(RELAY);
-    Member::all(run.plan.members).for_each(|it| tasks.background(relay.beside().relay(it)));
+    Member::all(run.spec.members).for_each(|it| tasks.background(relay.beside().relay(it)));
     // A script for the other clients leaves these to draw their own steps.
-    let tape = run.plan.tape.as_ref().filter(|it| it.steps.iter().any(Step::is_cache));
-    for (index, client) in (0..run.plan.traffic.cache_clients as u16).zip(Step::CACHE_CLIENTS) {
+    let tape = run.spec.tape().filter(|it| it.steps.iter().any(Step::is_cache));
+    for (index, client) in (0..run.spec.traffic.cache_clients as u16).zip(Step::CACHE_CLIENTS) {
         let is_own = |it: &&Step| it.is_cache() && it.name.client == client;
         let steps = match tape {
             Some(tape) => tape.steps.iter().filter(is_own).cloned().collect(),
-            None => draw(&run.plan, run.environment.streams, client),
+            None => draw(&run.spec, run.environment.streams, client),
         };
         let mut lanes = BTreeMap::<_, Lane>::new();
         for step in steps {
@@ -59,7 +59,7 @@ async fn process(run: RunContext, number: ClientNumber, lanes: Vec<Lane>) {
     let env = run.client_env(number);
     let mut stream = run.environment.streams.open("cache client", number.get().into(), 0);
     let [library, candidate] = [Route::Direct, Route::Relayed]
-        .map(|it| it.connect(&env, &run.plan, run.model(), &mut stream));
+        .map(|it| it.connect(&env, &run.spec, run.model(), &mut stream));
     // A cache of fewer keys needs progress notifications to learn the current revision.
     let range = KeyRange::prefix(["", "k", "k000"][stream.below(3) as usize]);
     let cache = Cache::new(library.clone(), range, cache_options(&env, &mut stream));

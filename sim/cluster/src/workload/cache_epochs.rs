@@ -21,7 +21,7 @@ use crate::context::RunContext;
 use crate::generator::{build, cache::Source};
 
 pub(super) const WORKLOAD: Workload = Workload {
-    is_requested: |run| run.plan.traffic.cache_clients + run.plan.traffic.calls.proxy_permille > 0,
+    is_requested: |run| run.spec.traffic.cache_clients + run.spec.traffic.calls.proxy_permille > 0,
     start: |run, tasks| {
         tasks.background(run.each_epoch(notice));
         tasks.background(return_late(run.clone()));
@@ -74,7 +74,7 @@ async fn probe(
     behind: &mut Vec<ClientNumber>,
 ) -> Option<()> {
     let (limit_ns, has_proxy) =
-        (run.plan.service.latency_ns, behind.contains(&ClientNumber::PROXY));
+        (run.spec.service.latency_ns, behind.contains(&ClientNumber::PROXY));
     let metric = "mettle_proxy_cache_revision";
     let before = if has_proxy { proxy.metric(at, metric).await? } else { i64::MAX };
     let start = if has_proxy { watch_start(proxy, at, limit_ns).await } else { None };
@@ -88,7 +88,7 @@ async fn probe(
         );
         run.verify(checks::PROXY_WATCH_START, start <= revision, reason);
     }
-    direct.pause(run.plan.service.usual_latency_ns).await;
+    direct.pause(run.spec.service.usual_latency_ns).await;
     for (number, cache) in &*run.model().shared(Caches::default).0.lock().expect("no holder panics")
     {
         if let Ok((_, true)) =
@@ -128,14 +128,14 @@ async fn return_late(run: RunContext) {
     }
     let (env, mut stream) =
         (run.client_env(number), run.environment.streams.open("late cache", 0, 0));
-    let library = Route::Direct.connect(&env, &run.plan, model, &mut stream);
+    let library = Route::Direct.connect(&env, &run.spec, model, &mut stream);
     let cache = Cache::new(library.clone(), KeyRange::prefix(""), cache_options(&env, &mut stream));
     let mut client = CacheClient::new(env, run.recorder.clone(), library, cache.clone());
     loop {
         if let open @ Some(_) = model.open_epoch() {
             model.epoch_changes(open).await;
         }
-        for member in Member::all(run.plan.members).map(Host::Member) {
+        for member in Member::all(run.spec.members).map(Host::Member) {
             net.reset(id, Host::Client(number), member, Reset::Both);
             net.inject(id, Host::Client(number), member, LinkFault::Cut);
         }

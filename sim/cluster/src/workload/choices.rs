@@ -36,13 +36,12 @@ pub(super) fn episodes(
 ) -> Vec<(u64, Stream)> {
     const SPAN_ELECTIONS: u64 = 32;
     let gap_ns =
-        (SPAN_ELECTIONS * run.election_ns() / most).max(2 * run.plan.traffic.pace_ns).max(1);
+        (SPAN_ELECTIONS * run.election_ns() / most).max(2 * run.spec.traffic.pace_ns).max(1);
     let episode = |number| {
-        let mut stream =
-            run.environment.streams.open(name, mettle_observe::salt::of(&run.plan), number);
+        let mut stream = run.environment.streams.open(name, run.spec.salt, number);
         (number * gap_ns + stream.below(gap_ns), stream)
     };
-    let time = run.now_ns().max(2 * run.election_ns())..run.plan.duration_ns;
+    let time = run.now_ns().max(2 * run.election_ns())..run.spec.duration_ns;
     (0..most).map(episode).filter(|(at_ns, _)| time.contains(at_ns)).collect()
 }
 

@@ -8,7 +8,7 @@ use super::Workload;
 use crate::context::RunContext;
 
 pub(super) const WORKLOAD: Workload = Workload {
-    is_requested: |run| run.plan.arbiter().is_some(),
+    is_requested: |run| run.spec.arbiter().is_some(),
     start: |run, tasks| tasks.background(run.each_epoch(monitor)),
 };
 

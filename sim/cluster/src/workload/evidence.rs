@@ -11,7 +11,7 @@ use crate::client::{Client, WatchOver, WatchSession};
 use crate::context::RunContext;
 
 pub(super) const WORKLOAD: Workload =
-    Workload { is_requested: |run| run.plan.traffic.evidence, start };
+    Workload { is_requested: |run| run.spec.traffic.evidence, start };
 
 fn start(run: &RunContext, tasks: &mut Tasks<'_>) {
     for member in run.model().machines(|it| it.role != Role::Arbiter) {
@@ -48,7 +48,7 @@ pub(super) async fn watch_all(
             prev_kv: true,
             ..WatchCreateRequest::default()
         };
-        let listen = WatchSession::of(member, request, until_ns, run.plan.traffic.deadline_ns);
+        let listen = WatchSession::of(member, request, until_ns, run.spec.traffic.deadline_ns);
         let heard = client.listen(listen, |heard| delivered(heard[0].revision)).await[0];
         next = next.max(heard.revision + 1);
         if let WatchOver::Canceled(compacted) = heard.over {

@@ -23,9 +23,7 @@ use crate::context::RunContext;
 use crate::generator::build;
 
 pub(super) const WORKLOAD: Workload = Workload {
-    is_requested: |run| {
-        run.plan.traffic.weights.has_edge_cases() && run.plan.traffic.weights.lease > 0
-    },
+    is_requested: |run| run.spec.edge_cases && run.spec.traffic.weights.lease > 0,
     start: |run, tasks| tasks.foreground(race_all(run.clone())),
 };
 
@@ -59,7 +57,7 @@ async fn race(
     scanned_ns: &AtomicU64,
 ) -> Option<()> {
     let least_ttl = (3 * run.election_ns() / 2).div_ceil(SECOND);
-    if at_ns + least_ttl * SECOND > run.plan.duration_ns {
+    if at_ns + least_ttl * SECOND > run.spec.duration_ns {
         return None;
     }
     run.sleep_until(at_ns).await;
@@ -114,9 +112,9 @@ async fn race(
 /// Sends and records a request at `at_ns`, unless the traffic has ended by then.
 async fn call(run: &RunContext, member: Member, at_ns: u64, request: Request) -> Option<Response> {
     run.sleep_until(at_ns).await;
-    if run.now_ns() >= run.plan.duration_ns {
+    if run.now_ns() >= run.spec.duration_ns {
         return None;
     }
     let mut client = run.client_beside(ClientNumber::auxiliary(71));
-    client.call(member, request, run.plan.traffic.deadline_ns).await.response().cloned()
+    client.call(member, request, run.spec.traffic.deadline_ns).await.response().cloned()
 }

@@ -13,19 +13,19 @@ use crate::context::RunContext;
 
 /// Sends invalid requests until the workload ends.
 pub(super) async fn ask(run: &RunContext, client: &Client) {
-    if run.plan.traffic.calls.wrong_questions > 0 {
+    if run.spec.traffic.calls.wrong_questions > 0 {
         join(Box::pin(one_after_another(run, client)), Box::pin(never_finish(run, client))).await;
     }
 }
 
 async fn one_after_another(run: &RunContext, client: &Client) {
-    let gap_ns = SECOND / run.plan.traffic.calls.wrong_questions;
-    let deadline_ns = run.plan.traffic.deadline_ns;
+    let gap_ns = SECOND / run.spec.traffic.calls.wrong_questions;
+    let deadline_ns = run.spec.traffic.deadline_ns;
 
     for ordinal in 0.. {
         let mut stream = run.environment.streams.open("wrong-question", 0, ordinal);
         client.pause(stream.below(2 * gap_ns + 1)).await;
-        if run.now_ns() >= run.plan.duration_ns {
+        if run.now_ns() >= run.spec.duration_ns {
             return;
         }
         let member = endpoint(run, &mut stream);
@@ -49,7 +49,7 @@ async fn one_after_another(run: &RunContext, client: &Client) {
             }
         };
         // With authentication, the port of the gateway may be forwarded to the common listener.
-        if run.plan.limits.http_apart == 1 || !matches!(unfit, MalformedRequest::Misaddressed) {
+        if run.spec.limits.http_apart == 1 || !matches!(unfit, MalformedRequest::Misaddressed) {
             let response = client.ask_unfit(member, unfit, deadline_ns).await;
             check_error(run, member, response, unfit.refusal());
         }
@@ -60,8 +60,8 @@ async fn one_after_another(run: &RunContext, client: &Client) {
 async fn never_finish(run: &RunContext, client: &Client) {
     let member = endpoint(run, &mut run.environment.streams.open("slow-request", 0, 0));
     // Wait until the member is listening.
-    client.pause(run.plan.duration_ns / 10).await;
-    let left_ns = run.plan.duration_ns.saturating_sub(run.now_ns());
+    client.pause(run.spec.duration_ns / 10).await;
+    let left_ns = run.spec.duration_ns.saturating_sub(run.now_ns());
     let response = client.ask_unfit(member, MalformedRequest::Endless, left_ns).await;
     check_error(run, member, response, MalformedRequest::Endless.refusal());
 }

@@ -27,10 +27,10 @@ use crate::context::RunContext;
 use crate::generator::{ClientView, Generator, LaneNumber, Operation, Own, Source, When};
 
 pub(super) const WORKLOAD: Workload =
-    Workload { is_requested: |run| run.plan.traffic.clients > 0, start };
+    Workload { is_requested: |run| run.spec.traffic.clients > 0, start };
 
 fn start(run: &RunContext, tasks: &mut Tasks<'_>) {
-    for number in 1..=run.plan.traffic.clients as u16 {
+    for number in 1..=run.spec.traffic.clients as u16 {
         tasks.foreground(operate(run.clone(), ClientNumber::traffic(number)));
     }
 }
@@ -42,10 +42,10 @@ const MOST_IN_FLIGHT: u16 = 256;
 pub(super) async fn operate(run: RunContext, number: ClientNumber) {
     let client = run.workload_client(number);
     let mut first = run.environment.streams.open("traffic-member", number.get().into(), 0);
-    let member = drawn(run.plan.members, &mut first);
+    let member = drawn(run.spec.members, &mut first);
     let shared = Shared { member, seen: ClientView::default(), epoch: 0 };
     let group = Lanes { run, number, shared: Arc::new(Mutex::new(shared)) };
-    if group.run.plan.traffic.rate > 0 {
+    if group.run.spec.traffic.rate > 0 {
         group.open(client).await;
     } else {
         group.closed(client).await;
@@ -91,25 +91,27 @@ impl Lanes {
     }
 
     fn over(&self) -> bool {
-        self.run.now_ns() >= self.run.plan.duration_ns
+        self.run.now_ns() >= self.run.spec.duration_ns
     }
 
     fn lane(&self, client: Client, lane: u16) -> Lane {
         let name = LaneNumber { client: self.number, lane };
-        let (plan, streams) = (&self.run.plan, self.run.environment.streams);
-        let traffic = &plan.traffic;
-        let source = match (&plan.tape, &self.run.workloads) {
+        let (spec, streams) = (&self.run.spec, self.run.environment.streams);
+        let traffic = &spec.traffic;
+        let source = match (spec.tape(), &self.run.workloads) {
             (Some(tape), _) => Source::taped(tape, name),
             (None, Some(own)) => {
                 Source::Own(Own::new(own(self.number.get()), streams, name, traffic))
             }
             (None, None) => {
                 let limits = if self.run.capabilities().handles_edge_cases {
-                    crate::target::limits::of_requests(plan)
+                    crate::target::limits::of_requests(spec)
                 } else {
                     mettle_checker::ClusterSettings::default()
                 };
-                Source::Drawn(Box::new(Generator::new(streams, name, traffic).with_limits(limits)))
+                let generator =
+                    Generator::with_edge_cases(streams, name, traffic.clone(), spec.edge_cases);
+                Source::Drawn(Box::new(generator.with_limits(limits)))
             }
         };
         Lane { group: self.clone(), name, client, source, backoff_ns: 0 }
@@ -117,7 +119,7 @@ impl Lanes {
 
     /// Runs a closed loop: every lane sends one request after another.
     async fn closed(&self, client: Client) {
-        let others = (1..self.run.plan.traffic.depth as u16).map(|lane| (lane, client.beside()));
+        let others = (1..self.run.spec.traffic.depth as u16).map(|lane| (lane, client.beside()));
         let others: Vec<_> = others
             .map(|(number, client)| tokio::spawn(self.lane(client, number).run_closed_loop()))
             .collect();
@@ -129,12 +131,12 @@ impl Lanes {
 
     /// Returns the schedule of an open loop.
     fn starts(&self) -> Box<dyn Iterator<Item = Start> + Send> {
-        if let Some(tape) = &self.run.plan.tape {
+        if let Some(tape) = self.run.spec.tape() {
             return Box::new(schedule::recorded(tape, self.number).into_iter());
         }
         let streams = self.run.environment.streams;
         let stream = streams.open("traffic-start", self.number.get().into(), 0);
-        Box::new(schedule::drawn(stream, SECOND / self.run.plan.traffic.rate, self.run.now_ns()))
+        Box::new(schedule::drawn(stream, SECOND / self.run.spec.traffic.rate, self.run.now_ns()))
     }
 
     /// Runs an open loop: operations start on schedule. One that finds no free lane is skipped and counted.
@@ -227,7 +229,7 @@ impl Lane {
         let at_ns = ordered_ns.unwrap_or_else(|| match operation.when {
             When::After(pause_ns) => {
                 let at_ns = run.now_ns() + pause_ns + backoff_ns;
-                at_ns.next_multiple_of(run.plan.traffic.together_ns.max(1))
+                at_ns.next_multiple_of(run.spec.traffic.together_ns.max(1))
             }
             When::At(at_ns) => at_ns,
         });
@@ -278,7 +280,7 @@ impl Lane {
         let pause_ms = stream.between(10, 100);
         let mut shared = self.group.shared();
         if shared.member == member {
-            shared.member = another(member, self.group.run.plan.members, &mut stream);
+            shared.member = another(member, self.group.run.spec.members, &mut stream);
         }
         pause_ms
     }

@@ -27,7 +27,7 @@ pub(super) async fn ask(run: &RunContext, client: &Client, member: Member, strea
 async fn read(run: &RunContext, client: &Client, member: Member, form: Form) {
     let least = run.recorder.revision();
     let had_token = run.recorder.accounts().root.login().token.is_some();
-    let reported = client.revision_in(form, member, run.plan.traffic.deadline_ns).await;
+    let reported = client.revision_in(form, member, run.spec.traffic.deadline_ns).await;
     let accounts = run.recorder.accounts();
     let needs_login = |error| {
         matches!(form, Form::Json)
@@ -50,7 +50,7 @@ async fn read(run: &RunContext, client: &Client, member: Member, form: Form) {
 }
 
 async fn list(run: &RunContext, client: &Client, member: Member, path: &str) {
-    let listed = match client.services(path, member, run.plan.traffic.deadline_ns).await {
+    let listed = match client.services(path, member, run.spec.traffic.deadline_ns).await {
         Err(status) if !rejects_request(status.code()) => return,
         reported => reported.unwrap_or_default(),
     };

@@ -15,7 +15,7 @@ use crate::context::RunContext;
 use crate::target::{LinkedProxy, Proxy, ProxyOptions};
 
 pub(super) const WORKLOAD: Workload =
-    Workload { is_requested: |run| run.plan.traffic.calls.proxy_permille > 0, start };
+    Workload { is_requested: |run| run.spec.traffic.calls.proxy_permille > 0, start };
 
 fn start(run: &RunContext, tasks: &mut Tasks<'_>) {
     let (own, number) = (run.clone(), ClientNumber::PROXY_EVIDENCE);
@@ -32,21 +32,21 @@ fn start(run: &RunContext, tasks: &mut Tasks<'_>) {
 
 async fn serve(run: RunContext) {
     let env = run.client_env(ClientNumber::PROXY);
-    let root_password = run.plan.traffic.access.then(|| password(0));
+    let root_password = run.spec.traffic.access.then(|| password(0));
     let linked = Box::pin(link(run.clone(), env));
-    run.target.start_proxy(Proxy { plan: run.plan.clone(), root_password, linked }).await;
+    run.target.start_proxy(Proxy { spec: run.spec.clone(), root_password, linked }).await;
 }
 
 async fn link(run: RunContext, env: ClientEnv) -> LinkedProxy {
     let address = SocketAddr::new(Host::Client(ClientNumber::PROXY).ip(), CLIENT_PORT);
     let listener = env.net.listen(address).await.expect("the proxy's host has no other listener");
     let mut stream = run.environment.streams.open("proxy", 0, 0);
-    let client = Route::Direct.connect(&env, &run.plan, run.model(), &mut stream);
+    let client = Route::Direct.connect(&env, &run.spec, run.model(), &mut stream);
     let options = ProxyOptions {
         // With a prefix, some watchers and reads are outside the cache.
         cache_prefix: ["", "", "k"][stream.below(3) as usize].into(),
         // The cache reads with the root certificate of its host, which callers must not inherit.
-        has_certificate: run.plan.traffic.access,
+        has_certificate: run.spec.traffic.access,
         ..ProxyOptions::new(cache_options(&env, &mut stream), Duration::from_secs(1))
     };
     LinkedProxy { options, client, clock: env.clock, listener }

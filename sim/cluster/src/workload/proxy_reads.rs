@@ -55,7 +55,7 @@ pub(crate) fn check(run: &RunContext, outcome: &mut Outcome) {
         let calls = outcome.records.iter().filter_map(Completed::of);
         let calls = calls.filter(|it| time.contains(&it.call_ns) && time.contains(&it.return_ns));
         for (write, read) in pairs(calls.collect()) {
-            let mut starts = Member::all(run.plan.members)
+            let mut starts = Member::all(run.spec.members)
                 .filter_map(|it| run.observer.read_since(it, write.call_ns));
             if starts.any(|at_ns| at_ns <= read.return_ns) {
                 continue;

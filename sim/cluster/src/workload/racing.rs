@@ -13,7 +13,7 @@ use crate::context::RunContext;
 ///
 /// A recorded workload has the times before this wait. It replays exactly, because `stream` is keyed by the request.
 pub(super) async fn hold(run: &RunContext, client: &Client, stream: impl FnOnce() -> Stream) {
-    let traffic = &run.plan.traffic;
+    let traffic = &run.spec.traffic;
     if traffic.calls.racing_permille == 0 {
         return;
     }

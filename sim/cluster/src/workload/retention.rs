@@ -32,7 +32,7 @@ const ROUNDS: u64 = 4;
 
 /// Returns the retention period (ns), or `None` if automatic compaction is off.
 pub(crate) fn kept_ns(run: &RunContext) -> Option<u64> {
-    let seconds = run.plan.cluster.retention_s;
+    let seconds = run.spec.cluster.retention_s;
     (seconds > 0 && run.capabilities().takes_plan_settings).then_some(seconds * SECOND)
 }
 

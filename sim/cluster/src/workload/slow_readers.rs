@@ -7,6 +7,7 @@ use mettle_checker::history::{RangeRequest, Request, Response};
 use mettle_observe::model::Impairment;
 use mettle_scenarios::settings::wide;
 use mettle_scenarios::{checks, time::MILLISECOND};
+use mettle_spec::limits::PILE_MAX;
 use mettle_world::host::ClientNumber;
 use mettle_world::stream::Stream;
 
@@ -15,10 +16,9 @@ use super::choices::{endpoint, episodes};
 use crate::client::{Client, Reading, range_to_wire, snapshot};
 use crate::context::RunContext;
 use crate::generator::NO_SUCH_LEASE;
-use crate::target::limits::PILE_MAX;
 
 pub(super) const WORKLOAD: Workload = Workload {
-    is_requested: |run| run.plan.traffic.weights.has_edge_cases(),
+    is_requested: |run| run.spec.edge_cases,
     start: |run, tasks| tasks.foreground(run.each_epoch_of_traffic(read)),
 };
 
@@ -35,7 +35,7 @@ async fn read(run: RunContext) {
     for (at_ns, mut stream) in episodes(&run, "slow reader", 4) {
         run.sleep_until(at_ns).await;
         let (mut reading, began_ns) = (draw(&run, &mut stream), run.now_ns());
-        let deadline_ns = run.plan.traffic.deadline_ns;
+        let deadline_ns = run.spec.traffic.deadline_ns;
         let (what, compared) = match stream.below(8) {
             0 => {
                 reading.window_bytes = 16 << 10;
@@ -70,11 +70,11 @@ fn draw(run: &RunContext, stream: &mut Stream) -> Reading {
     let mut spread = |low, high| wide(low, high, |low, high| stream.between(low, high));
     Reading {
         member,
-        window_bytes: spread(64, 512 + run.plan.traffic.values.most) as u32,
+        window_bytes: spread(64, 512 + run.spec.traffic.values.most) as u32,
         frames: spread(0, 7),
         stall_ns: spread(50, 800) * MILLISECOND,
         vanishes: stream.below(4) == 0,
-        deadline_ns: run.plan.duration_ns.saturating_sub(run.now_ns()).min(1500 * MILLISECOND),
+        deadline_ns: run.spec.duration_ns.saturating_sub(run.now_ns()).min(1500 * MILLISECOND),
     }
 }
 

@@ -22,7 +22,7 @@ use rules::Rules;
 pub(super) const WORKLOAD: Workload = Workload {
     is_requested: |run| {
         run.capabilities().has_monitoring
-            && run.plan.traffic.calls.questions + run.plan.traffic.calls.wrong_questions > 0
+            && run.spec.traffic.calls.questions + run.spec.traffic.calls.wrong_questions > 0
     },
     start: |run, tasks| tasks.foreground(run.each_epoch_of_traffic(ask)),
 };
@@ -38,22 +38,22 @@ pub(super) async fn ask(run: RunContext) {
 }
 
 async fn send_valid(run: &RunContext, client: &Client) {
-    if run.plan.traffic.calls.questions == 0 {
+    if run.spec.traffic.calls.questions == 0 {
         return;
     }
-    let mut rules = Rules::new(&run.plan);
-    let gap_ns = SECOND / run.plan.traffic.calls.questions;
+    let mut rules = Rules::new(&run.spec);
+    let gap_ns = SECOND / run.spec.traffic.calls.questions;
     for ordinal in 0.. {
         let mut stream = run.environment.streams.open("traffic-question", 0, ordinal);
         client.pause(stream.below(2 * gap_ns + 1)).await;
-        if run.now_ns() >= run.plan.duration_ns {
+        if run.now_ns() >= run.spec.duration_ns {
             return;
         }
         let member = endpoint(run, &mut stream);
         let response = match run.environment.streams.open("rare-question", 0, ordinal).below(16) {
-            0 => client.hash(member, run.plan.traffic.deadline_ns).await.map(QueryResponse::State),
+            0 => client.hash(member, run.spec.traffic.deadline_ns).await.map(QueryResponse::State),
             1 => {
-                let (action, within) = (DowngradeAction::Validate, run.plan.traffic.deadline_ns);
+                let (action, within) = (DowngradeAction::Validate, run.spec.traffic.deadline_ns);
                 let reported = client.downgrade(member, action, NO_VERSION, within).await;
                 if reported.as_ref().is_err_and(|status| status.code() == Code::InvalidArgument) {
                     run.count_case(checks::DOWNGRADE_TARGET);
@@ -133,7 +133,7 @@ async fn send_query(
     member: Member,
     stream: &mut Stream,
 ) -> Result<QueryResponse, Status> {
-    let deadline_ns = run.plan.traffic.deadline_ns;
+    let deadline_ns = run.spec.traffic.deadline_ns;
     Ok(match stream.below(5) {
         0 => QueryResponse::Members(client.member_list(member, true, deadline_ns).await?),
         1 => QueryResponse::Members(client.member_list(member, false, deadline_ns).await?),

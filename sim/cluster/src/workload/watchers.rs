@@ -10,10 +10,10 @@ use crate::generator::{WatchPlan, Watcher, Watches};
 use crate::sabotage::sabotaged;
 
 pub(super) const WORKLOAD: Workload =
-    Workload { is_requested: |run| run.plan.traffic.watchers > 0, start };
+    Workload { is_requested: |run| run.spec.traffic.watchers > 0, start };
 
 fn start(run: &RunContext, tasks: &mut Tasks<'_>) {
-    for number in 0..run.plan.traffic.watchers as u16 {
+    for number in 0..run.spec.traffic.watchers as u16 {
         tasks.foreground(watch(run.clone(), number));
     }
 }
@@ -24,20 +24,26 @@ const PAUSE_NS: u64 = 50_000_000;
 /// Runs one watch client until the workload ends, and then keeps it watching in the background.
 pub(super) async fn watch(run: RunContext, number: u16) {
     let mut client = run.workload_client(ClientNumber::watcher(number));
-    let (plan, streams) = (&run.plan, run.environment.streams);
-    let mut watches = if let Some(tape) = &plan.tape {
+    let (spec, streams) = (&run.spec, run.environment.streams);
+    let mut watches = if let Some(tape) = spec.tape() {
         Watches::taped(tape, number)
     } else {
-        let watcher = Watcher::new(streams, number.into(), &plan.traffic, plan.members);
+        let watcher = Watcher::with_edge_cases(
+            streams,
+            number.into(),
+            spec.traffic.clone(),
+            spec.members,
+            spec.edge_cases,
+        );
         Watches::Drawn(Box::new(watcher), run.workload_recorder.clone())
     };
     let mut last: Option<LastWatch> = None;
-    while let Some(at_ns) = watches.next_ns(run.now_ns()).filter(|it| *it < run.plan.duration_ns) {
+    while let Some(at_ns) = watches.next_ns(run.now_ns()).filter(|it| *it < run.spec.duration_ns) {
         run.sleep_until(at_ns).await;
         let Some(plan) = watches.next_watch(at_ns) else { return };
         racing::hold(&run, &client, || streams.open("racing watch", number.into(), at_ns)).await;
-        let opening = begin(&run.recorder, run.plan.members, &plan, last.take());
-        let until_ns = (run.now_ns() + plan.listen_ns).min(run.plan.duration_ns);
+        let opening = begin(&run.recorder, run.spec.members, &plan, last.take());
+        let until_ns = (run.now_ns() + plan.listen_ns).min(run.spec.duration_ns);
         last = Some(listen(&run, &mut client, &opening, until_ns, Some(&plan)).await);
         client.pause(PAUSE_NS).await;
     }
@@ -57,7 +63,7 @@ async fn stay(
     let until_ns = run.listens_until_ns();
     while let Some(at_ns) = watches.next_ns(run.now_ns()).filter(|it| *it < until_ns) {
         let Some(plan) = watches.next_watch(at_ns) else { return };
-        let mut opening = begin(&run.recorder, run.plan.members, &plan, last.take());
+        let mut opening = begin(&run.recorder, run.spec.members, &plan, last.take());
         opening.requests.retain(|planned| planned.after_ns == 0);
         last = Some(listen(&run, &mut client, &opening, until_ns, None).await);
         client.pause(PAUSE_NS).await;
@@ -96,7 +102,7 @@ async fn listen(
         until_ns,
         cancel: plan.is_some_and(|it| it.cancel),
         needs_leader: plan.is_some_and(|it| it.needs_leader),
-        deadline_ns: run.plan.traffic.deadline_ns,
+        deadline_ns: run.spec.traffic.deadline_ns,
     };
     let progress = client.listen(session, |_| {}).await;
     // `zip` drops the watchers that were not yet created when the stream ended.

@@ -27,7 +27,7 @@ impl Observer {
     /// Creates the observer and installs it as the servers' hook, which can be done only once per process.
     pub fn new(environment: Environment, plan: &Plan, reader: Option<LogReader>) -> Observer {
         let options = crate::server::observer_options(plan, reader);
-        Observer(observer::Observer::new(environment, plan, options))
+        Observer(observer::Observer::new(environment, &plan.into(), options))
     }
 
     pub(crate) fn inner(&self) -> &observer::Observer {

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use mettle_cluster::target::limits::{lowered, of_requests};
+use mettle_cluster::target::limits::of_requests;
 use mettle_observe::model::Flags;
 use mettle_scenarios::plan::Plan;
 use mettle_scenarios::settings::LimitSettings;
@@ -12,6 +12,7 @@ use mettle_server::auth::{AuthConfig, TokenKind};
 use mettle_server::config::{Config, InitialMember, Retention};
 use mettle_server::flags::{self, visit_bounds};
 use mettle_server::limits::{CorruptionChecks, Limits, StoreLimits, WatchLimits};
+use mettle_spec::RunSpec;
 use mettle_world::host::{CLIENT_PORT, HTTP_PORT, Host, PEER_PORT, client_url};
 use mettle_world::member::Member;
 
@@ -147,13 +148,13 @@ fn limits(drawn: &LimitSettings) -> Limits {
 }
 
 /// Applies the run's lowered limits to a member's configuration.
-pub(crate) fn lower_limits(plan: &Plan, config: &mut Config) {
+pub(crate) fn lower_limits(spec: &RunSpec, config: &mut Config) {
     visit_bounds(&mut config.limits, |flag, accepted, field| {
-        if let Some(value) = lowered(plan, flag) {
+        if let Some(value) = spec.lowered(flag) {
             *field = value.clamp(*accepted.start(), *accepted.end());
         }
     });
-    let requests = of_requests(plan);
+    let requests = of_requests(spec);
     config.max_txn_ops = requests.max_txn_ops;
     config.max_request_bytes = requests.max_request_bytes as usize;
 }

@@ -184,7 +184,7 @@ async fn restore(
 }
 
 fn configure(settings: &Settings) -> Config {
-    let (plan, member) = (&*settings.plan, settings.member);
+    let (plan, member) = (&**settings.spec.plan(), settings.member);
     match &settings.placement {
         Placement::Planned => config(plan, member, 1),
         Placement::Flags(flags) => parse_flags(flags, member, 1, config(plan, member, 1)),

@@ -35,7 +35,7 @@ impl System for Mettle {
     ) -> Process {
         let tuned = config(&seat.plan, seat.member, seat.life);
         let mut config = flags.config(seat.member, seat.life, tuned);
-        server::lower_limits(&seat.plan, &mut config);
+        server::lower_limits(&seat.plan.clone().into(), &mut config);
         if seat.plan.members == 1 {
             // Without a peer listener, a single member does not wait for peers, so short plans keep their timing.
             config.listen_peer.clear();

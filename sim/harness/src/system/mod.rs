@@ -95,7 +95,7 @@ pub struct MemberSpec {
 impl MemberSpec {
     pub(crate) fn of(boot: &Boot) -> MemberSpec {
         let Boot { member, number, joins, has_moved, is_downgraded, quota_bytes, .. } = *boot;
-        let plan = boot.plan.clone();
+        let plan = boot.spec.plan().clone();
         MemberSpec { member, plan, joins, has_moved, is_downgraded, quota_bytes, life: number }
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use mettle_scenarios::plan::Plan;
+use mettle_spec::RunSpec;
 use mettle_world::host::peer_url;
 use mettle_world::member::Member;
 
@@ -34,10 +34,10 @@ pub struct Listed {
 }
 
 impl Machine {
-    pub(super) fn new(plan: &Plan, member: Member, founders: u32) -> Machine {
+    pub(super) fn new(spec: &RunSpec, member: Member, founders: u32) -> Machine {
         let role = match member.into() {
-            number if plan.arbiter() == Some(number) => Role::Arbiter,
-            number if plan.is_replica(number) => Role::Replica,
+            number if spec.arbiter() == Some(number) => Role::Arbiter,
+            number if spec.is_replica(number) => Role::Replica,
             _ => Role::Data,
         };
         let is_enabled = role == Role::Replica || u32::from(member) <= founders;

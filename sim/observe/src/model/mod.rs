@@ -17,8 +17,8 @@ use mettle_checker::context::Epoch;
 use mettle_plans::impairment::Impairments;
 use mettle_reports::timeline::{Annotation, Topic};
 use mettle_scenarios::fault::{Fault, Maintenance};
-use mettle_scenarios::plan::Plan;
 use mettle_scenarios::tape::StepName;
+use mettle_spec::RunSpec;
 use mettle_world::member::Member;
 use tokio::sync::Notify;
 
@@ -61,15 +61,15 @@ struct State {
 }
 
 impl Model {
-    pub fn of(plan: &Plan) -> Model {
-        let founders = plan.faults.iter().find_map(|planned| match planned.fault {
+    pub fn of(spec: &RunSpec) -> Model {
+        let founders = spec.faults().find_map(|fault| match *fault {
             Fault::Maintenance(Maintenance::Found { founders }) => Some(founders),
             _ => None,
         });
-        let founders = founders.unwrap_or(u32::MAX).clamp(1, plan.voters());
+        let founders = founders.unwrap_or(u32::MAX).clamp(1, spec.voters());
         let model = Model::default();
         model.state().machines =
-            Member::all(plan.members).map(|it| (it, Machine::new(plan, it, founders))).collect();
+            Member::all(spec.members).map(|it| (it, Machine::new(spec, it, founders))).collect();
         model.set_voters(0, Member::all(founders).collect());
         model.begin_epoch(0);
         model.update_epoch(|first| (first.opened_ns, first.caches_ns) = (Some(0), Some(0)));

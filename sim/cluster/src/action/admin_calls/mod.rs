@@ -57,7 +57,7 @@ impl Target {
 }
 
 fn machine_of(run: &RunContext, listed: &Listed) -> Option<Member> {
-    Member::all(run.plan.members).find(|it| is_on(listed, *it))
+    Member::all(run.spec.members).find(|it| is_on(listed, *it))
 }
 
 /// A call, its receiver and its target.
@@ -109,7 +109,7 @@ impl Caller<'_> {
     pub(crate) async fn require_all(&self, targets: &[Target]) {
         join_all(self.run.model().members().into_iter().map(|at| async move {
             // The receiver must have applied the addition or removal of the targets.
-            if self.client.member_list(at, true, self.run.plan.converge_ns).await.is_err() {
+            if self.client.member_list(at, true, self.run.spec.converge_ns).await.is_err() {
                 return self
                     .run
                     .model()

@@ -18,14 +18,14 @@ use crate::client::timed;
 impl Caller<'_> {
     pub(super) async fn send(&self, case: &Case) -> Result<(), Status> {
         let (client, at, id, ns) =
-            (self.client, case.at, case.target.id, self.run.plan.traffic.deadline_ns);
+            (self.client, case.at, case.target.id, self.run.spec.traffic.deadline_ns);
         let own = case.target.urls.clone();
         let add = |peer_urls, is_learner| {
             client.rpc(at, pb::MemberAddRequest { peer_urls, is_learner }, ns)
         };
         let update = |peer_urls| client.rpc(at, pb::MemberUpdateRequest { id, peer_urls }, ns);
         let all = || {
-            Member::all(self.run.plan.members)
+            Member::all(self.run.spec.members)
                 .flat_map(|it| [moved_peer_url(it), peer_url(it)])
                 .collect()
         };
@@ -70,7 +70,7 @@ impl Caller<'_> {
             }
             Call::Hash => client.hash(at, ns).await.map(drop)?,
             Call::HashKv(revision) => client.hash_kv(at, revision, ns).await.map(drop)?,
-            Call::Defragment => client.defragment(at, self.run.plan.converge_ns).await?,
+            Call::Defragment => client.defragment(at, self.run.spec.converge_ns).await?,
             Call::Snapshot => drop(client.first(&mut client.snapshot(at, ns).await?, ns).await?),
             Call::ValidateDowngrade(to) => {
                 drop(client.downgrade(at, DowngradeAction::Validate, to, ns).await?);

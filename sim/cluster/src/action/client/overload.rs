@@ -7,6 +7,7 @@ use mettle_plans::target::ResolvedTarget;
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::settings::{Calls, OpWeights, Traffic, Values};
 use mettle_scenarios::time::SECOND;
+use mettle_spec::FAULT_WRITES_MAX;
 use mettle_world::host::ClientNumber;
 
 use crate::client::Client;
@@ -14,7 +15,6 @@ use crate::client::recorder::Count;
 use crate::context::RunContext;
 use crate::context::ledger::Effect;
 use crate::generator::{ClientView, Generator, LaneNumber};
-use crate::target::limits::FAULT_WRITES_MAX;
 
 /// A sequential client process, with at most one write in flight.
 struct Lane {
@@ -32,13 +32,13 @@ pub(super) async fn run(
 ) {
     let span = run.fault_begins(planned, resolved);
     let from_ns = run.environment.now_ns();
-    let end_ns = (planned.at_ns + planned.duration_ns).min(run.plan.duration_ns);
+    let end_ns = (planned.at_ns + planned.duration_ns).min(run.spec.duration_ns);
     // A put-only workload whose clients never abandon a call.
     let traffic = Traffic {
         weights: OpWeights { put: 1, ..OpWeights::default() },
         values: Values { least: value_bytes, most: value_bytes, ..Values::default() },
         calls: Calls::default(),
-        ..run.plan.traffic.clone()
+        ..run.spec.traffic.clone()
     };
     let first = run.client_beside(ClientNumber::OVERLOADER);
     let free: Arc<Mutex<BTreeMap<u16, Lane>>> = Arc::default();
@@ -69,7 +69,7 @@ pub(super) async fn run(
     for call in calls {
         call.await.expect("write tasks are never cancelled");
     }
-    let (to_ns, least_ns) = (run.environment.now_ns(), run.plan.service.usual_latency_ns);
+    let (to_ns, least_ns) = (run.environment.now_ns(), run.spec.service.usual_latency_ns);
     for member in &resolved.group {
         let slowed = Effect::Slowed { member: *member, from_ns, to_ns, least_ns };
         run.ledger.effect(planned.id, slowed);

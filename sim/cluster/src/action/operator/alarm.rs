@@ -77,7 +77,7 @@ impl Operator {
     /// converge phase then checks whether the cluster serves.
     async fn disarm(&self, Alarm { kind, id, lingers_until_ns }: Alarm) -> bool {
         let run = &self.run;
-        let given_up_ns = run.plan.duration_ns + run.plan.converge_ns;
+        let given_up_ns = run.spec.duration_ns + run.spec.converge_ns;
         for member in run.model().endpoints().into_iter().cycle() {
             if run.now_ns() >= given_up_ns {
                 break;

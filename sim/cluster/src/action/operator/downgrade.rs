@@ -50,7 +50,7 @@ impl Operator {
     }
 
     fn has_time(&self) -> bool {
-        self.run.now_ns() + SECOND < self.run.plan.duration_ns
+        self.run.now_ns() + SECOND < self.run.spec.duration_ns
     }
 
     /// Enables or cancels the downgrade, and retries until that is confirmed. Returns `false` if it never is.

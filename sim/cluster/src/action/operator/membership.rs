@@ -49,8 +49,8 @@ impl Operator {
             run.observer.has_vote(member, false);
         }
         for attempt in 0.. {
-            let more_ns = if progress.has_begun { run.plan.converge_ns } else { 0 };
-            if run.now_ns() >= progress.until_ns.unwrap_or(run.plan.duration_ns + more_ns) {
+            let more_ns = if progress.has_begun { run.spec.converge_ns } else { 0 };
+            if run.now_ns() >= progress.until_ns.unwrap_or(run.spec.duration_ns + more_ns) {
                 break;
             }
             self.start_given_up();

@@ -74,7 +74,7 @@ impl Operator {
     fn is_only_fault(&self, since_ns: u64) -> bool {
         let spans = self.run.ledger.spans();
         let mut others = spans.iter().filter(|span| span.id != self.fault.0);
-        self.run.now_ns() < self.run.plan.duration_ns
+        self.run.now_ns() < self.run.spec.duration_ns
             && others.all(|span| span.end_ns.is_some_and(|end_ns| end_ns < since_ns))
     }
 }

@@ -86,7 +86,7 @@ pub(super) async fn run(
         unreachable!("cannot restore a snapshot of {} bytes on real processes", saved.len());
     }
     #[cfg(madsim)]
-    if act.changes_members() && !run.plan.is_replica(resolved.group[0].into()) {
+    if act.changes_members() && !run.spec.is_replica(resolved.group[0].into()) {
         operator.until_it_votes(resolved.group[0]).await;
     }
 }
@@ -121,20 +121,20 @@ impl Operator {
     }
 
     async fn compact(&mut self, at: Member) -> bool {
-        let RunContext { plan, recorder, .. } = &self.run;
-        let revision = recorder.compactable_for(plan, &self.run.model().serving());
+        let RunContext { spec, recorder, .. } = &self.run;
+        let revision = recorder.compactable_for(&spec.traffic, &self.run.model().serving());
         if revision <= recorder.compacted() {
             return false;
         }
         let request = Request::Compact(CompactRequest { revision, physical: true });
-        self.client.call(at, request, plan.traffic.deadline_ns).await.response().is_some()
+        self.client.call(at, request, spec.traffic.deadline_ns).await.response().is_some()
     }
 
     /// Defragments the members one at a time, as etcd's documentation recommends.
     async fn defragment(&self, resolved: &ResolvedTarget) -> bool {
         let mut is_done = false;
         for member in &resolved.group {
-            let deadline_ns = self.run.plan.traffic.deadline_ns;
+            let deadline_ns = self.run.spec.traffic.deadline_ns;
             is_done |= self.client.defragment(*member, deadline_ns).await.is_ok();
         }
         is_done
@@ -142,7 +142,7 @@ impl Operator {
 
     /// After the workload, restarts the members that the supervisor gave up on, because the action needs a quorum.
     fn start_given_up(&self) {
-        if self.run.now_ns() >= self.run.plan.duration_ns {
+        if self.run.now_ns() >= self.run.spec.duration_ns {
             for member in self.run.cluster.gone() {
                 self.run.cluster.raise(member);
             }

@@ -17,7 +17,7 @@ impl Operator {
             return Err(Status::failed_precondition("there is no other member"));
         }
         let transferee = candidates[stream.below(candidates.len() as u64) as usize];
-        let deadline_ns = self.run.plan.traffic.deadline_ns;
+        let deadline_ns = self.run.spec.traffic.deadline_ns;
         let transferee_id = self.client.listed_id(leader, transferee, SECOND).await?;
         let before = self.client.status(leader, deadline_ns).await?;
         let order = self.client.move_leader(leader, transferee_id, deadline_ns);

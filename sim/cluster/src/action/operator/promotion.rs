@@ -65,8 +65,8 @@ impl Operator {
     }
 
     fn gives_up_ns(&self) -> u64 {
-        self.run.plan.duration_ns
-            + if self.run.capabilities().promotes_learners { 0 } else { self.run.plan.converge_ns }
+        self.run.spec.duration_ns
+            + if self.run.capabilities().promotes_learners { 0 } else { self.run.spec.converge_ns }
     }
 
     /// Retries `MemberPromote` for about a second. A successful response must not list the member as a learner.

@@ -48,7 +48,7 @@ pub(super) async fn run(run: &RunContext, planned: &PlannedFault, saved: &[u8]) 
     let reason =
         format!("a snapshot was accepted with a flipped bit in byte {at} of {}", saved.len());
     run.verify(checks::BACKUP_CORRUPT, tools.read_snapshot(corrupted).is_err(), reason);
-    let place = run.plan.faults.iter().take_while(|other| other.id != planned.id).count();
+    let place = run.spec.actions.iter().take_while(|other| other.id != planned.id).count();
     let spare = Member::of(FIRST_SPARE + place as u32 % SPARES);
     let (settings, before) =
         (run.tool_settings(spare, Placement::Alone), run.environment.boot(spare));

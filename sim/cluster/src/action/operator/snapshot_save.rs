@@ -9,7 +9,7 @@ use crate::client::snapshot;
 impl Operator {
     /// Downloads a snapshot from a member and compares it with a range read. Returns the file if it is complete.
     pub(super) async fn back_up(&mut self, from: Member) -> Option<Vec<u8>> {
-        let deadline_ns = self.run.plan.traffic.deadline_ns;
+        let deadline_ns = self.run.spec.traffic.deadline_ns;
         let saved = snapshot::download(&self.client, from, deadline_ns).await.ok()?;
         let (revision, held) = match self.run.tools().read_snapshot(saved.clone()) {
             Ok(read) => read,

@@ -38,7 +38,7 @@ impl CrashPoint<'_> {
             tokio::select! {
                 biased;
                 _ = run.observer.wait_for(RunEvent::Running(member)) => {}
-                () = run.sleep_until(run.plan.duration_ns) => {}
+                () = run.sleep_until(run.spec.duration_ns) => {}
             }
         };
         if self.reaches(again, recovered, RECOVERY_COUNTER).await {

@@ -55,7 +55,7 @@ async fn stall_next(
     run.observer.set_trap(Trap {
         probe: probes::of_task(task).to_owned(),
         whom: TrapTarget::Members(group),
-        until_ns: run.plan.duration_ns,
+        until_ns: run.spec.duration_ns,
         strike: Box::new(|member| reached.send(member).unwrap_or_default()),
     });
     let member = member.await.ok()?;
@@ -97,7 +97,7 @@ pub(super) async fn alter(
     explains_exit(run, planned, member, DiskEffect { damaged_reads: 1, ..DiskEffect::default() });
     run.observer.alter(member, part);
     let span = run.fault_begins(planned, &run.view().against_rest(vec![member]));
-    let heartbeat = Duration::from_millis(run.plan.cluster.heartbeat_ms);
+    let heartbeat = Duration::from_millis(run.spec.cluster.heartbeat_ms);
     let mut client = run.client_beside(ClientNumber::OPERATOR);
     let deadline_ns = planned.at_ns + REPLACED_WITHIN_HEARTBEATS * heartbeat.as_nanos() as u64;
     // Members compare digests only while the log grows.
@@ -105,7 +105,7 @@ pub(super) async fn alter(
         let value = format!("altered.{}.{}", planned.id, run.environment.now_ns()).into();
         let put = PutRequest { key: "altered".into(), value, ..PutRequest::default() };
         let through = run.observer.leader().unwrap_or(member);
-        client.call(through, Request::Put(put), run.plan.traffic.deadline_ns).await;
+        client.call(through, Request::Put(put), run.spec.traffic.deadline_ns).await;
         run.sleep(heartbeat).await;
     }
     let is_replaced = !run.observer.is_altered(member);

@@ -69,7 +69,7 @@ pub(super) fn crash_at(
     by: Crash,
     down_ns: u64,
 ) {
-    let until_ns = (planned.at_ns + planned.duration_ns).min(run.plan.duration_ns);
+    let until_ns = (planned.at_ns + planned.duration_ns).min(run.spec.duration_ns);
     let whom = match planned.target {
         Target::Group(Group::Leader) => TrapTarget::Leader,
         Target::Group(Group::Follower) => TrapTarget::Follower,
@@ -80,7 +80,7 @@ pub(super) fn crash_at(
     let strike = {
         let (run, planned) = (run.clone(), planned.clone());
         let (id, policy) =
-            (FaultId(planned.id), run.cluster.tolerated(Loss::any(run.plan.disk.unsynced).policy));
+            (FaultId(planned.id), run.cluster.tolerated(Loss::any(run.spec.disk.unsynced).policy));
         Box::new(move |member: Member| {
             if by == Crash::PowerLoss && skip_unwitnessed(&run, &planned, &[member], down_ns) {
                 return;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use mettle_checker::history::{EventType, Request, Response, RpcError, WatchResponse};
 use mettle_scenarios::Plan;
+use mettle_scenarios::settings::Traffic;
 use mettle_world::member::Member;
 
 use super::Recorder;
@@ -89,12 +90,12 @@ impl Recorder {
     /// all watchers collecting checker evidence have reached.
     pub fn compactable(&self, plan: &Plan) -> i64 {
         let members = Member::all(plan.members).filter(|it| plan.arbiter() != Some((*it).into()));
-        self.compactable_for(plan, &members.collect::<Vec<_>>())
+        self.compactable_for(&plan.traffic, &members.collect::<Vec<_>>())
     }
 
     /// Like [`Recorder::compactable`], for the watchers at these members.
-    pub(crate) fn compactable_for(&self, plan: &Plan, members: &[Member]) -> i64 {
-        if !plan.traffic.evidence || plan.traffic.compact_ahead {
+    pub(crate) fn compactable_for(&self, traffic: &Traffic, members: &[Member]) -> i64 {
+        if !traffic.evidence || traffic.compact_ahead {
             return self.revision();
         }
         members.iter().map(|member| self.delivered_by(*member)).min().unwrap_or(0)

@@ -34,7 +34,7 @@ pub(crate) struct Attempt<'a> {
 
 impl Attempt<'_> {
     pub(super) fn restart_deadline(&mut self) {
-        self.deadline_ns = self.run.now_ns() + self.run.plan.converge_ns;
+        self.deadline_ns = self.run.now_ns() + self.run.spec.converge_ns;
     }
 
     /// Restarts the deadline, and waits until a put through each of these members succeeds.
@@ -80,7 +80,7 @@ impl Attempt<'_> {
     }
 
     pub(super) fn call_ns(&self) -> u64 {
-        self.run.plan.traffic.deadline_ns
+        self.run.spec.traffic.deadline_ns
     }
 
     /// Retries a put through `member` until it succeeds, the member may stay down, or the deadline passes.

@@ -129,7 +129,7 @@ async fn drop_streams(run: &RunContext, client: &Client, member: Member) -> Opti
     let env = run.client_env(ClientNumber::auxiliary(55));
     let mut stream = run.environment.streams.open("dropped streams", 0, 0);
     let endpoint = Route::Only(member)
-        .connect(&env, &run.plan, run.model(), &mut stream)
+        .connect(&env, &run.spec, run.model(), &mut stream)
         .endpoint()
         .await
         .ok()?;

@@ -36,7 +36,7 @@ impl Attempt<'_> {
     /// Waits until a member's `Status` and `MemberList` agree on whether it is a learner. They may briefly differ at
     /// startup.
     async fn is_listed_as_learner(&self, client: &Client, member: Member) -> Result<(), String> {
-        let until_ns = self.run.now_ns() + self.run.plan.converge_ns;
+        let until_ns = self.run.now_ns() + self.run.spec.converge_ns;
         while self.run.now_ns() < until_ns {
             let Ok(listed) = client.member_list(member, true, self.call_ns()).await else {
                 return Ok(());

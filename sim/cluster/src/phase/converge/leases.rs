@@ -32,7 +32,7 @@ impl Attempt<'_> {
         let members = self.members();
         let Some(&first) = members.first() else { return Ok(()) };
         let queries_ns =
-            16 * members.len() as u64 * self.run.plan.network.longest_latency().base_ns;
+            16 * members.len() as u64 * self.run.spec.network.longest_latency().base_ns;
         let ttl = LONGEST_TTL.min(LISTED_TTL + queries_ns / SECOND);
         let until_ns = self.run.now_ns() + ttl * SECOND - MARGIN_NS;
         let changes = self.run.observer.leader_changes();

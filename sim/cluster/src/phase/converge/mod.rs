@@ -72,7 +72,7 @@ async fn agree(progress: &mut Progress<'_>) -> Step {
     let began_ns = progress.began_ns;
     let (attempt, client) = progress.converging();
     let run = attempt.run;
-    if run.plan.traffic.weights.lease > 0 {
+    if run.spec.traffic.weights.lease > 0 {
         attempt.lease_is_listed(client).await?;
         attempt.leases_expire(client).await?;
         attempt.restart_deadline();
@@ -169,7 +169,7 @@ impl Attempt<'_> {
         members: &[Member],
         revision: i64,
     ) -> Result<(), String> {
-        if !self.run.plan.traffic.evidence {
+        if !self.run.spec.traffic.evidence {
             return Ok(());
         }
         loop {

@@ -60,7 +60,7 @@ impl MinimalQuorum {
         if tries_transfer && !self.rest.is_empty() && run.capabilities().has_maintenance_api {
             for member in &self.members {
                 // Only the leader attempts the transfer, which times out.
-                let order = client.hand_over(*member, self.rest[0], run.plan.traffic.deadline_ns);
+                let order = client.hand_over(*member, self.rest[0], run.spec.traffic.deadline_ns);
                 let _ = run.check_transfer(*member, self.rest[0], order).await;
             }
             self.writes(run, client, "after a leadership transfer to a frozen member").await?;

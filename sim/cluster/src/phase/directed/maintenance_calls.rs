@@ -22,7 +22,7 @@ pub(crate) async fn leader_transfer(test: &mut Test<'_>, client: &mut Client) ->
         test.run.ledger.asked("leadership transfer", leader, from_ns, now_ns);
         let took_ms = (now_ns - from_ns) / MILLISECOND;
         let network_ms = ROUND_TRIPS * 2 * test.run.worst_latency_ns() / MILLISECOND;
-        let limit_ms = ELECTIONS * test.run.plan.cluster.election_ms;
+        let limit_ms = ELECTIONS * test.run.spec.cluster.election_ms;
         let outcome = if result.is_ok() { "succeed" } else { "fail" };
         let reason = format!(
             "MoveLeader from {leader} to {successor} took {took_ms} ms to {outcome}; expected at most \

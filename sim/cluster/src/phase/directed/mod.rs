@@ -11,7 +11,7 @@ mod test;
 
 use futures_util::future::BoxFuture;
 use mettle_observe::model::Role;
-use mettle_plans::planner::{directed_tests, meets};
+use mettle_plans::planner::meets;
 use mettle_scenarios::directed::{DirectedTest, Need};
 use mettle_world::stream::{FaultId, Stream};
 use mettle_world::trace::Kind;
@@ -35,7 +35,7 @@ pub(super) const AFTER_RECOVERY: Phase =
 
 async fn before_recovery(progress: &mut Progress<'_>) -> Step {
     let run = progress.attempt.run;
-    let tests = directed_tests(&run.plan);
+    let tests = run.spec.directed_tests.clone();
     if !tests.is_empty() {
         progress.attempt.finish_quiet_period().await;
     }
@@ -124,7 +124,7 @@ fn prepare(run: &RunContext, test: DirectedTest) -> Outcome<Stream> {
             // These only narrow the draw, because the tests inject their own faults.
             Need::WalBitRot | Need::DiskFull => true,
             Need::Leases | Need::ShortLog | Need::SmallResponses | Need::SmallOutbox => {
-                meets(&run.plan, need)
+                meets(run.spec.plan(), need)
             }
         };
         require(is_met, need.description())?;
@@ -137,10 +137,10 @@ fn prepare(run: &RunContext, test: DirectedTest) -> Outcome<Stream> {
 impl Attempt<'_> {
     /// If the traffic ended on a recovered cluster, waits until its last calls are due. A test would exempt them.
     async fn finish_quiet_period(&self) {
-        let (run, plan) = (self.run, &self.run.plan);
-        let healed_ns = plan.duration_ns.saturating_sub(plan.service.recovery * run.election_ns());
+        let (run, spec) = (self.run, &self.run.spec);
+        let healed_ns = spec.duration_ns.saturating_sub(spec.service.recovery * run.election_ns());
         let ends = run.ledger.spans().into_iter().map(|it| it.end_ns.unwrap_or(it.start_ns));
-        let left_ns = (plan.duration_ns + plan.service.latency_ns).saturating_sub(run.now_ns());
+        let left_ns = (spec.duration_ns + spec.service.latency_ns).saturating_sub(run.now_ns());
         if cfg!(madsim) && ends.max().is_some_and(|end_ns| end_ns < healed_ns) {
             run.sleep_ns(left_ns).await;
         }

@@ -138,7 +138,7 @@ impl RunContext {
 
     /// Returns the longest time that a message takes.
     pub(in crate::phase) fn worst_latency_ns(&self) -> u64 {
-        let latency = self.plan.network.longest_latency();
+        let latency = self.spec.network.longest_latency();
         latency.base_ns + latency.jitter_ns + latency.tail_ns
     }
 }

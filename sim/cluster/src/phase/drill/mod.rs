@@ -103,7 +103,7 @@ async fn run_all(run: &RunContext) {
 impl Drill {
     fn new(run: &RunContext, id: u32) -> Drill {
         let mut stream = run.environment.streams_now().open(NAME, id.into(), 0);
-        let slowest_ns = run.plan.disk.sync.tail_ns.max(2 * run.plan.network.latency.base_ns);
+        let slowest_ns = run.spec.disk.sync.tail_ns.max(2 * run.spec.network.latency.base_ns);
         let (election_ns, is_strict) = ((SECOND / 2).max(10 * slowest_ns), stream.below(5) < 2);
         let settings = DrillSettings {
             boot: 0,

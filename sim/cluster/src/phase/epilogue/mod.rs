@@ -51,13 +51,13 @@ const SESSIONS: &[Session] = &[
     (checks::PROXY_BASELINE, has_proxy, 30, |it| visitors::of_proxy(it).boxed()),
     (
         checks::PROXY_PERMISSIONS,
-        |it| has_proxy(it) && it.plan.traffic.access,
+        |it| has_proxy(it) && it.spec.traffic.access,
         100,
         |it| proxy::permissions::run(it).boxed(),
     ),
     (
         checks::CLIENT_LOGIN,
-        |it| has_library(it) && it.plan.traffic.access,
+        |it| has_library(it) && it.spec.traffic.access,
         40,
         |it| library::requests::log_in(it).boxed(),
     ),
@@ -68,15 +68,15 @@ const SESSIONS: &[Session] = &[
 ];
 
 fn has_proxy(run: &RunContext) -> bool {
-    run.plan.traffic.calls.proxy_permille > 0
+    run.spec.traffic.calls.proxy_permille > 0
 }
 
 fn has_library(run: &RunContext) -> bool {
-    run.plan.traffic.cache_clients > 0
+    run.spec.traffic.cache_clients > 0
 }
 
 fn stream(run: &RunContext, check: &str, ordinal: u64) -> Stream {
-    run.environment.streams.open(check, mettle_observe::salt::of(&run.plan), ordinal)
+    run.environment.streams.open(check, run.spec.salt, ordinal)
 }
 
 pub(super) const PHASE: Phase = Phase {
@@ -169,7 +169,7 @@ fn vanish(run: &RunContext, node: &NodeHandle, spared: Option<ClientNumber>) {
     for client in net.clients().into_iter().filter(|it| Some(*it) != spared) {
         net.kill(client);
     }
-    for server in Member::all(run.plan.members).map(Host::Member).chain(spared) {
+    for server in Member::all(run.spec.members).map(Host::Member).chain(spared) {
         for client in net.with(|it, _| it.connected_to(server)) {
             if client.member().is_none() && Some(client) != spared {
                 net.reset(FAULT, server, client, Reset::Both);

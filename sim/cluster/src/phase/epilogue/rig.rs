@@ -93,7 +93,7 @@ impl Rig {
         member: Member,
         stream: Stream,
     ) -> Rig {
-        let longest_ns = run.plan.service.latency_ns.max(run.election_ns() / 2);
+        let longest_ns = run.spec.service.latency_ns.max(run.election_ns() / 2);
         let unit = Duration::from_secs(longest_ns.div_ceil(SECOND));
         let (host, env) = (run.client_env(TAP), run.client_env(CALLER));
         let direct = Line::new(&host, Host::Member(member), CLIENT_PORT).monitored(&host, unit / 2);

@@ -9,11 +9,13 @@ mod watchdog;
 
 use std::io::{Read as _, Write as _};
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use clap::Args;
 use mettle_checker::history::{History, Origin};
 use mettle_reports::commands::Commands;
 use mettle_scenarios::Plan;
+use mettle_spec::RunSpec;
 use mettle_world::stream::Fork;
 use mettle_world::trace::{InspectOptions, Keep, Trace};
 
@@ -66,12 +68,12 @@ type Choose<'a> = &'a dyn Fn() -> Result<Subject, HarnessError>;
 pub fn run(args: &RunArgs, probes: &[&str], choose: Choose<'_>) -> Result<u8, HarnessError> {
     let mut text = String::new();
     std::io::stdin().read_to_string(&mut text).map_err(|cause| HarnessError::NoPlan { cause })?;
-    let plan = Plan::parse("standard input", &text, probes)?;
+    let spec = RunSpec::from(Arc::new(Plan::parse("standard input", &text, probes)?));
     // Trace lines cost time and memory, and only a report needs them.
     let keep = if args.report.is_some() { Keep::Everything } else { Keep::Nothing };
     let trace = Trace::watched(keep, args.look.clone());
     let watchdog = Watchdog::start(trace.clone(), args.seconds);
-    let answer = match run_and_check(&plan, args, choose, trace, &watchdog) {
+    let answer = match run_and_check(&spec, args, choose, trace, &watchdog) {
         Ok(answer) => answer,
         Err(error) => ChildResult::Harness { reason: error.to_string(), trace: Vec::new() },
     };
@@ -80,21 +82,21 @@ pub fn run(args: &RunArgs, probes: &[&str], choose: Choose<'_>) -> Result<u8, Ha
 }
 
 fn run_and_check(
-    plan: &Plan,
+    spec: &RunSpec,
     args: &RunArgs,
     choose: Choose<'_>,
     trace: Trace,
     watchdog: &Watchdog,
 ) -> Result<ChildResult, HarnessError> {
-    if cfg!(all(madsim, not(planted))) && !plan.plants.is_empty() {
+    if cfg!(all(madsim, not(planted))) && !spec.plants.is_empty() {
         return Err(HarnessError::NotPlanted);
     }
-    if let Some(tape) = &plan.tape {
+    if let Some(tape) = spec.tape() {
         crate::generator::check(tape).map_err(|reason| HarnessError::UnreadableTape { reason })?;
     }
     let subject = choose()?;
     let target = &*subject.target;
-    let not_checked = target.admit(plan)?;
+    let not_checked = target.admit(spec)?;
     let options = Options {
         log: args.log.clone(),
         is_reported: args.tape || args.report.is_some(),
@@ -102,9 +104,9 @@ fn run_and_check(
         ..Options::new(subject.clone(), trace)
     };
     #[cfg(madsim)]
-    let (mut outcome, ledger) = super::simulate(plan, options);
+    let (mut outcome, ledger) = super::simulate(spec, options);
     #[cfg(not(madsim))]
-    let (mut outcome, ledger) = super::on_real_servers(plan, options, args.report.as_deref())?;
+    let (mut outcome, ledger) = super::on_real_servers(spec, options, args.report.as_deref())?;
     for what in not_checked {
         ledger.model().not_checked(what.to_owned());
     }
@@ -117,25 +119,25 @@ fn run_and_check(
         return Ok(ChildResult::Stopped { page: still.to_string() });
     }
     // The plan in the report includes the recorded workload.
-    let taped = outcome.tape.take().map(|tape| Plan { tape: Some(tape), ..plan.clone() });
-    let plan = taped.as_ref().unwrap_or(plan);
+    let taped = outcome.tape.take().map(|tape| spec.with_tape(tape));
+    let spec = taped.as_ref().unwrap_or(spec);
     let origin = Origin {
-        seed: Some(plan.seed),
-        scenario: Some(plan.scenario.clone()),
+        seed: Some(spec.seed),
+        scenario: Some(spec.plan().scenario.clone()),
         start_revision: Some(1),
         ..Origin::default()
     };
     target.adapt_history(&mut outcome.records, ledger.model());
     let history = History { origin, records: std::mem::take(&mut outcome.records) };
-    let evidence = Evidence { plan, records: &history.records, facts: &outcome.facts };
+    let evidence = Evidence { plan: spec.plan(), records: &history.records, facts: &outcome.facts };
     for rule in &subject.invariants {
         if let Some(Broken { at_ns, reason }) = rule.check(&evidence) {
             outcome.violations.push(Violation { rule: rule.name(), reason, at_ns });
         }
     }
-    let context = verdict::context(plan, &outcome, ledger.model(), target);
+    let context = verdict::context(spec, &outcome, ledger.model(), target);
     let (context, ledger) = (context.as_ref(), &ledger);
-    let run = Finished { plan, target, outcome: &outcome, history: &history, ledger, context };
+    let run = Finished { spec, target, outcome: &outcome, history: &history, ledger, context };
     let (verdict, placed) = verdict::check(run, args.steps)?;
 
     let unwritten = args.report.as_ref().and_then(|report| {
@@ -150,7 +152,7 @@ fn run_and_check(
         start_ns: span.start_ns,
     });
     let unwritten = unwritten.map(|error| error.to_string());
-    let tape = taped.and_then(|taped| taped.tape).filter(|_| args.tape);
+    let tape = taped.filter(|_| args.tape).and_then(|taped| taped.tape().cloned());
     let judged = Judged { verdict, strikes: strikes.collect(), unwritten, tape };
     Ok(ChildResult::Judged(Box::new(judged)))
 }

@@ -19,8 +19,8 @@ use mettle_checker::history::{
 };
 use mettle_checker::model::Span;
 use mettle_reports::timeline::Timeline;
-use mettle_scenarios::Plan;
 use mettle_scenarios::time::{MILLISECOND, SECOND};
+use mettle_spec::RunSpec;
 use mettle_world::host::ClientNumber;
 use mettle_world::member::Member;
 use mettle_world::trace::Trace;
@@ -44,7 +44,7 @@ const WATCH_NS: u64 = 5 * SECOND;
 
 /// State shared by the tasks of a run.
 struct Shared {
-    plan: Plan,
+    spec: RunSpec,
     place: ClientEnv,
     recorder: Recorder,
     endpoints: u32,
@@ -61,7 +61,7 @@ struct Shared {
 
 /// Runs the plan's clients. Also writes the raw history, with the cluster's own revisions, to the report directory.
 pub(crate) fn run(
-    plan: &Plan,
+    spec: &RunSpec,
     cluster: &Endpoints,
     report: Option<&Path>,
     trace: Trace,
@@ -74,7 +74,7 @@ pub(crate) fn run(
     let (outcome, base) = runtime.block_on(async {
         let place = connect::place(cluster, trace)?;
         let shared = Arc::new(Shared {
-            plan: plan.clone(),
+            spec: spec.clone(),
             place,
             recorder: Recorder::default(),
             endpoints: cluster.addresses.len() as u32,
@@ -112,7 +112,7 @@ async fn stages(run: Arc<Shared>, cluster: &Endpoints) -> Result<(Outcome, i64),
         run.members().map(|member| tokio::spawn(run.clone().watch(member, base))).collect();
     let maintenance = tokio::spawn(maintenance::run(run.clone(), cluster.allowed.clone()));
     let clients =
-        (1..=run.plan.traffic.clients as u16).map(|number| workload::client(run.clone(), number));
+        (1..=run.spec.traffic.clients as u16).map(|number| workload::client(run.clone(), number));
     futures_util::future::join_all(clients).await;
     maintenance.abort();
     let convergence = run.last_write().await;
@@ -159,7 +159,7 @@ impl Shared {
     }
 
     fn has_traffic(&self) -> bool {
-        self.now_ns() < self.plan.duration_ns && !self.is_stopped.load(Ordering::Relaxed)
+        self.now_ns() < self.spec.duration_ns && !self.is_stopped.load(Ordering::Relaxed)
     }
 
     /// Returns the `key` and `range_end` that cover the prefix.
@@ -175,7 +175,7 @@ impl Shared {
     /// Returns the retry deadline for the calls that follow the workload.
     fn final_deadline_ns(&self, from_ns: u64) -> u64 {
         let is_stopped = self.is_stopped.load(Ordering::Relaxed);
-        let limit_ns = self.plan.converge_ns;
+        let limit_ns = self.spec.converge_ns;
         from_ns + if is_stopped { STOPPING_NS.min(limit_ns) } else { limit_ns }
     }
 
@@ -189,7 +189,7 @@ impl Shared {
         let mut members = self.members().cycle();
         loop {
             let member = members.next().expect("there is an endpoint");
-            let called = client.call(member, request(), self.plan.traffic.deadline_ns).await;
+            let called = client.call(member, request(), self.spec.traffic.deadline_ns).await;
             if let Some(response) = called.response() {
                 return Ok(response.clone());
             }
@@ -228,7 +228,7 @@ impl Shared {
         let mut request =
             WatchCreateRequest { key, range_end, start_revision: base + 1, ..Default::default() };
         loop {
-            let (until_ns, open_ns) = (self.now_ns() + WATCH_NS, self.plan.traffic.deadline_ns);
+            let (until_ns, open_ns) = (self.now_ns() + WATCH_NS, self.spec.traffic.deadline_ns);
             let listen = WatchSession::of(member, request.clone(), until_ns, open_ns);
             let delivered = |progress: &[WatcherProgress]| {
                 self.delivered.fetch_max(progress[0].revision, Ordering::Relaxed);

@@ -34,9 +34,9 @@ struct Workload<'a> {
 /// Sends requests until the workload ends.
 pub(super) async fn client(run: Arc<Shared>, number: u16) {
     let mut client = run.client(ClientNumber::traffic(number));
-    let random = Streams::new(run.plan.seed).open("endpoints", number.into(), 0);
+    let random = Streams::new(run.spec.seed).open("endpoints", number.into(), 0);
     let mut workload = Workload { run: &run, number, random, writes: 0, seen: None, lease: None };
-    let traffic = &run.plan.traffic;
+    let traffic = &run.spec.traffic;
     while run.has_traffic() {
         let member =
             Member::first().later(workload.random.below(run.endpoints.into()), run.endpoints);
@@ -62,7 +62,7 @@ pub(super) async fn client(run: Arc<Shared>, number: u16) {
 
 impl Workload<'_> {
     fn next(&mut self) -> Request {
-        let number = self.random.below(self.run.plan.traffic.keys);
+        let number = self.random.below(self.run.spec.traffic.keys);
         let key = Blob::from(format!("{}k{number}", self.run.prefix));
         match (self.random.below(20), self.seen.clone()) {
             (0..6, _) => Request::Put(self.put(key)),
@@ -102,7 +102,7 @@ impl Workload<'_> {
         // The client chooses the id, so that it can revoke a lease whose grant got no response.
         let id = (unique() >> 1 | 1) as i64;
         self.run.leases().insert(id);
-        let ttl = (self.run.plan.duration_ns + self.run.plan.converge_ns) / SECOND + LEASE_MARGIN_S;
+        let ttl = (self.run.spec.duration_ns + self.run.spec.converge_ns) / SECOND + LEASE_MARGIN_S;
         Request::LeaseGrant(LeaseGrantRequest { id, ttl: ttl as i64 })
     }
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use mettle_exec::Command;
 use mettle_observe::model::Flags;
-use mettle_scenarios::Plan;
+use mettle_spec::RunSpec;
 use mettle_world::host::{CLIENT_PORT, ClientNumber, Host, client_url};
 use mettle_world::member::Member;
 
@@ -24,10 +24,10 @@ fn tls_url(member: Member) -> String {
     format!("https://{}:{TLS_PORT}", Host::Member(member).ip())
 }
 
-pub(super) fn proxy(chosen: &Programs, plan: &Plan, root_password: Option<String>) -> Command {
+pub(super) fn proxy(chosen: &Programs, spec: &RunSpec, root_password: Option<String>) -> Command {
     let has_tls = chosen.has_flag("auto-tls");
     let url = |member| if has_tls { tls_url(member) } else { client_url(member, 1) };
-    let endpoints = Member::all(plan.members).map(url).collect::<Vec<_>>().join(",");
+    let endpoints = Member::all(spec.members).map(url).collect::<Vec<_>>().join(",");
     let address = format!("{}:{CLIENT_PORT}", Host::Client(ClientNumber::PROXY).ip());
     let command = base(&chosen.server[0])
         .args(["grpc-proxy", "start", "--endpoints", &endpoints, "--listen-addr", &address])
@@ -76,7 +76,7 @@ pub(super) fn restore(
 }
 
 fn settings(boot: &Boot) -> [(&'static str, String); 11] {
-    let (cluster, limits) = (&boot.plan.cluster, &boot.plan.limits);
+    let (cluster, limits) = (&boot.spec.cluster, &boot.spec.limits);
     [
         ("data-dir", "/data".to_owned()),
         ("logger", "zap".to_owned()),

@@ -19,14 +19,15 @@ mod stale_renewals;
 mod support;
 
 use mettle_checker::history::Record;
+use mettle_kinds::{Requirement, UNDOCUMENTED};
 use mettle_observe::model::Model;
 use mettle_plans::planner;
 use mettle_platform::{BoxFuture, Platform};
 use mettle_scenarios::directed::{DirectedTest, Selection};
-use mettle_scenarios::fault::executable::FAULTS;
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::planted::Plant;
 use mettle_scenarios::{Plan, Scenario};
+use mettle_spec::RunSpec;
 #[cfg(madsim)]
 use mettle_world::{environment::Environment, member::Member};
 
@@ -110,8 +111,8 @@ impl Target for Executable {
         self.programs.drawn(scenario, seed)
     }
 
-    fn admit(&self, plan: &Plan) -> Result<Vec<&'static str>, HarnessError> {
-        support::check(plan)?;
+    fn admit(&self, spec: &RunSpec) -> Result<Vec<&'static str>, HarnessError> {
+        support::check(spec)?;
         let fixes_cpu = processes::check_support().map_err(|cause| HarnessError::InChild {
             reason: cause.to_string(),
             trace: Vec::new(),
@@ -120,12 +121,12 @@ impl Target for Executable {
     }
 
     /// Every scenario loads, so a fault at a probe without a counterpart is skipped here.
-    fn adapt(&self, plan: &Plan, planned: &PlannedFault) -> Result<PlannedFault, String> {
-        if let Some(reason) = self.programs.refusal(planned.fault.kind(), plan.unrestricted) {
+    fn adapt(&self, spec: &RunSpec, planned: &PlannedFault) -> Result<PlannedFault, String> {
+        if let Some(reason) = self.programs.refusal(planned.fault.kind(), spec.unrestricted) {
             return Err(reason.to_owned());
         }
         if support::as_documented(planned) != *planned {
-            return Err(format!("{} with these options; see docs/etcd.md", support::UNDOCUMENTED));
+            return Err(format!("{UNDOCUMENTED} with these options; see docs/etcd.md"));
         }
         let planned = probes::translate(planned.clone());
         if let Some(probe) = probes::needed(&planned).find(|it| !processes::has_probe(it)) {
@@ -139,13 +140,13 @@ impl Target for Executable {
         support::DIRECTED_TESTS.contains(&test)
     }
 
-    fn signs_tokens(&self, _: &Plan) -> bool {
+    fn signs_tokens(&self, _: &RunSpec) -> bool {
         self.programs.has_jwt()
     }
 
     fn start_proxy(&self, proxy: Proxy) -> BoxFuture<'static, ()> {
-        let Proxy { plan, root_password, .. } = proxy;
-        Box::pin(async move { processes::start_proxy(&plan, root_password) })
+        let Proxy { spec, root_password, .. } = proxy;
+        Box::pin(async move { processes::start_proxy(&spec, root_password) })
     }
 
     #[cfg(madsim)]
@@ -169,9 +170,9 @@ impl Target for Executable {
         &self,
         environment: &Environment,
         observer: &mettle_observe::observer::Observer,
-        plan: &Plan,
+        spec: &RunSpec,
     ) {
-        processes::start(&self.programs, environment, observer, plan);
+        processes::start(&self.programs, environment, observer, spec);
     }
 
     fn failure(&self) -> BoxFuture<'static, String> {
@@ -197,6 +198,7 @@ impl Target for Executable {
 
 /// Refuses the faults that only an executable can have.
 pub(super) fn refuse_own_faults(planned: &PlannedFault) -> Result<PlannedFault, String> {
-    let is_own = FAULTS.contains(&planned.fault.word()) || probes::needs_executable(planned);
+    let is_own = Requirement::from(planned.fault.kind()).is_executable()
+        || probes::needs_executable(planned);
     if is_own { Err("it needs --server".to_owned()) } else { Ok(planned.clone()) }
 }

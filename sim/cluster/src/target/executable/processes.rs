@@ -15,8 +15,8 @@ use mettle_observe::model::Flags;
 use mettle_observe::observer::Observer;
 use mettle_platform::BoxFuture;
 use mettle_platform::hook::Hook as _;
-use mettle_scenarios::Plan;
 use mettle_scenarios::fault::executable::{FUNCTION, KERNEL_PROBES};
+use mettle_spec::RunSpec;
 use mettle_world::disk::{FileClass, Profile};
 use mettle_world::environment::Environment;
 use mettle_world::host::{ClientNumber, Host};
@@ -73,12 +73,13 @@ pub(crate) fn start(
     chosen: &Programs,
     environment: &Environment,
     observer: &Observer,
-    plan: &Plan,
+    spec: &RunSpec,
 ) {
     let chosen: &'static Programs = Box::leak(Box::new(chosen.clone()));
     let Environment { streams, net, disk, clock, trace, .. } = environment.clone();
     // The observer counts probes by static names, and a process has only one run.
-    let faults = plan.faults.iter().cloned().map(probes::translate).collect::<Vec<_>>().leak();
+    let faults =
+        spec.plan().faults.iter().cloned().map(probes::translate).collect::<Vec<_>>().leak();
     let needed = faults.iter().flat_map(probes::needed);
     let probes: BTreeMap<_, _> =
         needed.filter_map(|it| Some((it.strip_prefix(FUNCTION)?, it))).collect();
@@ -130,7 +131,7 @@ pub(super) async fn run(boot: Boot, stop: BoxFuture<'static, ()>) -> Result<(), 
         // After a graceful stop, etcd raises the signal again.
         Ok((ExitStatus::Code(0) | ExitStatus::Signal(libc::SIGTERM), true)) => return Ok(()),
         Ok((status, _)) => {
-            let ended = output.borrow().explain(status, boot.plan.unrestricted);
+            let ended = output.borrow().explain(status, boot.spec.unrestricted);
             if state.machines.totals().syncs > 0 || output.borrow().is_io_error() {
                 return Err(ended);
             }
@@ -146,9 +147,9 @@ pub(super) async fn run(boot: Boot, stop: BoxFuture<'static, ()>) -> Result<(), 
 }
 
 /// Runs the first program as a gRPC proxy, on a host that has just booted. No fault makes it exit by itself.
-pub(crate) fn start_proxy(plan: &Plan, root_password: Option<String>) {
+pub(crate) fn start_proxy(spec: &RunSpec, root_password: Option<String>) {
     let (state, output) = (state(), Rc::<RefCell<Output>>::default());
-    let command = command::proxy(state.chosen, plan, root_password).on_line(log_to(output.clone()));
+    let command = command::proxy(state.chosen, spec, root_password).on_line(log_to(output.clone()));
     let process = state.machines.spawn(Host::Client(ClientNumber::PROXY), command, sleep_until);
     madsim::task::spawn_local(async move {
         let reason = match async { process?.await.map_err(io::Error::other) }.await {

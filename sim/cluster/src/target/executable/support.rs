@@ -1,10 +1,12 @@
 //! Decides which parts of a scenario apply to an executable: those that etcd has, and is designed to survive.
 
+use mettle_kinds::Requirement;
+use mettle_scenarios::Scenario;
 use mettle_scenarios::directed::DirectedTest;
 use mettle_scenarios::fault::{self, Fault, Group, Kind, Maintenance, Target};
 use mettle_scenarios::number::Number;
 use mettle_scenarios::plan::PlannedFault;
-use mettle_scenarios::{Plan, Scenario};
+use mettle_spec::RunSpec;
 
 use super::Programs;
 use crate::error::HarnessError;
@@ -25,26 +27,22 @@ pub(crate) const NOT_CHECKED: [&str; 3] = [
     "recovery beyond etcd's manual, arbiters and read replicas; damaged disks and torn sectors, unless `unrestricted`",
 ];
 
-pub(crate) const UNDOCUMENTED: &str = "etcd's manual has no such procedure";
-
 impl Programs {
     /// Returns why a kind of fault is not injected. An `unrestricted` plan may damage the disks.
     pub(crate) fn refusal(&self, kind: &Kind, unrestricted: bool) -> Option<&'static str> {
-        match kind.word {
-            "duplicate" | "reorder" => Some("it needs the framing of Mettle's peer messages"),
-            "alter_state" | "downgrade" | "snapshot_restore" | "request_burst"
-            | "recovery_drill" => Some("it needs the built-in server"),
-            "copy_data" | "put_back" | "mount_late" | "wipe_data" => Some(UNDOCUMENTED),
-            "swap_server" => self.swap_server.is_none().then_some("it needs --swap-server"),
-            "restore_backup" => self
+        match Requirement::from(kind) {
+            Requirement::BuiltInServer(reason) => Some(reason),
+            Requirement::SecondExecutable => {
+                self.swap_server.is_none().then_some("it needs --swap-server")
+            }
+            Requirement::RestoreTool => self
                 .restore_tool()
                 .is_none()
                 .then_some("it needs etcdutl or etcdctl beside --server"),
-            word if kind.damages || ["corrupt_bytes", "torn_write"].contains(&word) => {
-                (!unrestricted).then_some(
+            requires if kind.damages || requires == Requirement::DamageTolerance => (!unrestricted)
+                .then_some(
                     "etcd does not promise to survive it; `unrestricted = true` injects it anyway",
-                )
-            }
+                ),
             _ => None,
         }
     }
@@ -98,12 +96,12 @@ pub(crate) fn as_documented(planned: &PlannedFault) -> PlannedFault {
 }
 
 /// Rejects a plan that cannot run on an executable at all.
-pub(crate) fn check(plan: &Plan) -> Result<(), HarnessError> {
+pub(crate) fn check(spec: &RunSpec) -> Result<(), HarnessError> {
     let needs = [
-        (!plan.plants.is_empty(), "planted bugs"),
-        (plan.has_roles(), "arbiters and read replicas"),
-        (plan.traffic.cache_clients > 0, "cache clients"),
-        (plan.traffic.weights.has_edge_cases(), "edge cases"),
+        (!spec.plants.is_empty(), "planted bugs"),
+        (spec.has_roles(), "arbiters and read replicas"),
+        (spec.traffic.cache_clients > 0, "cache clients"),
+        (spec.edge_cases, "edge cases"),
     ];
     let Some((_, what)) = needs.into_iter().find(|(has, _)| *has) else { return Ok(()) };
     Err(HarnessError::Endpoints {

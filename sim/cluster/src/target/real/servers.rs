@@ -2,8 +2,8 @@
 
 use mettle_observe::model::Model;
 use mettle_platform::{BoxFuture, Platform};
-use mettle_scenarios::Plan;
 use mettle_scenarios::plan::PlannedFault;
+use mettle_spec::RunSpec;
 
 use super::{Real, Servers, can_do};
 use crate::target::{Boot, Capabilities, Ended, Process, Scope, Target, Tools};
@@ -60,15 +60,15 @@ impl Target for RealServers {
         if self.settings.promises { Scope::All } else { Scope::Etcd }
     }
 
-    fn adapt(&self, _: &Plan, planned: &PlannedFault) -> Result<PlannedFault, String> {
+    fn adapt(&self, _: &RunSpec, planned: &PlannedFault) -> Result<PlannedFault, String> {
         can_do(planned).map(|()| planned.clone()).map_err(str::to_owned)
     }
 
     #[cfg(not(madsim))]
-    fn launch(&self, plan: &Plan, trace: Trace) -> Result<Launched, HarnessError> {
+    fn launch(&self, spec: &RunSpec, trace: Trace) -> Result<Launched, HarnessError> {
         match self.settings.servers.clone() {
             Servers::Started { program, flags, data } => {
-                start(plan, Server { program, data }, flags, trace)
+                start(spec, Server { program, data }, flags, trace)
                     .map_err(|cause| HarnessError::NoCluster { cause })
             }
             Servers::Running(endpoints) => Ok(Launched::Existing(endpoints)),
@@ -77,18 +77,18 @@ impl Target for RealServers {
 }
 
 #[cfg(not(madsim))]
-fn start(plan: &Plan, server: Server, flags: Vec<String>, trace: Trace) -> io::Result<Launched> {
-    let has_regions = plan.network.longest_latency() != plan.network.latency;
-    let has_caches = plan.traffic.cache_clients + plan.traffic.calls.proxy_permille > 0;
-    if plan.has_roles() || has_regions || has_caches {
+fn start(spec: &RunSpec, server: Server, flags: Vec<String>, trace: Trace) -> io::Result<Launched> {
+    let has_regions = spec.network.longest_latency() != spec.network.latency;
+    let has_caches = spec.traffic.cache_clients + spec.traffic.calls.proxy_permille > 0;
+    if spec.has_roles() || has_regions || has_caches {
         let reason = "arbiters, read replicas, regions, cache clients and the proxy run only in the simulator";
         return Err(io::Error::new(io::ErrorKind::Unsupported, reason));
     }
-    let streams = Streams::new(plan.seed);
+    let streams = Streams::new(spec.seed);
     let (environment, proxies) =
-        Environment::new(streams, trace, plan.members, &server.data.join("clients"))?;
+        Environment::new(streams, trace, spec.members, &server.data.join("clients"))?;
     let data = server.data.clone();
-    let cluster = Cluster::start_with_flags(plan, &environment, server, flags, proxies)?;
+    let cluster = Cluster::start_with_flags(spec.plan(), &environment, server, flags, proxies)?;
     let members = cluster.clone();
     let stalls = Stalls::watch(environment.now(), &data, move || {
         let members = members.processes().into_iter().map(|(_, process)| process);

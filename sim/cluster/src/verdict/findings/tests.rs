@@ -56,7 +56,7 @@ fn results(judgement: &Report) -> CheckResults<'_> {
 }
 
 fn judged(outcome: &Outcome, report: &Report) -> Result<Verdict, HarnessError> {
-    verdict(&plan(), outcome, &results(report))
+    verdict(&(&plan()).into(), outcome, &results(report))
 }
 
 fn status_and_check(outcome: &Outcome, report: &Report) -> (Status, String) {
@@ -112,7 +112,7 @@ fn violations_are_ordered_by_time_with_availability_last() {
         let reason = "two leaders".to_owned();
         outcome.violations = vec![Violation { rule: "one leader per term", reason, at_ns }];
         let judged = CheckResults { service: &service, records: &records, ..results(&report) };
-        let findings = verdict(&plan(), &outcome, &judged).unwrap().findings;
+        let findings = verdict(&(&plan()).into(), &outcome, &judged).unwrap().findings;
         findings.into_iter().map(|finding| finding.checker).collect::<Vec<_>>()
     };
     let leaders = "observe.one_leader_per_term";

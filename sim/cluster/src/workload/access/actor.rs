@@ -59,7 +59,7 @@ impl Actor {
             client: run.client_beside(ClientNumber::auxiliary(0)),
             member: run.model().endpoints()[0],
             user: None,
-            deadline_ns: run.plan.traffic.deadline_ns,
+            deadline_ns: run.spec.traffic.deadline_ns,
             epoch: run.model().epoch().unwrap_or(0),
             may_disable: false,
             is_root: true,
@@ -102,12 +102,12 @@ impl Actor {
     }
 
     pub(super) fn is_over(&self) -> bool {
-        self.now_ns() >= self.run.plan.duration_ns
+        self.now_ns() >= self.run.spec.duration_ns
     }
 
     /// Returns the time `ms` from now, or the end of the traffic if that is earlier (ns).
     pub(super) fn after(&self, ms: u16) -> u64 {
-        (self.now_ns() + u64::from(ms) * MILLISECOND).min(self.run.plan.duration_ns)
+        (self.now_ns() + u64::from(ms) * MILLISECOND).min(self.run.spec.duration_ns)
     }
 
     /// Turns to member `number`, or to the next one that serves keys.
@@ -257,7 +257,7 @@ impl Actor {
         Attempt {
             what: self.describe(what),
             user: self.user.map(|user| (user, self.password)),
-            is_signed: self.run.target.signs_tokens(&self.run.plan),
+            is_signed: self.run.target.signs_tokens(&self.run.spec),
             needs,
             is_allowed: true,
             since_ns,

@@ -37,7 +37,7 @@ use crate::generator::access::{Action, Operation, draw};
 use actor::Actor;
 
 pub(super) const WORKLOAD: Workload =
-    Workload { is_requested: |run| run.plan.traffic.access, start };
+    Workload { is_requested: |run| run.spec.traffic.access, start };
 
 /// The steps that a client has yet to begin.
 type Queue = Mutex<VecDeque<(Step, Operation)>>;
@@ -46,9 +46,9 @@ fn start(run: &RunContext, tasks: &mut Tasks<'_>) {
     run.model().reserve_keys();
     run.model().expect_users();
     // A script for the other clients leaves these to draw their own steps.
-    let steps = match run.plan.tape.as_ref().filter(|it| it.steps.iter().any(Step::is_access)) {
+    let steps = match run.spec.tape().filter(|it| it.steps.iter().any(Step::is_access)) {
         Some(tape) => tape.steps.iter().filter(|step| step.is_access()).cloned().collect(),
-        None => draw(&run.plan, run.environment.streams),
+        None => draw(&run.spec, run.environment.streams),
     };
     let (mut queues, mut set_up_ns) = (BTreeMap::<u16, Queue>::new(), 0);
     let (mut may_disable, mut enables_early) = (false, false);

@@ -21,12 +21,12 @@ pub(super) async fn keep_valid(run: RunContext, name: &str) {
         }
         let lost = account.login().lost.take();
         if let Some((member, time)) = lost
-            && run.plan.limits.signed_tokens == 0
+            && run.spec.limits.signed_tokens == 0
         {
             let ms = (time.end - time.start) / MILLISECOND;
             // A member that learns of a change by snapshot cannot tell whether it revoked an evicted token.
             let changes = *accounts.changes();
-            if ms < (run.plan.limits.token_ttl_s * 250).min(500)
+            if ms < (run.spec.limits.token_ttl_s * 250).min(500)
                 && actor.is_undisturbed(member, time.start)
                 && changes.pending == 0
                 && changes.last_ns < time.start
@@ -90,8 +90,8 @@ impl Actor {
 
     /// Checks that a token expires at the member that has seen it, and at one that has not.
     pub(super) async fn let_expire(&mut self) -> Result<(), Status> {
-        let idle_ns = (self.run.plan.limits.token_ttl_s * 1010 + 200) * MILLISECOND;
-        if self.now_ns() + idle_ns > self.run.plan.duration_ns {
+        let idle_ns = (self.run.spec.limits.token_ttl_s * 1010 + 200) * MILLISECOND;
+        if self.now_ns() + idle_ns > self.run.spec.duration_ns {
             return Ok(());
         }
         let token = self.root().authenticate(APP.to_owned(), 0).await?;
@@ -117,7 +117,7 @@ impl Actor {
     /// Checks that the gateway rejects a certificate with a common name, instead of using or ignoring it.
     pub(super) async fn use_certificate_at_gateway(&self) {
         // A separate port asks for no certificate.
-        if self.run.plan.limits.http_apart == 1 {
+        if self.run.spec.limits.http_apart == 1 {
             return;
         }
         let (root, Some((call_ns, _))) = (self.root(), self.catch_up().await) else { return };

@@ -14,7 +14,8 @@ use std::collections::BTreeMap;
 
 use mettle_api::etcdserverpb as pb;
 use mettle_observe::model::{Impairment, Model};
-use mettle_scenarios::{Plan, checks};
+use mettle_scenarios::checks;
+use mettle_spec::RunSpec;
 use mettle_world::host::{client_url, moved_peer_url, peer_url};
 use mettle_world::member::Member;
 
@@ -50,12 +51,12 @@ pub(super) struct Rules {
 }
 
 impl Rules {
-    pub(super) fn new(plan: &Plan) -> Rules {
+    pub(super) fn new(spec: &RunSpec) -> Rules {
         Rules {
-            peers: Member::all(plan.members).map(|member| (peer_url(member), member)).collect(),
-            members: plan.members,
-            voters: plan.voters(),
-            election_ns: plan.cluster.election_ms * 1_000_000,
+            peers: Member::all(spec.members).map(|member| (peer_url(member), member)).collect(),
+            members: spec.members,
+            voters: spec.voters(),
+            election_ns: spec.cluster.election_ms * 1_000_000,
             ..Rules::default()
         }
     }

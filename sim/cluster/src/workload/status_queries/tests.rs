@@ -7,7 +7,7 @@ const M1: Member = Member::new(1);
 const M2: Member = Member::new(2);
 
 fn rules() -> Rules {
-    Rules::new(&test_plan("members = 3"))
+    Rules::new(&(&test_plan("members = 3")).into())
 }
 
 fn header(member_id: u64, revision: i64) -> pb::ResponseHeader {

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use mettle_cluster::target::limits::{self, Drawn, LIMITS, PROBES};
 use mettle_server::flags::visit_bounds;
 use mettle_server::limits::{AUTH_NAME_BYTES_MAX, Limits, PILE_MAX};
+use mettle_spec::limits::{self, Drawn, LIMITS, PROBES};
 
 use crate::server::{config, test_plan};
 
@@ -45,17 +45,6 @@ fn each_key_sets_its_limit_and_the_swarms_draw_it() {
             value
         });
         assert_ne!(values[0], values[1], "{name}");
-    }
-}
-
-#[test]
-fn the_calls_of_a_fault_fit_among_the_waiting_reads() {
-    let limit = LIMITS.iter().find(|(name, _)| *name == "bound-waiting-reads");
-    let Some((_, Drawn::Within(range))) = limit else { panic!("the limit has no range") };
-    let least = |text: &str| range(&test_plan(text)).unwrap().0;
-    for (kind, calls) in [("write_burst", 256), ("overload", 256), ("request_burst", 96)] {
-        let fault = format!("[[fault]]\nkind = '{kind}'\nat = '1s'");
-        assert_eq!(least(&fault), least("") + calls, "{kind}");
     }
 }
 

@@ -48,13 +48,13 @@ impl Maintainer {
         if !self.run.capabilities().recovers_stored_writes {
             return self.model().not_checked("which writes a forced new cluster keeps".to_owned());
         }
-        if Member::all(self.run.plan.members).any(|member| !self.run.budget.is_whole(member)) {
+        if Member::all(self.run.spec.members).any(|member| !self.run.budget.is_whole(member)) {
             let what = "whether a write lost its last copy while a disk was damaged";
             self.model().not_checked(what.to_owned());
             return self.note_removed();
         }
         let copies: BTreeSet<u32> =
-            Member::all(self.run.plan.members).flat_map(|it| self.search(it, |_| true)).collect();
+            Member::all(self.run.spec.members).flat_map(|it| self.search(it, |_| true)).collect();
         let is_gone = |ack: &Ack| {
             // The response may have been in flight when the operator removed the disk.
             let is_overtaken = self.removals_ns.range(ack.call_ns..=ack.return_ns).next().is_some();

@@ -159,7 +159,7 @@ impl Maintainer {
         let copies: Vec<_> =
             amnesiacs.iter().filter(|(_, it)| it.voters.is_some()).map(|(it, _)| *it).collect();
         // Intact members detect an empty directory, but may form a quorum with an old copy.
-        let accomplices = Member::all(self.run.plan.members).filter(|member| {
+        let accomplices = Member::all(self.run.spec.members).filter(|member| {
             is_amnesiac(member) || !copies.is_empty() && model.machine(*member).listed.is_some()
         });
         let held: Vec<_> = accomplices.map(|member| self.held_by(member)).collect();

@@ -35,7 +35,7 @@ impl Maintainer {
             self.check_displaced();
             let waited_ns = self.now_ns() - began_ns;
             match silent.iter().find(|it| self.must_serve(**it)) {
-                Some(member) if waited_ns > run.plan.converge_ns => {
+                Some(member) if waited_ns > run.spec.converge_ns => {
                     let reason = format!(
                         "{member} does not serve writes, although the operator left it a quorum"
                     );

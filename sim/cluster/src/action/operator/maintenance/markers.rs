@@ -67,7 +67,7 @@ impl Markers {
     pub(super) fn start(run: &RunContext) -> Arc<Markers> {
         run.model().reserve_keys();
         let markers = Markers::of(run);
-        for member in Member::all(run.plan.members) {
+        for member in Member::all(run.spec.members) {
             tokio::spawn(markers.clone().client(run.clone(), run.client_beside(HOST), member));
         }
         tokio::spawn(epochs::advance(run.clone(), run.client_beside(HOST), markers.clone()));
@@ -109,7 +109,7 @@ impl Markers {
 
     /// Suspends the predictions until the cluster is whole again.
     pub(super) fn doubt(&self, run: &RunContext) {
-        self.state().doubtful = Member::all(run.plan.members).collect();
+        self.state().doubtful = Member::all(run.spec.members).collect();
     }
 
     pub(super) fn has_doubts(&self) -> bool {
@@ -149,7 +149,7 @@ impl Markers {
         client: &Client,
         member: Member,
     ) -> Option<Ack> {
-        let (call_ns, deadline_ns) = (client.now_ns(), run.plan.traffic.deadline_ns.max(SECOND));
+        let (call_ns, deadline_ns) = (client.now_ns(), run.spec.traffic.deadline_ns.max(SECOND));
         let mut ack = Ack { number: 0, member, cluster: 0, entry: None, call_ns, return_ns: 0 };
         if run.model().machine(member).role == Role::Arbiter {
             ack.cluster =

@@ -166,14 +166,14 @@ pub(super) async fn list_at(
 ) -> Option<BTreeMap<Member, Listed>> {
     let members = client.member_list(at, true, SECOND).await.ok()?.members;
     let listed = members.into_iter().filter_map(|mut member| {
-        let machine = Member::all(run.plan.members).find(|it| is_on(&member, *it))?;
+        let machine = Member::all(run.spec.members).find(|it| is_on(&member, *it))?;
         Some((machine, Listed { url: member.peer_urls.pop()?, is_learner: member.is_learner }))
     });
     Some(listed.collect())
 }
 
 pub(super) fn set_list(run: &RunContext, listed: &BTreeMap<Member, Listed>) {
-    for member in Member::all(run.plan.members) {
+    for member in Member::all(run.spec.members) {
         run.model().update(member, |it| it.listed = listed.get(&member).cloned());
     }
 }

@@ -158,7 +158,7 @@ impl Maintainer {
     ) -> Result<ResolvedTarget, String> {
         use Maintenance as M;
         let (run, model) = (&self.run, self.run.model());
-        if self.now_ns() >= run.plan.duration_ns {
+        if self.now_ns() >= run.spec.duration_ns {
             return Err("earlier actions took until the end of the traffic".to_owned());
         }
         let (mut fitting, mut target, mut what) = (self.in_service(), planned.target, "in service");

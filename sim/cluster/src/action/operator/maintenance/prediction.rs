@@ -31,7 +31,7 @@ impl Maintainer {
                 let is_running = machine.is_enabled && !doubtful.contains(&it);
                 Some((it, Node { is_running, ..Node::stopped(machine.role, is_voter, directory) }))
             };
-            let nodes = Member::all(self.run.plan.members).filter_map(node).collect();
+            let nodes = Member::all(self.run.spec.members).filter_map(node).collect();
             Situation { nodes, forced: is_forced.then_some(member) }.predict(member)
         });
         listed.filter(|row| promoted.map(Row::expected) == Some(row.expected()))

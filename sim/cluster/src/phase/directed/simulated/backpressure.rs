@@ -15,7 +15,7 @@ const LARGE_BYTES: usize = 34 << 10;
 /// Briefly stalls all disks under writes. Stalling only the leader's disk would make it step down.
 pub(crate) async fn wal_backpressure(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let (run, leader, from_ns) = (test.run, test.leader_of_all()?, client.now_ns());
-    let beat = Duration::from_millis(run.plan.cluster.heartbeat_ms);
+    let beat = Duration::from_millis(run.spec.cluster.heartbeat_ms);
     test.break_disks(&test.all(), DiskFault::Stall);
     let behind = STALLED_HEARTBEATS * beat;
     let writes = [
@@ -37,7 +37,7 @@ pub(crate) async fn outbox_backpressure(test: &mut Test<'_>, client: &mut Client
     test.require_all()?;
     let (run, from_ns) = (test.run, client.now_ns());
     let follower = test.vary_role(test.leader_and_successor()?.1, test.members())?;
-    let bytes = run.plan.limits.outbox_bytes as usize / 2;
+    let bytes = run.spec.limits.outbox_bytes as usize / 2;
     let writes = [bytes, bytes, bytes, 0].map(|bytes| (Duration::ZERO, bytes));
     // This write opens the connections from the client to the follower and on to the leader.
     write(run, client, follower, "first".to_owned(), 0).await;

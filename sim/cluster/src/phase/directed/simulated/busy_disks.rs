@@ -19,9 +19,9 @@ const ELECTIONS: u64 = 3;
 pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let (run, members) = (test.run, &test.members());
 
-    let least_ns = run.plan.cluster.heartbeat_ms * MILLISECOND / SYNCS_A_HEARTBEAT;
+    let least_ns = run.spec.cluster.heartbeat_ms * MILLISECOND / SYNCS_A_HEARTBEAT;
     // The latency limits still apply, and a write waits for several fsyncs.
-    let least_ns = least_ns.min(run.plan.service.usual_latency_ns / 7);
+    let least_ns = least_ns.min(run.spec.service.usual_latency_ns / 7);
     let until_ns = run.now_ns() + ELECTIONS * run.election_ns();
     test.break_disks(&test.all(), DiskFault::SyncsAtLeast { least_ns });
     let writers =
@@ -41,7 +41,7 @@ async fn write(run: &RunContext, mut client: Client, member: Member, number: u32
         written += 1;
         let name = format!("turning.{member}.{number}");
         let put = put(&format!("converge.{name}"), format!("{name}.{written}"));
-        client.call(member, put, run.plan.traffic.deadline_ns).await;
+        client.call(member, put, run.spec.traffic.deadline_ns).await;
     }
 }
 
@@ -50,7 +50,7 @@ async fn check_health(run: &RunContext, client: &Client, member: Member) {
     let (from_ns, needed) = (client.now_ns(), [Some(member), run.observer.leader()]);
     run.sleep_ns(2 * run.election_ns()).await;
     for _ in 0..2 {
-        let health = client.health(member, run.plan.traffic.deadline_ns).await;
+        let health = client.health(member, run.spec.traffic.deadline_ns).await;
         // A member that finds earlier damage rejects all requests and restarts. Until it has a leader again, it is
         // rightly unhealthy, and so are its followers.
         let is_repairing = run.cluster.exits().iter().any(|exit| {

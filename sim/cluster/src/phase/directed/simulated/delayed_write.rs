@@ -25,7 +25,7 @@ impl Ended {
         rule: &'static str,
         later: &Ended,
     ) -> Option<u64> {
-        let limit_ns = run.election_ns() + run.plan.service.pending_ns;
+        let limit_ns = run.election_ns() + run.spec.service.pending_ns;
         let is_left =
             later.has_response && !self.has_response && self.at_ns > later.at_ns + limit_ns;
         if is_left || (later.has_response && self.has_response) {

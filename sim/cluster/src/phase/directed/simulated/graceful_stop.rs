@@ -65,7 +65,7 @@ async fn stop_with_frozen_minority(test: &Test<'_>, leader: Member) {
     let mut silent = without(&test.voters(), leader);
     silent.truncate(test.spare_voters());
     test.pause(&silent);
-    run.sleep(Duration::from_millis(run.plan.cluster.election_ms * 3 / 2)).await;
+    run.sleep(Duration::from_millis(run.spec.cluster.election_ms * 3 / 2)).await;
     stop(test, leader).await;
     test.resume(&silent);
     run.cluster.release(leader, test.fault);

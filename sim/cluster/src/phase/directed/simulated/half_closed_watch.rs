@@ -38,7 +38,7 @@ async fn find_violation(
     member: Member,
     number: u32,
 ) -> Outcome<Option<&'static str>> {
-    let deadline_ns = run.plan.traffic.deadline_ns;
+    let deadline_ns = run.spec.traffic.deadline_ns;
     let write = async |name: &str| {
         let put = put(KEY, format!("manners.{number}.{name}"));
         client.beside().call(member, put, deadline_ns).await

@@ -28,7 +28,7 @@ const WITHIN_NS: u64 = 12 * MILLISECOND;
 
 pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let run = test.run;
-    let writes = run.plan.cluster.snapshot_count + run.plan.cluster.catch_up_entries + WRITERS;
+    let writes = run.spec.cluster.snapshot_count + run.spec.cluster.catch_up_entries + WRITERS;
     test.require_all().and(test.require_spare_voter())?;
     let (leader, follower) = test.leader_and_successor()?;
     let behind = test.vary_role(follower, test.all())?;
@@ -62,6 +62,6 @@ async fn write(run: &RunContext, mut client: Client, at: Member, writer: u64, wr
     for number in 0..=writes {
         let name = format!("broken_off.{writer}");
         let put = put(&format!("converge.{name}"), format!("{name}.{number}"));
-        client.call(at, put, run.plan.traffic.deadline_ns).await;
+        client.call(at, put, run.spec.traffic.deadline_ns).await;
     }
 }

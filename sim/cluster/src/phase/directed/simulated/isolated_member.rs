@@ -47,7 +47,7 @@ impl Isolation {
         let mut stream = crate::phase::directed::prepare(run, test).ok()?;
         Isolation::among_all(run, &mut stream)
             .ok()
-            .filter(|_| mettle_plans::planner::directed_tests(&run.plan).contains(&test))
+            .filter(|_| run.spec.directed_tests.contains(&test))
     }
 
     fn among_all(run: &RunContext, stream: &mut Stream) -> Outcome<Isolation> {
@@ -86,12 +86,12 @@ impl Isolation {
     /// Creates a watch at the member, signals `listens`, and checks that the member then reports the loss of its
     /// leader.
     pub async fn listen(&self, run: &RunContext, client: &Client, listens: oneshot::Sender<()>) {
-        let given_up_ns = run.now_ns() + run.plan.converge_ns;
+        let given_up_ns = run.now_ns() + run.spec.converge_ns;
         let (member, mut listens) = (self.member, Some(listens));
         while run.now_ns() < given_up_ns {
-            let renewals = client.idle_renewals(member, run.plan.traffic.deadline_ns).await;
+            let renewals = client.idle_renewals(member, run.spec.traffic.deadline_ns).await;
             let until_ns = run.now_ns() + Isolation::timeout_ns(run);
-            let listen = leader_watch(member, until_ns, run.plan.traffic.deadline_ns);
+            let listen = leader_watch(member, until_ns, run.spec.traffic.deadline_ns);
             let mut beside = client.beside();
             let heard = beside.listen(listen, |heard| {
                 if heard.first().is_some_and(|heard| heard.created)

@@ -25,7 +25,7 @@ pub(super) async fn each(run: &RunContext, client: &Client, member: Member, id: 
         for number in 1..=TRIES {
             let is_right =
                 |got: &[(i64, i64)]| got.iter().map(|(id, _)| id).eq(&ids) && got[1].1 == 0;
-            let result = client.renew_each(member, &ids, run.plan.traffic.deadline_ns).await;
+            let result = client.renew_each(member, &ids, run.spec.traffic.deadline_ns).await;
             let responses = match result {
                 Ok(got) if is_right(&got) => {
                     run.count_case(checks::KEEP_ALIVE_EACH);
@@ -54,10 +54,10 @@ pub(super) async fn each(run: &RunContext, client: &Client, member: Member, id: 
 pub(super) async fn together(run: &RunContext, client: &Client, member: Member, absent: i64) {
     let took_ns = async |count: usize| {
         let (from_ns, ids) = (client.now_ns(), vec![absent; count]);
-        let responses = client.renew_each(member, &ids, run.plan.traffic.deadline_ns).await.ok()?;
+        let responses = client.renew_each(member, &ids, run.spec.traffic.deadline_ns).await.ok()?;
         (responses.len() == count).then(|| client.now_ns() - from_ns)
     };
-    let network = &run.plan.network;
+    let network = &run.spec.network;
     let tails_ns = if network.segment_bytes > 0 { TAILS * network.latency.tail_ns } else { 0 };
     for number in 1..=TRIES {
         let (Some(one_ns), Some(many_ns)) = (took_ns(1).await, took_ns(BATCH).await) else {

@@ -59,7 +59,7 @@ struct Steps<'a> {
 
 impl Steps<'_> {
     async fn call(&self, request: Request) -> Called {
-        self.client.beside().call(self.member, request, self.run.plan.traffic.deadline_ns).await
+        self.client.beside().call(self.member, request, self.run.spec.traffic.deadline_ns).await
     }
 
     /// Grants a lease and checks its TTL. Returns `None` if the grant fails or the TTL is wrong.

@@ -13,7 +13,7 @@ const RENEWAL_INTERVAL: Duration = Duration::from_millis(400);
 pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let run = test.run;
     let (leader, successor) = test.leader_and_successor()?;
-    let deadline_ns = run.plan.traffic.deadline_ns;
+    let deadline_ns = run.spec.traffic.deadline_ns;
     let grant = Request::LeaseGrant(LeaseGrantRequest { id: 0, ttl: TTL });
     let granted_ns = run.now_ns();
     let called = client.call(successor, grant, deadline_ns).await;
@@ -59,7 +59,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
 pub(super) async fn hand_over(run: &RunContext, client: &Client, from: Member, to: Member) {
     let began_ns = run.now_ns();
     // If `from` is no longer the leader, the call fails and the test merely covers less.
-    let order = client.hand_over(from, to, run.plan.traffic.deadline_ns);
+    let order = client.hand_over(from, to, run.spec.traffic.deadline_ns);
     let _ = run.check_transfer(from, to, order).await;
     run.ledger.asked("leadership transfer", from, began_ns, run.now_ns());
 }

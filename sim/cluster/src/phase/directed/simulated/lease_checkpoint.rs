@@ -22,7 +22,7 @@ const MIN_DECREASE: Duration = Duration::from_secs(3);
 pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let run = test.run;
     let (leader, successor) = test.leader_and_successor()?;
-    require(run.plan.cluster.election_ms <= ELECTION_MS_MAX, "an election timeout of at most 2 s")?;
+    require(run.spec.cluster.election_ms <= ELECTION_MS_MAX, "an election timeout of at most 2 s")?;
     let grant = Request::LeaseGrant(LeaseGrantRequest { id: 0, ttl: TTL.as_secs() as i64 });
     let called = client.call(leader, grant, test.call_ns()).await;
     let (mut is_over, mut outcome) = (false, Err(NO_RESPONSE));
@@ -74,7 +74,7 @@ async fn pass_on(
 /// Returns the remaining TTL that `member` reports for the lease, in seconds.
 async fn left(run: &RunContext, client: &mut Client, member: Member, id: i64) -> Option<i64> {
     let query = time_to_live(id, false);
-    let called = client.call(member, query, run.plan.traffic.deadline_ns).await;
+    let called = client.call(member, query, run.spec.traffic.deadline_ns).await;
     let Response::LeaseTimeToLive(remaining) = called.response()? else { return None };
     Some(remaining.ttl)
 }

@@ -23,7 +23,7 @@ const WRITES: u32 = 6;
 pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let (run, members) = (test.run, &test.members());
     let at = test.pick(&test.members())?;
-    let (from_ns, deadline_ns) = (run.now_ns(), run.plan.traffic.deadline_ns);
+    let (from_ns, deadline_ns) = (run.now_ns(), run.spec.traffic.deadline_ns);
     let large = (0..LARGE_VALUES).map(|number| {
         put(&format!("{PREFIX}large.{number}"), format!("long.{number}{}", ".".repeat(LARGE_BYTES)))
     });
@@ -49,7 +49,7 @@ async fn write(run: &RunContext, mut client: Client, at: Member) {
 /// Sends the requests in order, until one fails.
 async fn call_each(run: &RunContext, client: &mut Client, at: Member, requests: Vec<Request>) {
     for request in requests {
-        if client.call(at, request, run.plan.traffic.deadline_ns).await.response().is_none() {
+        if client.call(at, request, run.spec.traffic.deadline_ns).await.response().is_none() {
             break;
         }
     }

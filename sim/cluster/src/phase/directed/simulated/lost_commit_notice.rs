@@ -22,7 +22,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
         let others = without(members, leader);
         let mut writer = client.beside();
         let put = put("converge.last_word", format!("last_word.{number}"));
-        let write = writer.call(leader, put, run.plan.traffic.deadline_ns);
+        let write = writer.call(leader, put, run.spec.traffic.deadline_ns);
         let breaks = async {
             run.sleep_ns(test.stream.below(WITHIN_NS + 2 * run.region_trip_ns())).await;
             test.reset_links(leader);

@@ -41,7 +41,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
             if *other == follower { (LOSES, LinkFault::Cut) } else { (DELAYS, LinkFault::Clog) };
         net.inject(id, Host::Member(*other), head, fault);
     }
-    let bytes = run.plan.limits.append_bytes;
+    let bytes = run.spec.limits.append_bytes;
     let bytes = if bytes <= FILLED_BYTES { bytes as usize } else { 0 };
     let waiting =
         join_all((0..WRITES).map(|number| write(leader, &format!("held{number}"), bytes)));

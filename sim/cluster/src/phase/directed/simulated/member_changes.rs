@@ -160,7 +160,7 @@ impl<'a> Requester<'a> {
     /// Removes the members that the test added. The convergence timeout applies to each removal separately.
     async fn remove_added(&self) -> Result<(), String> {
         let Requester { run, client, at, ref before, .. } = *self;
-        let mut until_ns = run.now_ns() + run.plan.converge_ns;
+        let mut until_ns = run.now_ns() + run.spec.converge_ns;
         while run.now_ns() < until_ns {
             if let Ok(listed) = client.member_list(at, true, TIMEOUT_NS).await {
                 let ids = listed.members.iter().map(|it| it.id);
@@ -172,7 +172,7 @@ impl<'a> Requester<'a> {
                     if added.next().is_none() {
                         return Ok(());
                     }
-                    until_ns = run.now_ns() + run.plan.converge_ns;
+                    until_ns = run.now_ns() + run.spec.converge_ns;
                 }
             }
             client.pause(RETRY_NS).await;

@@ -48,7 +48,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
 
 /// Waits until the member has applied all committed entries, and returns its id.
 async fn id_once_current(test: &Test<'_>, client: &Client, at: Member) -> Result<u64, String> {
-    let until_ns = test.run.now_ns() + test.run.plan.converge_ns;
+    let until_ns = test.run.now_ns() + test.run.spec.converge_ns;
     while test.run.now_ns() < until_ns {
         if let Ok(listed) = client.member_list(at, true, test.call_ns()).await {
             return Ok(listed.header.unwrap_or_default().member_id);

@@ -127,17 +127,17 @@ impl RunContext {
 
     /// Returns the time by which the workload's last calls have ended.
     pub(super) fn last_call_ends_ns(&self) -> u64 {
-        self.plan.duration_ns + self.plan.traffic.deadline_ns
+        self.spec.duration_ns + self.spec.traffic.deadline_ns
     }
 
     /// Returns the time within which a request must end after a fault.
     pub(super) fn response_limit_ns(&self) -> u64 {
-        self.plan.service.recovery * self.election_ns() + self.plan.service.pending_ns
+        self.spec.service.recovery * self.election_ns() + self.spec.service.pending_ns
     }
 
     /// Returns the time that regions add to a round trip.
     pub(super) fn region_trip_ns(&self) -> u64 {
-        2 * (self.plan.network.longest_latency().base_ns - self.plan.network.latency.base_ns)
+        2 * (self.spec.network.longest_latency().base_ns - self.spec.network.latency.base_ns)
     }
 
     pub(super) fn exempt_all_since(&self, from_ns: u64) {

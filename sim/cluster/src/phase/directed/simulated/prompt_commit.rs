@@ -23,17 +23,17 @@ const POLL: Duration = Duration::from_millis(1);
 /// Writes sequentially at the leader until a follower learns of a commit in time.
 pub(super) async fn check(run: &RunContext, client: &Client, members: &[Member]) {
     let Some(leader) = run.observer.leader() else { return };
-    let latency = &run.plan.network.longest_latency();
+    let latency = &run.spec.network.longest_latency();
     if latency.tail_permille > TAIL_PERMILLE_MAX {
         return;
     }
     let limit_ns =
-        2 * (latency.base_ns + latency.jitter_ns) + EVENTS * run.plan.disk.event_ns + MARGIN_NS;
-    let heartbeat_ns = run.plan.cluster.heartbeat_ms * MILLISECOND;
+        2 * (latency.base_ns + latency.jitter_ns) + EVENTS * run.spec.disk.event_ns + MARGIN_NS;
+    let heartbeat_ns = run.spec.cluster.heartbeat_ms * MILLISECOND;
     let (changes, mut writer) = (run.observer.leader_changes(), client.beside());
     for number in 0..WRITES {
         let put = put("converge.promptly", format!("promptly.{number}"));
-        let called = writer.call(leader, put, run.plan.traffic.deadline_ns).await;
+        let called = writer.call(leader, put, run.spec.traffic.deadline_ns).await;
         if called.response().is_none() {
             return;
         }

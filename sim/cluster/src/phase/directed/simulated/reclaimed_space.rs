@@ -28,7 +28,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     // The compaction must not overtake the watches from which the checker learns the history.
     test.watched(client, &members, revision).await?;
     let before = sizes(test, client, &members).await?;
-    let retention_ns = run.plan.cluster.retention_s * SECOND;
+    let retention_ns = run.spec.cluster.retention_s * SECOND;
     let is_retained = retention_ns == 0 || run.now_ns() < from_ns + retention_ns;
     require(is_retained, "its values to outlast the automatic compaction")?;
     loop {

@@ -73,7 +73,7 @@ async fn call_and_check(
             "a {what} at {member} was still pending {limit_ms} ms after the followers resumed"
         );
         run.violate(checks::SAME_LEADER_AGAIN, reason);
-    } else if now_ns >= elected_ns.saturating_add(run.plan.service.pending_ns) {
+    } else if now_ns >= elected_ns.saturating_add(run.spec.service.pending_ns) {
         let after_ms = (now_ns - elected_ns) / MILLISECOND;
         let reason = format!(
             "a {what} at {member} stayed pending for {after_ms} ms after a leader was elected"

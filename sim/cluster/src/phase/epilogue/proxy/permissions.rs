@@ -29,7 +29,7 @@ pub(in crate::phase::epilogue) async fn run(rig: &Rig) -> Checked {
     let line =
         anonymous.with(rig.pick(&["token", "authorization"]), &user.token(&anonymous).await?);
     let result = as_user(rig, &mut user, &line).await;
-    if rig.run.plan.limits.token_ttl_s < 60
+    if rig.run.spec.limits.token_ttl_s < 60
         && result.as_ref().is_err_and(|it| is_stale_token(&it.reason))
     {
         rig.direct.disturb();

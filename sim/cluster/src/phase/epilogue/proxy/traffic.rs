@@ -41,7 +41,7 @@ pub(in crate::phase::epilogue) async fn run(rig: &Rig) -> Checked {
     config.cache.history_bytes = if has_history { 1 << 20 } else { rig.pick(&[0, 500]) };
     let mut writer = Writer::new(rig, super::connect(rig), &mut keys).await?;
     let (fragment_bytes, line) = (config.request_bytes, super::start(rig, config).await?);
-    let oldest = if rig.run.plan.cluster.retention_s > 0 { i64::MAX } else { keys.revision + 1 };
+    let oldest = if rig.run.spec.cluster.retention_s > 0 { i64::MAX } else { keys.revision + 1 };
     let reader =
         Reader { rig, line: line.with(TAG, "read"), cached: keys::whole(prefix), fits, oldest };
     let stays = (fits && has_history).then(|| (reader.cached.clone(), fragment_bytes));

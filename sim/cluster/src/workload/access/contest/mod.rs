@@ -44,7 +44,7 @@ pub(super) struct Contest {
 pub(super) async fn perform(slot: &mut Option<Contest>, actor: &Actor, step: Move) {
     let mut caller = actor.root();
     // Every change to the policy would end the access of a signed token.
-    if actor.run.plan.limits.signed_tokens == 0
+    if actor.run.spec.limits.signed_tokens == 0
         && actor.run.recorder.accounts().app.login().token.is_some()
     {
         caller.client = actor.client.beside();

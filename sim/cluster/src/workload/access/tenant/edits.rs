@@ -46,11 +46,7 @@ impl Tenant {
     pub(super) async fn set_up(&mut self) -> Result<(), Status> {
         self.catch_up().await?;
         let streams = self.actor.run.environment.streams;
-        let mut stream = streams.open(
-            "tenant",
-            self.actor.next_tenant(),
-            mettle_observe::salt::of(&self.actor.run.plan),
-        );
+        let mut stream = streams.open("tenant", self.actor.next_tenant(), self.actor.run.spec.salt);
         let added = (0..2).flat_map(|it| [(Edit::AddUser, it, 0), (Edit::AddRole, 0, it)]);
         let held = [(0, 0), (0, 1), (1, 1)].map(|(user, role)| (Edit::GrantRole, user, role));
         // The changes of a batch are concurrent, so no two may concern the same permission.

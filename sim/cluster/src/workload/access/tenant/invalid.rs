@@ -2,6 +2,7 @@
 
 use mettle_api::authpb::Permission;
 use mettle_api::etcdserverpb as pb;
+use mettle_spec::limits::AUTH_NAME_BYTES_MAX;
 use tonic::Status;
 
 use super::Tenant;
@@ -9,7 +10,6 @@ use super::edits::compare;
 use super::logins::NO_PASSWORD;
 use super::policy::{INVALID, NO_USER};
 use crate::client::accounts::{ROOT, add_user};
-use crate::target::limits::AUTH_NAME_BYTES_MAX;
 
 impl Tenant {
     pub(super) async fn invalid_edit(&self, number: u8) -> Result<(), Status> {

@@ -75,7 +75,7 @@ impl Tenant {
 
     /// Notes a change that has advanced the auth revision. That ends the access of every signed token to keys.
     pub(super) fn revoke_tokens(&mut self, edit: Edit, user: u8) {
-        let is_signed = self.actor.run.plan.limits.signed_tokens == 1;
+        let is_signed = self.actor.run.spec.limits.signed_tokens == 1;
         for (holder, token) in &mut self.tokens {
             token.is_revoked |=
                 is_signed || *holder == user && (edit == Edit::DeleteUser || edit.sets_password());
@@ -85,7 +85,7 @@ impl Tenant {
     /// Forgets the user's token, and checks that a member had a reason to reject it.
     pub(super) fn token_rejected(&mut self, error: &str) {
         let Some(token) = self.actor.user.and_then(|it| self.tokens.remove(&it)) else { return };
-        let (actor, limits) = (&self.actor, &self.actor.run.plan.limits);
+        let (actor, limits) = (&self.actor, &self.actor.run.spec.limits);
         let age_ns = actor.now_ns() - token.login.start;
         // A signed token's expiry is rounded down to a second, and a lowered threshold evicts simple ones.
         let may_be_gone = age_ns + 3 * SECOND / 2 > limits.token_ttl_s * SECOND

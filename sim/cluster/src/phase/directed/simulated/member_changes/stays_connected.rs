@@ -38,7 +38,7 @@ impl Requester<'_> {
         let mut writer = client.beside();
         for member in members {
             let put = put("converge.steady", format!("steady.{member}"));
-            if writer.call(*member, put, run.plan.traffic.deadline_ns).await.response().is_none() {
+            if writer.call(*member, put, run.spec.traffic.deadline_ns).await.response().is_none() {
                 return;
             }
         }

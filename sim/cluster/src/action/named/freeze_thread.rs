@@ -1,22 +1,20 @@
 //! Freezes one thread of an executable.
 
-use mettle_scenarios::plan::PlannedFault;
+use mettle_kinds::released::FREEZE_THREAD;
 use mettle_scenarios::time::SECOND;
+use mettle_spec::PlannedAction;
 use mettle_world::member::Member;
 use tokio::sync::mpsc;
 
-use super::Action;
+use crate::action::registry::register;
 use crate::context::RunContext;
 use crate::context::ledger::Effect;
 use crate::target::executable::processes::freeze_thread;
 
-pub(super) const ACTION: Action = Action {
-    name: "freeze_thread",
-    run: |run, planned, group| Box::pin(freeze(run, planned, group)),
-};
+register!(FREEZE_THREAD => freeze);
 
 /// The duration counts from the first freeze, because it takes a moment to find a busy thread.
-async fn freeze(run: &RunContext, planned: &PlannedFault, group: &[Member]) {
+async fn freeze(run: &RunContext, planned: &PlannedAction, group: &[Member]) {
     let (report, mut began) = mpsc::channel(1);
     let freeze = |member: &Member| {
         let report = report.clone();

@@ -8,23 +8,21 @@ use mettle_checker::history::{
     LeaseTimeToLiveRequest, Operand, PutRequest, RangeRequest, Request, RequestOp, TxnRequest,
     WatchCreateRequest,
 };
+use mettle_kinds::released::REQUEST_BURST;
 use mettle_observe::model::Impairment;
-use mettle_scenarios::plan::PlannedFault;
+use mettle_spec::PlannedAction;
 use mettle_world::host::ClientNumber;
 use mettle_world::member::Member;
 use mettle_world::stream::Stream;
 
-use super::Action;
 use crate::action::admin_calls::{Caller, Case, Kind, Target};
+use crate::action::registry::register;
 use crate::client::{Act, Client, Credentials, TimedAct, WatchSession};
 use crate::context::RunContext;
 use crate::context::ledger::Effect;
 use crate::generator::build;
 
-pub(super) const ACTION: Action = Action {
-    name: "request_burst",
-    run: |run, planned, group| Box::pin(burst(run, planned, group)),
-};
+register!(REQUEST_BURST => burst);
 
 /// A key and its lease, and the revision of its write, or 0 if that is unknown.
 struct Written {
@@ -83,14 +81,14 @@ impl Written {
 
 struct Burst<'a> {
     run: &'a RunContext,
-    planned: &'a PlannedFault,
+    planned: &'a PlannedAction,
     client: Client,
     member: Member,
     /// Another member that serves keys, if there is one.
     other: Member,
 }
 
-async fn burst(run: &RunContext, planned: &PlannedFault, group: &[Member]) {
+async fn burst(run: &RunContext, planned: &PlannedAction, group: &[Member]) {
     if !run.capabilities().has_maintenance_api {
         return run
             .model()
@@ -116,20 +114,20 @@ impl Burst<'_> {
     }
 
     fn is_over(&self) -> bool {
-        self.run.now_ns() >= self.run.plan.duration_ns
+        self.run.now_ns() >= self.run.spec.duration_ns
     }
 
     async fn use_key(&self, group: usize) {
         let Burst { run, planned, member, other, .. } = *self;
         let mut stream = run.environment.streams.open("burst key", planned.id.into(), group as u64);
         let (deadline_ns, end_ns) =
-            (run.plan.traffic.deadline_ns, planned.at_ns + planned.duration_ns);
+            (run.spec.traffic.deadline_ns, planned.at_ns + planned.duration_ns);
         let id = 1 + stream.below(1 << 62) as i64;
         let mut written = Written { key: format!("burst/{id:x}").into(), id, revision: 0 };
         let (mut client, put) = (self.client.beside(), written.put("first"));
         let (done, revision) = tokio::sync::oneshot::channel();
         let write = async move {
-            let ttl = run.plan.traffic.longest_ttl_s as i64;
+            let ttl = run.spec.traffic.longest_ttl_s as i64;
             client
                 .call(other, Request::LeaseGrant(LeaseGrantRequest { id, ttl }), deadline_ns)
                 .await
@@ -165,13 +163,13 @@ impl Burst<'_> {
 
     /// Watches from a revision that the member may not have applied, and asks for its progress.
     async fn watch(&self, written: &Written, until_ns: u64) {
-        let (plan, key, start_revision) = (&self.run.plan, written.key.clone(), written.revision);
+        let (spec, key, start_revision) = (&self.run.spec, written.key.clone(), written.revision);
         let watch = WatchCreateRequest { key, start_revision, prev_kv: true, ..Default::default() };
         let mut session = WatchSession::of(
             self.member,
             watch,
-            until_ns.min(plan.duration_ns),
-            plan.traffic.deadline_ns,
+            until_ns.min(spec.duration_ns),
+            spec.traffic.deadline_ns,
         );
         session.acts.push(TimedAct { at_ns: self.run.now_ns(), act: Act::Progress });
         self.client.beside().listen(session, |_| {}).await;
@@ -196,7 +194,7 @@ impl Burst<'_> {
         }));
         let ended = calls.await;
         // Ids are not reused and voters are not demoted, so a target that is listed as before has not changed.
-        let steady = self.targets(true, run.plan.traffic.deadline_ns).await;
+        let steady = self.targets(true, run.spec.traffic.deadline_ns).await;
         let is_apart = |it| {
             model.is_impaired(it, &[Impairment::Displaced, Impairment::Maintained], planned.at_ns)
         };

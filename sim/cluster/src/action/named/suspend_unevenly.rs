@@ -1,22 +1,20 @@
 //! Suspends executables, and then lets each connection catch up at its own pace.
 
-use mettle_scenarios::plan::PlannedFault;
+use mettle_kinds::released::SUSPEND_UNEVENLY;
+use mettle_spec::PlannedAction;
 use mettle_world::member::Member;
 use mettle_world::stream::FaultId;
 
-use super::Action;
+use crate::action::registry::register;
 use crate::context::RunContext;
 use crate::context::ledger::Effect;
 use crate::target::executable::processes::catch_up_unevenly;
 
 const CATCH_UP_NS: u64 = 50_000_000;
 
-pub(super) const ACTION: Action = Action {
-    name: "suspend_unevenly",
-    run: |run, planned, group| Box::pin(suspend(run, planned, group)),
-};
+register!(SUSPEND_UNEVENLY => suspend);
 
-async fn suspend(run: &RunContext, planned: &PlannedFault, group: &[Member]) {
+async fn suspend(run: &RunContext, planned: &PlannedAction, group: &[Member]) {
     let (id, from_ns) = (FaultId(planned.id), run.now_ns());
     let suspended: Vec<_> =
         group.iter().copied().filter(|it| run.cluster.suspend(*it, id)).collect();

@@ -1,15 +1,10 @@
-//! Draws the server's limits that have no scenario key, and lists the limits that a sweep never reached.
-
-mod table;
+//! The server's limits that have no scenario key: those on requests, and those that a sweep never reached.
 
 use std::time::Duration;
 
 use mettle_checker::ClusterSettings;
-use mettle_scenarios::Plan;
-use mettle_world::stream::Streams;
-
-pub(crate) use table::FAULT_WRITES_MAX;
-pub use table::{AUTH_NAME_BYTES_MAX, Drawn, LIMITS, PILE_MAX, PROBES};
+use mettle_spec::RunSpec;
+use mettle_spec::limits::{Drawn, LIMITS, PROBES};
 
 /// The longest interval between lease checkpoints. The default of five minutes is longer than a run.
 pub const LEASE_CHECKPOINT_MAX: Duration = Duration::from_secs(10);
@@ -17,25 +12,13 @@ pub const LEASE_CHECKPOINT_MAX: Duration = Duration::from_secs(10);
 /// Begins the name of each probe that the server's `at_limit!` reports.
 pub const PROBE_PREFIX: &str = "limit ";
 
-/// Returns the value of the limit `name`, if the run lowers it. All members have the same one.
-pub fn lowered(plan: &Plan, name: &str) -> Option<usize> {
-    let (_, Drawn::Within(range)) = LIMITS.iter().find(|(it, _)| *it == name)? else { return None };
-    let mut stream =
-        Streams::new(plan.seed).open(&format!("limit {name}"), mettle_observe::salt::of(plan), 0);
-    let is_lowered = plan.traffic.weights.has_edge_cases()
-        && stream.below(1000) < plan.limits.thresholds_permille;
-    let (least, most) = range(plan).filter(|_| is_lowered)?;
-    Some(mettle_scenarios::settings::wide(least, most, |low, high| stream.between(low, high))
-        as usize)
-}
-
 /// Returns settings with the limits that Mettle puts on a request.
-pub fn of_requests(plan: &Plan) -> ClusterSettings {
-    let lowered = |name| lowered(plan, name);
+pub fn of_requests(spec: &RunSpec) -> ClusterSettings {
     let defaults = ClusterSettings::default();
     ClusterSettings {
-        max_txn_ops: lowered("max-txn-ops").unwrap_or(defaults.max_txn_ops),
-        max_request_bytes: lowered("max-request-bytes")
+        max_txn_ops: spec.lowered("max-txn-ops").unwrap_or(defaults.max_txn_ops),
+        max_request_bytes: spec
+            .lowered("max-request-bytes")
             .map_or(defaults.max_request_bytes, |it| it as u64),
         ..defaults
     }

@@ -1,0 +1,15 @@
+//! The actions that have a [declaration](mettle_kinds::Declaration) instead of a variant, one file each.
+//!
+//! To add one, write a file with its declaration, its function and a [`register!`](super::registry::register), and
+//! name the file here. The declarations of the first seven are released, and so are in [`mettle_kinds::released`].
+
+#[cfg(madsim)]
+mod freeze_thread;
+mod recovery_drill;
+#[cfg(madsim)]
+mod request_burst;
+mod rolling_restart;
+#[cfg(madsim)]
+mod suspend_unevenly;
+#[cfg(madsim)]
+mod write_burst;
