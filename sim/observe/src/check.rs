@@ -1,25 +1,38 @@
-//! The checks that follow the members' events. To add one, implement [`Check`] in a module, and list it in [`ALL`].
+//! The checks that follow the members' events.
+//!
+//! To add one, write a module that has a `declare!`, implements [`Check`] and has a `register!`, and list it here. The
+//! checks whose constants are released are declared in [`mettle_scenarios::checks`] instead.
 
+mod applied_entries;
 mod arbiter_duties;
 mod committed_config;
+mod committed_entries;
 mod config_durability;
+mod digests;
 mod disk_precautions;
+mod durability;
+mod elections;
 mod false_alarms;
 mod follower_commit;
 mod follower_retention;
 mod full_disk;
+mod hashes;
 mod index_orders;
 mod leader_disk;
 mod lease_promises;
 mod log_length;
-pub(crate) mod promises;
+mod log_matching;
+mod one_leader;
+mod one_vote;
+mod own_term_commits;
+#[cfg(madsim)]
+mod power_loss;
+mod promises;
 mod protocol;
-pub(crate) mod raft;
 mod timeouts;
-#[cfg(any(madsim, test))]
-pub(crate) mod wal_seal;
+mod wal_seal;
 
-use std::collections::BTreeMap;
+use std::any::type_name;
 use std::fmt::Debug;
 
 use mettle_platform::hook::{Fact, RaftEvent, StorageEvent};
@@ -28,40 +41,58 @@ use mettle_spec::RunSpec;
 use mettle_world::member::Member;
 
 use crate::model::Model;
-use crate::violation::MaybeViolation;
-use crate::wal::durable::Durable;
-use crate::wal::log::WalSource;
+use crate::status::history::History;
+use crate::violation::{MaybeViolation, Violation};
+use crate::wal::{Durable, WalSource};
 
 /// The probes that the checks name. The server must have each.
 pub const PROBES: &[&str] = &false_alarms::ALARMS;
 
-const ALL: &[(Scope, Constructor)] = &[
-    (Scope::Run, new::<timeouts::Timeouts>),
-    (Scope::Epoch, new::<committed_config::CommittedConfigs>),
-    (Scope::Process, new::<follower_commit::CommitLimits>),
-    (Scope::Epoch, new::<leader_disk::LeaderDiskLag>),
-    (Scope::Process, new::<disk_precautions::DiskPrecautions>),
-    (Scope::Process, new::<protocol::ProtocolChecks>),
-    (Scope::Run, new::<arbiter_duties::ArbiterDuties>),
-    (Scope::Epoch, new::<follower_retention::FollowerRetention>),
-    (Scope::Process, new::<config_durability::UnannouncedChanges>),
-    (Scope::Run, new::<false_alarms::FaultFreePeriod>),
-    (Scope::Epoch, new::<log_length::LogLength>),
-    (Scope::Epoch, new::<lease_promises::LeasePromises>),
-    (Scope::Process, new::<index_orders::IndexOrders>),
-    (Scope::Run, new::<full_disk::FullDisk>),
-];
+pub(crate) trait Check: Debug + Send {
+    /// Examines an event of `at.member`.
+    fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation;
 
-type Constructor = fn() -> Box<dyn Check>;
+    /// Returns whether the first violation that it returns ends the check for all members, because such a bug repeats.
+    fn reports_once(&self) -> bool {
+        false
+    }
+}
 
-fn new<C: Check + Default + 'static>() -> Box<dyn Check> {
-    Box::<C>::default()
+/// Adds a [`Check`] to every run: `register!(TYPE, SCOPE)`. Each instance begins as the type's default.
+///
+/// Checks see an event, and so report their violations, in order of an optional `rank = N`, and then of name.
+macro_rules! register {
+    ($check:ty, $scope:ident) => {
+        $crate::check::register!($check, $scope, rank = u32::MAX);
+    };
+    ($check:ty, $scope:ident, rank = $rank:expr) => {
+        inventory::submit!($crate::check::Registration::of::<$check>(
+            $crate::check::Scope::$scope,
+            $rank
+        ));
+    };
+}
+pub(crate) use register;
+
+pub(crate) struct Registration {
+    pub(crate) name: fn() -> &'static str,
+    pub(crate) new: fn() -> Box<dyn Check>,
+    pub(crate) scope: Scope,
+    pub(crate) rank: u32,
+}
+
+inventory::collect!(Registration);
+
+impl Registration {
+    pub(crate) const fn of<C: Check + Default + 'static>(scope: Scope, rank: u32) -> Registration {
+        Registration { name: type_name::<C>, new: || Box::<C>::default(), scope, rank }
+    }
 }
 
 /// The events that one instance of a check receives.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Scope {
-    /// All events, also between epochs, so it must not compare the members' histories.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// All events, also between epochs, when it must not compare the members' histories.
     Run,
     /// Those of one epoch, so it may assume one history.
     Epoch,
@@ -69,25 +100,28 @@ enum Scope {
     Process,
 }
 
-pub(crate) trait Check: Debug + Send {
-    /// Examines an event of `at.member`.
-    fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation;
-
-    /// Returns whether its first violation ends the check for all members, because such a bug repeats.
-    fn reports_once(&self) -> bool {
-        false
-    }
-}
-
+/// An event of `at.member`. For one of the whole cluster, that is the first member.
 #[derive(Clone, Copy)]
+#[cfg_attr(not(madsim), allow(dead_code, reason = "only simulated runs have some of them"))]
 pub(crate) enum Event<'a> {
     Fact(Fact),
     Raft(&'a RaftEvent<'a>),
-    #[cfg_attr(not(madsim), allow(dead_code, reason = "only simulated runs use it"))]
-    Probe(&'a str),
-    #[cfg_attr(not(madsim), allow(dead_code, reason = "only simulated runs use it"))]
-    Lease(&'a StorageEvent<'a>),
-    /// The run has ended.
+    Probe(&'static str),
+    Storage(&'a StorageEvent<'a>),
+    /// The member is about to start.
+    Starts,
+    /// The cluster has no clients. A member's such events are more than a second apart.
+    Idle,
+    /// An epoch other than the first has begun.
+    EpochBegins,
+    /// The member was elected before the epoch that has just begun.
+    StillLeads {
+        term: u64,
+    },
+    /// The epoch is about to end, perhaps with the run.
+    EpochEnds,
+    RunEnds,
+    /// The run has ended with this member in the cluster.
     End,
 }
 
@@ -108,12 +142,31 @@ pub(crate) struct Context<'a> {
     pub(crate) member: Member,
     /// The leader of the epoch's highest term.
     pub(crate) leader: Option<Member>,
+    /// False while members may have different histories, so that each can be compared only with itself.
+    pub(crate) in_epoch: bool,
+    /// What the members have reported, including this event.
+    pub(crate) history: &'a History,
     pub(crate) model: &'a Model,
     pub(crate) settings: &'a Settings,
     pub(crate) durable: &'a mut Durable,
     pub(crate) media: &'a dyn WalSource,
-    /// Counts the examined cases, except those that `case_counts` derives from the facts.
+    /// Counts the occasions on which a check could have failed.
     pub(crate) cases: &'a mut Cases,
+    pub(crate) violations: &'a mut Vec<Violation>,
+    /// Work that runs the server's code, which calls the hook. The observer releases its lock for it before the next
+    /// check sees the event. Only a probe or a storage event allows it.
+    pub(crate) unlocked: Option<Work>,
+}
+
+pub(crate) type Work = Box<dyn FnOnce() -> MaybeViolation>;
+
+impl Context<'_> {
+    /// Reports a violation, for a check that finds several in one event.
+    pub(crate) fn report(&mut self, violation: MaybeViolation) {
+        if let Some((rule, reason)) = violation {
+            self.violations.push(Violation { rule, reason, at_ns: self.now_ns });
+        }
+    }
 }
 
 /// The cluster's configuration. With the default, the checks that need one examine nothing.
@@ -126,6 +179,8 @@ pub(crate) struct Settings {
     pub(crate) log_entries: u64,
     /// See [`DurableLog::is_wary`](crate::wal::DurableLog::is_wary).
     pub(crate) takes_precautions: bool,
+    #[cfg(madsim)]
+    pub(crate) copies: Option<std::sync::Arc<crate::recovery::Source>>,
 }
 
 impl Settings {
@@ -134,52 +189,5 @@ impl Settings {
         self.election_ns = spec.cluster.election_ms * 1_000_000;
         self.latency_ns = latency.base_ns + latency.jitter_ns + latency.tail_ns;
         self.log_entries = spec.cluster.snapshot_count + spec.cluster.catch_up_entries;
-    }
-}
-
-/// The state of each check in [`ALL`].
-#[derive(Debug, Default)]
-pub(crate) struct Checks([Slot; ALL.len()]);
-
-#[derive(Debug, Default)]
-struct Slot {
-    /// One instance per member for [`Scope::Process`], and otherwise a single one under `None`.
-    instances: BTreeMap<Option<Member>, Box<dyn Check>>,
-    has_ended: bool,
-}
-
-impl Checks {
-    pub(crate) fn on(
-        &mut self,
-        event: Event<'_>,
-        at: &mut Context<'_>,
-        in_epoch: bool,
-    ) -> Vec<(&'static str, String)> {
-        let mut violations = Vec::new();
-        for (slot, (scope, new)) in self.0.iter_mut().zip(ALL) {
-            if slot.has_ended || *scope == Scope::Epoch && !in_epoch {
-                continue;
-            }
-            let owner = (*scope == Scope::Process).then_some(at.member);
-            let check = slot.instances.entry(owner).or_insert_with(new);
-            if let Some(violation) = check.on(event, at) {
-                slot.has_ended = check.reports_once();
-                violations.push(violation);
-            }
-        }
-        violations
-    }
-
-    pub(crate) fn begin_process(&mut self, member: Member) {
-        for slot in &mut self.0 {
-            slot.instances.remove(&Some(member));
-        }
-    }
-
-    #[cfg(madsim)]
-    pub(crate) fn begin_epoch(&mut self) {
-        for (slot, _) in self.0.iter_mut().zip(ALL).filter(|(_, it)| it.0 == Scope::Epoch) {
-            slot.instances.clear();
-        }
     }
 }

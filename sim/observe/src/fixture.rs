@@ -3,8 +3,8 @@
 use mettle_platform::hook::{Fact, MessageKind, MessageSummary, RaftEvent, RaftState};
 use mettle_world::member::Member;
 
-use crate::check::Event;
-use crate::rules::Rules;
+use crate::check::{Check, Event};
+use crate::rules::{Checks, Rules};
 use crate::violation::MaybeViolation;
 use crate::wal::DurableLog;
 use crate::wal::log::{Segment, WalSource, written};
@@ -52,13 +52,23 @@ impl Fixture {
         Fixture { rules: Rules::new(3, Some(toy_log)), disks: Disks::default(), now_ns: 0 }
     }
 
+    /// Like [`Fixture::new`], with only one check.
+    pub(crate) fn of<C: Check>() -> Fixture {
+        let mut run = Fixture::new();
+        run.rules.checks = Checks::matching(|it| (it.name)() == std::any::type_name::<C>());
+        run
+    }
+
     /// Passes events of m1 to each `Check`, and returns the rules that they break.
     pub(crate) fn check<'a>(
         &mut self,
         events: impl IntoIterator<Item = Event<'a>>,
     ) -> Vec<&'static str> {
         for event in events {
-            self.rules.check(self.now_ns, M1, event, &self.disks);
+            match event {
+                Event::Fact(fact) => self.rules.hear(self.now_ns, M1, fact, &self.disks),
+                _ => self.rules.check(self.now_ns, M1, event, &self.disks),
+            }
         }
         self.rules.take().1.iter().map(|violation| violation.rule).collect()
     }

@@ -5,7 +5,6 @@ mod membership;
 mod polled;
 mod queries;
 mod spares;
-mod storage;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,12 +24,13 @@ use mettle_world::trace::Topic;
 
 use crate::check::{Event, ReportedFact};
 use crate::model::Model;
-use crate::recovery::{self, Copies, Moment, Recovery};
+use crate::recovery::{self, Recovery, Source};
 use crate::rules::Rules;
 use crate::status::messages::{Link, Messages};
 use crate::status::replaced::{NEW_STATE, Replacements};
 use crate::status::states::{StateSet, States};
 use crate::status::{Leftovers, StatusTracker};
+use crate::violation::Violation;
 use crate::wait::{self, RunEvent, Waits};
 use crate::wal::LogReader;
 
@@ -72,8 +72,6 @@ struct Inner {
     thresholds_permille: u64,
     salt: u64,
     state: Mutex<State>,
-    /// Locked apart from `state`, because the server's code calls the hook while it opens a copy.
-    copies: Mutex<Copies>,
 }
 
 #[derive(Default)]
@@ -90,7 +88,7 @@ struct State {
     spares: BTreeMap<NodeId, (Member, Option<u64>)>,
     traps: Vec<Trap>,
     waits: Waits,
-    histories: BTreeMap<Member, History>,
+    histories: BTreeMap<Member, MemberHistory>,
     internal: internal::Internal,
     /// All reported facts. Collected only if a test has custom invariants.
     facts: Option<Vec<ReportedFact>>,
@@ -98,7 +96,7 @@ struct State {
 
 /// What one member has reported about its starts and its states.
 #[derive(Default)]
-struct History {
+struct MemberHistory {
     states: States,
     replacements: Replacements,
     /// The times at which it finished WAL recovery (ns).
@@ -113,12 +111,10 @@ struct History {
     waiting: Option<u64>,
     /// When a leader last proposed a new incarnation for it (ns).
     rejoin_proposed: Option<u64>,
-    /// When all damage to its disk was last found repaired (ns).
-    repaired_ns: u64,
 }
 
 impl State {
-    fn of(&mut self, member: Member) -> &mut History {
+    fn of(&mut self, member: Member) -> &mut MemberHistory {
         self.histories.entry(member).or_default()
     }
 }
@@ -157,7 +153,9 @@ impl Observer {
     /// Creates the observer and installs it as the servers' hook, which can be done only once per process.
     pub fn new(environment: Environment, spec: &RunSpec, options: Options) -> Observer {
         let Options { log_reader, recovery, is_polled, is_only_counted } = options;
-        let rules = Rules::of(spec, log_reader);
+        let mut rules = Rules::of(spec, log_reader);
+        rules.settings.copies = recovery
+            .map(|recovery| Arc::new(Source { environment: environment.clone(), recovery }));
         let model = rules.model.clone();
         let state = Mutex::new(State { rules, ..State::default() });
         let observer = Observer(Arc::new(Inner {
@@ -173,7 +171,6 @@ impl Observer {
             thresholds_permille: spec.limits.thresholds_permille,
             salt: spec.salt,
             state,
-            copies: Mutex::new(Copies::new(recovery)),
         }));
         hook::set(Box::new(observer.clone()));
         observer
@@ -199,6 +196,28 @@ impl Observer {
     fn trace(&self, member: Member, topic: Topic, words: std::fmt::Arguments<'_>) {
         let environment = &self.0.environment;
         environment.trace.tell(environment.now_ns(), Some(member), topic, words);
+    }
+
+    /// Passes an event to the checks, and runs the work that they leave without the lock.
+    fn check(&self, member: Member, event: Event<'_>) {
+        let (at_ns, disks, mut first) = (self.0.environment.now_ns(), &self.0.environment.disk, 0);
+        loop {
+            let paused = self.state().rules.check_from(first, at_ns, member, event, disks);
+            let Some((work, next)) = paused else { return };
+            if let Some((rule, reason)) = work() {
+                self.state().rules.violations.push(Violation { rule, reason, at_ns });
+            }
+            first = next;
+        }
+    }
+
+    /// Records since which start a member that begins a new WAL has had none, if damage explains the loss.
+    fn note_lost_wal(&self, member: Member) {
+        let mut state = self.state();
+        if state.rules.history.has_damage(member, &state.rules.durable, &self.0.model) {
+            let of = state.of(member);
+            of.lost_wal.extend(of.started.iter().find(|it| Some(*it) > of.began.last()));
+        }
     }
 
     fn report_status(&self, member: Member, standing: MemberStatus) {
@@ -249,16 +268,17 @@ impl Hook for Observer {
         // Probes are frequent, so look up the name only if it is printed.
         let shown = std::fmt::from_fn(|f| f.write_str(probes::name(name)));
         self.trace(member, Topic::Probe, format_args!("{shown}"));
-        self.check_copy(member, |_| Moment::at_probe(name));
-        let now_ns = self.0.environment.now_ns();
+        let is_only_counted = (self.0.is_only_counted)(name);
+        if !is_only_counted {
+            self.check(member, Event::Probe(name));
+        }
         let mut state = self.state();
         let hits = state.probes.entry(name).or_default();
         *hits += 1;
-        if (self.0.is_only_counted)(name) {
+        if is_only_counted {
             return;
         }
         let is_rare = *hits <= RARE_HITS || hits.is_power_of_two();
-        state.rules.check(now_ns, member, Event::Probe(name), &self.0.environment.disk);
         state.of(member).replacements.reached(name);
         if NEW_STATE.contains(&name) || name == "snapshot in place" {
             state.internal.altered.remove(&member);
@@ -327,7 +347,11 @@ impl Hook for Observer {
     }
 
     fn storage(&self, event: &hook::StorageEvent<'_>) {
-        self.on_storage(event);
+        if recovery::is_in_copy() {
+            recovery::on_copy_event(event);
+        } else if let Some(member) = self.current_member() {
+            self.check(member, Event::Storage(event));
+        }
     }
 
     fn true_time_ns(&self) -> u64 {

@@ -1,5 +1,6 @@
 //! Tracks each member's reported status, and turns changes into trace lines and timeline records.
 
+pub(crate) mod history;
 mod leaks;
 #[cfg(any(madsim, test))]
 pub(crate) mod messages;

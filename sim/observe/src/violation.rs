@@ -1,5 +1,6 @@
 //! The result of a check.
 
+use mettle_world::member::Member;
 use serde::Serialize;
 
 /// A violation detected during the run.
@@ -23,4 +24,9 @@ pub(crate) fn report_if(
     reason: impl FnOnce() -> String,
 ) -> MaybeViolation {
     is_broken.then(|| (rule, reason()))
+}
+
+/// Names the member that made the second of two conflicting reports. Both can come from one member across a restart.
+pub(crate) fn second_reporter(first: Member, second: Member) -> String {
+    if first == second { "the same member later".to_owned() } else { second.to_string() }
 }

@@ -8,13 +8,15 @@ use mettle_platform::hook::{Fact, MessageKind, RaftEvent};
 use mettle_scenarios::checks;
 use mettle_world::member::Member;
 
-use crate::check::{Check, Context, Event};
+use crate::check::{Check, Context, Event, register};
 use crate::model::{Impairment, Role};
 use crate::violation::{MaybeViolation, report_if};
 
 /// The highest index that each machine has ever held. An arbiter cannot know of a later loss.
 #[derive(Debug, Default)]
-pub(crate) struct ArbiterDuties(BTreeMap<Member, u64>);
+struct ArbiterDuties(BTreeMap<Member, u64>);
+
+register!(ArbiterDuties, Run, rank = 260);
 
 impl Check for ArbiterDuties {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
@@ -75,7 +77,7 @@ mod tests {
 
     #[test]
     fn an_arbiter_keeps_what_a_voter_lacks() {
-        let mut run = Fixture::new();
+        let mut run = Fixture::of::<ArbiterDuties>();
         run.rules.model.set_voters(0, vec![M1, M2]);
         run.rules.check(0, M2, Event::Fact(Fact::Acknowledged { term: 1, index: 7 }), &run.disks);
         let truncates = |number| [Fact::Other { what: "arbiter truncates", number }];

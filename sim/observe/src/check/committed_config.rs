@@ -7,12 +7,14 @@ use std::collections::BTreeMap;
 use mettle_platform::hook::Fact;
 use mettle_scenarios::checks;
 
-use crate::check::{Check, Context, Event};
+use crate::check::{Check, Context, Event, register};
 use crate::violation::{MaybeViolation, report_if};
 
 /// The checksum of the configuration after each committed membership change, by log index.
 #[derive(Debug, Default)]
-pub(crate) struct CommittedConfigs(BTreeMap<u64, u32>);
+struct CommittedConfigs(BTreeMap<u64, u32>);
+
+register!(CommittedConfigs, Epoch, rank = 210);
 
 impl Check for CommittedConfigs {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
@@ -20,6 +22,7 @@ impl Check for CommittedConfigs {
             self.0.insert(index, members);
         }
         let Event::Fact(Fact::GoesBy { commit, members }) = event else { return None };
+        at.cases.add(checks::MEMBERS_COMMITTED, true);
         // Nothing is checked before the first change, when joining and initial members may disagree.
         let (index, changed) = self.0.range(..=commit).next_back()?;
         report_if(*changed != members, checks::MEMBERS_COMMITTED, || {
@@ -39,7 +42,7 @@ mod tests {
 
     #[test]
     fn the_last_committed_change_counts() {
-        let mut run = Fixture::new();
+        let mut run = Fixture::of::<CommittedConfigs>();
         let change = |index, members| Fact::ChangesMembers { index, members };
         assert!(run.facts(&[change(5, 50), change(9, 90)]).is_empty());
         let mut holds = |commit, members| run.facts(&[Fact::GoesBy { commit, members }]).is_empty();

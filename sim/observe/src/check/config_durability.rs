@@ -6,12 +6,14 @@
 use mettle_platform::hook::{Fact, MessageKind, RaftEvent};
 use mettle_scenarios::checks;
 
-use crate::check::{Check, Context, Event};
+use crate::check::{Check, Context, Event, register};
 use crate::violation::{MaybeViolation, report_if};
 
 /// The index of the last membership change that a process has committed, until it announces the change.
 #[derive(Debug, Default)]
-pub(crate) struct UnannouncedChanges(Option<u64>);
+struct UnannouncedChanges(Option<u64>);
+
+register!(UnannouncedChanges, Process, rank = 280);
 
 impl Check for UnannouncedChanges {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
@@ -40,7 +42,8 @@ mod tests {
     #[test]
     fn a_change_is_durable_before_it_is_announced() {
         let holds = |commit, log: &'static [u8]| {
-            let mut run = Fixture { disks: Disks::of([log; 3]), ..Fixture::new() };
+            let mut run =
+                Fixture { disks: Disks::of([log; 3]), ..Fixture::of::<UnannouncedChanges>() };
             run.facts(&[Fact::ChangesMembers { index: 7, members: 0 }]);
             let heartbeat = sends(2, 1, MessageKind::Heartbeat { commit, round: 0 });
             !run.raft(&heartbeat).contains(&checks::CONFIG_DURABLE)

@@ -8,7 +8,7 @@ use mettle_platform::hook::{Fact, MessageKind, RaftEvent};
 use mettle_scenarios::checks;
 use mettle_world::member::Member;
 
-use crate::check::{Check, Context, Event};
+use crate::check::{Check, Context, Event, register};
 use crate::violation::{MaybeViolation, report_if};
 use crate::wal::log::{WalSource, written};
 
@@ -17,7 +17,7 @@ type End = (u32, usize);
 
 /// A process's disk activity since its WAL recovery. Only a system that claims to take the precautions is checked.
 #[derive(Debug, Default)]
-pub(crate) struct DiskPrecautions {
+struct DiskPrecautions {
     /// The end of the WAL at recovery. `None` once Raft has started.
     end: Option<End>,
     /// The latest term that the process has recovered or has decided to vote in. `None` before the recovery.
@@ -25,6 +25,8 @@ pub(crate) struct DiskPrecautions {
     /// For each vote that is decided but not yet sent, by term: the number of uncached WAL reads before the decision.
     votes: BTreeMap<u64, u64>,
 }
+
+register!(DiskPrecautions, Process, rank = 240);
 
 impl Check for DiskPrecautions {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
@@ -116,7 +118,7 @@ mod tests {
 
     /// Recovers a vote of term 3, decides on votes in terms 3 and 4, reports `fact`, and returns the check that fails.
     fn broken(fact: Fact, is_damaged: bool, then: Disks) -> Option<&'static str> {
-        let mut run = Fixture { disks: disk(), ..Fixture::new() };
+        let mut run = Fixture { disks: disk(), ..Fixture::of::<DiskPrecautions>() };
         run.rules.settings.takes_precautions = true;
         if is_damaged {
             run.rules.disk_damaged(M1, Damage::Once, &run.disks);

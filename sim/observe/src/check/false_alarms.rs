@@ -5,7 +5,7 @@
 use mettle_scenarios::checks;
 use mettle_scenarios::probes;
 
-use crate::check::{Check, Context, Event};
+use crate::check::{Check, Context, Event, register};
 use crate::model::Impairment;
 use crate::violation::{MaybeViolation, report_if};
 
@@ -20,9 +20,11 @@ pub(super) const ALARMS: [&str; 5] = [
 
 /// The time before the first fault.
 #[derive(Debug, Default)]
-pub(crate) struct FaultFreePeriod {
+struct FaultFreePeriod {
     is_over: bool,
 }
+
+register!(FaultFreePeriod, Run, rank = 290);
 
 impl Check for FaultFreePeriod {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {

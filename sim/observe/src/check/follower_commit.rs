@@ -6,20 +6,25 @@
 use mettle_platform::hook::Fact;
 use mettle_scenarios::checks;
 
-use crate::check::{Check, Context, Event};
+use crate::check::{Check, Context, Event, register};
 use crate::violation::MaybeViolation;
 
 /// A member's commit limit. A leader has none, nor does a member before its first message.
 #[derive(Debug, Default)]
-pub(crate) struct CommitLimits {
+struct CommitLimits {
     bound: Option<u64>,
     leads: bool,
 }
 
+register!(CommitLimits, Process, rank = 220);
+
 impl Check for CommitLimits {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
         match event {
-            Event::Fact(Fact::Vouched { index }) => self.bound = Some(index),
+            Event::Fact(Fact::Vouched { index }) => {
+                at.cases.add(checks::COMMITS_COMPARED, at.in_epoch);
+                self.bound = Some(index);
+            }
             Event::Fact(Fact::BecameLeader { .. }) => self.leads = true,
             Event::Fact(Fact::SteppedDown { .. }) => self.leads = false,
             Event::Fact(Fact::Committed { index, .. }) if !self.leads => {
@@ -47,7 +52,7 @@ mod tests {
     }
 
     fn findings(facts: &[Fact]) -> usize {
-        Fixture::new().facts(facts).len()
+        Fixture::of::<CommitLimits>().facts(facts).len()
     }
 
     #[test]
@@ -67,7 +72,7 @@ mod tests {
 
     #[test]
     fn a_restart_clears_the_limit() {
-        let mut run = Fixture::new();
+        let mut run = Fixture::of::<CommitLimits>();
         assert!(run.facts(&[Fact::Vouched { index: 5 }]).is_empty());
         run.rules.starts(M1, &run.disks);
         assert!(run.facts(&[committed(6)]).is_empty());

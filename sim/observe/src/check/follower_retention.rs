@@ -9,7 +9,7 @@ use mettle_platform::hook::{MessageKind, MessageSummary, RaftEvent, RaftState};
 use mettle_scenarios::checks;
 use mettle_world::member::Member;
 
-use crate::check::{Check, Context, Event};
+use crate::check::{Check, Context, Event, register};
 use crate::model::Impairment;
 use crate::violation::MaybeViolation;
 
@@ -23,7 +23,7 @@ const ENTRIES: u64 = 64;
 
 /// Each leader's view of its followers.
 #[derive(Debug, Default)]
-pub(crate) struct FollowerRetention {
+struct FollowerRetention {
     leaders: BTreeMap<Member, Leader>,
 }
 
@@ -36,6 +36,8 @@ struct Leader {
     /// until the next accepted one.
     followers: BTreeMap<u64, (u64, Option<u64>)>,
 }
+
+register!(FollowerRetention, Epoch, rank = 270);
 
 impl Check for FollowerRetention {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
@@ -109,7 +111,7 @@ mod tests {
     #[test]
     fn truncation_past_a_responsive_follower_is_reported() {
         let is_found = |words: &[MessageKind], at_ns, own| {
-            let mut run = Fixture::new();
+            let mut run = Fixture::of::<FollowerRetention>();
             run.rules.settings.election_ns = 1;
             for &word in words {
                 run.raft(&[RaftEvent::Hears(LEADS, message(2, 5, word))]);

@@ -2,12 +2,14 @@
 
 use mettle_scenarios::checks;
 
-use crate::check::{Check, Context, Event};
+use crate::check::{Check, Context, Event, register};
 use crate::model::Impairment;
 use crate::violation::{MaybeViolation, report_if};
 
 #[derive(Debug, Default)]
-pub(crate) struct FullDisk;
+struct FullDisk;
+
+register!(FullDisk, Run, rank = 330);
 
 impl Check for FullDisk {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
@@ -29,7 +31,7 @@ mod tests {
 
     #[test]
     fn only_a_disk_that_was_full_has_space_again() {
-        let (mut run, events) = (Fixture::new(), [Event::Probe("disk has space again")]);
+        let (mut run, events) = (Fixture::of::<FullDisk>(), [Event::Probe("disk has space again")]);
         assert_eq!(run.check(events), [checks::FULL_DISK]);
         run.rules.model.impair(M1, Impairment::NoSpace, 0);
         assert!(run.check(events).is_empty());

@@ -2,16 +2,18 @@
 
 use mettle_platform::hook::{Fact, RaftEvent};
 
-use crate::check::{Check, Context, Event};
+use crate::check::{Check, Context, Event, register};
 use crate::violation::MaybeViolation;
 
 #[derive(Debug, Default)]
-pub(crate) struct IndexOrders {
+struct IndexOrders {
     /// The applied, commit and last index, once Raft runs.
     raft: Option<[u64; 3]>,
     /// The start and the last index of the recovered WAL.
     wal: [u64; 2],
 }
+
+register!(IndexOrders, Process, rank = 320);
 
 impl Check for IndexOrders {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {

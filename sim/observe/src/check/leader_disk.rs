@@ -8,7 +8,7 @@ use mettle_platform::hook::Fact;
 use mettle_scenarios::checks;
 use mettle_world::member::Member;
 
-use crate::check::{Check, Context, Event};
+use crate::check::{Check, Context, Event, register};
 use crate::model::Impairment;
 use crate::violation::{MaybeViolation, report_if};
 
@@ -18,7 +18,7 @@ const TIMEOUTS: u64 = 4;
 
 /// The committed entries that the leader's disk lacks, and since when.
 #[derive(Debug, Default)]
-pub(crate) struct LeaderDiskLag {
+struct LeaderDiskLag {
     /// How long the leader's disk may lack a committed entry (ns).
     limit_ns: u64,
     leader: Option<(Member, u64)>,
@@ -48,6 +48,8 @@ impl LeaderDiskLag {
         })
     }
 }
+
+register!(LeaderDiskLag, Epoch, rank = 230);
 
 impl Check for LeaderDiskLag {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {

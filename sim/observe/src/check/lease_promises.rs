@@ -11,11 +11,11 @@ use mettle_platform::hook::{RaftEvent, StorageEvent};
 use mettle_scenarios::checks;
 use mettle_scenarios::time::{MILLISECOND, SECOND};
 
-use crate::check::{Check, Context, Event};
+use crate::check::{Check, Context, Event, register};
 use crate::violation::{MaybeViolation, report_if};
 
 #[derive(Debug, Default)]
-pub(crate) struct LeasePromises {
+struct LeasePromises {
     /// The end of the log of the epoch's first leader. Entries up to it may have been applied long ago.
     inherited: Option<u64>,
     /// The latest lease of each id.
@@ -73,6 +73,8 @@ impl LeasePromises {
     }
 }
 
+register!(LeasePromises, Epoch, rank = 310);
+
 impl Check for LeasePromises {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
         if let Event::Raft(RaftEvent::Tick(own)) = event
@@ -80,7 +82,7 @@ impl Check for LeasePromises {
         {
             self.inherited.get_or_insert(own.last);
         }
-        let Event::Lease(event) = event else { return None };
+        let Event::Storage(event) = event else { return None };
         let id = self.follow(event, at.now_ns)?;
         let Lease { index, promised_ns, end, .. } = self.leases[&id];
         at.cases.add(checks::LEASE_PROMISED, true);
@@ -112,11 +114,11 @@ mod tests {
 
     /// Returns whether these events, each at its second, break a promise of a lease that was granted for 5 s.
     fn breaks(events: &[(u64, StorageEvent<'_>)]) -> bool {
-        let mut run = Fixture::new();
+        let mut run = Fixture::of::<LeasePromises>();
         run.raft(&[RaftEvent::Tick(RaftState { leader: 1, ..FOLLOWS })]);
         [(0, stored(10, 0))].iter().chain(events).any(|(second, event)| {
             run.now_ns = second * SECOND;
-            run.check([Event::Lease(event)]) == [checks::LEASE_PROMISED]
+            run.check([Event::Storage(event)]) == [checks::LEASE_PROMISED]
         })
     }
 

@@ -8,13 +8,13 @@ use mettle_platform::hook::Fact;
 use mettle_scenarios::checks;
 use mettle_world::member::Member;
 
-use crate::check::{Check, Context, Event};
+use crate::check::{Check, Context, Event, register};
 use crate::model::{Impairment, Role};
 use crate::violation::{MaybeViolation, report_if};
 
 /// Limits the entries in each log at the end of a run.
 #[derive(Debug, Default)]
-pub(crate) struct LogLength {
+struct LogLength {
     /// The last entry that each member applied while a disk fault could delay its flush, or a peer needed it.
     excused: BTreeMap<Member, u64>,
 }
@@ -29,6 +29,8 @@ fn keeps_for_peer(at: &Context<'_>) -> bool {
             .into_iter()
             .any(is_absent)
 }
+
+register!(LogLength, Epoch, rank = 300);
 
 impl Check for LogLength {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
@@ -64,7 +66,8 @@ mod tests {
     #[test]
     fn an_untruncated_log_is_excused_only_by_a_fault_of_its_own_disk() {
         let found = |log_entries, impaired| {
-            let mut run = Fixture { disks: Disks::of([&[ENTRY_1000]; 3]), ..Fixture::new() };
+            let mut run =
+                Fixture { disks: Disks::of([&[ENTRY_1000]; 3]), ..Fixture::of::<LogLength>() };
             run.rules.settings.log_entries = log_entries;
             run.rules.model.impair(impaired, Impairment::FaultyDisk, 0);
             run.check([Event::Fact(Fact::Applied { index: 1000, revision: 1 }), Event::End])

@@ -5,14 +5,50 @@
 //! violation only once the member takes part in Raft again: a member that detects the loss and refuses to run is
 //! correct. If a fault has damaged its WAL, a member may start a new one, which releases it from its earlier promises.
 
-use mettle_scenarios::checks;
+use std::collections::BTreeMap;
 
+use mettle_platform::hook::Fact;
+use mettle_scenarios::checks;
+use mettle_world::member::Member;
+
+use crate::check::{Check, Context, Event, register};
 use crate::violation::{MaybeViolation, report_if};
 use crate::wal::log::{LogEnd, LogState, RecoverableLog};
 
-/// One member's votes, acknowledgements and applied index. The caller puts the member's name before each message.
 #[derive(Debug, Default)]
-pub(crate) struct Promises {
+struct KeptPromises(BTreeMap<Member, Promises>);
+
+register!(KeptPromises, Run, rank = 120);
+
+impl Check for KeptPromises {
+    fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
+        match event {
+            Event::Fact(fact) => self.0.entry(at.member).or_default().on_fact(fact, at),
+            Event::Starts => {
+                let promises = self.0.entry(at.member).or_default();
+                if !at.in_epoch {
+                    promises.release();
+                }
+                if let Some(survived) = at.durable.readable(at.media, at.member) {
+                    promises.starts(survived);
+                }
+            }
+            Event::EpochBegins => self.0.values_mut().for_each(Promises::release),
+            _ => {}
+        }
+        None
+    }
+}
+
+fn report(violation: MaybeViolation, at: &mut Context<'_>) {
+    // Between epochs, the operator may have replaced a member's files. The other checks compare it with those files.
+    let violation = violation.filter(|(rule, _)| at.in_epoch || *rule != checks::PROMISES_KEPT);
+    at.report(violation.map(|(rule, reason)| (rule, format!("{} {reason}", at.member))));
+}
+
+/// One member's votes, acknowledgements and applied index. [`report`] puts the member's name before each message.
+#[derive(Debug, Default)]
+struct Promises {
     term: u64,
     vote: u64,
     /// The last entry acknowledged in `acknowledged_term`.
@@ -23,16 +59,54 @@ pub(crate) struct Promises {
     /// A description of the promise that the last recovery lost, if any.
     forgot: Option<String>,
     /// Whether the member had made promises before its last start, and has not taken part in Raft since.
-    pub(crate) is_back: bool,
+    is_back: bool,
     /// The index that the member must apply next, if known.
     next: Option<u64>,
     /// Whether the member is exempt because a fault makes its disk lose or corrupt writes.
-    pub(crate) is_exempt: bool,
+    is_exempt: bool,
 }
 
 impl Promises {
+    fn on_fact(&mut self, fact: Fact, at: &mut Context<'_>) {
+        let Context { member, media, .. } = *at;
+        // Only ongoing damage exempts a member from the checks. The member must detect one-time damage itself.
+        self.is_exempt = !at.durable.trusts(member);
+        if let Fact::Voted { .. } | Fact::Acknowledged { .. } | Fact::BecameLeader { .. } = fact {
+            at.cases.add(checks::PROMISES_KEPT, self.is_back);
+            report(self.takes_part(), at);
+        }
+        let (check, violation) = match fact {
+            Fact::Voted { term, candidate } => {
+                let log = at.durable.log_of(media, member);
+                (checks::VOTE_DURABLE, log.and_then(|log| self.voted(term, candidate, log)))
+            }
+            Fact::Acknowledged { term, index } => {
+                let (end, log) = (LogEnd { term, index }, at.durable.log_of(media, member));
+                (checks::ACKNOWLEDGED_DURABLE, log.and_then(|log| self.acknowledged(end, log)))
+            }
+            Fact::Recovered { term, vote, start, last, digest } => (
+                checks::RECOVERY_WHOLE,
+                self.recovered(LogState { term, vote, start, last, digest }),
+            ),
+            Fact::BeginsNewLog => {
+                // A read replica joins with an empty disk.
+                let is_new = at.durable.replicas.contains(&member)
+                    && !at.history.applied_by.contains_key(&member);
+                (
+                    checks::PROMISES_KEPT,
+                    self.begins_new_log(is_new || at.durable.is_damaged(member)),
+                )
+            }
+            Fact::Applied { index, .. } => (checks::APPLIED_IN_ORDER, self.applied(index)),
+            Fact::StandsAt { index } => return self.stands(index),
+            _ => return,
+        };
+        at.cases.add(check, true);
+        report(violation, at);
+    }
+
     /// Checks a granted vote against `durable`, the state on the member's disk.
-    pub(crate) fn voted(&mut self, term: u64, candidate: u64, durable: LogState) -> MaybeViolation {
+    fn voted(&mut self, term: u64, candidate: u64, durable: LogState) -> MaybeViolation {
         let LogState { term: durable_term, vote: durable_vote, .. } = durable;
         if term >= self.term {
             (self.term, self.vote) = (term, candidate);
@@ -47,7 +121,7 @@ impl Promises {
     }
 
     /// Checks an acknowledgement against `durable`, the state on the member's disk.
-    pub(crate) fn acknowledged(&mut self, end: LogEnd, durable: LogState) -> MaybeViolation {
+    fn acknowledged(&mut self, end: LogEnd, durable: LogState) -> MaybeViolation {
         let LogEnd { term, index } = end;
         if term > self.acknowledged_term {
             (self.acknowledged_term, self.acknowledged) = (term, index);
@@ -69,19 +143,19 @@ impl Promises {
     }
 
     /// Releases a member from its votes and acknowledgements so far.
-    pub(crate) fn release(&mut self) {
+    fn release(&mut self) {
         let Promises { survived, next, is_exempt, .. } = *self;
         *self = Promises { survived, next, is_exempt, ..Promises::default() };
     }
 
     /// Records what a member that is about to start can recover from its WAL.
-    pub(crate) fn starts(&mut self, survived: RecoverableLog) {
+    fn starts(&mut self, survived: RecoverableLog) {
         self.survived = Some(survived);
         self.next = None;
     }
 
     /// Checks what a member recovered against the contents of its WAL, and notes any promise that it lost.
-    pub(crate) fn recovered(&mut self, read: LogState) -> MaybeViolation {
+    fn recovered(&mut self, read: LogState) -> MaybeViolation {
         let survived = self.survived.take();
         // No exemption applies here: whatever caused the corruption, the member could have detected it.
         if survived.is_some_and(|survived| survived.is_damaged) {
@@ -116,7 +190,7 @@ impl Promises {
     }
 
     /// Checks that a member starts a new WAL only if a fault damaged the old one, and clears its promises.
-    pub(crate) fn begins_new_log(&mut self, is_damaged: bool) -> MaybeViolation {
+    fn begins_new_log(&mut self, is_damaged: bool) -> MaybeViolation {
         *self = Promises { is_exempt: self.is_exempt, ..Promises::default() };
         report_if(!is_damaged, checks::PROMISES_KEPT, || {
             "discarded its WAL and started a new one, although no fault had damaged it".to_owned()
@@ -124,7 +198,7 @@ impl Promises {
     }
 
     /// Checks that a member that votes, leads or acknowledges lost no promise in its last recovery.
-    pub(crate) fn takes_part(&mut self) -> MaybeViolation {
+    fn takes_part(&mut self) -> MaybeViolation {
         self.is_back = false;
         let forgot = self.forgot.take()?;
         // The loss is legal if the epoch has ended since the member started, and its terms may then repeat.
@@ -134,12 +208,12 @@ impl Promises {
     }
 
     /// Records a member's applied index after it opened its store or installed a snapshot.
-    pub(crate) fn stands(&mut self, index: u64) {
+    fn stands(&mut self, index: u64) {
         self.next = Some(index + 1);
     }
 
     /// Checks that a member applies entries in order, without gaps or repeats.
-    pub(crate) fn applied(&mut self, index: u64) -> MaybeViolation {
+    fn applied(&mut self, index: u64) -> MaybeViolation {
         let next = self.next.replace(index + 1)?;
         report_if(index != next, checks::APPLIED_IN_ORDER, || {
             format!("applied entry {index} out of order, expected entry {next}")

@@ -25,12 +25,12 @@ use self::quorums::QuorumChecks;
 use self::serving::ServingChecks;
 use self::transfers::TransferChecks;
 use self::voting::VoteChecks;
-use crate::check::{Check, Context, Event};
+use crate::check::{Check, Context, Event, register};
 use crate::violation::{MaybeViolation, report_if};
 
 /// The protocol checks' state for one process.
 #[derive(Debug, Default)]
-pub(crate) struct ProtocolChecks {
+struct ProtocolChecks {
     step: Option<Step>,
     /// The messages that the member has sent during the current step.
     outgoing: Vec<MessageSummary>,
@@ -50,6 +50,8 @@ struct Step {
     own: RaftState<'static>,
     is_from_voter: bool,
 }
+
+register!(ProtocolChecks, Process, rank = 250);
 
 impl Check for ProtocolChecks {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {

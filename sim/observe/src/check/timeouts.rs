@@ -5,7 +5,7 @@
 use mettle_platform::hook::Fact;
 use mettle_scenarios::checks;
 
-use crate::check::{Check, Context, Event};
+use crate::check::{Check, Context, Event, register};
 use crate::violation::{MaybeViolation, report_if};
 
 /// A correct server fails the check in at most one of this many runs. Only the first draws of a run count, so the rate
@@ -14,7 +14,7 @@ const ODDS: u64 = 10_000_000_000;
 
 /// The timeouts drawn so far. Each must be uniform in `timeout_ticks..2 * timeout_ticks`.
 #[derive(Debug, Default)]
-pub(crate) struct Timeouts {
+struct Timeouts {
     first: Option<u32>,
     draws: u32,
     /// With proper randomization, all draws equal the first with a probability of 1 in this many.
@@ -23,10 +23,14 @@ pub(crate) struct Timeouts {
     is_decided: bool,
 }
 
+register!(Timeouts, Run, rank = 200);
+
 impl Check for Timeouts {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
         let Event::Fact(Fact::Waits { ticks, timeout_ticks }) = event else { return None };
         let member = at.member;
+        at.cases.add(checks::TIMEOUTS_DIFFER, at.in_epoch);
+        at.cases.add(checks::TIMEOUTS_IN_RANGE, at.in_epoch);
         if ticks < timeout_ticks || ticks - timeout_ticks >= timeout_ticks {
             let reason = format!(
                 "{member} drew an election timeout of {ticks} ticks, expected at least {timeout_ticks} and less \
@@ -57,7 +61,7 @@ mod tests {
 
     fn broken(draws: &[u32], timeout_ticks: u32) -> Vec<&'static str> {
         let draw = |&ticks| Event::Fact(Fact::Waits { ticks, timeout_ticks });
-        Fixture::new().check(draws.iter().map(draw))
+        Fixture::of::<Timeouts>().check(draws.iter().map(draw))
     }
 
     #[test]

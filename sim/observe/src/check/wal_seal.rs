@@ -8,23 +8,35 @@ use std::collections::BTreeMap;
 use mettle_scenarios::checks;
 use mettle_world::member::Member;
 
+use crate::check::{Check, Context, Event, register};
 use crate::violation::{MaybeViolation, report_if};
 use crate::wal::log::Tail;
 
 /// The end of each member's WAL at the last inspection.
 #[derive(Debug, Default)]
-pub(crate) struct IdleWals(BTreeMap<Member, Tail>);
+struct IdleWals(BTreeMap<Member, Tail>);
+
+register!(IdleWals, Run);
+
+impl Check for IdleWals {
+    fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
+        let Event::Idle = event else { return None };
+        let tail = at.durable.tail(at.media, at.member).filter(|it| self.look(at.member, *it))?;
+        at.cases.add(checks::IDLE_SEALED, true);
+        check_sealed(at.member, tail).filter(|_| at.in_epoch)
+    }
+}
 
 impl IdleWals {
     /// Records the end of a member's WAL, and returns whether it is unchanged since the last call over a second ago.
-    pub(crate) fn look(&mut self, member: Member, now: Tail) -> bool {
+    fn look(&mut self, member: Member, now: Tail) -> bool {
         let before = self.0.insert(member, now);
         before.is_some_and(|before| before.place == now.place)
     }
 }
 
 /// Checks that an idle WAL is sealed.
-pub(crate) fn check_sealed(member: Member, tail: Tail) -> MaybeViolation {
+fn check_sealed(member: Member, tail: Tail) -> MaybeViolation {
     report_if(!tail.is_sealed, checks::IDLE_SEALED, || {
         format!(
             "the WAL of {member} has been idle for a second but is not sealed, so corruption of its last \

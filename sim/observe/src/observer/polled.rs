@@ -17,8 +17,12 @@ impl Observer {
             history.read.push(now_ns);
             history.began.push(now_ns);
         }
+        let history = &mut state.rules.history;
         let is_elected =
-            status.role == "leader" && state.rules.seen_leading(now_ns, member, status.term);
+            status.role == "leader" && history.leader_of.range(status.term..).next().is_none();
+        if is_elected {
+            history.elected(now_ns, member, status.term);
+        }
         wake(state, Some(member), |waited| is_polled(waited, &status, is_elected));
         self.report_status(member, status);
     }

@@ -11,7 +11,7 @@ use mettle_world::sabotaged;
 use tokio::sync::oneshot;
 
 use super::{Observer, Trap, enters, wake};
-use crate::check::ReportedFact;
+use crate::check::{Event, ReportedFact};
 use crate::rules::Rules;
 use crate::status::{Leftovers, Replaced, StatusTracker};
 use crate::wait::RunEvent;
@@ -37,10 +37,8 @@ impl Observer {
 
     /// Checks that these members' WALs are sealed if they are idle. Calls must be more than a second apart.
     pub fn look_at_tails(&self, members: &[Member]) {
-        let environment = &self.0.environment;
-        let (now_ns, mut state) = (environment.now_ns(), self.state());
         for member in members {
-            state.rules.look_at_tail(now_ns, *member, &environment.disk);
+            self.check(*member, Event::Idle);
         }
     }
 
@@ -131,7 +129,7 @@ impl Observer {
     /// Records that all damage to a member's disk has been repaired.
     pub fn disk_repaired(&self, member: Member) {
         self.state().rules.disk_repaired(member);
-        self.state().of(member).repaired_ns = self.0.environment.now_ns();
+        self.state().rules.history.repaired_ns.insert(member, self.0.environment.now_ns());
     }
 
     /// Records whether a member counts toward quorums: false just before its removal, true once it is a voter.
@@ -161,8 +159,8 @@ impl Observer {
 
     /// Records that a member is about to start, and notes the WAL contents that it must recover.
     pub fn starts(&self, member: Member) {
-        self.copies().begin_process(member);
         let mut state = self.state();
+        state.rules.now_ns = self.0.environment.now_ns();
         state.rules.starts(member, &self.0.environment.disk);
         state.standings.starts(member);
         state.of(member).started.push(self.0.environment.now_ns());
@@ -173,7 +171,7 @@ impl Observer {
 
     /// Records that a member's server has ended, so it is no longer a leader.
     pub fn end_leadership(&self, member: Member) {
-        self.state().rules.end_leadership(member);
+        self.state().rules.history.in_office.remove(&member);
     }
 
     /// Sets the boot number of a member that has just started. A cancelled restart skips a number.
@@ -189,6 +187,11 @@ impl Observer {
     /// Returns the first time at or after `since_ns` at which a member recovered a non-empty WAL or started a new one.
     pub fn began_since(&self, member: Member, since_ns: u64) -> Option<u64> {
         self.state().of(member).began.iter().copied().find(|began_ns| *began_ns >= since_ns)
+    }
+
+    /// Returns the starts at which a member found its WAL lost to damage (ns). It then rejoins without exiting.
+    pub fn starts_without_wal(&self, member: Member) -> Vec<u64> {
+        self.state().of(member).lost_wal.clone()
     }
 
     /// Returns whether a member has logged why it waits, at or after `since_ns`.
@@ -214,7 +217,6 @@ impl Observer {
     /// Runs the final checks of the disks, and takes the checks' state and findings.
     pub fn take_rules(&self) -> Rules {
         let mut rules = std::mem::take(&mut self.state().rules);
-        self.count_copies(&mut rules);
         if !sabotaged!("no last look at the disks") {
             rules.end(self.0.environment.now_ns(), &self.0.environment.disk);
         }

@@ -1,6 +1,7 @@
 //! Follows the members' storage events, and chooses the moments at which their files are copied.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
 
 use mettle_platform::hook::StorageEvent;
@@ -36,6 +37,18 @@ pub const PROBES: [&str; 12] = [
     "wal written, not yet synced",
 ];
 
+/// The disks to copy, and the server that opens the copies.
+pub(crate) struct Source {
+    pub(crate) environment: Environment,
+    pub(crate) recovery: Arc<dyn Recovery>,
+}
+
+impl fmt::Debug for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Source").finish_non_exhaustive()
+    }
+}
+
 /// An occasion for a copy.
 #[derive(Clone, Copy)]
 pub(crate) struct Moment {
@@ -66,7 +79,6 @@ struct Process {
 
 #[derive(Default)]
 pub(crate) struct Copies {
-    recovery: Option<Arc<dyn Recovery>>,
     processes: BTreeMap<Member, Process>,
     budget: Budget,
     /// The number of copies by what became of them, and by the name of the moment.
@@ -77,10 +89,6 @@ pub(crate) struct Copies {
 }
 
 impl Copies {
-    pub(crate) fn new(recovery: Option<Arc<dyn Recovery>>) -> Copies {
-        Copies { recovery, ..Copies::default() }
-    }
-
     pub(crate) fn begin_process(&mut self, member: Member) {
         self.processes.remove(&member);
     }
@@ -123,13 +131,13 @@ impl Copies {
     /// Opens a copy of a member's files, if the budget allows.
     pub(crate) fn open(
         &mut self,
-        world: &Environment,
+        source: &Source,
         member: Member,
         moment: Moment,
         is_damaged: bool,
     ) {
-        let (Some(recovery), Some(Process { opened: Some(owner), log, state })) =
-            (self.recovery.as_deref(), self.processes.get_mut(&member))
+        let (world, recovery) = (&source.environment, &*source.recovery);
+        let Some(Process { opened: Some(owner), log, state }) = self.processes.get_mut(&member)
         else {
             return;
         };

@@ -23,6 +23,6 @@ pub use {
 };
 #[cfg(madsim)]
 pub(crate) use {
-    copies::{Copies, Moment},
+    copies::{Copies, Moment, Source},
     restart::{is_in_copy, on_copy_event},
 };

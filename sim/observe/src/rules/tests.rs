@@ -89,10 +89,11 @@ fn a_state_differs_after_a_restart() {
 fn states_that_differ_name_the_part() {
     let mut rules = Rules::default();
     rules.state_parts(&[("keys", 1), ("leases", 2)]);
-    assert_eq!(rules.digest(M1, 7, 1), None);
+    rules.hear(0, M1, Fact::Digested { index: 7, digest: 1 }, &Disks::default());
     rules.state_parts(&[("keys", 1), ("leases", 3)]);
-    let (_, reason) = rules.digest(M2, 7, 2).unwrap();
-    assert_eq!(reason, "m1 and m2 have different states after entry 7; they differ in: leases");
+    rules.hear(0, M2, Fact::Digested { index: 7, digest: 2 }, &Disks::default());
+    let reasons: Vec<_> = rules.take().1.into_iter().map(|it| it.reason).collect();
+    assert_eq!(reasons, ["m1 and m2 have different states after entry 7; they differ in: leases"]);
 }
 
 #[test]
@@ -129,7 +130,8 @@ fn a_repaired_disk_must_hold_promises_again() {
 #[test]
 fn a_member_forced_with_an_empty_wal_may_apply_what_it_appended() {
     let is_reported = |inherited_index, index| {
-        let mut rules = Rules { inherited_index, ..Fixture::new().rules };
+        let mut rules = Fixture::new().rules;
+        rules.history.inherited_index = inherited_index;
         let disks = Disks::of([&[101, 22], &[], &[]]);
         rules.hear(0, M1, Fact::Applied { index, revision: 2 }, &disks);
         rules.take().1.iter().any(|it| it.rule == checks::APPLIED_COMMITTED)
@@ -157,4 +159,17 @@ fn a_wiped_member_may_start_before_its_epoch_ends() {
     assert_eq!(violations(true, 1), Vec::<&str>::new());
     assert_eq!(violations(true, 2), [checks::ACKNOWLEDGED_DURABLE]);
     assert_eq!(violations(false, 1), [checks::PROMISES_KEPT]);
+}
+
+#[test]
+fn between_epochs_a_member_is_compared_only_with_its_own_disk() {
+    let violations = |is_between_epochs| {
+        let mut run = Fixture::new();
+        run.rules.is_between_epochs = is_between_epochs;
+        let votes = [1, 2].map(|candidate| Fact::Voted { term: 3, candidate });
+        [run.facts(&votes), run.facts(&[Fact::Committed { index: 1, term: 3, crc: 0 }])].concat()
+    };
+    let (own, twice) = (checks::VOTE_DURABLE, checks::ONE_VOTE);
+    assert_eq!(violations(false), [own, twice, own, checks::COMMITTED_DURABLE]);
+    assert_eq!(violations(true), [own, own]);
 }

@@ -5,13 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use mettle_scenarios::checks::{self, Cases};
+use mettle_scenarios::checks;
 use mettle_world::member::Member;
 
 use crate::violation::{MaybeViolation, report_if};
 use crate::wal::LogReader;
 use crate::wal::log::LastEntry;
-#[cfg(madsim)]
 use crate::wal::log::Tail;
 use crate::wal::log::{EntryId, Log, WalSource};
 use crate::wal::log::{LogEnd, LogState, RecoverableLog};
@@ -49,8 +48,8 @@ pub struct Durable {
     needs_recheck: bool,
     /// Whether a violation was reported. Later ones would only be its consequences, and are suppressed.
     broken: bool,
-    /// Counts how often the check `SYNC_BEFORE_DURABLE` was exercised.
-    pub(crate) cases: Cases,
+    /// The cases of the check `SYNC_BEFORE_DURABLE` that are not yet counted.
+    pub(crate) sync_cases: u64,
 }
 
 impl Durable {
@@ -196,7 +195,7 @@ impl Durable {
     /// Checks that no WAL record marks data as durable that a power loss could still have torn.
     fn premature(&mut self) -> MaybeViolation {
         let written = self.logs.values().filter(|log| log.scan.last() > 0).count();
-        self.cases.add(checks::SYNC_BEFORE_DURABLE, written as u64);
+        self.sync_cases += written as u64;
         self.logs.iter().find_map(|(member, log)| {
             let record = log.scan.premature()?;
             let reason =
@@ -229,7 +228,6 @@ impl Durable {
     }
 
     /// Returns the end of a member's WAL, unless its disk is unreliable.
-    #[cfg(madsim)]
     pub(crate) fn tail(&mut self, media: &dyn WalSource, member: Member) -> Option<Tail> {
         let trusts = self.trusts(member);
         self.followed(media, member)?.tail().filter(|_| trusts)

@@ -83,7 +83,6 @@ pub(crate) struct LastEntry {
     pub(crate) index: u64,
 }
 
-#[cfg(any(madsim, test))]
 /// The end of a WAL on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Tail {
@@ -230,7 +229,6 @@ impl Log {
     }
 
     /// Returns the last file, its [`written`] length, and whether the WAL ends with a seal.
-    #[cfg(madsim)]
     pub(crate) fn tail(&self) -> Option<Tail> {
         let File { id: (_, id), bytes, .. } = *self.files.last()?;
         Some(Tail { place: (id, bytes), is_sealed: self.scan.is_sealed() })

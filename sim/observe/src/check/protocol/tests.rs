@@ -16,7 +16,7 @@ fn step(own: RaftState<'static>, incoming: MessageSummary, outgoing: Part) -> Pa
 }
 
 fn broken(parts: &[Part]) -> Option<&'static str> {
-    Fixture::new().raft(&parts.concat()).first().copied()
+    Fixture::of::<ProtocolChecks>().raft(&parts.concat()).first().copied()
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn only_a_real_stall_is_counted() {
 
 #[test]
 fn cases_need_their_preconditions_and_survive_restarts() {
-    let mut run = Fixture::new();
+    let mut run = Fixture::of::<ProtocolChecks>();
     let beat = step(FOLLOWS, message(2, 5, BEAT), sends(2, 5, HeartbeatAnswer(0)));
     let refuses = step(FOLLOWS, message(3, 5, Vote { log: (5, 9), transfer: false }), vec![]);
     let life = [sends(2, 5, VoteGranted), beat, vec![RaftEvent::Tick(FOLLOWS)], refuses].concat();
