@@ -2,6 +2,8 @@
 
 use std::fmt::Write as _;
 
+// Links the checks that are declared beside their code.
+use mettle_observe as _;
 use mettle_scenarios::planted::Bug;
 
 use super::*;

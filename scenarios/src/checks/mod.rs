@@ -1,7 +1,8 @@
 //! The registry of the checks that run during a simulation. `docs/guarantees.md` is generated from it.
 //!
 //! Each check is declared once, with its description, its id and its kind of violation. The declaration also defines a
-//! constant, which the harness uses to count the check's cases and to report violations.
+//! constant, which the harness uses to count the check's cases and to report violations. A new check is
+//! declared beside its code instead, and the registry has it in every program that links that code.
 //!
 //! A check has two names. People see the id, such as `raft.vote_durable`. JSON fields and the Rust API carry the long
 //! name, such as `observe.vote_given_only_when_durable`, because scripts match on it. Commands accept both.
@@ -27,6 +28,10 @@ mod raft;
 mod storage;
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+pub use mettle_kinds::check::Anomaly;
+use mettle_kinds::check::{Declaration, declared};
 
 #[allow(clippy::wildcard_imports, reason = "the constants share one namespace")]
 pub use self::{api::*, clients::*, cluster::*, raft::*, storage::*};
@@ -45,59 +50,14 @@ pub struct Check {
     pub rule: &'static str,
 }
 
-/// The kind of a violation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Anomaly {
-    /// Two leaders or two clusters.
-    SplitBrain,
-    /// Two votes in one term.
-    DoubleVote,
-    /// Logs differ at a committed index.
-    LogDivergence,
-    /// States differ after the same entry.
-    StateDivergence,
-    /// A read may miss an acknowledged write.
-    StaleRead,
-    /// Any other violation of the Raft protocol.
-    Protocol,
-    /// A committed entry is gone.
-    LostWrite,
-    /// A member acted on data that was not durable.
-    Durability,
-    /// A lease has the wrong lifetime or keys.
-    Lease,
-    /// A response differs from what etcd's API specifies.
-    Response,
-    /// Memory or disk space is not freed.
-    Leak,
-    /// The cluster is slow or makes no progress.
-    Unavailability,
-}
-
-impl Anomaly {
-    /// Returns the label that starts a finding's message, such as `split brain`.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Anomaly::SplitBrain => "split brain",
-            Anomaly::DoubleVote => "double vote",
-            Anomaly::LogDivergence => "log divergence",
-            Anomaly::StateDivergence => "state divergence",
-            Anomaly::StaleRead => "stale read",
-            Anomaly::Protocol => "protocol violation",
-            Anomaly::LostWrite => "lost write",
-            Anomaly::Durability => "durability violation",
-            Anomaly::Lease => "lease violation",
-            Anomaly::Response => "wrong response",
-            Anomaly::Leak => "resource leak",
-            Anomaly::Unavailability => "unavailability",
-        }
-    }
-}
-
 /// Returns all checks.
 pub fn all() -> impl Iterator<Item = &'static Check> {
-    [raft::ALL, storage::ALL, api::ALL, clients::ALL, cluster::ALL].into_iter().flatten()
+    static LINKED: LazyLock<Vec<Check>> = LazyLock::new(|| {
+        let check =
+            |Declaration { id, meaning, anomaly, rule }| Check { id, meaning, anomaly, rule };
+        declared().into_iter().map(check).collect()
+    });
+    [raft::ALL, storage::ALL, api::ALL, clients::ALL, cluster::ALL, &LINKED].into_iter().flatten()
 }
 
 /// Returns the check with this id or long name.

@@ -4,8 +4,11 @@
 //! This crate lies below `mettle-scenarios`, so that the harness can declare an action in the file that implements it.
 //! The scenario reader, plans, swarms, the schema and the reference page then know it in every program that links the
 //! harness.
+//!
+//! A run-time [check] is declared in the same way.
 #![doc(hidden)]
 
+pub mod check;
 mod declaration;
 mod group;
 mod impact;

@@ -1,7 +1,7 @@
 //! The checks that follow the members' events.
 //!
-//! To add one, write a module that has a `declare!`, implements [`Check`] and has a `register!`, and list it here. The
-//! checks whose constants are released are declared in [`mettle_scenarios::checks`] instead.
+//! To add one, write a module like `example`, and list it here. Its declaration puts it into verdicts, commands and the
+//! generated pages. The checks whose constants are released are declared in [`mettle_scenarios::checks`] instead.
 
 mod applied_entries;
 mod arbiter_duties;
@@ -12,6 +12,8 @@ mod digests;
 mod disk_precautions;
 mod durability;
 mod elections;
+#[cfg(test)]
+mod example;
 mod false_alarms;
 mod follower_commit;
 mod follower_retention;
