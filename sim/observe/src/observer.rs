@@ -153,7 +153,7 @@ impl Observer {
     /// Creates the observer and installs it as the servers' hook, which can be done only once per process.
     pub fn new(environment: Environment, spec: &RunSpec, options: Options) -> Observer {
         let Options { log_reader, recovery, is_polled, is_only_counted } = options;
-        let mut rules = Rules::of(spec, log_reader);
+        let mut rules = Rules::for_run(spec, log_reader);
         rules.settings.copies = recovery
             .map(|recovery| Arc::new(Source { environment: environment.clone(), recovery }));
         let model = rules.model.clone();

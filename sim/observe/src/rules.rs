@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use mettle_checker::service::Candidacy;
 use mettle_platform::hook::{Fact, RaftEvent};
 use mettle_reports::timeline::Leadership;
-use mettle_scenarios::checks;
 use mettle_scenarios::checks::Cases;
+use mettle_scenarios::{Plan, checks};
 use mettle_spec::RunSpec;
 use mettle_world::member::Member;
 
@@ -57,7 +57,11 @@ impl Rules {
     }
 
     /// Creates the checks for a run, including those that depend on the plan's settings.
-    pub fn of(spec: &RunSpec, reader: Option<LogReader>) -> Rules {
+    pub fn of(plan: &Plan, reader: Option<LogReader>) -> Rules {
+        Rules::for_run(&plan.into(), reader)
+    }
+
+    pub(crate) fn for_run(spec: &RunSpec, reader: Option<LogReader>) -> Rules {
         let mut rules = Rules::new(spec.members, reader);
         rules.durable.replicas = Member::all(spec.members).skip(spec.voters() as usize).collect();
         rules.settings.read(spec);
